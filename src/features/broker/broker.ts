@@ -19,6 +19,7 @@ import { SysTopics } from './sys-topics.js';
 import { type BrokerParts, startBrokerParts } from './broker-parts.js';
 import { BrokerAdmin } from './cluster/broker-admin.js';
 import type { BrokerLinks } from './cluster/broker-peers.js';
+import type { OtherNodes } from './cluster/other-nodes.js';
 import { stopBroker } from './stop-broker.js';
 
 /** What a broker needs. */
@@ -34,6 +35,7 @@ export interface BrokerDeps {
   readonly packetBytesMax: number;
   readonly counters: BrokerCounters;
   readonly concerns: Concerns;
+  readonly otherNodes: OtherNodes;
   readonly gate: ClientGate;
   /** The device gateway on the same listeners, if there is one. */
   readonly devices?: BrokerDevices | undefined;

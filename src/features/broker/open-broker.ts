@@ -4,6 +4,7 @@ import { ClientGate, type ClientGateDeps } from './access/client-gate.js';
 import { Broker } from './broker.js';
 import type { ClientFacts } from './broker-context.js';
 import type { BrokerCounters } from './broker-counters.js';
+import { otherNodesOf } from './cluster/other-nodes.js';
 import type { BrokerDevices } from './devices/device-view.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import type { NetworkComponent } from '../devices/api/device.js';
@@ -75,6 +76,7 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
     packetBytesMax,
     counters,
     concerns: concernsOf(node),
+    otherNodes: otherNodesOf(node),
     gate,
     devices: await openDevices(plan),
     isAlone: () => isAlone,

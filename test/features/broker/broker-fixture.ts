@@ -47,6 +47,7 @@ export class BrokerFixture {
       packetBytesMax,
       counters,
       concerns: new Concerns(simulator),
+      otherNodes: { lacksSeeds: () => false, watchLost: () => () => undefined },
       gate: new ClientGate({
         ...shared,
         ...withoutUndefined(limits),

@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict';
 import type { BrokerCounters } from '../../../src/features/broker/broker-counters.js';
 import type { BrokerLimits } from '../../../src/features/broker/options.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
@@ -37,6 +38,25 @@ export async function publish(
   const client = await connect(brokers, node, { clientId: `publisher on ${node}`, clean: true });
   for (const payload of payloads) client.publish(topic, payload, 1);
   await brokers.cluster.until(() => client.acknowledged.size === payloads.length);
+}
+
+/** Stops node a, which has 120 clients and owns sessions. Returns when the first clients are disconnected. */
+export async function beginStop(): Promise<{
+  brokers: SimBrokers;
+  clients: SimMqttClient[];
+  counters: BrokerCounters;
+  stopped: Promise<void>;
+}> {
+  const brokers = await startBrokers();
+  const { cluster } = brokers;
+  const clients = numbers(120).map((clientId) => new SimMqttClient(cluster, { clientId }));
+  for (const client of clients) client.connect('a');
+  await cluster.until(() => clients.every(({ state }) => state === 'connected'));
+  const { counters } = brokers.broker('a');
+  assert.notEqual(counters.sessions, 0);
+  const stopped = cluster.stop('a');
+  await cluster.until(() => counters.clients < 120);
+  return { brokers, clients, counters, stopped };
 }
 
 export function numbers(count: number): string[] {

@@ -2,7 +2,18 @@ import assert from 'node:assert/strict';
 import { findDeliveryFaults } from '../../../src/features/broker/sim/sessions-checker.js';
 import { sessionsScenario } from '../../../src/features/broker/sim/sessions-scenario.js';
 import { SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
-import { connect, cutOff, heal, nodes, numbers, otherNode, publish, startBrokers, total } from './cluster-fixture.js';
+import {
+  beginStop,
+  connect,
+  cutOff,
+  heal,
+  nodes,
+  numbers,
+  otherNode,
+  publish,
+  startBrokers,
+  total,
+} from './cluster-fixture.js';
 
 const me = { clientId: 'me', filters: ['t'] };
 const will = { topic: 'will', payload: 'gone', qos: 1, retain: false } as const;
@@ -181,15 +192,8 @@ describe('MQTT sessions in a cluster', function sessions() {
   }
 
   it('leave a node that stops before its clients do, which go in steps and get another address', async () => {
-    const brokers = await startBrokers();
+    const { brokers, clients, counters, stopped } = await beginStop();
     const { cluster } = brokers;
-    const clients = numbers(120).map((clientId) => new SimMqttClient(cluster, { clientId }));
-    for (const client of clients) client.connect('a');
-    await cluster.until(() => clients.every(({ state }) => state === 'connected'));
-    const { counters } = brokers.broker('a');
-    assert.notEqual(counters.sessions, 0);
-    const stopped = cluster.stop('a');
-    await cluster.until(() => counters.clients < 120);
     assert.deepEqual([counters.sessions, counters.clients], [0, 70]);
     await cluster.settle(stopped);
     await cluster.pass(3000);
@@ -199,7 +203,7 @@ describe('MQTT sessions in a cluster', function sessions() {
   });
 
   it('keep their promises in each kind of run of the scenario, and a run can be repeated @slow', async () => {
-    for (let seed = 1; seed <= 8; seed += 1) assert.deepEqual((await sessionsScenario.run(seed)).faults, []);
+    for (let seed = 1; seed <= 9; seed += 1) assert.deepEqual((await sessionsScenario.run(seed)).faults, []);
     assert.deepEqual(await sessionsScenario.run(8), await sessionsScenario.run(8));
   });
 

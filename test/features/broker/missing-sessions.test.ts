@@ -3,6 +3,7 @@ import type { BrokerLimits } from '../../../src/features/broker/options.js';
 import type { SimBrokers } from '../../../src/features/broker/sim/sim-brokers.js';
 import { SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
 import { concernsOf } from '../../../src/host/concerns.js';
+import { lostNodePath } from '../../../src/state/registry/api/lost-nodes.js';
 import { connect, cutOff, heal, nodes, numbers, otherNode, publish, startBrokers } from './cluster-fixture.js';
 
 /** Absent clients with sessions in all slots. Then the power fails, and only some nodes come back. */
@@ -16,7 +17,7 @@ async function afterPowerCut(
   for (const client of clients) client.drop();
   await brokers.cluster.pass(500);
   brokers.cluster.failPower(...nodes);
-  await brokers.start(first);
+  if (first.length > 0) await brokers.start(first);
   return { brokers, clients };
 }
 
@@ -120,6 +121,53 @@ describe('a broker that lacks stored sessions', function missing() {
     await brokers.cluster.pass(500);
     for (const { payloads } of clients) assert.deepEqual(payloads, numbers(5));
     assert.deepEqual(concernKinds(brokers), ['lost']);
+  });
+
+  for (const order of [[['a', 'b']], [['a'], ['b']]]) {
+    it(`holds nobody back if each slot has a holder again, after the start of ${order.join(' and then ')}`, async () => {
+      const [first = [], second = []] = order;
+      const { brokers, clients } = await afterPowerCut(first, { missingQueueMax: 3 });
+      await brokers.start(second);
+      await brokers.cluster.pass(second.length * 11_000);
+      await connect(brokers, 'a', { clientId: 'new' });
+      await publish(brokers, 'a', 't', numbers(3));
+      await publish(brokers, 'b', 't', ['3', '4']);
+      await connectAll(brokers, 'b', clients);
+      for (const { payloads, newSessionCount } of clients) {
+        assert.deepEqual([payloads, newSessionCount], [numbers(5), 1]);
+      }
+      assert.deepEqual(new Set(concernKinds(brokers)), new Set(['at-risk']));
+    });
+  }
+
+  it('keeps their messages if it begins with an empty folder, and its seeds do not answer', async () => {
+    const { brokers, clients } = await afterPowerCut([]);
+    brokers.cluster.disk('a').erase();
+    await brokers.start(['a']);
+    await publish(brokers, 'a', 't', ['kept']);
+    assert.deepEqual(concernKinds(brokers), ['at-risk']);
+    await startRest(brokers);
+    await connectAll(brokers, 'c', clients);
+    for (const { payloads } of clients) assert.deepEqual(payloads, ['kept']);
+    assert.deepEqual(concernKinds(brokers), []);
+  });
+
+  it('stops waiting for nodes that are declared lost, and says what it gives up', async () => {
+    const { brokers, clients } = await afterPowerCut([]);
+    const { cluster } = brokers;
+    await brokers.start(['a'], '', { registry: { voters: ['a:7700'] } });
+    await publish(brokers, 'a', 't', ['1', '2']);
+    for (const name of ['b', 'c']) await cluster.settle(cluster.node('a').registry.put(lostNodePath(name), ''));
+    await cluster.pass(11_000);
+    await connectAll(brokers, 'a', clients);
+    assert.ok(clients.every(({ state }) => state === 'connected'));
+    const concerns = concernsOf(cluster.node('a'))
+      .list()
+      .filter(({ subject }) => subject.startsWith('MQTT'));
+    assert.match(
+      concerns.map(({ kind, message }) => `${kind}: ${message}`).join('\n'),
+      /^lost: .* b, c .* up to 2 messages.*$/,
+    );
   });
 
   for (const stopped of [nodes, ['a']]) {

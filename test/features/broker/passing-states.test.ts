@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
-import { SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
 import { BrokerFixture } from './broker-fixture.js';
-import { numbers, startBrokers } from './cluster-fixture.js';
+import { beginStop } from './cluster-fixture.js';
 
 describe('an MQTT client that comes at a bad moment', function moments() {
   this.timeout(120_000);
@@ -23,14 +22,8 @@ describe('an MQTT client that comes at a bad moment', function moments() {
   }
 
   it('finds the port of a node that stops closed, while its other clients are still connected', async () => {
-    const brokers = await startBrokers();
+    const { brokers, counters, stopped } = await beginStop();
     const { cluster } = brokers;
-    const clients = numbers(120).map((clientId) => new SimMqttClient(cluster, { clientId }));
-    for (const client of clients) client.connect('a');
-    await cluster.until(() => clients.every(({ state }) => state === 'connected'));
-    const { counters } = brokers.broker('a');
-    const stopped = cluster.stop('a');
-    await cluster.until(() => counters.clients < 120);
     const { connections } = cluster.network.machine('clients');
     await cluster.settle(assert.rejects(connections.dial({ host: 'a', port: 1883 }, { timeoutMs: 500 })));
     assert.notEqual(counters.clients, 0);

@@ -28,6 +28,7 @@ import type { ResolvedBrokerLimits } from '../options.js';
 import { type BrokerLinks, BrokerPeers } from './broker-peers.js';
 import { MissingNodes } from './missing-nodes.js';
 import { NodeNotices } from './node-notices.js';
+import type { OtherNodes } from './other-nodes.js';
 import { OwnedSlots } from './owned-slots.js';
 import { RetainedWrites } from './retained-writes.js';
 import { SlotOutbox } from './slot-outbox.js';
@@ -43,6 +44,7 @@ export interface BrokerClusterDeps {
   readonly placement: Placement;
   readonly links: BrokerLinks;
   readonly concerns: Concerns;
+  readonly otherNodes: OtherNodes;
 }
 
 /** A notice about one connection. */
@@ -192,7 +194,7 @@ export class BrokerCluster {
   /** After `leave`. */
   stop(): void {
     this.#cancelTick?.();
-    this.missing.report([]);
+    this.missing.stop();
     this.peers.stop();
     this.outbox.stop();
     this.notices.tick();
@@ -208,6 +210,8 @@ export class BrokerCluster {
       nameJob: (slot) => ({ source: `${this.#source}.${slot}`, number: (this.#count += 1) }),
       isBroker: (node) => this.peers.isBroker(node),
       findPresentMs: (node) => this.missing.findPresentMs(node),
+      isLost: (node) => this.missing.isLost(node),
+      mayLackHolders: (awayCount) => this.missing.mayLackHolders(awayCount),
       findGroups: (topic) => this.routes.findGroups(topic).map(({ text }) => text),
       hasConnectedMember: (shared, except) =>
         this.routes.findGroup(shared)?.connected.some(({ clientId }) => clientId !== except) === true,

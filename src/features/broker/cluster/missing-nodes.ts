@@ -1,10 +1,12 @@
 import type { Clock } from '../../../core/clock.js';
 import type { LimitedLog } from '../../../core/limited-log.js';
+import type { Unlisten } from '../../../core/listeners.js';
 import type { Concern, Concerns } from '../../../host/concerns.js';
 import type { PlacedRole } from '../../../state/placement/api.js';
 import { type Absence, gapMsMax, mergedMs, type SlotGaps } from '../machine/slot/slot-gaps.js';
 import type { ResolvedBrokerLimits } from '../options.js';
 import type { BrokerPeers } from './broker-peers.js';
+import type { OtherNodes } from './other-nodes.js';
 
 /** What the watch over missing nodes needs. */
 export interface MissingNodesDeps {
@@ -13,6 +15,7 @@ export interface MissingNodesDeps {
   readonly limits: ResolvedBrokerLimits;
   readonly concerns: Concerns;
   readonly peers: BrokerPeers;
+  readonly otherNodes: OtherNodes;
 }
 
 /** Knows which brokers have gone and come back, and tells the operator while slots of this node lack their records. */
@@ -25,10 +28,32 @@ export class MissingNodes {
   readonly #wentAt = new Map<string, number>();
   #raised: { readonly message: string; readonly clear: () => void } | undefined;
   #hasLost = false;
+  #lost: ReadonlySet<string> = new Set();
+  /** The lost nodes that the operator has been told of. */
+  readonly #givenUp = new Set<string>();
+  readonly #unwatch: Unlisten;
+  /** This node began the cluster without any record. Decided when it takes its first slot. */
+  #beganEmpty: boolean | undefined;
 
   constructor(deps: MissingNodesDeps) {
     this.#deps = deps;
     this.#startedAt = deps.clock.now();
+    this.#unwatch = deps.otherNodes.watchLost((lost) => (this.#lost = lost));
+  }
+
+  stop(): void {
+    this.#unwatch();
+    this.report([]);
+  }
+
+  isLost(node: string): boolean {
+    return this.#lost.has(node);
+  }
+
+  /** See `SlotHost.mayLackHolders`. A broker that is alone cannot tell what a single other one has accepted without it. */
+  mayLackHolders(awayCount: number): boolean {
+    const { limits, peers } = this.#deps;
+    return awayCount >= Math.min(limits.sessionCopies, peers.others.size + 1);
   }
 
   /** Call it after each change of the other brokers. */
@@ -47,6 +72,7 @@ export class MissingNodes {
   /** How long a broker has been in the cluster without a break; 0 if it is away. */
   findPresentMs(node: string): number {
     const now = this.#deps.clock.now();
+    if (node === unmet) return this.#findMetMs(now);
     return now - (node === this.#deps.peers.self ? this.#startedAt : (this.#cameAt.get(node) ?? now));
   }
 
@@ -59,6 +85,9 @@ export class MissingNodes {
     // Placement may know of a lost node before the list of brokers does.
     const recent = role.isPartial(slot) ? [...this.#wentAt.keys(), ...this.#cameAt.keys()] : [];
     const nodes = [...new Set([...notBack, ...recent])];
+    this.#beganEmpty ??= nodes.length === 0 && this.#cameAt.size === 0 && isEmpty(role);
+    // It may as well be the first node of a new cluster, so nobody waits.
+    if (this.#beganEmpty && runMs < takeoverMs && this.#deps.otherNodes.lacksSeeds()) nodes.push(unmet);
     if (nodes.length === 0) return undefined;
     const waitMs = notBack.length === 0 ? 0 : limits.restoreWaitMs - runMs;
     return { nodes, waitsUntil: waitMs > 0 ? Math.floor(clock.wallMs() + waitMs) : 0 };
@@ -68,14 +97,17 @@ export class MissingNodes {
   report(slots: readonly SlotGaps[]): void {
     this.isCrowded = slots.some(({ isCrowded }) => isCrowded);
     const awaited = new Set(slots.flatMap((slot) => slot.nodes));
-    const nodes = [...awaited].filter((node) => this.findPresentMs(node) < mergedMs);
-    const cause = `sessions may be on ${nodes.toSorted().join(', ')} only`;
-    const concern = nodes.length === 0 ? undefined : this.#findConcern(slots, cause);
+    const away = [...awaited].filter((node) => this.findPresentMs(node) < mergedMs).toSorted();
+    this.#reportGivenUp(away, slots);
+    const nodes = away.filter((node) => !this.isLost(node));
+    const cause = `sessions may be on ${nodes.join(', ')} only`;
+    const lacksHolders = this.mayLackHolders(nodes.filter((node) => node !== unmet).length);
+    const concern = nodes.length === 0 ? undefined : this.#findConcern(slots, cause, lacksHolders);
     if (concern?.message !== this.#raised?.message) {
       this.#raised?.clear();
       this.#raised = concern && { message: concern.message, clear: this.#raise(concern) };
     }
-    const hasLost = nodes.length > 0 && slots.some(({ hasOverflowed }) => hasOverflowed);
+    const hasLost = lacksHolders && slots.some(({ hasOverflowed }) => hasOverflowed);
     // A loss is never cleared: it stays true when the nodes are back.
     if (hasLost && !this.#hasLost) {
       const message = `${cause}; if so, they lack the acknowledged messages beyond missingQueueMax`;
@@ -84,25 +116,51 @@ export class MissingNodes {
     this.#hasLost = hasLost;
   }
 
+  #reportGivenUp(away: readonly string[], slots: readonly SlotGaps[]): void {
+    const lost = away.filter((node) => this.isLost(node));
+    if (lost.every((node) => this.#givenUp.has(node))) return;
+    for (const node of lost) this.#givenUp.add(node);
+    const keptCount = Math.max(...slots.map((slot) => slot.keptCount));
+    this.#raise({
+      subject: `${subject} of lost nodes`,
+      kind: 'lost',
+      message: `the sessions and retained messages that only ${lost.join(', ')} had are given up, with up to ${keptCount} messages that were kept for them`,
+      remedy: 'let their clients subscribe again, and publish the retained messages again',
+    });
+  }
+
+  /** The time since the last broker came, if all seeds are there. */
+  #findMetMs(now: number): number {
+    return this.#deps.otherNodes.lacksSeeds() ? 0 : now - Math.max(this.#startedAt, ...this.#cameAt.values());
+  }
+
   #raise(concern: Concern): () => void {
     const { concerns, log } = this.#deps;
     log.warn('stored MQTT sessions may be missing', { state: concern.message, remedy: concern.remedy });
     return concerns.raise(concern);
   }
 
-  #findConcern(slots: readonly SlotGaps[], cause: string): Concern | undefined {
+  #findConcern(slots: readonly SlotGaps[], cause: string, lacksHolders: boolean): Concern | undefined {
     if (slots.some(({ state }) => state === 'waiting')) {
       const publishers = this.isCrowded ? ', and so do publishers at QoS 1 and 2' : '';
       const message = `${cause}; clients that ask for an unknown session wait${publishers}`;
-      const remedy = 'start these nodes; without them the broker goes on after restoreWait, and gives new sessions';
+      const remedy =
+        'start these nodes; without them the broker gives new sessions after restoreWait, or after scalebus lose NAME';
       return { subject, kind: 'stopped', message, remedy };
     }
-    if (!slots.some(({ state }) => state === 'keeping')) return undefined;
+    // If holders may be away, a full gap is reported as a loss.
+    if (lacksHolders && !slots.some(({ state }) => state === 'keeping')) return undefined;
     const message = `${cause}; messages are kept for them up to missingQueueMax, and their clients get new sessions`;
     return { subject, kind: 'at-risk', message, remedy: 'bring these nodes back' };
   }
 }
 
+function isEmpty(role: PlacedRole): boolean {
+  return [...role.owned()].every((slot) => role.records(slot)[Symbol.iterator]().next().done === true);
+}
+
 const subject = 'MQTT sessions';
+/** Stands for the nodes behind the seeds, whose names an empty data folder does not have. No node can have this name. */
+const unmet = '(seeds that have not answered)';
 /** The slots of a node that has gone have a new owner within this time. */
 const takeoverMs = 30_000;

@@ -6,11 +6,10 @@ import { applyCommands } from '../machine/slot/apply-commands.js';
 import { BrokerSlot } from '../machine/slot/broker-slot.js';
 import type { CommandsRequest, PeerReply, SlotRoute } from '../machine/slot/commands.js';
 import { slotFormat } from '../machine/slot/layout.js';
-import { type Job, type JobRecord, keyMarks, mergeRecords } from '../machine/slot/records.js';
+import { type JobRecord, keyMarks, mergeRecords } from '../machine/slot/records.js';
 import type { SlotGaps } from '../machine/slot/slot-gaps.js';
 import type { SlotHost } from '../machine/slot/slot-host.js';
-import { changesToWrites, type SlotEffects } from '../machine/slot/slot-journal.js';
-import { bytesToMessage } from '../machine/slot/stored-message.js';
+import { changesToWrites, findEndedClient, type SlotEffects } from '../machine/slot/slot-journal.js';
 import type { PlacedRole, Placement } from '../../../state/placement/api.js';
 import type { BrokerCounters } from '../broker-counters.js';
 import type { ResolvedBrokerLimits } from '../options.js';
@@ -255,12 +254,6 @@ async function whenConfirmed(served: readonly Owned[]): Promise<number[]> {
   }
   for (const { membersKnown } of served) if (membersKnown !== undefined) await membersKnown;
   return confirmed;
-}
-
-/** The client id, if the job tells of the end of a connection. */
-function findEndedClient(job: Job): string | undefined {
-  if (job.kind === 'offline') return job.clientId;
-  return job.kind === 'publish' && job.willId !== undefined ? bytesToMessage(job.message, 0)?.publisher : undefined;
 }
 
 /** How long a new connection waits until the old one is closed. Short, because clients often move away from a node that has just died. */

@@ -41,8 +41,8 @@ export class OrderClients {
     client.connect(this.#anyNode());
   }
 
-  /** Changes a retained value while new clients subscribe, and looks at what all subscribers end with. The cluster must be calm. After a partition, a will may be late. */
-  async findFaults(isWhole: boolean): Promise<string[]> {
+  /** Changes a retained value while new clients subscribe, and looks at what all subscribers end with. The cluster must be calm. */
+  async findFaults(): Promise<string[]> {
     await this.connect();
     const [device, watcher] = this.clients;
     const topic = `order/${this.#seed}/door`;
@@ -67,9 +67,8 @@ export class OrderClients {
       device.publish(topic, String(value), 1, { retain: true });
       await this.#cluster.pass(1);
     }
-    const watchers = isWhole ? [watcher, ...newcomers] : [];
     const find = (): string[] => [
-      ...watchers.flatMap((client) => findOldValue(client, `order/${this.#seed}/state`, 'online')),
+      ...[watcher, ...newcomers].flatMap((client) => findOldValue(client, `order/${this.#seed}/state`, 'online')),
       ...newcomers.flatMap((client) => findOldValue(client, topic, String(last))),
     ];
     await this.#cluster.pass(400);

@@ -2,6 +2,7 @@ import { after } from '../../../core/clock.js';
 import { findRandom, type Random } from '../../../core/random.js';
 import type { SimCluster } from '../../../testing/sim-cluster.js';
 import { type SimOutcome, type SimScenario, toOutcome } from '../../../testing/sim-scenario.js';
+import { mergedMs } from '../machine/slot/slot-gaps.js';
 import { OrderClients } from './order-clients.js';
 import { findDeliveryFaults, type SentMessage } from './sessions-checker.js';
 import { SimBrokers } from './sim-brokers.js';
@@ -16,7 +17,17 @@ export const sessionsScenario: SimScenario = {
 };
 
 const names = ['a', 'b', 'c'];
-const failures = ['kill', 'stop', 'two-kills', 'kill', 'power', 'silent-kill', 'pause', 'partition'] as const;
+const failures = [
+  'kill',
+  'stop',
+  'two-kills',
+  'kill',
+  'power',
+  'silent-kill',
+  'pause',
+  'partition',
+  'staggered',
+] as const;
 const topics = ['data/plain', 'data/retained', 'work/item', '$p2p/direct/note'] as const;
 
 interface Published extends Omit<SentMessage, 'isPromised'> {
@@ -48,7 +59,7 @@ class SessionsRun {
 
   constructor(seed: number) {
     this.#failure = failures[seed % failures.length] ?? 'kill';
-    const hasData = this.#failure === 'power' || seed % 5 === 0;
+    const hasData = this.#failure === 'power' || this.#failure === 'staggered' || seed % 5 === 0;
     this.#brokers = new SimBrokers(seed, names, { slots: 4 }, hasData ? { data: '/data' } : {});
     this.#cluster = this.#brokers.cluster;
     this.#random = this.#cluster.simulator.random.fork('sessions');
@@ -88,7 +99,7 @@ class SessionsRun {
     await cluster.pass(400);
     // What is only slow gets more time.
     if (this.#findFaults(late).length > 0) await cluster.pass(20_000);
-    const faults = [...this.#findFaults(late), ...(await this.#order.findFaults(this.#failure !== 'partition'))];
+    const faults = [...this.#findFaults(late), ...(await this.#order.findFaults())];
     const counts = {
       [this.#failure]: 1,
       published: this.#published.length,
@@ -122,6 +133,9 @@ class SessionsRun {
         for (const name of names) this.#dropClientsOf(name);
         await this.#brokers.startAll();
         break;
+      case 'staggered':
+        await this.#restartInTurn();
+        break;
       case 'pause': {
         const pauseMs = 200 + this.#random.below(8000);
         cluster.network.machine(victim).loop.pause(pauseMs);
@@ -132,6 +146,19 @@ class SessionsRun {
       case 'partition':
         await this.#cutOff(victim);
     }
+  }
+
+  async #restartInTurn(): Promise<void> {
+    const cluster = this.#cluster;
+    for (const name of names) this.#kill(name);
+    const first = this.#random.below(names.length);
+    for (const name of [...names.slice(first), ...names.slice(0, first)]) {
+      await this.#brokers.start([name]);
+      const pauseMs = 100 + this.#random.below(15_000);
+      this.#planLoad(15, pauseMs);
+      await cluster.pass(pauseMs);
+    }
+    await cluster.pass(mergedMs);
   }
 
   async #cutOff(victim: string): Promise<void> {
@@ -225,7 +252,8 @@ class SessionsRun {
           // A client that has been in both halves has packet identifiers of two sessions, so QoS 2 promises nothing then.
           isPromised: one.by.acknowledged.has(one.payload) && (isWhole || (one.qos === 1 && !this.#uncertain.has(one))),
         }));
-    const promise = { isOnce: isWhole, isOrdered: isWhole };
+    // A message that was on its way when all nodes died may be kept for a session that has it already.
+    const promise = { isOnce: isWhole && this.#failure !== 'staggered', isOrdered: isWhole };
     const faults = [
       ...this.#findUnfinished().map(({ clientId, state }) => `${clientId} is ${state} and cannot finish`),
       ...this.#readers.flatMap(({ clientId, payloads }) =>

@@ -5,6 +5,7 @@ import { type BrokerLimits, brokerLimits } from '../options.js';
 import { assert } from '../../../core/assert.js';
 import { MqttServer } from '../gateway/mqtt-server.js';
 import { serveBroker } from '../broker-service.js';
+import { otherNodesOf } from '../cluster/other-nodes.js';
 import { concernsOf } from '../../../host/concerns.js';
 import type { NodeOptions } from '../../../node/options/node-options.js';
 import type { Placement, RoleInfo } from '../../../state/placement/api.js';
@@ -60,8 +61,8 @@ export class SimBrokers {
   }
 
   /** Starts some nodes, and waits for calm. With a suffix they get other names than their machines. */
-  async start(names: readonly string[], suffix = ''): Promise<void> {
-    await this.cluster.settle(Promise.all(names.map((name) => this.#start(name, suffix))));
+  async start(names: readonly string[], suffix = '', options: NodeOptions = {}): Promise<void> {
+    await this.cluster.settle(Promise.all(names.map((name) => this.#start(name, { ...options, name: name + suffix }))));
     await this.calm();
   }
 
@@ -74,8 +75,8 @@ export class SimBrokers {
   }
 
   /** The steps of `createMqttBroker`, which loads its modules in real time and so cannot run in a simulation. */
-  async #start(name: string, suffix: string): Promise<void> {
-    const node = await this.cluster.start(name, { ...this.#options, name: name + suffix });
+  async #start(name: string, options: NodeOptions): Promise<void> {
+    const node = await this.cluster.start(name, { ...this.#options, ...options });
     const { parts, bus } = node;
     const { clock, logger, deviceConnections: connections } = parts;
     const shared = { clock, logger, random: parts.random.fork('broker') };
@@ -94,6 +95,7 @@ export class SimBrokers {
       packetBytesMax,
       counters,
       concerns: concernsOf(node),
+      otherNodes: otherNodesOf(node),
       gate,
       isAlone,
     });

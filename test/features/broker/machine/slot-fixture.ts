@@ -25,6 +25,8 @@ export function createSlot(
     nameJob: () => ({ source: 'job', number: (jobs += 1) }),
     isBroker: () => true,
     findPresentMs: () => 0,
+    isLost: () => false,
+    mayLackHolders: () => true,
     findGroups: () => [],
     hasConnectedMember: () => false,
     chooseMember: () => undefined,

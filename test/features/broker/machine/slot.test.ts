@@ -31,6 +31,24 @@ function retainedTopics(slot: BrokerSlot, filter: string): (string | undefined)[
 }
 
 describe('a slot of the MQTT broker', () => {
+  it('disconnects a client if it finds the open will of an earlier connection', () => {
+    const [first] = sampleCommands;
+    assert.ok(first?.kind === 'open');
+    const earlier = createSlot();
+    const will = { message: messageOf('will', 'gone', { publisher: 'me' }), delayMs: 0 };
+    apply(earlier, 'source', [
+      { ...first, will },
+      { ...first, connection: { ...first.connection, id: 'second' } },
+    ]);
+    const records = [...(earlier.journal.take()?.changes ?? [])].flatMap(([key, value]) =>
+      value === undefined ? [] : [[key, value] as const],
+    );
+    const notices = createSlot(records)
+      .journal.take()
+      ?.notices.map(({ notice }) => notice);
+    assert.deepEqual(notices, [{ kind: 'disconnect', connection: 'second', why: 'lost' }]);
+  });
+
   it('opens the records of format 1, and knows the commands that wrote them', () => {
     const stored = JSON.parse(readFileSync('test/fixtures/mqtt-slot-1.json', 'utf8')) as Record<string, string>;
     const slot = createSlot(Object.entries(stored).map(([key, hex]) => [key, Buffer.from(hex, 'hex')] as const));

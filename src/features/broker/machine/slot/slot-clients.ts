@@ -3,8 +3,8 @@ import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
 import { Session } from '../session.js';
 import { type Answer, done, type OfConnection, type OpenCommand } from './commands.js';
 import { encode } from './layout.js';
-import { type ClientRecord, keyMarks, recordLayouts } from './records.js';
-import type { SlotJournal } from './slot-journal.js';
+import { type ClientRecord, type Job, keyMarks, recordLayouts } from './records.js';
+import { findEndedClient, type SlotJournal } from './slot-journal.js';
 import { findClientOf, isOtherAccount, type SlotClient, SlotQueues } from './slot-queues.js';
 import { SlotSubscriptions } from './slot-subscriptions.js';
 import { bytesToMessage, messageToBytes, withUserProperty } from './stored-message.js';
@@ -41,6 +41,14 @@ export class SlotClients {
     }
     this.queues.load(records);
     if (records.size > 0) this.subscriptions.renewRoute();
+    for (const { job } of journal.waitingJobs) this.#checkWill(job);
+  }
+
+  /** A merge can bring the will of an earlier connection, which the present one has not waited for. So its client must announce itself again. */
+  #checkWill(job: Job): void {
+    if (job.kind !== 'publish' || job.willId === undefined) return;
+    const client = this.all.get(findEndedClient(job) ?? '');
+    if (client !== undefined && client.record.connection.id !== job.willId) this.disconnect(client, 'lost');
   }
 
   unload(): void {

@@ -52,6 +52,11 @@ export class SlotGaps {
     return [...this.#gaps.values()].flatMap(({ record }) => record.nodes);
   }
 
+  /** Messages that wait for the missing sessions. */
+  get keptCount(): number {
+    return this.#count;
+  }
+
   get isKeeping(): boolean {
     return this.state === 'waiting' || this.state === 'keeping';
   }
@@ -131,12 +136,15 @@ export class SlotGaps {
     const records = Array.from(this.#gaps.values(), ({ record }) => record);
     const ageMs = Math.min(...records.map(({ since }) => now - since));
     // The age counts too, because the list of brokers may still have the missing nodes when a gap opens.
-    const backMs = Math.min(ageMs, ...this.nodes.map((node) => host.findPresentMs(node)));
+    const awaited = [...new Set(this.nodes)].filter((node) => !host.isLost(node));
+    const presentMs = awaited.map((node) => host.findPresentMs(node));
+    const backMs = Math.min(ageMs, ...presentMs);
+    const lacksHolders = host.mayLackHolders(presentMs.filter((ms) => ms < mergedMs).length);
     const isOver = backMs >= forgetMs || ageMs >= gapMsMax;
     if (isOver && backMs < mergedMs) for (let left = this.#count; left > 0; left -= 1) host.onDropped('expired');
     if (isOver) this.#close();
     if (isOver || backMs >= mergedMs) this.state = 'closed';
-    else if (records.some(({ waitsUntil }) => now < waitsUntil)) this.state = 'waiting';
+    else if (lacksHolders && records.some(({ waitsUntil }) => now < waitsUntil)) this.state = 'waiting';
     else this.state = this.hasOverflowed ? 'full' : 'keeping';
     this.#clients.subscriptions.wantAll(this.isKeeping);
   }

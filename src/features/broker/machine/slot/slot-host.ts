@@ -45,6 +45,10 @@ export interface SlotHost {
   isBroker(node: string): boolean;
   /** How long a broker has been in the cluster without a break; 0 if it is away. */
   findPresentMs(node: string): number;
+  /** Whether an operator has declared that the node will not come back. */
+  isLost(node: string): boolean;
+  /** True if this many absent nodes can be all the holders of a slot. */
+  mayLackHolders(awayCount: number): boolean;
   /** The known shared subscriptions for a topic. */
   findGroups(topic: string): readonly string[];
   hasConnectedMember(shared: string, except: string): boolean;

@@ -3,6 +3,7 @@ import type { Notice } from './commands.js';
 import { decode, encode, type Layout } from './layout.js';
 import { type Job, type JobRecord, keyMarks, type ProgressRecord, recordLayouts, type Serial } from './records.js';
 import type { SlotHost } from './slot-host.js';
+import { bytesToMessage } from './stored-message.js';
 
 /** What a slot has done. The driver MUST store the changes in one step, and act on the rest only when they are confirmed. */
 export interface SlotEffects {
@@ -32,6 +33,11 @@ export class SlotJournal {
 
   get hasEffects(): boolean {
     return this.#effects !== undefined;
+  }
+
+  /** The jobs that the driver has not taken yet. */
+  get waitingJobs(): readonly JobRecord[] {
+    return [...(this.#effects?.jobs ?? [])];
   }
 
   /** Too many jobs are open to accept another message as a job. */
@@ -165,6 +171,12 @@ function isLate({ key, value }: SlotChange): boolean {
 /** The id of the message that a command or a job carries. */
 export function serialToText({ source, number }: Serial): string {
   return `${source}:${number.toString(36)}`;
+}
+
+/** The client id, if the job tells of the end of a connection. */
+export function findEndedClient(job: Job): string | undefined {
+  if (job.kind === 'offline') return job.clientId;
+  return job.kind === 'publish' && job.willId !== undefined ? bytesToMessage(job.message, 0)?.publisher : undefined;
 }
 
 /** How long a repeated command is recognised. */

@@ -1,0 +1,47 @@
+import { readField } from '../../../core/errors.js';
+import type { Unlisten } from '../../../core/listeners.js';
+import type { HostNode } from '../../../host/host-node.js';
+import { hostOf } from '../../../host/host-of.js';
+import { watchLostNodes } from '../../../state/registry/api/lost-nodes.js';
+import { registry } from '../../../state/registry/feature.js';
+
+/** What the node of a broker knows of nodes that are away. */
+export interface OtherNodes {
+  /** True if this node has a data folder, and sees fewer members than its options name. */
+  lacksSeeds(): boolean;
+  /** Tells the names of all nodes that an operator has declared lost, at each change. */
+  watchLost(changed: (lost: ReadonlySet<string>) => void): Unlisten;
+}
+
+/** See `OtherNodes`. It starts no registry in a cluster that has none. */
+export function otherNodesOf(node: HostNode): OtherNodes {
+  const expected = node.parts.storage === undefined ? 1 : countNamedNodes(node);
+  return {
+    lacksSeeds: () => node.members().length < expected,
+    watchLost: (changed) => {
+      const keys = hostOf(node).api(registry);
+      const onFailed = (error: unknown): void => {
+        if (node.state === 'running') node.parts.logger.warn('the MQTT broker cannot read the lost nodes', { error });
+      };
+      let isWanted = true;
+      let unwatch: Unlisten | undefined;
+      keys.whenPresent(() => {
+        if (isWanted) unwatch = watchLostNodes(keys, changed, onFailed);
+      });
+      return () => {
+        isWanted = false;
+        unwatch?.();
+      };
+    },
+  };
+}
+
+function countNamedNodes(node: HostNode): number {
+  const { options } = hostOf(node);
+  const [nodes, seeds] = [readField(options, 'nodes'), readField(options, 'seeds')];
+  if (Array.isArray(nodes)) return nodes.length;
+  // The seeds of a profile are only addresses where a node may be.
+  if (!Array.isArray(seeds) || seeds === readField(readField(options, 'profile'), 'seeds')) return 1;
+  // The list may have this node under another address.
+  return seeds.some((seed) => seed !== node.address) ? Math.max(2, seeds.length) : 1;
+}
