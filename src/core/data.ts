@@ -20,8 +20,7 @@ export interface DataFault {
 /** Returns the first part of a value that is not data, or `undefined` when all of it is. */
 export function findDataFault(value: unknown): DataFault | undefined {
   try {
-    if (isData(value, 0) || copyData(value, 0) !== notData) return undefined;
-    return locate(value, '', []) ?? { path: '', why: 'it is not data' };
+    return isData(value, 0) ? undefined : toFault(locate(value, []));
   } catch (error) {
     return { path: '', why: `reading it fails: ${errorText(error)}` };
   }
@@ -169,40 +168,81 @@ const DateType = Date;
 /** The class that all typed arrays extend; it has no name of its own. */
 const TypedArray = Object.getPrototypeOf(Uint8Array) as abstract new () => ArrayBufferView;
 
-/** Says which part is not data, after the fast check refused the value. */
-function locate(value: unknown, path: string, around: readonly object[]): DataFault | undefined {
-  const depth = around.length;
-  if (isData(value, depth) || (!isInside(value, around) && copyData(value, depth) !== notData)) return undefined;
-  if (typeof value !== 'object' || value === null) return { path, why: `a ${typeof value} is not data` };
-  if (isInside(value, around)) return { path, why: 'it contains itself' };
-  if (depth >= dataDepthMax) return { path, why: `it is nested deeper than ${dataDepthMax}` };
-  for (const [step, item] of partsOf(value)) {
-    if (step === '.__proto__') return { path: `${path}${step}`, why: 'this key is refused' };
-    const fault = locate(item, path === '' && step.startsWith('.') ? step.slice(1) : `${path}${step}`, [
-      ...around,
-      value,
-    ]);
-    if (fault !== undefined) return fault;
+/** A fault while it is found. Its steps are added on the way back, so that the parts without a fault cost no text. */
+interface FoundFault {
+  readonly steps: string[];
+  /** Steps up to the place where a circle closes. */
+  readonly stepsMax?: number;
+  readonly why: string;
+}
+
+/** Finds the first part that is not data, in one pass. `around` has the objects that contain the value. */
+function locate(value: unknown, around: object[]): FoundFault | undefined {
+  if (typeof value !== 'object' || value === null) {
+    return isData(value, 0) ? undefined : { steps: [], why: `a ${typeof value} is not data` };
   }
-  return { path, why: `an instance of ${classNameOf(value)} is not data; send a plain object` };
+  if (around.length >= dataDepthMax) return explainDepth([...around, value]);
+  around.push(value);
+  const fault = locateInside(value, around);
+  around.pop();
+  return fault;
 }
 
-function isInside(value: unknown, around: readonly object[]): boolean {
-  return typeof value === 'object' && value !== null && around.includes(value);
+/** A value that contains itself is also too deep. So circles are looked for only here, and not at each object. */
+function explainDepth(chain: readonly object[]): FoundFault {
+  const again = chain.findIndex((one, index) => chain.indexOf(one) < index);
+  return again < 0
+    ? { steps: [], why: `it is nested deeper than ${dataDepthMax}` }
+    : { steps: [], stepsMax: again, why: 'it contains itself' };
 }
 
-function* partsOf(value: object): Generator<readonly [string, unknown]> {
-  if (Array.isArray(value) || isSet(value)) {
-    let index = 0;
-    for (const item of value) yield [`[${index++}]`, item];
-  } else if (isMap(value)) {
-    for (const [key, item] of value) {
-      yield [`<key ${nameOf(key)}>`, key];
-      yield [`<${nameOf(key)}>`, item];
+function locateInside(value: object, around: object[]): FoundFault | undefined {
+  if (Array.isArray(value)) return locateInItems(value, around);
+  if (isPlainObject(value)) {
+    for (const key in value) {
+      const fault =
+        key === '__proto__' ? { steps: [], why: 'this key is refused' } : locate(Reflect.get(value, key), around);
+      if (fault !== undefined) return withStep(fault, `.${key}`);
     }
-  } else if (isPlainObject(value)) {
-    for (const key in value) yield [`.${key}`, Reflect.get(value, key)];
+    return undefined;
   }
+  if (ArrayBuffer.isView(value) ? toOwnView(value) !== notData : value instanceof DateType) return undefined;
+  // The checks for other realms throw inside, which is slow.
+  if (value instanceof ArrayBuffer) return undefined;
+  if (value instanceof Set) return locateInItems(value, around);
+  if (isMap(value)) return locateInEntries(value, around);
+  if (isSet(value)) return locateInItems(value, around);
+  if (isDate(value) || isArrayBuffer(value)) return undefined;
+  return { steps: [], why: `an instance of ${classNameOf(value)} is not data; send a plain object` };
+}
+
+function locateInItems(items: Iterable<unknown>, around: object[]): FoundFault | undefined {
+  let index = 0;
+  for (const item of items) {
+    const fault = locate(item, around);
+    if (fault !== undefined) return withStep(fault, `[${index}]`);
+    index += 1;
+  }
+  return undefined;
+}
+
+function locateInEntries(map: ReadonlyMap<unknown, unknown>, around: object[]): FoundFault | undefined {
+  for (const [key, item] of map) {
+    const inKey = locate(key, around);
+    if (inKey !== undefined) return withStep(inKey, `<key ${nameOf(key)}>`);
+    const inItem = locate(item, around);
+    if (inItem !== undefined) return withStep(inItem, `<${nameOf(key)}>`);
+  }
+  return undefined;
+}
+
+function withStep(fault: FoundFault, step: string): FoundFault {
+  fault.steps.unshift(step);
+  return fault;
+}
+
+function toFault(found: FoundFault | undefined): DataFault | undefined {
+  return found && { path: found.steps.slice(0, found.stepsMax).join('').replace(/^\./, ''), why: found.why };
 }
 
 /** A key of a `Map` as a path shows it. */

@@ -16,6 +16,15 @@ describe('core/data', () => {
     assert.deepEqual(findDataFault({ map }), { path: 'map<self>', why: 'it contains itself' });
   });
 
+  it('reads a value once to find its fault, however deep that lies', () => {
+    let reads = 0;
+    const counted = Object.defineProperty({}, 'one', { enumerable: true, get: () => (reads += 1) });
+    let deep: unknown = [counted, [[[[]]]]];
+    for (let index = 0; index < 61; index += 1) deep = [deep];
+    assert.equal(findDataFault(deep)?.path, `${'[0]'.repeat(61)}[1][0][0]`);
+    assert.equal(reads, 2, 'the fast check, and the search');
+  });
+
   it('distinguishes that from a value that is nested too deeply, and from one that is there twice', () => {
     let deep: unknown = 1;
     for (let index = 0; index < 65; index += 1) deep = [deep];
