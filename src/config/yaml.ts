@@ -13,6 +13,7 @@ import {
   type ScalarTag,
   visit,
   type YAMLError,
+  YAMLParseError,
 } from 'yaml';
 import { readField } from '../core/errors.js';
 import type { FieldPath } from './field.js';
@@ -44,11 +45,31 @@ export function* parseYaml(given: string, options: YamlOptions = {}): Generator<
   const text = repairYaml(given);
   const lines = new LineCounter();
   // The pretty errors of the parser quote the line, which may hold a secret.
-  const settings = { prettyErrors: false, stringKeys: true, logLevel: 'error' } as const;
+  const settings = { prettyErrors: false, stringKeys: true, logLevel: 'error', uniqueKeys: false } as const;
   const composer = new Composer({ ...settings, customTags: [fileTag], ...options });
   for (const tree of composer.compose(new Parser(lines.addNewLine).parse(text))) {
+    addRepeatedKeys(tree);
     yield new YamlDocument(text, tree, lines);
   }
+}
+
+/** The parser's own check compares each key with all earlier ones, which takes seconds for 10,000 keys. */
+function addRepeatedKeys(tree: Document.Parsed): void {
+  const { length } = tree.errors;
+  visit(tree, {
+    Map(_place, { items }) {
+      const seen = new Set<unknown>();
+      for (const { key } of items) {
+        if (!isScalar(key)) continue;
+        const offset = key.range?.[0] ?? 0;
+        if (seen.has(key.value)) {
+          tree.errors.push(new YAMLParseError([offset, offset + 1], 'DUPLICATE_KEY', 'Map keys must be unique'));
+        }
+        seen.add(key.value);
+      }
+    },
+  });
+  if (tree.errors.length > length) tree.errors.sort((left, right) => left.pos[0] - right.pos[0]);
 }
 
 /** One document of a file. */

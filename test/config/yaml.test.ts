@@ -10,6 +10,13 @@ function parseOne(text: string): YamlDocument {
 }
 
 describe('the reader of YAML', () => {
+  it('finds a repeated key in any map, without the slow check of the parser', () => {
+    const document = parseOne('a: 1\nb: [{ a: 1, c: 2, "c": 3 }]\na: 2');
+    assert.equal(document.tree.options.uniqueKeys, false);
+    assert.deepEqual(document.findFault(), { line: 2, column: 19, message: 'Map keys must be unique' });
+    assert.equal(parseOne('a: { a: 1 }\nb: { a: 1 }').findFault(), undefined);
+  });
+
   it('reads what another program wrote, with any line end', () => {
     const values = fc.dictionary(fc.stringMatching(/^[a-z]{1,5}$/), fc.jsonValue({ maxDepth: 2 }), { minKeys: 1 });
     fc.assert(
