@@ -6,6 +6,7 @@ import { pipeline } from 'node:stream/promises';
 import { ClusterError } from '../../core/errors.js';
 import { isNodeName } from '../../core/ids.js';
 import { type ClusterCopy, copyCluster } from './copy-cluster.js';
+import { fileMode, folderMode } from '../../io/nodejs/private-folder.js';
 
 /** Writes a backup: a data folder for each node, and `SHA256SUMS`. The folder gets its name when it is complete. Resolves with the bytes of each node. */
 export async function writeBackup(
@@ -33,8 +34,8 @@ export async function writeBackup(
         yield piece;
       }
     }
-    await mkdir(dirname(join(draft, node, file)), { recursive: true });
-    await pipeline(count, createWriteStream(join(draft, node, file), { flags: 'wx', flush: true }));
+    await mkdir(dirname(join(draft, node, file)), { recursive: true, mode: folderMode });
+    await pipeline(count, createWriteStream(join(draft, node, file), { flags: 'wx', flush: true, mode: fileMode }));
     sums.push(`${hash.digest('hex')}  ${node}/${file}\n`);
   };
   try {

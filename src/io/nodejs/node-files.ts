@@ -5,6 +5,7 @@ import { ClusterError, type ErrorCode } from '../../core/errors.js';
 import type { DiskSpace, FileEntry, Files, OpenFile } from '../storage/files.js';
 import { lockFolder } from './folder-lock.js';
 import { findSystemCode } from '../transport/transport-errors.js';
+import { fileMode, folderMode } from './private-folder.js';
 
 /** A data folder on a real disk. */
 export class NodeFiles implements Files {
@@ -16,7 +17,7 @@ export class NodeFiles implements Files {
 
   lock(): Promise<() => Promise<void>> {
     return attempt(this.#root, async () => {
-      await mkdir(this.#root, { recursive: true });
+      await mkdir(this.#root, { recursive: true, mode: folderMode });
       return lockFolder(this.#root);
     });
   }
@@ -37,12 +38,12 @@ export class NodeFiles implements Files {
 
   open(path: string, mode: 'read' | 'write' | 'create'): Promise<OpenFile> {
     const place = this.#path(path);
-    return attempt(place, async () => new NodeFile(place, await open(place, flagsOf[mode])));
+    return attempt(place, async () => new NodeFile(place, await open(place, flagsOf[mode], fileMode)));
   }
 
   makeFolder(path: string): Promise<void> {
     const place = this.#path(path);
-    return attempt(place, async () => void (await mkdir(place, { recursive: true })));
+    return attempt(place, async () => void (await mkdir(place, { recursive: true, mode: folderMode })));
   }
 
   rename(from: string, to: string): Promise<void> {

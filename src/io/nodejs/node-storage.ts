@@ -4,9 +4,10 @@ import { crc32 } from 'node:zlib';
 import { type DataFolder, type DataFolderParts, openDataFolder } from '../storage/data-folder.js';
 import { NodeFiles } from './node-files.js';
 import { NodeSecrets } from './node-secrets.js';
+import { makePrivate } from './private-folder.js';
 
 /** Opens a data folder on this machine. Loaded only by nodes that have one. */
-export function openFolderAt(
+export async function openFolderAt(
   path: string,
   parts: Pick<DataFolderParts, 'clock' | 'logger' | 'metrics' | 'nodeName'>,
 ): Promise<DataFolder> {
@@ -15,5 +16,8 @@ export function openFolderAt(
       path,
     });
   }
-  return openDataFolder({ ...parts, files: new NodeFiles(path), secrets: new NodeSecrets(), checksum: crc32 });
+  const files = new NodeFiles(path);
+  const folder = await openDataFolder({ ...parts, files, secrets: new NodeSecrets(), checksum: crc32 });
+  await makePrivate(path, parts.logger);
+  return folder;
 }

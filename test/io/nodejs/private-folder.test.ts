@@ -1,0 +1,43 @@
+import assert from 'node:assert/strict';
+import { chmodSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { silentLogger } from '../../../src/core/logger.js';
+import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
+import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
+import { openFolderAt } from '../../../src/io/nodejs/node-storage.js';
+
+describe('the rights of a data folder', () => {
+  let root = '';
+  const modeOf = (name: string): number => statSync(join(root, name)).mode & 0o777;
+  const openAndClose = async (): Promise<void> => {
+    const parts = { clock: new NodeClock(), logger: silentLogger, metrics: noMetrics };
+    await (await openFolderAt(join(root, 'data'), parts)).close();
+  };
+  const reopenWith = async (mode: number): Promise<number[]> => {
+    for (const name of ['data', 'data/logs']) chmodSync(join(root, name), mode);
+    await openAndClose();
+    return [modeOf('data'), modeOf('data/logs')];
+  };
+
+  beforeEach(async () => {
+    root = mkdtempSync(join(tmpdir(), 'scalebus-'));
+    await openAndClose();
+  });
+  afterEach(() => rmSync(root, { recursive: true }));
+
+  it('are only for the owner, in all that a node creates', () => {
+    const names = readdirSync(root, { recursive: true, encoding: 'utf8' });
+    assert.deepEqual(new Set(names.map((name) => modeOf(name))), new Set([0o700, 0o600]));
+  });
+
+  it('are taken from others in a folder of an earlier release', async () => {
+    assert.deepEqual(await reopenWith(0o755), [0o700, 0o700]);
+  });
+
+  it('stay for a group that shares the folder, and for a folder with other files', async () => {
+    assert.deepEqual(await reopenWith(0o2775), [0o770, 0o770]);
+    writeFileSync(join(root, 'data', 'notes.txt'), '');
+    assert.deepEqual(await reopenWith(0o755), [0o755, 0o700]);
+  });
+});
