@@ -3,6 +3,7 @@ import { NodeClock } from '../io/nodejs/node-clock.js';
 import { isSupervised } from '../io/transport/socket-listening.js';
 import { exitCodes } from '../host/commands/exit-code.js';
 import type { Terminal } from '../host/commands/terminal.js';
+import { escapeForTerminal } from '../core/log-text.js';
 
 /** The terminal of this process. Its signal aborts at SIGINT and SIGTERM, and at a SIGHUP that nobody else handles. */
 export function createProcessTerminal(): Terminal {
@@ -24,16 +25,18 @@ export function createProcessTerminal(): Terminal {
   process.stdout.on('error', () => process.exit(exitCodes.done));
   return {
     line: (text) => {
-      process.stdout.write(`${text}\n`);
+      // A document that goes into a file must stay as it is, because it may be applied again.
+      const isDocument = !process.stdout.isTTY && text.includes('\n');
+      process.stdout.write(`${isDocument ? text : escapeForTerminal(text)}\n`);
     },
     note: (text) => {
-      process.stderr.write(`${text}\n`);
+      process.stderr.write(`${escapeForTerminal(text)}\n`);
     },
     show: (lines) => {
       hasScreen = true;
       // Clear everything first, because a partial update leaves the ends of longer lines behind.
       update.clear();
-      update(lines.join('\n'));
+      update(escapeForTerminal(lines.join('\n')));
     },
     signal: abort.signal,
     env: process.env,

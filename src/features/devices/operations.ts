@@ -40,8 +40,9 @@ import type {
   DeviceValues,
 } from './api.js';
 import type { ProductModel } from './api/product.js';
-import { infoToLines, outcomeToText, statusToLine, toPrintable } from './commands/device-lines.js';
+import { infoToLines, outcomeToText, statusToLine } from './commands/device-lines.js';
 import { protocolOperations } from './commands/protocol-commands.js';
+import { escapeControls } from '../../core/log-text.js';
 
 /** A caller that acts for a user limits the call to the user's devices, as in the right `devices`. */
 type Scoped<Input> = Input & { readonly scope?: readonly string[] | undefined };
@@ -271,7 +272,7 @@ export const operations = [
       for await (const outcome of work.follow(commandAll, { filter: chosen, ...sent })) {
         all += 1;
         if (outcome.status === 'failed') failed += 1;
-        work.print(outcome, toPrintable(`${outcome.device}  ${outcomeToText(outcome)}`));
+        work.print(outcome, escapeControls(`${outcome.device}  ${outcomeToText(outcome)}`));
       }
       if (all === 0) throw new ClusterError('not-found', 'no device matches; see scalebus device ls');
       if (failed > 0) throw new ClusterError('remote', `the command failed for ${failed} of ${all} devices`);
@@ -369,7 +370,7 @@ export const operations = [
         const counts = Object.entries({ properties, events, commands }).map(
           ([part, own]) => `${part} ${Object.keys(own).length}`,
         );
-        return toPrintable([name, ...counts, title].join('  ').trimEnd());
+        return escapeControls([name, ...counts, title].join('  ').trimEnd());
       },
     },
   }),

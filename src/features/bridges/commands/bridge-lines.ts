@@ -1,5 +1,6 @@
 import pc from 'picocolors';
 import type { BridgeInfo, BridgeServerInfo } from '../api.js';
+import { escapeControls } from '../../../core/log-text.js';
 
 /** A bridge in a list. */
 export function bridgeToLine({ name, type, state, counters, intake }: BridgeInfo): string {
@@ -35,5 +36,5 @@ export function bridgeToLines(info: BridgeInfo): readonly string[] {
 
 /** The error may be the text of a server. */
 function serverToLine({ url, state, error }: BridgeServerInfo): string {
-  return `  ${url} ${state}${error === undefined ? '' : `: ${error.replaceAll(/\p{Cc}/gu, ' ')}`}`;
+  return `  ${url} ${state}${error === undefined ? '' : `: ${escapeControls(error)}`}`;
 }

@@ -3,6 +3,7 @@ import { toJson } from '../../../core/plain-json.js';
 import { bytesToText } from '../../../core/text.js';
 import type { DenyRule } from '../access/deny-list.js';
 import type { ShownClient, ShownRetained } from '../admin-rows.js';
+import { escapeControls } from '../../../core/log-text.js';
 
 const shownBytesMax = 80;
 
@@ -17,7 +18,7 @@ export function clientToLine({
   inFlight,
 }: ShownClient): string {
   const counts = `subscriptions ${subscriptions.length}  queued ${queued}  in flight ${inFlight}`;
-  return `${printable(clientId)}  ${connected ? `on ${node}` : 'away'}  ${persistent ? 'persistent' : 'clean'}  ${counts}`;
+  return `${escapeControls(clientId)}  ${connected ? `on ${node}` : 'away'}  ${persistent ? 'persistent' : 'clean'}  ${counts}`;
 }
 
 /** A session with its connection and subscriptions. */
@@ -25,24 +26,19 @@ export function clientToLines(client: ShownClient): readonly string[] {
   const { remote, version, connectedAt, user, subscriptions } = client;
   return [
     clientToLine(client),
-    `  connected at ${timeToText(connectedAt)} from ${remote} with MQTT ${version}${user === undefined ? '' : ` as ${printable(user)}`}`,
-    ...subscriptions.map((filter) => `  subscribed to ${printable(filter)}`),
+    `  connected at ${timeToText(connectedAt)} from ${remote} with MQTT ${version}${user === undefined ? '' : ` as ${escapeControls(user)}`}`,
+    ...subscriptions.map((filter) => `  subscribed to ${escapeControls(filter)}`),
   ];
 }
 
 /** A retained message with the start of its payload. */
 export function retainedToLine({ topic, qos, payload }: ShownRetained): string {
-  const start = `${printable(bytesToText(payload.subarray(0, shownBytesMax)))}${payload.length > shownBytesMax ? '…' : ''}`;
-  return `${printable(topic)}  QoS ${qos}  ${payload.length} B  ${start}`;
+  const start = `${escapeControls(bytesToText(payload.subarray(0, shownBytesMax)))}${payload.length > shownBytesMax ? '…' : ''}`;
+  return `${escapeControls(topic)}  QoS ${qos}  ${payload.length} B  ${start}`;
 }
 
 /** An entry of the deny list. */
 export function denyRuleToLine({ by, value, untilMs, reason }: DenyRule): string {
   const end = untilMs === undefined ? '' : ` until ${timeToText(untilMs)}`;
   return `${by} ${toJson(value)}${end}${reason === undefined ? '' : `: ${reason}`}`;
-}
-
-/** Texts of clients must not control the terminal. */
-function printable(text: string): string {
-  return text.replaceAll(/\p{Cc}/gu, (character) => `\\x${character.charCodeAt(0).toString(16).padStart(2, '0')}`);
 }

@@ -2,6 +2,7 @@ import pc from 'picocolors';
 import { toJson } from '../../../core/plain-json.js';
 import { timeToText } from '../../../core/date-text.js';
 import type { DeviceCommandOutcome, DeviceInfo, DeviceLogEntry, DeviceStatus, DeviceValues } from '../api.js';
+import { escapeControls } from '../../../core/log-text.js';
 
 const colours = { online: pc.green, offline: pc.red, silent: pc.yellow, unknown: pc.dim };
 
@@ -20,7 +21,7 @@ export function statusToLine(status: DeviceStatus & Partial<DeviceInfo>, width =
     ...Object.entries(labels).map((label) => label.join('=')),
     ...(disabled === true ? ['disabled'] : []),
   ];
-  return `${pc.cyan(toPrintable(device).padEnd(width))}  ${colours[state](state.padEnd(7))}  ${toPrintable(words.join('  '))}`.trimEnd();
+  return `${pc.cyan(escapeControls(device).padEnd(width))}  ${colours[state](state.padEnd(7))}  ${escapeControls(words.join('  '))}`.trimEnd();
 }
 
 /** Everything about one device. */
@@ -41,7 +42,7 @@ export function infoToLines(
     ...kept.map(({ id, name, untilMs }) => `kept      ${name} as ${id} until ${timeToText(untilMs)}`),
     ...log.map(({ timeMs, node, kind, text }) => `log       ${timeToText(timeMs)} ${node} ${kind}: ${text}`),
   ];
-  return [statusToLine(info), ...lines.map(toPrintable)];
+  return [statusToLine(info), ...lines.map(escapeControls)];
 }
 
 /** How a command ended. */
@@ -49,9 +50,4 @@ export function outcomeToText(outcome: DeviceCommandOutcome): string {
   if (outcome.status === 'failed') return `${outcome.reason}: ${outcome.message}`;
   if (outcome.status === 'kept') return `kept as ${outcome.id}`;
   return outcome.status === 'sent' ? 'sent' : toJson(outcome.output ?? null);
-}
-
-/** Devices choose their own texts, which must not control the terminal. */
-export function toPrintable(text: string): string {
-  return text.replaceAll(/\p{Cc}/gu, '?');
 }

@@ -5,6 +5,7 @@ import { timeToText } from '../../../core/date-text.js';
 import type { RuleInfo, RuleRow } from '../cluster/rule-answers.js';
 import { valueToText } from '../cluster/value-text.js';
 import type { RuleKeyInfo } from '../api/rule-state.js';
+import { escapeControls } from '../../../core/log-text.js';
 
 const outcomes = ['filtered', 'throttled', 'held', 'late', 'failed', 'out'];
 
@@ -23,10 +24,10 @@ export function rowToLines({ name, nodes, pausedOn, counters, lastError, hint }:
   const lines = [`${pc.cyan(name)} on ${nodes.join(', ')}${paused}: ${countersToText(counters)}`];
   if (lastError !== undefined) {
     lines.push(
-      `  last failure at ${timeToText(lastError.timeMs)} on ${lastError.node}: ${printable(lastError.message)}`,
+      `  last failure at ${timeToText(lastError.timeMs)} on ${lastError.node}: ${escapeControls(lastError.message)}`,
     );
   }
-  if (lastError?.event !== undefined) lines.push(`  its event: ${printable(lastError.event)}`);
+  if (lastError?.event !== undefined) lines.push(`  its event: ${escapeControls(lastError.event)}`);
   return hint === undefined ? lines : [...lines, pc.yellow(`  hint: ${hint}`)];
 }
 
@@ -49,14 +50,14 @@ export function stateToLines({ timers, windows, alarm, previous, published, pend
     ...windows.map((window) => `window: ${toJson(window)}`),
     ...values.map(([name, value]) => `${name}: ${valueToText(value)}`),
     `outputs that wait: ${pending}`,
-  ].map((line) => printable(line));
+  ].map((line) => escapeControls(line));
 }
 
 /** One entry of a trial or a tap. */
 export function activityToLine(activity: RuleActivity): string {
   const head = [timeToText(activity.atMs).slice(11, 23), activity.node].filter(Boolean).join(' ');
   const why = 'why' in activity ? ` (${activity.why})` : '';
-  return `${pc.dim(head)} ${printable(describe(activity) + why)}`;
+  return `${pc.dim(head)} ${escapeControls(describe(activity) + why)}`;
 }
 
 function describe(activity: RuleActivity): string {
@@ -83,12 +84,4 @@ function boxToLines(box: FlowBox): string[] {
 
 function listToLines(kind: string, steps: readonly FlowBox[] = []): string[] {
   return steps.length === 0 ? [] : boxToLines({ id: kind, kind, text: '', line: 0, steps });
-}
-
-/** The text of a device must not control the terminal. */
-function printable(text: string): string {
-  return text.replaceAll(
-    /[\p{Cc}\p{Bidi_Control}]/gu,
-    (mark) => `\\u${(mark.codePointAt(0) ?? 0).toString(16).padStart(4, '0')}`,
-  );
 }

@@ -18,6 +18,7 @@ import { copyRegistry } from '../client/copy-registry.js';
 import type { Voters } from '../node-registry.js';
 import { changeVoters, showVoters } from './change-voters.js';
 import { runLocked } from './run-locked.js';
+import { escapeControls } from '../../../core/log-text.js';
 
 /** A registry by the address of a node that knows its voters, or by a file that names another server. */
 export type RegistryPlace = { readonly address: string } | { readonly file: string };
@@ -248,8 +249,7 @@ function withoutLastSlash(path: string): string {
 
 /** Control characters in a value must not reach the terminal. */
 function entryToLine({ path, value, revision, session }: RegistryEntry): string {
-  const shown =
-    value.slice(0, shownCharacters).replaceAll(/\p{Cc}/gu, ' ') + (value.length > shownCharacters ? '…' : '');
+  const shown = escapeControls(value.slice(0, shownCharacters)) + (value.length > shownCharacters ? '…' : '');
   return `${path} = ${shown}  (revision ${revision}${session === undefined ? '' : ', ephemeral'})`;
 }
 
