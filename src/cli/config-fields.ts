@@ -66,6 +66,12 @@ export const commandFields = fields({
     variable: 'SCALEBUS_HTTP_ORIGINS',
     about: 'another site whose pages may use scalebus/browser',
   }),
+  /** Addresses or ranges of proxies whose header `X-Forwarded-For` names the client. */
+  httpTrustedProxies: list(text(), {
+    flag: '--http-trusted-proxy <RANGE>',
+    variable: 'SCALEBUS_HTTP_TRUSTED_PROXIES',
+    about: 'a proxy whose X-Forwarded-For names the client',
+  }),
   /** The certificate for HTTPS. It is read again when it changes. */
   httpCert: pem({
     flag: '--http-cert <FILE>',

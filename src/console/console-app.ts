@@ -16,7 +16,15 @@ import { sessionAnswers } from './access/session-answers.js';
 import { describeServices } from './clients/service-paths.js';
 import type { ConsoleNode } from './console-node.js';
 import { errorToAnswer, jsonAnswer, refusal, textAnswer } from './error-answer.js';
-import { type Answer, type ConsoleRequest, type LiveAnswer, type PlainAnswer, readHeader } from './http-message.js';
+import {
+  type Answer,
+  bodyBytesMax,
+  type ConsoleRequest,
+  type LiveAnswer,
+  type PendingBody,
+  type PlainAnswer,
+  readHeader,
+} from './http-message.js';
 import { pageAnswer, type PageFile } from './page-answer.js';
 import { findRoute, type FoundRoute, type Route } from './route.js';
 import { readBody, readJson, readQuery } from './read-input.js';
@@ -41,6 +49,8 @@ export interface ConsoleParts extends GuardParts {
 
 /** What every address takes that asks another node. */
 const everyQuery = { timeoutMs: duration({ most: waitMaxMs }) };
+/** Largest body of a client that has not logged in. */
+const loginBytesMax = 16 * 1024;
 /** Between two checks that the viewer of live data is still logged in. */
 const recheckMs = 10_000;
 /** One account must not take all places for live data. */
@@ -57,10 +67,10 @@ export class ConsoleApp {
     this.guard = new RequestGuard(parts);
   }
 
-  /** Never rejects. */
-  async answer(request: ConsoleRequest): Promise<Answer> {
+  /** Never rejects. With `pending`, the body is read from there, and only when the request needs it. */
+  async answer(request: ConsoleRequest, pending?: PendingBody): Promise<Answer> {
     const { logger, metrics } = this.#parts;
-    const answer = await this.#answer(request).catch((error: unknown) => {
+    const answer = await this.#answer(request, pending).catch((error: unknown) => {
       const failed = errorToAnswer(error);
       if (failed.status === 500 && !request.gone.cancelled) {
         logger.warn('an HTTP request failed', { path: request.path.slice(0, 200), error });
@@ -72,7 +82,7 @@ export class ConsoleApp {
     return answer;
   }
 
-  async #answer(request: ConsoleRequest): Promise<Answer> {
+  async #answer(request: ConsoleRequest, pending: PendingBody | undefined): Promise<Answer> {
     const { node, page } = this.#parts;
     const { method, path } = request;
     // Probes ask by the address of a container, and have no password.
@@ -83,10 +93,14 @@ export class ConsoleApp {
     if (refused !== undefined) return refused;
     if (path !== '/metrics' && !path.startsWith('/api/')) return pageAnswer(await page(), request);
     const withoutLogin = sessionAnswers.get(`${method} ${path}`);
-    if (withoutLogin !== undefined) return withoutLogin({ ...this.#parts, guard: this.guard }, request);
+    if (withoutLogin !== undefined) {
+      const parts = { ...this.#parts, guard: this.guard };
+      return withBody(request, pending, loginBytesMax, (whole) => withoutLogin(parts, whole));
+    }
     const caller = await this.guard.admit(request);
     if (!(caller instanceof Caller)) return caller;
-    if (path !== '/metrics') return this.#answerApi(request, caller);
+    pending?.onLogin();
+    if (path !== '/metrics') return withBody(request, pending, bodyBytesMax, (whole) => this.#answerApi(whole, caller));
     caller.require('view', 'metrics');
     return { status: 200, type: 'text/plain; version=0.0.4; charset=utf-8', body: await this.#parts.readMetrics() };
   }
@@ -184,6 +198,18 @@ export class ConsoleApp {
       },
     };
   }
+}
+
+async function withBody(
+  request: ConsoleRequest,
+  pending: PendingBody | undefined,
+  bytesMax: number,
+  answer: (whole: ConsoleRequest) => Promise<Answer>,
+): Promise<Answer> {
+  if (pending === undefined) return answer(request);
+  const body = await pending.read(bytesMax);
+  if (request.gone.cancelled) throw new ClusterError('cancelled', 'the client has gone', { ran: false });
+  return body === undefined ? refusal(413, `the body is larger than ${bytesMax} bytes`) : answer({ ...request, body });
 }
 
 function readiness(node: ConsoleNode): PlainAnswer {

@@ -4,9 +4,10 @@ import type { Logger } from '../core/logger.js';
 import type { ConsoleApp } from './console-app.js';
 import { refusal } from './error-answer.js';
 import type { ConsoleRequest, LiveAnswer, PlainAnswer } from './http-message.js';
+import { emptyBytes } from '../core/bytes.js';
+import type { ConsolePort } from './access/console-port.js';
+import { RequestBody } from './request-body.js';
 
-/** Largest body of a request. */
-const bodyBytesMax = 1024 * 1024;
 /** Bytes that may wait for a slow viewer. */
 const waitingBytesMax = 1024 * 1024;
 /** Viewers of live data at a time. */
@@ -30,9 +31,11 @@ const safety: Readonly<Record<string, string>> = {
 export class HttpListener {
   readonly #app: ConsoleApp;
   readonly #logger: Logger;
+  readonly #port: ConsolePort;
   readonly #viewers = new Set<ServerResponse>();
 
-  constructor(app: ConsoleApp, logger: Logger) {
+  constructor(app: ConsoleApp, logger: Logger, port: ConsolePort) {
+    this.#port = port;
     this.#logger = logger;
     this.#app = app;
   }
@@ -60,15 +63,14 @@ export class HttpListener {
       response.writeHead(308, { location: `./${folder}/` }).end();
       return;
     }
-    const body = await readBody(request);
-    if (body === undefined) {
-      // The rest of the body is not read, so the connection cannot be used again.
-      response.setHeader('connection', 'close');
-      writePlain(response, refusal(413, `the body is larger than ${bodyBytesMax} bytes`), false);
-      return;
-    }
+    const body = new RequestBody(request);
+    const answer = await this.#app.answer(toRequest(request, gone, this.#port.findClient(request)), {
+      read: (bytesMax) => body.read(bytesMax),
+      onLogin: () => this.#port.onLogin(request.socket),
+    });
+    body.discard();
     if (gone.cancelled) return;
-    const answer = await this.#app.answer(toRequest(request, body, gone));
+    if (!body.leavesConnectionUsable) response.setHeader('connection', 'close');
     if ('run' in answer) await this.#runLive(response, answer, gone);
     else writePlain(response, answer, request.method === 'HEAD');
   }
@@ -98,41 +100,8 @@ function findFolderWithoutSlash(request: IncomingMessage): string | undefined {
   return request.url === '/' && typeof original === 'string' ? /\/([\w.~%-]+)$/.exec(original)?.[1] : undefined;
 }
 
-/** The body that a framework has read already, as `express.json()` does. */
-function parsedBody(request: IncomingMessage): Uint8Array {
-  const body: unknown = Reflect.get(request, 'body');
-  return body instanceof Uint8Array ? body : new TextEncoder().encode(body === undefined ? '' : JSON.stringify(body));
-}
-
-/** `undefined`: it is too large. A client that goes away in the middle leaves a body that nobody will need. */
-function readBody(request: IncomingMessage): Promise<Uint8Array | undefined> {
-  if (Number(request.headers['content-length'] ?? 0) > bodyBytesMax) return Promise.resolve(undefined);
-  if (request.readableEnded) return Promise.resolve(parsedBody(request));
-  return new Promise((resolve) => {
-    const parts: Uint8Array[] = [];
-    let length = 0;
-    request.on('data', (part: Uint8Array) => {
-      length += part.length;
-      if (length <= bodyBytesMax) parts.push(part);
-      else resolve(undefined);
-    });
-    const end = (): void => resolve(length <= bodyBytesMax ? join(parts, length) : undefined);
-    request.on('end', end).on('error', end);
-  });
-}
-
-function join(parts: readonly Uint8Array[], length: number): Uint8Array {
-  const whole = new Uint8Array(length);
-  let at = 0;
-  for (const part of parts) {
-    whole.set(part, at);
-    at += part.length;
-  }
-  return whole;
-}
-
-/** The request of Node's server as the console reads it. */
-export function toRequest(request: IncomingMessage, body: Uint8Array, gone: CancelSource): ConsoleRequest {
+/** The request of Node's server as the console reads it, without its body. */
+export function toRequest(request: IncomingMessage, gone: CancelSource, from: string): ConsoleRequest {
   const { method = 'GET', url = '/', headers, socket } = request;
   const mark = url.indexOf('?');
   return {
@@ -140,9 +109,9 @@ export function toRequest(request: IncomingMessage, body: Uint8Array, gone: Canc
     path: mark < 0 ? url : url.slice(0, mark),
     query: new URLSearchParams(mark < 0 ? '' : url.slice(mark + 1)),
     headers,
-    from: socket.remoteAddress?.replace(/^::ffff:/, '') ?? 'unknown',
+    from,
     isSecure: 'encrypted' in socket,
-    body,
+    body: emptyBytes,
     gone,
   };
 }

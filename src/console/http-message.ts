@@ -17,6 +17,17 @@ export interface ConsoleRequest {
   readonly gone: CancelToken;
 }
 
+/** The body of a request, while it is not read yet. */
+export interface PendingBody {
+  /** `undefined`: it is larger. */
+  read(bytesMax: number): Promise<Uint8Array | undefined>;
+  /** The client has logged in. */
+  onLogin(): void;
+}
+
+/** Largest body of a request. */
+export const bodyBytesMax = 1024 * 1024;
+
 /** An answer with a body of known length. */
 export interface PlainAnswer {
   readonly status: number;

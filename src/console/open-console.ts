@@ -23,6 +23,8 @@ import { readPackedPage } from './packed-page.js';
 import { hostOf } from '../host/host-of.js';
 import { auditOf } from '../host/node-audit.js';
 import { watchCertificates } from '../io/tls/certificates.js';
+import { findIpRange } from '../core/ip-range.js';
+import { ConsolePort, requestMs } from './access/console-port.js';
 
 /** A console that can answer requests. */
 export interface OpenConsole {
@@ -34,8 +36,6 @@ export interface OpenConsole {
   stop(): void;
 }
 
-/** Time of a client to send a whole request. */
-const requestMs = 30_000;
 const connectionsMax = 1000;
 
 let page: Promise<ReadonlyMap<string, PageFile>> | undefined;
@@ -76,16 +76,33 @@ export async function openConsole(node: ClusterNode, options: ConsoleSettings): 
     readMetrics: () => readGroupMetrics(node),
     page: () => (page ??= loadPage()),
   });
-  const listener = new HttpListener(app, logger);
-  const { origins = [], socketsMax = 10_000 } = options;
-  const sockets = new SocketListener({ node, clock, logger, metrics, audit, guard: app.guard, origins, socketsMax });
+  const { origins = [], socketsMax = 10_000, trustedProxies = [] } = options;
+  const port = new ConsolePort(
+    node.parts,
+    trustedProxies.flatMap((text) => findIpRange(text) ?? []),
+  );
+  const listener = new HttpListener(app, logger, port);
+  const sockets = new SocketListener({
+    node,
+    clock,
+    logger,
+    metrics,
+    audit,
+    guard: app.guard,
+    port,
+    origins,
+    socketsMax,
+  });
   const files = new WatchedFiles(node.parts);
   return {
     app,
     listener,
     sockets,
-    createServer: async () =>
-      Object.assign(await createServer(options.tls, files), { maxConnections: connectionsMax + socketsMax }),
+    createServer: async () => {
+      const server = await createServer(options.tls, files);
+      port.watch(server, connectionsMax + socketsMax);
+      return server;
+    },
     stop: () => {
       unlisten();
       files.stop();

@@ -21,12 +21,26 @@ export function findRemoteIp(remote: string): bigint | undefined {
   return findIp(findAddress(remote)?.host.split('%')[0] ?? '');
 }
 
+/** The host of `host:port`, or the text itself if it has no port. */
+export function remoteToHost(remote: string): string {
+  return findAddress(remote)?.host ?? remote;
+}
+
+/** What limits count as one address, for `host:port` or a host. One user has a whole IPv6 /64. */
+export function remoteToSource(remote: string): string {
+  const host = remoteToHost(remote).replace(/^::ffff:(?=\d+\.)/i, '');
+  const ip = host.includes(':') ? findIp(host.split('%')[0] ?? '') : undefined;
+  if (ip === undefined) return host;
+  return `${(ip >> 64n).toString(16).padStart(16, '0').replaceAll(/.{4}/g, '$&:')}:/64`;
+}
+
 /** Says whether an address belongs to a range. */
 export function isInRange(ip: bigint | undefined, { prefix, freeBits }: IpRange): boolean {
   return ip !== undefined && ip >> freeBits === prefix;
 }
 
-function findIp(host: string): bigint | undefined {
+/** An IP address without a port as a number. */
+export function findIp(host: string): bigint | undefined {
   const octets = /^(?:::ffff:)?(\d{1,3})\.(\d{1,3})\.(\d{1,3})\.(\d{1,3})$/i.exec(host)?.slice(1).map(Number);
   if (octets === undefined) return findIpv6(host);
   return octets.some((octet) => octet > 255)

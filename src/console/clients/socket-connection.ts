@@ -30,6 +30,7 @@ export interface ConnectionParts extends Pick<SessionParts, 'node' | 'audit' | '
 /** Time for the first message, and between two pings and two checks of the login. */
 const tickMs = 10_000;
 const silentTicksMax = 3;
+const helloLengthMax = 32_768;
 /** Above it, events are dropped and streams wait. */
 const fullBytes = 1024 * 1024;
 /** Answers are never dropped. A client that does not read them is disconnected. */
@@ -60,6 +61,9 @@ export class SocketConnection {
     if (this.#phase === 'ended') return;
     this.onPong();
     try {
+      if (this.#session === undefined && text.length > helloLengthMax) {
+        throw new ClusterError('too-large', `the first message has more than ${helloLengthMax} characters`);
+      }
       const frame = new SocketFrame(text);
       if (this.#session !== undefined) this.#session.take(frame);
       else if (frame.type === 'hello' && this.#phase === 'new') {

@@ -1,7 +1,6 @@
 import { IncomingMessage, STATUS_CODES } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { type WebSocket, WebSocketServer } from 'ws';
-import { emptyBytes } from '../../core/bytes.js';
 import { CancelSource } from '../../core/cancel.js';
 import { ClusterError } from '../../core/errors.js';
 import { bytesToText } from '../../core/text.js';
@@ -10,10 +9,13 @@ import { refusal } from '../error-answer.js';
 import { toRequest } from '../http-listener.js';
 import { type ConsoleRequest, type PlainAnswer, readHeader } from '../http-message.js';
 import { type ConnectionParts, SocketConnection } from './socket-connection.js';
+import { type Stranger, StrangerLimit } from '../../io/transport/stranger-limit.js';
+import type { ConsolePort } from '../access/console-port.js';
 
 /** What the listener is made from. */
 export interface SocketParts extends Omit<ConnectionParts, 'dropped'> {
   readonly metrics: Metrics;
+  readonly port: Pick<ConsolePort, 'findClient'>;
   /** Other sites whose pages may connect. */
   readonly origins: readonly string[];
   readonly socketsMax: number;
@@ -21,14 +23,12 @@ export interface SocketParts extends Omit<ConnectionParts, 'dropped'> {
 
 /** Connections that have not logged in yet. */
 const strangersMax = 500;
-const strangersPerAddressMax = 100;
 
 /** Accepts the WebSocket clients of `/api/socket`. */
 export class SocketListener {
   readonly #parts: SocketParts & ConnectionParts;
   readonly #open = new Set<SocketConnection>();
-  /** With the address of each. */
-  readonly #strangers = new Map<SocketConnection, string>();
+  readonly #strangers: StrangerLimit;
   readonly #gauge: Gauge;
   /** One message for each turn of the event loop, so that a fast client does not hold up the others. */
   readonly #server = new WebSocketServer({
@@ -44,18 +44,23 @@ export class SocketListener {
       ...parts,
       dropped: metrics.counter('scalebus_http_socket_dropped_total', 'Events that slow WebSocket clients have missed'),
     };
+    this.#strangers = new StrangerLimit(parts, { port: 'console', connectionsMax: strangersMax });
     this.#gauge = metrics.gauge('scalebus_http_sockets', 'Connected WebSocket clients');
   }
 
   upgrade(message: IncomingMessage, socket: Duplex, head: Uint8Array): void {
-    const request = toRequest(message, emptyBytes, new CancelSource());
-    const refused = this.#findRefusal(request);
-    if (refused === undefined) {
+    const request = toRequest(message, new CancelSource(), this.#parts.port.findClient(message));
+    const found = this.#findRefusal(request);
+    const stranger = found === undefined ? this.#enter(message, request.from) : undefined;
+    if (stranger !== undefined) {
+      if (socket.destroyed) stranger.leave();
+      socket.once('close', () => stranger.leave());
       // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- ws only gives these bytes back to the socket
       const rest = head as Parameters<WebSocketServer['handleUpgrade']>[2];
-      this.#server.handleUpgrade(message, socket, rest, (client) => this.#accept(client, request));
+      this.#server.handleUpgrade(message, socket, rest, (client) => this.#accept(client, request, stranger));
       return;
     }
+    const refused = found ?? refusal(503, 'too many WebSocket clients');
     socket.write(
       `HTTP/1.1 ${refused.status} ${STATUS_CODES[refused.status]}\r\nconnection: close\r\ncontent-type: ${refused.type}\r\n\r\n`,
     );
@@ -67,16 +72,16 @@ export class SocketListener {
     for (const connection of this.#open) connection.end(new ClusterError('stopped', 'the node stops'));
   }
 
+  #enter({ socket }: IncomingMessage, remote: string): Stranger | undefined {
+    if (this.#open.size >= this.#parts.socketsMax && !this.#strangers.makeRoom(remote)) return undefined;
+    const before = socket.bytesRead;
+    return this.#strangers.enter({ remote, drop: () => socket.destroy(), countBytes: () => socket.bytesRead - before });
+  }
+
   #findRefusal(request: ConsoleRequest): PlainAnswer | undefined {
-    const { guard, origins, socketsMax, logger } = this.#parts;
+    const { guard, origins, logger } = this.#parts;
     // A framework does not remove the folder of the console from an upgrade.
     if (!request.path.endsWith('/api/socket')) return refusal(404, 'WebSocket clients connect to /api/socket');
-    if (this.#open.size >= socketsMax || this.#strangers.size >= strangersMax) {
-      return refusal(503, 'too many WebSocket clients');
-    }
-    if ([...this.#strangers.values()].filter((from) => from === request.from).length >= strangersPerAddressMax) {
-      return refusal(503, 'too many WebSocket clients of this address have not logged in yet');
-    }
     const origin = readHeader(request, 'origin');
     const headers = origins.includes(origin ?? '')
       ? { ...request.headers, origin: undefined, 'sec-fetch-site': undefined }
@@ -92,18 +97,14 @@ export class SocketListener {
     return refused;
   }
 
-  #accept(client: WebSocket, request: ConsoleRequest): void {
-    const connection: SocketConnection = new SocketConnection(this.#parts, client, request, () =>
-      this.#strangers.delete(connection),
-    );
-    this.#strangers.set(connection, request.from);
+  #accept(client: WebSocket, request: ConsoleRequest, stranger: Stranger): void {
+    const connection = new SocketConnection(this.#parts, client, request, () => stranger.leave());
     this.#gauge.set(this.#open.add(connection).size);
     client.on('message', (data: Uint8Array) => connection.onMessage(bytesToText(data)));
     client.on('pong', () => connection.onPong());
     client.on('error', (error) => connection.end(ClusterError.from(error, 'protocol')));
     client.on('close', () => {
       connection.onClosed();
-      this.#strangers.delete(connection);
       this.#open.delete(connection);
       this.#gauge.set(this.#open.size);
     });

@@ -1,0 +1,86 @@
+import type { IncomingMessage, Server } from 'node:http';
+import type { Socket } from 'node:net';
+import { isLoopbackHost } from '../../core/address.js';
+import { findIp, type IpRange, isInRange, remoteToHost } from '../../core/ip-range.js';
+import { type Stranger, StrangerLimit, type StrangerParts } from '../../io/transport/stranger-limit.js';
+
+/** Time of a client to send a whole request. */
+export const requestMs = 30_000;
+
+/** The connections of a console: where each comes from, and the limits of those that have not logged in. */
+export class ConsolePort {
+  readonly #strangers: StrangerLimit;
+  readonly #proxies: readonly IpRange[];
+  readonly #places = new Map<object, Stranger | undefined>();
+
+  /** `proxies` may name the client in `X-Forwarded-For`. */
+  constructor(parts: StrangerParts, proxies: readonly IpRange[]) {
+    this.#strangers = new StrangerLimit(parts, { port: 'console', timeoutMs: requestMs });
+    this.#proxies = proxies;
+  }
+
+  /** Limits the connections of the console's own server. */
+  watch(server: Server, connectionsMax: number): void {
+    let open = 0;
+    server.on('connection', (socket: Socket) => {
+      if (open >= connectionsMax && !this.#strangers.makeRoom(hostOf(socket))) return void socket.destroy();
+      open += 1;
+      this.#enter(socket);
+      socket.once('close', () => {
+        open -= 1;
+        this.onLogin(socket);
+      });
+      return undefined;
+    });
+    server.on('request', (request, response) => {
+      const socket = below(request.socket);
+      // Probes and proxies ask without a login on one connection for hours, so each answered request begins a new time.
+      response.once('finish', () => {
+        if (this.#places.has(socket)) this.#enter(socket);
+      });
+    });
+    // WebSocket clients log in later, and have a limit of their own.
+    server.on('upgrade', (request) => this.onLogin(request.socket));
+  }
+
+  /** The connection is no stranger any more. */
+  onLogin(socket: Socket): void {
+    this.#places.get(below(socket))?.leave();
+    this.#places.delete(below(socket));
+  }
+
+  /** The address of the client. Each proxy adds the address that it sees at the end, so only the end of the header can be believed. */
+  findClient({ socket, headers }: IncomingMessage): string {
+    const peer = hostOf(socket);
+    if (this.#proxies.length === 0) return peer;
+    const hops = String(headers['x-forwarded-for'] ?? '').split(',');
+    let client = peer;
+    while (this.#proxies.some((range) => isInRange(findIp(client), range))) {
+      const hop = remoteToHost(hops.pop()?.trim() ?? '').replace(/^::ffff:/, '');
+      // The loopback address of another machine must not get the rights of this one.
+      if (findIp(hop) === undefined || (isLoopbackHost(hop) && !isLoopbackHost(peer))) break;
+      client = hop;
+    }
+    return client;
+  }
+
+  #enter(socket: Socket): void {
+    const before = socket.bytesRead;
+    this.#places.get(socket)?.leave();
+    const countBytes = (): number => socket.bytesRead - before;
+    this.#places.set(
+      socket,
+      this.#strangers.enter({ remote: hostOf(socket), drop: () => socket.destroy(), countBytes }),
+    );
+  }
+}
+
+function hostOf({ remoteAddress }: Socket): string {
+  return remoteAddress?.replace(/^::ffff:/, '') ?? 'unknown';
+}
+
+/** A request of HTTPS names the TLS socket, but the server has accepted the TCP socket below it. */
+function below(socket: Socket & { readonly _parent?: Socket | null }): Socket {
+  const { _parent: parent } = socket;
+  return parent ?? socket;
+}

@@ -1,0 +1,64 @@
+import type { IncomingMessage } from 'node:http';
+import { ByteWriter, emptyBytes } from '../core/bytes.js';
+import { bodyBytesMax } from './http-message.js';
+
+/** The body of one request. It lies in one buffer, however small its pieces are. */
+export class RequestBody {
+  readonly #request: IncomingMessage;
+  #bytesMax = bodyBytesMax;
+  #writer: ByteWriter | undefined;
+  #whole: Promise<Uint8Array | undefined> | undefined;
+
+  constructor(request: IncomingMessage) {
+    this.#request = request;
+    // Node keeps an object for each chunk that nobody reads, which costs far more than the bytes while a slow login is checked.
+    if (request.headers['transfer-encoding'] !== undefined) this.#whole = this.#collect();
+  }
+
+  /** The connection can take another request: the rest of this body has come, or is short and will be skipped. */
+  get leavesConnectionUsable(): boolean {
+    const { complete, headers } = this.#request;
+    return complete || (headers['transfer-encoding'] === undefined && this.#announcedBytes <= bodyBytesMax);
+  }
+
+  /** `undefined`: it is larger. A client that goes away in the middle leaves a body that nobody will need. */
+  async read(bytesMax: number): Promise<Uint8Array | undefined> {
+    this.#bytesMax = Math.min(this.#bytesMax, bytesMax);
+    if (Math.max(this.#announcedBytes, this.#writer?.length ?? 0) > bytesMax) return undefined;
+    const body = await (this.#whole ??= this.#collect());
+    return body !== undefined && body.length <= bytesMax ? body : undefined;
+  }
+
+  /** Keeps no further bytes. */
+  discard(): void {
+    this.#bytesMax = 0;
+    this.#writer = undefined;
+  }
+
+  get #announcedBytes(): number {
+    return Number(this.#request.headers['content-length'] ?? 0);
+  }
+
+  #collect(): Promise<Uint8Array | undefined> {
+    const request = this.#request;
+    if (request.readableEnded) return Promise.resolve(parsedBody(request));
+    if (request.destroyed) return Promise.resolve(undefined);
+    return new Promise((resolve) => {
+      request.on('data', (part: Uint8Array) => {
+        if ((this.#writer?.length ?? 0) + part.length <= this.#bytesMax) {
+          (this.#writer ??= new ByteWriter(part.length)).bytes(part);
+        } else {
+          this.discard();
+          resolve(undefined);
+        }
+      });
+      request.on('end', () => resolve(this.#writer?.view() ?? emptyBytes)).on('error', () => resolve(undefined));
+    });
+  }
+}
+
+/** The body that a framework has read already, as `express.json()` does. */
+function parsedBody(request: IncomingMessage): Uint8Array {
+  const body: unknown = Reflect.get(request, 'body');
+  return body instanceof Uint8Array ? body : new TextEncoder().encode(body === undefined ? '' : JSON.stringify(body));
+}

@@ -1,0 +1,210 @@
+import { after, type CancelTimer, type Clock } from '../../core/clock.js';
+import { FaultLog } from '../../core/fault-log.js';
+import { remoteToSource } from '../../core/ip-range.js';
+import type { Logger } from '../../core/logger.js';
+import { every } from '../../core/time/every.js';
+import { whenOverdue } from '../../core/time/when-overdue.js';
+import type { Metrics } from '../metrics/api.js';
+import { noMetrics } from '../metrics/no-metrics.js';
+
+/** What a `StrangerLimit` needs. */
+export interface StrangerParts {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly metrics?: Metrics | undefined;
+}
+
+/** The limits of one port. */
+export interface StrangerOptions {
+  /** The kind of port, for logs and metrics. */
+  readonly port: 'cluster' | 'console' | 'mqtt' | 'devices';
+  /** Connections without a login. @defaultValue no limit: the owner calls `makeRoom` when its port is full */
+  readonly connectionsMax?: number;
+  /** Time until the login. @defaultValue none: the owner has a timer of its own */
+  readonly timeoutMs?: number;
+  /** The largest message that the port allows before a login, if that may be more than a few MiB. */
+  readonly messageBytesMax?: number;
+}
+
+/** Why a connection is closed before its login. */
+export type StrangerEnd = 'full' | 'bytes' | 'late';
+
+/** A connection that has not logged in. */
+export interface Stranger {
+  /** Counts bytes that came. */
+  hear(bytes: number): void;
+  /** It has logged in, or has ended. Idempotent. */
+  leave(): void;
+}
+
+/** A new connection. */
+export interface Newcomer {
+  readonly remote: string;
+  /** Closes it at once. */
+  readonly drop: (why: StrangerEnd) => void;
+  /** All bytes so far, for a connection that TLS, HTTP or WebSocket reads first. It is asked ten times a second. */
+  readonly countBytes?: (() => number) | undefined;
+}
+
+/** Bytes that are enough for a usual login. Only what a stranger sends beyond them counts against `extraBytesMax`. */
+const ownBytes = 4096;
+const extraBytesMax = 16 * 1024 * 1024;
+const countEveryMs = 100;
+
+interface Entry {
+  readonly newcomer: Newcomer;
+  readonly source: Source;
+  bytes: number;
+  cancelTimer: CancelTimer | undefined;
+}
+
+/** The strangers of one address, the oldest first. */
+interface Source {
+  readonly name: string;
+  readonly all: Set<Entry>;
+  readonly silent: Set<Entry>;
+}
+
+/**
+ * Limits the connections of one port that have not logged in. An address may use all free places, because a whole fleet can share one. When
+ * none is free, the address with the most places gives one up, so no address can keep another one out.
+ */
+export class StrangerLimit {
+  readonly #parts: StrangerParts;
+  readonly #options: StrangerOptions;
+  readonly #log: FaultLog;
+  readonly #sources = new Map<string, Source>();
+  readonly #sourcesBySize = new Map<number, Set<Source>>();
+  /** Those above `ownBytes`. */
+  readonly #large = new Set<Entry>();
+  readonly #counted = new Set<Entry>();
+  #largestSize = 0;
+  #size = 0;
+  #extraBytes = 0;
+  #cancelCounting: CancelTimer | undefined;
+
+  constructor(parts: StrangerParts, options: StrangerOptions) {
+    this.#parts = parts;
+    this.#options = options;
+    this.#log = new FaultLog(parts.clock, parts.logger);
+  }
+
+  /** Gives a connection a place. Without one it returns `undefined`, and the caller closes the connection. */
+  enter(newcomer: Newcomer): Stranger | undefined {
+    const { clock } = this.#parts;
+    const { connectionsMax = Infinity, timeoutMs } = this.#options;
+    if (this.#size >= connectionsMax && !this.makeRoom(newcomer.remote)) return undefined;
+    const name = remoteToSource(newcomer.remote);
+    const source = this.#sources.get(name) ?? { name, all: new Set(), silent: new Set() };
+    const entry: Entry = { newcomer, source, bytes: 0, cancelTimer: undefined };
+    this.#sources.set(name, source);
+    source.all.add(entry);
+    source.silent.add(entry);
+    this.#resize(source, 1);
+    if (timeoutMs !== undefined) {
+      entry.cancelTimer = whenOverdue(clock, after(clock.now(), timeoutMs), () => this.#drop(entry, 'late'));
+    }
+    if (newcomer.countBytes !== undefined) {
+      this.#counted.add(entry);
+      this.#cancelCounting ??= every(clock, countEveryMs, () => this.#countAll());
+    }
+    return { hear: (bytes) => this.#hear(entry, entry.bytes + bytes), leave: () => void this.#remove(entry) };
+  }
+
+  /** Closes one stranger for a connection from `remote`. Returns false if all have as good a claim: then the new one has to go. */
+  makeRoom(remote: string): boolean {
+    const name = remoteToSource(remote);
+    const own = this.#sources.get(name);
+    const [largest] =
+      (own?.all.size ?? 0) < this.#largestSize ? (this.#sourcesBySize.get(this.#largestSize) ?? []) : [own];
+    // Logins of one address do not push each other out, or none would finish when a fleet connects at once.
+    const [oldest] = largest === own ? [] : (largest?.all ?? []);
+    const found = (largest && this.#findSilent(largest)) ?? oldest;
+    if (found === undefined) this.#report(name, 'full');
+    else this.#drop(found, 'full');
+    return found !== undefined;
+  }
+
+  /** Says whether another address has many times more strangers than this one. */
+  isOutnumbered(remote: string): boolean {
+    return 16 * (this.#sources.get(remoteToSource(remote))?.all.size ?? 0) < this.#largestSize;
+  }
+
+  #findSilent({ silent }: Source): Entry | undefined {
+    for (const entry of silent) {
+      if ((entry.newcomer.countBytes?.() ?? 0) === 0) return entry;
+      silent.delete(entry);
+    }
+    return undefined;
+  }
+
+  #countAll(): void {
+    for (const entry of this.#counted) this.#hear(entry, entry.newcomer.countBytes?.() ?? 0);
+  }
+
+  #hear(entry: Entry, total: number): void {
+    if (total <= entry.bytes || !entry.source.all.has(entry)) return;
+    entry.source.silent.delete(entry);
+    this.#extraBytes += extraOf(total) - extraOf(entry.bytes);
+    entry.bytes = total;
+    if (total <= ownBytes) return;
+    this.#large.add(entry);
+    const bytesMax = Math.max(extraBytesMax, 2 * (this.#options.messageBytesMax ?? 0));
+    for (const oldest of this.#large) {
+      if (this.#extraBytes <= bytesMax) return;
+      this.#drop(oldest, 'bytes');
+    }
+  }
+
+  #drop(entry: Entry, why: StrangerEnd): void {
+    if (!this.#remove(entry)) return;
+    this.#report(entry.source.name, why);
+    entry.newcomer.drop(why);
+  }
+
+  #remove(entry: Entry): boolean {
+    const { source } = entry;
+    if (!source.all.delete(entry)) return false;
+    source.silent.delete(entry);
+    this.#resize(source, -1);
+    if (source.all.size === 0) this.#sources.delete(source.name);
+    this.#large.delete(entry);
+    this.#extraBytes -= extraOf(entry.bytes);
+    entry.cancelTimer?.();
+    if (this.#counted.delete(entry) && this.#counted.size === 0) {
+      this.#cancelCounting?.();
+      this.#cancelCounting = undefined;
+    }
+    return true;
+  }
+
+  /** A size changes by one, so the largest is known without a search. */
+  #resize(source: Source, change: 1 | -1): void {
+    const bySize = this.#sourcesBySize;
+    const { size } = source.all;
+    const before = bySize.get(size - change);
+    if (before?.delete(source) === true && before.size === 0) bySize.delete(size - change);
+    if (size > 0) bySize.set(size, (bySize.get(size) ?? new Set<Source>()).add(source));
+    if (size > this.#largestSize || !bySize.has(this.#largestSize)) this.#largestSize = size;
+    this.#size += change;
+  }
+
+  #report(address: string, reason: StrangerEnd): void {
+    const { port } = this.#options;
+    const { metrics = noMetrics } = this.#parts;
+    const help = 'Connections that were closed before their login, by kind of port and reason';
+    metrics.counter('scalebus_strangers_dropped_total', help, { port, reason }).add();
+    // Port scans and browsers leave connections unused, and nobody has to act on that.
+    if (reason !== 'late') this.#log.warn(texts[reason], port, { port, address });
+  }
+}
+
+function extraOf(bytes: number): number {
+  return Math.max(0, bytes - ownBytes);
+}
+
+const texts = {
+  full: 'a port is full, and closes connections that have not logged in: if you do not know the address, block it in the firewall',
+  bytes:
+    'connections that have not logged in send too much, and are closed: if you do not know the address, block it in the firewall',
+} as const;
