@@ -73,6 +73,7 @@ export const permits: readonly Permit[] = [
   { name: /^@marcbachmann\/cel-js(\/|$)/, files: /^(expression|features\/(rules|devices\/profiles))\// },
   { name: /^croner$/, files: /^features\/(jobs|rules)\// },
   { name: /^csv-parse(\/sync)?$/, files: /^features\/(devices\/commands|rules)\// },
+  { name: /^re2js$/, files: /^expression\/patterns\.ts$/ },
   { name: /^coap-packet$/, files: /^features\/devices\/network\/coap\// },
   // Simulated MQTT clients do not share their packet code with the broker.
   { name: /^mqtt-packet$/, files: /\/sim\// },

@@ -4,6 +4,7 @@ import { isThenable } from '../core/thenable.js';
 import type { RuleFunctions } from './api.js';
 import { dataFunctions, typedFunctions } from './built-in-functions.js';
 import { toData } from './plain-values.js';
+import { matchesFunction } from './parse-expression.js';
 
 /** What differs between the users of expressions. */
 export interface EnvironmentOptions {
@@ -41,6 +42,7 @@ function createBase(arithmetic: EnvironmentOptions['arithmetic'], ownNames: read
   // Rules have no == between a double and an integer, but compare a value of unknown type with both.
   const typed = typedFunctions(arithmetic === 'rules' ? 'dyn' : 'double');
   for (const [signature, run] of typed.filter(isFree)) environment.registerFunction(signature, run);
+  environment.registerFunction(...matchesFunction);
   for (const [name, run] of dataFunctions.filter(isFree)) addFunction(environment, name, run);
   for (const [sign, calculate] of Object.entries(mixedOperators)) {
     environment.registerOperator(`double ${sign} int: double`, calculate);

@@ -5,6 +5,7 @@ import { createEnvironment, firstLine } from './environment.js';
 import { collectNames, compileFast, type FastValue, isScalar } from './fast-expression.js';
 import { explainMistake, findDate, repairSpaces, runtimeHint } from './expression-mistakes.js';
 import { toData, toReadable } from './plain-values.js';
+import { parseExpression } from './parse-expression.js';
 
 /** What the expressions of one rule or bridge can use. */
 export interface ExpressionScope {
@@ -14,6 +15,8 @@ export interface ExpressionScope {
   readonly variables?: readonly string[];
   readonly functions: RuleFunctions;
   readonly clock: WallClock;
+  /** Is told what works, but should be changed. */
+  readonly warn?: ((doubt: string) => void) | undefined;
 }
 
 /**
@@ -108,7 +111,7 @@ export class ExpressionCompiler {
   }
 
   #run(text: string): RuleValue {
-    const run = this.#environment.parse(text);
+    const run = parseExpression(this.#environment, text, this.#scope.warn);
     collectNames(run.ast, this.used);
     const fast = compileFast(run.ast, (name) => this.#nameToValue(name));
     const full = this.#runInLibrary(text, run);

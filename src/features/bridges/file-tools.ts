@@ -11,9 +11,17 @@ import type { PlacedText, ReportFault, RuleFunctions } from '../../expression/ap
 import { TemplateCompiler } from '../../expression/template-compiler.js';
 
 /** The rule language and the secrets for one bridge file. `isApplied`: it is a resource, not a part of the program. */
-export function createFileTools(clock: Clock, functions: RuleFunctions, isApplied: boolean): FieldTools {
+export function createFileTools(
+  clock: Clock,
+  functions: RuleFunctions,
+  isApplied: boolean,
+  warn?: (doubt: string) => void,
+): FieldTools {
   const language = (captures: readonly string[]): Language => {
-    const expressions = new ExpressionCompiler({ captures: [...new Set(captures)], functions, clock }, throwFault);
+    const expressions = new ExpressionCompiler(
+      { captures: [...new Set(captures)], functions, clock, warn },
+      throwFault,
+    );
     const templates = new TemplateCompiler(expressions, throwFault);
     return {
       expression: (text) => must(expressions.compile(toPlaced(text)), 'an expression'),

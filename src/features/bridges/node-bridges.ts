@@ -69,7 +69,10 @@ export class NodeBridges {
     for (const [type, end] of this.#deps.ends) {
       ends.set(type, { schemes: [type], tlsSchemes: [], load: () => Promise.resolve(end) });
     }
-    const file = await readBridge(source, ends, createFileTools(node.parts.clock, functions, isApplied));
+    const { clock, logger } = node.parts;
+    const warn =
+      source.warn ?? ((doubt) => logger.warn('a bridge has a doubtful text', { bridge: source.name, doubt }));
+    const file = await readBridge(source, ends, createFileTools(clock, functions, isApplied, warn));
     const queue = queueName(file.name, 0);
     const wanted = checkDefinition(file.queue);
     const known = streams.definitionOf(queue) ?? wanted;

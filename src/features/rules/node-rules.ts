@@ -89,7 +89,11 @@ async function compileFiles(
   const faults: RuleFault[] = [];
   for (const file of files) {
     const read = decodeTextFile(await readBytes(file));
-    if (read.kind === 'text') sources.push({ file, text: read.text, readFile: (name) => readBeside(file, name) });
+    const tools = {
+      readFile: (name: string) => readBeside(file, name),
+      warn: (doubt: string) => warn?.(`${file}: ${doubt}`),
+    };
+    if (read.kind === 'text') sources.push({ file, text: read.text, ...tools });
     else faults.push({ file, line: read.line, column: read.column, expected: read.expected, found: read.found });
   }
   const compiled = compileRules(sources, node.parts.clock, {

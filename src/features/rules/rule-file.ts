@@ -74,13 +74,13 @@ export class RuleFile {
   }
 
   #readRule(document: YamlDocument, node: ParsedNode, expressions: ExpressionCompiler): CompiledRule | undefined {
-    const { file, otherFields } = this.#source;
+    const { file, otherFields, warn } = this.#source;
     const { findModel } = this.#scope;
     const report = this.#report;
     if (findModel !== undefined) new ModelCheck(findModel, document, report).check(node);
     const scope = { document, report, expressions, patterns: [], secrets: this.#source };
     const rule = new FileField(scope, { node, offset: node.range[0], name: '' });
-    return new RuleReader({ ...this.#scope, file, report }).read(rule, otherFields);
+    return new RuleReader({ ...this.#scope, file, report, warn }).read(rule, otherFields);
   }
 
   /** YAML takes the `!` of `where: ! value.on` for a tag, which would turn the condition into its opposite. */

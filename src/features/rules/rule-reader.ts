@@ -45,6 +45,7 @@ export interface RuleReaderDeps {
   readonly functions: RuleFunctions;
   /** The names of all rules so far, with their files. */
   readonly names: Map<string, string>;
+  readonly warn?: ((doubt: string) => void) | undefined;
 }
 
 /** Reads the rules of one file. */
@@ -138,10 +139,10 @@ export class RuleReader {
 
   #createScope(from: readonly PlacedText[], isTimed: boolean): Pick<FieldScope, 'expressions' | 'patterns'> {
     const patterns = from.flatMap((placed) => this.#parse(placed));
-    const { report, clock, functions } = this.#deps;
+    const { report, clock, functions, warn } = this.#deps;
     // Without a correct pattern the names are unknown. Expressions then accept every name, because more faults would only hide the first one.
     const captures = patterns.length === 0 && !isTimed ? undefined : this.#readCaptures(patterns, from);
-    return { expressions: new ExpressionCompiler({ captures, functions, clock }, report), patterns };
+    return { expressions: new ExpressionCompiler({ captures, functions, clock, warn }, report), patterns };
   }
 
   /** The names that every pattern captures. */

@@ -125,7 +125,7 @@ export class LocalResource {
   #warn(reason: string): void {
     if (this.#warnings.has(reason)) return;
     this.#warnings.add(reason);
-    this.#deps.logger.warn('a resource has a placeholder as its secret', { resource: this.#wanted.id, reason });
+    this.#deps.logger.warn('a resource has a doubtful text', { resource: this.#wanted.id, reason });
   }
 
   async #start(kind: ResourceKind): Promise<void> {

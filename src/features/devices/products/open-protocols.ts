@@ -49,13 +49,13 @@ export async function openProtocols(
 
 /** Reads the field `protocol` of a resource: names, profiles from `!file`, or profiles in place. It never reads a file of the node. */
 export function openProtocolField(
-  { fields, texts, files, source }: ResourceDocument,
+  { fields, texts, files, source, warn }: ResourceDocument,
   clock: WallClock,
 ): Promise<DeviceProtocol> {
   const typed = [texts['protocol']].flat();
   const sources = [fields['protocol']].flat().map((value, index): Source => {
     const base = Array.isArray(fields['protocol']) ? ['protocol', String(index)] : ['protocol'];
-    if (typeof value !== 'string') return readPlaced(source, base, () => toProtocol(value, typed[index]));
+    if (typeof value !== 'string') return readPlaced(source, base, () => readProtocol(warn)(value, typed[index]));
     const file = String(typed[index]);
     if (files.has(file)) return { file: `protocol ${file}`, text: value };
     if (names.includes(value) || value.startsWith(sparkplugHost)) return value;
@@ -73,18 +73,20 @@ async function open(source: Source, clock: WallClock, warn: Warn | undefined): P
     if ((readField(source, 'decode') ?? readField(source, 'text')) === undefined) {
       throw optionError('protocol', 'give a name, a path, { file, text } or a protocol', source);
     }
-    return 'decode' in source ? [source] : readDocuments(source, toProtocol, warn);
+    return 'decode' in source ? [source] : readDocuments(source, readProtocol(warn), warn);
   }
   if (source.startsWith(sparkplugHost)) return [new SparkplugProtocol(clock, source.slice(sparkplugHost.length))];
   const [create, text] = [inCode.get(source), readyProfiles.get(source)];
   if (create !== undefined) return [create(clock)];
-  if (text !== undefined) return readDocuments({ file: source, text }, toProtocol);
+  if (text !== undefined) return readDocuments({ file: source, text }, readProtocol());
   if (!/[./\\]/.test(source)) {
     throw optionError('protocol', `give ${names.join(', ')}, or the path of a profile`, source);
   }
-  return (await readResourceFiles([source], undefined)).flatMap((file) => readDocuments(file, toProtocol, warn));
+  return (await readResourceFiles([source], undefined)).flatMap((file) =>
+    readDocuments(file, readProtocol(warn), warn),
+  );
 }
 
-function toProtocol(document: unknown, typed: unknown): DeviceProtocol {
-  return new ProfileProtocol(readProfile(document, typed));
+function readProtocol(warn?: Warn): (document: unknown, typed: unknown) => DeviceProtocol {
+  return (document, typed) => new ProfileProtocol(readProfile(document, typed, warn));
 }

@@ -5,6 +5,7 @@ import { ClusterError, errorText } from '../../../core/errors.js';
 import { firstLine } from '../../../expression/environment.js';
 import { explainMistake, repairSpaces } from '../../../expression/expression-mistakes.js';
 import type { DocumentField } from '../models/document-field.js';
+import { parseExpression } from '../../../expression/parse-expression.js';
 
 /** The values of the names that an expression can use. */
 export type Scope = Record<string, unknown>;
@@ -12,13 +13,21 @@ export type Scope = Record<string, unknown>;
 /** Throws `protocol` if the payload does not have what it needs. */
 export type Expression = (scope: Scope) => unknown;
 
+/** The expressions of one profile. */
+export interface ProfileLanguage {
+  readonly environment: Environment;
+  readonly warn: ((doubt: string) => void) | undefined;
+}
+
 /** Compiles the expressions of one entry of a profile. */
 export class ProfileExpressions {
   readonly #environment: Environment;
   readonly #names: readonly string[];
+  readonly #warn: ProfileLanguage['warn'];
 
-  constructor(base: Environment, names: readonly string[], owner: DocumentField) {
-    this.#environment = base.clone();
+  constructor({ environment, warn }: ProfileLanguage, names: readonly string[], owner: DocumentField) {
+    this.#environment = environment.clone();
+    this.#warn = warn;
     this.#names = names;
     for (const name of names) {
       try {
@@ -58,7 +67,7 @@ export class ProfileExpressions {
       const { expected, found } = explainMistake(text, error, this.#names);
       throw field.error(`expected ${expected}, found ${found}`);
     }
-    const run = this.#environment.parse(text);
+    const run = parseExpression(this.#environment, text, this.#warn);
     return (scope) => {
       try {
         return toData(run(scope));

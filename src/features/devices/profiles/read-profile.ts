@@ -1,6 +1,5 @@
-import type { Environment } from '@marcbachmann/cel-js';
 import { DocumentField } from '../models/document-field.js';
-import { type Expression, ProfileExpressions } from './profile-expressions.js';
+import { type Expression, ProfileExpressions, type ProfileLanguage } from './profile-expressions.js';
 import { createEnvironment } from '../../../expression/environment.js';
 import { profileCommandFields, profileFields, topicFields } from './profile-fields.js';
 import { TopicTemplate } from './topic-template.js';
@@ -39,12 +38,12 @@ export interface Profile {
 const commandNames = ['product', 'device', 'via', 'name', 'input', 'id'];
 
 /** Checks and compiles a profile. Throws `invalid-options`. */
-export function readProfile(document: unknown, typed?: unknown): Profile {
+export function readProfile(document: unknown, typed?: unknown, warn?: ProfileLanguage['warn']): Profile {
   const root = new DocumentField(document, [], typed);
   const { product, onlineForMs, ignore = [] } = root.fields(profileFields, ['topics', 'commands', 'command']);
-  const environment = createEnvironment({ arithmetic: 'profiles' });
+  const language = { environment: createEnvironment({ arithmetic: 'profiles' }), warn };
   const fields = root.part('topics').items();
-  const topics = fields.map((field) => readTopic(field, environment, product));
+  const topics = fields.map((field) => readTopic(field, language, product));
   if (topics.length === 0) {
     throw root.part('topics').error("give a list, such as [{ topic: 'meters/{device}', report: value }]");
   }
@@ -53,7 +52,7 @@ export function readProfile(document: unknown, typed?: unknown): Profile {
     fields.flatMap((field) => field.part('reply').given ?? []).map(({ value }) => (value === 'next' ? value : 'id')),
   );
   const commands = [...root.part('commands').items(), ...root.part('command').items()].map((field) =>
-    readCommand(field, environment, known, [...replies]),
+    readCommand(field, language, known, [...replies]),
   );
   return {
     product,
@@ -67,7 +66,7 @@ export function readProfile(document: unknown, typed?: unknown): Profile {
   };
 }
 
-function readTopic(field: DocumentField, environment: Environment, product: string | undefined): TopicEntry {
+function readTopic(field: DocumentField, language: ProfileLanguage, product: string | undefined): TopicEntry {
   field.fields(topicFields);
   checkFilled(field);
   checkPartners(field);
@@ -94,7 +93,7 @@ function readTopic(field: DocumentField, environment: Environment, product: stri
     ...(has('each') ? ['item'] : []),
     ...topic.names,
   ];
-  const expressions = new ProfileExpressions(environment, names, field.part('topic'));
+  const expressions = new ProfileExpressions(language, names, field.part('topic'));
   const compile = (name: string): Expression | undefined => {
     const inner = field.part(name);
     // The device `007` is not the device `7`.
@@ -134,7 +133,7 @@ function checkPartners(field: DocumentField): void {
 
 function readCommand(
   field: DocumentField,
-  environment: Environment,
+  language: ProfileLanguage,
   known: ReadonlySet<string>,
   replies: readonly ('id' | 'next')[],
 ): CommandEntry {
@@ -145,7 +144,7 @@ function readCommand(
     throw field.part('topic').expected(`a topic without wildcards, with names from ${[...known].join(', ')}`);
   }
   const reply = field.part('reply');
-  const expressions = new ProfileExpressions(environment, commandNames, field);
+  const expressions = new ProfileExpressions(language, commandNames, field);
   return {
     topic,
     where: expressions.find(field.part('where')),

@@ -1,0 +1,78 @@
+import { RE2JS } from 're2js';
+import { BoundedMap } from '../core/collections/bounded-map.js';
+import { errorText } from '../core/errors.js';
+
+/** A pattern of `matches()`. */
+export interface Pattern {
+  test(text: string): boolean;
+  /** Why it runs in the engine of JavaScript, whose time has no limit. Not set if its time is linear. */
+  readonly whySlow?: string;
+}
+
+/** Patterns may come from messages, so there can be any number of them. */
+const patterns = new BoundedMap<string, Pattern>(256);
+
+/**
+ * Compiles a pattern with RE2, as CEL specifies. Earlier releases used JavaScript, so a pattern that it accepts keeps the meaning that it has there.
+ * Throws if neither accepts it.
+ */
+export function toPattern(source: string): Pattern {
+  const pattern = patterns.get(source) ?? compile(source);
+  patterns.set(source, pattern);
+  return pattern;
+}
+
+function compile(source: string): Pattern {
+  const native = attempt(() => new RegExp(source));
+  const translated = native instanceof RegExp ? translate(source) : { source };
+  const linear = 'source' in translated ? attempt(() => RE2JS.compile(translated.source)) : translated;
+  if (linear instanceof RE2JS) return { test: (text) => linear.test(text) };
+  if (native instanceof RegExp) return { test: (text) => native.test(text), whySlow: linear.why };
+  throw new Error(`Invalid regular expression: ${source}`);
+}
+
+interface Refusal {
+  readonly why: string;
+}
+
+function attempt<Engine>(create: () => Engine): Engine | Refusal {
+  try {
+    return create();
+  } catch (error) {
+    return { why: `RE2 rejects it (${errorText(error).replace('error parsing regexp: ', '').slice(0, 100)})` };
+  }
+}
+
+/** The white space of JavaScript, and all other characters. RE2 knows only five spaces. */
+const spaces = String.raw`\t-\r \xa0\x{1680}\x{2000}-\x{200a}\x{2028}\x{2029}\x{202f}\x{205f}\x{3000}\x{feff}`;
+const others = String.raw`\x00-\x08\x0e-\x1f\x21-\x9f\xa1-\x{167f}\x{1681}-\x{1fff}\x{200b}-\x{2027}\x{202a}-\x{202e}\x{2030}-\x{205e}\x{2060}-\x{2fff}\x{3001}-\x{fefe}\x{ff00}-\x{10ffff}`;
+const anyInLine = String.raw`[^\n\r\x{2028}\x{2029}]`;
+
+/** An escape, the start of a class, a repetition that begins with a zero, or one character. */
+const tokens = /\\(?:u[\da-fA-F]{4}|x[\da-fA-F]{2}|[^])|\[\^?\]|\[:|\{(?:\d+,)?0\d|[^]/g;
+/** Both engines accept these, with different meanings. */
+const twoMeanings = /^(?:\\[pPAzQECax\d]|\[\^?\]|\{.+|\\u[dD][89a-fA-F]..)$/;
+
+/** Writes a pattern of JavaScript for RE2. */
+function translate(source: string): { readonly source: string } | Refusal {
+  let result = '';
+  let isInClass = false;
+  for (const { 0: token, index } of source.matchAll(tokens)) {
+    const isNamedClass = isInClass && token === '[:';
+    // A class such as \s cannot end a range, so JavaScript takes the dash as a character.
+    const isOddRange = isInClass && /^\\[sS]$/.test(token) && /^-\\.[^]|^[^]\\.-[^\]]/.test(source.slice(index - 1));
+    if (isNamedClass || isOddRange || twoMeanings.test(token)) return { why: `RE2 reads ${token} in another way` };
+    result += translateToken(token, isInClass);
+    if (token === ']') isInClass = false;
+    else if (token.startsWith('[')) isInClass = true;
+  }
+  return { source: result };
+}
+
+function translateToken(token: string, isInClass: boolean): string {
+  if (token === '.' && !isInClass) return anyInLine;
+  if (/^\\u./.test(token)) return String.raw`\x{${token.slice(2)}}`;
+  if (!/^\\[sS]$/.test(token)) return token;
+  const ranges = token.endsWith('s') ? spaces : others;
+  return isInClass ? ranges : `[${ranges}]`;
+}
