@@ -1,3 +1,4 @@
+import type { BusBypass } from '../cluster/bus/bypass.js';
 import type { EventBus } from '../cluster/bus/event-bus.js';
 import type { LinkManager } from '../cluster/link/link-manager.js';
 import type { Membership } from '../cluster/membership/api.js';
@@ -12,7 +13,7 @@ export interface ClusterParts {
   readonly membership: Membership;
   readonly links: LinkManager;
   readonly rpc: RpcManager;
-  readonly bus: EventBus;
+  readonly bus: EventBus & { readonly bypass: BusBypass };
   /** Who keeps which stream. It is open from the start, so that streams are known when a program asks for one. */
   readonly streamTable: SharedTable;
   /** Who owns which keys. Open from the start too: a node that joins must know who takes part. */

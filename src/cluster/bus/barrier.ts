@@ -5,6 +5,8 @@
 export class Barrier {
   #open = 1;
   #failed = 0;
+  /** A hold failed because its event was dropped, so the same event may succeed later. */
+  hasDropped = false;
   #waiting: (() => void)[] | undefined;
 
   get isOpen(): boolean {
@@ -28,6 +30,12 @@ export class Barrier {
     const waiting = this.#waiting;
     this.#waiting = undefined;
     for (const run of waiting) run();
+  }
+
+  /** Ends one hold whose event reached no handler. */
+  drop(): void {
+    this.hasDropped = true;
+    this.settle(false);
   }
 
   /** Calls `run` once when the barrier opens; at once if it is open. */

@@ -19,7 +19,9 @@ import type {
   SubscribeOptions,
 } from './api.js';
 import { Admission } from './admission.js';
+import type { BusBypass } from './bypass.js';
 import { publishConfirmed } from './confirm.js';
+import { createBypass } from './create-bypass.js';
 import type {
   BusRequestManyOptions,
   BusRequestOptions,
@@ -65,6 +67,7 @@ import { createSubscriptionFilter } from './subscription-filter.js';
 export class BusCore implements EventBus {
   readonly delivery: LocalDelivery;
   readonly requests: BusRequests;
+  readonly bypass: BusBypass;
   /**
    * Gets the topic of each event that `publish` has taken, to count them. It is not a subscription: receipts and publishers do not notice it.
    * MUST NOT throw.
@@ -102,6 +105,15 @@ export class BusCore implements EventBus {
     const shared = { ...deps, delivery: this.delivery, outlet: this.#outlet, hooks: this.#hooks };
     this.#publisher = new Publisher({ ...shared, checkValues: options.checkValues ?? false });
     this.requests = new BusRequests(shared);
+    this.bypass = createBypass({
+      clock: deps.clock,
+      deadlines: this.#deadlines,
+      self: deps.self.name,
+      core: this,
+      publisher: this.#publisher,
+      hooks: this.#hooks,
+      checkRunning: () => (this.#stopped ? this.#refuseStopped() : undefined),
+    });
     this.#host = {
       clock: deps.clock,
       tracing: undefined,

@@ -2,6 +2,7 @@ import { after, type Clock } from '../../core/clock.js';
 import type { TimerWheel, WheelEntry } from '../../core/time/timer-wheel.js';
 import type { ConfirmLevel, ConfirmOptions, ConfirmReport } from './api.js';
 import { Barrier } from './barrier.js';
+import type { ChooseBypassed } from './bypass.js';
 import type { ConfirmOutcome, ConfirmListener, EventCopy } from './outlet.js';
 import { checkConfirmOptions } from './publish-options.js';
 import type { Publisher, Watch, Watched } from './publisher.js';
@@ -17,11 +18,11 @@ export interface ConfirmDeps {
 export async function publishConfirmed(
   publisher: Publisher,
   { clock, deadlines, self }: ConfirmDeps,
-  { topic, value }: { readonly topic: string; readonly value: unknown },
+  { topic, value, choose }: { readonly topic: string; readonly value: unknown; readonly choose?: ChooseBypassed },
   options: ConfirmOptions,
 ): Promise<ConfirmReport> {
   checkConfirmOptions(options);
-  const confirmation = new Confirmation(self, options.level ?? 'delivered');
+  const confirmation = new Confirmation(self, options.level ?? 'delivered', choose);
   const watched = publisher.publishWatched(topic, value, options, confirmation);
   confirmation.begin(watched);
   return new Promise((resolve) => {
@@ -40,6 +41,7 @@ export async function publishConfirmed(
 class Confirmation implements Watch, ConfirmListener, WheelEntry {
   readonly level: ConfirmLevel;
   readonly done: Barrier | undefined;
+  readonly choose: ChooseBypassed | undefined;
   wheelNext: WheelEntry | undefined;
   wheelPrevious: WheelEntry | undefined;
   wheelSlot = -1;
@@ -58,7 +60,8 @@ class Confirmation implements Watch, ConfirmListener, WheelEntry {
   #isOver = false;
   #onDone: ((report: ConfirmReport) => void) | undefined;
 
-  constructor(self: string, level: ConfirmLevel) {
+  constructor(self: string, level: ConfirmLevel, choose: ChooseBypassed | undefined) {
+    this.choose = choose;
     this.#self = self;
     this.level = level;
     this.done = level === 'handled' ? new Barrier() : undefined;
@@ -141,7 +144,10 @@ class Confirmation implements Watch, ConfirmListener, WheelEntry {
     }
     this.#open.push(this.#self);
     const copy = { node: this.#self, won: noGroups };
-    done.whenOpen(() => this.#settle(copy, done.failed > 0 ? 'handler-failed' : 'confirmed'));
+    done.whenOpen(() => {
+      const failure = done.hasDropped ? 'handler-dropped' : 'handler-failed';
+      this.#settle(copy, done.failed > 0 ? failure : 'confirmed');
+    });
     done.settle(true);
   }
 
@@ -156,7 +162,10 @@ class Confirmation implements Watch, ConfirmListener, WheelEntry {
   }
 
   #miss(copy: EventCopy, outcome: Exclude<ConfirmOutcome, 'confirmed'>): void {
-    (this.#missing ??= new Map()).set(copy.node, outcome === 'unsent' ? 'link-lost' : outcome);
+    // Programs were promised `handler-failed` for a full queue too.
+    const dropped = this.choose === undefined ? 'handler-failed' : 'dropped';
+    const why = outcome === 'handler-dropped' ? dropped : outcome;
+    (this.#missing ??= new Map()).set(copy.node, why === 'unsent' ? 'link-lost' : why);
     if (outcome !== 'unsent' && outcome !== 'refused' && outcome !== 'dropped') return;
     // This copy was certainly not handled, so its groups may choose another member.
     const lost = (this.#lost ??= new Set()).add(copy.node);

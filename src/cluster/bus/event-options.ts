@@ -3,6 +3,7 @@ import { headersBytesMax, headersMax, waitMaxMs } from '../../core/limits.js';
 import { checkNumber, optionError } from '../../core/option-checks.js';
 import { utf8Length } from '../../core/text.js';
 import type { PublishOptions } from './api.js';
+import { bypassHeader } from './bypass-mark.js';
 
 /** The options that every published event may have. */
 export const eventNames: readonly (keyof PublishOptions)[] = ['key', 'headers', 'ttlMs', 'exceptGroups'];
@@ -31,6 +32,14 @@ function checkHeaders(headers: Readonly<Record<string, string>> | null): void {
   if (typeof headers !== 'object' || headers === null || Array.isArray(headers)) {
     throw optionError('headers', 'give an object of texts', headers);
   }
+  if (headers[bypassHeader] !== undefined) {
+    throw optionError('headers', 'give no header that the bus uses itself', bypassHeader);
+  }
+  checkHeaderTexts(headers);
+}
+
+/** Throws `invalid-options` for a header that is no text, and `too-large` for more than a receiver accepts. */
+export function checkHeaderTexts(headers: Readonly<Record<string, string>>): void {
   let count = 0;
   let bytes = 0;
   for (const name of Object.keys(headers)) {

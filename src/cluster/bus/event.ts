@@ -1,6 +1,7 @@
 import type { MonotonicMs } from '../../core/clock.js';
 import { readCaptures, type TopicPattern } from '../../core/topic.js';
 import type { BusEvent } from './api.js';
+import { isBypassed } from './bypass-mark.js';
 
 /** No headers; shared and frozen. */
 export const noHeaders: Readonly<Record<string, string>> = Object.freeze({});
@@ -16,6 +17,7 @@ export class SharedEvent implements BusEvent {
   readonly expiresAt: MonotonicMs | undefined;
   /** A lossless subscription has reserved a place for it. */
   readonly isPromised: boolean;
+  readonly #mark: string | undefined;
 
   constructor(topic: string, value: unknown, metadata: EventMetadata) {
     this.topic = topic;
@@ -24,6 +26,12 @@ export class SharedEvent implements BusEvent {
     this.source = metadata.source;
     this.expiresAt = metadata.expiresAt;
     this.isPromised = metadata.isPromised === true;
+    this.#mark = metadata.mark;
+  }
+
+  /** True for a subscription that gets this event in another way; see `BusBypass`. */
+  isBypassing(subscription: string | undefined): boolean {
+    return this.#mark !== undefined && isBypassed(this.#mark, this.topic, subscription);
   }
 }
 
@@ -33,6 +41,8 @@ export interface EventMetadata {
   readonly source: string;
   readonly expiresAt: MonotonicMs | undefined;
   readonly isPromised?: boolean;
+  /** See `createMark`. */
+  readonly mark?: string | undefined;
 }
 
 /**

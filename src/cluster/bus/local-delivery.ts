@@ -157,7 +157,7 @@ function deliverTiers(sorted: readonly Subscriber[], event: SharedEvent, done: B
 function closeTier(tier: Barrier | undefined, done: Barrier | undefined): void {
   if (tier === undefined) return;
   done?.hold();
-  if (done !== undefined) tier.whenOpen(() => done.settle(tier.failed === 0));
+  if (done !== undefined) tier.whenOpen(() => (tier.hasDropped ? done.drop() : done.settle(tier.failed === 0)));
   tier.settle(true);
 }
 

@@ -132,8 +132,12 @@ export interface ConfirmListener {
   whenOver(run: () => void): void;
 }
 
-/** The outcome for one copy. `unsent`: the node certainly never got it. */
-export type ConfirmOutcome = 'confirmed' | 'unsent' | Exclude<ConfirmReport['missing'][number]['why'], 'deadline'>;
+/** The outcome for one copy. `unsent`: the node certainly never got it. `handler-dropped`: it got it, and one of its subscriptions did not. */
+export type ConfirmOutcome =
+  | 'confirmed'
+  | 'unsent'
+  | 'handler-dropped'
+  | Exclude<ConfirmReport['missing'][number]['why'], 'deadline'>;
 
 /** One copy of an event on one lane. */
 export interface EventCopy {

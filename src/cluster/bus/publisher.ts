@@ -6,6 +6,8 @@ import type { Random } from '../../core/random.js';
 import { normalizeTopic, parsePattern } from '../../core/topic.js';
 import { chooseCandidate, isFreeStrategy, oldNameOf, type Candidate } from './machine/group.js';
 import type { CurrentGroupStrategy, PublishOptions, Receipt } from './api.js';
+import { type ChooseBypassed, leaveOut } from './bypass.js';
+import { bypassHeader } from './bypass-mark.js';
 import { addWinner, laneToCandidate, memberToCandidate } from './candidate.js';
 import { noHeaders, SharedEvent, type EventMetadata } from './event.js';
 import type { ExplainedGroup } from './explain.js';
@@ -106,17 +108,8 @@ export class Publisher {
   publishWatched(topic: string, value: unknown, options: PublishOptions, watch: Watch): Watched {
     const draft = this.#admit(topic, value, options);
     if (draft === undefined) return nothingWatched;
-    const found = this.#delivery.find(draft.topic);
-    const route = this.#outlet?.find(found.topic);
-    const event: WideEvent = {
-      topic: found.topic,
-      broadcast: false,
-      recipients: found.match.own,
-      route,
-      options: draft.options,
-      watch,
-    };
     const evaluated = this.#evaluate(draft.value);
+    const event = this.#toWide(draft, evaluated, watch.choose, watch);
     let sent = noSend;
     const receipt = this.#publishWide(event, evaluated, (result) => {
       sent = result;
@@ -127,6 +120,22 @@ export class Publisher {
       refused: sent.refused,
       regroup: (groups, lost) => this.#sendAgain(event, evaluated, groups, lost),
     };
+  }
+
+  /** See `BusBypass.publish`. */
+  publishPast(topic: string, value: unknown, options: PublishOptions, choose: ChooseBypassed): Receipt {
+    checkHookedOptions(options);
+    const draft = this.#admit(topic, value, options);
+    if (draft === undefined) return emptyReceipt;
+    const evaluated = this.#evaluate(draft.value);
+    return this.#publishWide(this.#toWide(draft, evaluated, choose), evaluated);
+  }
+
+  /** See `BusBypass.findMember`. */
+  findMember(group: string, topic: string, key: string | undefined): string | undefined {
+    const here = this.#delivery.find(topic).match.own.groups.find(({ name }) => name === group);
+    const there = this.#outlet?.find(topic).groups.find(({ name }) => name === group);
+    return (here ?? there) && this.#chooseNode(here, there, { key: key ?? topic, except: undefined });
   }
 
   /** The groups of a topic, and who would be chosen. */
@@ -164,10 +173,14 @@ export class Publisher {
   #publishHooked(topic: string, value: unknown, options: PublishOptions): Receipt {
     const draft = this.#admit(topic, value, options);
     if (draft === undefined) return emptyReceipt;
-    const found = this.#delivery.find(draft.topic);
-    const route = this.#outlet?.find(found.topic);
-    const event = { topic: found.topic, broadcast: false, recipients: found.match.own, route, options: draft.options };
-    return this.#publishWide(event, draft.value);
+    return this.#publishWide(this.#toWide(draft, draft.value, undefined), draft.value);
+  }
+
+  #toWide(draft: Draft, value: unknown, choose: ChooseBypassed | undefined, watch?: Watch): WideEvent {
+    const { topic, match } = this.#delivery.find(draft.topic);
+    const { options, mark } =
+      choose === undefined ? { options: draft.options } : leaveOut({ ...draft, topic, value }, choose);
+    return { topic, broadcast: false, recipients: match.own, route: this.#outlet?.find(topic), options, watch, mark };
   }
 
   /** Runs the hooks. They see the topic in normal form, and may change, drop or refuse the event. */
@@ -198,21 +211,22 @@ export class Publisher {
     const sent = leaves ? this.#send(wide, evaluated, election.winners) : noSend;
     onSent?.(sent);
     const expected = recipients.receipt.local + election.chosen.length;
-    const event = expected === 0 ? undefined : new SharedEvent(wide.topic, evaluated, this.#metadataOf(options));
+    const event =
+      expected === 0 ? undefined : new SharedEvent(wide.topic, evaluated, this.#metadataOf(options, wide.mark));
     const local = event === undefined ? 0 : this.#delivery.deliver(recipients, election.chosen, event, watch?.done);
     const dropped = sent.dropped + election.dropped + expected - local;
     return { local, nodes: sent.nodes, groups: election.groups, dropped };
   }
 
   #send(wide: WideEvent, value: unknown, winners: Winners | undefined): SendResult {
-    const { route, options, watch, topic, broadcast } = wide;
+    const { route, options, watch, topic, broadcast, mark } = wide;
     if (this.#outlet === undefined) return noSend;
     return this.#outlet.send({
       route,
       topic,
       broadcast,
       value,
-      headers: options.headers ?? noHeaders,
+      headers: mark === undefined ? (options.headers ?? noHeaders) : { ...options.headers, [bypassHeader]: mark },
       key: options.key,
       ttlMs: options.ttlMs,
       winners,
@@ -328,13 +342,14 @@ export class Publisher {
     return evaluated;
   }
 
-  #metadataOf(options: PublishOptions): EventMetadata {
+  #metadataOf(options: PublishOptions, mark?: string): EventMetadata {
     if (options === noOptions) return this.#plainMetadata;
     const { ttlMs, headers } = options;
     return {
       headers: headers ?? noHeaders,
       source: this.#deps.self.name,
       expiresAt: ttlMs === undefined ? undefined : this.#expiry(ttlMs),
+      mark,
     };
   }
 
@@ -358,6 +373,7 @@ export function assertData(value: unknown): void {
 export interface Watch {
   readonly done: Barrier | undefined;
   readonly confirming: ConfirmListener;
+  readonly choose: ChooseBypassed | undefined;
 }
 
 /** The result of sending a confirmed publish. */
@@ -383,7 +399,8 @@ interface WideEvent {
   readonly recipients: Recipients;
   readonly route: Route | undefined;
   readonly options: PublishOptions;
-  readonly watch?: Watch;
+  readonly watch?: Watch | undefined;
+  readonly mark?: string | undefined;
 }
 
 interface PlainTargets {

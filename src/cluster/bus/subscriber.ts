@@ -142,6 +142,7 @@ export class Subscriber implements SubscriptionStats {
    */
   offer(event: SharedEvent, before?: Barrier, done?: Barrier): boolean {
     if (this.#stopped) return false;
+    if (event.isBypassing(this.options.id)) return true;
     this.received += 1;
     done?.hold();
     const own = this.#takesShared ? event : this.#view(event);
@@ -327,7 +328,7 @@ export class Subscriber implements SubscriptionStats {
 
   #drop(waiting: Waiting): void {
     this.#countDropped();
-    waiting.done?.settle(false);
+    waiting.done?.drop();
   }
 
   #countDropped(): void {

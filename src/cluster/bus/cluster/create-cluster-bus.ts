@@ -34,7 +34,10 @@ export interface ClusterBusDeps extends EventBusDeps {
  * left out; `stop` alone loses events like a crash.
  */
 export interface ClusterBus
-  extends EventBus, Startable, Pick<BusCore, 'onPublished' | 'followers' | 'setTracing' | 'eachSubscription'> {
+  extends
+    EventBus,
+    Startable,
+    Pick<BusCore, 'bypass' | 'onPublished' | 'followers' | 'setTracing' | 'eachSubscription'> {
   /** Lets peers choose other members of this node's groups. Resolves when no event waits for a member here, or after `timeoutMs`. */
   leaveGroups(timeoutMs: number): Promise<void>;
   /**

@@ -4,6 +4,7 @@ import { parsePattern } from '../../../core/topic.js';
 import { handledCode } from '../machine/bus-frame.js';
 import type { BusCore } from '../bus-core.js';
 import type { BusMetrics } from '../bus-metrics.js';
+import { bypassHeader } from '../bypass-mark.js';
 import { noHeaders, SharedEvent } from '../event.js';
 import { Barrier } from '../barrier.js';
 import type { ArrivedEvent } from '../lanes/in-lane.js';
@@ -59,7 +60,7 @@ export class Deliverer {
    */
   #answerPartial(done: Barrier | undefined): Barrier | number {
     this.#meter.unwanted.add();
-    done?.settle(false);
+    done?.drop();
     return done ?? handledCode.partial;
   }
 
@@ -103,8 +104,13 @@ export class Deliverer {
         return new SharedEvent(topic, value, peer.plainMetadata);
       }
       const expiresAt = head.ttlMs === undefined ? undefined : after(this.#clock.now(), head.ttlMs);
-      const headers = head.headers ?? noHeaders;
-      return new SharedEvent(topic, value, { headers, source: peer.id.name, expiresAt, isPromised });
+      const { headers = noHeaders } = head;
+      const source = peer.id.name;
+      if (headers[bypassHeader] === undefined) {
+        return new SharedEvent(topic, value, { headers, source, expiresAt, isPromised });
+      }
+      const { [bypassHeader]: mark, ...others } = headers;
+      return new SharedEvent(topic, value, { headers: others, source, expiresAt, isPromised, mark });
     } catch (error) {
       this.#meter.undecodable.add();
       const fault = ClusterError.from(error, 'invalid-value');

@@ -244,7 +244,10 @@ export class InLane {
     }
     // Another lane may replace this one before the barrier opens.
     const reports = this.#reports;
-    done.whenOpen(() => reports.settle(number, done.failed > 0 ? handledCode.failed : handledCode.done));
+    done.whenOpen(() => {
+      const failure = done.hasDropped ? handledCode.dropped : handledCode.failed;
+      reports.settle(number, done.failed > 0 ? failure : handledCode.done);
+    });
   }
 
   /** Most handlers are done within the turn, so their results travel in one item with the acknowledgement. */

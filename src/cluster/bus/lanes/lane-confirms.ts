@@ -118,5 +118,6 @@ function settle(pending: PendingConfirms, number: number, outcome: ConfirmOutcom
 
 function handledOutcome(code: number): ConfirmOutcome {
   if (code === handledCode.refused) return 'refused';
+  if (code === handledCode.dropped) return 'handler-dropped';
   return code === handledCode.done ? 'confirmed' : 'handler-failed';
 }

@@ -37,12 +37,14 @@ export const recordKind = {
 /** The result of an event, as its receiver reports it. */
 export const handledCode = {
   done: 0,
-  /** A handler threw, or the event was dropped. */
+  /** A handler threw. Older nodes also send it for `dropped`. */
   failed: 1,
   /** Nobody here is subscribed any more. No handler ran, so its groups may choose another member. */
   refused: 2,
   /** Some of its groups have no member here any more, but other subscriptions got it: it must not be sent again. */
   partial: 3,
+  /** A subscription dropped the event, or a group lost its member. Older nodes read it as `failed`. */
+  dropped: 4,
 } as const;
 
 /** Begins a frame with the wire version of its link. */

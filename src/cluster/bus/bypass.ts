@@ -1,0 +1,42 @@
+import type { BusEvent, ConfirmOptions, ConfirmReport, PublishOptions, Receipt } from './api.js';
+import { bypassHeader, createMark } from './bypass-mark.js';
+import { checkHeaderTexts } from './event-options.js';
+import type { Draft } from './hooks.js';
+
+/** The receivers that the bus leaves out. */
+export interface Bypassed {
+  readonly groups: readonly string[];
+  /** The ids of subscriptions without a group. */
+  readonly subscriptions: readonly string[];
+}
+
+/** Gets an event as the hooks have left it, with its topic in normal form, before anybody else does. */
+export type ChooseBypassed = (draft: Draft) => Bypassed;
+
+/** For a module that brings an event to some of its receivers by itself, because they must not miss it. */
+export interface BusBypass {
+  /** True if a hook may change the topic of an event. */
+  readonly mayChangeTopics: boolean;
+  /** Like `publish`, or with a `level` like `publishConfirmed`. Its report says `dropped` for a full queue, and `handler-failed` only for other failures. */
+  publish(
+    topic: string,
+    value: unknown,
+    options: ConfirmOptions,
+    choose: ChooseBypassed,
+  ): Receipt | Promise<ConfirmReport>;
+  /** The node whose member of a group would get an event now. */
+  findMember(group: string, topic: string, key: string | undefined): string | undefined;
+  /** The event as the hook `onDeliver` gives it to a subscription. Throws what the hook throws. */
+  viewOf(event: BusEvent, subscription: string): BusEvent | undefined;
+}
+
+/** The options and the mark by which an event passes the chosen receivers. Throws `too-large` if the headers have no room for the mark. */
+export function leaveOut(draft: Draft, choose: ChooseBypassed): { options: PublishOptions; mark?: string } {
+  const { groups, subscriptions } = choose(draft);
+  const given = draft.options;
+  const options = { ...given, exceptGroups: groups.concat(given.exceptGroups ?? []) };
+  if (subscriptions.length === 0) return { options };
+  const mark = createMark(draft.topic, subscriptions);
+  checkHeaderTexts({ ...given.headers, [bypassHeader]: mark });
+  return { options, mark };
+}

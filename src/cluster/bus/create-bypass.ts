@@ -1,0 +1,38 @@
+import type { Tracing } from '../../io/metrics/tracing.js';
+import type { ConfirmOptions, ConfirmReport, Receipt } from './api.js';
+import { traceSend } from './bus-spans.js';
+import type { BusBypass } from './bypass.js';
+import { type ConfirmDeps, publishConfirmed } from './confirm.js';
+import { assertAtOnce, type BusHooks } from './hooks.js';
+import type { Publisher } from './publisher.js';
+
+/** The parts of a bus that its bypass uses. */
+export interface BypassDeps extends ConfirmDeps {
+  readonly core: { readonly tracing: Tracing | undefined; readonly onPublished: ((topic: string) => void) | undefined };
+  readonly publisher: Publisher;
+  readonly hooks: BusHooks;
+  /** Throws `stopped`. */
+  readonly checkRunning: () => void;
+}
+
+/** Makes the bypass of a bus. */
+export function createBypass(deps: BypassDeps): BusBypass {
+  const { core, publisher, checkRunning } = deps;
+  const { onPublish, onDeliver } = deps.hooks;
+  return {
+    mayChangeTopics: onPublish !== undefined,
+    publish: (topic, value, options, choose) => {
+      checkRunning();
+      const send = (given: ConfirmOptions): Receipt | Promise<ConfirmReport> =>
+        options.level === undefined
+          ? publisher.publishPast(topic, value, given, choose)
+          : publishConfirmed(publisher, deps, { topic, value, choose }, given);
+      const { tracing } = core;
+      const sent = tracing ? traceSend(tracing, { operation: 'publish', topic, options }, send) : send(options);
+      core.onPublished?.(topic);
+      return sent;
+    },
+    findMember: (group, topic, key) => publisher.findMember(group, topic, key),
+    viewOf: (event, id) => (onDeliver === undefined ? event : assertAtOnce('onDeliver', onDeliver(event, id))),
+  };
+}

@@ -1,0 +1,87 @@
+import type { BusEvent, ConfirmLevel, PublishOptions } from '../../cluster/bus/api.js';
+import type { ClusterError } from '../../core/errors.js';
+
+/** Publishes events that must not be lost. A _taker_ is a stream, bridge or rule that selects their topic. It counts also while its node is away. */
+export interface Keeper {
+  /**
+   * Publishes an event on the bus, synchronously and once, and brings it to each taker. It waits for takers that are away, and keeps the order of
+   * its calls meanwhile. It never rejects.
+   */
+  keep(topic: string, value: unknown, options?: KeepOptions): Promise<KeepOutcome>;
+  /** False if it is certain that the topic has no taker, so that a plain publish does as well. */
+  isNeeded(topic: string): boolean;
+}
+
+/** Options of `keep`. */
+export interface KeepOptions extends PublishOptions {
+  /** Events with the same id and topic are stored and counted once, through any node. Different events MUST have different ids. @defaultValue a new one */
+  readonly id?: string;
+  /** What other subscribers must confirm. Only with `handled` does their failure change the outcome. @defaultValue nothing */
+  readonly level?: ConfirmLevel;
+  /** How long to wait for the takers. @defaultValue 20000 */
+  readonly timeoutMs?: number;
+}
+
+/**
+ * - `kept`: all takers have it. `reached` is 0 if nobody wanted it, and `missing` counts other subscribers that did not confirm `level`.
+ * - `retry`: the failure passes. Withhold the acknowledgement, so that the event comes again.
+ * - `refused`: the failure is final. The same event would fail again.
+ */
+export type KeepOutcome =
+  | { readonly kind: 'kept'; readonly reached: number; readonly missing: number }
+  | { readonly kind: 'retry' | 'refused'; readonly error: ClusterError };
+
+/** The keeper, as streams, bridges and rules use it. */
+export interface Takers extends Keeper {
+  /** Lists a taker in the registry, or changes what is listed. */
+  claim(taker: TakerClaim): Claim;
+  /** The taker exists on no node any more. Resolves when the registry has that, or after a few seconds; the removal then goes on. */
+  remove(kind: TakerKind, name: string): Promise<void>;
+  /** Says how this node appends to any stream. */
+  serveStreams(append: (stream: string, event: KeptEvent) => Promise<unknown>): void;
+  /** Like `keep`, for an event that nobody sends again: it waits for the takers without a limit. Throws like `publish`. */
+  keepOutput(topic: string, value: unknown, options: PublishOptions & { readonly id: string }): KeptOutput;
+}
+
+/** What became of an output. */
+export interface KeptOutput {
+  readonly reached: number;
+  /** Gives `retry` only if the node stops. */
+  readonly outcome: Promise<KeepOutcome>;
+}
+
+/** What can take events. The id of its subscription is its kind, a space and its name. */
+export type TakerKind = 'stream' | 'bridge' | 'rule';
+
+/** What all nodes know of a taker. */
+export interface Taker {
+  readonly kind: TakerKind;
+  readonly name: string;
+  readonly patterns: readonly string[];
+  /** The group of a bridge or rule. Its strategy chooses the node for each event. */
+  readonly group?: string;
+}
+
+/** A taker that runs on this node. */
+export interface TakerClaim extends Taker {
+  /** This node takes its own events, whatever the group would choose. */
+  readonly isLocalFirst?: boolean;
+  /** Resolves when the event survives this node. It fails for good with `invalid-value`, `invalid-topic` or `too-large`. A stream has none. */
+  readonly take?: (event: KeptEvent) => Promise<unknown> | undefined;
+}
+
+/** An event on its way to a taker. */
+export interface KeptEvent extends Omit<BusEvent, 'captures'> {
+  /** The same in each repetition, and unique in all clusters. */
+  readonly id: string;
+}
+
+/** See `Takers.claim`. Its methods do nothing after a later claim of the same taker. */
+export interface Claim {
+  /** Resolves when no node acknowledges without this taker, or after a few seconds without a registry. */
+  known(): Promise<void>;
+  /** The taker stops here, and still counts: it moves, or its node stops. */
+  release(): void;
+  /** A bridge or rule will not run on this node again. Resolves like `Takers.remove`. */
+  withdraw(): Promise<void>;
+}

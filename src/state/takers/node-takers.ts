@@ -1,0 +1,290 @@
+import type { ConfirmOptions, PublishOptions } from '../../cluster/bus/api.js';
+import type { ChooseBypassed } from '../../cluster/bus/bypass.js';
+import { noHeaders } from '../../cluster/bus/event.js';
+import type { Draft } from '../../cluster/bus/hooks.js';
+import type { ServiceClient } from '../../cluster/rpc/service-types.js';
+import { ClusterError } from '../../core/errors.js';
+import type { Unlisten } from '../../core/listeners.js';
+import { Pending } from '../../core/pending.js';
+import { textToBytes } from '../../core/text.js';
+import { every } from '../../core/time/every.js';
+import { sleep } from '../../core/time/waiting.js';
+import { findTopicFault } from '../../core/topic.js';
+import { concernsOf } from '../../host/concerns.js';
+import type { FeatureHost } from '../../host/feature.js';
+import { bytesToHex } from '../../io/storage/machine/log-id.js';
+import type { Registry } from '../registry/api.js';
+import { watchLostNodes } from '../registry/api/lost-nodes.js';
+import { registry } from '../registry/feature.js';
+import type { Claim, KeepOptions, KeepOutcome, KeptEvent, KeptOutput, TakerClaim, TakerKind, Takers } from './api.js';
+import { Keeping } from './keeping.js';
+import { OwnTakers } from './own-takers.js';
+import { entryToPath, type TakerEntry, takerId } from './taker-entry.js';
+import { type Delivery, TakerLine } from './taker-line.js';
+import { leaseMs, TakerList } from './taker-list.js';
+import { takersContract } from './takers-contract.js';
+
+const tickMs = 250;
+/** Ticks between two checks of a fresh list, and between two whole readings, which find keys that an operator has deleted. */
+const checkTicks = 4;
+const readTicks = 20;
+const keepMs = 20_000;
+/** Wait for another node. After it the group chooses again. */
+const takeMs = 3000;
+const unknownMaxMs = 10_000;
+
+interface Kept {
+  readonly topic: string;
+  readonly value: unknown;
+  readonly options: ConfirmOptions;
+  readonly id: string | undefined;
+  readonly untilMs: number;
+}
+
+/** The takers of the cluster as one node knows them, and its lines to them. */
+export class NodeTakers implements Takers {
+  readonly #host: FeatureHost;
+  readonly #list: TakerList;
+  readonly #own: OwnTakers;
+  readonly #lines = new Map<string, TakerLine>();
+  readonly #loaded = new Pending();
+  readonly #ends: Unlisten[] = [];
+  readonly #idPrefix: string;
+  #idCount = 0;
+  #client: ServiceClient<typeof takersContract.methods> | undefined;
+  #append: ((stream: string, event: KeptEvent) => Promise<unknown>) | undefined;
+  #freshMs = 0;
+  #clearConcern: (() => void) | undefined;
+  #isStopped = false;
+
+  constructor(host: FeatureHost) {
+    const { clock, logger, secrets } = host.environment;
+    const newSalt = (): string => bytesToHex(secrets.randomBytes(8), 0, 8);
+    const deps = { registry: (): Registry => host.api(registry), clock, logger };
+    this.#host = host;
+    this.#idPrefix = `${newSalt()}-`;
+    this.#list = new TakerList({ ...deps, changed: () => this.#changed() });
+    this.#own = new OwnTakers({
+      ...deps,
+      self: host.name,
+      list: this.#list,
+      newSalt,
+      announce: () => this.#announce(),
+    });
+  }
+
+  start(): void {
+    const { clusterParts, environment } = this.#host;
+    const { rpc } = clusterParts;
+    this.#client = rpc.client(takersContract);
+    rpc.register(
+      takersContract,
+      { take: ({ taker, event }) => this.#takeHere(taker, event), refresh: () => this.#list.read() },
+      { id: 'node' },
+    );
+    this.#freshMs = environment.clock.now();
+    let count = 0;
+    this.#ends.push(
+      every(environment.clock, tickMs, () => this.#tick((count += 1))),
+      watchLostNodes(
+        this.#host.api(registry),
+        (lost) => void (this.#own.lostNodes = lost),
+        (error) => environment.logger.warn('the takers of lost nodes are not removed', { error }),
+      ),
+    );
+    this.#tick(0);
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    for (const end of this.#ends) end();
+    for (const line of this.#lines.values()) line.end(this.#stopped());
+    this.#lines.clear();
+    this.#own.stop();
+    this.#loaded.resolve();
+  }
+
+  isNeeded(topic: string): boolean {
+    if (!this.#list.isFresh || this.#host.clusterParts.bus.bypass.mayChangeTopics) return true;
+    return (
+      this.#list.newest.size > 0 && (findTopicFault(topic) !== undefined || this.#list.find(topic).takers.length > 0)
+    );
+  }
+
+  keep(topic: string, value: unknown, { id, timeoutMs = keepMs, ...given }: KeepOptions = {}): Promise<KeepOutcome> {
+    if (!this.#list.isFresh) {
+      const text =
+        'this node does not know which streams, bridges and rules take the event: the registry does not answer';
+      return Promise.resolve({ kind: 'retry', error: new ClusterError('unavailable', text) });
+    }
+    const options = given.level === 'handled' ? { ...given, timeoutMs } : given;
+    const untilMs = this.#host.environment.clock.now() + timeoutMs;
+    const keeping = new Keeping();
+    try {
+      this.#publish({ topic, value, options, id, untilMs }, keeping);
+    } catch (error) {
+      keeping.thrown(error);
+    }
+    return keeping.outcome;
+  }
+
+  keepOutput(topic: string, value: unknown, { id, ...options }: PublishOptions & { readonly id: string }): KeptOutput {
+    const kept = { topic, value, options, id, untilMs: Infinity };
+    const keeping = new Keeping();
+    if (this.#list.isLoaded) {
+      this.#publish(kept, keeping);
+      return keeping;
+    }
+    this.#loaded.promise.then(() => this.#publish(kept, keeping)).catch((error: unknown) => keeping.thrown(error));
+    return { reached: 1, outcome: keeping.outcome };
+  }
+
+  claim(taker: TakerClaim): Claim {
+    return this.#own.claim(taker);
+  }
+
+  async remove(kind: TakerKind, name: string): Promise<void> {
+    const id = takerId({ kind, name });
+    // Most streams record nothing, and must not wait for the registry.
+    if (this.#list.isFresh && !this.#list.newest.has(id) && this.#own.find(id) === undefined) return;
+    await this.#own.end(id, true);
+  }
+
+  serveStreams(append: (stream: string, event: KeptEvent) => Promise<unknown>): void {
+    this.#append = append;
+  }
+
+  /** The bus comes first, so that the outputs of a rule do not overtake their event. */
+  #publish(kept: Kept, keeping: Keeping): void {
+    if (this.#isStopped) throw this.#stopped();
+    let deliveries: readonly (readonly [TakerEntry, Delivery])[] = [];
+    const choose: ChooseBypassed = (draft) => {
+      const found = this.#list.find(draft.topic);
+      deliveries = this.#toDeliveries(found.takers, draft, kept, keeping);
+      return found;
+    };
+    const { topic, value, options } = kept;
+    const sent = this.#host.clusterParts.bus.bypass.publish(topic, value, options, choose);
+    for (const [taker, delivery] of deliveries) {
+      keeping.expect();
+      this.#lineOf(taker).add(delivery);
+    }
+    if (!(sent instanceof Promise)) return keeping.published(sent, false);
+    sent.then(
+      (report) => keeping.published(report, options.level === 'handled'),
+      (error: unknown) => keeping.thrown(error),
+    );
+  }
+
+  #toDeliveries(takers: readonly TakerEntry[], draft: Draft, kept: Kept, { done }: Keeping): [TakerEntry, Delivery][] {
+    if (takers.length === 0) return [];
+    const { name: source, clusterParts } = this.#host;
+    const { headers = noHeaders, key, exceptGroups } = draft.options;
+    const published = { topic: draft.topic, value: draft.value, headers, source, captures: noHeaders };
+    const id = this.#createId(draft.topic, kept.id);
+    const deliveries: [TakerEntry, Delivery][] = [];
+    for (const taker of takers) {
+      if (taker.group !== undefined && exceptGroups?.includes(taker.group) === true) continue;
+      const seen = clusterParts.bus.bypass.viewOf(published, takerId(taker));
+      if (seen === undefined) continue;
+      const event = { topic: seen.topic, value: seen.value, headers: seen.headers, source: seen.source, id };
+      deliveries.push([taker, { event, key, untilMs: kept.untilMs, done }]);
+    }
+    return deliveries;
+  }
+
+  /** Bridges show the id to servers that other clusters use too, and these may have devices with the same names. */
+  #createId(topic: string, given: string | undefined): string {
+    if (given === undefined) return this.#idPrefix + (this.#idCount += 1).toString(36);
+    const salt = textToBytes(this.#list.salt ?? '');
+    return bytesToHex(this.#host.environment.secrets.hmac(salt, textToBytes(`${topic}\n${given}`)), 0, 12);
+  }
+
+  #lineOf(taker: TakerEntry): TakerLine {
+    const id = takerId(taker);
+    const known = this.#lines.get(id);
+    if (known !== undefined) return known;
+    const host = this.#host;
+    const line = new TakerLine({
+      id,
+      clock: host.environment.clock,
+      concerns: concernsOf(host),
+      remedy: `Start its node, or remove the ${taker.kind}. If it is gone for good, delete its keys at ${entryToPath({ kind: taker.kind, name: taker.name })} with scalebus registry delete.`,
+      send: (delivery) => this.#send(id, delivery),
+    });
+    this.#lines.set(id, line);
+    return line;
+  }
+
+  #send(id: string, { event, key }: Delivery): Promise<unknown> | undefined {
+    const taker = this.#list.newest.get(id);
+    if (taker === undefined) return Promise.resolve();
+    if (taker.group === undefined) return this.#append?.(taker.name, event);
+    const { name: self, clusterParts } = this.#host;
+    const own = this.#own.find(id);
+    const node = own?.isLocalFirst === true ? self : clusterParts.bus.bypass.findMember(taker.group, event.topic, key);
+    // A member without an entry runs without the switch, and takes no events in this way.
+    if (node === undefined || node === self || !this.#list.entries.has(entryToPath({ ...taker, node }))) {
+      return own === undefined ? undefined : this.#takeHere(id, event);
+    }
+    return this.#client?.take({ taker: id, event }, { node, timeoutMs: takeMs });
+  }
+
+  async #takeHere(id: string, event: KeptEvent): Promise<void> {
+    const take = this.#own.find(id)?.take;
+    if (take === undefined) throw new ClusterError('unavailable', `node ${this.#host.name} does not run ${id} now`);
+    await take(event);
+  }
+
+  #changed(): void {
+    this.#loaded.resolve();
+    for (const [id, line] of this.#lines) {
+      if (this.#list.newest.has(id)) continue;
+      this.#lines.delete(id);
+      line.end();
+    }
+  }
+
+  async #announce(): Promise<void> {
+    const { name: self, clusterParts, environment } = this.#host;
+    const { clock } = environment;
+    const untilMs = clock.now() + leaseMs;
+    const others = clusterParts.rpc.instances(takersContract).filter(({ node }) => node !== self);
+    const answers = await Promise.allSettled(
+      others.map(async ({ node }) => this.#client?.refresh(undefined, { node, timeoutMs: leaseMs })),
+    );
+    if (answers.some(({ status }) => status === 'rejected')) await sleep(clock, Math.max(0, untilMs - clock.now()));
+  }
+
+  /** A check does not wait for the one before it, which may hang at a leader that is paused. */
+  #tick(count: number): void {
+    const list = this.#list;
+    this.#showUnknown();
+    if (list.isFresh && count % checkTicks !== 0) return;
+    (count % readTicks === 0 ? list.read() : list.check()).then(
+      () => (this.#isStopped ? undefined : this.#own.sync()),
+      (error: unknown) => this.#host.environment.logger.debug('the takers could not be read', { error }),
+    );
+  }
+
+  #showUnknown(): void {
+    const nowMs = this.#host.environment.clock.now();
+    if (this.#list.isFresh) {
+      this.#freshMs = nowMs;
+      this.#clearConcern?.();
+      this.#clearConcern = undefined;
+    } else if (nowMs - this.#freshMs >= unknownMaxMs) {
+      this.#clearConcern ??= concernsOf(this.#host).raise({
+        kind: 'stopped',
+        subject: 'reports of devices',
+        message:
+          'This node acknowledges none, because it cannot ask the registry which streams, bridges and rules take them.',
+        remedy: 'Bring a majority of the voters back, or repair the network. The node goes on by itself.',
+      });
+    }
+  }
+
+  #stopped(): ClusterError {
+    return new ClusterError('stopped', `node ${this.#host.name} was stopped`);
+  }
+}

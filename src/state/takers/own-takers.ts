@@ -1,0 +1,169 @@
+import type { Clock } from '../../core/clock.js';
+import type { Logger } from '../../core/logger.js';
+import { Pending } from '../../core/pending.js';
+import { endsInTime } from '../../core/time/waiting.js';
+import type { Registry } from '../registry/api.js';
+import type { RegistryWrite } from '../registry/api/registry-backend.js';
+import type { Claim, TakerClaim } from './api.js';
+import { entryToPath, entryToText, type TakerEntry, takerId, takersRoot } from './taker-entry.js';
+import { leaseMs, type TakerList } from './taker-list.js';
+
+/** What the writer needs. */
+export interface OwnTakersDeps {
+  readonly self: string;
+  readonly registry: () => Pick<Registry, 'commit'>;
+  readonly list: TakerList;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly newSalt: () => string;
+  /** Resolves when every other node has read the list again, or has lost its lease. */
+  readonly announce: () => Promise<void>;
+}
+
+/** A program may have dropped a bridge or rule between two starts. The node waits this long for its claim. */
+export const unclaimedMaxMs = 60_000;
+const waitMaxMs = leaseMs + 2000;
+const writesMax = 32;
+
+interface Own {
+  readonly claim: TakerClaim;
+  readonly entry: TakerEntry;
+  readonly path: string;
+  /** Until the registry has had it once. Later it is only written if it is missing, so that two versions do not replace each other for ever. */
+  isNew: boolean;
+}
+
+/** Keeps the entries of this node's takers in the registry. What the registry does not take now is written by a later `sync`. */
+export class OwnTakers {
+  /** Nodes that an operator has declared lost. Their entries are deleted. */
+  lostNodes: ReadonlySet<string> = new Set();
+  readonly #deps: OwnTakersDeps;
+  readonly #own = new Map<string, Own>();
+  /** By the id of the taker: the entries to delete. */
+  readonly #ending = new Map<string, { readonly isEverywhere: boolean }>();
+  #unclaimedSinceMs = new Map<string, number>();
+  /** Resolved by the next round that succeeds. */
+  readonly #waiting: Pending[] = [];
+  #isSyncing = false;
+
+  constructor(deps: OwnTakersDeps) {
+    this.#deps = deps;
+  }
+
+  find(id: string): TakerClaim | undefined {
+    return this.#own.get(id)?.claim;
+  }
+
+  claim(claim: TakerClaim): Claim {
+    const id = takerId(claim);
+    const entry = claim.kind === 'stream' ? claim : { ...claim, node: this.#deps.self };
+    const own = { claim, entry, path: entryToPath(entry), isNew: true };
+    this.#own.set(id, own);
+    this.#ending.delete(id);
+    const synced = this.#request();
+    const release = (): boolean => this.#own.get(id) === own && this.#own.delete(id);
+    return {
+      known: () => this.#await(synced),
+      release,
+      withdraw: async () => (release() ? this.end(id, false) : undefined),
+    };
+  }
+
+  /** Deletes the entry of this node, or all entries of a taker. */
+  end(id: string, isEverywhere: boolean): Promise<void> {
+    this.#own.delete(id);
+    this.#ending.set(id, { isEverywhere });
+    return this.#await(this.#request());
+  }
+
+  /** Writes what the list lacks. */
+  sync(): void {
+    if (this.#isSyncing || (this.#waiting.length === 0 && this.#findWrites().length === 0)) return;
+    this.#isSyncing = true;
+    void this.#syncAll();
+  }
+
+  /** The entries stay: the takers of a node that has stopped still count. */
+  stop(): void {
+    for (const waiting of this.#waiting.splice(0)) waiting.resolve();
+  }
+
+  #request(): Promise<void> {
+    const pending = this.#waiting[0] ?? new Pending();
+    if (this.#waiting.length === 0) this.#waiting.push(pending);
+    this.sync();
+    return pending.promise;
+  }
+
+  async #await(synced: Promise<void>): Promise<void> {
+    await endsInTime(this.#deps.clock, waitMaxMs, synced);
+  }
+
+  async #syncAll(): Promise<void> {
+    // The takers of one turn go together.
+    await Promise.resolve();
+    let waiting: Pending[] = [];
+    try {
+      do {
+        waiting = this.#waiting.splice(0);
+        const known = (await this.#round()) ? this.#deps.announce() : Promise.resolve();
+        for (const pending of waiting) void known.then(pending.resolve);
+      } while (this.#waiting.length > 0);
+    } catch (error) {
+      this.#waiting.push(...waiting);
+      this.#deps.logger.debug('the registry has not taken the takers of this node yet', { error });
+    }
+    this.#isSyncing = false;
+  }
+
+  /** Returns true if it has listed something new. */
+  async #round(): Promise<boolean> {
+    const { list, registry, newSalt } = this.#deps;
+    const [claims, ending] = [[...this.#own.values()], [...this.#ending]];
+    await list.read();
+    const writes = this.#findWrites();
+    const root = { type: 'put', path: takersRoot, value: list.salt ?? newSalt() } as const;
+    for (let start = 0; start < writes.length; start += writesMax) {
+      await registry().commit({ writes: [...writes.slice(start, start + writesMax), root] });
+    }
+    for (const own of claims) own.isNew = false;
+    for (const [id, end] of ending) if (this.#ending.get(id) === end) this.#ending.delete(id);
+    if (writes.length > 0) await list.read();
+    return writes.some(({ type }) => type === 'put');
+  }
+
+  #findWrites(): readonly RegistryWrite[] {
+    const { list, clock, self } = this.#deps;
+    if (!list.isLoaded) return [];
+    const writes: RegistryWrite[] = [];
+    for (const [id, own] of this.#own) {
+      if (this.#isMissing(id, own)) writes.push({ type: 'put', path: own.path, value: entryToText(own.entry) });
+    }
+    const others = [...list.entries].filter(([path, entry]) => this.#own.get(takerId(entry))?.path !== path);
+    const unclaimed = others.filter(([, { node }]) => node === self);
+    this.#unclaimedSinceMs = new Map(
+      unclaimed.map(([path]) => [path, this.#unclaimedSinceMs.get(path) ?? clock.now()]),
+    );
+    for (const [path, entry] of others) if (this.#isOver(path, entry)) writes.push({ type: 'delete', path });
+    return writes;
+  }
+
+  #isOver(path: string, entry: TakerEntry): boolean {
+    const { clock, self, logger } = this.#deps;
+    const taker = takerId(entry);
+    if (!this.#ending.has(taker) && clock.now() - (this.#unclaimedSinceMs.get(path) ?? Infinity) >= unclaimedMaxMs) {
+      logger.warn('this node has not started a bridge or rule again, so reports wait for it no more', { taker });
+      this.#ending.set(taker, { isEverywhere: false });
+    }
+    const end = this.#ending.get(taker);
+    return (end !== undefined && (end.isEverywhere || entry.node === self)) || this.lostNodes.has(entry.node ?? '');
+  }
+
+  #isMissing(id: string, { entry, path, isNew }: Own): boolean {
+    const { entries, newest } = this.#deps.list;
+    if (!entries.has(path)) return !this.lostNodes.has(entry.node ?? '');
+    const isSame = (other: TakerEntry | undefined): boolean =>
+      other !== undefined && entryToText({ ...other, node: '' }) === entryToText({ ...entry, node: '' });
+    return isNew && !(isSame(entries.get(path)) && isSame(newest.get(id)));
+  }
+}

@@ -1,0 +1,138 @@
+import type { CancelTimer, Clock } from '../../core/clock.js';
+import { ClusterError, type ErrorCode, withoutCode } from '../../core/errors.js';
+import { every } from '../../core/time/every.js';
+import type { Concerns } from '../../host/concerns.js';
+import type { KeptEvent } from './api.js';
+
+/** One event for one taker. */
+export interface Delivery {
+  readonly event: KeptEvent;
+  readonly key: string | undefined;
+  /** On the monotonic clock. */
+  readonly untilMs: number;
+  /** Called once; without an error the taker has the event, or does not count any more. */
+  readonly done: (error?: ClusterError) => void;
+}
+
+/** What a line needs. */
+export interface TakerLineDeps {
+  readonly id: string;
+  readonly remedy: string;
+  readonly clock: Clock;
+  readonly concerns: Concerns;
+  /** Gives the event to the taker. Returns `undefined` if no node runs it. */
+  readonly send: (delivery: Delivery) => Promise<unknown> | undefined;
+}
+
+const finalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['invalid-value', 'invalid-topic', 'too-large']);
+
+/** True if the same event would fail again. */
+export function isFinal({ code }: ClusterError): boolean {
+  return finalCodes.has(code);
+}
+
+const retryMs = 100;
+/** Longer than a takeover. */
+const concernAfterMs = 10_000;
+/** Further events with a deadline get `overloaded`. Their rules limit those without one. */
+const deliveriesMax = 100_000;
+
+/** Brings events to one taker. After a failure they wait, and are sent again in their order. */
+export class TakerLine {
+  readonly #deps: TakerLineDeps;
+  /** In the order of their arrival. */
+  readonly #open = new Set<Delivery>();
+  readonly #unsent = new Set<Delivery>();
+  #cancelTimer: CancelTimer | undefined;
+  #lastError: ClusterError | undefined;
+  /** Since when events wait, and none has succeeded. */
+  #stuckSinceMs: number | undefined;
+  #clearConcern: (() => void) | undefined;
+
+  constructor(deps: TakerLineDeps) {
+    this.#deps = deps;
+  }
+
+  add(delivery: Delivery): void {
+    const { id, clock } = this.#deps;
+    if (this.#open.size >= deliveriesMax && delivery.untilMs !== Infinity) {
+      delivery.done(new ClusterError('overloaded', `${deliveriesMax} events wait for ${id}`));
+      return;
+    }
+    this.#open.add(delivery);
+    this.#cancelTimer ??= every(clock, retryMs, () => this.#tick());
+    if (this.#unsent.size > 0 || !this.#send(delivery)) this.#unsent.add(delivery);
+  }
+
+  /** Ends all deliveries. Without an error, the taker was removed. */
+  end(error?: ClusterError): void {
+    this.#cancelTimer?.();
+    this.#clearConcern?.();
+    for (const delivery of this.#open) this.#finish(delivery, error);
+  }
+
+  #send(delivery: Delivery): boolean {
+    try {
+      const sent = this.#deps.send(delivery);
+      sent?.then(
+        () => this.#succeed(delivery),
+        (error: unknown) => this.#fail(delivery, error),
+      );
+      if (sent === undefined) this.#lastError = undefined;
+      return sent !== undefined;
+    } catch (error) {
+      return this.#fail(delivery, error);
+    }
+  }
+
+  #succeed(delivery: Delivery): void {
+    this.#stuckSinceMs = undefined;
+    this.#lastError = undefined;
+    this.#clearConcern?.();
+    this.#clearConcern = undefined;
+    this.#finish(delivery, undefined);
+  }
+
+  /** Returns true if the failure is final. */
+  #fail(delivery: Delivery, thrown: unknown): boolean {
+    const error = ClusterError.from(thrown, 'internal');
+    if (isFinal(error)) {
+      this.#finish(delivery, error);
+      return true;
+    }
+    this.#lastError = error;
+    if (this.#open.has(delivery)) this.#unsent.add(delivery);
+    return false;
+  }
+
+  #finish(delivery: Delivery, error: ClusterError | undefined): void {
+    this.#unsent.delete(delivery);
+    if (this.#open.delete(delivery)) delivery.done(error);
+  }
+
+  #tick(): void {
+    const { id, clock, concerns, remedy } = this.#deps;
+    if (this.#open.size === 0) {
+      this.#cancelTimer?.();
+      this.#cancelTimer = undefined;
+      return;
+    }
+    const nowMs = clock.now();
+    const why = this.#lastError === undefined ? 'it is away' : withoutCode(this.#lastError.message);
+    if (nowMs - (this.#stuckSinceMs ??= nowMs) >= concernAfterMs) {
+      const message = `Reports on its topics are not acknowledged, because it does not take them: ${why}`;
+      this.#clearConcern = concerns.raise({ kind: 'stopped', subject: id, message, remedy });
+    }
+    let late: ClusterError | undefined;
+    let isSending = true;
+    for (const delivery of this.#open) {
+      if (nowMs >= delivery.untilMs) {
+        late ??= new ClusterError('deadline-exceeded', `${id} has not taken the event in time: ${why}`);
+        this.#finish(delivery, late);
+      } else if (isSending && this.#unsent.delete(delivery)) {
+        isSending = this.#send(delivery);
+        if (!isSending) this.#unsent.add(delivery);
+      }
+    }
+  }
+}
