@@ -91,7 +91,7 @@ export interface Log {
    * bytes are copied, so the caller may use them, and the object, again.
    *
    * Throws, and takes nothing: `too-large` above 16 MiB; `overloaded` while too many bytes wait for the disk (see `ready`); `disk-full`
-   * when the log or the disk is full; `disk-failed` after a fault that leaves the log read-only.
+   * when the log or the disk is full; `disk-failed` for some seconds after the disk has failed twice.
    */
   append(record: LogRecord): number;
   /**

@@ -232,7 +232,7 @@ export class SegmentLog implements Log, ReadableLog {
     if (this.#writer.isIdle && this.files.isOpen(segment.name)) await this.files.close(segment.name);
   }
 
-  /** There is space on the disk again. */
+  /** The disk has space, and may work again. */
   retry(): void {
     this.#writer.retry();
   }

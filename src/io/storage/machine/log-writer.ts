@@ -186,9 +186,9 @@ export class LogWriter {
     this.#sync(out);
   }
 
-  /** Takes records again after `disk-full`. */
+  /** Takes records again after it has given some up. They go to a new segment, so nothing depends on a file that has failed. */
   retry(): void {
-    if (this.#refusal === 'disk-full') this.#refusal = undefined;
+    this.#refusal = undefined;
   }
 
   /** The log goes on elsewhere, in a segment whose header is synced: its end was cut. Only while idle. */
@@ -403,7 +403,7 @@ export class LogWriter {
 
 const refusalTexts: Readonly<Record<DiskFault, string>> = {
   'disk-full': 'the disk is full; the log takes records again when there is space',
-  'disk-failed': 'the disk failed; the log can only be read until it is opened again',
+  'disk-failed': 'the disk failed; the log tries it again within five seconds',
 };
 
 /** Most bytes of one write: enough for the full speed of a disk, and soon over. */

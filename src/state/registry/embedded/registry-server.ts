@@ -1,5 +1,5 @@
 import { after, type CancelTimer } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError, type ErrorCode } from '../../../core/errors.js';
 import { entryBytesMax } from '../machine/raft/raft-entry.js';
 import type { VoterStatus } from '../machine/answers.js';
 import { decodeCommands, decodeQueries, messageKinds, type Query } from '../machine/requests.js';
@@ -15,6 +15,15 @@ const reopenMs = 1000;
 const foundingMs = 200;
 /** It is normal that the other voters start a little later. */
 const foundingQuietMs = 10_000;
+/** The faults after which a voter is opened again. */
+const remedies: Readonly<Partial<Record<ErrorCode, string>>> = {
+  'disk-full': 'free space on its disk, and it goes on by itself',
+  'disk-failed': 'check its disk; it goes on by itself when the disk works',
+};
+
+function isDiskFault(error: unknown): error is ClusterError {
+  return error instanceof ClusterError && error.code in remedies;
+}
 
 /** The part of a node in the embedded registry. Every node says where the voters are, and some nodes are voters. */
 export class RegistryServer {
@@ -81,8 +90,14 @@ export class RegistryServer {
   async start(): Promise<void> {
     const { storage, address } = this.#deps;
     const wasVoter = storage !== undefined && readMark(storage.state).end > 0;
-    if (wasVoter) await this.#open();
-    if (this.#firstVoters.includes(address)) await this.#beFirstVoter();
+    try {
+      if (wasVoter) await this.#open();
+      if (this.#firstVoters.includes(address)) await this.#beFirstVoter();
+    } catch (error) {
+      // The node starts without its vote, so that it can delete data and use the other voters.
+      if (!isDiskFault(error)) throw error;
+      this.#onFault(error);
+    }
   }
 
   async stop(): Promise<void> {
@@ -104,6 +119,7 @@ export class RegistryServer {
     const closed = (): void => {
       this.#callers.delete(caller);
       caller.close();
+      this.#voter?.closed(channel);
     };
     const message = (bytes: Uint8Array): void => {
       if (
@@ -188,7 +204,7 @@ export class RegistryServer {
       failed: (error) => this.#onFault(error),
     });
     if (this.#fault !== undefined) {
-      this.#deps.logger.info('the disk has room, so this node votes in the registry again');
+      this.#deps.logger.info('the disk works, so this node votes in the registry again');
       this.#fault.clear();
       this.#fault = undefined;
     }
@@ -200,9 +216,12 @@ export class RegistryServer {
     const { clock, concerns, logger, nodeName } = this.#deps;
     if (this.#isStopped) return;
     const isFull = error.code === 'disk-full';
-    if (isFull) this.#cancelReopening = clock.setTimer(after(clock.now(), reopenMs), () => void this.#reopen());
+    this.#cancelReopening?.();
+    if (isDiskFault(error)) {
+      this.#cancelReopening = clock.setTimer(after(clock.now(), reopenMs), () => void this.#reopen());
+    }
     if (this.#fault?.reason.code === error.code) return;
-    const remedy = isFull ? 'free space on its disk, and it goes on by itself' : 'check its disk, and restart it';
+    const remedy = remedies[error.code] ?? 'check its disk, and restart it';
     logger.error(`this node no longer votes in the registry: ${remedy}`, { error });
     const message = `node ${nodeName} does not vote, because ${isFull ? 'its disk is full' : `it has failed with ${error.code}`}`;
     this.#fault = {
@@ -215,6 +234,9 @@ export class RegistryServer {
   /** The stopped voter has more in its memory than on its disk. So a new one reads the disk, as after a restart. */
   async #reopen(): Promise<void> {
     const { storage } = this.#deps;
+    // A request to become a voter may have opened it meanwhile.
+    await Promise.allSettled([this.#opening]);
+    if (this.#isStopped || this.#fault === undefined) return;
     const opening = (async () => {
       // A checkpoint that fails half-way would use up the little room that there is.
       if (storage !== undefined) await probeDisk(storage.state);
@@ -249,7 +271,8 @@ export class RegistryServer {
     this.#ownAddresses.add(address);
     if (!this.#firstVoters.includes(address)) return;
     this.#beFirstVoter().catch((error: unknown) => {
-      if (!this.#isStopped) {
+      if (isDiskFault(error)) this.#onFault(error);
+      else if (!this.#isStopped) {
         this.#deps.logger.error('this node is named as a voter, but cannot be one', { address, error });
       }
     });

@@ -1,5 +1,5 @@
 import { must } from '../../../core/assert.js';
-import { after, type CancelTimer } from '../../../core/clock.js';
+import { after, type CancelTimer, type MonotonicMs } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
 import { sleep } from '../../../core/time/waiting.js';
 import { defaultRaftRules, type RaftEffects, type RaftSnapshot } from '../machine/raft/raft-effects.js';
@@ -22,6 +22,8 @@ const markMs = 1000;
 const entryOverheadBytes = 256;
 /** With this many snapshots on their way to the disk, a voter ignores the others. Otherwise a disk that hangs would fill the memory. */
 const openCheckpointsMax = 3;
+/** A leader hands over if its disk has stored nothing for this long, while the other voters have. */
+const hangingMs = 2000;
 const { heartbeatMs, electionMs } = defaultRaftRules;
 
 /** What a `VoterDriver` reports. */
@@ -47,6 +49,8 @@ export class VoterDriver {
   #grownBytes = 0;
   #openCheckpoints = 0;
   #marked = { commit: 0, voters: 0, at: -Infinity };
+  /** The last stored entry, and since when a committed entry behind it has waited for the disk. */
+  #behind = { stored: 0, since: 0 };
   #voters: readonly Voter[] = [];
   #cancelTimer: CancelTimer | undefined;
   #isFlushDue = false;
@@ -101,6 +105,13 @@ export class VoterDriver {
     this.#peers.heard(envelope, channel);
     this.#guard(() => this.machine.receive(envelope.from, envelope.message, this.#deps.clock.now()));
     return true;
+  }
+
+  /** A channel that another node had opened has closed. */
+  closed(channel: Channel): void {
+    const { leader } = this.machine;
+    if (this.#isStopped || leader === undefined || !this.#peers.asksOn(leader, channel)) return;
+    this.machine.doubtLeader(this.#deps.clock.now());
   }
 
   /** Returns false if this voter does not lead. */
@@ -234,10 +245,21 @@ export class VoterDriver {
     this.#majorityAt = machine.findMajorityHeardAt(now) ?? this.#majorityAt;
     machine.tick(now);
     this.#service?.tick();
+    this.#handOverIfHanging(now);
     if (machine.isTransferring) this.#endService();
     const { commit, voters, at } = this.#marked;
     if (voters !== machine.log.voters.length || (commit < machine.commit && now - at >= markMs)) void this.#mark();
     this.#setTimer();
+  }
+
+  /** The others commit without the disk of the leader, but then one more slow disk stops the registry. */
+  #handOverIfHanging(now: MonotonicMs): void {
+    const { stored, commit, role, isTransferring } = this.machine;
+    if (stored >= commit || stored !== this.#behind.stored || role !== 'leader' || isTransferring) {
+      this.#behind = { stored, since: now };
+    } else if (now - this.#behind.since >= hangingMs && this.machine.transfer(now)) {
+      this.#deps.logger.warn('the disk of this node hangs, so another voter leads the registry: check the disk');
+    }
   }
 
   async #mark(): Promise<void> {

@@ -44,6 +44,11 @@ export class VoterPeers {
     if (!isAnswer(envelope)) this.#askedOn.set(envelope.from, channel);
   }
 
+  /** Says whether this voter sends its requests on this channel. */
+  asksOn(id: string, channel: Channel): boolean {
+    return this.#askedOn.get(id) === channel;
+  }
+
   /** Without a channel the message is dropped: Raft repeats it. */
   send(address: string | undefined, { group, envelope }: PeerMessage): void {
     const channel = isAnswer(envelope) ? this.#askedOn.get(envelope.to) : this.#findChannel(address);

@@ -136,14 +136,12 @@ class RegistryRun {
   }
 
   #heal(): void {
-    const { network, servers } = this.#lab;
+    const { network } = this.#lab;
     network.faults.heal();
     for (const name of this.#machines) {
       const { totalBytes } = soundDisk();
       Object.assign(network.machine(name).disk.faults, { writeFailPercent: 0, syncFailPercent: 0, totalBytes });
-      // After a full disk, a voter must go on without a restart.
-      const isFull = this.#lab.errors.findLast((one) => one.name === name)?.message.includes('free space') === true;
-      if (servers.get(name)?.voter?.isStopped === true && !isFull) this.#kill(name, 'power');
+      // After a full or failing disk, a voter must go on without a restart.
       if (this.#down.delete(name)) this.#start(name);
     }
   }

@@ -61,6 +61,34 @@ describe('registry/embedded: known bugs', function knownBugs() {
     await lab.until(() => lab.isSettled);
   });
 
+  for (const voters of [1, 3]) {
+    it(`goes on without a restart when the failed disks of ${voters} voters work again`, async () => {
+      const { lab, client, fill } = await startLab(voters);
+      const setDisks = (syncFailPercent: number): void => {
+        for (const name of lab.firstVoters) lab.network.machine(name).disk.faults.syncFailPercent = syncFailPercent;
+      };
+      await fill(3);
+      setDisks(100);
+      await lab.settle(Promise.allSettled([client.put('/failed', 'value')]));
+      await lab.simulator.runAsync(20_000);
+      assert.equal(lab.concerns.list().length, voters);
+      setDisks(0);
+      await lab.until(() => lab.isSettled, 10_000);
+      await lab.simulator.runAsync(1000);
+      await lab.settle(client.put('/works', 'value'));
+      assert.equal((await lab.settle(client.get('/k/2')))?.value, 'value');
+      assert.deepEqual(lab.concerns.list(), []);
+    });
+  }
+
+  it('hands the leadership over when the disk of the leader hangs', async () => {
+    const { lab, fill, leader } = await startLab(3, 1, 2 ** 30);
+    lab.network.machine(leader).disk.faults.delayMaxMs = 600_000;
+    await fill(1);
+    await lab.until(() => lab.leader !== undefined && lab.leader.status.node !== leader, 3000);
+    await fill(3);
+  });
+
   for (const seed of [1, 2, 3]) {
     it(`elects a leader although each call to the disks takes up to two seconds (seed ${seed})`, async () => {
       const lab = new RegistryLab(seed, 3);

@@ -92,6 +92,11 @@ export class RaftMachine {
     return this.#journal.commit;
   }
 
+  /** The last entry that is on the disk of this voter. */
+  get stored(): number {
+    return this.#journal.stored;
+  }
+
   get log(): Pick<RaftLog, 'start' | 'last' | 'bytes' | 'voters' | 'termAt' | 'votersAt' | 'entryAt' | 'votersIndex'> {
     return this.#log;
   }
@@ -136,6 +141,13 @@ export class RaftMachine {
     }
     if (this.#leading !== undefined) this.#leading.tick(now);
     else if (now >= this.#electionAt) this.#askVoters(now);
+  }
+
+  /** The connection of the leader has closed, as when its process ends. If it still leads, the voters that hear it refuse the pre-vote. */
+  doubtLeader(now: MonotonicMs): void {
+    if (this.#role !== 'follower') return;
+    this.#leaderHeardAt = toMonotonicMs(Number.NEGATIVE_INFINITY);
+    this.#electionAt = toMonotonicMs(Math.min(this.#electionAt, this.#drawElection(now, 4)));
   }
 
   /** Sends what the last calls of `propose`, `read` and `receive` have to tell others. Call it once for all work of a turn. */
