@@ -46,6 +46,8 @@ export interface LinkEvidence {
    * `heard`: bytes arrived.
    */
   readonly kind: 'refused' | 'reset' | 'closed' | 'heard';
+  /** For `heard`: how long ago the last bytes arrived. @defaultValue 0 */
+  readonly agoMs?: number;
 }
 
 /** Summary of a single-writer table, small enough for every acknowledgement. */

@@ -103,9 +103,9 @@ export class Prober {
     return true;
   }
 
-  /** Notes that the member was heard in another way. */
-  heard(slot: number): void {
-    if (this.#probe?.slot === slot) this.#probe.phase = 'answered';
+  /** Notes that the member was heard in another way. What came before the probe began does not answer it. */
+  heard(slot: number, at: number): void {
+    if (this.#probe?.slot === slot && at >= this.#probe.startedAt) this.#probe.phase = 'answered';
   }
 
   /** Starts the next probe at once, because a member needs a look. */

@@ -76,14 +76,15 @@ export class Suspicions {
     return this.#open.get(slot);
   }
 
-  /** Starts a suspicion. A patient one always has the maximum length. */
+  /** Starts a suspicion. A patient one has the maximum length, but confirmations shorten it to `patientMaxMs`. */
   start(
     now: MonotonicMs,
     subject: { readonly slot: number; readonly incarnation: number },
     about: { readonly members: number; readonly isPatient?: boolean },
   ): Suspicion {
     const usual = suspicionTimes(this.#options, about.members);
-    const times = about.isPatient === true ? { ...usual, minMs: usual.maxMs } : usual;
+    const patientMs = Math.max(usual.minMs, Math.min(usual.maxMs, this.#options.patientMaxMs));
+    const times = about.isPatient === true ? { ...usual, minMs: patientMs } : usual;
     const dueAt = after(now, suspicionMs(times, 0));
     const { slot, incarnation } = subject;
     const when = {

@@ -119,6 +119,12 @@ export interface SwimOptions {
   /** Uses the longest suspicion for ten minutes after a member returned from a wrong verdict. @defaultValue true */
   readonly patientAfterReturn: boolean;
   /**
+   * Limit for that suspicion, once others have confirmed it. A member that is away for longer is removed each time.
+   * Its data waits this long for another node to take over.
+   * @defaultValue 3600000: no limit
+   */
+  readonly patientMaxMs: number;
+  /**
    * Extends suspicions while nothing at all is heard from two or more peers: then this node's own network is at
    * fault.
    * @defaultValue true
@@ -233,6 +239,7 @@ const defaults: SwimOptions = {
   confirmDeath: true,
   proveClaims: true,
   patientAfterReturn: true,
+  patientMaxMs: 3_600_000,
   holdWhenDeaf: true,
   gossipPeriodMs: 200,
   gossipFanout: 3,
@@ -271,6 +278,7 @@ const ranges: readonly (readonly [NumberOption, number, number])[] = [
   ['suspicionConfirmations', 0, 32],
   ['suspicionMinMs', 0, 3_600_000],
   ['suspicionRefusedMs', 0, 3_600_000],
+  ['patientMaxMs', 0, 3_600_000],
   ['healthMax', 0, 64],
   ['dogpileNodes', 0, 1_000_000],
   ['gossipPeriodMs', 5, 60_000],

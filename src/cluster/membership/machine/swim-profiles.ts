@@ -1,5 +1,10 @@
 import type { SwimOptions } from './swim-options.js';
 
+/** With the time to notice a silent member and to take its data over, this stays within 10 s. */
+const patientMaxMs = 5500;
+/** In a larger cluster, a member that comes and goes costs more than data that waits for it. */
+const impatientNodesMax = 200;
+
 /** For nodes on one machine: faster gossip rounds and reconnects, since delays are short and traffic costs little. */
 export function localSwim(): Partial<SwimOptions> {
   return {
@@ -8,21 +13,22 @@ export function localSwim(): Partial<SwimOptions> {
     syncPeriodMs: 100,
     reconnectPeriodMs: 500,
     nameCheckMs: 300,
+    patientMaxMs,
   };
 }
 
 /**
  * For one data centre with about `nodes` nodes. The traffic of a node does not grow with their number, and the length
- * of a suspicion follows the actual members; only queue and table sizes are set here.
+ * of a suspicion follows the actual members; only sizes, and the patience with a member that has come back, are set here.
  */
 export function lanSwim(nodes: number): Partial<SwimOptions> {
-  return { gossipQueueMax: Math.max(1024, nodes), membersMax: Math.max(1000, nodes * 4) };
+  return { ...sizesFor(nodes), ...(nodes <= impatientNodesMax ? { patientMaxMs } : {}) };
 }
 
 /** For several sites: longer periods, because round trips of 200 ms and bursts of lost packets are normal there. */
 export function wanSwim(nodes: number): Partial<SwimOptions> {
   return {
-    ...lanSwim(nodes),
+    ...sizesFor(nodes),
     probePeriodMs: 3000,
     pingTimeoutMs: 1500,
     pingTimeoutMinMs: 250,
@@ -33,4 +39,8 @@ export function wanSwim(nodes: number): Partial<SwimOptions> {
     syncPeriodMs: 1000,
     nameCheckMs: 3000,
   };
+}
+
+function sizesFor(nodes: number): Partial<SwimOptions> {
+  return { gossipQueueMax: Math.max(1024, nodes), membersMax: Math.max(1000, nodes * 4) };
 }

@@ -158,7 +158,7 @@ export class SwimMachine {
     if (this.phase !== 'up' || slot < 0 || parts.table.lifeOf(slot).epoch !== evidence.node.epoch) return;
     if (evidence.node.name === parts.self.life.name || !parts.table.isLive(slot)) return;
     if (evidence.kind === 'heard') {
-      prober.heard(slot);
+      prober.heard(slot, now - (evidence.agoMs ?? 0));
       return;
     }
     parts.workQueue.wantProbe(slot);
