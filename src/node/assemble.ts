@@ -12,6 +12,7 @@ import {
   resolveLinkOptions,
 } from '../cluster/link/link-options.js';
 import { capabilitiesOf, createOwnEngine, type EngineFactory } from '../cluster/link/link-engine.js';
+import { relayCapability } from '../cluster/link/relay.js';
 import { rsocketJsEngines } from '../cluster/link/rsocket-js-engine.js';
 import { loadRsocketJs } from '../cluster/link/rsocket-js-module.js';
 import { nodeRow, nodeRowValue, placementCapability } from '../state/placement/placement-rows.js';
@@ -142,6 +143,8 @@ export async function stopParts(parts: RunningParts, drainMs: number, logger: Lo
 const withdrawMsMax = 1000;
 const finalMsMax = 1000;
 const leaveMsMax = 1000;
+/** Between sites, a connection that loses packets is often silent for a second or two. */
+const wanWatchMs = 1500;
 
 function openTables(tables: SharedTables): Pick<RunningParts, 'streamTable' | 'registryTable' | 'placementTable'> {
   const streamTable = tables.open('streams');
@@ -187,8 +190,10 @@ function createLinks(
         ...capabilitiesOf(createEngine),
         traceCapability,
         placementCapability,
+        relayCapability,
       ],
       ...nodeLinkTimes,
+      ...(options.profile.kind === 'wan' ? { watchMs: wanWatchMs } : {}),
       linksMax: options.linksMax,
       accountKey: (account: string) => options.access.keyOf(account),
       ...versionsOf(environment),

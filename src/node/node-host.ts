@@ -163,6 +163,7 @@ export class NodeHost implements FeatureHost<ResolvedNodeOptions> {
       const parts = await startParts(this.environment, this.options, this.stopAsked);
       this.#parts = parts;
       parts.membership.listenFault((fault) => this.#endReplaced(fault));
+      parts.links.watch.listen((name, via) => this.#reportRelayed(name, via));
       this.#meter = serveGuests(parts, this.api(streams), this.environment, auditOf(this));
       for (const { onLinked } of features) onLinked?.(this);
       await whenSettled(parts, this.environment.clock, this.stopAsked);
@@ -176,6 +177,15 @@ export class NodeHost implements FeatureHost<ResolvedNodeOptions> {
     if (this.stopAsked.cancelled) throw new ClusterError('stopped', `node ${this.name} was stopped while it started`);
     this.#state = 'running';
     for (const { onRunning } of features) onRunning?.(this);
+  }
+
+  #reportRelayed(name: string, via: string): () => void {
+    return concernsOf(this).raise({
+      kind: 'at-risk',
+      subject: `link from ${this.name} to ${name}`,
+      message: `the two nodes cannot reach each other, so their link goes through node ${via}`,
+      remedy: 'check the network between them; the link becomes direct again by itself',
+    });
   }
 
   #reportLoss(loss: string | undefined): void {

@@ -86,7 +86,7 @@ export class Dial {
 export interface DialDeps {
   readonly hub: LinkHub;
   readonly clock: Clock;
-  readonly connections: Connections;
+  readonly connections: Pick<Connections, 'dial' | 'tls'>;
   readonly hello: HelloDeps;
 }
 

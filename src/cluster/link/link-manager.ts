@@ -21,6 +21,7 @@ import { type HubEvents, LinkHub } from './link-hub.js';
 import type { EngineFactory } from './link-engine.js';
 import { type LinkFault, LinkFaults } from './link-faults.js';
 import type { LinkOptions } from './link-options.js';
+import { LinkWatch } from './link-watch.js';
 import { type DialTarget, PeerDialer } from './peer-dialer.js';
 import type { RsocketLink } from './rsocket-link.js';
 import { LinkAcceptor } from './link-acceptor.js';
@@ -46,6 +47,7 @@ export class LinkManager implements Links {
   /** This node. Its epoch may change while it runs: see `Membership.learnOwnEpoch`. */
   readonly self: Introduction;
   readonly direct: DirectLinks;
+  readonly watch: LinkWatch;
   readonly #deps: LinkManagerDeps;
   readonly #options: LinkOptions;
   readonly #hub: LinkHub;
@@ -78,7 +80,14 @@ export class LinkManager implements Links {
     this.#hub = new LinkHub({ ...deps, self: deps.self }, options, this.#events());
     this.#hello = { self: this.self, secrets: deps.secrets, options, epochs: this.#epochs() };
     this.#dialDeps = { hub: this.#hub, clock: deps.clock, connections: deps.connections, hello: this.#hello };
-    this.direct = new DirectLinks(this.#dialDeps);
+    this.watch = new LinkWatch({
+      dial: this.#dialDeps,
+      membership: deps.membership,
+      logger: deps.logger,
+      welcome: (link, peer, insists) => this.#onWelcome(link, peer, insists),
+      wayChanged: (peer) => this.direct.redial(peer),
+    });
+    this.direct = new DirectLinks(this.#dialDeps, (peer) => this.watch.findRelay(peer));
     this.#exchanger = new Exchanger(this.#dialDeps, options);
     this.#faults = new LinkFaults(deps.clock, deps.logger);
     const { clock, membership } = deps;
@@ -107,6 +116,7 @@ export class LinkManager implements Links {
   /** From now on refuses every stream that a peer opens, as not executed, and every new connection. Links stay up. */
   withdraw(): void {
     this.#isLeaving = true;
+    this.watch.stop();
     for (const link of this.#hub.connections) link.engine.refuseRequests();
   }
 
@@ -159,7 +169,7 @@ export class LinkManager implements Links {
       onHello: (link, stream) => this.#acceptor.onHello(link, stream),
       onMoved: () => this.#drain.check(),
       onTick: (link) => {
-        if (link.takeHeardFlag()) this.#report(link.peer, 'heard');
+        if (link.takeHeardFlag()) this.#report(link.peer, 'heard', link.quietMs);
       },
       onEnded: (link, reason) => this.#onEnded(link, reason),
     };
@@ -217,6 +227,7 @@ export class LinkManager implements Links {
       this.#wantLink(member);
     }
     this.#checkSize(count);
+    this.watch.watch(this.#dialers.keys());
   }
 
   #checkSize(members: number): void {
@@ -244,7 +255,7 @@ export class LinkManager implements Links {
   #onDialed(target: DialTarget, outcome: DialOutcome): void {
     const dialer = this.#dialers.get(target.name);
     if (outcome.kind === 'welcome') {
-      this.#onWelcome(outcome.link, outcome.peer);
+      this.#onWelcome(outcome.link, outcome.peer, false);
       dialer?.onLinked();
     } else if (outcome.kind === 'unreachable') {
       this.#hub.metrics.count('dial-failed');
@@ -278,8 +289,8 @@ export class LinkManager implements Links {
     if (why === 'no-node' || why === 'silent' || why === 'reset') this.#onUnreachable({ name, address }, why);
   }
 
-  #onWelcome(link: RsocketLink, peer: LinkPeer): void {
-    const claim = { name: this.self.name, epoch: peer.epoch, insists: false };
+  #onWelcome(link: RsocketLink, peer: LinkPeer, insists: boolean): void {
+    const claim = { name: this.self.name, epoch: peer.epoch, insists };
     // The same rule from the other end: the hello was ours, so the claim has our name and the peer's epoch.
     const verdict = judgeHello(peer, claim, this.#acceptor.present(peer.name, false));
     if (verdict === 'duplicate' || verdict === 'stale') {
@@ -324,9 +335,9 @@ export class LinkManager implements Links {
     if (this.#hub.findLink(peer.name) === undefined) this.#review();
   }
 
-  #report(node: LinkPeer | DialTarget, kind: LinkEvidence['kind']): void {
+  #report(node: LinkPeer | DialTarget, kind: LinkEvidence['kind'], agoMs = 0): void {
     if (node.name === '' || ('role' in node && node.role !== 'peer')) return;
-    this.#deps.membership.report({ node: { name: node.name, epoch: node.epoch }, address: node.address, kind });
+    this.#deps.membership.report({ node: { name: node.name, epoch: node.epoch }, address: node.address, kind, agoMs });
   }
 }
 

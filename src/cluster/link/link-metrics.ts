@@ -7,6 +7,7 @@ export class LinkMetrics {
   readonly #events = new Map<string, Counter>();
   readonly #drops = new Map<string, Counter>();
   readonly #seen = new WeakMap<RsocketCounters, RsocketCounters>();
+  #relayedBytes: Counter | undefined;
 
   constructor(metrics: Metrics) {
     this.#metrics = metrics;
@@ -22,6 +23,15 @@ export class LinkMetrics {
       this.#events.set(event, counter);
     }
     counter.add();
+  }
+
+  /** Counts bytes that this node has passed on between two other members. */
+  countRelayed(bytes: number): void {
+    this.#relayedBytes ??= this.#metrics.counter(
+      'scalebus_link_relayed_bytes_total',
+      'Bytes passed on between two members that cannot reach each other',
+    );
+    this.#relayedBytes.add(bytes);
   }
 
   /** Adds what an engine counted since the last call. */
@@ -57,6 +67,9 @@ export type LinkCount =
   | 'hello-timeout'
   | 'duplicate'
   | 'callback-failed'
+  | 'relayed'
+  | 'relay-opened'
+  | 'relay-refused'
   | 'exchange'
   | 'exchange-failed';
 

@@ -33,6 +33,8 @@ export interface LinkOptions {
    * @defaultValue 30000 for guests and RSocket servers, 12000 between nodes
    */
   readonly lifetimeMs: number;
+  /** Time between two looks at the links to members. After four looks without a byte, a link is dialed through a relay. @defaultValue 500 */
+  readonly watchMs: number;
   /** Time that a replaced link has to finish its calls. @defaultValue 10000 */
   readonly replacedDrainMs: number;
   /** Most exchanges over short-lived connections at one time; further ones fail at once. @defaultValue 64 */
@@ -99,6 +101,7 @@ const linkDefaults: Omit<LinkOptions, 'engine'> = {
   redialMaxMs: 10_000,
   keepAliveMs: 5000,
   lifetimeMs: 30_000,
+  watchMs: 500,
   replacedDrainMs: 10_000,
   exchangesMax: 64,
   keys: [],

@@ -90,6 +90,16 @@ export class RsocketLink implements Link, RsocketEffects {
     return this.#end;
   }
 
+  /** All bytes that came on this connection. */
+  get receivedBytes(): number {
+    return this.#receivedBytes;
+  }
+
+  /** Time since the last bytes came. */
+  get quietMs(): number {
+    return this.#clock.now() - this.#heardAt;
+  }
+
   /** Says whether bytes came since the last call. */
   takeHeardFlag(): boolean {
     const wasHeard = this.#wasHeard;

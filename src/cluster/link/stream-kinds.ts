@@ -9,6 +9,7 @@ export const kindBytes: Readonly<Record<StreamKind, number>> = {
   placement: 5,
   mqtt: 6,
   registry: 7,
+  relay: 8,
 };
 
 /** The kind byte of hello. Nothing else is accepted before hello has ended. */

@@ -12,6 +12,9 @@ export function createLinkConnections(
   const connections = new TlsConnections(options);
   return {
     dial: (to, dialOptions) => connections.dial(to, dialOptions),
+    get tls() {
+      return connections.tls;
+    },
     listen: async (local, accept) => {
       const { WatchedFiles } = await import('../nodejs/watched-files.js');
       const { watchCertificates } = await import('./certificates.js');

@@ -9,6 +9,16 @@ export interface Connections {
    * nothing stays open.
    */
   dial(to: Address, options: DialOptions): Promise<Connection>;
+  /** The two steps of `dial`, if it uses TLS. A relay does the first one for a node that does the second. */
+  readonly tls?: TlsSteps | undefined;
+}
+
+/** The steps of a dial with TLS. */
+export interface TlsSteps {
+  /** Connects without TLS. */
+  readonly below: Pick<Connections, 'dial'>;
+  /** Runs TLS on a connection that leads to this address. Rejects like `dial`, and closes the connection then. */
+  secure(connection: Connection, to: Address, options: DialOptions): Promise<Connection>;
 }
 
 /** Options of one dial. */

@@ -1,4 +1,5 @@
 import { connect as connectTcp, isIP, type Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
 import {
   connect,
   type ConnectionOptions,
@@ -17,7 +18,15 @@ import { after, type Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { FaultLog } from '../../core/fault-log.js';
 import { type Logger, silentLogger } from '../../core/logger.js';
-import type { Connection, Connections, ConnectionServer, DialOptions, PeerCertificate } from './connections.js';
+import type {
+  Connection,
+  Connections,
+  ConnectionServer,
+  DialOptions,
+  PeerCertificate,
+  TlsSteps,
+} from './connections.js';
+import { connectionToDuplex } from './connection-duplex.js';
 import type { Counter, Metrics } from '../metrics/api.js';
 import { noMetrics } from '../metrics/no-metrics.js';
 import type { AwakeLoop } from './awake-loop.js';
@@ -25,7 +34,7 @@ import { ReadingShare } from './reading-share.js';
 import { SocketConnection } from './socket-connection.js';
 import { awaitDial } from './socket-dial.js';
 import { type ListenFailures, startListening } from './socket-listening.js';
-import { countAcceptFailures, remoteOf, resetSocket } from './tcp-connections.js';
+import { countAcceptFailures, remoteOf, resetSocket, TcpConnections } from './tcp-connections.js';
 import { findTlsFault } from './tls-faults.js';
 import { lingerDefaultMs, pausedBytesMax, readingMsMax } from './transport-defaults.js';
 import type { Certificates, ConnectTls } from '../tls/tls-options.js';
@@ -67,6 +76,7 @@ export class TlsConnections implements Connections {
   readonly #failures: ListenFailures;
   readonly #handshakeFailures: Counter;
   readonly #faults: FaultLog;
+  #steps: TlsSteps | undefined;
 
   constructor(options: TlsConnectionsOptions) {
     this.#options = options;
@@ -141,12 +151,29 @@ export class TlsConnections implements Connections {
     });
   }
 
+  get tls(): TlsSteps {
+    const { clock } = this.#options;
+    this.#steps ??= {
+      below: new TcpConnections({ clock }),
+      secure: (connection, to, { timeoutMs }) =>
+        awaitDial({
+          to,
+          clock,
+          timeoutMs,
+          event: 'secureConnect',
+          open: () => connect(this.#dialOptions(to, connectionToDuplex(connection))),
+          wrap: (socket) => this.#wrap(socket, connection.remote, () => void socket.destroy()),
+        }),
+    };
+    return this.#steps;
+  }
+
   #report(address: string, error: unknown, socket?: TLSSocket): void {
     const fault = findTlsFault(error, socket === undefined ? undefined : Reflect.get(socket, 'authorizationError'));
     if (fault !== undefined) this.#faults.warn(fault.text, address, { address, reason: fault.reason });
   }
 
-  #dialOptions(to: Address, socket: Socket): ConnectionOptions {
+  #dialOptions(to: Address, socket: Duplex): ConnectionOptions {
     const options: ConnectionOptions = {
       secureContext: this.#context,
       socket,

@@ -20,6 +20,10 @@ export class LocalConnections implements Connections {
     this.#advertised = advertised;
   }
 
+  get tls(): Connections['tls'] {
+    return this.#tcp.tls;
+  }
+
   async listen(local: Address, accept: (connection: Connection) => void): Promise<ConnectionServer> {
     const server = await this.#tcp.listen(local, accept);
     const own = this.#advertised ?? server.local;

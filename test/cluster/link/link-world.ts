@@ -47,6 +47,10 @@ export class TappedConnections implements Connections {
     this.#inner = inner;
   }
 
+  get tls(): Connections['tls'] {
+    return this.#inner.tls;
+  }
+
   listen: Connections['listen'] = (local, accept) => this.#inner.listen(local, accept);
 
   dial: Connections['dial'] = async (to, options) => {

@@ -5,9 +5,13 @@ import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { addressToText } from '../../../src/core/address.js';
-import { type LinksFixture, RecordingSink, request } from '../../../src/testing/conformance/link-pair.js';
+import { type LinksFixture, pattern, RecordingSink, request } from '../../../src/testing/conformance/link-pair.js';
 import { TlsConnections } from '../../../src/io/transport/tls-connections.js';
 import type { GivenLinkOptions } from '../../../src/cluster/link/link-options.js';
+import { relayCapability } from '../../../src/cluster/link/relay.js';
+import { ignoringSink } from '../../../src/cluster/link/machine/ignoring-sink.js';
+import type { Link } from '../../../src/cluster/link/api.js';
+import { RsocketLink } from '../../../src/cluster/link/rsocket-link.js';
 import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
 import { checkLinks } from '../../../src/testing/conformance/links.js';
 import { introduce } from '../../cluster/link/link-world.js';
@@ -39,6 +43,38 @@ describe('links over TCP', function suite() {
     assert.equal(right.node.links.findLink('node-c'), undefined);
     assert.deepEqual(liar.node.events, []);
     for (const node of [left, right, liar]) await node.stop();
+  });
+
+  it('runs TLS between the two ends of a relayed link', async () => {
+    const waiter = realWaiter();
+    const options = { capabilities: [relayCapability], watchMs: 50, dialYieldMs: 10 };
+    const left = await startNode('node-a', { ...withTls('left'), options });
+    const right = await startNode('node-b', { ...withTls('right'), options });
+    const relay = await startNode('relay', { ...withTls('left'), options });
+    for (const { node } of [left, right]) {
+      node.connections.isCut = true;
+      introduce(node, relay.node);
+    }
+    introduce(left.node, right.node);
+    right.node.links.serve('rpc', ({ stream, payload }) => {
+      stream.nextAndComplete(new Uint8Array(0), payload.data().slice());
+      return ignoringSink;
+    });
+    const data = pattern(3_000_000);
+    let sink = new RecordingSink();
+    let link: Link | undefined;
+    // On a busy machine, such short looks may replace the link once more.
+    await waiter.until(() => {
+      const present = left.node.links.findLink('node-b');
+      if (present !== undefined && present !== link) {
+        [link, sink] = [present, new RecordingSink()];
+        link.open(request({ interaction: 'response', data }), sink);
+      }
+      return sink.items === 1;
+    });
+    assert.equal(Buffer.compare(sink.last, data), 0);
+    assert.ok(link instanceof RsocketLink && link.connection.certificate?.names.includes('node-b') === true);
+    for (const node of [left, right, relay]) await node.stop();
   });
 
   it('survives a reset before SETUP, one byte, and a client that speaks HTTP', async () => {

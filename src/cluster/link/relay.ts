@@ -1,0 +1,100 @@
+/**
+ * A relay passes the bytes of a connection between two members that cannot reach each other. The first one opens a channel of the kind
+ * `relay` with the name of the second. The relay connects to that member without TLS and copies bytes in both directions. TLS and hello
+ * run between the two ends, so the relay can neither read a link with TLS nor pose as one of its ends.
+ */
+import { emptyBytes } from '../../core/bytes.js';
+import { ClusterError } from '../../core/errors.js';
+import { nodeNameBytesMax } from '../../core/limits.js';
+import { bytesToText, textToBytes } from '../../core/text.js';
+import type { Connection } from '../../io/transport/connections.js';
+import type { IncomingStream, Link, StreamSink } from './api.js';
+import { type DialDeps, toAddress } from './dial.js';
+import { refuse } from './link-hub.js';
+import { StreamConnection, windowItems } from './stream-connection.js';
+
+/** Name of the capability in hello: the node relays, and understands that a link is relayed. */
+export const relayCapability = 'relay';
+
+/** Connections that a node relays at one time. Further ones are refused, and their nodes ask another member. */
+const relayedMax = 256;
+const dialTimeoutMs = 1500;
+/** With more bytes waiting for one end, the relay stops reading from the other. */
+const waitingBytesMax = 0x4_0000;
+
+/** Returns `deps` for dials to the member `target` through the peer of the link `via`. `mayWrite` can give a dial up before its next bytes. */
+export function dialThrough(deps: DialDeps, via: Link, target: string, mayWrite?: () => boolean): DialDeps {
+  const dial: DialDeps['connections']['dial'] = async (to, options) => {
+    const connection = new StreamConnection(deps.clock, `${target} through ${via.peer.name}`);
+    connection.mayWrite = mayWrite;
+    const request = { metadata: emptyBytes, data: textToBytes(target), credit: windowItems };
+    const stream = via.open({ kind: 'relay', interaction: 'channel', ...request }, connection);
+    if (typeof stream === 'string') throw new ClusterError('unavailable', `the link to ${via.peer.name} is ${stream}`);
+    connection.attach(stream);
+    return deps.connections.tls?.secure(connection, to, options) ?? connection;
+  };
+  return { ...deps, connections: { dial } };
+}
+
+/** Relays connections for other members. */
+export class Relay {
+  readonly #deps: DialDeps;
+  readonly #findAddress: (name: string) => string | undefined;
+  #count = 0;
+
+  /** `findAddress` gives the address of a member that this node reaches directly at present. */
+  constructor(deps: DialDeps, findAddress: (name: string) => string | undefined) {
+    this.#deps = deps;
+    this.#findAddress = findAddress;
+  }
+
+  /** Takes a channel of the kind `relay`. The caller has checked that it comes from a member. */
+  accept(incoming: IncomingStream): StreamSink {
+    const { clock, connections, hub } = this.#deps;
+    const { stream, payload } = incoming;
+    const name = payload.data();
+    const addressText = name.length > nodeNameBytesMax ? undefined : this.#findAddress(bytesToText(name));
+    const address = addressText === undefined ? undefined : toAddress(addressText);
+    if (address === undefined || this.#count >= relayedMax) {
+      hub.metrics.count('relay-refused');
+      return refuse(incoming, address === undefined ? 'no such member is reached from here' : 'too many are relayed');
+    }
+    this.#count += 1;
+    const near = new StreamConnection(clock, stream.link.peer.name);
+    near.attach(stream);
+    stream.request(windowItems);
+    (connections.tls?.below ?? connections).dial(address, { timeoutMs: dialTimeoutMs }).then(
+      (far) => this.#join(near, far),
+      () => {
+        hub.metrics.count('relay-refused');
+        this.#count -= 1;
+        near.destroy();
+      },
+    );
+    return near;
+  }
+
+  #join(near: Connection, far: Connection): void {
+    this.#deps.hub.metrics.count('relay-opened');
+    this.#copy(near, far, () => undefined);
+    this.#copy(far, near, () => (this.#count -= 1));
+  }
+
+  #copy(from: Connection, to: Connection, ended: () => void): void {
+    from.listen({
+      onBytes: (bytes) => {
+        this.#deps.hub.metrics.countRelayed(bytes.length);
+        to.write(new Uint8Array(bytes));
+        if (to.bufferedBytes > waitingBytesMax) from.pause();
+      },
+      onDrain: () => to.resume(),
+      onClosed: (reason) => {
+        // An end that is paused would never report that it has closed.
+        to.resume();
+        if (reason === 'ended') to.end();
+        else to.destroy();
+        ended();
+      },
+    });
+  }
+}

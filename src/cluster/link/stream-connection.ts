@@ -1,0 +1,148 @@
+import { emptyBytes } from '../../core/bytes.js';
+import type { Clock } from '../../core/clock.js';
+import type { PayloadView } from '../../core/payload-view.js';
+import { ByteQueue } from '../../io/transport/byte-queue.js';
+import type { Connection, ConnectionEnd, ConnectionHandlers } from '../../io/transport/connections.js';
+import { type Stream, streamErrorCodes, type StreamSink } from './api.js';
+
+const itemBytesMax = 0x4000;
+/** Items that the other side may send ahead. So each direction holds at most 1 MiB. */
+export const windowItems = 64;
+
+/** A connection whose bytes travel as the items of a channel. A reader that pauses gives no more credit, which slows the writer down. */
+export class StreamConnection implements Connection, StreamSink {
+  readonly remote: string;
+  readonly certificate = undefined;
+  /** Asked before each write. False destroys the connection instead. */
+  mayWrite: (() => boolean) | undefined;
+  readonly #clock: Clock;
+  readonly #outgoing = new ByteQueue();
+  readonly #arrived: Uint8Array[] = [];
+  #stream: Stream | undefined;
+  #handlers: ConnectionHandlers | undefined;
+  #state: 'open' | 'ending' | 'closed' = 'open';
+  #end: ConnectionEnd | undefined;
+  #takenItems = 0;
+  #isPaused = false;
+
+  constructor(clock: Clock, remote: string) {
+    this.#clock = clock;
+    this.remote = remote;
+  }
+
+  /** Sets the channel whose sink this is. Its other side MUST get `windowItems` as its first credit. */
+  attach(stream: Stream): void {
+    this.#stream = stream;
+  }
+
+  get bufferedBytes(): number {
+    return this.#outgoing.length;
+  }
+
+  write(bytes: Uint8Array): void {
+    if (this.#state !== 'open') return;
+    if (this.mayWrite?.() === false) {
+      this.destroy();
+      return;
+    }
+    this.#outgoing.push(bytes);
+    this.#send();
+  }
+
+  listen(handlers: ConnectionHandlers): void {
+    this.#handlers = handlers;
+    this.#clock.afterTurn(() => this.#deliver());
+  }
+
+  pause(): void {
+    this.#isPaused = true;
+  }
+
+  resume(): void {
+    if (!this.#isPaused) return;
+    this.#isPaused = false;
+    this.#clock.afterTurn(() => this.#deliver());
+  }
+
+  end(): void {
+    if (this.#state !== 'open') return;
+    this.#state = 'ending';
+    this.#send();
+  }
+
+  destroy(): void {
+    if (this.#state === 'closed') return;
+    this.#stream?.fail(streamErrorCodes.canceled, emptyBytes);
+    this.#close('destroyed');
+  }
+
+  // StreamSink.
+
+  onNext(payload: PayloadView): void {
+    const bytes = payload.data();
+    if (bytes.length > itemBytesMax) this.destroy();
+    if (this.#state === 'closed') return;
+    this.#arrived.push(new Uint8Array(bytes));
+    this.#deliver();
+  }
+
+  onComplete(): void {
+    this.#stream?.complete();
+    this.#close('ended');
+  }
+
+  onFail(): void {
+    this.#close('reset');
+  }
+
+  onCredit(): void {
+    const wasWaiting = this.#outgoing.length > 0;
+    this.#send();
+    if (wasWaiting && this.#state === 'open' && this.#outgoing.length === 0) this.#handlers?.onDrain();
+  }
+
+  onCancel(): void {
+    this.destroy();
+  }
+
+  #send(): void {
+    const stream = this.#stream;
+    if (stream === undefined) return;
+    while (this.#outgoing.length > 0 && stream.credit > 0) {
+      const item = new Uint8Array(Math.min(itemBytesMax, this.#outgoing.length));
+      this.#outgoing.takeInto(item, item.length);
+      stream.next(emptyBytes, item);
+    }
+    if (this.#state !== 'ending' || this.#outgoing.length > 0) return;
+    stream.complete();
+    this.#close('ended');
+  }
+
+  #deliver(): void {
+    const handlers = this.#handlers;
+    if (handlers === undefined) return;
+    while (!this.#isPaused) {
+      const bytes = this.#arrived.shift();
+      if (bytes === undefined) break;
+      this.#takenItems += 1;
+      if (this.#takenItems % (windowItems / 2) === 0) this.#stream?.request(windowItems / 2);
+      handlers.onBytes(bytes);
+    }
+    if (this.#end === undefined || this.#arrived.length > 0 || this.#handlers === undefined) return;
+    this.#handlers = undefined;
+    handlers.onClosed(this.#end);
+  }
+
+  /** An orderly end is reported after the bytes before it. */
+  #close(end: ConnectionEnd): void {
+    if (this.#state === 'closed') return;
+    this.#state = 'closed';
+    this.#stream = undefined;
+    this.#outgoing.clear();
+    if (end !== 'ended') this.#arrived.length = 0;
+    this.#clock.afterTurn(() => {
+      this.#end = end;
+      this.#deliver();
+    });
+  }
+}

@@ -1,0 +1,39 @@
+import { Duplex } from 'node:stream';
+import type { Connection } from './connections.js';
+
+/** A stream of Node.js over a connection, so that TLS can run on it. Each one ends the other. */
+export function connectionToDuplex(connection: Connection): Duplex {
+  let written: (() => void) | undefined;
+  const duplex = new Duplex({
+    allowHalfOpen: false,
+    read: () => connection.resume(),
+    write: (chunk: Uint8Array, _encoding, done) => {
+      connection.write(chunk);
+      if (connection.bufferedBytes === 0) done();
+      else written = done;
+    },
+    final: (done) => {
+      connection.end();
+      done();
+    },
+    destroy: (error, done) => {
+      connection.destroy();
+      done(error);
+    },
+  });
+  connection.listen({
+    onBytes: (bytes) => {
+      if (!duplex.push(new Uint8Array(bytes))) connection.pause();
+    },
+    onDrain: () => {
+      const done = written;
+      written = undefined;
+      done?.();
+    },
+    onClosed: (reason) => {
+      if (reason === 'ended') duplex.push(null);
+      else duplex.destroy();
+    },
+  });
+  return duplex;
+}

@@ -1,0 +1,140 @@
+import assert from 'node:assert/strict';
+import { concernsOf } from '../../src/host/concerns.js';
+import { SimFile } from '../../src/io/storage/sim/sim-file.js';
+import type { SimCluster } from '../../src/testing/sim-cluster.js';
+import { CountedMetrics } from '../testing/counted-metrics.js';
+import { absences, isRemoved, Outage, profiles, startNodes, timeToWork, timeUntil, useAll } from './outages.js';
+
+const three = ['a', 'b', 'c'];
+const five = [...three, 'd', 'e'];
+
+function relayedLinks(cluster: SimCluster): readonly string[] {
+  const subjects = cluster.running.flatMap((name) => concernsOf(cluster.node(name)).list()).map((one) => one.subject);
+  return subjects.filter((subject) => subject.startsWith('link '));
+}
+
+/** Publishes a number every 100 ms. Returns a function that checks that all but the newest have arrived, once and in order. */
+async function sendNumbers(cluster: SimCluster, from: string, to: string): Promise<() => void> {
+  const got: unknown[] = [];
+  let sent = 0;
+  const subscription = cluster.node(to).bus.subscribe(`/numbers/${to}`, ({ value }) => void got.push(value));
+  await cluster.settle(subscription.ready({ scope: 'cluster' }));
+  const { failures } = new Outage(cluster, async () => cluster.node(from).bus.publish(`/numbers/${to}`, sent++));
+  return () => {
+    assert.deepEqual(failures, []);
+    assert.deepEqual(got, Array.from(got.keys()));
+    assert.ok(got.length >= sent - 1, `${got.length} of ${sent}`);
+  };
+}
+
+for (const [kind, profile] of Object.entries(profiles)) {
+  const seed = kind.length;
+  const slow = kind === 'lan' ? '' : ' @slow';
+
+  describe(`the time without a success, with ${kind}()`, () => {
+    for (const directions of [1, 2]) {
+      it(`is under 5 s when one link is cut in ${directions} directions, and none on the way back${slow}`, async () => {
+        const { cluster, byRole } = await startNodes(seed, three, () => ({ profile }));
+        const [leader = '', other = ''] = byRole();
+        const checks = [await sendNumbers(cluster, leader, other), await sendNumbers(cluster, other, leader)];
+        const outages = [useAll(cluster, leader, other), useAll(cluster, other, leader)].flatMap(Object.values<Outage>);
+        cluster.network.faults.cut(leader, other);
+        if (directions === 2) cluster.network.faults.cut(other, leader);
+        await cluster.pass(14_000);
+        assert.equal(relayedLinks(cluster).length, 2);
+        const failures = outages.map((outage) => outage.failures.length);
+        cluster.network.faults.heal();
+        await cluster.until(() => relayedLinks(cluster).length === 0, 8000);
+        await cluster.pass(2000);
+        for (const { longestMs } of outages) assert.ok(longestMs < 4000, `${longestMs} ms`);
+        assert.deepEqual(
+          outages.map((outage) => outage.failures.length),
+          failures,
+        );
+        for (const check of checks) check();
+      });
+    }
+
+    for (const [absence, begin] of Object.entries(absences)) {
+      it(`ends within 9 s for a node that is away (${absence}), each time, and 5 s after the heal @slow`, async () => {
+        const { cluster, byRole } = await startNodes(seed, three, () => ({ profile }));
+        const [away = '', other = ''] = byRole();
+        const writes = new Outage(cluster, () => cluster.node(other).registry.put('/k', 'value'));
+        for (const durationMs of [12_000, 12_000, 60_000]) {
+          begin(cluster, away, durationMs);
+          const removedMs = await timeUntil(cluster, () => isRemoved(cluster, away));
+          assert.ok(removedMs < 9000, `removed after ${removedMs} ms`);
+          await cluster.pass(durationMs - removedMs);
+          cluster.network.faults.heal();
+          const backMs = await timeToWork(cluster);
+          assert.ok(backMs < 5000, `back after ${backMs} ms`);
+        }
+        assert.ok(writes.longestMs < 3000, `no writes for ${writes.longestMs} ms`);
+      });
+    }
+
+    it(`is under 1.5 s for the registry when its leader is killed${slow}`, async () => {
+      const { cluster, byRole } = await startNodes(seed, three, () => ({ profile }));
+      const [leader = '', other = ''] = byRole();
+      const writes = new Outage(cluster, () => cluster.node(other).registry.put('/k', 'value'));
+      cluster.kill(leader, 'reset');
+      await cluster.pass(3000);
+      assert.ok(writes.longestMs < 1000, `${writes.longestMs} ms`);
+      assert.ok(isRemoved(cluster, leader));
+    });
+
+    it('ends within 10 s after a partition of a quarter of an hour @slow', async () => {
+      const { cluster } = await startNodes(seed, five, () => ({ profile }));
+      cluster.network.faults.partition(three, ['d', 'e']);
+      await cluster.pass(900_000);
+      cluster.network.faults.heal();
+      const backMs = await timeToWork(cluster);
+      assert.ok(backMs < 10_000, `back after ${backMs} ms`);
+    });
+  });
+}
+
+describe('the time without a success', () => {
+  it('is the block itself for a blocked node, which keeps its links', async () => {
+    const metrics = new CountedMetrics();
+    const { cluster } = await startNodes(1, three, () => ({ metrics }));
+    const { calls, events } = useAll(cluster, 'a', 'b');
+    const downs = (): unknown => metrics.values.get('scalebus_link_events_total{"event":"down"}');
+    const before = downs();
+    for (const blockMs of [1900, 2600, 3300, 4500]) {
+      cluster.network.machine('b').loop.pause(blockMs);
+      await cluster.pass(blockMs + 1200);
+    }
+    assert.equal(downs(), before);
+    assert.deepEqual([...calls.failures, ...events.failures], []);
+  });
+
+  it('is under 5 s again when the relay is killed @slow', async () => {
+    const metrics = new Map(five.map((name) => [name, new CountedMetrics()]));
+    const { cluster } = await startNodes(1, five, (name) => ({ metrics: metrics.get(name) ?? new CountedMetrics() }));
+    const outages = Object.values(useAll(cluster, 'b', 'a'));
+    cluster.network.faults.cut('a', 'b');
+    await cluster.pass(6000);
+    const [relay = ''] = [...metrics].find(([, one]) => one.sum('scalebus_link_relayed_bytes_total') > 0) ?? [];
+    cluster.kill(relay, 'reset');
+    await cluster.pass(8000);
+    for (const { longestMs } of outages) assert.ok(longestMs < 4000, `${longestMs} ms`);
+  });
+
+  it('ends by itself for a voter that has started without a free byte', async () => {
+    const { cluster } = await startNodes(1, ['a']);
+    await cluster.settle(cluster.node('a').registry.put('/k', 'kept'));
+    cluster.kill('a', 'reset');
+    const { faults, names } = cluster.disk('a');
+    const filler = new SimFile();
+    filler.write(new Uint8Array(100_000), 0);
+    names.set('filler', filler);
+    faults.totalBytes = names.usedBytes;
+    const { registry } = await cluster.settle(cluster.start('a', { data: 'data', registry: { voters: ['a:7700'] } }));
+    await cluster.pass(5000);
+    await assert.rejects(cluster.settle(registry.put('/k', 'new')), /its disk is full/);
+    faults.totalBytes = 2 ** 40;
+    await cluster.until(() => registry.state === 'connected', 10_000);
+    assert.equal((await cluster.settle(registry.get('/k')))?.value, 'kept');
+  });
+});
