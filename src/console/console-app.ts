@@ -1,8 +1,8 @@
 import { CancelSource } from '../core/cancel.js';
-import { after, type CancelTimer } from '../core/clock.js';
 import { ClusterError, errorText } from '../core/errors.js';
 import { waitMaxMs } from '../core/limits.js';
 import type { Logger } from '../core/logger.js';
+import { every } from '../core/time/every.js';
 import type { Metrics } from '../io/metrics/api.js';
 import type { InvokeOptions } from '../cluster/rpc/api.js';
 import { duration } from '../config/kinds.js';
@@ -129,7 +129,7 @@ export class ConsoleApp {
     let result = 'done';
     let answer: unknown;
     try {
-      if (right !== undefined) caller.require(...right);
+      operation.admit(input, caller);
       answer = await operation.answer(input, this.#createRequest(request, caller));
       return answer instanceof Live ? answer : jsonAnswer(answer);
     } catch (error) {
@@ -172,29 +172,25 @@ export class ConsoleApp {
     return {
       run: async (send, gone) => {
         const end = new CancelSource();
-        let cancel: CancelTimer | undefined;
         const fail = (error: unknown): void => {
           if (!end.cancelled) send(toMessage('failed', { message: errorText(error) }));
           end.cancel(error);
         };
-        const plan = (): void => {
-          if (end.cancelled) return;
-          cancel = clock.setTimer(after(clock.now(), recheckMs), () => {
-            this.guard
-              .findCaller(request)
-              .then((found) => (caller.isSame(found) ? plan() : fail('the login has ended')), fail);
-          });
+        const check = (): void => {
+          this.guard.findCaller(request).then((found) => caller.isSame(found) || fail('the login has ended'), fail);
         };
+        const cancel = every(clock, recheckMs, check);
+        const unlisten = caller.onRevoked(check);
         gone.listen((reason) => end.cancel(reason));
         this.#viewers.add(caller);
-        plan();
         try {
           await run(send, end);
         } catch (error) {
           fail(error);
         }
         this.#viewers.delete(caller);
-        cancel?.();
+        cancel();
+        unlisten();
       },
     };
   }

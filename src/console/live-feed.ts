@@ -73,7 +73,7 @@ export class LiveFeed {
   }
 
   #take(event: BusEvent): void {
-    if (!this.#request.caller.allows('subscribe', event.topic)) return;
+    if (!this.#request.caller.principal.allows('receive', event)) return;
     if (this.#events < this.#request.eventsPerSecond && this.#bytes < bytesPerSecond) {
       const { topic, value, headers, source } = event;
       const text = toMessage('event', { atMs: this.#parts.clock.wallMs(), topic, value, headers, source });

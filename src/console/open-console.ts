@@ -25,6 +25,7 @@ import { auditOf } from '../host/node-audit.js';
 import { watchCertificates } from '../io/tls/certificates.js';
 import { findIpRange } from '../core/ip-range.js';
 import { ConsolePort, requestMs } from './access/console-port.js';
+import { followLabels } from '../features/devices/api/follow-labels.js';
 
 /** A console that can answer requests. */
 export interface OpenConsole {
@@ -47,6 +48,7 @@ export async function openConsole(node: ClusterNode, options: ConsoleSettings): 
   const { users = {}, login, authenticate } = options;
   const { sessions, sample, schemas } = serveConsole(node);
   const audit = auditOf(node);
+  followLabels(node);
   const secrets = new NodeSecrets();
   const logins = new Logins({
     users: login === undefined ? users : {},

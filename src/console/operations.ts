@@ -1,7 +1,6 @@
 import type { BusEvent } from '../cluster/bus/api.js';
 import { boolean, duration, fields } from '../config/kinds.js';
 import { ClusterError } from '../core/errors.js';
-import { parsePattern } from '../core/topic.js';
 import { names, optional, required, whole } from '../host/operations/inputs.js';
 import { Live, liveItems } from '../host/operations/live.js';
 import { defineOperation } from '../host/operations/operation.js';
@@ -42,15 +41,13 @@ export const operations = [
     }),
     http: 'GET /api/live',
     events: 'The events `event`, `sample`, `left-out` and `failed`',
+    right: ({ topic: topics = [], sample = false }, caller) => {
+      if (sample) caller.require('view', 'cluster');
+      for (const pattern of topics) caller.principal.requirePattern(pattern);
+    },
     answer: ({ topic: topics = [], search = '', sample = false, limit = Infinity }, request: OwnRequest) => {
       const { node, caller } = request;
       if (topics.length === 0 && !sample) throw new ClusterError('invalid-options', 'give topic, sample, or both');
-      if (sample) caller.require('view', 'cluster');
-      for (const pattern of topics) {
-        parsePattern(pattern);
-        // With wildcards, the caller gets the events that it may see.
-        if (!/[*{,]/.test(pattern) || !caller.hasAny('subscribe')) caller.require('subscribe', pattern);
-      }
       const wanted = { topics, search, sample, eventsPerSecond: limit, caller };
       return new Live<Omit<BusEvent, 'captures'> & { atMs: number }>((send, end) =>
         new LiveFeed({ ...request, bus: node.bus }, wanted, send).run(end),
@@ -69,6 +66,7 @@ export const operations = [
     }),
     http: 'POST /api/services/{service}/{method}',
     takesAnyBody: true,
+    right: ({ service }, caller) => caller.require('call', service),
     audit: ['node'],
     answer: ({ service, method, ...at }, { node, caller, clock, options, body }: OwnRequest): unknown => {
       const call = allowCall(node, caller, { service, method, options: { ...options(), ...at }, input: body() });
@@ -80,6 +78,7 @@ export const operations = [
   defineOperation({
     summary: 'describe the events that programs have defined, as an AsyncAPI document',
     http: 'GET /api/asyncapi.json',
+    right: 'every-login',
     answer: async (_input, { schemas, caller }: OwnRequest) => describeEvents(await schemas.read(), caller),
   }),
 ];

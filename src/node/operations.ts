@@ -19,6 +19,8 @@ import { recordEvents } from './commands/record-events.js';
 import { servedContract } from './guests/guest-contract.js';
 import type { NodeSummary, SummaryQuery } from './summary/api.js';
 import { explainReceivers } from './summary/explain-receivers.js';
+import { withoutSystemHeaders } from '../cluster/access/system-names.js';
+import type { RightHolder } from '../host/operations/operation-request.js';
 
 /** What `stats` answers when it is asked for a summary. */
 export type SummaryStats = Omit<NodeStats, 'topics'> & Pick<NodeSummary, 'topics' | 'totals'>;
@@ -82,10 +84,12 @@ export const operations = [
     }),
     http: 'POST /api/publish',
     audit: ['topic'],
-    answer: ({ topic: name, value, ...options }, { node, caller }) => {
-      caller.require('publish', normalizeTopic(name));
-      return node.bus.publish(name, value, options);
-    },
+    right: (input, caller) => caller.require('publish', normalizeTopic(input.topic)),
+    answer: ({ topic: name, value, headers, ...options }, { node }) =>
+      node.bus.publish(name, value, {
+        ...options,
+        ...(headers && { headers: withoutSystemHeaders(headers, 'client') }),
+      }),
     commands: ['pub'],
   }),
   defineCommand({
@@ -102,10 +106,9 @@ export const operations = [
     input: request,
     http: 'POST /api/request',
     audit: ['topic'],
-    answer: (input, { node, caller, ask }) => {
-      caller.require('request', normalizeTopic(input.topic));
-      return ask(nodeWires.request, input, { node: node.name, timeoutMs: (input.timeoutMs ?? 10_000) + 1000 });
-    },
+    right: mayRequest,
+    answer: (input, { node, ask }) =>
+      ask(nodeWires.request, input, { node: node.name, timeoutMs: (input.timeoutMs ?? 10_000) + 1000 }),
     commands: ['request'],
   }),
   defineOperation({
@@ -114,10 +117,9 @@ export const operations = [
     http: 'POST /api/request-all',
     events: itemEvents,
     audit: ['topic'],
-    answer: (input, { node, caller, clock }) => {
-      caller.require('request', normalizeTopic(input.topic));
-      return liveItems(clock, (cancel) => follow(node.rpc, nodeWires.requestMany, input, { node: node.name, cancel }));
-    },
+    right: mayRequest,
+    answer: (input, { node, clock }) =>
+      liveItems(clock, (cancel) => follow(node.rpc, nodeWires.requestMany, input, { node: node.name, cancel })),
     commands: ['request'],
   }),
   defineCommand({
@@ -247,4 +249,8 @@ function isBuiltIn({ service }: ServiceInstance): boolean {
 
 function instanceToLine({ service, node, id }: ServiceInstance): string {
   return `${service.name}@${service.version} at ${node} (${id}): ${Object.keys(service.methods).join(' ')}`;
+}
+
+function mayRequest(input: { readonly topic: string }, caller: RightHolder): void {
+  caller.require('request', normalizeTopic(input.topic));
 }

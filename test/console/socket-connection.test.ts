@@ -6,7 +6,7 @@ import type { ConsoleNode } from '../../src/console/console-node.js';
 import type { ConsoleRequest } from '../../src/console/http-message.js';
 import { silentLogger } from '../../src/core/logger.js';
 import { ClusterError, createLocalBus } from '../../src/index.js';
-import type { FixedAccess } from '../../src/cluster/access/api.js';
+import type { Access } from '../../src/cluster/access/api.js';
 import { Simulator } from '../../src/testing/simulator.js';
 
 function open() {
@@ -27,7 +27,7 @@ function open() {
     terminate: (): void => void (socket.end ||= 'terminated'),
   };
   const findCaller = async () =>
-    login.isValid ? new Caller({ name: 'ann', mayChange: true }, {} as FixedAccess) : undefined;
+    login.isValid ? new Caller({ name: 'ann', mayChange: true }, {} as Access) : undefined;
   const parts = {
     node: {
       name: 'n',

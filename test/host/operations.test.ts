@@ -12,12 +12,15 @@ describe('a declared operation', () => {
 
   it('gives its method to the contract of its service, and to no other', () => {
     const other = defineWire({ name: 'scalebus.doors', version: '1.0.0' }, 'open', call());
-    const entries = [defineOperation({ summary: '', wire }), defineOperation({ summary: '', wire: other })];
+    const entries = [
+      defineOperation({ right: 'every-login', summary: '', wire }),
+      defineOperation({ right: 'every-login', summary: '', wire: other }),
+    ];
     assert.deepEqual(Object.keys(contractOf(service, entries).methods), ['off']);
   });
 
   it('is recorded if it is a POST, unless it says that it only tries', () => {
-    const post = { summary: '', wire, http: 'POST /api/lamps/off' } as const;
+    const post = { summary: '', right: 'every-login', wire, http: 'POST /api/lamps/off' } as const;
     assert.deepEqual(defineOperation(post).audit, { action: 'lamps/off', subject: [] });
     assert.equal(defineOperation({ ...post, audit: false }).audit, undefined);
     assert.equal(defineOperation({ ...post, http: 'GET /api/lamps' }).audit, undefined);

@@ -1,4 +1,4 @@
-import { findTopicFault, matchesSegments, normalizeTopic, parsePattern, topicToSegments } from '../../core/topic.js';
+import { parsePattern } from '../../core/topic.js';
 import type { FixedAccess, Rights } from './api.js';
 
 /** An account with everything that it may do. */
@@ -22,20 +22,18 @@ export const noRights: Rights = {
   manage: [],
 };
 
-const topicRights: ReadonlySet<keyof Rights> = new Set<keyof Rights>(['publish', 'subscribe', 'request', 'answer']);
+const topicRights = ['publish', 'subscribe', 'request', 'answer'] as const;
 
 /** Answers from a fixed list of accounts. Throws `invalid-topic` for a malformed pattern. */
 export class AccountAccess implements FixedAccess {
   readonly accounts: ReadonlySet<string>;
   readonly #accounts: ReadonlyMap<string, KnownAccount>;
-  /** The patterns of the rights, as lists of segments. */
-  readonly #patterns = new Map<string, readonly (readonly string[])[]>();
 
   constructor(accounts: ReadonlyMap<string, KnownAccount>) {
     this.#accounts = accounts;
     this.accounts = new Set(accounts.keys());
     for (const { rights } of accounts.values()) {
-      for (const right of topicRights) for (const pattern of rights[right]) this.#add(pattern);
+      for (const right of topicRights) for (const pattern of rights[right]) parsePattern(pattern);
     }
   }
 
@@ -49,23 +47,5 @@ export class AccountAccess implements FixedAccess {
 
   prefixOf(account: string): string | undefined {
     return this.#accounts.get(account)?.prefix;
-  }
-
-  allows(account: string, right: keyof Rights, name: string): boolean {
-    const allowed = this.rightsOf(account)[right];
-    if (!topicRights.has(right)) return allowed.includes(name) || allowed.includes('*');
-    if (findTopicFault(name) !== undefined) return false;
-    const segments = topicToSegments(normalizeTopic(name));
-    return allowed.some((pattern) => {
-      return this.#patterns.get(pattern)?.some((one) => matchesSegments(one, segments)) === true;
-    });
-  }
-
-  #add(pattern: string): void {
-    if (this.#patterns.has(pattern)) return;
-    this.#patterns.set(
-      pattern,
-      parsePattern(pattern).map(({ segments }) => segments),
-    );
   }
 }

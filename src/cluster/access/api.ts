@@ -1,4 +1,7 @@
 import type { Unlisten } from '../../core/listeners.js';
+import type { Principal } from './principal.js';
+import type { Revocations } from './revocations.js';
+import type { Labels } from './scope.js';
 
 /** What an account may do. Topics are patterns; services and streams are names, and `*` stands for every one. */
 export interface Rights {
@@ -16,17 +19,27 @@ export interface Rights {
   readonly serve: readonly string[];
   /** Streams that it may read. */
   readonly follow: readonly string[];
-  /** If not empty, the only devices that it has in the console: `*`, `product/*`, `product/id` or `label=value`. */
+  /** If not empty, the only devices that it has, with their topics and alarms: `*`, `product/*`, `product/id` or `label=value`. */
   readonly devices: readonly string[];
   /** Areas of the console that it may look at. */
   readonly view: readonly string[];
   /** Areas of the console in which it may also change things. */
   readonly manage: readonly string[];
+  /** Whether it may act as an edge. If it does not say, its other rights decide. */
+  readonly edge?: boolean | undefined;
+  /** The devices that it may speak for. If it does not say, its topics decide. */
+  readonly speak?: readonly string[] | undefined;
 }
 
 /** Says who may do what. Everything that lets in others than members asks it. */
 export interface Access extends FixedAccess {
-  /** Reports each account that is added, changed or removed. Its open connections MUST then be closed or checked again. */
+  /** By the name of the account. */
+  readonly revocations: Revocations;
+  /** The labels of the devices that accounts select by a label, by `product/id`. The devices feature fills it. */
+  readonly labels: Map<string, Labels>;
+  /** An account as it is now. Each change revokes it. An unknown account may do nothing. */
+  principalOf(account: string): Principal;
+  /** Reports each account that is added, changed or removed. */
   listen(listener: (account: string) => void): Unlisten;
 }
 
@@ -40,8 +53,6 @@ export interface FixedAccess {
   rightsOf(account: string): Rights;
   /** Optional. What this cluster puts before the topics of an edge, such as `/hall1`; `undefined` if they keep their names. */
   prefixOf?(account: string): string | undefined;
-  /** Says whether an account has a right for one topic, service or stream. An invalid topic is not allowed. MUST NOT throw. */
-  allows(account: string, right: keyof Rights, name: string): boolean;
 }
 
 /** What the rights `view` and `manage` can name. */

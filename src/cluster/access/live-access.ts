@@ -1,12 +1,19 @@
 import { Listeners, type Unlisten } from '../../core/listeners.js';
+import { hasAllRights, rightsToGrants } from './account-grants.js';
 import type { Access, FixedAccess, Rights } from './api.js';
+import { Principal } from './principal.js';
+import { type Revocation, Revocations } from './revocations.js';
+import { createDeviceSet, type Labels } from './scope.js';
 
 /** The accounts of the options, and those that come and go while the node runs. */
 export class LiveAccess implements Access {
   /** The accounts of the options. */
   readonly fixed: FixedAccess;
+  readonly revocations: Revocations = new Revocations();
+  readonly labels: Map<string, Labels> = new Map();
   readonly #names: Set<string>;
   readonly #added = new Map<string, FixedAccess>();
+  readonly #principals = new Map<string, Principal>();
   readonly #listeners = new Listeners<string>();
 
   constructor(fixed: FixedAccess) {
@@ -20,15 +27,16 @@ export class LiveAccess implements Access {
 
   /** Adds or replaces an account. `source` answers for it. */
   set(account: string, source: FixedAccess): void {
+    const revocation = findRevocation(account, this.#sourceOf(account), source);
     this.#added.set(account, source);
     this.#names.add(account);
-    this.#listeners.tell(account);
+    if (revocation !== undefined) this.#onChange(account, revocation);
   }
 
   delete(account: string): void {
     if (!this.#added.delete(account)) return;
     this.#names.delete(account);
-    this.#listeners.tell(account);
+    this.#onChange(account, { why: 'its account was deleted', keepsSessions: false });
   }
 
   keyOf(account: string): Uint8Array | undefined {
@@ -43,15 +51,45 @@ export class LiveAccess implements Access {
     return this.#sourceOf(account).prefixOf?.(account);
   }
 
-  allows(account: string, right: keyof Rights, name: string): boolean {
-    return this.#sourceOf(account).allows(account, right, name);
+  principalOf(account: string): Principal {
+    return this.#principals.get(account) ?? this.#createPrincipal(account);
   }
 
   listen(listener: (account: string) => void): Unlisten {
     return this.#listeners.add(listener);
   }
 
+  #createPrincipal(name: string): Principal {
+    const revoked = this.revocations.signalOf(name);
+    if (!this.#names.has(name)) return new Principal({ name, grants: {}, revoked });
+    const rights = this.rightsOf(name);
+    const labelsOf = (device: string): Labels => this.labels.get(device) ?? noLabels;
+    const devices = rights.devices.length === 0 ? undefined : createDeviceSet(rights.devices, labelsOf);
+    const scope = { prefix: this.prefixOf(name), devices };
+    const principal = new Principal({ name, grants: rightsToGrants(rights, labelsOf), scope, revoked });
+    this.#principals.set(name, principal);
+    return principal;
+  }
+
+  #onChange(account: string, revocation: Revocation): void {
+    this.#principals.delete(account);
+    this.revocations.revoke(account, revocation);
+    this.#listeners.tell(account);
+  }
+
   #sourceOf(account: string): FixedAccess {
     return this.#added.get(account) ?? this.fixed;
   }
+}
+
+const noLabels: Labels = {};
+
+/** `undefined` if nothing has changed. A node that starts gets every account as a new one, so that must not end sessions. */
+function findRevocation(account: string, before: FixedAccess, after: FixedAccess): Revocation | undefined {
+  const why = 'its account has changed';
+  if (!before.accounts.has(account)) return { why, keepsSessions: true };
+  const describeLogin = (source: FixedAccess): string => `${source.keyOf(account)?.join()} ${source.prefixOf?.(account)}`;
+  const [earlier, later] = [before.rightsOf(account), after.rightsOf(account)];
+  if (describeLogin(before) !== describeLogin(after) || !hasAllRights(later, earlier)) return { why, keepsSessions: false };
+  return hasAllRights(earlier, later) ? undefined : { why, keepsSessions: true };
 }

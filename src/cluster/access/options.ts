@@ -1,5 +1,5 @@
 import type { Given } from '../../config/field.js';
-import { converted, either, fields, having, list, map, text } from '../../config/kinds.js';
+import { boolean, converted, either, fields, having, list, map, text } from '../../config/kinds.js';
 import { read } from '../../config/read.js';
 import { isNodeName } from '../../core/ids.js';
 import { optionError } from '../../core/option-checks.js';
@@ -30,12 +30,16 @@ export const roleFields = fields({
   serve: names,
   /** Streams of this cluster that an edge may copy to its own, by name; `*` means every stream. */
   follow: names,
-  /** Limits the devices of the console: `*`, `boiler/*`, `boiler/b1`, or a label such as `site=north`. @defaultValue no limit */
+  /** Limits it to these devices, with their topics and alarms: `*`, `boiler/*`, `boiler/b1`, or a label such as `site=north`. @defaultValue no limit */
   devices: names,
   /** Areas of the console that it may look at, such as `devices`; `*` means every area. */
   view: areas,
   /** Areas of the console that it may look at and change; `*` means every area. */
   manage: areas,
+  /** Whether it may act as an edge. @defaultValue true, unless it has only `view` or `manage` rights */
+  edge: boolean(),
+  /** Devices that it may speak for over MQTT, written like `devices`. @defaultValue those whose topics it may publish on */
+  speak: names,
 });
 
 /** The fields of an account. */
@@ -110,7 +114,9 @@ function findRoles(option: string, { roles: given = [] }: Account, roles: Roles)
 }
 
 function mergeRights(given: readonly Role[]): Rights {
-  const all = (right: keyof Rights): readonly string[] => [...new Set(given.flatMap((one) => one[right] ?? []))];
+  const all = (right: Exclude<keyof Rights, 'edge'>): readonly string[] => [
+    ...new Set(given.flatMap((one) => one[right] ?? [])),
+  ];
   return {
     publish: all('publish'),
     subscribe: all('subscribe'),
@@ -122,5 +128,8 @@ function mergeRights(given: readonly Role[]): Rights {
     devices: all('devices'),
     view: all('view'),
     manage: all('manage'),
+    // The account comes first, so its own word counts before that of a role.
+    edge: given.find(({ edge }) => edge !== undefined)?.edge,
+    speak: given.some(({ speak }) => speak !== undefined) ? all('speak') : undefined,
   };
 }

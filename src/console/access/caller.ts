@@ -1,5 +1,7 @@
-import { ClusterError } from '../../core/errors.js';
-import { type AdminArea, adminAreas, type FixedAccess, type Rights } from '../../cluster/access/api.js';
+import { type Access, type AdminArea, adminAreas } from '../../cluster/access/api.js';
+import { always, type Grants } from '../../cluster/access/grants.js';
+import { Principal, type Right } from '../../cluster/access/principal.js';
+import type { Unlisten } from '../../core/listeners.js';
 
 /** Who uses the console, as a login function says. */
 export interface ConsoleUser {
@@ -10,50 +12,54 @@ export interface ConsoleUser {
   readonly account?: string;
 }
 
-const readRights: ReadonlySet<keyof Rights> = new Set<keyof Rights>(['view', 'subscribe', 'follow']);
+const readerGrants: Grants = { view: always, subscribe: always, receive: always, follow: always };
+const changerGrants: Grants = { ...readerGrants, manage: always, publish: always, request: always, call: always };
 
-/** The sender of a request with its rights. It asks the accounts each time, so a changed role counts at once. */
+/** The sender of a request. It asks the accounts for its principal each time, so a changed role counts at once. */
 export class Caller {
   readonly name: string;
   readonly account: string | undefined;
   readonly #mayChange: boolean;
-  readonly #access: FixedAccess;
+  readonly #findPrincipal: () => Principal;
 
-  constructor(user: ConsoleUser, access: FixedAccess) {
-    this.name = user.name;
-    this.account = user.account;
-    this.#mayChange = user.mayChange === true;
-    this.#access = access;
+  constructor({ name, account, mayChange }: ConsoleUser, access: Access) {
+    this.name = name;
+    this.account = account;
+    this.#mayChange = mayChange === true;
+    const own = new Principal({ name, grants: this.#mayChange ? changerGrants : readerGrants });
+    this.#findPrincipal = account === undefined ? () => own : () => access.principalOf(account);
+  }
+
+  get principal(): Principal {
+    return this.#findPrincipal();
   }
 
   /** The devices to which the area `devices` is limited; `undefined` for all. */
   get deviceScope(): readonly string[] | undefined {
-    const devices = this.account === undefined ? [] : this.#access.rightsOf(this.account).devices;
-    return devices.length === 0 ? undefined : devices;
+    return this.principal.scope.devices?.selectors;
   }
 
   /** `name` is a topic without wildcards, a service, a stream or an area. */
-  allows(right: keyof Rights, name: string): boolean {
-    // Only the audit log publishes there.
-    if (right === 'publish' && /^\/*audit\/+console(\/|$)/.test(name)) return false;
-    // The built-in services check no rights, so they would open everything.
-    if (right === 'call' && name.startsWith('scalebus.')) return false;
-    const { account } = this;
-    if (account === undefined) return this.#mayChange || readRights.has(right);
-    if (right === 'view' && this.#access.allows(account, 'manage', name)) return true;
-    return this.#access.allows(account, right, name);
+  allows(right: Right, name: string): boolean {
+    return this.principal.allows(right, name);
   }
 
   /** Throws `unauthorized` unless the caller has the right. */
-  require(right: keyof Rights, name: string): void {
-    if (this.allows(right, name)) return;
-    const text = `${this.name} lacks the right ${right} for ${JSON.stringify(name.slice(0, 200))}`;
-    throw new ClusterError('unauthorized', text, { ran: false });
+  require(right: Right, name: string): void {
+    this.principal.require(right, name);
   }
 
-  /** Says whether the caller has a right for anything. */
-  hasAny(right: keyof Rights): boolean {
-    return this.account === undefined ? this.allows(right, '*') : this.#access.rightsOf(this.account)[right].length > 0;
+  /** Calls `check` after each change of its account. The login MUST then be checked again, because the password may be another one. */
+  onRevoked(check: () => void): Unlisten {
+    let unlisten: Unlisten;
+    const listen = (): void => {
+      unlisten = this.principal.revoked.listen(() => {
+        listen();
+        check();
+      });
+    };
+    listen();
+    return () => unlisten();
   }
 
   /** Says whether a new check of the login has found the same user with the same source of rights. */

@@ -4,7 +4,7 @@ import { BoundedMap } from '../../core/collections/bounded-map.js';
 import { ClusterError } from '../../core/errors.js';
 import { bytesToText } from '../../core/text.js';
 import { within } from '../../core/time/waiting.js';
-import type { FixedAccess } from '../../cluster/access/api.js';
+import type { Access } from '../../cluster/access/api.js';
 import { refusal } from '../error-answer.js';
 import { type ConsoleRequest, type PlainAnswer, readHeader } from '../http-message.js';
 import type { AuditLog } from '../../host/audit-log.js';
@@ -21,7 +21,7 @@ export type ConsoleAuthenticate = (request: {
 /** What the guard is made from. */
 export interface GuardParts {
   readonly clock: Clock;
-  readonly access: FixedAccess;
+  readonly access: Access;
   readonly logins: Logins;
   readonly cookies: SessionCookies;
   readonly audit: AuditLog;

@@ -46,8 +46,8 @@ async function describe({ node, guard, needsLogin }: SessionParts, request: Cons
     version: packageVersion,
     view: caller.areas('view'),
     manage: caller.areas('manage'),
-    maySubscribe: caller.hasAny('subscribe'),
-    mayPublish: caller.hasAny('publish'),
+    maySubscribe: caller.principal.hasAny('subscribe'),
+    mayPublish: caller.principal.hasAny('publish'),
     modules: [...services].flatMap((name) => /^scalebus\.(.*)/.exec(name)?.[1] ?? []),
   } satisfies SessionInfo);
 }

@@ -3,7 +3,6 @@ import type { Caller } from '../access/caller.js';
 import type { NodeAnswers } from '../../host/operations/ask-nodes.js';
 import type { ConsoleNode } from '../console-node.js';
 import { addSchema, type NodeSchemas, takeName } from '../../node/guests/node-schemas.js';
-import { mayCall } from './service-calls.js';
 
 /** A part of an OpenAPI document. */
 export interface ServicePaths {
@@ -21,7 +20,7 @@ export function describeServices(
     node.rpc
       .instances()
       .map(({ service }) => service)
-      .filter(({ name }) => mayCall(caller, name)),
+      .filter(({ name }) => caller.allows('call', name)),
   );
   const known = new Map(
     answers.flatMap(({ answer }) => answer.methods).map((one) => [`${one.service} ${one.version} ${one.method}`, one]),

@@ -1,5 +1,6 @@
 import { after, type CancelTimer, type Clock } from '../../core/clock.js';
 import { ClusterError, errorText } from '../../core/errors.js';
+import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
 import { toJson } from '../../core/plain-json.js';
 import { textToBytes } from '../../core/text.js';
@@ -46,6 +47,7 @@ export class SocketConnection {
   #caller: Caller | undefined;
   #session: SocketSession | undefined;
   #cancelTick: CancelTimer;
+  #unlisten: Unlisten | undefined;
   #silentTicks = 0;
   #wasFull = false;
 
@@ -83,6 +85,7 @@ export class SocketConnection {
   onClosed(): void {
     this.#phase = 'ended';
     this.#cancelTick();
+    this.#unlisten?.();
     this.#session?.close();
   }
 
@@ -127,8 +130,15 @@ export class SocketConnection {
       send: (message) => this.#send(message),
       isFull: () => (this.#wasFull ||= this.#socket.bufferedAmount > fullBytes),
     });
+    this.#follow(first);
     this.#onAdmitted();
     this.#send({ type: 'result', id, value: { version: 1, node: this.#parts.node.name, user: first.name } });
+  }
+
+  #follow(caller: Caller): void {
+    this.#caller = caller;
+    this.#unlisten?.();
+    this.#unlisten = caller.onRevoked(() => void this.#checkLogin((found) => this.#follow(found)));
   }
 
   #send(message: object): void {
@@ -151,7 +161,7 @@ export class SocketConnection {
         // A browser answers this ping also in a sleeping tab, but only shows a message to its page.
         this.#socket.ping();
         this.#send({ type: 'ping' });
-        void this.#checkLogin((caller) => void (this.#caller = caller));
+        void this.#checkLogin((caller) => this.#follow(caller));
       }
     });
   }

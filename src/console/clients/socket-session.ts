@@ -11,6 +11,7 @@ import type { ConsoleNode } from '../console-node.js';
 import { errorToBody } from '../../host/operations/live.js';
 import { allowCall, type AllowedCall } from './service-calls.js';
 import type { SocketFrame } from './socket-frame.js';
+import { withoutSystemHeaders } from '../../cluster/access/system-names.js';
 
 /** What a session is made from. */
 export interface SessionParts {
@@ -116,7 +117,8 @@ export class SocketSession {
     const topic = normalizeTopic(frame.text('topic'));
     caller().require(type, topic);
     const value = checked(frame.value('value'));
-    const options = withoutUndefined({ headers: frame.headers(), key: frame.findText('key') });
+    const headers = withoutSystemHeaders(frame.headers(), 'client');
+    const options = withoutUndefined({ headers, key: frame.findText('key') });
     if (type === 'publish') return node.bus.publish(topic, value, options);
     const timeoutMs = frame.findCount('timeoutMs') ?? 10_000;
     return node.bus.request(topic, value, { ...options, timeoutMs, cancel: operation.end }).then(toPlain);
@@ -159,9 +161,7 @@ export class SocketSession {
     for (const pattern of patterns) {
       count += parsePattern(pattern).length;
       if (this.#patterns + count > patternsMax) throw tooMany(`${patternsMax} patterns`);
-      // With wildcards, the caller gets the events that it may see.
-      if (!/[*{,]/.test(pattern)) caller.require('subscribe', normalizeTopic(pattern));
-      else if (!caller.hasAny('subscribe')) caller.require('subscribe', pattern);
+      caller.principal.requirePattern(pattern);
     }
     const subscription = this.#parts.node.bus.subscribe(patterns, (event) => this.#deliver(id, event), {
       onGap: () => this.#miss(id, undefined),
@@ -178,7 +178,7 @@ export class SocketSession {
 
   #deliver(id: number, event: BusEvent): void {
     const { caller, isFull, send } = this.#parts;
-    if (!caller().allows('subscribe', event.topic)) return;
+    if (!caller().principal.allows('receive', event)) return;
     if (isFull()) this.#miss(id, 1);
     else {
       this.#sendGaps();

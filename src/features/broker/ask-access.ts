@@ -2,23 +2,20 @@ import { readField } from '../../core/errors.js';
 import { withoutUndefined } from '../../core/option-checks.js';
 import type { Logger } from '../../core/logger.js';
 import type { ConnectAttempt } from '../devices/api/device.js';
-import {
-  type BrokerAdmission,
-  type BrokerAuthenticate,
-  type BrokerAuthExchange,
-  type BrokerAuthStep,
-  type BrokerLoginAnswer,
-  nextLogin,
-} from './access.js';
+import { type BrokerAdmission, type BrokerAuthExchange, type BrokerAuthStep, nextLogin } from './access.js';
+import type { Login, LoginAnswer } from './access/admitted.js';
+import { Principal } from '../../cluster/access/principal.js';
 
 /** Asks the hook of a program. Whatever it returns or throws, the result is an admission or a refusal. */
 export async function askAccess(
-  authenticate: BrokerAuthenticate,
+  authenticate: Login,
   attempt: ConnectAttempt,
   logger: Pick<Logger, 'error'>,
-): Promise<BrokerLoginAnswer> {
+): Promise<LoginAnswer> {
   const answer = await ask(() => authenticate(attempt), attempt, logger);
   if (readField(answer, 'kind') === 'next') return nextLogin;
+  const principal = readField(answer, 'principal');
+  if (principal instanceof Principal) return { kind: 'admitted', principal };
   return isAdmission(answer) ? guard(answer, attempt, logger) : refuse(answer, attempt, logger);
 }
 

@@ -2,9 +2,15 @@ import type { ReasonPacket } from '../../io/mqtt/machine/packets.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import { writeReason } from '../../io/mqtt/machine/write-packet.js';
 import type { BrokerAuthStep } from './access.js';
+import type { Verdict } from './access/admitted.js';
+
+/** The end of an exchange, with the last data for the client. */
+type Outcome = Verdict & { readonly data?: Uint8Array };
 
 /** Asks the program for the next step of an exchange. It never rejects. */
-export type AskStep = (data: Uint8Array | undefined) => Promise<BrokerAuthStep>;
+export type AskStep = (
+  data: Uint8Array | undefined,
+) => Promise<Extract<BrokerAuthStep, { readonly kind: 'continue' }> | Outcome>;
 
 /** What an exchange needs. */
 export interface AuthExchangeDeps {
@@ -12,7 +18,7 @@ export interface AuthExchangeDeps {
   readonly ask: AskStep;
   readonly send: (packet: Uint8Array) => void;
   /** The exchange is over: the client is admitted or refused. */
-  readonly onEnd: (outcome: Exclude<BrokerAuthStep, { readonly kind: 'continue' }>) => void;
+  readonly onEnd: (outcome: Outcome) => void;
 }
 
 /** One exchange of enhanced authentication: AUTH packets go back and forth until the program has decided (MQTT 5, 4.12). */

@@ -10,7 +10,9 @@ import { OutgoingAliases } from '../../io/mqtt/machine/topic-aliases.js';
 import { pingresp, writeAcknowledgement, writeReason } from '../../io/mqtt/machine/write-packet.js';
 import { writePublish } from '../../io/mqtt/machine/write-publish.js';
 import type { PacketConnection, PacketHandlers } from '../../io/mqtt/packet-owner.js';
-import type { BrokerGrant } from './access.js';
+import type { Principal } from '../../cluster/access/principal.js';
+import type { Revocation } from '../../cluster/access/revocations.js';
+import type { Unlisten } from '../../core/listeners.js';
 import { AuthExchange } from './auth-exchange.js';
 import type { BrokerContext, ConnectedClient } from './broker-context.js';
 import { type ClientTerms, expiryToMs } from './client-terms.js';
@@ -18,6 +20,7 @@ import { type ClientPartDeps, IncomingMessages } from './incoming-messages.js';
 import { SubscriptionRequests } from './subscription-requests.js';
 import type { SessionClient, SessionEntry } from './session-entry.js';
 import { DeviceView } from './devices/device-view.js';
+import { denied } from './access/deny-list.js';
 
 /** What an admitted client needs. */
 export interface BrokerClientDeps {
@@ -25,7 +28,9 @@ export interface BrokerClientDeps {
   readonly connection: PacketConnection;
   readonly connect: ConnectPacket;
   readonly terms: ClientTerms;
-  readonly rights: BrokerGrant;
+  readonly principal: Principal;
+  /** When its login expires, as wall time. */
+  readonly untilMs: number | undefined;
   readonly clientId: string;
 }
 
@@ -42,6 +47,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   /** Set while the client waits, because it sent more than its rate. */
   #cancelPause: CancelTimer | undefined;
   #cancelExpiry: CancelTimer | undefined;
+  #unlisten: Unlisten | undefined;
   #entry: SessionEntry | undefined;
   #incoming: IncomingMessages | undefined;
   #requests: SubscriptionRequests | undefined;
@@ -49,16 +55,18 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   #isOver = false;
 
   constructor(deps: BrokerClientDeps) {
-    const { context, connect, connection, terms, clientId, rights } = deps;
+    const { context, connect, connection, terms, clientId, principal } = deps;
     this.#deps = deps;
     this.clientId = clientId;
     this.user = connect.user;
     this.remote = connection.remote;
     this.level = connect.level;
     this.#aliases = terms.topicAliasMax > 0 ? new OutgoingAliases(terms.topicAliasMax) : undefined;
-    this.#device = context.devices && new DeviceView(this, rights, context.devices);
-    const { packetsPerSecondMax: packets = context.limits.packetsPerSecondMax } = rights;
-    const { bytesPerSecondMax: bytes = context.limits.bytesPerSecondMax } = rights;
+    // The messages of a client that can be no device are plain ones.
+    const devices = principal.scope.prefix === undefined ? context.devices : undefined;
+    this.#device = devices && new DeviceView(this, principal, devices);
+    const { packetsPerSecondMax: packets = context.limits.packetsPerSecondMax } = principal.quotas;
+    const { bytesPerSecondMax: bytes = context.limits.bytesPerSecondMax } = principal.quotas;
     // A rate of 0 is no limit.
     if (packets + bytes > 0) {
       this.#rate = { packets: new RateLimit(packets || Infinity), bytes: new RateLimit(bytes || Infinity) };
@@ -85,16 +93,18 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
 
   /** Continues the session, after CONNACK. */
   open(entry: SessionEntry): void {
-    const { context, rights } = this.#deps;
+    const { context, principal, untilMs } = this.#deps;
     const { session } = entry;
     this.#entry = entry;
     session.attach(this, context.clock.now());
     context.onClient('connected', this);
+    // The login or the list may have changed while the session was opened.
+    this.#unlisten = principal.revoked.listen((revocation) => this.revoke(revocation));
+    if (context.gate.denyList.denies(this)) this.revoke(denied);
+    if (this.#isOver) return;
     // A client that finds its session does not subscribe again.
     for (const { text, qos } of session.subscriptions.values()) this.#device?.onSubscribe(text, qos);
-    // The list may have changed while the session was opened.
-    if (context.gate.denyList.denies(this)) this.close(codes.notAuthorized, 'it is on the deny list');
-    this.#expireAt(rights.untilMs);
+    this.#expireAt(untilMs);
   }
 
   onPacket(bytes: Uint8Array): 'more' | 'wait' | 'stop' {
@@ -118,7 +128,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
 
   /** The parts are made by their first packet, because many clients only publish, only subscribe, or wait. */
   #createPartDeps(): ClientPartDeps & { readonly isOpen: () => boolean } {
-    const { context, terms, rights } = this.#deps;
+    const { context, terms, principal } = this.#deps;
     const entry = this.#entry;
     assert(entry !== undefined, 'a session before the first packet');
     return {
@@ -126,7 +136,8 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
       entry,
       session: entry.session,
       terms,
-      rights: this.#device === undefined ? rights : { ...rights, mayRead: (topic) => this.mayRead(topic) },
+      principal,
+      mayRead: this.#device === undefined && principal.readsAllMqtt ? undefined : (topic) => this.mayRead(topic),
       device: this.#device,
       proceed: () => this.#proceed(),
       isOpen: () => !this.#isOver,
@@ -198,12 +209,19 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   }
 
   mayRead(topic: string): boolean {
-    return (this.#device ?? this.#deps.rights).mayRead?.(topic) !== false;
+    return this.#device?.isEcho(topic) !== true && this.#deps.principal.allows('mqtt-read', topic);
   }
 
   /** Disconnects the client with a reason. */
   close(code: number, why: string, properties: Properties = {}): void {
     this.#end({ code, why, how: 'end', properties });
+  }
+
+  revoke({ why, keepsSessions }: Revocation): void {
+    if (this.#isOver) return;
+    this.#deps.context.counters.revoked += 1;
+    if (!keepsSessions && this.#entry !== undefined) this.#entry.session.expiryMs = 0;
+    this.#end({ code: codes.notAuthorized, why, how: 'end', dropsWill: true });
   }
 
   publish(delivery: Delivery, dup: boolean): boolean {
@@ -346,22 +364,27 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     return 'stop';
   }
 
+  #sendDisconnect(code: number, why: string, properties: Properties): void {
+    const { connection, terms } = this.#deps;
+    if (terms.level !== 5) return;
+    const reason = terms.wantsReasons ? { ...properties, reasonString: why } : properties;
+    const packets = [writeReason('disconnect', code, reason), writeReason('disconnect', code)];
+    const packet = packets.find(({ length }) => length <= terms.packetBytesMax);
+    if (packet !== undefined) connection.send(packet);
+  }
+
   #end({ code, why, how, properties = {}, dropsWill = false }: ClientEnd): void {
     if (this.#isOver) return;
     this.#isOver = true;
-    const { connection, context, terms } = this.#deps;
-    if (code !== undefined && terms.level === 5) {
-      const reason = terms.wantsReasons ? { ...properties, reasonString: why } : properties;
-      const packets = [writeReason('disconnect', code, reason), writeReason('disconnect', code)];
-      const packet = packets.find(({ length }) => length <= terms.packetBytesMax);
-      if (packet !== undefined) connection.send(packet);
-    }
+    const { connection, context } = this.#deps;
+    if (code !== undefined) this.#sendDisconnect(code, why, properties);
     if (how === 'end') connection.end();
     else if (how === 'destroy') connection.destroy();
     this.#requests?.end();
     this.#cancelPause?.();
     this.#cancelExpiry?.();
-    this.#device?.end(code, dropsWill, this.#deps.connect.will);
+    this.#unlisten?.();
+    this.#device?.end(code, dropsWill && code === undefined, dropsWill ? undefined : this.#deps.connect.will);
     context.onClient('disconnected', this);
     if (this.#entry !== undefined) context.leaveSession(this.#entry, why, !dropsWill);
   }

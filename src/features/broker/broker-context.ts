@@ -8,6 +8,7 @@ import type { BrokerCounters } from './broker-counters.js';
 import type { ResolvedBrokerLimits } from './options.js';
 import type { OnOpened, SessionWish } from './broker-sessions.js';
 import type { SessionClient, SessionEntry } from './session-entry.js';
+import type { Revocation } from '../../cluster/access/revocations.js';
 
 /** What the client of a connection gets from its broker. */
 export interface BrokerContext {
@@ -46,4 +47,6 @@ export interface ConnectedClient extends ClientFacts {
   readonly scheme: string;
   /** Disconnects the client. MQTT 5 clients get the reason code, the text and the properties. */
   close(code: number, why: string, properties?: Properties): void;
+  /** Disconnects the client without its will. */
+  revoke(revocation: Revocation): void;
 }

@@ -11,7 +11,7 @@ import type { PacketConnection, PacketHandlers, PacketOwner } from '../../io/mqt
 import type { Placement } from '../../state/placement/api.js';
 import type { ClientGate } from './access/client-gate.js';
 import type { BrokerDevices } from './devices/device-view.js';
-import type { BrokerContext, ConnectedClient } from './broker-context.js';
+import type { BrokerContext, ClientFacts, ConnectedClient } from './broker-context.js';
 import type { BrokerCounters } from './broker-counters.js';
 import type { ResolvedBrokerLimits } from './options.js';
 import { ClientHandshake } from './client-handshake.js';
@@ -21,6 +21,9 @@ import { BrokerAdmin } from './cluster/broker-admin.js';
 import type { BrokerLinks } from './cluster/broker-peers.js';
 import type { OtherNodes } from './cluster/other-nodes.js';
 import { stopBroker } from './stop-broker.js';
+import { denied } from './access/deny-list.js';
+import type { SessionTest } from './cluster/revoked-sessions.js';
+import type { Revocation } from '../../cluster/access/revocations.js';
 
 /** What a broker needs. */
 export interface BrokerDeps {
@@ -52,6 +55,7 @@ export class Broker implements PacketOwner {
   readonly #parts: BrokerParts;
   readonly #sysTopics: SysTopics;
   readonly #clients = new Set<ConnectedClient>();
+  readonly #isDenied: SessionTest = (session) => this.#deps.gate.denyList.denies(session);
   #stopping: Promise<void> | undefined;
 
   constructor(deps: BrokerDeps) {
@@ -63,6 +67,9 @@ export class Broker implements PacketOwner {
     const { cluster, retained, busRoutes } = this.#parts;
     this.admin = new BrokerAdmin(cluster, retained);
     this.#context = this.#createContext(log);
+    deps.gate.revocations.listen((user, { keepsSessions }) => {
+      if (!keepsSessions) cluster.revoked.add(user);
+    });
     this.#sysTopics = new SysTopics({
       clock,
       counters: this.counters,
@@ -83,6 +90,17 @@ export class Broker implements PacketOwner {
   /** The clients that are connected. */
   get clients(): ReadonlySet<ConnectedClient> {
     return this.#clients;
+  }
+
+  /** Ends the clients and sessions that are on the deny list now. */
+  enforceDenyList(): void {
+    this.revoke((client) => this.#deps.gate.denyList.denies(client), denied, this.#isDenied);
+  }
+
+  /** Disconnects some clients of this node without their wills, and ends the sessions of its slots that `hasLost` finds. */
+  revoke(isMeant: (client: ClientFacts) => boolean, revocation: Revocation, hasLost: SessionTest): void {
+    this.#parts.cluster.revoked.add(hasLost);
+    for (const client of [...this.#clients].filter(isMeant)) client.revoke(revocation);
   }
 
   /** Resolves when the broker can reach all sessions. Clients that come earlier must connect again. Rejects with `unavailable` after a minute. */

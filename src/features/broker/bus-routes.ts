@@ -203,8 +203,14 @@ export class BusRoutes {
 
   #readTopic(busTopic: string): string | undefined {
     const topic = findMqttTopic(busTopic);
-    // Escapes in a bus topic can stand for wildcards.
-    if (topic === undefined || (busTopic.includes('%') && findTopicFault(topic) !== undefined)) return undefined;
+    // Escapes in a bus topic can stand for wildcards, and for more levels than a right with `*` allows.
+    if (
+      topic === undefined ||
+      busTopic.includes('%2F') ||
+      (busTopic.includes('%') && findTopicFault(topic) !== undefined)
+    ) {
+      return undefined;
+    }
     if (this.#topics.size >= topicsMax) this.#topics.clear();
     this.#topics.set(busTopic, topic);
     return topic;

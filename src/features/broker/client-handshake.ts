@@ -5,13 +5,12 @@ import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import { writeConnack } from '../../io/mqtt/machine/write-packet.js';
 import type { ConnectAttempt } from '../devices/api/device.js';
 import type { PacketConnection, PacketHandlers } from '../../io/mqtt/packet-owner.js';
-import type { BrokerAdmission } from './access.js';
+import type { Admitted, Verdict } from './access/admitted.js';
 import { AuthExchange } from './auth-exchange.js';
 import { BrokerClient } from './broker-client.js';
 import type { BrokerContext } from './broker-context.js';
 import { connackProperties, findConnectFault, findTerms } from './client-terms.js';
 import { isPassing } from './gateway/mqtt-reasons.js';
-import { mayPublishOn } from './incoming-messages.js';
 
 /** A connection from its CONNECT to its CONNACK. Afterwards it passes everything on to the client. */
 export class ClientHandshake implements PacketHandlers {
@@ -122,22 +121,24 @@ export class ClientHandshake implements PacketHandlers {
     return 'stop';
   }
 
-  #obey(connect: ConnectPacket, admission: BrokerAdmission, told: Properties = noProperties): void {
+  #obey(connect: ConnectPacket, admission: Verdict, told: Properties = noProperties): void {
     // It may have gone while somebody was asked: then it must not take the session of a connected client.
     if (this.#connection.closed) return;
     if (admission.kind === 'refused') this.#refuse(connect, refusalCodes[admission.reason], admission.reason);
-    else if (connect.will !== undefined && !mayPublishOn(connect.will.topic, admission)) {
+    else if (connect.will !== undefined && !admission.principal.allows('mqtt-publish', connect.will.topic)) {
       this.#refuse(connect, codes.notAuthorized, 'it may not publish on the topic of its will');
     } else this.#admit(admission.user === undefined ? connect : { ...connect, user: admission.user }, admission, told);
   }
 
-  #admit(connect: ConnectPacket, rights: BrokerAdmission & { readonly kind: 'admitted' }, told: Properties): void {
+  #admit(connect: ConnectPacket, { principal, untilMs }: Admitted, told: Properties): void {
     const context = this.#context;
     const connection = this.#connection;
     const { limits, packetBytesMax } = context;
     const { level } = connect;
-    const terms = findTerms(connect, limits);
     const clientId = this.#clientId;
+    // A client without any right gets a session of its own, which ends with its connection.
+    const hasSession = principal.allows('mqtt-session', clientId);
+    const terms = findTerms(connect, hasSession ? limits : { ...limits, sessionExpiryMaxMs: 0 });
     const drawn = connect.clientId === '' ? clientId : undefined;
     const offer = { limits, packetBytesMax, assignedClientId: drawn };
     const properties = level === 5 ? { ...connackProperties(connect, terms, offer), ...told } : noProperties;
@@ -146,10 +147,11 @@ export class ClientHandshake implements PacketHandlers {
       this.#refuse(connect, codes.tooLarge, 'it accepts no packet as large as its CONNACK');
       return;
     }
-    const client = new BrokerClient({ context, connection, connect, terms, rights, clientId });
+    const client = new BrokerClient({ context, connection, connect, terms, principal, untilMs, clientId });
     const { user, will, cleanStart: isClean } = connect;
     const { expiryMs, receiveMax } = terms;
-    const wish = { clientId, isClean, user, will, level, expiryMs, receiveMax, remote: connection.remote };
+    const sessionId = hasSession ? clientId : context.drawClientId();
+    const wish = { clientId: sessionId, isClean, user, will, level, expiryMs, receiveMax, remote: connection.remote };
     this.#abandon = context.openSession(client, wish, (opened) => {
       if (connection.closed) return false;
       if (typeof opened === 'number') {

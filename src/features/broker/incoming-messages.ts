@@ -8,7 +8,7 @@ import type { ClientSession } from './machine/session.js';
 import { IncomingAliases } from '../../io/mqtt/machine/topic-aliases.js';
 import { findTopicFault } from '../../io/mqtt/machine/topic-filter.js';
 import { writeAcknowledgement } from '../../io/mqtt/machine/write-packet.js';
-import type { BrokerRights } from './access.js';
+import type { Principal } from '../../cluster/access/principal.js';
 import type { BrokerContext } from './broker-context.js';
 import { type ClientTerms, withReason } from './client-terms.js';
 import type { Outcome } from './cluster/outcome.js';
@@ -23,7 +23,9 @@ export interface ClientPartDeps {
   readonly session: ClientSession;
   readonly entry: SessionEntry;
   readonly terms: ClientTerms;
-  readonly rights: BrokerRights;
+  readonly principal: Principal;
+  /** `undefined` if the client gets every message of its subscriptions. */
+  readonly mayRead: ((topic: string) => boolean) | undefined;
   readonly device: DeviceView | undefined;
   /** Reads on after `wait`, unless there is another reason to wait. */
   readonly proceed: () => void;
@@ -170,7 +172,7 @@ export class IncomingMessages {
   /** Finds why the message cannot be accepted. */
   #findRefusal(packet: PublishPacket, topic: string): number | undefined {
     this.#validTopic = topic;
-    if (!mayPublishOn(topic, this.#deps.rights)) return codes.notAuthorized;
+    if (!this.#deps.principal.allows('mqtt-publish', topic)) return codes.notAuthorized;
     const { responseTopic } = packet.properties;
     if (responseTopic !== undefined && findTopicFault(responseTopic) !== undefined) return codes.topicInvalid;
     return isPayloadAsSaid(packet) ? undefined : codes.payloadInvalid;
@@ -276,12 +278,6 @@ interface AwaitedAnswer extends PendingAnswer {
   readonly retain: boolean;
   /** The message was not for the gateway. */
   readonly isPlain: boolean;
-}
-
-/** Says whether a client may use a topic for a message or a will. */
-export function mayPublishOn(topic: string, { mayPublish }: BrokerRights): boolean {
-  if (topic.charCodeAt(0) === 0x24 && /^\$(?:SYS|share|queue)\//.test(topic)) return false;
-  return mayPublish === undefined || mayPublish(topic);
 }
 
 function writeRefusal(terms: ClientTerms, kind: 'puback' | 'pubrec', packetId: number, code: number): Uint8Array {

@@ -1,12 +1,11 @@
-import type { BrokerAuthenticate } from './access.js';
-import { type AclFile, aclFileToRights, readAclFile } from './access/acl-file.js';
+import { Revocations } from '../../cluster/access/revocations.js';
+import type { Login } from './access/admitted.js';
+import { type AclFile, aclFileToRights, findLostRights, readAclFile } from './access/acl-file.js';
 import { ClientGate, type ClientGateDeps } from './access/client-gate.js';
 import { Broker } from './broker.js';
-import type { ClientFacts } from './broker-context.js';
 import type { BrokerCounters } from './broker-counters.js';
 import { otherNodesOf } from './cluster/other-nodes.js';
 import type { BrokerDevices } from './devices/device-view.js';
-import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import type { NetworkComponent } from '../devices/api/device.js';
 import { concernsOf } from '../../host/concerns.js';
 import type { HostNode } from '../../host/host-node.js';
@@ -37,9 +36,6 @@ export interface OpenBroker {
   readonly listeners: readonly OpenListener[];
 }
 
-/** Disconnects some clients. */
-type Disconnect = (isMeant: (client: ClientFacts) => boolean, why: string) => void;
-
 /** Creates and connects the parts of a broker. Its listeners open last. */
 export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   const { node, settings, counters, onStop } = plan;
@@ -48,17 +44,10 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   const { packetBytesMax } = settings.options;
   const files = new WatchedFiles(parts);
   onStop(() => files.stop());
-  let clients: Broker['clients'] = new Set();
-  const disconnect: Disconnect = (isMeant, why) => {
-    for (const client of [...clients].filter(isMeant)) {
-      counters.revoked += 1;
-      client.close(codes.notAuthorized, why);
-    }
-  };
-  const gate = await openGate(plan, files, disconnect);
-  const denials = new SharedDenyList(node, gate.denyList, () => {
-    disconnect((client) => gate.denyList.denies(client), 'it is on the deny list');
-  });
+  // The files and the list are read before the broker is made.
+  let made: Broker | undefined;
+  const gate = await openGate(plan, files, (...change) => made?.revoke(...change));
+  const denials = new SharedDenyList(node, gate.denyList, () => made?.enforceDenyList());
   onStop(await denials.start());
   let isAlone = node.members().length <= 1;
   const members = node.members$.subscribe(() => {
@@ -81,7 +70,7 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
     devices: await openDevices(plan),
     isAlone: () => isAlone,
   });
-  ({ clients } = broker);
+  made = broker;
   const metrics = showBroker(plan);
   const listeners: OpenListener[] = [];
   onStop(() => metrics.stop());
@@ -102,15 +91,15 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   return { gate, denials, files, listeners };
 }
 
-async function openGate(plan: BrokerPlan, files: WatchedFiles, disconnect: Disconnect): Promise<ClientGate> {
+async function openGate(plan: BrokerPlan, files: WatchedFiles, onAcl: Broker['revoke']): Promise<ClientGate> {
   const { node, settings, counters, onStop } = plan;
   const { parts } = node;
   const { aclFile, authMethods } = settings.options;
-  const revoke = (users: ReadonlySet<string | undefined>): void =>
-    disconnect(({ user }) => users.has(user), 'its account has changed');
-  const logins: BrokerAuthenticate[] = [];
+  const revocations = new Revocations();
+  const revoke: Revocations['revoke'] = (user, revocation) => revocations.revoke(user, revocation);
+  const logins: Login[] = [];
   for (const login of settings.logins) logins.push(await openLogin(login, { node, parts, files, revoke, onStop }));
-  const defaultRights = aclFile === undefined ? undefined : await openAclFile(aclFile, files, disconnect);
+  const defaultRights = aclFile === undefined ? undefined : await openAclFile(aclFile, files, onAcl);
   const { connectsPerMinuteMax } = settings.options;
   return new ClientGate({
     clock: parts.clock,
@@ -120,6 +109,7 @@ async function openGate(plan: BrokerPlan, files: WatchedFiles, disconnect: Disco
     authMethods,
     defaultRights,
     connectsPerMinuteMax,
+    revocations,
   });
 }
 
@@ -127,13 +117,17 @@ async function openGate(plan: BrokerPlan, files: WatchedFiles, disconnect: Disco
 async function openAclFile(
   path: string,
   files: WatchedFiles,
-  disconnect: Disconnect,
+  revoke: Broker['revoke'],
 ): Promise<ClientGateDeps['defaultRights']> {
   let file = readAclFile('');
   await files.watch([path], (text) => {
     const before = file;
     file = readAclFile(text);
-    disconnect(({ user }) => rulesToText(before, user) !== rulesToText(file, user), 'its rights have changed');
+    revoke(
+      ({ user }) => rulesToText(before, user) !== rulesToText(file, user),
+      { why: 'its rights have changed', keepsSessions: true },
+      findLostRights(before, file),
+    );
   });
   const current = (): AclFile => file;
   return (names) => aclFileToRights(current, names);

@@ -146,10 +146,12 @@ export const operations = [
   }),
   defineOperation({
     summary: 'take a change of the deny list from another broker',
+    right: 'members',
     wire: defineWire(denyList, 'merge', call<DenyRecord>(idempotent)),
   }),
   defineOperation({
     summary: 'give another broker the deny list, unless it has the same',
+    right: 'members',
     wire: defineWire(
       denyList,
       'read',

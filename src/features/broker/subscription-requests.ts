@@ -87,12 +87,12 @@ export class SubscriptionRequests {
 
   /** A subscription, or the reason code of a refusal. */
   #toSubscription(wanted: SubscribeFilter, id: number | undefined): Subscription | number | 'protocol-error' {
-    const { session, context, rights } = this.#deps;
+    const { session, context, principal, mayRead } = this.#deps;
     const parsed = parseFilter(wanted.filter);
     if (parsed === undefined) return codes.filterInvalid;
     const { filter, group } = parsed;
     if (group !== undefined && wanted.noLocal) return 'protocol-error';
-    if (rights.maySubscribe?.(filter, group) === false) {
+    if (!principal.allows('mqtt-subscribe', { filter, group })) {
       const fields = { clientId: session.clientId, filter: filter.slice(0, 200) };
       context.log.warn('an MQTT client may not subscribe to a filter', fields);
       return codes.notAuthorized;
@@ -102,7 +102,7 @@ export class SubscriptionRequests {
     // A bridge would send its own messages in a circle, and it must pass retained messages on as such.
     const { qos, noLocal, retainAsPublished } =
       this.#deps.terms.isBridge && group === undefined ? { ...wanted, noLocal: true, retainAsPublished: true } : wanted;
-    return { text: wanted.filter, filter, group, qos, noLocal, retainAsPublished, id, mayRead: rights.mayRead };
+    return { text: wanted.filter, filter, group, qos, noLocal, retainAsPublished, id, mayRead };
   }
 
   #sendRetained(subscription: Subscription, handling: 0 | 1 | 2, isNew: boolean): void {

@@ -281,6 +281,7 @@ export const operations = [
   }),
   defineOperation({
     summary: 'wait for the result of a command that is kept',
+    right: 'members',
     wire: defineWire(service, 'result', call<AboutDevice<{ id: string }>, DeviceCommandResult>(idempotent)),
   }),
   defineOperation({

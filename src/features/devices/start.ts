@@ -14,8 +14,9 @@ import { devicesHandlers } from './devices-service.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { placementOf } from '../../state/placement/feature.js';
 import { streams } from '../../state/streams/feature.js';
-import { bridgeHistory, type RunningDevices } from './api/directory.js';
+import { bridgeHistory, deviceRevocationsOf, type RunningDevices } from './api/directory.js';
 import { productsOf } from './api/node-products.js';
+import type { Revocations } from '../../cluster/access/revocations.js';
 
 /** Lets a node own device records and use all devices. */
 export async function start(node: FeatureHost): Promise<RunningDevices> {
@@ -65,7 +66,7 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
   const unlisten = parts.links().listen(({ link }) => {
     if (members.has(link.peer.name)) devices.onMembersChanged();
   });
-  serveHolder(rpc, devices.host);
+  serveHolder(rpc, devices.host, deviceRevocationsOf(node));
   rpc.register(devicesContract, devicesHandlers(devices, productsOf(node)), { id: 'node' });
   const metrics = new CounterMetrics(parts, () => [
     { name: 'scalebus_devices_events_total', help: 'What the device directory did, by event', labels: {}, events },
@@ -86,13 +87,18 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
 }
 
 /** Lets other nodes reach the devices of this one. */
-function serveHolder(rpc: RpcManager, host: GatewayHost): void {
+function serveHolder(rpc: RpcManager, host: GatewayHost, revocations: Revocations): void {
   const { held } = host;
   rpc.register(
     holderContract,
     {
       command: ({ name, order }, context) => host.command(name, order, cancelOf(context)),
       evict: (eviction) => held.evict(eviction),
+      revoke: ({ name, reason }) => {
+        revocations.revoke(name, { why: `its device ${reason}`, keepsSessions: false });
+        // The news that it is offline would bring its record back.
+        if (reason === 'was removed') held.outbox.forget(name);
+      },
       activity: (name) => held.outbox.activityOf(name),
       has: (name) => held.find(name) !== undefined,
     },

@@ -4,21 +4,18 @@ import type { RpcApi, ServiceDescription } from '../../cluster/rpc/api.js';
 import type { CallMessage } from './call-message.js';
 import { MadeCalls } from './made-calls.js';
 import { ServedCalls } from './served-calls.js';
+import type { Principal } from '../../cluster/access/principal.js';
+import { isSystemService } from '../../cluster/access/system-names.js';
 
 /** What a call link needs. */
 export interface CallLinkParts {
   readonly rpc: RpcApi;
-  /** Says whether the other side may call a service of this one. Services of scalebus itself are never asked for. */
-  readonly isOffered: (service: string) => boolean;
-  /** Says whether a service of the other side may be called here. */
-  readonly isWanted: (service: string) => boolean;
+  /** At a hub: the edge. An edge trusts its hub. */
+  readonly principal: Principal | undefined;
   /** Makes a service of the other side a service of this cluster, until the returned function is called. */
   readonly register: (service: ServiceDescription, calls: MadeCalls) => Unlisten;
   readonly send: (message: CallMessage) => void;
 }
-
-/** Services of scalebus itself trust members and never cross a link. */
-const internalPrefix = 'scalebus.';
 
 /** A service of the other side that can be called here. */
 interface RegisteredService {
@@ -38,9 +35,14 @@ export class CallLink {
 
   constructor(parts: CallLinkParts) {
     this.#parts = parts;
-    const { rpc, send } = parts;
+    const { rpc, send, principal } = parts;
     this.#made = new MadeCalls(send);
-    this.#served = new ServedCalls({ rpc, send, isAllowed: (service) => this.#isOffered(service) });
+    this.#served = new ServedCalls({
+      rpc,
+      send,
+      isForEdge: principal !== undefined,
+      isAllowed: (service) => this.#crosses('call', service),
+    });
     this.#unlisten = rpc.listen(() => this.#offer());
     this.#offer();
   }
@@ -75,8 +77,8 @@ export class CallLink {
     this.#served.stop();
   }
 
-  #isOffered(service: string): boolean {
-    return !service.startsWith(internalPrefix) && this.#parts.isOffered(service);
+  #crosses(right: 'call' | 'serve', service: string): boolean {
+    return this.#parts.principal?.allows(right, service) ?? !isSystemService(service);
   }
 
   /** Says which services the other side may call, if that has changed. What comes from another link is not passed on. */
@@ -84,7 +86,7 @@ export class CallLink {
     const services = new Map<string, ServiceDescription>();
     for (const instance of this.#parts.rpc.instances()) {
       const { service } = instance;
-      if (!isEdgeInstance(instance) && this.#isOffered(service.name)) services.set(service.name, service);
+      if (!isEdgeInstance(instance) && this.#crosses('call', service.name)) services.set(service.name, service);
     }
     const list = [...services.values()].toSorted((left, right) => (left.name < right.name ? -1 : 1));
     const text = JSON.stringify(list);
@@ -94,10 +96,8 @@ export class CallLink {
   }
 
   #update(services: readonly ServiceDescription[]): void {
-    const { isWanted, register } = this.#parts;
-    const wanted = new Map(
-      services.filter(({ name }) => !name.startsWith(internalPrefix) && isWanted(name)).map((one) => [one.name, one]),
-    );
+    const { register } = this.#parts;
+    const wanted = new Map(services.filter(({ name }) => this.#crosses('serve', name)).map((one) => [one.name, one]));
     for (const [name, { text, unregister }] of this.#registered) {
       if (text === JSON.stringify(wanted.get(name))) continue;
       unregister();

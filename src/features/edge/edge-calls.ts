@@ -13,6 +13,7 @@ import { viaHeader } from './live-link.js';
 import type { EdgeCall, MadeCalls } from './made-calls.js';
 import type { MethodDescription, MethodKind, ServiceDescription } from '../../cluster/rpc/api.js';
 import { cancelOf } from '../../cluster/rpc/cancel-of.js';
+import type { Principal } from '../../cluster/access/principal.js';
 
 /** One side of the calls between an edge and its hub. */
 export interface EdgeCallsParts {
@@ -22,10 +23,8 @@ export interface EdgeCallsParts {
   readonly edge: string;
   /** The other side: the edge's account, or `hub`. */
   readonly peer: string;
-  /** Says whether the other side may call a service of this one. */
-  readonly isOffered: (service: string) => boolean;
-  /** Says whether a service of the other side may be called here. */
-  readonly isWanted: (service: string) => boolean;
+  /** At a hub: the edge. */
+  readonly principal?: Principal;
   /** At a hub: what ends the channel of each edge. A new one replaces the old one, whose connection may be dead without a sign. */
   readonly running?: Map<string, () => void>;
 }
@@ -33,7 +32,7 @@ export interface EdgeCallsParts {
 /** Carries calls over a channel, from its beginning to its end. Yields the messages for the other side. */
 export async function* carryCalls(
   messages: AsyncIterable<CallMessage>,
-  { rpc, logger, edge, peer, isOffered, isWanted, running }: EdgeCallsParts,
+  { rpc, logger, edge, peer, principal, running }: EdgeCallsParts,
 ): AsyncGenerator<CallMessage, undefined> {
   const queue = new PushQueue<CallMessage>();
   const register = (service: ServiceDescription, calls: MadeCalls): Unlisten => {
@@ -44,7 +43,7 @@ export async function* carryCalls(
       return () => undefined;
     }
   };
-  const link = new CallLink({ rpc, isOffered, isWanted, register, send: (message) => queue.push(message) });
+  const link = new CallLink({ rpc, principal, register, send: (message) => queue.push(message) });
   const end = (): void => {
     link.stop();
     queue.end();
@@ -114,8 +113,6 @@ function toEdgeCall(edge: string, input: unknown, context: CallContext): EdgeCal
   };
 }
 
-const isAny = (): boolean => true;
-
 /** The edge's side of the calls between both, from their start to the end of the connection. The hub decides what crosses. */
 export async function runCalls(
   client: ServiceClient<EdgeMethods>,
@@ -125,7 +122,7 @@ export async function runCalls(
   const queue = new PushQueue<CallMessage>();
   try {
     const received = client.calls(queue, { signal });
-    for await (const message of carryCalls(received, { ...parts, peer: 'hub', isOffered: isAny, isWanted: isAny })) {
+    for await (const message of carryCalls(received, { ...parts, peer: 'hub' })) {
       queue.push(message);
     }
   } finally {

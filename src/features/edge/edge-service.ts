@@ -22,6 +22,9 @@ import type { SourcePaths } from './source-paths.js';
 import { Stoppage, type StoppageParts } from './stoppage.js';
 import { storeParts } from './store-parts.js';
 import { createGroupFinder } from './topic-groups.js';
+import { checkSourceTopics } from './source-topics.js';
+import type { Principal } from '../../cluster/access/principal.js';
+import type { StreamSource } from '../../state/streams/api.js';
 
 /** Streams that one edge may offer. */
 const offeredMax = 10_000;
@@ -44,26 +47,28 @@ export function edgeHandlers(
   const { clock, logger, metrics, compressor = deflate } = host.environment;
   const concerns = concernsOf(host);
   const groupsOf = createGroupFinder(bus, clock);
-  const checkFollow = (stream: string, { caller }: CallContext): void => {
-    if (access.allows(caller, 'follow', stream)) return;
-    const todo = `add it to follow in the account`;
-    throw new ClusterError('unauthorized', `edge ${caller} may not follow stream ${stream} of its hub: ${todo}`);
-  };
-  const check = (target: string, { caller }: CallContext): void => {
-    const sources = streams.definitionOf(target)?.sources ?? [];
-    if (sources.some(({ edge }) => edge === '*' || edge === caller)) return;
-    throw new ClusterError('unauthorized', `stream ${target} does not collect from edge ${caller}`);
+  const admit = (context: CallContext): Principal => admitEdge(access, context);
+  const checkFollow = (stream: string, context: CallContext): void => requireFollow(admit(context), stream);
+  const check = (target: string, context: CallContext): readonly StreamSource[] => {
+    const { name } = admit(context);
+    const sources = (streams.definitionOf(target)?.sources ?? []).filter(({ edge }) => edge === '*' || edge === name);
+    if (sources.length > 0) return sources;
+    throw new ClusterError('unauthorized', `stream ${target} does not collect from edge ${name}`);
   };
   const running = new Map<string, () => void>();
+  const takeStates = takeEdgeStates(host);
   return {
-    plan: ({ offered }, context) => planFor({ streams, paths, logger, concerns, compressor }, offered, context),
-    live: (messages, { caller: edge }) => serveLive(messages, { bus, logger, metrics, groupsOf, edge }, access),
-    calls: (messages, { caller: edge }) => {
-      const isOffered = (service: string): boolean => access.allows(edge, 'call', service);
-      const isWanted = (service: string): boolean => access.allows(edge, 'serve', service);
-      return carryCalls(messages, { rpc, logger, edge, peer: edge, isOffered, isWanted, running });
+    plan: ({ offered }, context) => {
+      admit(context);
+      return planFor({ streams, paths, logger, concerns, compressor }, offered, context);
     },
-    devices: takeEdgeStates(host, access),
+    live: (messages, context) =>
+      serveLive(messages, { bus, logger, metrics, groupsOf, edge: admit(context).name }, access),
+    calls: (messages, context) => {
+      const { caller: edge } = context;
+      return carryCalls(messages, { rpc, logger, edge, peer: edge, principal: admit(context), running });
+    },
+    devices: (states, context) => takeStates(states, admit(context)),
     position: ({ stream, log }, context) => {
       check(stream, context);
       return streams.hostOf(stream).transferPosition(stream, log);
@@ -71,9 +76,13 @@ export function edgeHandlers(
     send: (messages, context) => {
       const open = (stream: string): ((transfer: Transfer) => Promise<number>) => {
         check(stream, context);
-        const prefix = access.prefixOf?.(context.caller);
-        return (transfer) =>
-          streams.hostOf(stream).transfer(stream, prefix === undefined ? transfer : prefixTopics(transfer, prefix));
+        const { prefix } = admit(context).scope;
+        return (transfer) => {
+          checkSourceTopics(transfer, stream, check(stream, context));
+          return streams
+            .hostOf(stream)
+            .transfer(stream, prefix === undefined ? transfer : prefixTopics(transfer, prefix));
+        };
       };
       return storeParts(messages, { open, compressor });
     },
@@ -97,6 +106,18 @@ export function edgeHandlers(
       return paths.feedingOf(stream, context.caller);
     },
   };
+}
+
+function admitEdge(access: Access, { caller }: CallContext): Principal {
+  const principal = access.principalOf(caller);
+  if (principal.allows('edge', caller)) return principal;
+  throw new ClusterError('unauthorized', `account ${caller} may not act as an edge: give it edge: true`);
+}
+
+function requireFollow(edge: Principal, stream: string): void {
+  if (edge.allows('follow', stream)) return;
+  const todo = `add it to follow in the account`;
+  throw new ClusterError('unauthorized', `edge ${edge.name} may not follow stream ${stream} of its hub: ${todo}`);
 }
 
 /** The records of a stream, wherever its home is. */

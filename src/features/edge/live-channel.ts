@@ -42,7 +42,7 @@ export async function* serveLive(
   const queue = new PushQueue<LiveMessage>();
   const link = new LiveLink({
     ...parts,
-    prefix: access.prefixOf?.(parts.edge),
+    principal: access.principalOf(parts.edge),
     patterns: { sent: subscribe, asked: answer, accepted: publish, answered: request },
     send: (message) => queue.push(message),
     hasRoom: () => queue.size < waitingMax,

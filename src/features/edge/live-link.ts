@@ -1,10 +1,12 @@
 import type { CancelToken } from '../../core/cancel.js';
 import { ClusterError } from '../../core/errors.js';
-import { matchesSegments, normalizeTopic, parsePattern, type TopicPattern, topicToSegments } from '../../core/topic.js';
+import { normalizeTopic } from '../../core/topic.js';
 import type { Logger } from '../../core/logger.js';
 import type { BusApi, BusEvent, BusSubscription } from '../../cluster/bus/api.js';
 import type { Counter, Metrics } from '../../io/metrics/api.js';
 import { errorToRefusal, type Refusal, refusalToError } from './refusal.js';
+import type { Principal } from '../../cluster/access/principal.js';
+import { withoutSystemHeaders } from '../../cluster/access/system-names.js';
 
 /** What one side of a live link sends to the other. */
 export type LiveMessage =
@@ -36,7 +38,7 @@ export interface LivePatterns {
   readonly sent: readonly string[];
   /** Requests of this side that the other one answers. */
   readonly asked: readonly string[];
-  /** Events that the other side may send. */
+  /** Events that the other side may send. Edges of earlier releases check this list and the next one. */
   readonly accepted: readonly string[];
   /** Requests that the other side may send. */
   readonly answered: readonly string[];
@@ -49,8 +51,8 @@ export interface LiveLinkParts {
   /** The edge's account: the name of this link on both sides. */
   readonly edge: string;
   readonly patterns: LivePatterns;
-  /** At a hub: stands before the topics of the edge's events, and of the requests that it answers. */
-  readonly prefix?: string | undefined;
+  /** At a hub: the edge. Its prefix stands before the topics of its events, and of the requests that it answers. An edge trusts its hub. */
+  readonly principal?: Principal;
   readonly groupsOf: (topic: string) => TopicGroups;
   readonly metrics: Metrics;
   readonly send: (message: LiveMessage) => void;
@@ -68,8 +70,7 @@ const requestMs = 60_000;
 export class LiveLink {
   readonly #dropped: Counter;
   readonly #parts: LiveLinkParts;
-  readonly #accepted: readonly TopicPattern[];
-  readonly #answered: readonly TopicPattern[];
+  readonly #prefix: string;
   readonly #subscriptions: readonly BusSubscription[];
   readonly #asked = new Map<
     number,
@@ -80,9 +81,9 @@ export class LiveLink {
 
   constructor(parts: LiveLinkParts) {
     this.#parts = parts;
-    const { bus, edge, patterns, metrics, prefix = '' } = parts;
-    this.#accepted = patterns.accepted.flatMap(parsePattern);
-    this.#answered = patterns.answered.flatMap(parsePattern);
+    const { bus, edge, patterns, metrics, principal } = parts;
+    const prefix = principal?.scope.prefix ?? '';
+    this.#prefix = prefix;
     this.#dropped = metrics.counter('scalebus_edge_dropped_total', 'live events that did not cross an edge link');
     const subscriptions: BusSubscription[] = [];
     if (patterns.sent.length > 0) {
@@ -116,21 +117,25 @@ export class LiveLink {
     this.#asked.clear();
   }
 
-  #forward({ topic, value, headers }: BusEvent): void {
-    if (this.#hasCrossed(headers)) return;
+  #forward(event: BusEvent): void {
+    const { topic, value, headers } = event;
+    if (this.#hasCrossed(headers) || this.#parts.principal?.allows('receive', event) === false) return;
     const { hasRoom, send, groupsOf } = this.#parts;
     if (hasRoom()) send({ kind: 'event', topic, value, headers, groups: groupsOf(topic).subscribing });
     else this.#dropped.add(1);
   }
 
   async #ask({ topic, value, headers }: BusEvent, cancel: CancelToken): Promise<unknown> {
-    const { edge, prefix = '', hasRoom, send, groupsOf } = this.#parts;
-    if (this.#hasCrossed(headers)) throw new ClusterError('no-responders', `nobody answers ${topic}`);
+    const { edge, principal, hasRoom, send, groupsOf } = this.#parts;
+    const own = topic.slice(this.#prefix.length);
+    if (this.#hasCrossed(headers) || principal?.allows('answer', own) === false) {
+      throw new ClusterError('no-responders', `nobody answers ${topic}`);
+    }
     if (!hasRoom()) throw new ClusterError('overloaded', `the link of edge ${edge} is too slow for its traffic`);
     const id = (this.#lastId += 1);
     const answer = new Promise((resolve, reject) => this.#asked.set(id, { resolve, reject }));
     const unlisten = cancel.listen((reason) => this.#asked.get(id)?.reject(ClusterError.from(reason, 'cancelled')));
-    const event = { topic: topic.slice(prefix.length), value, headers, groups: groupsOf(topic).responding };
+    const event = { topic: own, value, headers, groups: groupsOf(topic).responding };
     send({ kind: 'request', id, timeoutMs: requestMs, event });
     try {
       return await answer;
@@ -141,10 +146,11 @@ export class LiveLink {
   }
 
   #publish({ topic, value, headers, groups }: LiveEvent): void {
-    const { bus, logger, prefix = '' } = this.#parts;
+    const { bus, logger, principal } = this.#parts;
     try {
-      checkAllowed(this.#accepted, topic);
-      bus.publish(prefix + normalizeTopic(topic), value, { headers: this.#withVia(headers), exceptGroups: groups });
+      const own = normalizeTopic(topic);
+      principal?.require('publish', own);
+      bus.publish(this.#prefix + own, value, { headers: this.#withVia(headers), exceptGroups: groups });
     } catch (error) {
       this.#dropped.add(1);
       if (!this.#hasWarned) {
@@ -155,9 +161,9 @@ export class LiveLink {
   }
 
   async #answer({ id, timeoutMs, event }: Extract<LiveMessage, { kind: 'request' }>): Promise<void> {
-    const { bus, send } = this.#parts;
+    const { bus, send, principal } = this.#parts;
     try {
-      checkAllowed(this.#answered, event.topic);
+      principal?.require('request', normalizeTopic(event.topic));
       const options = {
         timeoutMs: Math.min(timeoutMs, requestMs),
         headers: this.#withVia(event.headers),
@@ -174,14 +180,9 @@ export class LiveLink {
     return (headers[viaHeader] ?? '').split(' ').includes(this.#parts.edge);
   }
 
-  #withVia(headers: LiveHeaders): LiveHeaders {
+  #withVia(given: LiveHeaders): LiveHeaders {
+    const headers = this.#parts.principal === undefined ? given : withoutSystemHeaders(given, 'edge');
     const before = headers[viaHeader];
     return { ...headers, [viaHeader]: before === undefined ? this.#parts.edge : `${before} ${this.#parts.edge}` };
   }
-}
-
-function checkAllowed(patterns: readonly TopicPattern[], topic: string): void {
-  const segments = topicToSegments(normalizeTopic(topic));
-  if (patterns.some((pattern) => matchesSegments(pattern.segments, segments))) return;
-  throw new ClusterError('unauthorized', `the account of the edge does not allow ${topic}`);
 }

@@ -3,6 +3,7 @@ import { ClusterError } from '../../core/errors.js';
 import type { RpcApi } from '../../cluster/rpc/api.js';
 import type { CallMessage, CallRequest } from './call-message.js';
 import { errorToRefusal } from './refusal.js';
+import { withoutSystemHeaders } from '../../cluster/access/system-names.js';
 
 /** Calls that are served for one link at the same time. More are refused as `overloaded`. */
 const servedMax = 1000;
@@ -12,6 +13,8 @@ export interface ServedCallsParts {
   readonly rpc: Pick<RpcApi, 'invoke' | 'invokeStream'>;
   /** Says whether the other side may call a service of this one. */
   readonly isAllowed: (service: string) => boolean;
+  /** At a hub: the caller is an edge, which cannot set the headers of the system. */
+  readonly isForEdge: boolean;
   readonly send: (message: CallMessage) => void;
 }
 
@@ -77,8 +80,12 @@ export class ServedCalls {
     { id, service, method, input, headers, timeoutMs, credit }: CallRequest,
     running: RunningCall,
   ): Promise<void> {
-    const { rpc, send } = this.#parts;
-    const options = { headers, timeoutMs, cancel: running.cancel };
+    const { rpc, send, isForEdge } = this.#parts;
+    const options = {
+      headers: isForEdge ? withoutSystemHeaders(headers, 'edge') : headers,
+      timeoutMs,
+      cancel: running.cancel,
+    };
     if (credit === 0) {
       const value = await rpc.invoke(service, method, input, options);
       send({ kind: 'answer', id, value });

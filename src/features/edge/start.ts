@@ -13,6 +13,7 @@ import { HubPort } from './hub-port.js';
 import type { ResolvedEdgeOptions } from './options.js';
 import { SourcePaths } from './source-paths.js';
 import { startEdge } from './start-edge.js';
+import { followLabels } from '../devices/api/follow-labels.js';
 
 /** The options of the node that edges and hubs read. */
 export interface EdgeHostOptions {
@@ -71,7 +72,7 @@ async function describeTransfers(
 function followAccounts({ clusterParts: { links }, options: { access } }: EdgeHost, serve: () => void): void {
   let isServing = access.accounts.size > 0;
   if (isServing) serve();
-  access.listen((account) => {
+  access.revocations.listen((account) => {
     if (!isServing) serve();
     isServing = true;
     for (const link of links.links()) if (link.peer.account === account) link.close('closed');
@@ -80,6 +81,7 @@ function followAccounts({ clusterParts: { links }, options: { access } }: EdgeHo
 
 function serveEdges(host: EdgeHost, streams: NodeStreams, paths: SourcePaths): void {
   const { rpc } = host.clusterParts;
+  followLabels(host);
   rpc.register(edgeContract, edgeHandlers(host, streams, paths), { id: 'node' });
   rpc.register(edgeOffersContract, { list: () => [...paths.offers] }, { id: 'node' });
 }

@@ -69,6 +69,7 @@ export const operations = [
   }),
   defineOperation({
     summary: 'hold the writes of a node, and list its files',
+    right: 'members',
     wire: wires.beginBackup,
     audit: ['at'],
     recorded: { action: 'backup' },

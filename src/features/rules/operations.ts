@@ -3,7 +3,7 @@ import { ClusterError, readField } from '../../core/errors.js';
 import { toJson } from '../../core/plain-json.js';
 import { follow, requireService } from '../../host/operations/ask-nodes.js';
 import { Live, toMessage } from '../../host/operations/live.js';
-import type { Asker, OperationRequest } from '../../host/operations/operation-request.js';
+import type { OperationRequest } from '../../host/operations/operation-request.js';
 import { boolean, duration, fields } from '../../config/kinds.js';
 import { defineCommand, defineGroup, type GuestWork, type Work } from '../../host/commands/command.js';
 import { aboveZero, flag, optional, required, unchecked } from '../../host/operations/inputs.js';
@@ -17,6 +17,7 @@ import type { RuleCheck, RuleInfo, RulePage, TrialRequest, TrialResult } from '.
 import { alarmToLine } from './commands/alarm-lines.js';
 import { activityToLine, infoToLines, rowToLines, stateToLines } from './commands/rule-lines.js';
 import type { RuleActivity } from './rule-view.js';
+import { listInScope, toScopedRequest } from './scoped-alarms.js';
 
 /** Each method speaks for the whole cluster. With `here` it speaks for the node that answers. An unknown name gives `not-found`. */
 type Ask<Fields> = Readonly<Fields> & { readonly here?: boolean };
@@ -39,6 +40,8 @@ const alarms = {
   absent: { code: 'not-found', text: 'no node runs a rule with an alarm; see scalebus rule ls' },
 } as const;
 const listAlarms = defineWire(alarms, 'list', call<AlarmQuery, AlarmPage>(idempotent));
+const acknowledge = defineWire(alarms, 'acknowledge', call<AlarmRequest, Alarm>(idempotent));
+const clear = defineWire(alarms, 'clear', call<AlarmRequest, Alarm>());
 
 const view = { right: ['view', 'rules'] } as const;
 const manage = { right: ['manage', 'rules'] } as const;
@@ -53,7 +56,6 @@ const changeAlarm = {
     id: optional('with it the request fails if the key has another alarm by now'),
     note,
   }),
-  send: (input: AlarmRequest, { name }: Asker) => ({ ...input, by: name }),
   right: ['manage', 'alarms'],
   audit: ['rule', 'key'],
 } as const;
@@ -198,6 +200,7 @@ export const operations = [
     wire: listAlarms,
     http: 'GET /api/alarms',
     right: ['view', 'alarms'],
+    answer: (query, request) => listInScope(query, request.caller, (one) => request.ask(listAlarms, one)),
     commands: ['alarm ls'],
   }),
   defineCommand({
@@ -216,14 +219,16 @@ export const operations = [
   defineOperation({
     ...changeAlarm,
     summary: 'mark an alarm as seen, which ends its repetitions',
-    wire: defineWire(alarms, 'acknowledge', call<AlarmRequest, Alarm>(idempotent)),
+    wire: acknowledge,
+    answer: (input, request) => changeInScope(acknowledge, input, request),
     http: 'POST /api/alarms/acknowledge',
     cli: { usage: 'alarm ack <rule> <key>', flags: alarmFlags, send: withUser, lines: alarmToLine },
   }),
   defineOperation({
     ...changeAlarm,
     summary: 'end an alarm by hand',
-    wire: defineWire(alarms, 'clear', call<AlarmRequest, Alarm>()),
+    wire: clear,
+    answer: (input, request) => changeInScope(clear, input, request),
     http: 'POST /api/alarms/clear',
     cli: { usage: 'alarm clear <rule> <key>', flags: alarmFlags, send: withUser, lines: alarmToLine },
   }),
@@ -234,6 +239,15 @@ export const ruleContract = contractOf(rules, operations);
 
 /** The service of every node that runs a rule with state. Each instance answers for the whole cluster. */
 export const alarmsContract = contractOf(alarms, operations);
+
+async function changeInScope(
+  wire: typeof acknowledge | typeof clear,
+  input: AlarmRequest,
+  { ask, caller }: OperationRequest,
+): Promise<Alarm> {
+  const request = await toScopedRequest(input, caller, (query) => ask(listAlarms, query));
+  return ask(wire, { ...request, by: caller.name });
+}
 
 function showAllowed<Answer>(answer: Answer, { caller }: OperationRequest): Answer {
   return caller.allows('manage', 'rules') ? answer : JSON.parse(toJson(answer), hideDetails);

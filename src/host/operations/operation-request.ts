@@ -1,4 +1,4 @@
-import type { Rights } from '../../cluster/access/api.js';
+import type { Principal, Right } from '../../cluster/access/principal.js';
 import type { BusApi } from '../../cluster/bus/api.js';
 import type { InvokeOptions, RpcApi } from '../../cluster/rpc/api.js';
 import type { Clock } from '../../core/clock.js';
@@ -14,9 +14,11 @@ export interface Asker {
 /** A user of the console. `name` of a right is a topic without wildcards, a service, a stream or an area. */
 export interface RightHolder extends Asker {
   readonly name: string;
-  allows(right: keyof Rights, name: string): boolean;
+  /** Its rights as they are now. */
+  readonly principal: Principal;
+  allows(right: Right, name: string): boolean;
   /** Throws `unauthorized` unless the user has the right. */
-  require(right: keyof Rights, name: string): void;
+  require(right: Right, name: string): void;
 }
 
 /** What an operation uses of the node whose console was asked. */

@@ -3,10 +3,11 @@ import type { MethodKind } from '../../cluster/rpc/api.js';
 import type { MethodDefinition } from '../../cluster/rpc/contract.js';
 import type { GivenShape, Group, ResolvedShape, Shape } from '../../config/field.js';
 import { assert } from '../../core/assert.js';
+import { ClusterError } from '../../core/errors.js';
 import type { ArgumentsOf, Command, CommandGroup, GuestWork, Lines, NoFields } from '../commands/command.js';
 import type { AuditRule, SubjectField } from './audit-rule.js';
 import type { Live } from './live.js';
-import type { Asker, OperationRequest } from './operation-request.js';
+import type { Asker, OperationRequest, RightHolder } from './operation-request.js';
 import type { Wire, WireInput, WireOutput } from './wire.js';
 
 /** A method and a path. A part in braces is an input. */
@@ -35,11 +36,22 @@ export interface PlainCommand<Usage = string, Flags extends Shape = Shape, Input
 
 type AnyWire = Wire<MethodDefinition<MethodKind, unknown, unknown>>;
 
+/** The right for an area of the console. */
+export type AreaRight = readonly ['view' | 'manage', AdminArea];
+
+/** Asks the caller for the rights that depend on the input. Throws `unauthorized`. */
+type RightCheck<Input> = { check(input: Input, caller: RightHolder): void }['check'];
+
+/** `members`: only nodes and guests, which have the key of the cluster. `every-login`: the answer has only what the caller may see. */
+type DeclaredRight<Http, Input> =
+  | AreaRight
+  | RightCheck<Input>
+  | 'every-login'
+  | (Http extends Address ? never : 'members');
+
 interface Facts {
   /** One line for `--help`, OpenAPI and the reference. */
   readonly summary: string;
-  /** Checked before the operation runs. Without it, `answer` asks the caller for rights that depend on the input. */
-  readonly right?: readonly ['view' | 'manage', AdminArea];
   /** It answers with server-sent events. The text names them. */
   readonly events?: string;
   /** Its inputs follow the question mark, and the body is any value. */
@@ -55,10 +67,14 @@ export interface Operation extends Facts {
   readonly kind: 'operation';
   readonly http: Address | undefined;
   readonly input: Shape;
+  /** `undefined` if it needs no area. */
+  readonly right: AreaRight | undefined;
   readonly wire: AnyWire | undefined;
   /** `undefined` if it changes nothing. */
   readonly audit: AuditRule | undefined;
   readonly cli: PlainCommand | undefined;
+  /** Throws `unauthorized` unless the caller may run it. */
+  admit(input: object, caller: RightHolder): void;
   send(input: object, asker: Asker): unknown;
   answer(input: object, request: OperationRequest): unknown;
 }
@@ -71,6 +87,8 @@ type OutputOf<W> = W extends Wire ? WireOutput<W> : never;
 interface Declaration<Http, S extends Shape, W, Answer, Cli> extends Facts {
   readonly http?: Http;
   readonly input?: Group<S>;
+  /** Checked before the operation runs. */
+  readonly right: NoInfer<DeclaredRight<Http, ResolvedShape<S>>>;
   /** The method of the built-in service. */
   readonly wire?: W;
   /** The input of the method, where it is not that of the operation. */
@@ -124,8 +142,10 @@ export function defineOperation<
   > &
     NoInfer<Complete<S, W, Http> & (S extends Flags ? unknown : { readonly cli: { readonly send: unknown } })>,
 ): TypedOperation<Http, GivenShape<S>, Answer, W>;
-export function defineOperation(declaration: Declaration<Address, Shape, AnyWire, unknown, PlainCommand>): object {
-  const { http, input, wire, audit, recorded, cli } = declaration;
+export function defineOperation(
+  declaration: Declaration<Address | undefined, Shape, AnyWire, unknown, PlainCommand>,
+): object {
+  const { http, input, right, wire, audit, recorded, cli } = declaration;
   const isChange = audit !== false && (audit !== undefined || http?.startsWith('POST') === true);
   const send: Operation['send'] = (given) => (input === undefined ? undefined : given);
   const operation: Operation = {
@@ -136,6 +156,8 @@ export function defineOperation(declaration: Declaration<Address, Shape, AnyWire
       return ask(wire, operation.send(given, caller));
     },
     ...declaration,
+    right: typeof right === 'object' ? right : undefined,
+    admit: (given, caller) => admit(right, given, caller),
     http,
     wire,
     cli,
@@ -145,4 +167,12 @@ export function defineOperation(declaration: Declaration<Address, Shape, AnyWire
       : undefined,
   };
   return operation;
+}
+
+function admit(right: DeclaredRight<undefined, object>, input: object, caller: RightHolder): void {
+  if (typeof right === 'function') right(input, caller);
+  else if (typeof right === 'object') caller.require(...right);
+  else if (right !== 'every-login') {
+    throw new ClusterError('unauthorized', 'only nodes and guests may ask this', { ran: false });
+  }
 }

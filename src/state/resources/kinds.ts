@@ -61,7 +61,13 @@ export function createKinds(host: FeatureHost<{ readonly access: LiveAccess }>):
     start: (first) => {
       const update = (document: ResourceDocument): void => setRole(first.name, readDocument(roleFields, document));
       update(first);
-      return { update, stop: () => setRole(first.name, undefined) };
+      return {
+        update,
+        // A lost right ends the stored sessions of an account, and a node that stops takes no right away.
+        stop: (reason) => {
+          if (reason !== 'node-stops') setRole(first.name, undefined);
+        },
+      };
     },
   };
   return { account, role };

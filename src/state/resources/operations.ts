@@ -153,10 +153,12 @@ export const operations = [
   }),
   defineOperation({
     summary: 'tell another node what this one has applied',
+    right: 'members',
     wire: defineWire(service, 'report', call<ReportQuery, NodeReport>(idempotent)),
   }),
   defineOperation({
     summary: 'tell another node whether this one could run these resources',
+    right: 'members',
     wire: defineWire(service, 'check', call<readonly StoredResource[], readonly Verdict[]>(idempotent)),
   }),
 ];

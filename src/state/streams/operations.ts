@@ -87,8 +87,8 @@ export const operations = [
       limit,
     }),
     http: 'GET /api/streams/{stream}/events',
-    answer: async (input, { node, caller, ask, options }) => {
-      caller.require('follow', input.stream);
+    right: (input, caller) => caller.require('follow', input.stream),
+    answer: async (input, { node, ask, options }) => {
       let from: Start = input.from ?? 'start';
       if (input.last === true) {
         const { first = 1, next = 1 } = await ask(access.info, { stream: input.stream });

@@ -2,11 +2,12 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import * as fc from 'fast-check';
 import { type Accounts, resolveAccess, type Roles } from '../../../src/cluster/access/options.js';
-import type { FixedAccess } from '../../../src/cluster/access/api.js';
+import { LiveAccess } from '../../../src/cluster/access/live-access.js';
 
 const key = 'the secret of hall 1';
 const hash = (bytes: Uint8Array): Uint8Array => createHash('sha256').update(bytes).digest();
-const accessOf = (accounts: Accounts, roles: Roles = {}): FixedAccess => resolveAccess(accounts, roles, { hash });
+const accessOf = (accounts: Accounts, roles: Roles = {}): LiveAccess =>
+  new LiveAccess(resolveAccess(accounts, roles, { hash }));
 
 describe('the access of accounts', () => {
   it('allows what the account and its roles say, and nothing else', () => {
@@ -27,7 +28,7 @@ describe('the access of accounts', () => {
       ['nobody', 'follow', 'config', false],
     ] as const;
     for (const [account, right, name, expected] of asked) {
-      assert.equal(access.allows(account, right, name), expected, `${account} ${right} ${name}`);
+      assert.equal(access.principalOf(account).allows(right, name), expected, `${account} ${right} ${name}`);
     }
     assert.deepEqual(access.keyOf('bare'), hash(new TextEncoder().encode(key)));
     assert.equal(access.keyOf('nobody'), undefined);
@@ -37,8 +38,8 @@ describe('the access of accounts', () => {
     const access = accessOf({ hall1: { key, publish: ['/a/**', '/b/*'], serve: ['one'] } });
     const rights = fc.constantFrom('publish', 'subscribe', 'request', 'answer', 'call', 'serve', 'follow');
     const check = fc.property(fc.string(), rights, fc.string(), (account, right, name) => {
-      assert.equal(typeof access.allows(account, right, name), 'boolean');
-      assert.equal(access.allows('hall1', 'subscribe', name), false);
+      assert.equal(typeof access.principalOf(account).allows(right, name), 'boolean');
+      assert.equal(access.principalOf('hall1').allows('subscribe', name), false);
     });
     fc.assert(check, { seed: 1 });
   });

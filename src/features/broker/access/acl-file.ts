@@ -1,6 +1,8 @@
 import type { BrokerRights } from '../access.js';
 import { lineError, readLines } from './file-lines.js';
 import { type ClientNames, fillRule, findLevels, rulesToRights, type TopicRule } from './topic-rules.js';
+import { levelsCover, levelsOverlap } from '../../../io/mqtt/machine/topic-filter.js';
+import type { SessionTest } from '../cluster/revoked-sessions.js';
 
 /** An ACL file in the format of mosquitto. */
 export interface AclFile {
@@ -38,12 +40,36 @@ export function aclFileToRights(file: () => AclFile, names: ClientNames): Requir
   return rulesToRights(() => {
     if (known === file()) return rules;
     known = file();
-    rules = [
-      ...(known.users.get(names.user) ?? []),
-      ...known.patterns.flatMap((rule) => fillRule(rule, /%(?:(c)|u)/g, names)),
-    ];
+    rules = rulesOf(known, names);
     return rules;
   });
+}
+
+/** Finds the sessions whose will or subscriptions use a topic that a change of the file has taken away. The others keep their messages. */
+export function findLostRights(before: AclFile, after: AclFile): SessionTest {
+  return (session) => {
+    const [earlier, later] = [rulesOf(before, session), rulesOf(after, session)];
+    const [could, can] = [rulesToRights(() => earlier), rulesToRights(() => later)];
+    const will = session.willTopic();
+    if (will !== undefined && could.mayPublish(will) && !can.mayPublish(will)) return true;
+    const lost = [
+      ...earlier.filter((rule) => rule.allows && isReading(rule) && !hasCover(later, rule)),
+      ...later.filter((rule) => !rule.allows && !hasCover(earlier, rule)),
+    ];
+    return session.filters().some((filter) => lost.some(({ levels }) => levelsOverlap(levels, filter.split('/'))));
+  };
+}
+
+function isReading({ action }: TopicRule): boolean {
+  return action !== 'publish';
+}
+
+function hasCover(rules: readonly TopicRule[], { allows, levels }: TopicRule): boolean {
+  return rules.some((rule) => rule.allows === allows && isReading(rule) && levelsCover(rule.levels, levels));
+}
+
+function rulesOf({ users, patterns }: AclFile, names: ClientNames): readonly TopicRule[] {
+  return [...(users.get(names.user) ?? []), ...patterns.flatMap((rule) => fillRule(rule, /%(?:(c)|u)/g, names))];
 }
 
 const actions: ReadonlyMap<string, TopicRule['action']> = new Map([

@@ -5,11 +5,10 @@ import type { Logger } from '../../../core/logger.js';
 import { type Backoff, retryDelayMs } from '../../../core/time/backoff.js';
 import type { ConnectAttempt } from '../../devices/api/device.js';
 import {
-  badCredentials,
   type BrokerAdmission,
-  type BrokerAuthenticate,
   type BrokerAuthExchange,
   type BrokerAuthMethod,
+  type BrokerGrant,
   type BrokerRights,
 } from '../access.js';
 import { askAccess, askExchange } from '../ask-access.js';
@@ -17,6 +16,10 @@ import type { AskStep } from '../auth-exchange.js';
 import type { BrokerCounters } from '../broker-counters.js';
 import { DenyList } from './deny-list.js';
 import type { ClientNames } from './topic-rules.js';
+import { admissionToGrants, type Admitted, type Login, type Verdict } from './admitted.js';
+import { Principal } from '../../../cluster/access/principal.js';
+import { Revocations } from '../../../cluster/access/revocations.js';
+import { withoutUndefined } from '../../../core/option-checks.js';
 
 /** What the access control of a broker needs. */
 export interface ClientGateDeps {
@@ -24,16 +27,20 @@ export interface ClientGateDeps {
   readonly logger: Logger;
   readonly counters: BrokerCounters;
   /** Asked in order. Without logins and methods every client is admitted. */
-  readonly logins?: readonly BrokerAuthenticate[];
+  readonly logins?: readonly Login[];
   readonly authMethods?: Readonly<Record<string, BrokerAuthMethod>> | undefined;
   /** The rights of a client, where its login names none. */
   readonly defaultRights?: ((names: ClientNames) => BrokerRights) | undefined;
   readonly connectsPerMinuteMax?: number;
+  /** By user. The logins report their changes there. */
+  readonly revocations?: Revocations;
 }
 
 /** Decides who may connect and with which rights: first the delay for reconnects, then the deny list, then the logins. */
 export class ClientGate {
   readonly denyList: DenyList;
+  /** By user. */
+  readonly revocations: Revocations;
   /** False if a client can claim any user name. */
   readonly verifiesUsers: boolean;
   readonly #deps: ClientGateDeps;
@@ -43,6 +50,7 @@ export class ClientGate {
   constructor(deps: ClientGateDeps) {
     const { clock, logger, logins = [], authMethods = {}, connectsPerMinuteMax = 0 } = deps;
     this.#deps = deps;
+    this.revocations = deps.revocations ?? new Revocations();
     this.denyList = new DenyList(clock);
     this.verifiesUsers = logins.length + Object.keys(authMethods).length > 0;
     this.#delays = new ReconnectDelays(connectsPerMinuteMax);
@@ -64,9 +72,9 @@ export class ClientGate {
   }
 
   /** Never throws or rejects. */
-  authenticate(attempt: ConnectAttempt): BrokerAdmission | Promise<BrokerAdmission> {
+  authenticate(attempt: ConnectAttempt): Verdict | Promise<Verdict> {
     if (this.denyList.denies(attempt)) return banned;
-    return this.verifiesUsers ? this.#askLogins(attempt) : this.#complete(admitted, attempt);
+    return this.verifiesUsers ? this.#askLogins(attempt) : this.#complete(admitted, attempt, this.revocations.count);
   }
 
   /** Begins an exchange of enhanced authentication; `undefined` for an unknown method. */
@@ -75,34 +83,55 @@ export class ClientGate {
     const begin = Object.hasOwn(authMethods, method) ? authMethods[method] : undefined;
     if (begin === undefined) return undefined;
     let exchange: BrokerAuthExchange | undefined;
+    const since = this.revocations.count;
     return async (data) => {
       if (this.denyList.denies(attempt)) return banned;
       const step = await askExchange((bytes) => (exchange ??= begin(attempt))(bytes), data, attempt, this.#log);
-      return step.kind === 'continue' ? step : this.#complete(step, attempt);
+      if (step.kind === 'continue') return step;
+      return { ...this.#complete(step, attempt, since), ...(step.data && { data: step.data }) };
     };
   }
 
-  async #askLogins(attempt: ConnectAttempt): Promise<BrokerAdmission> {
+  async #askLogins(attempt: ConnectAttempt): Promise<Verdict> {
+    const since = this.revocations.count;
     for (const login of this.#deps.logins ?? []) {
       const answer = await askAccess(login, attempt, this.#log);
-      if (answer.kind !== 'next') return this.#complete(answer, attempt);
+      if (answer.kind !== 'next') return this.#complete(answer, attempt, since);
     }
-    return badCredentials;
+    return unknown;
   }
 
-  #complete(admission: BrokerAdmission, { clientId, remote, user: claimed }: ConnectAttempt): BrokerAdmission {
+  #complete(admission: BrokerAdmission | Admitted, attempt: ConnectAttempt, since: number): Verdict {
     if (admission.kind === 'refused') return admission;
-    const { clock, defaultRights } = this.#deps;
+    const { clientId, remote, user: claimed } = attempt;
     const { user = claimed, untilMs } = admission;
     // The login may have found another user, and the list may have changed meanwhile.
     if (this.denyList.denies({ clientId, user, remote })) return banned;
-    if (untilMs !== undefined && untilMs <= clock.wallMs()) return badCredentials;
-    return defaultRights === undefined ? admission : { ...defaultRights({ clientId, user }), ...admission };
+    if (untilMs !== undefined && untilMs <= this.#deps.clock.wallMs()) return unknown;
+    const principal =
+      'principal' in admission ? admission.principal : this.#toPrincipal(admission, { clientId, user }, since);
+    // Its login has changed during the check. The next attempt is checked against the new one.
+    if (principal.revoked.cancelled) return { kind: 'refused', reason: 'unavailable' };
+    return { kind: 'admitted', principal, ...withoutUndefined({ user: admission.user, untilMs }) };
+  }
+
+  #toPrincipal(grant: BrokerGrant, names: ClientNames, since: number): Principal {
+    const { packetsPerSecondMax, bytesPerSecondMax } = grant;
+    const { user } = names;
+    return new Principal({
+      name: user ?? '',
+      grants: admissionToGrants({ ...this.#deps.defaultRights?.(names), ...grant }),
+      ...((packetsPerSecondMax ?? bytesPerSecondMax) !== undefined && {
+        quotas: { packetsPerSecondMax, bytesPerSecondMax },
+      }),
+      ...(user !== undefined && this.verifiesUsers && { revoked: this.revocations.signalOf(user, since) }),
+    });
   }
 }
 
 const admitted: BrokerAdmission = { kind: 'admitted' };
-const banned: BrokerAdmission = { kind: 'refused', reason: 'banned' };
+const banned: Verdict = { kind: 'refused', reason: 'banned' };
+const unknown: Verdict = { kind: 'refused', reason: 'bad-credentials' };
 
 /** Slows down clients that connect in a loop. A client is its id together with its host, so nobody can slow down a client from elsewhere. */
 class ReconnectDelays {

@@ -3,6 +3,7 @@ import { ClusterError, readField } from '../../../core/errors.js';
 import { hashText } from '../../../core/hash.js';
 import { findIpRange, findRemoteIp, isInRange } from '../../../core/ip-range.js';
 import type { ClientNames } from './topic-rules.js';
+import type { Revocation } from '../../../cluster/access/revocations.js';
 
 /** Which clients a broker refuses. */
 export interface DenyTarget {
@@ -28,6 +29,9 @@ export interface DenyRecord extends DenyRule {
 export interface DeniedClient extends ClientNames {
   readonly remote: string;
 }
+
+/** The end of a client that is put on the list. */
+export const denied: Revocation = { why: 'it is on the deny list', keepsSessions: false };
 
 /** The clients that may not connect. Lists that got the same records are equal, in whatever order the records came. */
 export class DenyList {

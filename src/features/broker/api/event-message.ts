@@ -6,6 +6,7 @@ import { Message } from '../../../io/mqtt/machine/message.js';
 import type { MessageProperties, Qos, UserProperty } from '../../../io/mqtt/machine/packets.js';
 import type { BusEvent, PublishOptions } from '../../../cluster/bus/api.js';
 import { traceTopicHeader } from '../../../io/metrics/tracing.js';
+import { isSystemHeader } from '../../../cluster/access/system-names.js';
 
 /** The group by which one broker takes each message of a program. Messages of clients leave it out: their own broker has them. */
 export const intakeGroup = 'mqtt-intake';
@@ -43,9 +44,7 @@ const sharedOptions: readonly PublishOptions[] = [
 /** The headers that carry the properties of a message. */
 export function propertiesToHeaders(properties: MessageProperties): Record<string, string> {
   const { payloadFormat, contentType, responseTopic, correlationData, userProperties = [] } = properties;
-  const headers: Record<string, string> = Object.fromEntries(
-    userProperties.filter(([name]) => !name.startsWith('mqtt-')),
-  );
+  const headers: Record<string, string> = Object.fromEntries(userProperties.filter(([name]) => !isOurs(name)));
   if (!isObjectEnough(userProperties)) headers['mqtt-user-properties'] = JSON.stringify(userProperties);
   if (payloadFormat !== undefined) headers['mqtt-payload-format'] = String(payloadFormat);
   if (contentType !== undefined) headers['mqtt-content-type'] = contentType;
@@ -54,11 +53,16 @@ export function propertiesToHeaders(properties: MessageProperties): Record<strin
   return headers;
 }
 
+/** Such a user property becomes no header. MQTT subscribers still get it. */
+function isOurs(name: string): boolean {
+  return name.startsWith('mqtt-') || isSystemHeader(name, 'client');
+}
+
 /** False if an object would lose the order or a repeated name, or mix them up with our headers. */
 function isObjectEnough(properties: readonly UserProperty[]): boolean {
   const names = new Set(properties.map(([name]) => name));
   if (names.size !== properties.length) return false;
-  return properties.every(([name]) => !name.startsWith('mqtt-') && !/^\d+$/.test(name) && name !== '__proto__');
+  return properties.every(([name]) => !isOurs(name) && !/^\d+$/.test(name) && name !== '__proto__');
 }
 
 function isWithinLimits(headers: Readonly<Record<string, string>>): boolean {

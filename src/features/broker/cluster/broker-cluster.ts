@@ -31,6 +31,7 @@ import { NodeNotices } from './node-notices.js';
 import type { OtherNodes } from './other-nodes.js';
 import { OwnedSlots } from './owned-slots.js';
 import { RetainedWrites } from './retained-writes.js';
+import { RevokedSessions } from './revoked-sessions.js';
 import { SlotOutbox } from './slot-outbox.js';
 import { WillWaits } from './will-waits.js';
 
@@ -70,6 +71,7 @@ export class BrokerCluster {
   readonly notices: NodeNotices;
   readonly missing: MissingNodes;
   readonly wills: WillWaits;
+  readonly revoked: RevokedSessions;
   readonly retainedWrites: RetainedWrites;
   readonly allSlots: readonly number[];
   /** Resolves when each slot has answered once. Before that, members of shared subscriptions may be unknown. */
@@ -99,11 +101,13 @@ export class BrokerCluster {
     const onDropped = (): void => countDropped(counters, 'queue-full');
     this.notices = new NodeNotices({ clock, peers, source, onDropped, onNotice: (notice) => this.#onNotice(notice) });
     const runJob = (job: JobRecord): Promise<void> => this.ready.then(() => handlers.runJob(job));
+    this.revoked = new RevokedSessions(clock);
     this.#slots = new OwnedSlots({
       ...deps,
       host: this.#createHost(),
       notices: this.notices,
       missing: this.missing,
+      revoked: this.revoked,
       runJob,
     });
     peers.start();

@@ -15,6 +15,7 @@ import type { BrokerCounters } from '../broker-counters.js';
 import type { ResolvedBrokerLimits } from '../options.js';
 import type { MissingNodes } from './missing-nodes.js';
 import type { NodeNotices } from './node-notices.js';
+import type { RevokedSessions } from './revoked-sessions.js';
 import { willMsMax } from './will-waits.js';
 
 /** What the slots of a node need. */
@@ -27,6 +28,7 @@ export interface OwnedSlotsDeps {
   readonly host: SlotHost;
   readonly notices: NodeNotices;
   readonly missing: MissingNodes;
+  readonly revoked: RevokedSessions;
   /** Resolves when the job is done. Jobs MUST begin in the order of the calls. */
   readonly runJob: (job: JobRecord) => Promise<void>;
 }
@@ -44,6 +46,8 @@ interface Owned {
   knownRoute: SlotRoute | undefined;
   /** Resolves when every broker knows the members that a merge has brought. */
   membersKnown: Promise<void> | undefined;
+  /** The version of the revocations that it was checked against. */
+  checked: number;
 }
 
 /** Runs the slots that this node owns: stores their changes through placement, and carries out their effects after the confirmation. */
@@ -86,6 +90,7 @@ export class OwnedSlots {
     const wallMs = this.#deps.clock.wallMs();
     const served = request.slots.map((index) => this.#find(index)).filter((owned) => owned !== undefined);
     for (const { slot } of served) slot.setTime(wallMs);
+    if (!this.#deps.revoked.isEmpty) this.#checkRevoked(request);
     const answers = applyCommands(
       request,
       node,
@@ -111,7 +116,8 @@ export class OwnedSlots {
 
   /** Does what is due, and sweeps one slot. */
   tick(): void {
-    const { clock, host } = this.#deps;
+    const { clock, host, revoked } = this.#deps;
+    revoked.tick();
     const [now, wallMs] = [clock.now(), clock.wallMs()];
     const missingSince = new Map<string, number>();
     const isGone = (node: string): boolean => {
@@ -127,6 +133,8 @@ export class OwnedSlots {
       if (owned.slot.gaps.state !== 'closed') gaps.push(owned.slot.gaps);
       if (!this.role.isServing(owned.index)) continue;
       owned.slot.setTime(wallMs);
+      if (owned.checked !== revoked.version) revoked.sweep(owned.slot.clients);
+      owned.checked = revoked.version;
       owned.slot.clients.tick(isGone);
       owned.slot.gaps.tick();
       if (owned.index === this.#sweepAt) owned.slot.sweep();
@@ -134,6 +142,14 @@ export class OwnedSlots {
     }
     this.#missingSince = missingSince;
     this.#deps.missing.report(gaps);
+  }
+
+  #checkRevoked({ commands }: CommandsRequest): void {
+    for (const { slot, command } of commands) {
+      if (command.kind !== 'open' && command.kind !== 'close') continue;
+      const clients = this.#find(slot)?.slot.clients;
+      if (clients !== undefined) this.#deps.revoked.check(clients, command.clientId);
+    }
   }
 
   #find(index: number): Owned | undefined {
@@ -151,6 +167,7 @@ export class OwnedSlots {
       route: undefined,
       knownRoute: undefined,
       membersKnown: undefined,
+      checked: 0,
     };
     this.#owned.set(index, owned);
     this.#commit(owned);

@@ -15,7 +15,7 @@ import type {
   MessageOutcome,
   TransportMessage,
 } from '../../devices/api/device.js';
-import type { BrokerGrant } from '../access.js';
+import type { Principal } from '../../../cluster/access/principal.js';
 import { commandTooLarge, CommandWindow } from './command-window.js';
 
 /** The device gateway on the listeners of a broker. */
@@ -45,19 +45,19 @@ export class DeviceView implements DeviceClient {
   readonly remote: string;
   readonly user: string | undefined;
   readonly #client: ViewedClient;
-  readonly #grant: BrokerGrant;
+  readonly #principal: Principal;
   readonly #devices: BrokerDevices;
   #handlers: DeviceClientHandlers | undefined;
   #filters: Map<string, CommandFilter> | undefined;
   #echoes: Set<string> | undefined;
   #window: CommandWindow | undefined;
 
-  constructor(client: ViewedClient, grant: BrokerGrant, devices: BrokerDevices) {
+  constructor(client: ViewedClient, principal: Principal, devices: BrokerDevices) {
     this.clientId = client.clientId;
     this.remote = client.remote;
     this.user = client.user;
     this.#client = client;
-    this.#grant = grant;
+    this.#principal = principal;
     this.#devices = devices;
   }
 
@@ -79,7 +79,16 @@ export class DeviceView implements DeviceClient {
   }
 
   allows(device: DeviceRef): boolean {
-    return this.#grant.allows?.(device) ?? true;
+    return this.#principal.allows('speak', device);
+  }
+
+  mayTakeOver(device: DeviceRef, filter: string): boolean {
+    const own = `${device.product}/${device.id}`;
+    // Only a protocol knows the topics of its devices. For others than JSON, the topics of the commands stand in for them.
+    const topics = filter.startsWith(`${own}/`)
+      ? [`${own}/report`, `${own}/reply`]
+      : [filter.replaceAll(/[+#]/g, 'any')];
+    return this.#principal.allows('take-over', { device, topics });
   }
 
   listen(handlers: DeviceClientHandlers): void {
@@ -89,7 +98,7 @@ export class DeviceView implements DeviceClient {
   async send(command: TransportMessage): Promise<void> {
     const { topic, payload, qos, headers, retain = false, isPushed = false } = command;
     const filters = [...(this.#filters ?? [])].filter(([filter]) => matchesFilter(filter, topic));
-    if ((filters.length === 0 && !isPushed) || this.#grant.mayRead?.(topic) === false) {
+    if ((filters.length === 0 && !isPushed) || !this.#principal.allows('mqtt-read', topic)) {
       throw new ClusterError('unavailable', `client ${this.clientId} did not subscribe to ${topic}`);
     }
     if (this.#client.isFull) throw new ClusterError('overloaded', `client ${this.clientId} does not read its messages`);
@@ -126,9 +135,9 @@ export class DeviceView implements DeviceClient {
     }
   }
 
-  /** Says whether the client gets the messages of a topic. A device would mistake its own reports for commands. */
-  mayRead(topic: string): boolean {
-    return this.#echoes?.has(topic) !== true && this.#grant.mayRead?.(topic) !== false;
+  /** Says whether the client publishes on a topic itself. A device would mistake its own reports for commands. */
+  isEcho(topic: string): boolean {
+    return this.#echoes?.has(topic) === true;
   }
 
   /** Offers a message to the gateway. `topic-invalid` means that it is not the message of a device. */
@@ -148,7 +157,8 @@ export class DeviceView implements DeviceClient {
 
   onSubscribe(filter: string, qos: Qos): void {
     const commands = this.#devices.findCommandsIn(filter);
-    if (filter.startsWith('$') || this.#grant.maySubscribe?.(commands ?? filter) === false) return;
+    const wish = { filter: commands ?? filter, group: undefined };
+    if (filter.startsWith('$') || !this.#principal.allows('mqtt-subscribe', wish)) return;
     const mayOnlyWatch = commands !== undefined;
     if (this.#open()?.onSubscribe(filter) !== 'granted') return;
     (this.#filters ??= new Map()).set(filter, { qos, mayOnlyWatch });
@@ -166,7 +176,7 @@ export class DeviceView implements DeviceClient {
   end(code: number | undefined, hasLeft: boolean, will: MessageFields | undefined): void {
     this.#filters = undefined;
     this.#window?.end();
-    if (will !== undefined && !hasLeft) void this.onMessage(will);
+    if (will !== undefined) void this.onMessage(will);
     this.#handlers?.onClosed(hasLeft ? 'left' : (ends.get(code) ?? 'protocol'));
   }
 

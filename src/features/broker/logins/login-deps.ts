@@ -3,14 +3,15 @@ import { watchCertificates } from '../../../io/tls/certificates.js';
 import { type ClientTls, type ConnectTls, toConnectTls } from '../../../io/tls/tls-options.js';
 import type { HostNode } from '../../../host/host-node.js';
 import type { HostParts } from '../../../host/host-parts.js';
+import type { Revocation } from '../../../cluster/access/revocations.js';
 
 /** What logins need. */
 export interface LoginDeps {
   readonly parts: HostParts;
   readonly node: HostNode;
   readonly files: WatchedFiles;
-  /** Disconnects the clients of users whose password or rights have changed. */
-  readonly revoke: (users: ReadonlySet<string>) => void;
+  /** Ends the clients and sessions of a user whose password or rights have changed. */
+  readonly revoke: (user: string, revocation: Revocation) => void;
   /** Registers what ends with the broker. */
   readonly onStop: (stop: () => void | Promise<void>) => void;
 }

@@ -1,6 +1,6 @@
 import type { Devices } from '../../devices/api.js';
 import { badCredentials, type BrokerAuthenticate, nextLogin } from '../access.js';
-import { accountToRights } from '../access/account-rights.js';
+import type { Login } from '../access/admitted.js';
 import { emptyBytes } from '../../../core/bytes.js';
 import type { Access } from '../../../cluster/access/api.js';
 import { createJetLinksLogin } from './jetlinks-login.js';
@@ -8,11 +8,16 @@ import { createHttpLogin } from './http-login.js';
 import type { ResolvedLogin } from './login-options.js';
 import { findPasswordCheck, isSameSecret, readPasswordFile, sha256 } from './password-hashes.js';
 import type { LoginDeps } from './login-deps.js';
-import { devicesOf } from '../../devices/api/directory.js';
+import { deviceRevocationsOf, devicesOf } from '../../devices/api/directory.js';
+import { followLabels } from '../../devices/api/follow-labels.js';
 
 /** Makes the hook for one entry of the option `logins`. Rejects with `invalid-options`. */
-export async function openLogin(login: ResolvedLogin, deps: LoginDeps): Promise<BrokerAuthenticate> {
+export async function openLogin(login: ResolvedLogin, deps: LoginDeps): Promise<Login> {
   const { parts, onStop, revoke } = deps;
+  // A hook may ask the directory too.
+  if (typeof login === 'function' || login.kind === 'devices' || login.kind === 'jetlinks') {
+    onStop(deviceRevocationsOf(deps.node).listen(revoke));
+  }
   if (typeof login === 'function') return login;
   if (login.kind === 'password-file') return openPasswordFile(login.file, deps);
   if (login.kind === 'jwt') return (await import('./jwt-login.js')).createJwtLogin(login, deps);
@@ -22,17 +27,18 @@ export async function openLogin(login: ResolvedLogin, deps: LoginDeps): Promise<
   if (login.kind === 'anonymous') return ({ user }) => (user === undefined ? { kind: 'admitted' } : nextLogin);
   if (login.kind === 'devices') return createDeviceLogin(devicesOf(deps.node));
   if (login.kind === 'certificate') return byCertificate;
-  onStop(parts.access.listen((account) => revoke(new Set([account]))));
+  followLabels(deps.node);
+  onStop(parts.access.revocations.listen(revoke));
   return byAccount(parts.access);
 }
 
-function byAccount(access: Access): BrokerAuthenticate {
+function byAccount(access: Access): Login {
   return ({ user = '', password = emptyBytes }) => {
     const key = access.keyOf(user);
     if (key === undefined) return nextLogin;
     // A key that was given as a text is kept as its hash.
     const isRight = isSameSecret(sha256(password), key) || isSameSecret(password, key);
-    return isRight ? { kind: 'admitted', ...accountToRights(access, user) } : badCredentials;
+    return isRight ? { kind: 'admitted', principal: access.principalOf(user) } : badCredentials;
   };
 }
 
@@ -46,7 +52,9 @@ async function openPasswordFile(path: string, { files, revoke }: LoginDeps): Pro
   await files.watch([path], (text) => {
     const before = hashes;
     hashes = readPasswordFile(text);
-    if (before.size > 0) revoke(new Set([...before.keys()].filter((user) => hashes.get(user) !== before.get(user))));
+    for (const [user, hash] of before) {
+      if (hashes.get(user) !== hash) revoke(user, { why: 'its account has changed', keepsSessions: false });
+    }
   });
   return async ({ user = '', password = emptyBytes }) => {
     const hash = hashes.get(user);

@@ -46,6 +46,8 @@ export interface DeviceClient {
   readonly hasOtherTopics?: boolean | undefined;
   /** Whether this client may send messages of the device. Always true without authentication. */
   allows(device: DeviceRef): boolean;
+  /** If false, a subscription to the commands of a device counts only from the client's first message for it. Without it, `allows` decides. */
+  mayTakeOver?(device: DeviceRef, filter: string): boolean;
   /** Sets the handlers for everything that happens on this connection. Called once. */
   listen(handlers: DeviceClientHandlers): void;
   /**

@@ -4,6 +4,7 @@ import { hostOf } from '../../../host/host-of.js';
 import { checkRunning } from '../../../host/running-node.js';
 import type { Devices, ReadDeviceHistory } from '../api.js';
 import type { NodeDevices } from '../directory/node-devices.js';
+import { Revocations } from '../../../cluster/access/revocations.js';
 
 /** The directory of a running node. */
 export interface RunningDevices {
@@ -20,6 +21,11 @@ export const bridgeHistory: ExtensionPoint<(bridge: string) => ReadDeviceHistory
 /** What programs get as `node.devices`. */
 export function devicesOf(node: HostNode): Devices {
   return hostOf(node).api(devicesRef);
+}
+
+/** Tells the logins of a node that a device has a new secret, is disabled or was removed. Names are `product/id`. */
+export function deviceRevocationsOf(node: HostNode): Revocations {
+  return hostOf(node).keep('revocations of devices', () => new Revocations());
 }
 
 /** Starts the directory of a node, which also has what only gateways use. */

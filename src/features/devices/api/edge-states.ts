@@ -1,9 +1,8 @@
 import type { RpcManager } from '../../../cluster/rpc/rpc-manager.js';
-import type { CallContext } from '../../../cluster/rpc/service-types.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { onlineTopic } from './device-topic.js';
 import type { EdgeDevices } from '../directory/edge-devices.js';
-import type { Access } from '../../../cluster/access/api.js';
+import type { Principal } from '../../../cluster/access/principal.js';
 import type { DeviceStatus } from '../api.js';
 import { devicesContract } from '../operations.js';
 import { devicesOf, loadDevices } from './directory.js';
@@ -34,10 +33,10 @@ export async function tellHub(
 /** The hub's side. An edge may tell the state of a device if it may publish its `online`. The answer only says that the hub listens. */
 export function takeEdgeStates(
   node: HostNode,
-  access: Access,
-): (states: AsyncIterable<unknown>, context: CallContext) => AsyncIterable<true> {
+): (states: AsyncIterable<unknown>, edge: Principal) => AsyncIterable<true> {
   const newest = new Map<string, unknown>();
-  return async function* (states, { caller: name }) {
+  return async function* (states, edge) {
+    const { name } = edge;
     let devices: EdgeDevices | undefined;
     newest.set(name, states);
     try {
@@ -45,9 +44,9 @@ export function takeEdgeStates(
       for await (const state of states) {
         devices ??= (await loadDevices(node)).openEdge({
           name,
-          prefix: access.prefixOf?.(name) ?? '',
-          mayTell: (device) => access.allows(name, 'publish', onlineTopic(device)),
-          mayCommand: (topic) => access.allows(name, 'answer', topic),
+          prefix: edge.scope.prefix ?? '',
+          mayTell: (device) => edge.allows('publish', onlineTopic(device)),
+          mayCommand: (topic) => edge.allows('answer', topic),
         });
         await devices.take(state);
       }

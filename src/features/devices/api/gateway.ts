@@ -8,7 +8,7 @@ import { createGatewayCounters, type GatewayStats } from '../gateway/gateway-cou
 import type { NetworkComponent, Sessions } from './device.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { CounterMetrics } from '../../../io/metrics/counter-metrics.js';
-import { loadDevices } from './directory.js';
+import { deviceRevocationsOf, loadDevices } from './directory.js';
 import type { HostParts } from '../../../host/host-parts.js';
 import { productsOf } from './node-products.js';
 import { checkRunning } from '../../../host/running-node.js';
@@ -160,6 +160,7 @@ export async function openGateway(node: HostNode, options: NodeGatewayOptions): 
       logger,
       host: devices.host,
       login,
+      revocations: deviceRevocationsOf(node),
       products: productsOf(node),
     },
     rest,

@@ -53,6 +53,12 @@ export function changeEntry(present: DeviceEntry | undefined, change: DeviceEntr
   return present !== undefined && JSON.stringify(present) === text ? present : entry;
 }
 
+/** Says whether a login that was right before a change may be wrong now. A further secret ends none. */
+export function endsLogins(before: DeviceEntry | undefined, { secrets }: DeviceEntry): boolean {
+  if (before?.secrets === undefined) return secrets !== undefined;
+  return Object.entries(before.secrets).some(([name, secret]) => secrets?.[name] !== secret);
+}
+
 function changeFields<T>(
   present?: Readonly<Record<string, T>>,
   change?: Readonly<Record<string, T>>,

@@ -2,6 +2,7 @@ import { withoutUndefined } from '../../../core/option-checks.js';
 import type { DeviceFilter, DeviceInfo, DeviceQuery, DeviceStatus } from '../api.js';
 import { nameToRef } from './device-name.js';
 import type { DeviceRecord } from './device-record.js';
+import { selects } from '../../../cluster/access/scope.js';
 
 /** The state of a device as watchers get it from the owner, with what their filters need. */
 export interface StateEvent extends DeviceStatus, Pick<DeviceInfo, 'labels' | 'parent'> {
@@ -60,12 +61,4 @@ export function matches(query: ScopedQuery, info: Omit<StateEvent, 'version'>): 
   if (query.parent !== undefined && query.parent !== (info.parent ?? info.via)) return false;
   if (Object.entries(query.labels ?? {}).some(([label, value]) => labels[label] !== value)) return false;
   return query.scope?.some((selector) => selects(selector, device, labels)) ?? true;
-}
-
-function selects(selector: string, device: string, labels: Readonly<Record<string, string>>): boolean {
-  const [, label, value] = /^([^/=]+)=(.*)$/s.exec(selector) ?? [];
-  if (label !== undefined) return labels[label] === value;
-  return (
-    selector === '*' || selector === device || (selector.endsWith('/*') && device.startsWith(selector.slice(0, -1)))
-  );
 }

@@ -3,7 +3,7 @@ import { applyClaim, type Claim, ruleOn } from '../machine/presence.js';
 import type { CallResult, OwnedCall, Placement } from '../../../state/placement/api.js';
 import { mergeActivity } from './activity.js';
 import { CommandSender } from './command-sender.js';
-import { changeEntry } from './device-entry.js';
+import { changeEntry, endsLogins } from './device-entry.js';
 import { type DeviceRecord, type DirectoryWire, noRecord } from './device-record.js';
 import type { DeviceNews, Eviction, OwnerCalls, Owners } from './directory-calls.js';
 import type { Holders } from './holders.js';
@@ -128,7 +128,12 @@ export class DirectoryOwner implements Owners {
     const entry = changeEntry(before.entry, change);
     if (entry === before.entry || (bySelf && before.entry !== undefined)) return 'unchanged';
     await this.#records.write([{ name, before, after: { ...before, entry } }]);
-    if (entry.disabled === true) this.#evict(name, before.claim, 'kicked');
+    if (entry.disabled === true) await this.#revoke(name, before, 'kicked');
+    else if (!isEmpty(before) && endsLogins(before.entry, entry)) {
+      const told = await this.#deps.holders.revoke(name, 'has a new secret');
+      // A node of an earlier release can only disconnect the device.
+      if (!told.includes(before.claim?.node ?? '')) this.#evict(name, before.claim, 'kicked');
+    }
     if (before.entry !== undefined) return 'changed';
     this.#context.count('registered');
     this.#records.announce(name, 'registered', { bySelf });
@@ -140,7 +145,7 @@ export class DirectoryOwner implements Owners {
     const before = this.#records.read(name);
     if (isEmpty(before)) return false;
     await this.#records.write([{ name, before, after: noRecord }]);
-    this.#evict(name, before.claim, 'removed');
+    await this.#revoke(name, before, 'removed');
     this.#records.announce(name, 'unregistered', {});
     return true;
   }
@@ -177,6 +182,12 @@ export class DirectoryOwner implements Owners {
     if (present?.node !== claim.node && claim.isOld !== true) this.#evict(name, present, 'moved');
     if (!this.#isLive(claim)) this.#sweeper.restart();
     return { ...record, claim: applyClaim(present, claim) };
+  }
+
+  /** The eviction comes last, because it would publish the will of the device. */
+  async #revoke(name: string, before: DeviceRecord, reason: 'kicked' | 'removed'): Promise<void> {
+    if (!isEmpty(before)) await this.#deps.holders.revoke(name, reason === 'removed' ? 'was removed' : 'is disabled');
+    this.#evict(name, before.claim, reason);
   }
 
   /** If this fails, the node learns it when it next compares its devices with the records. */

@@ -6,12 +6,16 @@ import type { Activity } from './activity.js';
 import type { Order } from './device-record.js';
 import type { Eviction } from './directory-calls.js';
 
+/** Why the logins of a device end. */
+export type LoginEnd = 'has a new secret' | 'is disabled' | 'was removed';
+
 /** Lets other nodes reach the devices of a node. */
 export const holderContract = defineService('scalebus.device-holder', {
-  version: '1.0.0',
+  version: '1.1.0',
   methods: {
     command: call<{ readonly name: string; readonly order: Order }, DeviceCommandOutcome | undefined>(),
     evict: call<Eviction, boolean>(),
+    revoke: call<{ readonly name: string; readonly reason: LoginEnd }>({ idempotent: true }),
     activity: call<string, Activity>(),
     has: call<string, boolean>(),
   },
@@ -39,6 +43,18 @@ export class Holders {
 
   evict(node: string, eviction: Eviction): Promise<boolean> {
     return this.#client.evict(eviction, { node });
+  }
+
+  /** Ends the logins of a device on all nodes. Resolves with the nodes that have done it. Never rejects. */
+  async revoke(name: string, reason: LoginEnd): Promise<readonly string[]> {
+    const nodes = this.#node.rpc
+      .instances(holderContract.name)
+      .filter(({ service }) => 'revoke' in service.methods)
+      .map(({ node }) => node);
+    const answers = await Promise.allSettled(
+      nodes.map((node) => this.#client.revoke({ name, reason }, { node, timeoutMs: answerMs })),
+    );
+    return nodes.filter((_node, index) => answers[index]?.status === 'fulfilled');
   }
 
   /** What the node has not told the owner yet. */

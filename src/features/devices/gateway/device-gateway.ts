@@ -31,6 +31,7 @@ import { GuardedProtocol } from './guarded-protocol.js';
 import { OnlineDevices } from './online-devices.js';
 import { read } from '../../../config/read.js';
 import { gatewayLimits, type GatewayOptions } from '../api/gateway-options.js';
+import { Revocations } from '../../../cluster/access/revocations.js';
 
 /** What a gateway needs. */
 export interface GatewayDeps {
@@ -47,14 +48,16 @@ export interface GatewayDeps {
   readonly products?: Products;
   /** Checks the `login` items of the protocol. Without it every login is accepted. */
   readonly login?: CheckLogin;
+  /** By `product/id`. Without it a login lasts as long as its connection. */
+  readonly revocations?: Revocations;
 }
 
 /**
  * Connects a network component and a device protocol to the bus: messages of devices become events, and requests on the bus become
  * commands to devices.
  *
- * A device is online from its first message, or from its subscription to its commands. A client that subscribes to the commands of a device
- * takes the device over from the client that had it. A client that only sends messages for the device does not.
+ * A device is online from its first message, or from its subscription to its commands. A client that may speak for a device and subscribes
+ * to its commands takes it over from the client that had it. A client that only sends messages for the device, or may only read, does not.
  */
 export class DeviceGateway implements Startable {
   readonly partName: string;
@@ -113,6 +116,7 @@ export class DeviceGateway implements Startable {
       host,
       products: deps.products,
       login: deps.login,
+      revocations: deps.revocations ?? new Revocations(),
       refuse: (...refused) => this.#refuse(...refused),
     };
   }
@@ -158,7 +162,7 @@ export class DeviceGateway implements Startable {
       onSubscribe: (filter) => this.#onSubscribe(client, inbox, filter),
       // Filters of one device may overlap, so its session ends with the connection and not with a filter.
       onUnsubscribe: () => undefined,
-      onClosed: (end) => inbox.close(() => this.#devices.remove(client, end)),
+      onClosed: (end) => inbox.close(() => this.#devices.remove(client, inbox.isRevoked ? 'kicked' : end)),
     });
   }
 
@@ -172,7 +176,7 @@ export class DeviceGateway implements Startable {
       if (device !== undefined || this.#deps.component.isShared !== true) this.#counters.filtersRefused += 1;
       return 'not-authorized';
     }
-    return inbox.takeOver(device);
+    return client.mayTakeOver?.(device, filter) === false ? inbox.watch(device) : inbox.takeOver(device);
   }
 
   /** A client that has reached this gateway has reached the host, so no state is stored. The filter counts only after this call. */

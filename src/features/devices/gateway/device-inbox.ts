@@ -21,7 +21,10 @@ import type { DeviceCommands } from './device-commands.js';
 import { checkByModel, type DevicePublisher } from './device-publisher.js';
 import type { GatewayCounters } from './gateway-counters.js';
 import type { GuardedProtocol } from './guarded-protocol.js';
-import type { OnlineDevices } from './online-devices.js';
+import { type OnlineDevices, orderKeyOf } from './online-devices.js';
+import { ClientRights } from './client-rights.js';
+import type { Revocations } from '../../../cluster/access/revocations.js';
+import { BoundedMap } from '../../../core/collections/bounded-map.js';
 
 /** Checks a client's claim to be a device, within a limited time. Resolves with the reason of a refusal, or `undefined`. */
 export type CheckLogin = (login: DeviceLogin, client: DeviceClient) => Promise<string | undefined>;
@@ -41,6 +44,7 @@ export interface InboxDeps {
   readonly publisher: DevicePublisher;
   readonly counters: GatewayCounters;
   readonly login: CheckLogin | undefined;
+  readonly revocations: Revocations;
   /** Counts and reports a message that was not accepted; returns `outcome`. */
   readonly refuse: (client: DeviceClient, topic: string, outcome: MessageOutcome, why: string) => MessageOutcome;
 }
@@ -52,6 +56,9 @@ type Outcome = MessageOutcome | Promise<MessageOutcome>;
 export class DeviceInbox {
   readonly #deps: InboxDeps;
   readonly #client: DeviceClient;
+  readonly #rights: ClientRights;
+  /** The devices whose commands it has asked for, without a right to take them over. */
+  #watched: BoundedMap<string, true> | undefined;
   /** After a login the client speaks only for this device and its children. */
   #identity: DeviceRef | undefined;
   /** The login had a secret, so the directory must confirm each child. */
@@ -69,6 +76,7 @@ export class DeviceInbox {
   constructor(deps: InboxDeps, client: DeviceClient) {
     this.#deps = deps;
     this.#client = client;
+    this.#rights = new ClientRights(client, deps.revocations, () => deps.devices.revoke(client));
   }
 
   /** Messages wait, as they do while the directory is asked. */
@@ -76,10 +84,15 @@ export class DeviceInbox {
     return this.#tail !== undefined;
   }
 
+  get isRevoked(): boolean {
+    return this.#rights.principal.revoked.cancelled;
+  }
+
   /** The client has gone. Calls `done` after its messages that still wait: many devices send one and hang up. */
   close(done: () => void): void {
     const end = (): void => {
       this.#isClosed = true;
+      this.#rights.end();
       done();
     };
     if (this.#tail === undefined) end();
@@ -116,12 +129,18 @@ export class DeviceInbox {
     return 'granted';
   }
 
+  /** The client asks for the commands of a device, but may be a mere reader. It gets them from its first message for the device. */
+  watch(device: DeviceRef): SubscribeOutcome {
+    (this.#watched ??= new BoundedMap(watchedMax)).set(orderKeyOf(device), true);
+    return 'granted';
+  }
+
   /** Whether the client may speak for a device, or get its commands. */
   allows({ device, via }: DeviceOrigin): boolean {
     const identity = this.#identity;
     if (identity === undefined ? this.#deps.needsLogin : !isSameDevice(identity, via ?? device)) return false;
     // For a child the directory decides, see `#admit`.
-    return this.#client.allows(via ?? device);
+    return this.#rights.principal.allows('speak', via ?? device);
   }
 
   onMessage(message: TransportMessage): Outcome {
@@ -214,6 +233,7 @@ export class DeviceInbox {
   }
 
   #onItem(item: DecodedItem, message: TransportMessage): Outcome {
+    if (this.isRevoked) return this.#refuse(message, 'not-authorized', 'its login has ended');
     if (this.#isClosed) return this.#refuse(message, 'retry', 'the connection ended before the message was handled');
     if (item.kind === 'send') return this.#send(item.message, message);
     if (item.kind === 'more') return this.#readMore(item.read, message);
@@ -241,7 +261,8 @@ export class DeviceInbox {
 
   #onAdmitted(item: DeviceItem, message: TransportMessage): Outcome {
     const { devices, publisher, commands, counters } = this.#deps;
-    const session = this.#sessionFor(item, item.kind === 'online' || this.#client.takesOver === true);
+    const isWatched = this.#watched?.delete(orderKeyOf(item.device)) === true;
+    const session = this.#sessionFor(item, isWatched || item.kind === 'online' || this.#client.takesOver === true);
     if (typeof session === 'string') return this.#refuseDevice(item.device, message, session);
     devices.heard(session, item);
     if (item.kind === 'online') return 'taken';
@@ -274,7 +295,7 @@ export class DeviceInbox {
   }
 
   #findChildCheck(child: DeviceRef): ChildCheck | undefined {
-    if (this.#isProven || !this.#client.allows(child)) return 'parent';
+    if (this.#isProven || !this.#rights.principal.allows('speak', child)) return 'parent';
     // A login without a secret must not be a way around the secret of another device.
     return this.#identity === undefined ? undefined : 'entry';
   }
@@ -326,13 +347,15 @@ export class DeviceInbox {
       );
     }
     const { device, refusal } = login;
-    const why = this.#client.allows(device)
+    const since = this.#deps.revocations.count;
+    const why = this.#rights.principal.allows('speak', device)
       ? await this.#deps.login?.(login, this.#client).catch(errorText)
       : 'the client may not speak for it';
     if (why === undefined) {
       this.#identity = device;
       this.#deps.devices.onLogin(this.#client, device);
       this.#isProven = login.secret !== undefined || login.verify !== undefined;
+      this.#rights.onLogin(device, since);
       return this.#onAdmitted({ kind: 'online', device }, message);
     }
     if (refusal !== undefined) this.#send(refusal, message);
@@ -379,6 +402,7 @@ const waitingBytesMax = 1_048_576;
 const waitingCostBytes = 1024;
 
 const bytesPerCallbackMax = 16_384;
+const watchedMax = 10_000;
 
 function isSkippedAfter(outcome: MessageOutcome, { kind }: DecodedItem): boolean {
   return kind === 'send' ? outcome !== 'taken' : kind === 'more' && outcome === 'not-authorized';

@@ -6,6 +6,8 @@ import type { DeviceMessage, DeviceSession, MessageOutcome, TransportMessage } f
 import type { Product } from '../api/product.js';
 import type { GatewayCounters } from './gateway-counters.js';
 import { type OnlineDevice, orderKeyOf } from './online-devices.js';
+import { withoutSystemHeaders } from '../../../cluster/access/system-names.js';
+import { dataDepthMax, isData } from '../../../core/data.js';
 
 /** What publishing needs. */
 export interface PublisherDeps {
@@ -54,7 +56,8 @@ export class DevicePublisher {
         ? { product, device: id, timeMs, properties: decoded.properties }
         : { product, device: id, timeMs, event: decoded.event, data: decoded.data };
     this.#keep(known, decoded, timeMs);
-    const options = { key: known?.orderKey ?? orderKeyOf(session.device), headers: message.headers };
+    const headers = withoutSystemHeaders(message.headers, 'device');
+    const options = { key: known?.orderKey ?? orderKeyOf(session.device), headers };
     try {
       if (message.qos > 0 && this.#acknowledge.level !== 'accepted') {
         return this.#confirm(topic, value, options).catch((error: unknown) => this.#onFault(session, topic, error));
@@ -95,8 +98,10 @@ export class DevicePublisher {
   }
 }
 
-/** The message with the values that its product has converted, or why the product refuses it. */
+/** The message with the values that its product has converted, or why it is refused. */
 export function checkByModel(product: Product | undefined, message: PublishedMessage): PublishedMessage | string {
+  // A subscriber on this node would take it, but no stream and no other node.
+  if (hasProtoKey(message.kind === 'event' ? message.data : message.properties, 0)) return 'a key is __proto__';
   if (product === undefined) return message;
   if (message.kind === 'event') {
     const { isRefused, why = '', value } = product.checkEvent(message.event, message.data);
@@ -105,6 +110,11 @@ export function checkByModel(product: Product | undefined, message: PublishedMes
   const { isRefused, why = '', value } = product.checkReport(message.properties);
   if (isRefused) return why;
   return value === message.properties ? message : { ...message, properties: value };
+}
+
+function hasProtoKey(value: unknown, depth: number): boolean {
+  if (typeof value !== 'object' || value === null || depth >= dataDepthMax || isData(value, depth)) return false;
+  return Object.hasOwn(value, '__proto__') || Object.values(value).some((inner) => hasProtoKey(inner, depth + 1));
 }
 
 /** A message that the bus can never accept must not be sent again. */

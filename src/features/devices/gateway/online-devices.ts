@@ -77,9 +77,15 @@ export class OnlineDevices {
   }
 
   /** A client has gone, and its devices with it. */
-  remove(client: DeviceClient, end: ClientEnd): void {
+  remove(client: DeviceClient, end: ClientEnd | 'kicked'): void {
     for (const session of this.#deps.sessions.of(client)) this.#close(session, end);
     this.#clients.delete(client);
+  }
+
+  /** The login of a client has ended. */
+  revoke(client: DeviceClient): void {
+    for (const session of this.#deps.sessions.of(client)) this.#close(session, 'kicked');
+    client.close('not-authorized');
   }
 
   /** Gives a device to a client. Returns `undefined` if there is no room, or the client has gone. */

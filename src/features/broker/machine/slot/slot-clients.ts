@@ -103,6 +103,13 @@ export class SlotClients {
     this.#journal.write(keyMarks.client + client.clientId, undefined);
   }
 
+  /** Ends the connection and the session, and publishes no will. */
+  revoke(client: SlotClient): void {
+    this.#update(client, { will: undefined });
+    this.disconnect(client, 'kicked');
+    this.end(client);
+  }
+
   /** Compares the connections of a node with the records. Returns those whose client id is unknown. */
   check(node: string, connections: readonly OfConnection[], isRepeated: boolean): readonly string[] {
     const listed = new Set(connections.map(({ connection }) => connection));

@@ -1,0 +1,55 @@
+/** A device, by its own texts. */
+export interface NamedDevice {
+  readonly product: string;
+  readonly id: string;
+}
+
+/** Everything that a principal can ask for, with what it is asked about. Topics of the bus have their normal form. */
+export interface Subjects {
+  readonly publish: string;
+  /** To ask for the events of a topic. */
+  readonly subscribe: string;
+  /** To get one event. Its value says which device an alarm belongs to. */
+  readonly receive: { readonly topic: string; readonly value: unknown };
+  readonly request: string;
+  readonly answer: string;
+  readonly call: string;
+  readonly serve: string;
+  readonly follow: string;
+  readonly view: string;
+  readonly manage: string;
+  /** To act as the edge of this name. */
+  readonly edge: string;
+  /** To send the messages of a device. */
+  readonly speak: NamedDevice;
+  /** To become the connection of a device by a subscription alone. The device would publish on one of the MQTT `topics`. */
+  readonly 'take-over': { readonly device: NamedDevice; readonly topics: readonly string[] };
+  /** To have the session of this client id, which keeps other users from it. */
+  readonly 'mqtt-session': string;
+  readonly 'mqtt-publish': string;
+  readonly 'mqtt-subscribe': { readonly filter: string; readonly group: string | undefined };
+  readonly 'mqtt-read': string;
+}
+
+/** What a principal can ask for. */
+export type Action = keyof Subjects;
+
+/** What a login grants. A missing action is refused. The functions MUST be fast and MUST NOT throw. */
+export type Grants = { readonly [A in Action]?: ((subject: Subjects[A]) => boolean) | undefined };
+
+/** The grant for every subject. */
+export function always(): boolean {
+  return true;
+}
+
+/**
+ * The grants for devices. A login that names no devices may speak for a device where it may publish its messages. That is checked with each
+ * message, but a subscription shows nothing, so it takes a device over only with that right.
+ */
+export function deviceGrants(
+  speak: Grants['speak'],
+  mayPublish: Grants['mqtt-publish'],
+): Pick<Grants, 'speak' | 'take-over'> {
+  if (speak !== undefined) return { speak, 'take-over': ({ device }) => speak(device) };
+  return { speak: always, 'take-over': mayPublish && (({ topics }) => topics.some((topic) => mayPublish(topic))) };
+}

@@ -1,0 +1,127 @@
+import { ClusterError } from '../../core/errors.js';
+import { parsePattern } from '../../core/topic.js';
+import { isTelemetryTopic } from '../bus/followers.js';
+import { type Action, always, type Grants, type NamedDevice, type Subjects } from './grants.js';
+import { neverRevoked, type RevokedSignal } from './revocations.js';
+import { findOwnFilter, findOwnMqttTopic, hasTopic, type Scope } from './scope.js';
+import { isReportTopic, isSystemMqttTopic, isSystemService, isSystemTopic } from './system-names.js';
+
+/** How much a principal may use. A missing quota leaves the limit of its listener. */
+export interface Quotas {
+  /** For each MQTT connection. */
+  readonly packetsPerSecondMax?: number | undefined;
+  /** For each MQTT connection. */
+  readonly bytesPerSecondMax?: number | undefined;
+}
+
+/** What a login has found out. */
+export interface PrincipalFacts {
+  /** Empty for a client that gave no name. */
+  readonly name: string;
+  readonly grants: Grants;
+  readonly scope?: Scope;
+  readonly quotas?: Quotas;
+  readonly revoked?: RevokedSignal;
+}
+
+/** The actions that are asked about one text. */
+export type Right = { [A in Action]: Subjects[A] extends string ? A : never }[Action];
+
+/** Somebody from outside the cluster who has logged in. Every way in asks it, and has no rule of its own. See docs/decisions/0051-one-principal.md. */
+export class Principal {
+  readonly name: string;
+  readonly scope: Scope;
+  readonly quotas: Quotas;
+  /** From then on it may do nothing. A way in MUST end the connections of the principal. */
+  readonly revoked: RevokedSignal;
+  readonly #grants: Grants;
+
+  constructor({ name, grants, scope = none, quotas = none, revoked = neverRevoked }: PrincipalFacts) {
+    this.name = name;
+    this.scope = scope;
+    this.quotas = quotas;
+    this.revoked = revoked;
+    this.#grants = grants;
+  }
+
+  /** The one decision: the login has not ended, the subject is in the scope and is not the system's own, and the login grants it. */
+  allows<A extends Action>(action: A, subject: Subjects[A]): boolean {
+    const grant: ((subject: Subjects[A]) => boolean) | undefined = this.#grants[action];
+    if (grant === undefined || this.revoked.cancelled) return false;
+    const own = limits[action](subject, this);
+    return own !== undefined && grant(own);
+  }
+
+  /** Throws `unauthorized` unless it has the right. */
+  require(right: Right, name: string): void {
+    if (!this.allows(right, name)) throw this.#refuse(right, name);
+  }
+
+  /** Throws `unauthorized` unless it may subscribe to a pattern, and `invalid-topic`. With wildcards it gets only the events that it may receive. */
+  requirePattern(pattern: string): void {
+    for (const { text, exact } of parsePattern(pattern)) {
+      // Such a subscription makes the nodes produce its events, so the right must cover all of it.
+      const isAllowed = isTelemetryTopic(text)
+        ? this.allows('subscribe', text.replaceAll('**', '%/%').replaceAll('*', '%'))
+        : exact && !pattern.includes(',')
+          ? this.allows('subscribe', text)
+          : this.hasAny('subscribe');
+      if (!isAllowed) throw this.#refuse('subscribe', pattern);
+    }
+  }
+
+  /** Says whether it has an action for some subject. */
+  hasAny(action: Action): boolean {
+    return this.#grants[action] !== undefined && !this.revoked.cancelled;
+  }
+
+  /** Says whether it may read every MQTT topic. Then its messages need no check while it is connected. */
+  get readsAllMqtt(): boolean {
+    return this.#grants['mqtt-read'] === always && this.scope === none;
+  }
+
+  #refuse(right: Right, name: string): ClusterError {
+    const text = `${this.name} lacks the right ${right} for ${JSON.stringify(name.slice(0, 200))}`;
+    return new ClusterError('unauthorized', text, { ran: false });
+  }
+}
+
+const none = Object.freeze({});
+
+/** For each action: the subject as the rights of the principal name it, or `undefined` if no right can allow it. */
+const limits: { readonly [A in Action]: (subject: Subjects[A], principal: Principal) => Subjects[A] | undefined } = {
+  publish: findWritable,
+  request: (topic, { scope }) => (!isSystemTopic(topic) && hasTopic(scope, topic) ? topic : undefined),
+  answer: findWritable,
+  subscribe: (topic, { scope }) => (hasTopic(scope, topic) ? topic : undefined),
+  receive: (event, { scope }) => (hasTopic(scope, event.topic, event.value) ? event : undefined),
+  call: findProgramService,
+  serve: findProgramService,
+  follow: (stream) => stream,
+  view: (area) => area,
+  manage: (area) => area,
+  edge: (name) => name,
+  speak: (device, { scope }) => (hasDevice(scope, device) ? device : undefined),
+  'take-over': (wish, { scope }) => (hasDevice(scope, wish.device) ? wish : undefined),
+  'mqtt-session': (clientId) => clientId,
+  'mqtt-publish': (topic, { scope }) => (isSystemMqttTopic(topic) ? undefined : findOwnMqttTopic(scope, topic)),
+  'mqtt-subscribe': (wish, { scope }) => (scope === none ? wish : findOwnFilter(scope, wish)),
+  'mqtt-read': (topic, { scope }) => findOwnMqttTopic(scope, topic),
+};
+
+/** The topic gets the prefix of the principal after this check. */
+function findWritable(topic: string, principal: Principal): string | undefined {
+  const { scope, name } = principal;
+  const whole = scope.prefix === undefined ? topic : scope.prefix + topic;
+  if (isSystemTopic(whole) || (isReportTopic(whole) && !principal.allows('edge', name))) return undefined;
+  return hasTopic(scope, topic) ? topic : undefined;
+}
+
+function findProgramService(service: string): string | undefined {
+  return isSystemService(service) ? undefined : service;
+}
+
+/** The events of devices have no prefix, so a principal with one cannot be a device. */
+function hasDevice({ prefix, devices }: Scope, { product, id }: NamedDevice): boolean {
+  return prefix === undefined && (devices === undefined || devices.has(`${product}/${id}`));
+}

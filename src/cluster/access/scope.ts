@@ -1,0 +1,92 @@
+import { readField } from '../../core/errors.js';
+import { segmentToText } from '../../core/topic.js';
+import type { Subjects } from './grants.js';
+
+/** The part of the cluster that a principal lives in. No right reaches beyond it. */
+export interface Scope {
+  /** Stands before its topics, such as `/hall1`. Its rights name topics without it. */
+  readonly prefix?: string | undefined;
+  /** Its only devices. */
+  readonly devices?: DeviceSet | undefined;
+}
+
+/** Some devices. */
+export interface DeviceSet {
+  /** `*`, `product/*`, `product/id` or `label=value`. */
+  readonly selectors: readonly string[];
+  /** `device` is `product/id`. */
+  has(device: string): boolean;
+}
+
+/** The labels of a device. */
+export type Labels = Readonly<Record<string, string>>;
+
+/** The devices that selectors name. */
+export function createDeviceSet(selectors: readonly string[], labelsOf: (device: string) => Labels): DeviceSet {
+  return { selectors, has: (device) => selectors.some((selector) => selects(selector, device, labelsOf(device))) };
+}
+
+/** Says whether a selector of the rights `devices` and `speak` names a device. */
+export function selects(selector: string, device: string, labels: Labels): boolean {
+  const [, label, value] = labelSelector.exec(selector) ?? [];
+  if (label !== undefined) return labels[label] === value;
+  return (
+    selector === '*' || selector === device || (selector.endsWith('/*') && device.startsWith(selector.slice(0, -1)))
+  );
+}
+
+/** Says whether a selector is `label=value`. */
+export function isLabelSelector(selector: string): boolean {
+  return labelSelector.test(selector);
+}
+
+const labelSelector = /^([^/=]+)=(.*)$/s;
+
+/** False if a topic of the bus belongs to a device or an alarm outside of the scope. `value` is that of an event on it. */
+export function hasTopic({ devices }: Scope, topic: string, value?: unknown): boolean {
+  if (devices === undefined) return true;
+  const [, root, ...rest] = topic.split('/').map(segmentToText);
+  if (root === 'mqtt') return hasMqttLevels(devices, rest);
+  if (root === 'alarm') return hasAlarm(devices, rest[1] ?? '', readField(value, 'value'));
+  return (root !== 'device' && root !== 'device-state') || devices.has(`${rest[0]}/${rest[1]}`);
+}
+
+/** An alarm belongs to the device that its key names as `product/id`, or that its value names as a report does. */
+export function hasAlarm(devices: DeviceSet, key: string, value: unknown): boolean {
+  const [product, id] = [readField(value, 'product'), readField(value, 'device')];
+  return devices.has(typeof product === 'string' && typeof id === 'string' ? `${product}/${id}` : key);
+}
+
+/** An MQTT topic as rights name it; `undefined` if it is outside of the scope. */
+export function findOwnMqttTopic({ prefix, devices }: Scope, topic: string): string | undefined {
+  if (prefix !== undefined && !topic.startsWith(`${prefix.slice(1)}/`)) return undefined;
+  const own = prefix === undefined ? topic : topic.slice(prefix.length);
+  return devices === undefined || hasMqttLevels(devices, own.split('/')) ? own : undefined;
+}
+
+/** The part of a filter below the prefix. The member of a group takes messages from the others, so its whole filter must be in the scope. */
+export function findOwnFilter(
+  { prefix = '', devices }: Scope,
+  { filter, group }: Subjects['mqtt-subscribe'],
+): Subjects['mqtt-subscribe'] | undefined {
+  const levels = filter.split('/');
+  for (const wanted of prefix.split('/').slice(1)) {
+    if (group === undefined && levels[0] === '#') break;
+    const level = levels.shift();
+    if (level !== wanted && (level !== '+' || group !== undefined)) return undefined;
+  }
+  if (group !== undefined && devices !== undefined && !hasGroupFilter(devices, levels)) return undefined;
+  return levels.length === 0 ? undefined : { filter: levels.join('/'), group };
+}
+
+function hasGroupFilter(devices: DeviceSet, levels: readonly string[]): boolean {
+  const kind = levels.includes('#') && levels.length <= 3 ? '+' : (levels[2] ?? '');
+  return (kind !== '+' && !deviceLevels.has(kind)) || devices.has(`${levels[0]}/${levels[1]}`);
+}
+
+/** The third level of the topics of the JSON protocol. */
+const deviceLevels: ReadonlySet<string> = new Set(['report', 'event', 'command', 'reply']);
+
+function hasMqttLevels(devices: DeviceSet, [product, id, kind = '']: readonly string[]): boolean {
+  return !deviceLevels.has(kind) || devices.has(`${product}/${id}`);
+}

@@ -1,0 +1,49 @@
+/** Says whether only nodes may write on a topic of the bus. */
+export function isSystemTopic(topic: string): boolean {
+  return /^\/(?:audit\/console|scalebus|mqtt\/(?:\$|%24)SYS|rule\/[^/]+\/paused)(?:\/|$)/.test(topic);
+}
+
+/** Says whether nodes report on a topic what they have seen. An edge may pass on the reports of its own nodes. */
+export function isReportTopic(topic: string): boolean {
+  return /^\/(?:mqtt-client|device-state)\//.test(topic);
+}
+
+/** Says whether only the broker may publish on an MQTT topic. */
+export function isSystemMqttTopic(topic: string): boolean {
+  return topic.charCodeAt(0) === 0x24 && /^\$(?:SYS|share|queue)\//.test(topic);
+}
+
+/** The built-in services check no rights, so they would open everything. */
+export function isSystemService(service: string): boolean {
+  return service.startsWith('scalebus.');
+}
+
+/** The headers that each kind of sender cannot set. */
+const systemHeaders = {
+  /** Another cluster keeps the marks that end loops and find repetitions. */
+  edge: /^scalebus-(?:user|route)$/,
+  /** A client may choose how MQTT delivers its message, and may be the bridge of another cluster. */
+  client: /^(?:scalebus-(?!(?:id|via|from)$)|dead-letter-|(?:via|trace-topic|rule-hops|rule-id|mqtt-id|mqtt-publisher)$)/,
+  device: /^(?:scalebus-|dead-letter-|mqtt-|(?:via|trace-topic|rule-hops|rule-id)$)/,
+} as const;
+
+/** Who sends headers from outside. */
+export type Sender = keyof typeof systemHeaders;
+
+/** Says whether a sender cannot set a header. */
+export function isSystemHeader(name: string, sender: Sender): boolean {
+  return systemHeaders[sender].test(name);
+}
+
+/** The headers that a sender may set. Returns `headers` itself if it has no others. */
+export function withoutSystemHeaders(
+  headers: Readonly<Record<string, string>>,
+  sender: Sender,
+): Readonly<Record<string, string>> {
+  for (const name in headers) if (isSystemHeader(name, sender)) return copyAllowed(headers, sender);
+  return headers;
+}
+
+function copyAllowed(headers: Readonly<Record<string, string>>, sender: Sender): Readonly<Record<string, string>> {
+  return Object.fromEntries(Object.entries(headers).filter(([name]) => !isSystemHeader(name, sender)));
+}

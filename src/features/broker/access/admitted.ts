@@ -1,0 +1,34 @@
+import { always, deviceGrants, type Grants } from '../../../cluster/access/grants.js';
+import type { Principal } from '../../../cluster/access/principal.js';
+import type { ConnectAttempt } from '../../devices/api/device.js';
+import type { BrokerAdmission, BrokerGrant, BrokerLoginAnswer } from '../access.js';
+
+/** A client that may connect. */
+export interface Admitted extends Pick<BrokerGrant, 'user' | 'untilMs'> {
+  readonly kind: 'admitted';
+  readonly principal: Principal;
+}
+
+/** What the gate says about a client. */
+export type Verdict = Admitted | Extract<BrokerAdmission, { readonly kind: 'refused' }>;
+
+/** A hook of a program, or a built-in login. Such a login may have the whole principal already. */
+export type Login = (attempt: ConnectAttempt) => LoginAnswer | Promise<LoginAnswer>;
+
+/** See `Login`. */
+export type LoginAnswer = BrokerLoginAnswer | Admitted;
+
+/** What the answer of a hook grants. A function that it leaves out allows everything. */
+export function admissionToGrants({ mayPublish, maySubscribe, mayRead, allows }: BrokerGrant): Grants {
+  if ((mayPublish ?? maySubscribe ?? mayRead ?? allows) === undefined) return allGrants;
+  return {
+    ...deviceGrants(allows, mayPublish ?? always),
+    'mqtt-session': always,
+    'mqtt-publish': mayPublish ?? always,
+    'mqtt-subscribe': maySubscribe === undefined ? always : ({ filter, group }) => maySubscribe(filter, group),
+    'mqtt-read': mayRead ?? always,
+  };
+}
+
+/** Most clients share these, so that a connection costs little memory. */
+const allGrants = admissionToGrants({ mayPublish: always });

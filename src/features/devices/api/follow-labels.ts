@@ -1,0 +1,99 @@
+import { isLabelSelector, type Labels, selects } from '../../../cluster/access/scope.js';
+import type { BusEvent } from '../../../cluster/bus/api.js';
+import { readField } from '../../../core/errors.js';
+import type { Unlisten } from '../../../core/listeners.js';
+import { every } from '../../../core/time/every.js';
+import type { HostNode } from '../../../host/host-node.js';
+import { hostOf } from '../../../host/host-of.js';
+import { eachPage } from '../../../host/operations/paging.js';
+import { devicesContract } from '../operations.js';
+
+/**
+ * Keeps the labels that the rights of accounts name on this node, because the check of a message cannot wait for the directory. It does nothing while no account
+ * names a label. Every way in for accounts calls it.
+ */
+export function followLabels(node: HostNode): void {
+  hostOf(node).keep('labels of rights', () => new LabelFollower(node));
+}
+
+class LabelFollower {
+  readonly #node: HostNode;
+  /** The selectors of each account that has some. */
+  readonly #byAccount = new Map<string, readonly string[]>();
+  #selectors: readonly string[] = [];
+  #stops: Unlisten[] = [];
+  /** The devices with an event since the newest reading began. */
+  #newer = new Set<string>();
+
+  constructor(node: HostNode) {
+    const { access } = node.parts;
+    this.#node = node;
+    for (const account of access.accounts) this.#onAccount(account);
+    const unlisten = access.listen((account) => this.#onAccount(account));
+    node.parts.onStop('labels of rights', async () => {
+      unlisten();
+      this.#follow([]);
+    });
+  }
+
+  #onAccount(account: string): void {
+    const { devices, speak = [] } = this.#node.parts.access.rightsOf(account);
+    const own = [...devices, ...speak].filter(isLabelSelector);
+    if (own.length > 0) this.#byAccount.set(account, own);
+    else if (!this.#byAccount.delete(account)) return;
+    const selectors = [...new Set([...this.#byAccount.values()].flat())].toSorted();
+    if (selectors.join('\n') !== this.#selectors.join('\n')) this.#follow(selectors);
+  }
+
+  #follow(selectors: readonly string[]): void {
+    const { parts } = this.#node;
+    // A hub serves edges before the node has started.
+    const { bus, rpc } = hostOf(this.#node).clusterParts;
+    for (const stop of this.#stops.splice(0)) stop();
+    this.#selectors = selectors;
+    this.#newer = new Set();
+    if (selectors.length === 0) return;
+    const read = (): void => {
+      this.#read().catch((error: unknown) => {
+        parts.logger.info('the labels of devices were not read; a later round tries again', { error });
+      });
+    };
+    const events = bus.subscribe('/device-state/*/*', (event) => this.#onEvent(event), { onGap: read });
+    const unlisten = rpc.listen(({ kind, instance }) => {
+      if (kind === 'added' && instance.service.name === devicesContract.name) read();
+    });
+    this.#stops = [() => events.stop(), unlisten, every(parts.clock, readPeriodMs, read)];
+    read();
+  }
+
+  #onEvent({ value, headers }: BusEvent): void {
+    const device = readField(value, 'device');
+    if (typeof device !== 'string' || headers['via'] !== undefined) return;
+    const given = Object.entries(readField(value, 'labels') ?? {});
+    const labels: Labels = Object.fromEntries(given.map(([name, text]) => [name, String(text)]));
+    const known = this.#node.parts.access.labels;
+    if (this.#selectors.some((selector) => selects(selector, device, labels))) known.set(device, labels);
+    else known.delete(device);
+    this.#newer.add(device);
+  }
+
+  async #read(): Promise<void> {
+    const { parts } = this.#node;
+    const { rpc } = hostOf(this.#node).clusterParts;
+    const newer = new Set<string>();
+    this.#newer = newer;
+    if (rpc.instances(devicesContract).length === 0) return;
+    const client = rpc.client(devicesContract);
+    const found = new Map<string, Labels>();
+    for await (const { devices } of eachPage((after) => client.list({ scope: this.#selectors, after, limit: 1000 }))) {
+      if (this.#newer !== newer) return;
+      for (const { device, labels = {} } of devices) found.set(device, labels);
+    }
+    const known = parts.access.labels;
+    for (const device of known.keys()) if (!found.has(device) && !newer.has(device)) known.delete(device);
+    for (const [device, labels] of found) if (!newer.has(device)) known.set(device, labels);
+  }
+}
+
+/** Events can be lost with a node. */
+const readPeriodMs = 60_000;

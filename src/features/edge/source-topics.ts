@@ -1,0 +1,36 @@
+import { ClusterError } from '../../core/errors.js';
+import { matchesSegments, parsePattern, topicToSegments } from '../../core/topic.js';
+import { hasRecords, RecordCursor } from '../../io/storage/machine/record-cursor.js';
+import type { StreamSource } from '../../state/streams/api.js';
+import type { Transfer } from '../../state/streams/api/engine.js';
+
+/**
+ * Throws `unauthorized` if an edge sends a record that none of its sources names, and `invalid-value` for a malformed batch. Nothing is stored then, so an
+ * edge with an outdated plan loses nothing: it sends again by the new one.
+ */
+export function checkSourceTopics({ batches }: Transfer, target: string, sources: readonly StreamSource[]): void {
+  if (sources.some(({ topics }) => topics === undefined)) return;
+  const patterns = sources.flatMap(({ topics = [] }) => topics.flatMap(parsePattern)).map(({ segments }) => segments);
+  // A record without a topic reports a gap.
+  const known = new Set(['']);
+  const cursor = new RecordCursor();
+  for (const batch of batches) {
+    if (batch.kind === 'gap') continue;
+    if (!hasRecords(batch.body, batch.count)) {
+      throw new ClusterError('invalid-value', 'a batch of an edge is malformed');
+    }
+    cursor.open(batch);
+    while (cursor.move()) {
+      const { topic } = cursor;
+      if (known.has(topic)) continue;
+      const segments = topicToSegments(topic);
+      if (!patterns.some((pattern) => matchesSegments(pattern, segments))) {
+        throw new ClusterError(
+          'unauthorized',
+          `stream ${target} does not collect ${topic.slice(0, 200)} from this edge`,
+        );
+      }
+      known.add(topic);
+    }
+  }
+}
