@@ -76,7 +76,7 @@ export class NodeBridges {
     const queue = queueName(file.name, 0);
     const wanted = checkDefinition(file.queue);
     const known = streams.definitionOf(queue) ?? wanted;
-    if (known.copies === wanted.copies && known.strict === wanted.strict) return file;
+    if ((known.copies ?? 1) === (wanted.copies ?? 1) && known.strict === wanted.strict) return file;
     throw new ClusterError(
       'invalid-options',
       `queue.copies and when_split cannot change while the stream ${queue} exists: use a new name for the bridge`,

@@ -2,13 +2,11 @@ import type { QueueHome, QueueRecord, Queues, Refusals } from './bridge-parts.js
 import { ClusterError } from '../../core/errors.js';
 import type { StreamEvent, StreamGap } from '../../state/streams/api.js';
 import {
-  checkDefinition,
   EventReader,
   type HostedStream,
   LogSource,
   type NewRecord,
   type NodeStreams,
-  textOf,
   type ValueDecoder,
 } from '../../state/streams/api/engine.js';
 
@@ -22,7 +20,7 @@ export function createQueues(streams: NodeStreams): Queues {
     define: async (name, definition) => {
       const own = local?.definitionOf(name);
       if (own === undefined) await streams.define(name, definition);
-      else if (textOf(own) !== textOf(checkDefinition(definition))) await streams.update(name, definition);
+      else if (!streams.hasDefinition(name, definition)) await streams.update(name, definition);
     },
     dataNodes: () =>
       [...directory.dataNodes().map(({ name }) => name), ...(local === undefined ? [] : [self])].toSorted(),

@@ -6,13 +6,7 @@ import { deflate } from '../../io/nodejs/deflate.js';
 import type { OfferedStream, WantedStream } from './hub-connection.js';
 import type { Access } from '../../cluster/access/api.js';
 import type { Compressor } from '../../io/codec/compressor.js';
-import {
-  checkCollectable,
-  chunksOf,
-  type NodeStreams,
-  prefixTopics,
-  type Transfer,
-} from '../../state/streams/api/engine.js';
+import { chunksOf, type NodeStreams, prefixTopics, type Transfer } from '../../state/streams/api/engine.js';
 import { takeEdgeStates } from '../devices/api/edge-states.js';
 import { carryCalls } from './edge-calls.js';
 import type { EdgeMethods, FoundLog } from './edge-contract.js';
@@ -123,8 +117,9 @@ function requireFollow(edge: Principal, stream: string): void {
 /** The records of a stream, wherever its home is. */
 export async function findLog(streams: NodeStreams, stream: string): Promise<FoundLog> {
   const { id: log, next, definition, lives } = await streams.hostOf(stream).sourceInfo(stream);
-  checkCollectable(stream, definition);
-  if (log !== undefined && next !== undefined) return { log, next, ...(lives && { lives }) };
+  // Without lives, the records that a merge moves would be left out.
+  const isCollectable = lives !== undefined || definition.copies !== 2 || definition.strict === true;
+  if (log !== undefined && next !== undefined && isCollectable) return { log, next, ...(lives && { lives }) };
   throw new ClusterError('incompatible', `the home of stream ${stream} has an older release: update it`);
 }
 

@@ -46,7 +46,7 @@ async function readCondition(node: FeatureHost): Promise<NodeCondition> {
   const isRunning = node.state === 'running';
   const streams = storage === undefined || !isRunning ? [] : await node.api(streamsFeature).list();
   const single = streams.filter(
-    ({ home, copy, definition }) => home === node.name && definition.copies === 2 && copy === undefined,
+    ({ home, copy, definition }) => home === node.name && (definition.copies ?? 1) > 1 && copy === undefined,
   );
   const unsettled = [
     ...(isRunning ? [] : [`the node is ${node.state}`]),

@@ -20,13 +20,13 @@ export type { ConsumerOptions, StreamSettings } from './options.js';
  */
 export interface Streams {
   /**
-   * Defines a stream, or joins the one that has this name. Resolves when its home is known. Rejects with `incompatible` when the cluster has
-   * another definition, naming the field; with `invalid-options`, also when the stream would collect its own records; and with `unavailable` when the home must be asked and is away.
+   * Defines a stream, or joins the one that has this name. Resolves when its home is known. Other values of `copies` and `strict` change the stream, as in
+   * `update`. Rejects with `incompatible` when the cluster has another definition otherwise, naming the field; with `invalid-options`, also when the stream would collect its own records; and with `unavailable` when the home must be asked and is away.
    */
   define(name: string, definition?: StreamSettings): Promise<EventStream>;
   /**
    * Replaces the definition of a stream and keeps its records and consumers. The stream pauses for a moment, as in a restart of its home. Rejects
-   * with `not-found`, and with `incompatible` if `copies` or `strict` would change.
+   * with `not-found`. `copies` and `strict` keep their values if they are left out, and cannot change while a node has an earlier release (`incompatible`).
    */
   update(name: string, definition: StreamSettings): Promise<EventStream>;
   /** Uses a stream that another node defined. Rejects with `not-found`, or with `unavailable` if a node that may have it does not serve it within 5 seconds. */
@@ -193,6 +193,8 @@ export interface StreamInfo {
   readonly home: string;
   /** The second node of a stream with copies, while it has every confirmed record. */
   readonly copy?: string;
+  /** For a stream with `copies: 3`: all nodes besides the home that have every confirmed record. */
+  readonly copyNodes?: readonly string[];
   readonly available: boolean;
   readonly definition: StreamDefinition;
   /** Sequence of the first record that can be read, and the one that the next record gets. `undefined` while the home is away. */

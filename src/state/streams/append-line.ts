@@ -33,7 +33,7 @@ interface Tries {
 export class AppendLine {
   readonly #stream: string;
   readonly #parts: NodeStreamParts;
-  /** Found out by the first record. */
+  /** Found out by the first record, and again after each failure, because the stream may have got copies. */
   #hasCopies: boolean | undefined;
   readonly #waiting: Waiting[] = [];
   #isSending = false;
@@ -45,8 +45,17 @@ export class AppendLine {
 
   append(record: NewRecord): Promise<AppendReceipt> {
     this.#hasCopies ??= this.#parts.hasCopies(this.#stream);
-    const host = this.#hasCopies || this.#isSending ? undefined : this.#parts.hostOf(this.#stream);
-    if (host?.appendOne !== undefined) return host.appendOne(this.#stream, record);
+    try {
+      const host = this.#hasCopies || this.#isSending ? undefined : this.#parts.hostOf(this.#stream);
+      if (host?.appendOne !== undefined) return host.appendOne(this.#stream, record);
+    } catch (error) {
+      this.#hasCopies = this.#parts.hasCopies(this.#stream);
+      if (!this.#hasCopies) throw error;
+    }
+    return this.#enqueue(record);
+  }
+
+  #enqueue(record: NewRecord): Promise<AppendReceipt> {
     if (this.#waiting.length >= waitingMax) {
       return Promise.reject(new ClusterError('overloaded', `${waitingMax} records wait for stream ${this.#stream}`));
     }
@@ -86,7 +95,8 @@ export class AppendLine {
     const { clock, hostOf } = this.#parts;
     const untilMs = clock.now() + takeOverMs;
     const isRepeated = (error: unknown): boolean => {
-      if (this.#hasCopies !== true || clock.now() >= untilMs) return false;
+      this.#hasCopies ||= this.#parts.hasCopies(this.#stream);
+      if (!this.#hasCopies || clock.now() >= untilMs) return false;
       return isUnsent(error) || (isUnknown(error) && records.every(({ head }) => head.id !== undefined));
     };
     for (;;) {

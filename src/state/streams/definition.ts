@@ -3,6 +3,7 @@ import { optionError } from '../../core/option-checks.js';
 import { read } from '../../config/read.js';
 import type { LogOptions } from '../../io/storage/log.js';
 import type { StreamDefinition } from './api.js';
+import { resolveKeeping, syncOf } from './keeping.js';
 import { streamFields, streamName, type StreamSettings } from './options.js';
 
 /** Throws `invalid-options` unless a text may name a stream or a consumer. */
@@ -14,6 +15,11 @@ export function checkStreamName(what: string, name: unknown): void {
 
 /** Checks a definition and returns it in one order and without defaults, so that equal definitions have equal texts. */
 export function checkDefinition(given: StreamSettings): StreamDefinition {
+  return resolveKeeping(readDefinition(given), { usual: undefined });
+}
+
+/** Like `checkDefinition`, but `copies` and `strict` stay as they are given. */
+export function readDefinition(given: StreamSettings): StreamDefinition {
   const checked = read(streamFields, given, { of: 'a stream' });
   const { topics = [], sources = [], retention, whenFull, sync } = checked;
   return {
@@ -27,19 +33,9 @@ export function checkDefinition(given: StreamSettings): StreamDefinition {
 }
 
 function checkCopies({ copies, strict, sync }: StreamDefinition): StreamDefinition {
-  if (strict !== true) return copies === 2 ? { copies } : {};
-  if (copies === 1) throw optionError('copies', 'give 2 for a strict stream', copies);
-  if (sync !== 'always') throw optionError('sync', "give 'always' for a strict stream", sync);
-  return { copies: 2, strict };
-}
-
-/** Throws `invalid-options` for a stream that others cannot collect: they go on from a sequence, and a merge changes sequences. */
-export function checkCollectable(stream: string, { copies, strict }: StreamDefinition): void {
-  if (copies !== 2 || strict === true) return;
-  throw new ClusterError(
-    'invalid-options',
-    `stream ${stream} has copies, so a partition can change its sequences: define it with strict: true to let other streams or a hub collect it`,
-  );
+  if (strict === true && copies === 1) throw optionError('copies', 'give 2 or 3 for a strict stream', copies);
+  if (strict === true && sync !== 'always') throw optionError('sync', "give 'always' for a strict stream", sync);
+  return { ...(copies !== undefined && { copies }), ...(strict !== undefined && { strict }) };
 }
 
 /** The name of the log that keeps a stream. */
@@ -47,9 +43,9 @@ export function logName(stream: string): string {
   return `stream/${stream}`;
 }
 
-/** Throws `incompatible`, naming the field, when two definitions of one stream differ. */
+/** Throws `incompatible`, naming the field, when two definitions of one stream differ in more than `copies` and `strict`. */
 export function checkSameDefinition(stream: string, known: StreamDefinition, given: StreamDefinition): void {
-  for (const name of ['topics', 'sources', 'retention', 'whenFull', 'sync', 'copies', 'strict'] as const) {
+  for (const name of ['topics', 'sources', 'retention', 'whenFull', 'sync'] as const) {
     const [there, here] = [textOf(known[name]), textOf(given[name])];
     if (there === here) continue;
     throw new ClusterError(
@@ -63,19 +59,15 @@ export function checkSameDefinition(stream: string, known: StreamDefinition, giv
 const cleanedFileBytes = 0x40_0000;
 
 /** The options of the log that keeps a stream. */
-export function toLogOptions({
-  retention = {},
-  whenFull = 'drop-oldest',
-  sync = 'always',
-  strict = false,
-}: StreamDefinition): LogOptions {
+export function toLogOptions(definition: StreamDefinition): LogOptions {
+  const { retention = {}, whenFull = 'drop-oldest', strict = false } = definition;
   const { ageMs, eventsPerTopic } = retention;
   // A stream that refuses checks these limits itself.
   const { bytes, events } = whenFull === 'refuse' ? {} : retention;
   const fileBytes = findFileBytes(retention.bytes, eventsPerTopic);
   return {
     ...(fileBytes === undefined ? undefined : { fileBytes }),
-    durability: ({ always: 'synced', interval: 'interval', never: 'written' } as const)[sync],
+    durability: ({ always: 'synced', interval: 'interval', never: 'written' } as const)[syncOf(definition)],
     retention: {
       ...(ageMs === undefined ? undefined : { ageMs }),
       ...(bytes === undefined ? undefined : { bytes }),

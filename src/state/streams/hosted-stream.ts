@@ -5,8 +5,9 @@ import type { StateTable } from '../../io/storage/state-store.js';
 import type { StreamDefinition, StreamInfo } from './api.js';
 import { checkSameSettings, type ConsumerSettings, toRules } from './consumers/consumer-options.js';
 import { ConsumerHome } from './consumers/consumer-home.js';
+import { syncOf, toShown } from './keeping.js';
 import type { LocalStreamsParts, StreamState } from './stream-context.js';
-import { type Life, LogLives, oneLife } from './lives/log-lives.js';
+import { type Life, LogLives } from './lives/log-lives.js';
 import { createFilter, findStart, LogSource } from './reading/log-source.js';
 import type { StartPoint } from './reading/start-point.js';
 import type { EarlyFeed } from './recorder-feed.js';
@@ -48,8 +49,7 @@ export class HostedStream {
   readonly #counts = new StreamCounts();
   /** What the stream had when this node opened it. */
   readonly #openedAt: number;
-  /** A stream whose halves can merge has none, because a merge changes its sequences. */
-  readonly #lives: LogLives | undefined;
+  readonly #lives: LogLives;
 
   constructor(home: StreamHome, parts: LocalStreamsParts, bury: BuryIn, early?: EarlyFeed) {
     this.home = home;
@@ -58,10 +58,8 @@ export class HostedStream {
     this.#bury = bury;
     this.#state = home.copied?.state ?? parts.store;
     this.#settings = this.#state.table(`consumers/${home.name}`);
-    if (home.copied === undefined || home.definition.strict === true) {
-      this.#lives = new LogLives(home.name, home.log, this.#state, parts);
-      home.useLives(this.#lives);
-    }
+    this.#lives = new LogLives(home.name, home.log, this.#state, parts);
+    home.useLives(this.#lives);
     const origins = this.#state.table(`origins/${home.name}`);
     const originCount = origins.size;
     if (originCount > 0) this.#usedOrigins = new Origins(home, origins, parts.store.damageId);
@@ -105,11 +103,11 @@ export class HostedStream {
   }
 
   async read(request: ReadRequest): Promise<ChunkSource> {
-    if (request.log !== undefined && request.log !== this.home.log.id && request.log !== this.#lives?.id) {
+    if (request.log !== undefined && request.log !== this.home.log.id && request.log !== this.#lives.id) {
       throw new ClusterError('not-found', `stream ${this.home.name} was opened again, or removed and defined again`);
     }
     const { log, newest, copied } = this.home;
-    const syncs = request.log !== undefined && (this.definition.sync ?? 'always') !== 'always';
+    const syncs = request.log !== undefined && syncOf(this.definition) !== 'always';
     const source = new LogSource(log, request, {
       syncs,
       lives: request.log === undefined ? undefined : this.#lives,
@@ -124,13 +122,13 @@ export class HostedStream {
 
   /** Reads for a transfer to the hub, until the stream is closed. */
   readForHub(request: ReadRequest): ChunkSource {
-    const syncs = (this.definition.sync ?? 'always') !== 'always';
+    const syncs = syncOf(this.definition) !== 'always';
     return new LogSource(this.home.log, request, { syncs, lives: this.#lives });
   }
 
   /** The lives of the log, oldest first. */
   lives(): readonly Life[] {
-    return this.#lives?.list() ?? oneLife(this.home.log.id);
+    return this.#lives.list();
   }
 
   /** The next sequence of another log that is missing here. */
@@ -228,18 +226,22 @@ export class HostedStream {
     const { name, log, definition } = this.home;
     const consumers = await Promise.all(Array.from(this.#consumers.values(), (consumer) => consumer.info()));
     const { first, next, bytes } = log;
-    const copy = this.home.copied?.copy();
-    const nodes = { home: this.#parts.self, ...(copy === undefined ? undefined : { copy }) };
-    return { name, id: log.id, ...nodes, available: true, definition, first, next, bytes, consumers };
+    const copies = this.home.copied?.copyNodes() ?? [];
+    const [copy] = copies;
+    const all = definition.copies === 3 && { copyNodes: copies };
+    const nodes = { home: this.#parts.self, ...(copy !== undefined && { copy }), ...all };
+    const shown = toShown(definition);
+    return { name, id: log.id, ...nodes, available: true, definition: shown, first, next, bytes, consumers };
   }
 
   reading(): Reading {
-    const { name, log, copied } = this.home;
+    const { name, log, copied, definition } = this.home;
+    const holders = 1 + (copied?.copyNodes().length ?? 0);
     const { read, missed, gaps } = this.#counts;
     return {
       labels: { stream: name },
       events: { appended: Math.max(0, log.end - this.#openedAt), read, missed, gaps },
-      values: { bytes: log.bytes, incomplete: Number(copied !== undefined && copied.copy() === undefined) },
+      values: { bytes: log.bytes, incomplete: Number(holders < (definition.copies ?? 1)) },
     };
   }
 
@@ -288,7 +290,7 @@ export class HostedStream {
   /** Deletes the positions of a stream that is removed. */
   forget(): void {
     this.#origins.forget();
-    this.#lives?.forget();
+    this.#lives.forget();
     if (this.#positions.has(ownerKey)) this.#positions.delete(ownerKey);
     for (const name of this.#consumers.keys()) {
       this.#positions.delete(name);

@@ -2,33 +2,32 @@ import { ClusterError, readField } from '../../core/errors.js';
 import type { DocumentKind, ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
 import { checkDefinition, checkStreamName } from './definition.js';
 import type { FeatureHost, FeatureRef } from '../../host/feature.js';
-import type { Streams } from './api.js';
 import { readDocument } from '../../config/read.js';
+import type { NodeStreams } from './node-streams.js';
 import { streamFields } from './options.js';
 
-const streamsRef: FeatureRef<unknown, Streams> = { name: 'streams' };
+const streamsRef: FeatureRef<{ readonly streams: NodeStreams }, unknown> = { name: 'streams' };
 
 /** The kinds of resources of streams. */
 export function createKinds(host: FeatureHost): Record<string, ResourceKind> {
-  return { stream: createStreamKind(host.api(streamsRef), host.name) };
+  return { stream: createStreamKind(host) };
 }
 
 /** The kind `stream`. Its fields are the definition. Deleting the document keeps the stream: a rollback could not bring records back. */
-function createStreamKind(streams: Streams, self: string): ResourceKind {
+function createStreamKind(host: FeatureHost): ResourceKind {
   const define = async (document: ResourceDocument): Promise<void> => {
     const { name } = document;
+    const { streams } = await host.use(streamsRef);
     const fields = readDocument(streamFields, document);
     try {
-      await streams.define(name, fields);
+      if (await streams.join(name, fields)) return;
     } catch (error) {
       if (readField(error, 'code') !== 'incompatible') throw error;
-      // Only the home changes a stream. Otherwise a node with an old revision would change it back.
-      const { home } = await (await streams.open(name)).info();
-      if (home !== self) {
-        throw new ClusterError('unavailable', `its home ${home} has not applied this definition`, { cause: error });
-      }
-      await streams.update(name, fields);
     }
+    // Only the home changes a stream. Otherwise a node with an old revision would change it back.
+    const { home } = await (await streams.open(name)).info();
+    if (home !== host.name) throw new ClusterError('unavailable', `its home ${home} has not applied this definition`);
+    await streams.update(name, fields);
   };
   return {
     stage: 'storage',

@@ -1,11 +1,13 @@
 import { ClusterError } from '../../core/errors.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
+import { createSerializer } from '../../core/time/serializer.js';
 import type { Log } from '../../io/storage/log.js';
 import type { StateTable } from '../../io/storage/state-store.js';
 import type { AppendReceipt, ConsumerInfo, StreamDefinition, StreamInfo } from './api.js';
 import { checkSameDefinition, logName, textOf, toLogOptions } from './definition.js';
 import type { CopiedStorage, LocalStreamsParts, StreamsWithCopies } from './stream-context.js';
 import { type BuryIn, HostedStream } from './hosted-stream.js';
+import { checkChangeable, isInherited, isKeptAlike, resolveKeeping, withoutKeeping } from './keeping.js';
 import { LostDefinitions } from './lost-definitions.js';
 import { LogSource } from './reading/log-source.js';
 import type { StartPoint } from './reading/start-point.js';
@@ -53,6 +55,7 @@ export class LocalStreams implements StreamHost {
   readonly #retired = new Map<string, HostedStream>();
   readonly #removing = new Map<string, Promise<void>>();
   readonly #lost: LostDefinitions;
+  readonly #inTurn = createSerializer();
 
   constructor(parts: LocalStreamsParts) {
     this.#parts = parts;
@@ -168,34 +171,75 @@ export class LocalStreams implements StreamHost {
       checkSameDefinition(name, known.definition, definition);
       return;
     }
-    if (this.#copies !== undefined && (definition.copies === 2 || this.#copies.has(name))) {
+    if (
+      this.#copies !== undefined &&
+      !this.#lost.has(name) &&
+      ((definition.copies ?? 1) > 1 || this.#copies.has(name))
+    ) {
       await this.#copies.create(name, definition);
       await this.#streams.get(name)?.ready();
       return;
     }
-    const row = { definition, createdMs: this.#parts.clock.wallMs() };
+    // Records whose definition was lost get their copies afterwards.
+    const isLater = (definition.copies ?? 1) > 1;
+    const row = {
+      definition: isLater ? withoutKeeping(definition) : definition,
+      createdMs: this.#parts.clock.wallMs(),
+    };
     this.#write(name, row);
     const stream = await this.#open(name, row);
     await this.#parts.store.stored();
+    if (isLater) await this.redefine(name, definition);
     await stream.ready();
   }
 
-  async update(name: string, definition: StreamDefinition): Promise<void> {
+  update(name: string, given: StreamDefinition): Promise<void> {
+    return this.#inTurn(() => {
+      const known = this.#find(name).definition;
+      return this.#change(name, resolveKeeping(given, { known, usual: this.#parts.usualCopies?.() }));
+    });
+  }
+
+  /** Like `update`, for a definition that is complete. */
+  redefine(name: string, definition: StreamDefinition): Promise<void> {
+    return this.#inTurn(() => this.#change(name, definition));
+  }
+
+  async #change(name: string, definition: StreamDefinition): Promise<void> {
     const stream = this.#find(name);
-    const { copies, strict } = stream.definition;
-    if (definition.copies !== copies || definition.strict !== strict) {
-      throw new ClusterError('incompatible', `copies and strict of stream ${name} cannot change: define a new stream`);
-    }
     if (textOf(definition) === textOf(stream.definition)) return;
-    if (copies === 2) await this.#copies?.redefine(name, definition);
-    else {
-      const row = { definition, createdMs: this.#stored(name).createdMs };
-      this.#write(name, row);
-      this.unhost(name, new ClusterError('unavailable', `stream ${name} gets a new definition`));
-      await this.#open(name, { ...row, stoppedMs: this.#parts.clock.wallMs() }, stream.home.log);
-    }
+    if (!isKeptAlike(definition, stream.definition)) checkChangeable(name, this.#parts.directory.dataNodes());
+    if (this.holdsCopy(name)) await this.#copies?.redefine(name, definition);
+    else if ((definition.copies ?? 1) > 1) await this.#addCopies(name, stream, definition);
+    else await this.#reopen(name, stream, definition);
     const updated = this.#find(name);
     await storedOrUnknown(Promise.all([this.#parts.store.stored(), updated.home.stored(), updated.ready()]));
+  }
+
+  async #reopen(name: string, { home }: HostedStream, definition: StreamDefinition): Promise<void> {
+    const row = { definition, createdMs: this.#stored(name).createdMs };
+    this.#write(name, row);
+    this.unhost(name, new ClusterError('unavailable', `stream ${name} gets a new definition`));
+    await this.#open(name, { ...row, stoppedMs: this.#parts.clock.wallMs() }, home.log);
+  }
+
+  async #addCopies(name: string, stream: HostedStream, definition: StreamDefinition): Promise<void> {
+    const stored = this.#stored(name);
+    const { log } = stream.home;
+    try {
+      await this.#copies?.adopt({ stream: name, id: log.id, definition, createdMs: stored.createdMs }, async () => {
+        const error = new ClusterError('unavailable', `stream ${name} gets its copies`);
+        if (this.#streams.get(name) !== stream) throw error;
+        this.#parts.directory.claim(name, { definition, createdMs: stored.createdMs, term: 0 });
+        this.unhost(name, error);
+        await log.close();
+        return [{ table: this.#rows.name, key: name }];
+      });
+    } catch (error) {
+      const isClosed = this.#rows.has(name) && !this.#streams.has(name) && !this.#retired.has(name);
+      if (isClosed && !this.#isStopped) await this.#open(name, stored);
+      throw error;
+    }
   }
 
   async remove(name: string): Promise<void> {
@@ -357,9 +401,10 @@ export class LocalStreams implements StreamHost {
   }
 
   /** Stores a record in a dead-letter stream. That is made when it is first needed, with the copies of its source. */
-  readonly #bury: BuryIn = async (name, record, { copies }) => {
+  readonly #bury: BuryIn = async (name, record, source) => {
     const host = this.#parts.findHome(name);
-    if (host === undefined) await this.create(name, copies === undefined ? {} : { copies });
+    const own = isInherited(source) || source.copies === undefined ? {} : { copies: source.copies };
+    if (host === undefined) await this.create(name, resolveKeeping(own, { usual: this.#parts.usualCopies?.() }));
     const [result] = await (host ?? this).append(name, [record]);
     if (result !== undefined && 'error' in result) throw result.error;
   };

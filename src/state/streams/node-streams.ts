@@ -3,21 +3,24 @@ import { ClusterError, readField } from '../../core/errors.js';
 import { optionError } from '../../core/option-checks.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
-import { endsInTime, sleep, waitFor } from '../../core/time/waiting.js';
+import { findRendezvous } from '../../core/rendezvous.js';
+import { endsInTime, sleep, waitFor, waitUntil } from '../../core/time/waiting.js';
 import type { Codec } from '../../io/codec/api.js';
 import type { EventStream, LaterOptions, StreamDefinition, StreamSettings, StreamInfo, Streams } from './api.js';
 import { checkAppendOptions } from './append-options.js';
-import { checkCollectable, checkDefinition, checkSameDefinition, checkStreamName } from './definition.js';
+import { checkSameDefinition, checkStreamName, readDefinition, textOf } from './definition.js';
 import type { LocalStreams } from './local-streams.js';
 import { HomeConflicts } from './home-conflicts.js';
+import { isKeptAlike, resolveKeeping, toShown } from './keeping.js';
 import { mergeSources } from './reading/merge-sources.js';
 import { NodeStream } from './node-stream.js';
-import type { NodeStreamParts } from './stream-context.js';
+import type { LocalStreamsParts, NodeStreamParts } from './stream-context.js';
 import type { StreamDirectory } from './stream-directory.js';
 import type { StreamHost } from './stream-host.js';
 
 /** What the streams of a node are built on. */
-export interface NodeStreamsParts extends Pick<NodeStreamParts, 'bus' | 'concerns'> {
+export interface NodeStreamsParts
+  extends Pick<NodeStreamParts, 'bus' | 'concerns'>, Pick<LocalStreamsParts, 'usualCopies'> {
   readonly self: string;
   readonly edge: string | undefined;
   readonly directory: StreamDirectory;
@@ -62,7 +65,7 @@ export class NodeStreams implements Streams {
   constructor(parts: NodeStreamsParts) {
     this.#parts = parts;
     const { self, edge, codec, decoder, clock, logger } = parts;
-    const hasCopies = (stream: string): boolean => this.definitionOf(stream)?.copies === 2;
+    const hasCopies = (stream: string): boolean => parts.directory.find(stream)?.term !== undefined;
     this.#streamParts = {
       bus: parts.bus,
       concerns: parts.concerns,
@@ -97,22 +100,58 @@ export class NodeStreams implements Streams {
   }
 
   async define(name: string, definition: StreamSettings = {}): Promise<EventStream> {
-    checkStreamName('the name of a stream', name);
-    const wanted = checkDefinition(definition);
-    const { directory } = this.#parts;
-    await this.#forgetRemoved(name);
-    const known = directory.find(name);
-    if (known === undefined) await this.#create(name, wanted);
-    else checkSameDefinition(name, known.definition, wanted);
+    if (!(await this.join(name, definition))) await this.#change(name, readDefinition(definition));
     return this.#use(name);
   }
 
+  /** Like `define`, but changes nothing. Resolves with false if the stream exists with other values of `copies` or `strict`. */
+  async join(name: string, definition: StreamSettings): Promise<boolean> {
+    checkStreamName('the name of a stream', name);
+    const given = readDefinition(definition);
+    const { directory, usualCopies } = this.#parts;
+    await this.#forgetRemoved(name);
+    if (directory.find(name) === undefined) await this.#create(name, given);
+    const place = directory.find(name);
+    if (place === undefined) return true;
+    const known = place.definition;
+    checkSameDefinition(name, known, given);
+    const wanted = resolveKeeping(given, { known, usual: usualCopies?.() });
+    // That a value is now the stream's own can wait until the home is back.
+    return place.present ? textOf(wanted) === textOf(known) : isKeptAlike(wanted, known);
+  }
+
   async update(name: string, definition: StreamSettings): Promise<EventStream> {
-    const wanted = checkDefinition(definition);
+    const given = readDefinition(definition);
     const stream = await this.open(name);
-    await this.#checkSources(name, wanted);
-    await this.hostOf(name).update(name, wanted);
+    await this.#checkSources(name, given);
+    await this.#change(name, given);
     return stream;
+  }
+
+  /** True if the stream has this definition, as far as the definition says anything. */
+  hasDefinition(name: string, definition: StreamSettings): boolean {
+    const known = this.definitionOf(name);
+    const wanted = resolveKeeping(readDefinition(definition), { known, usual: this.#parts.usualCopies?.() });
+    return textOf(wanted) === textOf(known);
+  }
+
+  async #change(name: string, given: StreamDefinition): Promise<void> {
+    const { directory, clock } = this.#parts;
+    const place = directory.find(name);
+    // A home of an earlier release takes only complete definitions.
+    const isEarlier = directory.dataNodes().some((node) => node.name === place?.home && !node.isCurrent);
+    const sent = isEarlier ? resolveKeeping(given, { known: place?.definition, usual: undefined }) : given;
+    const untilMs = clock.now() + holderWaitMs;
+    for (;;) {
+      try {
+        return await this.hostOf(name).update(name, sent);
+      } catch (error) {
+        // Programs that start together ask for the same change, and the stream is closed while it runs.
+        const isClosed = readField(error, 'code') === 'unavailable' && directory.find(name)?.present === true;
+        if (!isClosed || this.#isStopped || clock.now() >= untilMs) throw error;
+      }
+      await sleep(clock, askAgainMs);
+    }
   }
 
   /** The streams that collect from an edge, for each stream that it offers. */
@@ -154,9 +193,7 @@ export class NodeStreams implements Streams {
     const { directory } = this.#parts;
     const holder = await this.#waitForHolders(name);
     if (directory.find(name) !== undefined) return this.#use(name);
-    if (holder !== undefined) {
-      throw new ClusterError('unavailable', `node ${holder} may have stream ${name}, but does not serve it now`);
-    }
+    if (holder !== undefined) throw unservedError(name, holder);
     throw new ClusterError('not-found', `no node defined a stream ${name}; streams are listed by list()`);
   }
 
@@ -211,29 +248,39 @@ export class NodeStreams implements Streams {
     return stream;
   }
 
-  async #create(name: string, definition: StreamDefinition): Promise<void> {
-    const { local, directory } = this.#parts;
-    if (local === undefined) {
+  async #create(name: string, given: StreamDefinition): Promise<void> {
+    const { local, directory, usualCopies, clock } = this.#parts;
+    // A node that is starting may have the stream.
+    const holder = await this.#waitForHolders(name);
+    if (directory.find(name) !== undefined) return;
+    const usual = usualCopies?.();
+    if (holder !== undefined && usual !== undefined) throw unservedError(name, holder);
+    const definition = resolveKeeping(given, { usual });
+    const home = local ?? (usual === undefined ? undefined : this.#chooseHome(name));
+    if (home === undefined) {
       throw new ClusterError(
         'unavailable',
         `stream ${name} is new, and this node has no data folder for it: give the option data (--data FOLDER), or define it first on a node that has one`,
       );
     }
-    if (this.#parts.edge !== undefined) checkCollectable(name, definition);
     await this.#checkSources(name, definition);
-    await local.create(name, definition);
-    await this.#whenKnown();
+    await home.create(name, definition);
+    if (local !== undefined) await this.#whenKnown();
+    const isKnown = (): boolean => directory.find(name) !== undefined;
+    await waitUntil(clock, claimWaitMs, isKnown, (done) => directory.listen(done));
     await this.#conflicts?.check(name);
-    const winner = directory.find(name);
-    if (winner !== undefined) checkSameDefinition(name, winner.definition, definition);
+  }
+
+  #chooseHome(name: string): StreamHost | undefined {
+    const { directory, findHost } = this.#parts;
+    const nodes = directory.dataNodes().flatMap((node) => (node.isLeaving ? [] : [node.name]));
+    const linked = nodes.filter((node) => findHost(node) !== undefined);
+    const home = linked[findRendezvous(name, linked)];
+    return home === undefined ? undefined : findHost(home);
   }
 
   async #checkSources(name: string, definition: StreamDefinition): Promise<void> {
-    if (definition.sources === undefined) return;
-    for (const source of mergeSources(definition, undefined).keys()) {
-      checkCollectable(source, this.definitionOf(source) ?? {});
-    }
-    await this.#parts.checkSources?.(name, definition);
+    if (definition.sources !== undefined) await this.#parts.checkSources?.(name, definition);
   }
 
   #whenKnown(): Promise<boolean> {
@@ -289,7 +336,7 @@ export class NodeStreams implements Streams {
 
   async #infoOf(name: string): Promise<StreamInfo> {
     const place = this.#parts.directory.find(name);
-    const away = { name, home: place?.home ?? '', available: false, definition: place?.definition ?? {} };
+    const away = { name, home: place?.home ?? '', available: false, definition: toShown(place?.definition ?? {}) };
     try {
       return await this.hostOf(name).info(name);
     } catch (error) {
@@ -309,4 +356,8 @@ export class NodeStreams implements Streams {
     if (host !== undefined && place.present) return host;
     throw new ClusterError('unavailable', `node ${place.home}, the home of stream ${name}, is away`);
   }
+}
+
+function unservedError(stream: string, holder: string): ClusterError {
+  return new ClusterError('unavailable', `node ${holder} may have stream ${stream}, but does not serve it now`);
 }

@@ -52,8 +52,8 @@ const definitionFlags = fields({
     'always, interval or never: what a receipt survives',
     unchecked<'always' | 'interval' | 'never'>(anyText),
   ),
-  copies: flag('--copies <N>', '2: a second node has each record, and takes over', unchecked<1 | 2>(aboveZero)),
-  strict: flag('--strict', 'two copies, and never two homes; needs a registry', boolean()),
+  copies: flag('--copies <N>', '2 or 3 nodes have each record, and one takes over', unchecked<1 | 2 | 3>(aboveZero)),
+  strict: flag('--strict', 'two copies or more, and never two homes; needs a registry', boolean()),
 });
 
 /** What people and tools can ask about streams and their consumers. */

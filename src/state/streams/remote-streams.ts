@@ -86,6 +86,10 @@ export class RemoteStreams implements StreamHost {
     return this.#ask(this.#client.removeConsumer(request, { node: this.#node }));
   }
 
+  create(stream: string, definition: StreamDefinition): Promise<void> {
+    return this.#ask(this.#client.create({ stream, definition }, { node: this.#node }));
+  }
+
   update(stream: string, definition: StreamDefinition): Promise<void> {
     return this.#ask(this.#client.update({ stream, definition }, { node: this.#node }));
   }

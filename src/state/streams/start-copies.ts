@@ -24,10 +24,7 @@ import type {
 import { markerWaitMs } from './copies/recording-handover.js';
 
 /** What streams with copies take from their node. */
-export interface CopiesDeps extends Omit<
-  CopyParts,
-  'dataNodes' | 'isOnThisHost' | 'peer' | 'newId' | 'publishMarkers'
-> {
+export interface CopiesDeps extends Omit<CopyParts, 'dataNodes' | 'hostOf' | 'peer' | 'newId' | 'publishMarkers'> {
   readonly rpc: RpcManager;
   readonly membership: Membership;
   readonly secrets: Secrets;
@@ -72,13 +69,13 @@ export async function startCopies({ rpc, membership, secrets, ...parts }: Copies
       drop: (identity) => client.drop(identity, options),
     };
   };
-  const host = findAddress(membership.self.address)?.host;
+  const memberOf = (node: string) => (node === parts.self ? membership.self : membership.findMember(node));
   const copies = new CopiedStreams({
     ...parts,
     peer,
     publishMarkers: (topic) => publishMarkers(rpc, topic, parts.clock.wallMs()),
     dataNodes: () => parts.directory.dataNodes(),
-    isOnThisHost: (node) => findAddress(membership.findMember(node)?.address ?? '')?.host === host,
+    hostOf: (node) => findAddress(memberOf(node)?.address ?? '')?.host,
     newId: () => bytesToHex(secrets.randomBytes(16), 0, 16),
   });
   parts.local.useCopies(copies);

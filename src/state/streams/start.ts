@@ -1,5 +1,6 @@
 import { assert } from '../../core/assert.js';
 import { concernsOf } from '../../host/concerns.js';
+import { copiesOf } from '../../host/copies.js';
 import type { FeatureHost } from '../../host/feature.js';
 import type { LaneCodec } from '../../io/codec/api.js';
 import { canGenerate } from '../../io/codec/generate.js';
@@ -9,6 +10,7 @@ import type { Logs } from '../../io/storage/log.js';
 import { registry } from '../registry/feature.js';
 import { bytesToHex } from '../../io/storage/machine/log-id.js';
 import { type StreamsExtension, streamsExtension } from './api/extension.js';
+import { findUsualCopies } from './keeping.js';
 import { LocalStreams } from './local-streams.js';
 import { NodeStreams } from './node-streams.js';
 import { PatientTable } from './patient-table.js';
@@ -51,7 +53,14 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
   const copies =
     local === undefined || storage === undefined || logs === undefined
       ? undefined
-      : await startCopies({ ...shared, concerns: concernsOf(host), local, logs, store: storage.state });
+      : await startCopies({
+          ...shared,
+          concerns: concernsOf(host),
+          ownCopies: copiesOf(host),
+          local,
+          logs,
+          store: storage.state,
+        });
   await local?.findLostDefinitions();
   isStarting = false;
   extension.start(codec);
@@ -82,7 +91,8 @@ function createStreams(
   const { bus, rpc, links } = clusterParts;
   const { clock, logger, metrics } = environment;
   const { edge, hold } = extension;
-  const shared = { self, edge, directory, codec, clock, logger, bus, concerns: concernsOf(host) };
+  const usualCopies = () => findUsualCopies(storage && { copies: copiesOf(host) }, directory.dataNodes());
+  const shared = { self, edge, directory, codec, clock, logger, bus, concerns: concernsOf(host), usualCopies };
   const findHome = (stream: string): StreamHost | undefined => {
     return directory.find(stream) === undefined ? undefined : streams.hostOf(stream);
   };

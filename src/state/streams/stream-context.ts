@@ -2,10 +2,11 @@ import type { Clock } from '../../core/clock.js';
 import type { Logger } from '../../core/logger.js';
 import type { BusApi } from '../../cluster/bus/api.js';
 import type { Concerns } from '../../host/concerns.js';
+import type { Copies } from '../../host/copies.js';
 import type { Codec } from '../../io/codec/api.js';
 import type { Log, Logs } from '../../io/storage/log.js';
 import type { Metrics } from '../../io/metrics/api.js';
-import type { StateStore } from '../../io/storage/state-store.js';
+import type { StateChange, StateStore } from '../../io/storage/state-store.js';
 import type { StreamDefinition } from './api.js';
 import type { ValueDecoder } from './reading/event-reader.js';
 import type { EarlyFeed } from './recorder-feed.js';
@@ -34,6 +35,8 @@ export interface LocalStreamsParts {
   /** Returns 32 random hexadecimal digits. */
   readonly newId: () => string;
   readonly concerns: Concerns;
+  /** The copies of a stream that is defined without its own. */
+  readonly usualCopies?: () => Copies | undefined;
   /** True until the node has looked at all streams in its data folder. */
   readonly isStarting?: () => boolean;
 }
@@ -67,18 +70,29 @@ export interface CopiedStorage {
   readonly ownLog: Log;
   /** Nodes that have the records that were confirmed last. */
   readonly copies: () => number;
-  /** The node with the complete copy. */
-  readonly copy: () => string | undefined;
+  /** The nodes with a complete copy. */
+  readonly copyNodes: () => readonly string[];
   /** This node has just defined the stream, so it has missed no events. */
   readonly isNew: boolean;
   /** What the last home has left to this node for recording. */
   readonly findEarlyFeed: () => EarlyFeed | undefined;
 }
 
+/** A stream without copies that gets some. */
+export interface AdoptedStream {
+  readonly stream: string;
+  /** The id of its log, which it keeps. */
+  readonly id: string;
+  readonly definition: StreamDefinition;
+  readonly createdMs: number;
+}
+
 /** Keeps the files of streams with copies, and decides when this node is their home. */
 export interface StreamsWithCopies {
   has(stream: string): boolean;
   create(stream: string, definition: StreamDefinition): Promise<void>;
+  /** Makes a stream with copies of one without. `release` closes that one, and returns what must be stored together with the new row. */
+  adopt(facts: AdoptedStream, release: () => Promise<readonly StateChange[]>): Promise<void>;
   redefine(stream: string, definition: StreamDefinition): Promise<void>;
   remove(stream: string): Promise<void>;
 }

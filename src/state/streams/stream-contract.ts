@@ -46,6 +46,7 @@ export const streamContract = defineService('scalebus.streams', {
     consumerInfo: call<ConsumerRequest, ConsumerInfo>({ idempotent: true }),
     resetConsumer: call<{ readonly request: ConsumerRequest; readonly from: StartPoint }>({ idempotent: true }),
     removeConsumer: call<ConsumerRequest>(),
+    create: call<{ readonly stream: string; readonly definition: StreamDefinition }>({ idempotent: true }),
     update: call<{ readonly stream: string; readonly definition: StreamDefinition }>({ idempotent: true }),
     remove: call<{ readonly stream: string }>(),
   },

@@ -1,24 +1,52 @@
-import { emptyBytes } from '../../core/bytes.js';
+import { readField } from '../../core/errors.js';
 import type { NodeId } from '../../core/ids.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
 import { Listeners, type Unlisten } from '../../core/listeners.js';
+import type { Copies } from '../../host/copies.js';
 import type { StreamDefinition } from './api.js';
 import type { SharedTable } from '../../cluster/table/api.js';
 import { textOf } from './definition.js';
+import { toEarlier } from './keeping.js';
 import type { PatientTable } from './patient-table.js';
 
 /** Where a node remembers the homes that it saw. */
 type PlaceMemory = Pick<PatientTable, 'get' | 'put' | 'delete' | 'entries'>;
 
+/** What a home says about the copies of its stream. */
+export interface CopyNames {
+  /** Set while the stream has all its copies: the first of them, or the home if it needs none. Other nodes may then delete theirs. */
+  readonly copy?: string | undefined;
+  /** The nodes that have every confirmed record. Earlier releases have only `copy`. */
+  readonly copies?: readonly string[];
+}
+
+/** True if the stream has all its copies, and this node is none of them. */
+export function isSpare(node: string, { copy, copies = [] }: CopyNames): boolean {
+  return copy !== undefined && copy !== node && !copies.includes(node);
+}
+
+/** What a node that can keep copies says about itself. */
+export interface DataOffer {
+  /** Its option `copies`. */
+  readonly copies: Copies | undefined;
+  /** It stops soon, and takes no new copy. */
+  readonly isLeaving: boolean;
+}
+
+/** A node that can keep copies. */
+export interface DataNode extends NodeId, DataOffer {
+  /** False for an earlier release, which knows no third holder and no change of `copies` or `strict`. */
+  readonly isCurrent: boolean;
+}
+
 /** Where a stream lives, as far as this node knows. */
-export interface StreamPlace {
+export interface StreamPlace extends CopyNames {
   readonly home: string;
   readonly definition: StreamDefinition;
   /** When the home made it, by its wall clock: of two homes the older one keeps the stream. */
   readonly createdMs: number;
   /** For a stream with copies: of two homes the one with the higher term goes on. */
   readonly term?: number;
-  readonly copy?: string | undefined;
 }
 
 /** The row of a node that can keep copies. */
@@ -82,15 +110,25 @@ export class StreamDirectory {
     return names;
   }
 
-  /** Says whether this node can keep copies. */
-  offerData(isOffered: boolean): void {
-    if (isOffered) this.#table.set(dataRow, emptyBytes);
-    else this.#table.remove(dataRow);
+  /** Says that this node can keep copies; with `undefined`, that it cannot any more. */
+  offerData(offer: DataOffer | undefined): void {
+    if (offer === undefined) this.#table.remove(dataRow);
+    else this.#table.set(dataRow, textToBytes(JSON.stringify(offer)));
   }
 
   /** The other nodes that can keep copies. */
-  dataNodes(): readonly NodeId[] {
-    return this.#table.nodes().filter((node) => node.name !== this.#self && this.#table.rowsOf(node).has(dataRow));
+  dataNodes(): readonly DataNode[] {
+    return this.#table.nodes().flatMap((node) => {
+      const row = node.name === this.#self ? undefined : this.#table.rowsOf(node).get(dataRow);
+      return row === undefined ? [] : [{ name: node.name, epoch: node.epoch, ...readOffer(row) }];
+    });
+  }
+
+  /** Calls `see` when a node that can keep copies comes, goes or says something new. */
+  listenToNodes(see: () => void): Unlisten {
+    return this.#table.listen((change) => {
+      if (change.kind === 'gone' || change.key === dataRow) see();
+    });
   }
 
   /** Nothing is written to the data folder after this. */
@@ -180,23 +218,45 @@ function createMemory(): PlaceMemory {
   };
 }
 
+/** Each home reads the offers several times in a second. */
+const offers = new WeakMap<Uint8Array, Omit<DataNode, keyof NodeId>>();
+
+function readOffer(row: Uint8Array): Omit<DataNode, keyof NodeId> {
+  const known = offers.get(row);
+  if (known !== undefined) return known;
+  const said = parse(row);
+  const copies = ([2, 3] as const).find((one) => one === readField(said, 'copies'));
+  const offer = { copies, isLeaving: readField(said, 'isLeaving') === true, isCurrent: said !== undefined };
+  offers.set(row, offer);
+  return offer;
+}
+
+/** Earlier releases read `definition`. If they would misread the real one, that is in `kept`. */
 function write(place: StreamPlace): Uint8Array {
-  return textToBytes(JSON.stringify(place));
+  const definition = toEarlier(place.definition);
+  const row = definition === place.definition ? place : { ...place, definition, kept: place.definition };
+  return textToBytes(JSON.stringify(row));
 }
 
 /** Rows come from other nodes and may have a newer form. */
 function read(bytes: Uint8Array | undefined): StreamPlace | undefined {
-  if (bytes === undefined) return undefined;
+  const row = bytes === undefined ? undefined : parse(bytes);
+  if (!isPlace(row)) return undefined;
+  const { kept, ...place } = row;
+  return kept === undefined ? place : { ...place, definition: kept };
+}
+
+function parse(bytes: Uint8Array): unknown {
+  if (bytes.length === 0) return undefined;
   try {
-    const place: unknown = JSON.parse(bytesToText(bytes));
-    return isPlace(place) ? place : undefined;
+    return JSON.parse(bytesToText(bytes));
   } catch {
     // Not JSON: a row of another release, which this one cannot use.
     return undefined;
   }
 }
 
-function isPlace(value: unknown): value is StreamPlace {
+function isPlace(value: unknown): value is StreamPlace & { readonly kept?: StreamDefinition } {
   if (typeof value !== 'object' || value === null) return false;
   const place = value as Partial<Record<keyof StreamPlace, unknown>>;
   return (

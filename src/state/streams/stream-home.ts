@@ -5,6 +5,7 @@ import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
 import { readRecordHead, writeRecordHead } from './machine/record-head.js';
 import type { BatchOrigin, Durability, Log, NewBatch } from '../../io/storage/log.js';
 import type { AppendReceipt, StreamDefinition } from './api.js';
+import { syncOf } from './keeping.js';
 import type { LogLives } from './lives/log-lives.js';
 import type { CopiedStorage } from './stream-context.js';
 import type { NewRecord } from './stream-host.js';
@@ -50,7 +51,7 @@ export class StreamHome {
       this.newest = new NewestPerTopic(this.#ownLog, perTopic);
       this.#cleaner = new TopicCleaner(name, log, this.newest, logger);
     }
-    this.#durability = durabilities[definition.sync ?? 'always'];
+    this.#durability = durabilities[syncOf(definition)];
   }
 
   /** Stores a record; see `EventStream.append`. */

@@ -114,6 +114,8 @@ export interface StreamHost {
   consumerInfo(request: ConsumerRequest): Promise<ConsumerInfo>;
   resetConsumer(request: ConsumerRequest, from: StartPoint): Promise<void>;
   removeConsumer(request: ConsumerRequest): Promise<void>;
+  /** Makes this node the home of a new stream. Nodes of earlier releases reject it. */
+  create(stream: string, definition: StreamDefinition): Promise<void>;
   /** See `Streams.update`. */
   update(stream: string, definition: StreamDefinition): Promise<void>;
   remove(stream: string): Promise<void>;

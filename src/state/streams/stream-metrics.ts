@@ -22,7 +22,7 @@ export class StreamMetrics {
       events: { name: 'scalebus_stream_events_total', help: 'what happened to the records of a stream' },
       values: {
         bytes: { name: 'scalebus_stream_bytes', help: 'bytes of a stream on the disk' },
-        incomplete: { name: 'scalebus_stream_incomplete', help: '1 while a stream with copies has no complete copy' },
+        incomplete: { name: 'scalebus_stream_incomplete', help: '1 while a stream with copies lacks one of them' },
       },
     });
     this.#ofConsumers = new LimitedSeries(metrics, {

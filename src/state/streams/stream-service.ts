@@ -25,6 +25,7 @@ export function streamHandlers(local: LocalStreams): ServiceHandlers<StreamMetho
     consumerInfo: (request) => local.consumerInfo(request),
     resetConsumer: ({ request, from }) => local.resetConsumer(request, from),
     removeConsumer: (request) => local.removeConsumer(request),
+    create: ({ stream, definition }) => local.create(stream, definition),
     update: ({ stream, definition }) => local.update(stream, definition),
     remove: ({ stream }) => local.remove(stream),
   };

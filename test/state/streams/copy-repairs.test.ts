@@ -183,6 +183,12 @@ describe('the holders of a stream with copies', () => {
         cluster.disk('b').restore(backup);
         await start('b', 'c');
         await cluster.pass(15_000);
+        if (strict) {
+          assert.match(concerns('b')[0]?.remedy ?? '', /scalebus lose a/);
+          await cluster.settle(cluster.node('b').registry.put('/lost/a', ''));
+          await cluster.pass(1000);
+          assert.match(concerns('b')[0]?.message ?? '', /^Node a is declared lost. Any records from 4 on/);
+        }
         await append('b', 'meanwhile');
         await start('a');
         await cluster.pass(15_000);

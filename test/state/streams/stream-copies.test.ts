@@ -285,10 +285,9 @@ describe('a stream with copies', () => {
   it('refuses what it cannot promise', async () => {
     await begin(['a']);
     const { streams } = cluster.node('a');
-    await assert.rejects(cluster.settle(streams.define('all', { sources: [{ stream: 'jobs' }] })), /strict: true/);
     await assert.rejects(cluster.settle(streams.define('safe', { strict: true, sync: 'never' })), /always/);
     await assert.rejects(cluster.settle(streams.define('safe', { strict: true })), /registry/);
-    await assert.rejects(cluster.settle(streams.update('jobs', {})), { code: 'incompatible' });
+    await assert.rejects(cluster.settle(streams.update('jobs', { strict: true })), /registry/);
     await cluster.settle(streams.define('safe'));
   });
 });

@@ -22,6 +22,7 @@ export function streamToLine({
   name,
   home,
   copy,
+  copyNodes = copy === undefined ? [] : [copy],
   definition,
   available,
   first,
@@ -33,8 +34,10 @@ export function streamToLine({
   const records =
     first === undefined || next === undefined || first === next ? 'no records' : `records ${first} to ${next - 1}`;
   const users = consumers === undefined || consumers.length === 0 ? '' : `, ${consumers.length} consumers`;
-  const second = copy === undefined ? pc.yellow(' without its copy') : ` and ${copy}`;
-  return `${pc.cyan(name)} at ${home}${definition.copies === 2 ? second : ''}: ${records}, ${bytes ?? 0} bytes${users}`;
+  const missing = (definition.copies ?? 1) - 1 - copyNodes.length;
+  const lack = missing > 0 ? pc.yellow(copy === undefined ? ' without its copy' : ' without its third holder') : '';
+  const holders = [home, ...copyNodes].join(' and ') + lack;
+  return `${pc.cyan(name)} at ${holders}: ${records}, ${bytes ?? 0} bytes${users}`;
 }
 
 /** A consumer with its position. */

@@ -50,7 +50,7 @@ export class Confirmations {
   confirm(next: number, revision: number, copies: number): void {
     if (this.#isEnded) return;
     this.next = Math.max(this.next, next);
-    this.#revision = revision;
+    this.#revision = Math.max(this.#revision, revision);
     this.copies = copies;
     for (const { resolve } of this.#take((one) => one.next <= next && one.revision <= revision)) resolve();
     this.changes.tell(undefined);

@@ -10,14 +10,15 @@ export function readStreamState(store: StateStore, stream: string): readonly Sta
   });
 }
 
-/** The consumers and positions of a home with a copy. It collects their changes for the copy. */
+/** The consumers and positions of a home with copies. It collects their changes for each copy. */
 export class ConfirmedState implements StreamState {
   /** Grows with each change. */
   revision = 0;
   readonly #store: StateStore;
   readonly #confirmations: Confirmations;
   readonly #trouble: DiskTrouble;
-  readonly #changes = new Map<string, StateChange>();
+  /** Each gets the newest change of each key. Its owner takes the changes out. */
+  readonly collectors: Set<Map<string, StateChange>> = new Set();
 
   constructor(store: StateStore, confirmations: Confirmations, trouble: DiskTrouble) {
     this.#trouble = trouble;
@@ -44,13 +45,6 @@ export class ConfirmedState implements StreamState {
     await Promise.all([this.#trouble.watch(this.#store.stored()), this.#confirmations.wait(0, this.revision)]);
   }
 
-  /** Returns the newest change of each key since the last call. */
-  takeChanges(): readonly StateChange[] {
-    const changes = [...this.#changes.values()];
-    this.#changes.clear();
-    return changes;
-  }
-
   #write(change: StateChange): void {
     this.revision += 1;
     // The tables belong to the next home now. `stored` rejects.
@@ -61,6 +55,6 @@ export class ConfirmedState implements StreamState {
       this.#trouble.note(error);
       throw error;
     }
-    this.#changes.set(`${change.table} ${change.key}`, change);
+    for (const changes of this.collectors) changes.set(`${change.table} ${change.key}`, change);
   }
 }

@@ -3,10 +3,11 @@ import { after, type CancelTimer } from '../../../core/clock.js';
 import { ClusterError, readField } from '../../../core/errors.js';
 import type { Unlisten } from '../../../core/listeners.js';
 import { waitUntil } from '../../../core/time/waiting.js';
-import type { StateTable } from '../../../io/storage/state-store.js';
+import type { StateChange, StateTable } from '../../../io/storage/state-store.js';
 import type { StreamDefinition } from '../api.js';
 import { checkSameDefinition } from '../definition.js';
-import type { StreamsWithCopies } from '../stream-context.js';
+import { toEarlier } from '../keeping.js';
+import type { AdoptedStream, StreamsWithCopies } from '../stream-context.js';
 import type { CopyParts } from './copy-context.js';
 import type {
   CheckedRange,
@@ -24,12 +25,18 @@ import type {
   StreamIdentity,
 } from './copy-peer.js';
 import { bytesToHeldRow, type HeldRow, heldTable } from './held-stream.js';
+import { InheritedCopies } from './inherited-copies.js';
 import { StreamHolder } from './stream-holder.js';
+import { StrictEntry } from './strict-entry.js';
 
 /** How often failed steps are tried again. One timer serves all streams, and runs only while there are any. */
 const lookMs = 250;
 /** How long `create` waits for the home of a stream that exists already. */
 const homeWaitMs = 9000;
+/** How long a node that stops stays a holder while its successors are filled. */
+const leaveMs = 10_000;
+/** The request of a new home may be faster than its claim. */
+const claimWaitMs = 500;
 
 /** The streams with copies of which this node has records. */
 export class CopiedStreams implements CopyPeer, StreamsWithCopies {
@@ -38,7 +45,8 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
   /** Ids of removed streams. Without them, a node that was away would bring such a stream back. */
   readonly #removed: StateTable;
   #cancelTimer: CancelTimer | undefined;
-  #unlisten: Unlisten | undefined;
+  #unlisten: readonly Unlisten[] = [];
+  #inherited: InheritedCopies | undefined;
   #isStopping = false;
   #isChecking = false;
 
@@ -48,10 +56,14 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
   }
 
   async start(): Promise<void> {
-    const { store, directory } = this.#parts;
+    const { store, directory, ownCopies } = this.#parts;
     for (const [stream, bytes] of store.table(heldTable).entries()) this.#add(bytesToHeldRow(stream, bytes));
-    this.#unlisten = directory.listen((stream) => void this.#holders.get(stream)?.look());
-    directory.offerData(true);
+    this.#unlisten = [
+      directory.listen((stream) => void this.#holders.get(stream)?.look()),
+      directory.listenToNodes(() => this.#look()),
+    ];
+    directory.offerData({ copies: ownCopies, isLeaving: false });
+    if (ownCopies !== undefined) this.#inherited = new InheritedCopies(this.#parts);
     // A strict stream needs the registry, whose majority may be waiting for this node to start.
     const holders = [...this.#holders.values()].filter(({ row }) => row.definition.strict !== true);
     await Promise.all(holders.map((holder) => holder.look()));
@@ -59,8 +71,10 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
 
   async stop(): Promise<void> {
     this.#isStopping = true;
-    this.#unlisten?.();
-    this.#parts.directory.offerData(false);
+    this.#inherited?.stop();
+    await this.#waitForSuccessors();
+    for (const unlisten of this.#unlisten) unlisten();
+    this.#parts.directory.offerData(undefined);
     const results = await Promise.allSettled(Array.from(this.#holders.values(), (holder) => holder.stop()));
     this.#cancelTimer?.();
     const failed = results.find((result) => result.status === 'rejected');
@@ -91,6 +105,24 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     if (dataNodes().length > 0) await Promise.allSettled([holder.home?.confirmations.wait(1, 0)]);
   }
 
+  async adopt(facts: AdoptedStream, release: () => Promise<readonly StateChange[]>): Promise<void> {
+    const { self, newId } = this.#parts;
+    // Its records so far form the first term.
+    const terms = [{ id: newId(), number: 0, first: 1, home: self }];
+    const row: HeldRow = { format: 2, ...facts, holder: newId(), terms, isGrowing: true };
+    // First, so that a registry that does not answer leaves the stream as it is.
+    if (facts.definition.strict === true) await new StrictEntry(facts.stream, this.#parts).listAlone(row);
+    if (this.#isStopping || this.#holders.has(facts.stream)) throw this.#busyError(facts.stream);
+    await this.#add(row).adopt(async (held) => {
+      try {
+        await held.save({}, await release());
+      } catch (error) {
+        this.#holders.delete(facts.stream);
+        throw error;
+      }
+    });
+  }
+
   async redefine(stream: string, definition: StreamDefinition): Promise<void> {
     await this.#find(stream).redefine(definition);
   }
@@ -113,8 +145,11 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
   }
 
   async open(request: CopyRequest): Promise<CopyStart> {
-    const { stream, id, definition, createdMs } = request;
-    return (this.#holders.get(stream) ?? this.#addNew({ stream, id, definition, createdMs })).follow(request);
+    const { stream, id, definition, createdMs, home, format } = request;
+    const { clock, directory } = this.#parts;
+    const isKnown = (): boolean => directory.find(stream)?.home === home;
+    await waitUntil(clock, claimWaitMs, isKnown, (done) => directory.listen(done));
+    return (this.#holders.get(stream) ?? this.#addNew({ stream, id, definition, createdMs }, format)).follow(request);
   }
 
   async update(update: CopyUpdate): Promise<void> {
@@ -170,12 +205,34 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     throw new ClusterError('unavailable', `node ${this.#parts.self} has no copy of stream ${stream}`);
   }
 
-  #addNew(facts: StreamFacts): StreamHolder {
-    const { self, local, newId } = this.#parts;
-    if (this.#isStopping || local.usesLog(facts.stream)) {
-      throw new ClusterError('unavailable', `node ${self} cannot keep a copy of stream ${facts.stream} now`);
-    }
-    return this.#add({ format: 1, ...facts, holder: newId(), terms: [] });
+  #addNew(facts: StreamFacts, format?: 2): StreamHolder {
+    const { local, newId } = this.#parts;
+    if (this.#isStopping || local.usesLog(facts.stream)) throw this.#busyError(facts.stream);
+    const least = toEarlier(facts.definition) === facts.definition ? 1 : 2;
+    return this.#add({ format: format ?? least, ...facts, holder: newId(), terms: [] });
+  }
+
+  #busyError(stream: string): ClusterError {
+    return new ClusterError('unavailable', `node ${this.#parts.self} cannot keep a copy of stream ${stream} now`);
+  }
+
+  /** Stays a holder until the streams can go on without this node, so that no receipt waits for a new copy. */
+  async #waitForSuccessors(): Promise<void> {
+    const { clock, directory, ownCopies } = this.#parts;
+    directory.offerData({ copies: ownCopies, isLeaving: true });
+    for (const holder of this.#holders.values()) holder.home?.copies.prepareToLeave();
+    const isFree = (): boolean => ![...this.#holders.values()].some(({ isNeeded }) => isNeeded);
+    await waitUntil(
+      clock,
+      leaveMs,
+      isFree,
+      (done) => directory.listen(done),
+      (done) => directory.listenToNodes(done),
+    );
+  }
+
+  #look(): void {
+    for (const holder of this.#holders.values()) void holder.look();
   }
 
   #add(row: HeldRow): StreamHolder {
@@ -192,7 +249,7 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     const { clock } = this.#parts;
     this.#cancelTimer ??= clock.setTimer(after(clock.now(), lookMs), () => {
       this.#cancelTimer = undefined;
-      for (const holder of this.#holders.values()) void holder.look();
+      this.#look();
       void this.#checkForDamage();
       if (this.#holders.size > 0) this.#lookLater();
     });

@@ -1,8 +1,9 @@
-import type { NodeId } from '../../../core/ids.js';
 import type { Concerns } from '../../../host/concerns.js';
+import type { Copies } from '../../../host/copies.js';
 import type { Registry } from '../../registry/api.js';
 import type { LocalStreams } from '../local-streams.js';
 import type { LocalStreamsParts } from '../stream-context.js';
+import type { DataNode } from '../stream-directory.js';
 import type { CopyPeer } from './copy-peer.js';
 
 /** What streams with copies are built on. */
@@ -13,8 +14,11 @@ export interface CopyParts extends Pick<
   readonly local: LocalStreams;
   readonly concerns: Concerns;
   /** The other members with a data folder, suspect ones included. */
-  readonly dataNodes: () => readonly NodeId[];
-  readonly isOnThisHost: (node: string) => boolean;
+  readonly dataNodes: () => readonly DataNode[];
+  /** The host in the address of a member. */
+  readonly hostOf: (node: string) => string | undefined;
+  /** The option `copies` of this node. */
+  readonly ownCopies: Copies | undefined;
   readonly peer: (node: string) => CopyPeer;
   /** Lets each member publish an event on this topic. Resolves with their names. */
   readonly publishMarkers: (topic: string) => Promise<readonly string[]>;

@@ -2,6 +2,7 @@ import type { Term, TermHistory } from '../machine/term-history.js';
 import type { LogBatch } from '../../../io/storage/log.js';
 import type { StateChange } from '../../../io/storage/state-store.js';
 import type { StreamDefinition } from '../api.js';
+import type { CopyNames } from '../stream-directory.js';
 import type { SequenceRange } from './damage.js';
 
 /** Names a stream with copies. If it is removed and defined again, it has another id. */
@@ -16,10 +17,11 @@ export interface StreamFacts extends StreamIdentity {
   readonly createdMs: number;
 }
 
-/** The answer of a home. `copy` is set while that node has every confirmed record. */
-export interface HomeStatus extends TermHistory {
+/** The answer of a home. */
+export interface HomeStatus extends TermHistory, CopyNames {
   readonly kind: 'home';
-  readonly copy: string | undefined;
+  /** Nodes of earlier releases leave it out. */
+  readonly isStrict?: boolean;
   /** The id of the stream. Nodes of earlier releases leave it out. */
   readonly id?: string;
 }
@@ -34,8 +36,11 @@ export interface WaitingStatus extends TermHistory {
   readonly isDamaged?: boolean;
 }
 
-/** What a node has of a stream. */
-export type HolderStatus = HomeStatus | WaitingStatus | { readonly kind: 'none' | 'removed' };
+/** What a node has of a stream. With `isFailing`, it has records but cannot be the home. */
+export type HolderStatus =
+  | HomeStatus
+  | WaitingStatus
+  | { readonly kind: 'none' | 'removed'; readonly isFailing?: boolean };
 
 /** Names some records of a stream. */
 export interface RangeRequest extends StreamIdentity, SequenceRange {}
@@ -55,6 +60,8 @@ export interface CheckedRange {
 /** A home asks a node to keep the copy. */
 export interface CopyRequest extends StreamFacts {
   readonly home: string;
+  /** See `HeldRow.format`. */
+  readonly format?: 2;
   /** Random. Updates of earlier sessions are refused. */
   readonly session: string;
 }

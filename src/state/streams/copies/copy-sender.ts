@@ -1,6 +1,7 @@
 import type { NodeId } from '../../../core/ids.js';
 import type { Term } from '../machine/term-history.js';
 import type { LogReader } from '../../../io/storage/log.js';
+import type { StateChange } from '../../../io/storage/state-store.js';
 import { type ConfirmedState, readStreamState } from './confirmed-state.js';
 import { type CopyParts, updateBytes } from './copy-context.js';
 import type { HeldStream } from './held-stream.js';
@@ -15,6 +16,7 @@ export class CopySender {
   readonly #state: ConfirmedState;
   readonly #parts: CopyParts;
   readonly #session: string;
+  readonly #changes = new Map<string, StateChange>();
   #reader: LogReader | undefined;
   #terms: readonly Term[] | undefined;
   #first = 0;
@@ -25,18 +27,27 @@ export class CopySender {
     this.#state = state;
     this.#parts = parts;
     this.#session = parts.newId();
+    state.collectors.add(this.#changes);
   }
 
   get isBehind(): boolean {
-    const { log } = this.#held;
+    const { log, row } = this.#held;
+    if (this.#terms !== row.terms) return true;
     return this.next < log.end || this.revision < this.#state.revision || this.#first < log.first;
+  }
+
+  /** True if the node has these terms, and all records before the last of them. */
+  hasReached(terms: readonly Term[]): boolean {
+    return this.#terms === terms && this.next >= (terms.at(-1)?.first ?? 0);
   }
 
   /** Resolves with the id of the other holder. */
   async open(): Promise<string> {
-    const { stream, id, definition, createdMs } = this.#held.row;
+    const { stream, id, definition, createdMs, format } = this.#held.row;
     const request = { stream, id, definition, createdMs, home: this.#parts.self, session: this.#session };
-    const { next, holder } = await this.#parts.peer(this.node.name).open(request);
+    const { next, holder } = await this.#parts
+      .peer(this.node.name)
+      .open(format === 1 ? request : { ...request, format });
     this.next = next;
     return holder;
   }
@@ -45,10 +56,16 @@ export class CopySender {
   async send(): Promise<void> {
     const { log, repairs } = this.#held;
     const batches = this.next < log.end ? await (this.#reader ??= repairs.read(this.next)).next(updateBytes) : [];
+    // A term that only a copy has would give two identities to the same records.
+    for (let stored = this.#terms; stored !== this.#held.row.terms;) {
+      stored = this.#held.row.terms;
+      await this.#parts.store.stored();
+    }
     const { stream, terms } = this.#held.row;
     const { revision } = this.#state;
     const { first } = log;
-    const changes = this.#state.takeChanges();
+    const changes = [...this.#changes.values()];
+    this.#changes.clear();
     await this.#parts.peer(this.node.name).update({
       stream,
       session: this.#session,
@@ -65,6 +82,7 @@ export class CopySender {
   }
 
   close(): void {
+    this.#state.collectors.delete(this.#changes);
     this.#reader?.close();
   }
 }

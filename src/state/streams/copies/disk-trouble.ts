@@ -44,3 +44,8 @@ export class DiskTrouble {
     }
   }
 }
+
+/** True if a disk is full or has failed. */
+export function isDiskError(error: unknown): boolean {
+  return readField(error, 'code') === 'disk-full' || readField(error, 'code') === 'disk-failed';
+}

@@ -3,7 +3,9 @@ import { bytesToText, textToBytes } from '../../../core/text.js';
 import type { ConfirmedMark, Term, TermHistory } from '../machine/term-history.js';
 import type { Log, LogHold } from '../../../io/storage/log.js';
 import type { StateChange } from '../../../io/storage/state-store.js';
+import type { StreamDefinition } from '../api.js';
 import { logName, toLogOptions } from '../definition.js';
+import { isKeptAlike, toEarlier } from '../keeping.js';
 import { StreamHome } from '../stream-home.js';
 import { readStreamState } from './confirmed-state.js';
 import type { CopyParts } from './copy-context.js';
@@ -16,7 +18,8 @@ export const heldTable = 'stream copies';
 
 /** What a node stores about a stream with copies. */
 export interface HeldRow extends StreamFacts {
-  readonly format: 1;
+  /** 2 once the stream is kept in a way that earlier releases do not know. They then get no copy, and do not open the folder. */
+  readonly format: 1 | 2;
   /** Random. A node that lost its disk comes back with its old name, but as another holder. */
   readonly holder: string;
   readonly terms: readonly Term[];
@@ -24,6 +27,10 @@ export interface HeldRow extends StreamFacts {
   readonly repairs?: readonly Repair[];
   /** A home notes it from time to time. A successor that lacks such records has lost them, for example through a restore. */
   readonly confirmed?: ConfirmedMark;
+  /** The stream had one holder, and its first copy is not complete yet. */
+  readonly isGrowing?: true | undefined;
+  /** The `damageId` of the state store when the consumers and positions here were last known to be whole. */
+  readonly mended?: number | undefined;
 }
 
 /** Throws `incompatible` for the row of a newer release. */
@@ -34,14 +41,24 @@ export function bytesToHeldRow(stream: string, bytes: Uint8Array): HeldRow {
 }
 
 function isHeldRow(row: unknown): row is HeldRow {
-  return typeof row === 'object' && row !== null && 'format' in row && row.format === 1;
+  return typeof row === 'object' && row !== null && 'format' in row && (row.format === 1 || row.format === 2);
+}
+
+/** What a row must note besides a new definition. */
+export function describeChange(
+  { definition: old, isGrowing }: HeldRow,
+  definition: StreamDefinition,
+): Partial<HeldRow> {
+  if (isKeptAlike(old, definition) && toEarlier(definition) === definition) return {};
+  const grows = (isGrowing === true || (old.copies ?? 1) === 1) && (definition.copies ?? 1) > 1;
+  return { format: 2, isGrowing: grows ? true : undefined };
 }
 
 /** The records, terms and positions of a stream with copies, on the disk of this node. */
 export class HeldStream {
   /** See `CopyUpdate.released`. */
   released = 0;
-  /** An opening since the start of this node found the end of the log incomplete. */
+  /** An opening has found the end of the log incomplete, and no home has completed it since. */
   hasLostEnd = false;
   readonly #parts: CopyParts;
   #row: HeldRow;
@@ -69,6 +86,12 @@ export class HeldStream {
   get repairs(): Repairs {
     if (this.#repairs !== undefined) return this.#repairs;
     throw this.#closedError();
+  }
+
+  /** True if damage may have taken consumers, positions or terms. */
+  get isDamaged(): boolean {
+    const { damageId } = this.#parts.store;
+    return damageId !== undefined && damageId !== this.#row.mended;
   }
 
   get history(): TermHistory {
@@ -139,7 +162,9 @@ export class HeldStream {
     const { store, logger } = this.#parts;
     const { stream, definition } = this.#row;
     // Terms are safe before their records come, or these would count as records of the term before.
-    if (terms !== undefined) await this.save({ terms }, isFirst ? [...this.#stateDeletions(), ...changes] : changes);
+    if (terms !== undefined && isFirst) {
+      await this.save({ terms, mended: store.damageId, isGrowing: undefined }, [...this.#stateDeletions(), ...changes]);
+    } else if (terms !== undefined) await this.save({ terms }, changes);
     else if (changes.length > 0) store.write(changes);
     for (const batch of batches) {
       if (batch.first !== this.log.next) {

@@ -1,11 +1,13 @@
-import { findFork, isBetterHome, type Candidate } from '../machine/term-history.js';
+import { findFork, holdersOfTerm, isBetterHome, type Candidate } from '../machine/term-history.js';
+import type { CopyParts } from './copy-context.js';
 import type { HolderStatus, HomeStatus, WaitingStatus } from './copy-peer.js';
 import type { HeldRow } from './held-stream.js';
 
 /** What a node said when it was asked for a stream. */
-export interface HolderAnswer {
+interface HolderAnswer {
   readonly node: string;
-  readonly status: HolderStatus;
+  /** Not set if it did not answer. */
+  readonly status: HolderStatus | undefined;
 }
 
 /** False for a stream of the same name that was defined while its nodes knew nothing of this one. Nodes of earlier releases send no id. */
@@ -16,9 +18,13 @@ export function isSameStream(row: HeldRow, { id, terms }: HomeStatus | WaitingSt
 
 /** What the other nodes have of a stream that looks for a home. */
 export class OtherHolders {
-  /** All that have answered. */
-  readonly nodes: readonly string[];
+  /** The other nodes of the last term that have not answered. */
+  readonly away: readonly string[];
+  readonly hasAllAnswers: boolean;
+  /** Those that have answered, and hold back no records because of their disk. */
+  readonly working: readonly string[];
   readonly isRemoved: boolean;
+  /** For a strict stream, a home that has missed the change to `strict` does not count. */
   readonly hasHome: boolean;
   /** The ids of those that have the stream; `undefined` for a node of an earlier release. */
   readonly ids: readonly (string | undefined)[];
@@ -29,18 +35,40 @@ export class OtherHolders {
   /** The nodes that may have every confirmed record, by the terms of this node, and that do not show the stream. */
   readonly missing: readonly string[];
 
-  constructor(row: HeldRow, own: Candidate, answers: readonly HolderAnswer[]) {
+  constructor(row: HeldRow, own: Candidate, asked: readonly HolderAnswer[]) {
+    const answers = asked.flatMap(({ node, status }) => (status === undefined ? [] : [{ node, status }]));
     const holders = answers.flatMap(({ node, status }) => {
       return status.kind === 'holder' && isSameStream(row, status) ? [{ node, ...status }] : [];
     });
-    this.nodes = answers.map(({ node }) => node);
+    const partners = row.terms.slice(-1).flatMap(holdersOfTerm);
+    this.away = partners.filter((name) => name !== own.node && !answers.some(({ node }) => node === name));
+    this.hasAllAnswers = answers.length === asked.length;
+    this.working = answers.filter(({ status }) => !('isFailing' in status)).map(({ node }) => node);
     this.isRemoved = answers.some(({ status }) => status.kind === 'removed');
-    this.hasHome = answers.some(({ status }) => status.kind === 'home' && isSameStream(row, status));
+    this.hasHome = answers.some(({ status }) => {
+      if (status.kind !== 'home' || (row.definition.strict === true && status.isStrict === false)) return false;
+      return isSameStream(row, status);
+    });
     this.ids = holders.map(({ holder }) => holder);
-    this.better = holders.filter((holder) => isBetterHome(holder, own));
+    // A node of an earlier release ignores damage, and all must come to the same order.
+    const knowsDamage = holders.every(({ isDamaged }) => isDamaged !== undefined);
+    this.better = holders.filter((holder) => isBetterHome(holder, own, knowsDamage));
     this.ahead = this.better.filter((one) => findFork(own, one) < one.next).map(({ holder }) => holder);
     const lastWithCopy = row.terms.findLastIndex(({ copy }) => copy !== undefined);
-    const nodes = new Set(row.terms.slice(Math.max(0, lastWithCopy)).flatMap(({ home, copy }) => [home, copy ?? home]));
+    const nodes = new Set(row.terms.slice(Math.max(0, lastWithCopy)).flatMap(holdersOfTerm));
     this.missing = [...nodes].filter((name) => name !== own.node && !holders.some(({ node }) => node === name));
   }
+}
+
+/** Asks every node with a data folder. Rejects while one of them does not answer and may have more. For a strict stream, the registry says which may. */
+export async function askOthers(row: HeldRow, own: Candidate, parts: CopyParts): Promise<OtherHolders> {
+  const { stream, id, definition } = row;
+  const nodes = parts.dataNodes().map(({ name }) => name);
+  const results = await Promise.allSettled(nodes.map((node) => parts.peer(node).status({ stream, id })));
+  const answers = nodes.map((node, index) => {
+    const result = results[index];
+    if (result?.status === 'rejected' && definition.strict !== true) throw result.reason;
+    return { node, status: result?.status === 'fulfilled' ? result.value : undefined };
+  });
+  return new OtherHolders(row, own, answers);
 }

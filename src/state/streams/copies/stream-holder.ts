@@ -1,17 +1,8 @@
 import { ClusterError } from '../../../core/errors.js';
-import {
-  addTerm,
-  findConfirmedEnd,
-  findFork,
-  hasHomeLostTail,
-  isTailUnconfirmed,
-  reachedTerms,
-  recallTerms,
-  type Candidate,
-} from '../machine/term-history.js';
+import { addTerm, copiesOfTerm, findFork, reachedTerms, recallTerms, type Candidate } from '../machine/term-history.js';
 import type { StreamDefinition } from '../api.js';
 import { textOf } from '../definition.js';
-import { isBefore, type StreamPlace } from '../stream-directory.js';
+import { isBefore, isSpare, type StreamPlace } from '../stream-directory.js';
 import { CopiedHome } from './copied-home.js';
 import { type CopyParts, updateBytes } from './copy-context.js';
 import type {
@@ -27,19 +18,17 @@ import type {
 } from './copy-peer.js';
 import type { SequenceRange } from './damage.js';
 import { BackgroundCheck, SuccessorCheck } from './damage-checks.js';
-import { type HeldRow, HeldStream } from './held-stream.js';
-import { isSameStream, OtherHolders } from './other-holders.js';
+import { isDiskError } from './disk-trouble.js';
+import { describeChange, type HeldRow, HeldStream } from './held-stream.js';
+import { askOthers, type OtherHolders } from './other-holders.js';
 import { Standby } from './recording-handover.js';
 import { StrictEntry, type Succession } from './strict-entry.js';
+import { handIn, judgeTail, tailTexts } from './tail.js';
 
 /** How long a node that may lack records waits for the other node of its last term, before it takes over. */
 const partnerWaitMs = 10_000;
-
-const tailTexts = {
-  unconfirmed: 'records that never got a receipt were taken back',
-  forked: 'a stream had two homes; the records of this node were added with new sequences',
-  lost: 'the disk of the home of a stream had lost records; they were added again from this copy',
-} as const;
+/** How long a holder of a strict stream lets another one go first although it has all confirmed records itself. */
+const patienceMs = 2000;
 
 /** The home whose updates this node takes. */
 interface Session {
@@ -57,7 +46,7 @@ export class StreamHolder {
   readonly #successorCheck: SuccessorCheck;
   readonly #held: HeldStream;
   readonly #parts: CopyParts;
-  readonly #strict: StrictEntry | undefined;
+  readonly #entry: StrictEntry;
   readonly #onDeleted: (isRemoved: boolean) => void;
   #home: CopiedHome | undefined;
   #session: Session | undefined;
@@ -65,6 +54,10 @@ export class StreamHolder {
   #steps: Promise<unknown> = Promise.resolve();
   /** Until then this node does not take over while its partner is away. 0 while it has everything. */
   #waitsUntilMs: number;
+  /** See `Succession.isProven`. */
+  #isProven = false;
+  /** When this node first saw that the stream has no home. */
+  #vacantSinceMs: number | undefined;
   /** This node gave up being the home, and has stored nothing since. The copy must not wait for it. */
   #hasDiskFailed = false;
   /** The disk has not closed the log since then, and no step runs before it does. */
@@ -79,7 +72,7 @@ export class StreamHolder {
     this.#successorCheck = new SuccessorCheck(this.#held, parts);
     this.#parts = parts;
     this.#onDeleted = onDeleted;
-    this.#strict = row.definition.strict === true ? new StrictEntry(row.stream, parts) : undefined;
+    this.#entry = new StrictEntry(row.stream, parts);
     this.#waitsUntilMs = parts.clock.now() + partnerWaitMs;
   }
 
@@ -92,13 +85,24 @@ export class StreamHolder {
     return this.#home;
   }
 
+  /** True while an orderly stop of this node would make receipts wait for a new copy that another node can still get. */
+  get isNeeded(): boolean {
+    if (this.#home !== undefined) return this.#home.copies.lacksSuccessor;
+    const { self, directory, dataNodes } = this.#parts;
+    const place = directory.find(this.row.stream);
+    if (place?.present !== true || place.copies?.includes(self) !== true) return false;
+    return dataNodes().some(({ name, isLeaving, isCurrent }) => {
+      return name !== place.home && !isLeaving && (isCurrent || this.row.format === 1);
+    });
+  }
+
   status(): HolderStatus {
-    if (this.#isEnded || this.#hasDiskFailed) return { kind: 'none' };
-    const { history } = this.#held;
+    if (this.#isEnded || this.#hasDiskFailed) return { kind: 'none', isFailing: true };
+    const { history, isDamaged } = this.#held;
     const { id, holder } = this.row;
     return this.#home === undefined
-      ? { kind: 'holder', id, holder, isDamaged: this.#isDamaged, ...history }
-      : { kind: 'home', id, copy: this.#home.copy, ...history };
+      ? { kind: 'holder', id, holder, isDamaged, ...history }
+      : { kind: 'home', id, isStrict: this.#strict !== undefined, ...this.#home.copyNames, ...history };
   }
 
   /** See `CopyPeer.read`. It is no step, because a step of this node may be waiting for the one that asks. */
@@ -130,6 +134,19 @@ export class StreamHolder {
     });
   }
 
+  /** Makes this node the home of a stream that it had without copies. `replace` stores the row. */
+  adopt(replace: (held: HeldStream) => Promise<void>): Promise<void> {
+    // No step may open the log before that.
+    const replaced = this.#steps.then(() => replace(this.#held));
+    this.#steps = replaced.catch(() => void (this.#isEnded = true));
+    const hosted = this.#step(() => this.#takeOver()).catch((error: unknown) => {
+      // The next look goes on.
+      if (!this.#isEnded && this.#home === undefined) this.#parts.directory.withdraw(this.row.stream);
+      throw error;
+    });
+    return Promise.all([replaced, hosted]).then(() => undefined);
+  }
+
   /** Compares the role of this node with what the cluster says. Never rejects: the next look tries again. */
   async look(): Promise<void> {
     this.#home?.tick();
@@ -148,7 +165,7 @@ export class StreamHolder {
   }
 
   /** See `CopyPeer.open`. */
-  follow({ home, session, ...facts }: CopyRequest): Promise<CopyStart> {
+  follow({ home, session, format, ...facts }: CopyRequest): Promise<CopyStart> {
     if (this.#isHanging) {
       return Promise.reject(new ClusterError('disk-failed', `the disk of node ${this.#parts.self} hangs`));
     }
@@ -162,11 +179,12 @@ export class StreamHolder {
         await this.#delete(false);
         throw this.#refusal();
       }
-      if (textOf(facts.definition) !== textOf(this.row.definition)) {
-        await this.#held.save({ definition: facts.definition });
+      if (textOf(facts.definition) !== textOf(this.row.definition) || (format ?? 1) > this.row.format) {
+        await this.#held.save({ definition: facts.definition, format: format ?? this.row.format });
         await this.#held.reopen();
       }
       this.#standby?.stop();
+      this.#vacantSinceMs = undefined;
       this.#session = { id: session, home, isNew: true };
       return { next: this.#held.log.next, holder: this.row.holder };
     });
@@ -181,7 +199,9 @@ export class StreamHolder {
       session.isNew = false;
       this.#hasDiskFailed = false;
       const last = this.row.terms.at(-1);
-      const isComplete = last?.copy === this.#parts.self && last.first <= this.#held.log.next;
+      const isComplete = copiesOfTerm(last).includes(this.#parts.self) && (last?.first ?? 0) <= this.#held.log.next;
+      this.#isProven ||= isComplete;
+      if (isComplete) this.#held.hasLostEnd = false;
       this.#waitsUntilMs = isComplete ? 0 : this.#parts.clock.now() + partnerWaitMs;
     });
   }
@@ -212,15 +232,23 @@ export class StreamHolder {
       const home = this.#home;
       if (home === undefined) throw this.#refusal();
       const error = new ClusterError('unavailable', `stream ${this.row.stream} gets a new definition`);
+      const { row } = this;
+      const [wasStrict, isStrict] = [row.definition.strict === true, definition.strict === true];
+      // A registry that does not answer leaves the stream as it is.
+      if (isStrict && !wasStrict) await this.#entry.listAlone(row);
+      else if (wasStrict && !(await this.#entry.isListed(row))) throw this.#refusal();
       await home.drain(error);
       home.stop(error);
       try {
-        await this.#held.save({ definition });
+        // A copy that misses the change must not take over.
+        if (wasStrict && !isStrict) await this.#entry.listAlone(row);
+        await this.#held.save({ definition, ...describeChange(row, definition) });
         await this.#takeOver();
       } catch (fault) {
         this.#leave(error);
         throw fault;
       }
+      if (wasStrict && !isStrict) await this.#entry.delete(row.id);
     });
   }
 
@@ -249,9 +277,13 @@ export class StreamHolder {
     await this.#held.close();
   }
 
+  get #strict(): StrictEntry | undefined {
+    return this.row.definition.strict === true ? this.#entry : undefined;
+  }
+
   #step<T>(run: () => Promise<T>): Promise<T> {
     const result = this.#steps.then(async () => {
-      if (this.#isEnded) throw this.#refusal();
+      this.#checkOpen();
       await this.#held.open();
       return run();
     });
@@ -264,8 +296,9 @@ export class StreamHolder {
     const { self, directory } = this.#parts;
     const place = directory.find(this.row.stream);
     if (place?.present !== true) return false;
-    if (this.#home !== undefined) return place.home === self && !this.#home.isReplaced && !this.#home.mustHandOver;
-    return place.home === this.#session?.home && (place.copy ?? self) === self;
+    const home = this.#home;
+    if (home !== undefined) return place.home === self && !home.copies.isReplaced && !home.mustHandOver;
+    return place.home === this.#session?.home && !isSpare(self, place);
   }
 
   async #settle(): Promise<void> {
@@ -274,15 +307,42 @@ export class StreamHolder {
     const { self, directory } = this.#parts;
     const place = directory.find(this.row.stream);
     const isOlder = place?.present === true && this.#isOlderThan(place);
-    if (place?.present !== true || place.term === undefined || isOlder) {
-      const others = await this.#askOthers();
-      if (others.isRemoved) await this.#delete(true);
-      else if (await this.#isNextHome(others)) await this.#takeOver({ others, isOlder });
+    if (place?.present !== true || place.term === undefined || isOlder || (await this.#outranks(place))) {
+      await this.#succeed(isOlder);
       return;
     }
+    this.#vacantSinceMs = undefined;
     const status = await this.#align(place.home);
-    if (status?.copy === undefined || status.copy === self) return;
-    if (await this.#successorCheck.step(status.terms.at(-1)?.id, [place.home, status.copy])) await this.#delete(false);
+    if (status?.copy === undefined || !isSpare(self, status)) return;
+    const holders = [place.home, ...(status.copies ?? [status.copy])];
+    if (await this.#successorCheck.step(status.terms.at(-1)?.id, holders)) await this.#delete(false);
+  }
+
+  /** Takes over if this node is the right one. */
+  async #succeed(isOlder: boolean): Promise<void> {
+    const { clock } = this.#parts;
+    const sinceMs = (this.#vacantSinceMs ??= clock.now());
+    const others = await askOthers(this.row, this.#candidate, this.#parts);
+    if (others.isRemoved) await this.#delete(true);
+    if (others.isRemoved || !this.#isNextHome(others)) return;
+    const isPatient = clock.now() < (this.#isProven ? sinceMs + patienceMs : sinceMs + partnerWaitMs);
+    try {
+      await this.#takeOver({ others, isOlder, isPatient, isProven: this.#isProven, history: this.#held.history });
+    } catch (error) {
+      // The other copy must not wait for this one.
+      if (others.ids.length > 0 && this.#isProven && isDiskError(error)) this.#giveUp();
+      throw error;
+    }
+  }
+
+  /** True if that home has missed that the stream became strict. It must give way, so that records keep their sequences. */
+  async #outranks({ definition }: StreamPlace): Promise<boolean> {
+    return definition.strict !== true && (await this.#strict?.isListed(this.row)) === true;
+  }
+
+  #giveUp(): void {
+    this.#hasDiskFailed = true;
+    this.#waitsUntilMs = this.#parts.clock.now() + partnerWaitMs;
   }
 
   /** True if that home has begun the stream anew, because it knew nothing of this one. It must give way, so that records keep their sequences. */
@@ -294,43 +354,27 @@ export class StreamHolder {
   }
 
   get #candidate(): Candidate {
-    return { node: this.#parts.self, isDamaged: this.#isDamaged, ...this.#held.history };
+    return { node: this.#parts.self, isDamaged: this.#held.isDamaged, ...this.#held.history };
   }
 
-  get #isDamaged(): boolean {
-    return this.#parts.store.damageId !== undefined;
-  }
-
-  /** Asks every node with a data folder. Rejects while one of them does not answer: it may have more. */
-  async #askOthers(): Promise<OtherHolders> {
-    const { dataNodes } = this.#parts;
-    const answers = await Promise.all(
-      dataNodes().map(async ({ name }) => ({ node: name, status: await this.#ask(name) })),
-    );
-    return new OtherHolders(this.row, this.#candidate, answers);
-  }
-
-  async #isNextHome(others: OtherHolders): Promise<boolean> {
+  #isNextHome(others: OtherHolders): boolean {
     const mayWait = this.#parts.clock.now() < this.#waitsUntilMs;
     if (others.hasHome || (this.#hasDiskFailed && mayWait)) return false;
-    const isComplete = this.#waitsUntilMs === 0;
-    if (!isComplete && (await this.#strict?.mustWait(this.row, others, mayWait)) === true) return false;
+    // A home that is only slow to answer must not be replaced again and again.
+    if (this.#strict !== undefined) return others.hasAllAnswers || this.#isProven;
     // The terms that name the partner may be lost.
-    if (mayWait && this.#isDamaged && others.ids.length === 0) return false;
-    // A better node goes first. If the registry does not list that node, this wait must end.
-    if (this.#strict !== undefined && !mayWait) return true;
-    return others.better.length === 0 && (isComplete || this.#mayGoOn(others, mayWait));
+    if (mayWait && this.#held.isDamaged && others.ids.length === 0) return false;
+    return others.better.length === 0 && (this.#waitsUntilMs === 0 || this.#mayGoOn(others, mayWait));
   }
 
-  /** False while this node waits for the other node of its last term. */
+  /** False while this node waits for the other nodes of its last term. */
   #mayGoOn(others: OtherHolders, mayWait: boolean): boolean {
-    const { self, logger } = this.#parts;
-    const last = this.row.terms.at(-1);
-    const partner = last?.home === self ? last.copy : last?.home;
-    if (partner === undefined || others.nodes.includes(partner)) return true;
+    const { logger } = this.#parts;
+    const { away } = others;
+    if (away.length === 0) return true;
     if (mayWait) return false;
     const text = 'a stream goes on without a node that may have more records; they are added when it is back';
-    logger.warn(text, { stream: this.row.stream, node: partner });
+    logger.warn(text, { stream: this.row.stream, node: away.join(', ') });
     return true;
   }
 
@@ -339,14 +383,18 @@ export class StreamHolder {
     const held = this.#held;
     this.#session = undefined;
     const id = newId();
-    const entered = await this.#strict?.takeOver(this.row, id, succession);
-    const number = entered ?? (this.row.terms.at(-1)?.number ?? 0) + 1;
+    const strict = this.#strict;
+    const entered = await strict?.takeOver(this.row, id, succession);
+    if (strict !== undefined && entered === undefined) return;
+    const number = entered?.number ?? (this.row.terms.at(-1)?.number ?? 0) + 1;
     await held.reopen();
-    const doubt =
-      succession !== undefined && this.#mayLackRecords(succession.others) ? { isDoubtful: true } : undefined;
-    const term = { id, number, first: held.log.next, home: self, ...doubt };
-    await held.save({ terms: addTerm(this.row.terms, term, held.log.first) });
+    const isDoubtful = entered?.isDoubtful ?? (succession !== undefined && this.#mayLackRecords(succession.others));
+    const term = { id, number, first: held.log.next, home: self, ...(isDoubtful && { isDoubtful }) };
+    await held.save({ terms: addTerm(this.row.terms, term, held.log.first), mended: this.#parts.store.damageId });
+    held.hasLostEnd = false;
     this.#hasDiskFailed = false;
+    this.#isProven = true;
+    this.#vacantSinceMs = undefined;
     this.#home = new CopiedHome(held, term, this.#strict, this.#parts);
     await this.#home.start(this.#standby);
     logger.info('this node is the home of a stream now', { stream: this.row.stream, term: number });
@@ -354,7 +402,7 @@ export class StreamHolder {
 
   #mayLackRecords({ ids, missing }: OtherHolders): boolean {
     const isAlone = ids.length === 0 || missing.length > 0;
-    return isAlone && this.#waitsUntilMs !== 0 && (this.#isDamaged || this.#held.hasLostEnd);
+    return isAlone && this.#waitsUntilMs !== 0 && (this.#held.isDamaged || this.#held.hasLostEnd);
   }
 
   async #stepDown(): Promise<void> {
@@ -379,7 +427,7 @@ export class StreamHolder {
     const home = this.#home;
     this.#home = undefined;
     this.#standby?.stop();
-    this.#strict?.clearConcern();
+    this.#entry.clearConcern();
     home?.stop(error);
     if (home !== undefined) this.#parts.directory.withdraw(this.row.stream);
   }
@@ -389,14 +437,16 @@ export class StreamHolder {
     const status = await this.#ask(home);
     if (status.kind === 'removed') await this.#delete(true);
     if (status.kind !== 'home') return undefined;
-    await this.#strict?.checkHome(home, status.terms);
-    this.#strict?.clearConcern();
+    if (status.isStrict !== false) await this.#strict?.checkHome(home, status.terms);
+    else if ((await this.#strict?.isListed(this.row)) === true) throw this.#refusal();
+    this.#entry.clearConcern();
     const { history } = this.#held;
     const fork = findFork(recallTerms(this.#candidate, status), status);
     if (fork >= history.next) return status;
     this.#session = undefined;
-    const tail = this.#judgeTail(status, fork);
-    if (tail !== 'unconfirmed') await this.#handIn(home, status, fork);
+    const tail = judgeTail(this.row, this.#candidate, status, fork);
+    const check = (): void => this.#checkOpen();
+    if (tail !== 'unconfirmed') await handIn(this.#held, { home, status, fork, check }, this.#parts);
     // A record that is taken back may have replaced an older one of its topic. Only a new copy brings that back.
     if (tail === 'unconfirmed' && this.row.definition.retention?.eventsPerTopic !== undefined) {
       // The registry may still list this holder. After a crash, a part of its files must not count as the whole stream.
@@ -411,29 +461,8 @@ export class StreamHolder {
     return status;
   }
 
-  /** Says why the home lacks the last records of this node. */
-  #judgeTail(home: HomeStatus, fork: number): keyof typeof tailTexts {
-    const own = this.#candidate;
-    if (!isSameStream(this.row, home)) return 'forked';
-    if (hasHomeLostTail(own, home)) return 'lost';
-    const isSynced = (this.row.definition.sync ?? 'always') === 'always';
-    if (this.#strict === undefined && !(isSynced && isTailUnconfirmed(own, home))) return 'forked';
-    return fork < findConfirmedEnd(own, this.row.confirmed) ? 'lost' : 'unconfirmed';
-  }
-
-  async #handIn(home: string, status: HomeStatus, fork: number): Promise<void> {
-    const { log, row, repairs } = this.#held;
-    const consumers = [...this.#parts.store.table(`consumers/${row.stream}`).entries()];
-    const offer = { stream: row.stream, consumers, term: status.terms.at(-1)?.id ?? '', fork, terms: row.terms };
-    const reader = repairs.read(fork);
-    try {
-      while (reader.position < log.end) {
-        if (this.#isEnded) throw this.#refusal();
-        await this.#parts.peer(home).merge({ ...offer, batches: await reader.next(updateBytes) });
-      }
-    } finally {
-      reader.close();
-    }
+  #checkOpen(): void {
+    if (this.#isEnded) throw this.#refusal();
   }
 
   #ask(node: string): Promise<HolderStatus> {

@@ -1,5 +1,6 @@
 import { ClusterError } from '../../../core/errors.js';
-import type { Term } from '../machine/term-history.js';
+import { lostNodePath } from '../../registry/api/lost-nodes.js';
+import { reachedTerms, type Term, type TermHistory } from '../machine/term-history.js';
 import type { CopyParts } from './copy-context.js';
 import type { SequenceRange } from './damage.js';
 import type { HeldRow } from './held-stream.js';
@@ -14,8 +15,18 @@ interface Entry {
   readonly term: string;
   /** The holders that have every confirmed record. */
   readonly holders: readonly string[];
+  /** The node of each holder. Earlier releases leave it out. */
+  readonly nodes?: Readonly<Record<string, string>> | undefined;
+  /** The home has not listed its copies yet, so it has given no receipt. */
+  readonly isIdle?: true | undefined;
   /** Is added to the revision to give the number of a term, because the revisions of a new registry begin at 1 again. */
   readonly base?: number;
+}
+
+/** A holder with the name of its node. */
+interface NamedHolder {
+  readonly name: string;
+  readonly holder: string;
 }
 
 /** What a node knows when it takes over from another home. */
@@ -23,6 +34,20 @@ export interface Succession {
   readonly others: OtherHolders;
   /** The present home has a younger stream of the same name. */
   readonly isOlder: boolean;
+  /** What this node has. */
+  readonly history: TermHistory;
+  /** It has had every confirmed record at some time since its start. So its disk is neither restored nor cut short. */
+  readonly isProven: boolean;
+  /** It still lets a holder go first that is only as good. */
+  readonly isPatient: boolean;
+}
+
+/** How a node was entered as the home. */
+export interface Admission {
+  /** The number of its term. */
+  readonly number: number;
+  /** It goes on without nodes that may have more confirmed records. */
+  readonly isDoubtful: boolean;
 }
 
 /**
@@ -41,34 +66,43 @@ export class StrictEntry {
     this.#path = `/streams/${stream}`;
   }
 
-  /** Enters this node as the home, and returns the number of its term. Rejects if it may lack confirmed records. */
-  async takeOver(row: HeldRow, term: string, succession?: Succession): Promise<number> {
+  /** Enters this node as the home. Resolves with `undefined` if another holder goes first, and rejects if this one may lack confirmed records. */
+  async takeOver(row: HeldRow, term: string, succession?: Succession): Promise<Admission | undefined> {
     const { id, holder, terms } = row;
+    const { self } = this.#parts;
     const { entry: found, revision } = await this.#read();
     const entry = found?.id !== id && succession?.isOlder === true ? undefined : found;
+    if (succession !== undefined && mustYield(row, entry, succession)) return undefined;
+    const lost = await this.#checkRecords(row, entry, succession);
     const last = terms.at(-1)?.number ?? 0;
-    if (entry === undefined) {
-      if (terms.length > 0) this.#checkAgreement(row, succession?.others);
-    } else if (!entry.holders.includes(holder)) {
-      throw this.#refusal(`start node ${entry.home} or its copy`, { home: entry.home });
-    }
-    const holders = entry?.holders ?? [holder];
+    const isListed = entry?.holders.includes(holder) === true && lost.length === 0;
+    const { holders, nodes } = isListed ? entry : toList([{ name: self, holder }]);
     const base = entry === undefined ? last : (entry.base ?? 0);
-    const home = this.#parts.self;
-    const written = await this.#write({ format: 1, id, home, term, holders, base }, revision);
+    const written = await this.#write(
+      { format: 1, id, home: self, term, holders, nodes, base, isIdle: true },
+      revision,
+    );
     this.clearConcern();
-    return Math.max(base + written, last + 1);
+    if (lost.length > 0) this.#reportGivenUp(lost, succession);
+    return { number: Math.max(base + written, last + 1), isDoubtful: lost.length > 0 };
   }
 
-  /**
-   * True if another listed holder has more records, or has not answered while there is time to wait. The list counts and not the terms of this
-   * node, because damage or a restore may have taken the newest of them.
-   */
-  async mustWait({ id, holder }: HeldRow, { ahead, ids }: OtherHolders, mayWait: boolean): Promise<boolean> {
+  /** Lists only this holder, for a stream that becomes strict or stops to be so. Rejects with `conflict` if the registry names another history. */
+  async listAlone({ id, holder, terms }: HeldRow): Promise<void> {
+    const { self } = this.#parts;
+    const { entry, revision } = await this.#read();
+    const isOwn =
+      entry?.id === id && (entry.term === '' ? entry.home === self : terms.some((one) => one.id === entry.term));
+    if (entry !== undefined && !isOwn) {
+      throw new ClusterError('conflict', `the registry names node ${entry.home} as the home of stream ${this.#stream}`);
+    }
+    const list = toList([{ name: self, holder }]);
+    await this.#write({ format: 1, id, home: self, term: '', ...entry, ...list }, revision);
+  }
+
+  async isListed({ id, holder }: HeldRow): Promise<boolean> {
     const { entry } = await this.#read();
-    const listed = entry?.id === id ? entry.holders.filter((one) => one !== holder) : [];
-    const waitsForAnswers = mayWait && !ids.includes(undefined);
-    return listed.some((one) => ahead.includes(one) || (waitsForAnswers && !ids.includes(one)));
+    return entry?.id === id && entry.holders.includes(holder);
   }
 
   /** The stream has a home again, or it has ended on this node. */
@@ -93,10 +127,10 @@ export class StrictEntry {
   }
 
   /** Replaces the list. Returns false if another node has taken over. */
-  async list(term: string, holders: readonly string[]): Promise<boolean> {
+  async list(term: string, holders: readonly NamedHolder[]): Promise<boolean> {
     const { entry, revision } = await this.#read();
     if (entry?.term !== term) return false;
-    await this.#write({ ...entry, holders }, revision);
+    await this.#write({ ...entry, ...toList(holders), isIdle: undefined }, revision);
     return true;
   }
 
@@ -118,26 +152,78 @@ export class StrictEntry {
     if (entry?.id === id) await this.#parts.registry.delete(this.#path, { ifRevision: revision });
   }
 
-  /** Throws unless every node that may have confirmed records has shown that this one has them too. */
-  #checkAgreement({ id, holder }: HeldRow, others: OtherHolders | undefined): void {
-    if (others === undefined) throw this.#refusal('the registry does not know it');
-    const { better, missing } = others;
+  /** Throws if this node may lack confirmed records, unless only nodes that are declared lost can have them. Returns those. */
+  async #checkRecords(row: HeldRow, entry: Entry | undefined, succession?: Succession): Promise<readonly string[]> {
+    if (entry === undefined && row.terms.length === 0) return [];
+    if (succession === undefined) return this.#checkUnasked(row, entry);
+    const { others } = succession;
+    if (entry === undefined && !others.hasAllAnswers) throw this.#refusal('not all nodes answer');
+    const isUnlisted = entry !== undefined && !entry.holders.includes(row.holder);
+    if (isUnlisted && entry.holders.some((one) => others.ids.includes(one))) throw this.#unlistedError(entry);
+    const awaited = entry === undefined ? others.missing : this.#findAwaited(row, entry, succession);
+    if (awaited.length === 0 && !isUnlisted) return [];
+    const lost = await this.#findLost(awaited);
+    if (lost.length > 0 && lost.length === awaited.length && others.better.length === 0) return lost;
+    const absent = awaited.filter((node) => !lost.includes(node));
+    throw this.#reportWaiting(row, absent);
+  }
+
+  /** Like `checkRecords`, for a node that is the home already or defines the stream. */
+  async #checkUnasked({ holder, terms }: HeldRow, entry: Entry | undefined): Promise<readonly string[]> {
+    if (entry === undefined) throw this.#refusal('the registry does not know it');
+    if (entry.holders.includes(holder)) return [];
+    const nodes = entry.holders.flatMap((one) => entry.nodes?.[one] ?? []);
+    if (terms.length === 0 && nodes.length > 0 && (await this.#findLost(nodes)).length === nodes.length) return nodes;
+    throw this.#unlistedError(entry);
+  }
+
+  #unlistedError({ home }: Entry): ClusterError {
+    return this.#refusal(`start node ${home} or its copy`, { home });
+  }
+
+  /**
+   * The nodes of which one must answer first. A disk does not show that it was restored, so a listed holder that has just started needs a second one.
+   * The list counts and not the terms of this node, because damage or a restore may have taken the newest of them.
+   */
+  #findAwaited({ holder }: HeldRow, entry: Entry, { others, history, isProven }: Succession): readonly string[] {
+    const listed = entry.holders.filter((one) => one !== holder);
+    const named = listed.flatMap((one) => entry.nodes?.[one] ?? []);
+    const nodes = named.length === listed.length ? named : [...new Set([entry.home, ...others.missing])];
+    if (!entry.holders.includes(holder)) return nodes;
+    const hasAll = isProven || (entry.isIdle === true && reachedTerms(history).some(({ id }) => id === entry.term));
+    if (hasAll || others.ids.some((id) => id === undefined || listed.includes(id))) return [];
+    // A node that answers without its holder has lost its disk.
+    return nodes.filter((node) => node !== this.#parts.self && !others.working.includes(node));
+  }
+
+  async #findLost(nodes: readonly string[]): Promise<readonly string[]> {
+    const marks = await Promise.all(nodes.map((node) => this.#parts.registry.get(lostNodePath(node))));
+    return nodes.filter((_, index) => marks[index] !== undefined);
+  }
+
+  #reportWaiting({ id, holder }: HeldRow, awaited: readonly string[]): ClusterError {
     const { self, concerns } = this.#parts;
-    const unknown = `The registry does not know strict stream ${this.#stream}`;
-    const [best] = better;
-    if (best !== undefined) {
-      this.clearConcern();
-      throw new ClusterError('unavailable', `${unknown}, and node ${best.node} is the one to enter it`);
-    }
-    if (missing.length === 0) return;
-    const nodes = missing.join(' and ');
-    const message = `${unknown}, and node ${nodes} may have records that node ${self} lacks.`;
+    if (awaited.length === 0) return this.#refusal('another node has more of them');
+    const nodes = awaited.join(' and ');
+    const message = `Strict stream ${this.#stream} has no home, because node ${nodes} may have records that node ${self} lacks.`;
     const entry: Entry = { format: 1, id, home: self, term: '', holders: [holder] };
     const remedy =
-      `Start ${nodes} with the old data folder. If that is lost, remove the stream, or go on with the records of ${self} and give up any others: ` +
-      `scalebus registry put ${this.#path} '${JSON.stringify(entry)}'`;
+      `Start ${nodes} with the old data folder. If that is lost, go on with the records of ${self} and give up any others: ` +
+      `scalebus lose ${awaited.join('; scalebus lose ')}. For this stream alone: scalebus registry put ${this.#path} '${JSON.stringify(entry)}'`;
     this.#clearConcern = concerns.raise({ kind: 'stopped', subject: `stream ${this.#stream}`, message, remedy });
-    throw new ClusterError('unavailable', `${message} ${remedy}`);
+    return new ClusterError('unavailable', `${message} ${remedy}`);
+  }
+
+  #reportGivenUp(lost: readonly string[], succession: Succession | undefined): void {
+    const next = succession?.history.next ?? 1;
+    const { concerns, self, logger } = this.#parts;
+    logger.error('a strict stream goes on without nodes that are declared lost', { stream: this.#stream, lost, next });
+    concerns.raise({
+      kind: 'lost',
+      subject: `end of stream ${this.#stream}`,
+      message: `Node ${lost.join(' and ')} is declared lost. Any records from ${next} on that node ${self} lacked are given up, and new ones get their sequences.`,
+      remedy: `Check the programs that write this stream or store its sequences. A restart of node ${self} clears this notice.`,
+    });
   }
 
   async #read(): Promise<{ readonly entry: Entry | undefined; readonly revision: number }> {
@@ -156,6 +242,19 @@ export class StrictEntry {
   #write(entry: Entry, ifRevision: number): Promise<number> {
     return this.#parts.registry.put(this.#path, JSON.stringify(entry), { ifRevision });
   }
+}
+
+/** True if another holder should take over. If it is only as good, the wait ends, because that one may not reach the registry. */
+function mustYield({ id }: HeldRow, entry: Entry | undefined, { others, isProven, isPatient }: Succession): boolean {
+  if (entry?.id !== id) return entry === undefined && others.better.length > 0;
+  const isListed = (holder: string | undefined): boolean => holder === undefined || entry.holders.includes(holder);
+  if (isPatient && others.better.some(({ holder }) => isListed(holder))) return true;
+  return !isProven && others.ahead.some((holder) => holder !== undefined && isListed(holder));
+}
+
+function toList(holders: readonly NamedHolder[]): Pick<Entry, 'holders' | 'nodes'> {
+  const nodes = Object.fromEntries(holders.map(({ name, holder }) => [holder, name]));
+  return { holders: holders.map(({ holder }) => holder), nodes };
 }
 
 function isEntry(entry: unknown): entry is Entry {

@@ -1,4 +1,4 @@
-/** A time in which one home wrote a stream, with one copy or none. A record is known by the id of its term and its sequence. */
+/** A time in which one home wrote a stream, with the same copies. A record is known by the id of its term and its sequence. */
 export interface Term {
   /** Random, 32 hexadecimal digits: both halves of a partition may use the same number. */
   readonly id: string;
@@ -8,6 +8,8 @@ export interface Term {
   readonly home: string;
   /** The node that had each record of this term before its receipt. */
   readonly copy?: string;
+  /** Further such nodes. A node of an earlier release never takes part in such a term. */
+  readonly others?: readonly string[];
   /** Its home had damage and took over without the other holder, so it may lack confirmed records. */
   readonly isDoubtful?: boolean;
 }
@@ -18,6 +20,16 @@ export interface TermHistory {
   readonly terms: readonly Term[];
   /** The sequence after its last record. */
   readonly next: number;
+}
+
+/** The nodes besides the home that had each record of a term before its receipt. */
+export function copiesOfTerm(term: Term | undefined): readonly string[] {
+  return term?.copy === undefined ? [] : [term.copy, ...(term.others ?? [])];
+}
+
+/** The home and the copies of a term. */
+export function holdersOfTerm(term: Term): readonly string[] {
+  return [term.home, ...copiesOfTerm(term)];
 }
 
 /** The terms that a node has reached. */
@@ -39,7 +51,7 @@ export function recallTerms(own: Candidate, home: TermHistory): TermHistory {
   const index = home.terms.findIndex(({ id }) => id === own.terms.at(-1)?.id);
   if (own.isDamaged !== true || index === -1) return own;
   const later = home.terms.slice(index + 1);
-  const end = later.findIndex((term) => term.home !== own.node && term.copy !== own.node);
+  const end = later.findIndex((term) => !holdersOfTerm(term).includes(own.node));
   return { terms: [...own.terms, ...(end === -1 ? later : later.slice(0, end))], next: own.next };
 }
 
@@ -48,14 +60,14 @@ function endOf({ terms, next }: TermHistory, index: number): number {
 }
 
 /**
- * True if the records that only `own` has never got a receipt. That is sure when each needed two nodes, and one of the two began the next term
- * without them. Both must sync before they answer.
+ * True if the records that only `own` has never got a receipt. That is sure when each needed several nodes, and one of these began the next term
+ * without them. All must sync before they answer.
  */
 export function isTailUnconfirmed(own: TermHistory, home: TermHistory): boolean {
   const last = reachedTerms(own).at(-1);
   if (last?.copy === undefined) return false;
   const successor = findSuccessor(home, last);
-  return successor?.home === last.copy || successor?.home === last.home;
+  return successor !== undefined && holdersOfTerm(last).includes(successor.home);
 }
 
 /**
@@ -66,8 +78,11 @@ export function hasHomeLostTail(own: Candidate, home: TermHistory): boolean {
   const last = reachedTerms(own).at(-1);
   const isNew = ({ id }: Term): boolean => !own.terms.some((term) => term.id === id);
   if (home.terms.some((term) => term.isDoubtful === true && term.first < own.next && isNew(term))) return true;
-  if (last?.copy !== own.node) return false;
-  if (!home.terms.some(({ id }) => id === last.id)) return true;
+  if (last === undefined || !copiesOfTerm(last).includes(own.node)) return false;
+  // The other copy of a term may take over before it has learned of that term.
+  if (!home.terms.some(({ id }) => id === last.id)) {
+    return last.others === undefined || home.terms.find(isNew)?.home === last.home;
+  }
   const successor = findSuccessor(home, last);
   return successor?.home === last.home && successor.first < own.next;
 }
@@ -97,10 +112,8 @@ export interface Candidate extends TermHistory {
 }
 
 /** True if `left` should take over rather than `right`: the newer term, then more records, then no damage, then the last home, then the smaller name. */
-export function isBetterHome(left: Candidate, right: Candidate): boolean {
+export function isBetterHome(left: Candidate, right: Candidate, knowsDamage: boolean): boolean {
   const [ofLeft, ofRight] = [reachedTerms(left).at(-1), reachedTerms(right).at(-1)];
-  // A node of an earlier release ignores damage, and both must come to the same result.
-  const knowsDamage = left.isDamaged !== undefined && right.isDamaged !== undefined;
   const lead =
     (ofLeft?.number ?? 0) - (ofRight?.number ?? 0) ||
     left.next - right.next ||

@@ -1,0 +1,75 @@
+import type { ErrorCode } from '../../../core/errors.js';
+import { findRendezvous } from '../../../core/rendezvous.js';
+import { holdersOfTerm } from '../machine/term-history.js';
+import type { DataNode } from '../stream-directory.js';
+import type { CopyParts } from './copy-context.js';
+import type { HeldStream } from './held-stream.js';
+
+/** Chooses the nodes for the copies of a stream. Each holder gets a host of its own if there are that many. */
+export class CopyChoice {
+  readonly #held: HeldStream;
+  readonly #parts: CopyParts;
+  /** Why nodes could not keep a copy, the oldest failure first. They are asked again after all others. */
+  readonly #failed = new Map<string, ErrorCode>();
+
+  constructor(held: HeldStream, parts: CopyParts) {
+    this.#held = held;
+    this.#parts = parts;
+  }
+
+  /** True if there is no candidate, or if all have failed and one of them because of its disk. */
+  get isHopeless(): boolean {
+    const names = this.candidates().map(({ name }) => name);
+    if (!names.every((name) => this.#failed.has(name))) return false;
+    return names.length === 0 || names.some((name) => this.#failed.get(name)?.startsWith('disk-') === true);
+  }
+
+  /** The nodes that stay, and that can read the stream. */
+  candidates(): readonly DataNode[] {
+    const isForAll = this.#held.row.format === 1;
+    return this.#parts.dataNodes().filter(({ isCurrent, isLeaving }) => !isLeaving && (isCurrent || isForAll));
+  }
+
+  noteFailure(node: string, code: ErrorCode): void {
+    this.#failed.delete(node);
+    this.#failed.set(node, code);
+  }
+
+  noteSuccess(node: string): void {
+    this.#failed.delete(node);
+  }
+
+  /** The same copies, with those first that share their host with no holder before them. */
+  spread<T extends { readonly name: string }>(copies: readonly T[]): readonly T[] {
+    const hosts = [this.#parts.self, ...copies.map(({ name }) => name)].map(this.#parts.hostOf);
+    const apart = copies.filter((_, index) => hosts.indexOf(hosts[index + 1]) === index + 1);
+    return [...apart, ...copies.filter((copy) => !apart.includes(copy))];
+  }
+
+  /** The node for one more copy, or for one that replaces a copy on a shared host. */
+  findNext(active: readonly string[], wanted: number): DataNode | undefined {
+    const { self, hostOf } = this.#parts;
+    const all = this.candidates();
+    const staying = active.filter((name) => all.some((node) => node.name === name));
+    const hosts = new Set([self, ...staying].map(hostOf));
+    if (hosts.size > wanted) return undefined;
+    const free = all.filter(({ name }) => !active.includes(name));
+    const distant = free.filter(({ name }) => !hosts.has(hostOf(name)));
+    const usable = staying.length < wanted ? free : distant;
+    const untried = (nodes: readonly DataNode[]): DataNode | undefined => {
+      return this.#findBest(nodes.filter(({ name }) => !this.#failed.has(name)));
+    };
+    const oldest = [...this.#failed.keys()].find((name) => usable.some((node) => node.name === name));
+    return untried(distant) ?? untried(usable) ?? usable.find(({ name }) => name === oldest);
+  }
+
+  /** One of the last partners, which need the fewest records; else the first by rendezvous order. */
+  #findBest(nodes: readonly DataNode[]): DataNode | undefined {
+    const { stream, terms } = this.#held.row;
+    const names = nodes.map(({ name }) => name);
+    const recent = terms.filter(({ copy }) => copy !== undefined).slice(-3);
+    const partners = recent.toReversed().flatMap(holdersOfTerm);
+    const partner = partners.find((name) => names.includes(name));
+    return nodes[partner === undefined ? findRendezvous(stream, names) : names.indexOf(partner)];
+  }
+}

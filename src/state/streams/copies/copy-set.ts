@@ -1,0 +1,370 @@
+import { ClusterError } from '../../../core/errors.js';
+import { isInherited } from '../keeping.js';
+import { addTerm, copiesOfTerm, type Term } from '../machine/term-history.js';
+import type { DataNode } from '../stream-directory.js';
+import type { Confirmations } from './confirmations.js';
+import type { ConfirmedState } from './confirmed-state.js';
+import { CopyChoice } from './copy-choice.js';
+import { type CopyParts, updateBytes } from './copy-context.js';
+import { CopySender } from './copy-sender.js';
+import type { HeldStream } from './held-stream.js';
+import type { StrictEntry } from './strict-entry.js';
+
+/** A node that gets the records. Receipts wait for it from `joining` on, and a `complete` one has every confirmed record. */
+interface Copy {
+  readonly name: string;
+  readonly sender: CopySender;
+  stage: 'filling' | 'joining' | 'complete';
+  holder: string;
+  isSending: boolean;
+}
+
+/** What the copies of a stream take from its home. */
+export interface CopySetHome {
+  readonly held: HeldStream;
+  /** The term with which the home took over. */
+  readonly firstTerm: Term;
+  readonly strict: StrictEntry | undefined;
+  readonly state: ConfirmedState;
+  readonly confirmations: Confirmations;
+  /** The copies or the term have changed. */
+  readonly onChange: () => void;
+}
+
+/**
+ * The copies of a stream, as its home sees them. A receipt needs each copy that the term names, and for a strict stream each that the registry may
+ * list. A copy that fails is taken out of both, and a new one is filled while the others go on.
+ */
+export class CopySet {
+  /** The registry names another home, or it is a new one. */
+  isReplaced = false;
+  readonly #home: CopySetHome;
+  readonly #parts: CopyParts;
+  readonly #choice: CopyChoice;
+  readonly #copies = new Map<string, Copy>();
+  /** What the term and the registry got last. Not set while they may name a copy that is gone. */
+  #agreed: readonly Copy[] | undefined;
+  /** A later change has begun, and may have been stored. */
+  #isInDoubt = false;
+  #isAlone = false;
+  #isAgreeing = false;
+  #isLeaving = false;
+  /** What has failed waits for the next tick. */
+  readonly #resting = new Set<'adding' | 'agreeing'>();
+  #hasWarned = false;
+
+  constructor(home: CopySetHome, parts: CopyParts) {
+    this.#home = home;
+    this.#parts = parts;
+    this.#choice = new CopyChoice(home.held, parts);
+  }
+
+  /** The nodes that have every confirmed record too, in the order in which they would take over. */
+  get names(): readonly string[] {
+    return namesOf(this.#agreed ?? []);
+  }
+
+  /** True if the stream has all its copies, and no other node is on its way to become one. */
+  get isFull(): boolean {
+    if (this.#wanted === 0) return this.#isAlone;
+    return this.names.length >= this.#wanted && this.#copies.size === this.names.length;
+  }
+
+  get canConfirm(): boolean {
+    return this.#isAlone || this.#agreed !== undefined;
+  }
+
+  /** True while this node should not stop yet, because its successor would have to wait for a new copy. */
+  get lacksSuccessor(): boolean {
+    const staying = this.#choice.candidates().map(({ name }) => name);
+    const count = this.names.filter((name) => staying.includes(name)).length;
+    return this.names.length > 0 && count < Math.min(this.#wanted, staying.length);
+  }
+
+  /** The number of the present term. */
+  get termNumber(): number {
+    return (this.#home.held.row.terms.at(-1) ?? this.#home.firstTerm).number;
+  }
+
+  /** This node will stop. The copy that takes over then needs a copy itself. */
+  prepareToLeave(): void {
+    // A node of an earlier release would misread a term with two copies.
+    this.#isLeaving = this.#parts.dataNodes().every(({ isCurrent }) => isCurrent);
+    this.tick();
+  }
+
+  tick(): void {
+    this.#resting.clear();
+    for (const copy of this.#copies.values()) {
+      const node = this.#findNode(copy);
+      if (node === undefined || (node.isLeaving && copy.stage !== 'complete')) this.#lose(copy, undefined);
+    }
+    this.#review();
+    this.wake();
+  }
+
+  /** Sends what is new. */
+  wake(): void {
+    if (this.#isOver) return;
+    const { held, state } = this.#home;
+    if (this.#isAlone) this.#confirmUpTo(held.log.end, state.revision, 1);
+    for (const copy of this.#copies.values()) if (!copy.isSending && copy.sender.isBehind) void this.#run(copy);
+  }
+
+  close(): void {
+    for (const { sender } of this.#copies.values()) sender.close();
+  }
+
+  /** Resolves when the records that were merged are safe. */
+  async confirmMerged(): Promise<void> {
+    // The sender may be the only node that can keep a copy, so a home without one cannot wait for it. A term without a copy says that no
+    // other node may take these records for unconfirmed.
+    if (this.#complete.length > 0) await this.#home.confirmations.wait(this.#home.held.log.end, 0);
+    else await this.#beginTerm([]);
+  }
+
+  get #wanted(): number {
+    const wanted = (this.#home.held.row.definition.copies ?? 1) - 1;
+    return this.#isLeaving && wanted === 1 ? 2 : wanted;
+  }
+
+  get #complete(): readonly Copy[] {
+    return [...this.#copies.values()].filter(({ stage }) => stage === 'complete');
+  }
+
+  get #isOver(): boolean {
+    return this.#home.confirmations.isEnded || this.isReplaced;
+  }
+
+  /** The complete copies that the stream keeps. One that leaves counts only while there is no other. */
+  #findKept(): readonly Copy[] {
+    const complete = this.#complete;
+    const staying = complete.filter((copy) => this.#findNode(copy)?.isLeaving === false);
+    return this.#choice.spread(staying.length > 0 ? staying : complete).slice(0, this.#wanted);
+  }
+
+  #review(): void {
+    if (this.#isOver) return;
+    if (!this.#resting.has('adding')) this.#addCopies();
+    if (this.#isAgreeing || this.#resting.has('agreeing')) return;
+    const kept = this.#findKept();
+    const isAgreed = kept.length === this.#agreed?.length && kept.every((copy) => this.#agreed?.includes(copy));
+    if (isAgreed && !this.#isInDoubt) this.#dismissOthers(kept);
+    else if (kept.length > 0) void this.#agree(() => this.#enter(kept));
+    else if (!this.#isAlone && this.#mayGoOnAlone()) void this.#agree(() => this.#goOnAlone());
+  }
+
+  #addCopies(): void {
+    const { held, state } = this.#home;
+    for (;;) {
+      const node = this.#choice.findNext([...this.#copies.keys()], this.#wanted);
+      if (node === undefined) return;
+      const sender = new CopySender(node, held, state, this.#parts);
+      const copy: Copy = { name: node.name, sender, stage: 'filling', holder: '', isSending: false };
+      this.#copies.set(node.name, copy);
+      void this.#run(copy);
+    }
+  }
+
+  #mayGoOnAlone(): boolean {
+    const { definition, isGrowing } = this.#home.held.row;
+    if (this.#hasJoiner) return false;
+    // It had one disk until now, and the registry lists no other.
+    if (isGrowing === true && (this.#home.strict === undefined || isInherited(definition))) return true;
+    return this.#home.strict === undefined && (this.#wanted === 0 || this.#choice.isHopeless);
+  }
+
+  get #hasJoiner(): boolean {
+    return [...this.#copies.values()].some(({ stage }) => stage !== 'filling');
+  }
+
+  async #run(copy: Copy): Promise<void> {
+    copy.isSending = true;
+    try {
+      if (copy.stage === 'filling') await this.#fill(copy);
+      while (copy.sender.isBehind) await this.#send(copy);
+    } catch (error) {
+      await this.#onFailure(copy, ClusterError.from(error, 'internal'));
+    }
+    copy.isSending = false;
+  }
+
+  /** Lets a node catch up. Receipts wait for it only during the last part. */
+  async #fill(copy: Copy): Promise<void> {
+    const { held, confirmations } = this.#home;
+    const { sender } = copy;
+    const { log } = held;
+    copy.holder = await sender.open();
+    // A copy that lost its disk is no witness of the current term any more.
+    if (sender.next < confirmations.next && copiesOfTerm(held.row.terms.at(-1)).includes(copy.name)) {
+      await this.#beginTerm(this.#findKept());
+    }
+    for (let before = Infinity; ;) {
+      await this.#send(copy);
+      const left = sender.next < log.end ? log.bytesFrom(sender.next) : 0;
+      // Under load, a copy gets no closer unless the writers wait.
+      if (left <= updateBytes / 4 || (left >= before && left <= 4 * updateBytes)) break;
+      before = left;
+    }
+    copy.stage = 'joining';
+    this.#isAlone = false;
+    const { end } = log;
+    do await this.#send(copy);
+    while (sender.next < end);
+    copy.stage = 'complete';
+    this.#choice.noteSuccess(copy.name);
+    this.#review();
+  }
+
+  async #send(copy: Copy): Promise<void> {
+    this.#check([copy]);
+    await copy.sender.send();
+    this.#check([copy]);
+    this.#confirm();
+  }
+
+  async #onFailure(copy: Copy, error: ClusterError): Promise<void> {
+    if (this.#isOver || !this.#has(copy)) return;
+    // A complete copy is asked once more before all others.
+    if (copy.stage !== 'complete') this.#choice.noteFailure(copy.name, error.code);
+    this.#resting.add('adding');
+    this.#lose(copy, error);
+    this.#review();
+    // Nobody takes over while this node claims the stream, not even its successor after a restart.
+    if (error.code === 'conflict') await this.checkEntry();
+  }
+
+  /** Finds out whether the registry still names this home. Never rejects. */
+  async checkEntry(): Promise<void> {
+    const { strict, firstTerm, held } = this.#home;
+    try {
+      if ((await strict?.isReplaced(firstTerm.id)) === true) this.isReplaced = true;
+    } catch (error) {
+      this.#parts.logger.debug('the registry did not answer for a stream', { stream: held.row.stream, error });
+    }
+  }
+
+  #lose(copy: Copy, error: unknown): void {
+    this.#warn('a stream lacks a copy and looks for a node that keeps it', error);
+    copy.sender.close();
+    this.#copies.delete(copy.name);
+    if (copy.stage === 'complete') this.#agreed = undefined;
+    this.#confirm();
+  }
+
+  #warn(text: string, error: unknown): void {
+    if (!this.#hasWarned) this.#parts.logger.warn(text, { stream: this.#home.held.row.stream, error });
+    this.#hasWarned = true;
+  }
+
+  /** One change of the term and the list at a time. */
+  async #agree(change: () => Promise<void>): Promise<void> {
+    this.#isAgreeing = true;
+    try {
+      await change();
+    } catch (error) {
+      this.#resting.add('agreeing');
+      if (!this.#isOver) this.#warn('a stream cannot store which nodes keep it, and tries again', error);
+    }
+    this.#isAgreeing = false;
+    this.#review();
+    this.wake();
+  }
+
+  async #enter(kept: readonly Copy[]): Promise<void> {
+    const { held, strict, firstTerm, onChange } = this.#home;
+    const { self, logger } = this.#parts;
+    // From now on the registry may list each of them, whatever it answers.
+    this.#isInDoubt = true;
+    if (held.row.isGrowing === true) await held.save({ isGrowing: undefined });
+    const holders = [{ name: self, holder: held.row.holder }, ...kept];
+    if ((await strict?.list(firstTerm.id, holders)) === false) this.isReplaced = true;
+    if (!kept.every((copy) => this.#has(copy))) return;
+    // Only now: without a majority, each try would add a term.
+    await this.#beginTerm(kept);
+    if (!kept.every((copy) => this.#has(copy))) return;
+    this.#agreed = kept;
+    this.#isInDoubt = false;
+    this.#dismissOthers(kept);
+    this.#hasWarned &&= !this.isFull;
+    onChange();
+    logger.info('the copy of a stream is complete', { stream: held.row.stream, copy: this.names.join(', ') });
+  }
+
+  /** Ends the complete copies that the stream does not need any more. */
+  #dismissOthers(agreed: readonly Copy[]): void {
+    const kept = this.#findKept();
+    for (const copy of this.#complete) {
+      if (agreed.includes(copy) || kept.includes(copy)) continue;
+      copy.sender.close();
+      this.#copies.delete(copy.name);
+    }
+    this.#confirm();
+  }
+
+  async #goOnAlone(): Promise<void> {
+    const { stream, isGrowing } = this.#home.held.row;
+    await this.#beginTerm([]);
+    if (this.#hasJoiner) return;
+    this.#isAlone = true;
+    this.#home.onChange();
+    const text = 'a stream goes on without its copy: no other node has a data folder that works';
+    if (this.#wanted > 0 && isGrowing !== true) this.#parts.logger.warn(text, { stream });
+  }
+
+  async #beginTerm(copies: readonly Copy[]): Promise<void> {
+    this.#check([]);
+    const { held, strict } = this.#home;
+    const { row, log } = held;
+    const names = namesOf(copies);
+    if (copiesOfTerm(row.terms.at(-1)).join() === names.join()) {
+      await this.#parts.store.stored();
+      return;
+    }
+    // A copy that takes over adds 1. So a home that only lost sight of its copy wins when they meet again.
+    const number = this.termNumber + (strict === undefined ? 2 : 0);
+    const [copy, ...others] = names;
+    const partners = { ...(copy !== undefined && { copy }), ...(others.length > 0 && { others }) };
+    const term = { id: this.#parts.newId(), number, first: log.end, home: this.#parts.self, ...partners };
+    await held.save({ terms: addTerm(row.terms, term, log.first) });
+    this.#check([]);
+  }
+
+  #confirm(): void {
+    if (this.#agreed === undefined || this.#isOver) return;
+    const { terms } = this.#home.held.row;
+    let [next, revision, count] = [Infinity, Infinity, 1];
+    for (const { stage, sender } of this.#copies.values()) {
+      if (stage === 'filling') continue;
+      // A copy that has not reached the term would take its newest records for unconfirmed.
+      if (!sender.hasReached(terms)) return;
+      next = Math.min(next, sender.next);
+      revision = Math.min(revision, sender.revision);
+      count += 1;
+    }
+    this.#confirmUpTo(next, revision, count);
+  }
+
+  #confirmUpTo(next: number, revision: number, copies: number): void {
+    const { held, confirmations } = this.#home;
+    held.keepFrom(Math.max(next, confirmations.next));
+    confirmations.confirm(next, revision, copies);
+  }
+
+  #has(copy: Copy): boolean {
+    return this.#copies.get(copy.name) === copy;
+  }
+
+  #findNode({ sender: { node } }: Copy): DataNode | undefined {
+    return this.#parts.dataNodes().find(({ name, epoch }) => name === node.name && epoch === node.epoch);
+  }
+
+  #check(copies: readonly Copy[]): void {
+    if (!this.#isOver && copies.every((copy) => this.#has(copy))) return;
+    throw new ClusterError('unavailable', `stream ${this.#home.held.row.stream} has changed its home or its copies`);
+  }
+}
+
+function namesOf(copies: readonly Copy[]): readonly string[] {
+  return copies.map(({ name }) => name).toSorted();
+}

@@ -1,0 +1,66 @@
+import { after, type CancelTimer } from '../../../core/clock.js';
+import type { Unlisten } from '../../../core/listeners.js';
+import { findCommonCopies, inherit, isBelow } from '../keeping.js';
+import type { CopyParts } from './copy-context.js';
+
+/** The pause lets a program on a node that has just started give its own value first. It is also the pause after a failure. */
+const pauseMs = 2000;
+
+/** Gives the streams of this home the copies of the nodes' option, as soon as every node with a data folder has that option. */
+export class InheritedCopies {
+  readonly #parts: CopyParts;
+  readonly #unlisten: readonly Unlisten[];
+  /** What clears the concern of each stream that could not be changed. */
+  readonly #concerns = new Map<string, () => void>();
+  #cancelTimer: CancelTimer | undefined;
+  #isStopped = false;
+
+  constructor(parts: CopyParts) {
+    this.#parts = parts;
+    const lookLater = (): void => this.#lookLater();
+    this.#unlisten = [parts.directory.listen(lookLater), parts.directory.listenToNodes(lookLater)];
+    lookLater();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    for (const unlisten of this.#unlisten) unlisten();
+    this.#cancelTimer?.();
+  }
+
+  #lookLater(): void {
+    const { clock, local } = this.#parts;
+    if (this.#isStopped || this.#cancelTimer !== undefined) return;
+    this.#cancelTimer = clock.setTimer(after(clock.now(), pauseMs), () => void this.#look(local.names()));
+  }
+
+  async #look(streams: readonly string[]): Promise<void> {
+    let isDone = true;
+    for (const stream of streams) isDone = (await this.#raise(stream)) && isDone;
+    this.#cancelTimer = undefined;
+    if (!isDone || this.#parts.local.names().some((stream) => !streams.includes(stream))) this.#lookLater();
+  }
+
+  /** Resolves with false if it must be tried again. */
+  async #raise(stream: string): Promise<boolean> {
+    const { local, dataNodes, ownCopies, concerns, logger } = this.#parts;
+    const others = dataNodes().filter(({ isLeaving }) => !isLeaving);
+    const usual = findCommonCopies([ownCopies, ...others.map(({ copies }) => copies)]);
+    const definition = local.definitionOf(stream);
+    if (this.#isStopped || others.length === 0 || usual === undefined) return true;
+    try {
+      if (definition !== undefined && isBelow(definition, usual)) {
+        await local.redefine(stream, inherit(definition, usual));
+        logger.info('a stream gets the copies that the nodes ask for', { stream, copies: usual });
+      }
+      this.#concerns.get(stream)?.();
+      this.#concerns.delete(stream);
+      return true;
+    } catch (error) {
+      const message = `The stream cannot get its ${usual} copies: ${String(error)}`;
+      const remedy = 'Check the registry and the disk of this node. The change is tried again.';
+      this.#concerns.set(stream, concerns.raise({ kind: 'at-risk', subject: `stream ${stream}`, message, remedy }));
+      return false;
+    }
+  }
+}

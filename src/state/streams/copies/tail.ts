@@ -1,0 +1,49 @@
+/** The tail of a holder is the records at its end that the home does not have. */
+import { syncOf } from '../keeping.js';
+import { type Candidate, findConfirmedEnd, hasHomeLostTail, isTailUnconfirmed } from '../machine/term-history.js';
+import { type CopyParts, updateBytes } from './copy-context.js';
+import type { HomeStatus } from './copy-peer.js';
+import type { HeldRow, HeldStream } from './held-stream.js';
+import { isSameStream } from './other-holders.js';
+
+/** What the log says about each kind of tail. */
+export const tailTexts = {
+  unconfirmed: 'records that never got a receipt were taken back',
+  forked: 'a stream had two homes; the records of this node were added with new sequences',
+  lost: 'the disk of the home of a stream had lost records; they were added again from this copy',
+} as const;
+
+/** Says why the home lacks the records of this node from `fork` on. */
+export function judgeTail(row: HeldRow, own: Candidate, home: HomeStatus, fork: number): keyof typeof tailTexts {
+  if (!isSameStream(row, home)) return 'forked';
+  if (hasHomeLostTail(own, home)) return 'lost';
+  const isStrict = row.definition.strict === true && home.isStrict !== false;
+  if (!isStrict && !(syncOf(row.definition) === 'always' && isTailUnconfirmed(own, home))) return 'forked';
+  return fork < findConfirmedEnd(own, row.confirmed) ? 'lost' : 'unconfirmed';
+}
+
+/** Where a tail goes. */
+interface Handover {
+  readonly home: string;
+  readonly status: HomeStatus;
+  readonly fork: number;
+  /** Throws when this node must not go on. */
+  readonly check: () => void;
+}
+
+/** Gives the tail to the home, which appends the records that it lacks. */
+export async function handIn(held: HeldStream, handover: Handover, { store, peer }: CopyParts): Promise<void> {
+  const { log, row, repairs } = held;
+  const { home, status, fork, check } = handover;
+  const consumers = [...store.table(`consumers/${row.stream}`).entries()];
+  const offer = { stream: row.stream, consumers, term: status.terms.at(-1)?.id ?? '', fork, terms: row.terms };
+  const reader = repairs.read(fork);
+  try {
+    while (reader.position < log.end) {
+      check();
+      await peer(home).merge({ ...offer, batches: await reader.next(updateBytes) });
+    }
+  } finally {
+    reader.close();
+  }
+}

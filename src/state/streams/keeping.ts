@@ -1,0 +1,118 @@
+/** How many nodes keep a stream and whether it is strict: what a program gives, what the nodes' option `copies` adds, and what the stream has. */
+import { ClusterError } from '../../core/errors.js';
+import { optionError } from '../../core/option-checks.js';
+import { withoutUndefined } from '../../core/option-checks.js';
+import type { Copies } from '../../host/copies.js';
+import type { StreamDefinition } from './api.js';
+import type { DataNode } from './stream-directory.js';
+
+/** A definition as nodes store it. */
+export interface KeptDefinition extends StreamDefinition {
+  /** `copies` and `strict` come from the option of the nodes, and grow with it. */
+  readonly inherited?: true;
+}
+
+/** What a definition gets if it does not say it. */
+interface Defaults {
+  /** The definition that the stream has, if it exists. */
+  readonly known?: KeptDefinition | undefined;
+  /** The option `copies` of the nodes. */
+  readonly usual: Copies | undefined;
+}
+
+/** See `KeptDefinition.inherited`. */
+export function isInherited(definition: KeptDefinition): boolean {
+  return definition.inherited === true;
+}
+
+/** Completes `copies` and `strict`. A field that is left out keeps the value that the stream has. Throws `invalid-options`. */
+export function resolveKeeping(given: KeptDefinition, { known, usual }: Defaults): KeptDefinition {
+  const rest = withoutKeeping(given);
+  if (!isInherited(given) && (given.copies !== undefined || given.strict !== undefined)) {
+    return checkSync({ ...rest, ...completeOwn(given, known ?? {}, usual) });
+  }
+  if (known !== undefined) return checkSync({ ...rest, ...keepingOf(known) });
+  return usual === undefined ? rest : inherit(rest, usual);
+}
+
+function completeOwn(given: StreamDefinition, known: StreamDefinition, usual: Copies | undefined): StreamDefinition {
+  const strict = given.strict ?? (known.strict === true && given.copies !== 1);
+  const copies = given.copies ?? largest(known.copies, usual, strict ? 2 : 1);
+  if (strict) return { copies, strict };
+  // A stored 1 keeps the option of the nodes from adding copies.
+  return copies > 1 || usual !== undefined || known.copies === 1 ? { copies } : {};
+}
+
+function checkSync(definition: KeptDefinition): KeptDefinition {
+  const { strict, sync } = definition;
+  if (strict !== true || sync === undefined || isInherited(definition)) return definition;
+  throw optionError('sync', "give 'always' for a strict stream", sync);
+}
+
+function largest(...values: readonly (1 | Copies | undefined)[]): 1 | Copies {
+  return ([3, 2] as const).find((one) => values.includes(one)) ?? 1;
+}
+
+/** The definition with the copies of the nodes' option. */
+export function inherit(definition: StreamDefinition, copies: Copies): KeptDefinition {
+  return { ...withoutKeeping(definition), copies, strict: true, inherited: true };
+}
+
+/** True if a stream has no value of its own, and fewer copies than the option of the nodes. */
+export function isBelow(definition: KeptDefinition, usual: Copies): boolean {
+  return definition.copies === undefined || (isInherited(definition) && definition.copies < usual);
+}
+
+/** True if both have as many copies and are equally strict. */
+export function isKeptAlike(left: StreamDefinition, right: StreamDefinition): boolean {
+  return (left.copies ?? 1) === (right.copies ?? 1) && (left.strict === true) === (right.strict === true);
+}
+
+/** The definition without `copies` and `strict`. */
+export function withoutKeeping({ topics, sources, retention, whenFull, sync }: StreamDefinition): StreamDefinition {
+  return withoutUndefined({ topics, sources, retention, whenFull, sync });
+}
+
+function keepingOf({ copies, strict, inherited }: KeptDefinition): KeptDefinition {
+  return withoutUndefined({ copies, strict, inherited });
+}
+
+/** The definition as programs see it. */
+export function toShown(definition: KeptDefinition): StreamDefinition {
+  const { copies, strict } = definition;
+  return { ...withoutKeeping(definition), ...withoutUndefined({ copies, strict }) };
+}
+
+/** The definition that a program of an earlier release would give for this stream. Such a release knows no third holder and no defaults. */
+export function toEarlier(definition: KeptDefinition): StreamDefinition {
+  if (isInherited(definition) || definition.copies === 1) return withoutKeeping(definition);
+  return definition.copies === 3 ? { ...definition, copies: 2 } : definition;
+}
+
+/** What a receipt of the stream waits for. */
+export function syncOf({ sync = 'always', strict }: StreamDefinition): NonNullable<StreamDefinition['sync']> {
+  return strict === true ? 'always' : sync;
+}
+
+/** The option `copies` that all these nodes have, or the smallest of them. */
+export function findCommonCopies(options: readonly (Copies | undefined)[]): Copies | undefined {
+  if (options.length === 0 || options.includes(undefined)) return undefined;
+  return options.includes(2) ? 2 : 3;
+}
+
+/** The copies of a new stream. A node without a data folder has no `own`, and follows the others. Earlier releases could keep none of them. */
+export function findUsualCopies(
+  own: Pick<DataNode, 'copies'> | undefined,
+  others: readonly DataNode[],
+): Copies | undefined {
+  if (!others.every(({ isCurrent }) => isCurrent)) return undefined;
+  return own === undefined ? findCommonCopies(others.map(({ copies }) => copies)) : own.copies;
+}
+
+/** Throws `incompatible` while a node could misread a change of `copies` or `strict`. */
+export function checkChangeable(stream: string, nodes: readonly DataNode[]): void {
+  const old = nodes.find(({ isCurrent }) => !isCurrent);
+  if (old === undefined) return;
+  const text = `copies and strict of stream ${stream} cannot change while node ${old.name} has an earlier release: update it`;
+  throw new ClusterError('incompatible', text);
+}

@@ -1,0 +1,132 @@
+import assert from 'node:assert/strict';
+import { concernsOf } from '../../../src/host/concerns.js';
+import type { StreamSettings } from '../../../src/state/streams/api.js';
+import { HolderCluster } from './holder-cluster.js';
+
+let nodes: HolderCluster;
+
+async function begin(names: readonly string[], settings: StreamSettings): Promise<void> {
+  nodes = new HolderCluster(['a', 'b', 'c', 'd', 'e']);
+  await nodes.start(...names);
+  await nodes.define('a', settings);
+  await nodes.append('a', 'one');
+}
+
+describe('a stream with three holders', () => {
+  afterEach(() => nodes.killAll());
+
+  for (const strict of [false, true]) {
+    it(`goes on with two disks, and uses the third again, with strict: ${strict}`, async () => {
+      await begin(['a', 'b', 'c'], { copies: 3, strict });
+      assert.deepEqual((await nodes.info('b')).copyNodes, ['b', 'c']);
+      nodes.cluster.kill('a', 'reset');
+      nodes.cluster.disk('a').erase();
+      assert.deepEqual(await nodes.append('c', 'two'), { sequence: 2, repeated: false, copies: 2 });
+      await nodes.start('a');
+      assert.equal((await nodes.append('c', 'three')).copies, 3);
+    });
+
+    it(`survives two of five nodes at once, with strict: ${strict}`, async () => {
+      await begin(['a', 'b', 'c'], { copies: 3, strict });
+      await nodes.start('d', 'e');
+      for (const name of ['a', 'b']) nodes.cluster.kill(name, 'reset');
+      assert.equal((await nodes.append('d', 'two')).sequence, 2);
+      await nodes.cluster.pass(1000);
+      assert.deepEqual(
+        [await nodes.read('e'), nodes.holders()],
+        [
+          ['one', 'two'],
+          ['c', 'd', 'e'],
+        ],
+      );
+    });
+  }
+
+  it('gives no receipt with one disk if it is strict', async () => {
+    await begin(['a', 'b', 'c'], { copies: 3, strict: true });
+    await nodes.stop('b', 'c');
+    const appending = nodes.use('a', (stream) => stream.append('two'));
+    await assert.rejects(appending, { code: 'deadline-exceeded' });
+  });
+
+  it('lets a restored holder wait for the other disk of the last receipts', async () => {
+    await begin(['a', 'b', 'c'], { copies: 3, strict: true });
+    const backup = nodes.cluster.disk('b').backUp();
+    await nodes.stop('c');
+    await nodes.append('a', 'two');
+    nodes.killAll();
+    nodes.cluster.disk('b').restore(backup);
+    await nodes.start('b', 'c');
+    await nodes.cluster.pass(15_000);
+    await assert.rejects(nodes.info('b'));
+    assert.match(concernsOf(nodes.cluster.node('b')).list()[0]?.message ?? '', /node a may have records/);
+    await nodes.start('a');
+    assert.equal((await nodes.append('b', 'three')).sequence, 3);
+    assert.deepEqual(concernsOf(nodes.cluster.node('b')).list(), []);
+  });
+
+  it('lets the node that stopped last go on without the others', async () => {
+    await begin(['a', 'b', 'c'], { copies: 3, strict: true });
+    for (const name of ['a', 'b']) await nodes.stop(name);
+    await nodes.cluster.pass(500);
+    await nodes.stop('c');
+    await nodes.start('a', 'c');
+    assert.equal((await nodes.append('a', 'two')).sequence, 2);
+  });
+
+  it('goes on with an old copy when all listed holders are declared lost', async () => {
+    await begin(['a', 'b', 'c'], { copies: 3, strict: true });
+    await nodes.stop('c');
+    await nodes.append('a', 'two');
+    nodes.killAll();
+    await nodes.start('c', 'd');
+    for (const name of ['a', 'b']) {
+      await assert.rejects(nodes.info('c'));
+      await nodes.cluster.settle(nodes.cluster.node('c').registry.put(`/lost/${name}`, ''));
+      await nodes.cluster.pass(1000);
+    }
+    assert.deepEqual(await nodes.read('d'), ['one']);
+    assert.match(concernsOf(nodes.cluster.node('c')).list()[0]?.message ?? '', /records from 2 on/);
+  });
+
+  describe('gives receipts again', () => {
+    const faults: Record<string, readonly [limitMs: number, (name: string) => unknown]> = {
+      'an orderly stop': [1000, (name) => nodes.stop(name)],
+      'a kill': [3000, (name) => nodes.cluster.kill(name, 'reset')],
+      'a cut': [10_000, (name) => nodes.cluster.network.faults.isolate(name)],
+      'a pause': [10_000, (name) => nodes.cluster.network.machine(name).loop.stall(30_000, 'timer')],
+    };
+    for (const [fault, [limitMs, cause]] of Object.entries(faults)) {
+      for (const name of ['a', 'b']) {
+        it(`within ${limitMs} ms after ${fault} of ${name}`, async () => {
+          await begin(['a', 'b', 'c'], { copies: 3, strict: true });
+          const pauseMs = await nodes.measurePause('c', () => cause(name), 1000);
+          assert.ok(pauseMs <= limitMs, `${pauseMs} ms`);
+        });
+      }
+    }
+  });
+
+  for (const [copies, name] of [
+    [2, 'a'],
+    [2, 'b'],
+    [3, 'a'],
+    [3, 'b'],
+  ] as const) {
+    it(`does not wait for a slow new copy when ${name} stops, with ${copies} copies`, async () => {
+      await begin(['a', 'b', 'c'].slice(0, copies), { copies, strict: true });
+      for (let index = 0; index < 12; index += 1) await nodes.use('a', (one) => one.append(new Uint8Array(900_000)));
+      await nodes.start('d');
+      nodes.cluster.disk('d').faults.delayMaxMs = 120;
+      const { clock } = nodes.cluster.network.machine('registry');
+      const startMs = clock.now();
+      const stop = async (): Promise<void> => {
+        await nodes.stop(name);
+        await nodes.cluster.until(() => nodes.holders().includes('d'));
+        assert.ok(copies === 3 || clock.now() - startMs > 1000, 'the new copy is slow');
+      };
+      const pauseMs = await nodes.measurePause('d', stop, 1000);
+      assert.ok(pauseMs <= 1000, `${pauseMs} ms`);
+    });
+  }
+});
