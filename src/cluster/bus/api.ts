@@ -124,6 +124,8 @@ export interface ConfirmReport extends Receipt {
   readonly missing: readonly {
     readonly node: string;
     readonly why: 'deadline' | 'link-lost' | 'refused' | 'dropped' | 'handler-failed';
+    /** Set if its handlers threw only `invalid-value`, `invalid-topic` or `too-large`: the same event would fail again. */
+    readonly isFinal?: true;
   }[];
   /** True when the event was sent again after a lost link: delivery is then at least once. */
   readonly resent: boolean;

@@ -5,6 +5,7 @@
 export class Barrier {
   #open = 1;
   #failed = 0;
+  #invalid = 0;
   /** A hold failed because its event was dropped, so the same event may succeed later. */
   hasDropped = false;
   #waiting: (() => void)[] | undefined;
@@ -16,6 +17,17 @@ export class Barrier {
   /** Holds that failed: a handler threw, or the event was dropped. */
   get failed(): number {
     return this.#failed;
+  }
+
+  /** Every failure so far is one that the same event would cause again. */
+  get isFinal(): boolean {
+    return this.#failed > 0 && this.#failed === this.#invalid;
+  }
+
+  /** Ends one hold with a failure that lies in the event itself. */
+  refuse(): void {
+    this.#invalid += 1;
+    this.settle(false);
   }
 
   hold(): void {

@@ -51,7 +51,7 @@ class Confirmation implements Watch, ConfirmListener, WheelEntry {
   /** For each copy without an outcome, its node. */
   readonly #open: string[] = [];
   readonly #confirmed: string[] = [];
-  #missing: Map<string, ConfirmReport['missing'][number]['why']> | undefined;
+  #missing: Map<string, ConfirmReport['missing'][number]['why'] | 'invalid'> | undefined;
   #lost: Set<string> | undefined;
   /** Tell the lanes that nobody waits any more, so that they release the event. */
   readonly #releases: (() => void)[] = [];
@@ -126,7 +126,9 @@ class Confirmation implements Watch, ConfirmListener, WheelEntry {
     }
     const why = (this.#missing ??= new Map());
     for (const node of this.#open) if (!why.has(node)) why.set(node, 'deadline');
-    const missing = Array.from(why, ([node, reason]) => ({ node, why: reason }));
+    const missing = Array.from(why, ([node, reason]) =>
+      reason === 'invalid' ? ({ node, why: 'handler-failed', isFinal: true } as const) : { node, why: reason },
+    );
     const confirmed = [...new Set(this.#confirmed)].filter((node) => !why.has(node)).toSorted();
     return { confirmed, missing, resent };
   }
@@ -145,7 +147,8 @@ class Confirmation implements Watch, ConfirmListener, WheelEntry {
     this.#open.push(this.#self);
     const copy = { node: this.#self, won: noGroups };
     done.whenOpen(() => {
-      const failure = done.hasDropped ? 'handler-dropped' : 'handler-failed';
+      const thrown = done.isFinal ? 'invalid' : 'handler-failed';
+      const failure = done.hasDropped ? 'handler-dropped' : thrown;
       this.#settle(copy, done.failed > 0 ? failure : 'confirmed');
     });
     done.settle(true);

@@ -132,11 +132,12 @@ export interface ConfirmListener {
   whenOver(run: () => void): void;
 }
 
-/** The outcome for one copy. `unsent`: the node certainly never got it. `handler-dropped`: it got it, and one of its subscriptions did not. */
+/** The outcome for one copy. `unsent`: the node certainly never got it. `handler-dropped`: it got it, and one of its subscriptions did not. `invalid`: its handlers can never take it. */
 export type ConfirmOutcome =
   | 'confirmed'
   | 'unsent'
   | 'handler-dropped'
+  | 'invalid'
   | Exclude<ConfirmReport['missing'][number]['why'], 'deadline'>;
 
 /** One copy of an event on one lane. */

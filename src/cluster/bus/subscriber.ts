@@ -1,6 +1,6 @@
 import { BoundedQueue } from '../../core/collections/bounded-queue.js';
 import type { Clock } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError, readField } from '../../core/errors.js';
 import type {
   BusEvent,
   BusFault,
@@ -260,7 +260,8 @@ export class Subscriber implements SubscriptionStats {
   #fail({ topic }: BusEvent, error: unknown, done: Barrier | undefined): void {
     this.state.failed += 1;
     this.#fault('handler', error, topic);
-    done?.settle(false);
+    if (finalCodes.has(readField(error, 'code'))) done?.refuse();
+    else done?.settle(false);
   }
 
   #fault(kind: BusFaultKind, thrown: unknown, topic?: string): void {
@@ -388,3 +389,6 @@ export interface SubscriberSetup {
 
 /** Most extra places for lanes: one batch each for a thousand peers. */
 const laneRoomMax = 65_536;
+
+/** With these codes a handler says that it can never take the event. */
+const finalCodes: ReadonlySet<unknown> = new Set(['invalid-value', 'invalid-topic', 'too-large']);

@@ -38,7 +38,8 @@ export class Keeping {
     if (isHandled && (sent.dropped > 0 || missing.some(({ why }) => why !== 'handler-failed'))) {
       this.#fail('retry', new ClusterError('unavailable', 'a subscriber is away, or its queue is full'));
     } else if (isHandled && missing[0] !== undefined) {
-      this.#fail('refused', new ClusterError('handler-failed', `a handler on node ${missing[0].node} has failed`));
+      const code = missing.every((one) => one.isFinal) ? 'invalid-value' : 'handler-failed';
+      this.#fail('refused', new ClusterError(code, `a handler on node ${missing[0].node} has failed`));
     }
     this.done();
   }

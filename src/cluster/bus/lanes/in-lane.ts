@@ -245,7 +245,8 @@ export class InLane {
     // Another lane may replace this one before the barrier opens.
     const reports = this.#reports;
     done.whenOpen(() => {
-      const failure = done.hasDropped ? handledCode.dropped : handledCode.failed;
+      const thrown = done.isFinal ? handledCode.invalid : handledCode.failed;
+      const failure = done.hasDropped ? handledCode.dropped : thrown;
       reports.settle(number, done.failed > 0 ? failure : handledCode.done);
     });
   }

@@ -118,6 +118,7 @@ function settle(pending: PendingConfirms, number: number, outcome: ConfirmOutcom
 
 function handledOutcome(code: number): ConfirmOutcome {
   if (code === handledCode.refused) return 'refused';
+  if (code === handledCode.invalid) return 'invalid';
   if (code === handledCode.dropped) return 'handler-dropped';
   return code === handledCode.done ? 'confirmed' : 'handler-failed';
 }

@@ -45,6 +45,8 @@ export const handledCode = {
   partial: 3,
   /** A subscription dropped the event, or a group lost its member. Older nodes read it as `failed`. */
   dropped: 4,
+  /** Handlers threw errors that the same event would cause again. Older nodes read it as `failed`. */
+  invalid: 5,
 } as const;
 
 /** Begins a frame with the wire version of its link. */
