@@ -1,4 +1,5 @@
 import type { BusApi } from '../../cluster/bus/api.js';
+import type { Keeper } from '../../state/takers/api.js';
 import { countDropped } from './broker-counters.js';
 import { BrokerSessions } from './broker-sessions.js';
 import { BusRoutes } from './bus-routes.js';
@@ -20,7 +21,11 @@ export interface BrokerParts {
 
 /** Creates the parts, connects them with each other, and joins the cluster. */
 export function startBrokerParts(
-  deps: BrokerClusterDeps & { readonly bus: BusApi; readonly isAlone: () => boolean },
+  deps: BrokerClusterDeps & {
+    readonly bus: BusApi;
+    readonly keeper?: Keeper | undefined;
+    readonly isAlone: () => boolean;
+  },
 ): BrokerParts {
   const { clock, random, limits, counters, log, bus, isAlone } = deps;
   const events = new ClientEvents(bus, log);
@@ -39,6 +44,7 @@ export function startBrokerParts(
     clock,
     counters,
     isAlone,
+    keeper: deps.keeper,
     confirm: limits.confirm,
     onRetained: (topic) => retained.onReplaced(topic),
     onProgramMessage: (message) => void routes.takeFromBus(message),
@@ -50,6 +56,7 @@ export function startBrokerParts(
     cluster,
     busRoutes,
     events,
+    awaitsJobs: deps.keeper !== undefined,
     keeper: {
       onDelivery: () => undefined,
       onEnded: () => undefined,

@@ -3,12 +3,14 @@ import { ClusterError } from '../../core/errors.js';
 import { LimitedLog } from '../../core/limited-log.js';
 import type { Logger } from '../../core/logger.js';
 import type { Random } from '../../core/random.js';
-import { within } from '../../core/time/waiting.js';
+import { endsInTime, within } from '../../core/time/waiting.js';
 import type { Concerns } from '../../host/concerns.js';
+import type { Copies } from '../../host/copies.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import type { BusApi } from '../../cluster/bus/api.js';
 import type { PacketConnection, PacketHandlers, PacketOwner } from '../../io/mqtt/packet-owner.js';
 import type { Placement } from '../../state/placement/api.js';
+import type { Keeper } from '../../state/takers/api.js';
 import type { ClientGate } from './access/client-gate.js';
 import type { BrokerDevices } from './devices/device-view.js';
 import type { BrokerContext, ClientFacts, ConnectedClient } from './broker-context.js';
@@ -20,6 +22,7 @@ import { type BrokerParts, startBrokerParts } from './broker-parts.js';
 import { BrokerAdmin } from './cluster/broker-admin.js';
 import type { BrokerLinks } from './cluster/broker-peers.js';
 import type { OtherNodes } from './cluster/other-nodes.js';
+import { type SessionKeeping, toSessionKeeping } from './cluster/session-keeping.js';
 import { stopBroker } from './stop-broker.js';
 import { denied } from './access/deny-list.js';
 import type { SessionTest } from './cluster/revoked-sessions.js';
@@ -39,6 +42,10 @@ export interface BrokerDeps {
   readonly counters: BrokerCounters;
   readonly concerns: Concerns;
   readonly otherNodes: OtherNodes;
+  /** The switch of the node. */
+  readonly copies?: Copies | undefined;
+  /** A node has one under the switch. */
+  readonly keeper?: Keeper | undefined;
   readonly gate: ClientGate;
   /** The device gateway on the same listeners, if there is one. */
   readonly devices?: BrokerDevices | undefined;
@@ -53,17 +60,20 @@ export class Broker implements PacketOwner {
   readonly #deps: BrokerDeps;
   readonly #context: BrokerContext;
   readonly #parts: BrokerParts;
+  readonly #keeping: SessionKeeping;
   readonly #sysTopics: SysTopics;
   readonly #clients = new Set<ConnectedClient>();
   readonly #isDenied: SessionTest = (session) => this.#deps.gate.denyList.denies(session);
   #stopping: Promise<void> | undefined;
+  #clearLate: (() => void) | undefined;
 
   constructor(deps: BrokerDeps) {
     this.#deps = deps;
     this.counters = deps.counters;
     const { clock, limits, logger } = deps;
     const log = new LimitedLog(logger, clock);
-    this.#parts = startBrokerParts({ ...deps, log, counters: this.counters });
+    this.#keeping = toSessionKeeping(limits, deps.copies);
+    this.#parts = startBrokerParts({ ...deps, log, keeping: this.#keeping, counters: this.counters });
     const { cluster, retained, busRoutes } = this.#parts;
     this.admin = new BrokerAdmin(cluster, retained);
     this.#context = this.#createContext(log);
@@ -103,8 +113,12 @@ export class Broker implements PacketOwner {
     for (const client of [...this.#clients].filter(isMeant)) client.revoke(revocation);
   }
 
-  /** Resolves when the broker can reach all sessions. Clients that come earlier must connect again. Rejects with `unavailable` after a minute. */
+  /**
+   * Resolves when the broker can reach all sessions. Clients that come earlier must connect again. Rejects with `unavailable` after a minute.
+   * Strict sessions need a second broker, which may start only after this one. So for them it resolves after a short time in any case.
+   */
   whenReady(): Promise<void> {
+    if (this.#keeping.strict) return this.#whenReadyOrLate();
     const text = 'the MQTT broker cannot reach the other brokers; check the nodes with scalebus members';
     return within(this.#deps.clock, 60_000, this.#parts.cluster.ready, () => new ClusterError('unavailable', text));
   }
@@ -118,8 +132,20 @@ export class Broker implements PacketOwner {
   stop(): Promise<void> {
     const { clock, limits } = this.#deps;
     this.#sysTopics.stop();
+    this.#clearLate?.();
     this.#parts.sessions.endWaits();
     return (this.#stopping ??= stopBroker(this.#parts, this.#clients, clock, limits.moveClientsMs));
+  }
+
+  async #whenReadyOrLate(): Promise<void> {
+    const { clock, concerns, logger } = this.#deps;
+    const { ready } = this.#parts.cluster;
+    if (await endsInTime(clock, strictStartMs, ready)) return;
+    const message = 'the MQTT broker admits no client yet, because it cannot reach all sessions';
+    const remedy = 'with the option copies, start a second node with a broker, and a majority of the voters';
+    logger.warn(message, { remedy });
+    this.#clearLate = concerns.raise({ kind: 'stopped', subject: 'MQTT broker', message, remedy });
+    void ready.then(this.#clearLate);
   }
 
   #createContext(log: LimitedLog): BrokerContext {
@@ -156,3 +182,5 @@ export class Broker implements PacketOwner {
     this.counters.clients = this.#clients.size;
   }
 }
+
+const strictStartMs = 10_000;

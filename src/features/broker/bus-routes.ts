@@ -14,6 +14,7 @@ import type {
   PublishOptions,
   Receipt,
 } from '../../cluster/bus/api.js';
+import type { Keeper, KeepOutcome } from '../../state/takers/api.js';
 import type { BrokerCounters } from './broker-counters.js';
 import type { Outcome } from './cluster/outcome.js';
 import { eventToMessage, intakeGroup, messageToOptions, withMessageId } from './api/event-message.js';
@@ -26,6 +27,7 @@ export interface BusRoutesDeps {
   readonly clock: Clock;
   readonly counters: BrokerCounters;
   readonly isAlone: () => boolean;
+  readonly keeper: Keeper | undefined;
   readonly confirm: 'delivered' | 'handled';
   /** The clients of this node get a new retained message. */
   readonly onRetained: (topic: string) => void;
@@ -83,6 +85,11 @@ export class BusRoutes {
     this.#currentTopic = busTopic;
     this.#reached = 0;
     try {
+      const { keeper, confirm } = this.#deps;
+      if (keeper !== undefined && message.qos > 0 && (confirm === 'handled' || keeper.isNeeded(busTopic))) {
+        const withId = id === undefined ? options : { ...withMessageId(options, id, message.publisher), id };
+        return this.#keep(keeper.keep(busTopic, message.payload, { ...withId, level: confirm }));
+      }
       if (id === undefined) return this.#send(busTopic, message, options, message.qos > 0);
       return this.#send(busTopic, message, withMessageId(options, id, message.publisher), true);
     } catch (error) {
@@ -152,6 +159,15 @@ export class BusRoutes {
       this.#outcomes.set(sent.missing, outcome);
     }
     return outcome;
+  }
+
+  async #keep(keeping: Promise<KeepOutcome>): Promise<number> {
+    // Published already: the count is that of this node.
+    const reached = this.#reached;
+    const outcome = await keeping;
+    if (outcome.kind !== 'kept') return outcome.kind === 'retry' ? codes.busy : toRefusal(outcome.error);
+    this.#deps.counters.unconfirmed += outcome.missing;
+    return outcome.reached + reached > 0 ? codes.success : codes.noSubscribers;
   }
 
   /** The general way, with a confirmation of its own. */
@@ -233,15 +249,22 @@ function judge({ local, nodes, groups }: Receipt, reached: number): number {
   return reached + local + nodes + groups > 0 ? codes.success : codes.noSubscribers;
 }
 
-/** A lost node, a deadline and a full queue pass. Of a handler that has failed nobody knows it, see `Resends`. */
+/** A lost node, a deadline and a full queue pass. Of a handler that has failed only its error can say it, see `Resends`. */
 function findFailure({ missing, dropped }: ConfirmReport): number | undefined {
   if (dropped > 0 || missing.some(({ why }) => why !== 'handler-failed')) return codes.busy;
-  return missing.length > 0 ? codes.unspecified : undefined;
+  if (missing.length === 0) return undefined;
+  return missing.every(({ isFinal }) => isFinal) ? codes.payloadInvalid : codes.unspecified;
 }
 
 function toCode(error: unknown): number {
-  const { code } = ClusterError.from(error, 'internal');
+  const fault = ClusterError.from(error, 'internal');
+  const { code } = fault;
+  return code === 'overloaded' || code === 'unavailable' || code === 'stopped' ? codes.busy : toRefusal(fault);
+}
+
+function toRefusal({ code }: ClusterError): number {
   if (code === 'invalid-topic') return codes.topicInvalid;
-  if (code === 'too-large') return codes.quota;
-  return code === 'overloaded' || code === 'unavailable' || code === 'stopped' ? codes.busy : codes.unspecified;
+  if (code === 'invalid-value') return codes.payloadInvalid;
+  if (code === 'unauthorized') return codes.notAuthorized;
+  return code === 'too-large' ? codes.quota : codes.unspecified;
 }

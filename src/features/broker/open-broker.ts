@@ -8,6 +8,7 @@ import { otherNodesOf } from './cluster/other-nodes.js';
 import type { BrokerDevices } from './devices/device-view.js';
 import type { NetworkComponent } from '../devices/api/device.js';
 import { concernsOf } from '../../host/concerns.js';
+import { copiesOf } from '../../host/copies.js';
 import type { HostNode } from '../../host/host-node.js';
 import { CounterMetrics } from '../../io/metrics/counter-metrics.js';
 import { type NodeGatewayOptions, openGateway } from '../devices/api/gateway.js';
@@ -18,6 +19,7 @@ import { openLogin } from './logins/open-login.js';
 import { SharedDenyList } from './shared-deny-list.js';
 import { WatchedFiles } from '../../io/nodejs/watched-files.js';
 import { placementOf } from '../../state/placement/feature.js';
+import { keeperOf } from '../../state/takers/api/keeper-of.js';
 
 /** What a broker is made from. */
 export interface BrokerPlan {
@@ -66,6 +68,8 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
     counters,
     concerns: concernsOf(node),
     otherNodes: otherNodesOf(node),
+    copies: copiesOf(node),
+    keeper: keeperOf(node),
     gate,
     devices: await openDevices(plan),
     isAlone: () => isAlone,

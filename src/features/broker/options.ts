@@ -60,8 +60,8 @@ export const brokerLimits = fields({
   connectsPerMinuteMax: count({ usual: 30, least: 0 }),
   /** Time between two updates of the topics below `$SYS`; 0 publishes none. */
   sysPeriodMs: duration({ usual: '10s', least: 0 }),
-  /** Nodes that keep each session and each retained message. The same on every node. */
-  sessionCopies: choice([1, 2], { usual: 2 }),
+  /** Nodes that keep each session and each retained message. The same on every node. @defaultValue the option `copies` of the node, or 2 */
+  sessionCopies: choice([1, 2, 3]),
   /** Messages that are kept for the sessions of nodes that are away, on all topics together. */
   missingQueueMax: count({ usual: 1000 }),
   /** After a restart of all nodes without some of them: how long no client is told that it has no session, and no message is acknowledged that cannot be kept. */
@@ -73,7 +73,7 @@ export const brokerLimits = fields({
   }),
   /** Which member of a shared subscription gets a message. The key of `by-key` is the topic. */
   sharedStrategy: choice(['round-robin', ...groupStrategies], { usual: 'round-robin' }),
-  /** What the acknowledgement of a message waits for. `handled`: also for programs, streams and bridges that take it. */
+  /** What the acknowledgement of a message waits for. `handled`: also for programs, streams and bridges that take it. With the node option `copies` it always waits for streams, bridges and rules. */
   confirm: choice(['delivered', 'handled'], { usual: 'delivered' }),
   /** With `confirm: handled`: how long a message of MQTT 3.1.1 gets no acknowledgement while a handler fails for it, or it cannot be retained. Then it is given up and logged. */
   resendMaxMs: duration({ usual: '10m', least: 0 }),

@@ -32,6 +32,8 @@ export interface SessionDeps {
   readonly cluster: BrokerCluster;
   readonly busRoutes: BusRoutes;
   readonly events: ClientEvents;
+  /** The acknowledgement of a stored QoS 2 message waits until its takers have it too. */
+  readonly awaitsJobs: boolean;
   /** `level` is that of the client's protocol. */
   readonly publish: (message: Message, level: number) => Outcome;
   /** Gives a message of a shared subscription to another member. */
@@ -83,7 +85,7 @@ export class SessionEntry implements OfConnection {
     const { clientId, connection } = this;
     return cluster
       .ask(clientId, { kind: 'receive', clientId, connection, packetId, message: cluster.toBytes(message) })
-      .then(answerToCode);
+      .then((answer) => this.#awaitTakers(answerToCode(answer)));
   }
 
   /** PUBREL. The outcome is the reason code of PUBCOMP. */
@@ -160,6 +162,14 @@ export class SessionEntry implements OfConnection {
     for (const { shared = '', message } of session.takeShared(() => true)) {
       this.#deps.share(shared, message, [this.clientId]);
     }
+  }
+
+  #awaitTakers(code: number): Outcome {
+    const { cluster, awaitsJobs } = this.#deps;
+    if (code >= 0x80 || !awaitsJobs) return code;
+    return new Promise((resolve) => {
+      cluster.receipts.wait(this.clientId, (isDone) => resolve(isDone ? code : codes.busy));
+    });
   }
 
   /** Given messages count against the client until its queue is short. The slot may take them much faster than it can send them. */

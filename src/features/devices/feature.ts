@@ -4,6 +4,7 @@ import { placement } from '../../state/placement/feature.js';
 import { registry } from '../../state/registry/feature.js';
 import { resources } from '../../state/resources/feature.js';
 import { streams } from '../../state/streams/feature.js';
+import { takers } from '../../state/takers/feature.js';
 import type { Devices } from './api.js';
 import { devicesRef, loadDevices } from './api/directory.js';
 
@@ -11,7 +12,7 @@ import { devicesRef, loadDevices } from './api/directory.js';
 export const devices = defineFeature({
   ...devicesRef,
   needs: [placement],
-  uses: [registry, streams, resources],
+  uses: [registry, streams, resources, takers],
   load: () => import('./start.js'),
   kinds: () => import('./kinds.js'),
   documents: () => import('./kinds.js'),

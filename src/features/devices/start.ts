@@ -8,6 +8,7 @@ import { holderContract, Holders } from './directory/holders.js';
 import { NodeDevices } from './directory/node-devices.js';
 import { Pacer } from './directory/pacer.js';
 import { CounterMetrics } from '../../io/metrics/counter-metrics.js';
+import { copiesOf } from '../../host/copies.js';
 import { checkRunning } from '../../host/running-node.js';
 import { devicesContract } from './operations.js';
 import { devicesHandlers } from './devices-service.js';
@@ -45,6 +46,7 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
     {
       placement,
       slots,
+      isStrict: copiesOf(node) !== undefined,
       secrets,
       wire: new DirectoryWire(createMsgpackCodec({ codeGeneration: false }), createViewingCodec()),
       holders: new Holders(node),

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { ClusterError } from '../../../src/core/errors.js';
 import { BrokerFixture, message } from './broker-fixture.js';
 import { connect, startBrokers } from './cluster-fixture.js';
 
@@ -11,6 +12,10 @@ async function withProgram(): Promise<{ fixture: BrokerFixture; state: { isDown:
     state.handled += 1;
   });
   return { fixture, state };
+}
+
+function refuse(): never {
+  throw new ClusterError('too-large', 'the record is too large');
 }
 
 /** The acknowledgements that a new connection gets for one message. */
@@ -50,6 +55,22 @@ describe('an MQTT message that must be handled', function handled() {
     }
     assert.deepEqual(await tryOnce(fixture, 4), ['puback 1 0x0']);
     assert.deepEqual(await tryOnce(fixture, 4, message('t', 'another', 1)), []);
+  });
+
+  it('is given up at once if its program can never take it', async () => {
+    const fixture = await new BrokerFixture({ confirm: 'handled' }).start();
+    fixture.bus.subscribe('/mqtt/t', refuse);
+    assert.deepEqual([await tryOnce(fixture, 4), await tryOnce(fixture, 5)], [['puback 1 0x0'], ['puback 1 0x99']]);
+    assert.equal(fixture.broker.counters.messagesRefused, 2);
+  });
+
+  it('is refused for good also by a program on another node', async () => {
+    const brokers = await startBrokers({ confirm: 'handled' });
+    brokers.cluster.node('b').bus.subscribe('/mqtt/t', refuse);
+    const client = await connect(brokers, 'a', { clientId: 'p' });
+    client.publish('t', 'x', 2);
+    await brokers.cluster.pass(1000);
+    assert.equal(brokers.cluster.running.filter((node) => brokers.broker(node).counters.messagesRefused > 0).length, 1);
   });
 
   it('is not acknowledged while there is no room to retain it', async () => {

@@ -26,14 +26,15 @@ import type { Placement } from '../../../state/placement/api.js';
 import { type BrokerCounters, countDropped } from '../broker-counters.js';
 import type { ResolvedBrokerLimits } from '../options.js';
 import { type BrokerLinks, BrokerPeers } from './broker-peers.js';
+import { type Effect, EffectWaits } from './effect-waits.js';
 import { MissingNodes } from './missing-nodes.js';
 import { NodeNotices } from './node-notices.js';
 import type { OtherNodes } from './other-nodes.js';
 import { OwnedSlots } from './owned-slots.js';
 import { RetainedWrites } from './retained-writes.js';
 import { RevokedSessions } from './revoked-sessions.js';
+import type { SessionKeeping } from './session-keeping.js';
 import { SlotOutbox } from './slot-outbox.js';
-import { WillWaits } from './will-waits.js';
 
 /** What a broker needs of its node to take part in a cluster. */
 export interface BrokerClusterDeps {
@@ -41,6 +42,7 @@ export interface BrokerClusterDeps {
   readonly random: Random;
   readonly log: LimitedLog;
   readonly limits: ResolvedBrokerLimits;
+  readonly keeping: SessionKeeping;
   readonly counters: BrokerCounters;
   readonly placement: Placement;
   readonly links: BrokerLinks;
@@ -70,8 +72,9 @@ export class BrokerCluster {
   readonly outbox: SlotOutbox;
   readonly notices: NodeNotices;
   readonly missing: MissingNodes;
-  readonly wills: WillWaits;
   readonly revoked: RevokedSessions;
+  readonly wills: EffectWaits;
+  readonly receipts: EffectWaits;
   readonly retainedWrites: RetainedWrites;
   readonly allSlots: readonly number[];
   /** Resolves when each slot has answered once. Before that, members of shared subscriptions may be unknown. */
@@ -117,12 +120,16 @@ export class BrokerCluster {
     const findOwner = (slot: number): string | undefined => placement.explain('mqtt', keys.get(slot) ?? '').owner;
     this.outbox = new SlotOutbox({ clock, peers, source, counters, findOwner });
     this.retainedWrites = new RetainedWrites(clock, peers);
-    this.wills = new WillWaits({
-      clock,
-      peers,
-      findOwner: (clientId) => findOwner(this.slotOf(clientId)),
-      hasEndedHere: (clientId) => this.#slots.hasEnded(clientId),
-    });
+    const createWaits = (effect: Effect): EffectWaits =>
+      new EffectWaits({
+        effect,
+        clock,
+        peers,
+        findOwner: (clientId) => findOwner(this.slotOf(clientId)),
+        isDoneHere: (clientId) => this.#slots.isDone(effect, clientId),
+      });
+    this.wills = createWaits('wills');
+    this.receipts = createWaits('receipts');
   }
 
   get isReady(): boolean {
@@ -246,8 +253,9 @@ export class BrokerCluster {
     }
     const answers: Answer[] = [];
     if (request.kind === 'notices') this.notices.receive(request, node);
-    else if (request.kind === 'wills') {
-      for (const id of request.clientIds) answers.push(done(this.#slots.hasEnded(id) ? codes.success : codes.busy));
+    else if ('clientIds' in request) {
+      const { kind, clientIds } = request;
+      for (const id of clientIds) answers.push(done(this.#slots.isDone(kind, id) ? codes.success : codes.busy));
     } else answers.push({ kind: 'clients', clients: request.clients.map((client) => this.#handlers.describe(client)) });
     return Promise.resolve({ confirmed: [], answers });
   }

@@ -92,7 +92,9 @@ export class BrokerPeers {
 
 function isUnknownQuestion({ kind }: PeerRequest, fault: StreamFault): boolean {
   return (
-    (kind === 'wills' || kind === 'retained') && fault.kind === 'remote' && fault.code === streamErrorCodes.invalid
+    (kind === 'wills' || kind === 'retained' || kind === 'receipts') &&
+    fault.kind === 'remote' &&
+    fault.code === streamErrorCodes.invalid
   );
 }
 

@@ -7,12 +7,14 @@ import { type Absence, gapMsMax, mergedMs, type SlotGaps } from '../machine/slot
 import type { ResolvedBrokerLimits } from '../options.js';
 import type { BrokerPeers } from './broker-peers.js';
 import type { OtherNodes } from './other-nodes.js';
+import type { SessionKeeping } from './session-keeping.js';
 
 /** What the watch over missing nodes needs. */
 export interface MissingNodesDeps {
   readonly clock: Clock;
   readonly log: LimitedLog;
   readonly limits: ResolvedBrokerLimits;
+  readonly keeping: SessionKeeping;
   readonly concerns: Concerns;
   readonly peers: BrokerPeers;
   readonly otherNodes: OtherNodes;
@@ -52,8 +54,9 @@ export class MissingNodes {
 
   /** See `SlotHost.mayLackHolders`. A broker that is alone cannot tell what a single other one has accepted without it. */
   mayLackHolders(awayCount: number): boolean {
-    const { limits, peers } = this.#deps;
-    return awayCount >= Math.min(limits.sessionCopies, peers.others.size + 1);
+    const { keeping, peers } = this.#deps;
+    // A third copy may lag behind.
+    return awayCount >= Math.min(keeping.copies, 2, peers.others.size + 1);
   }
 
   /** Call it after each change of the other brokers. */
@@ -78,6 +81,8 @@ export class MissingNodes {
 
   /** The nodes that may have more records of a slot that this node has just taken; `undefined` if there are none. */
   findAbsence(role: PlacedRole, slot: number): Absence | undefined {
+    // A strict slot has an owner only with all its records.
+    if (this.#deps.keeping.strict) return undefined;
     const { clock, limits } = this.#deps;
     const runMs = clock.now() - this.#startedAt;
     const notBack = runMs < gapMsMax ? role.missingNodes : [];

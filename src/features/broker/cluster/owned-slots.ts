@@ -9,20 +9,22 @@ import { slotFormat } from '../machine/slot/layout.js';
 import { type JobRecord, keyMarks, mergeRecords } from '../machine/slot/records.js';
 import type { SlotGaps } from '../machine/slot/slot-gaps.js';
 import type { SlotHost } from '../machine/slot/slot-host.js';
-import { changesToWrites, findEndedClient, type SlotEffects } from '../machine/slot/slot-journal.js';
+import { changesToWrites, findEndedClient, findSender, type SlotEffects } from '../machine/slot/slot-journal.js';
 import type { PlacedRole, Placement } from '../../../state/placement/api.js';
 import type { BrokerCounters } from '../broker-counters.js';
 import type { ResolvedBrokerLimits } from '../options.js';
+import { type Effect, waitMsMax } from './effect-waits.js';
 import type { MissingNodes } from './missing-nodes.js';
 import type { NodeNotices } from './node-notices.js';
 import type { RevokedSessions } from './revoked-sessions.js';
-import { willMsMax } from './will-waits.js';
+import type { SessionKeeping } from './session-keeping.js';
 
 /** What the slots of a node need. */
 export interface OwnedSlotsDeps {
   readonly clock: Clock;
   readonly log: LimitedLog;
   readonly limits: ResolvedBrokerLimits;
+  readonly keeping: SessionKeeping;
   readonly counters: BrokerCounters;
   readonly placement: Placement;
   readonly host: SlotHost;
@@ -39,6 +41,8 @@ interface Owned {
   readonly finishedJobs: JobRecord[];
   /** By client id: how many effects of ended connections are on their way. `undefined` until the stored jobs have begun. */
   endings: Map<string, number> | undefined;
+  /** By client id: how many of its QoS 2 messages are being published. */
+  readonly receipts: Map<string, number>;
   /** The last write, until it is confirmed. */
   writing: Promise<boolean> | undefined;
   /** The last route that was written, and the last one that every broker knows. */
@@ -67,7 +71,7 @@ export class OwnedSlots {
       name: 'mqtt',
       format: slotFormat,
       slots: limits.slots,
-      copies: limits.sessionCopies,
+      ...deps.keeping,
       merge: mergeRecords,
       isShared: (key) => key.startsWith(keyMarks.message),
       handle: () => {
@@ -109,9 +113,11 @@ export class OwnedSlots {
     return { confirmed: await whenConfirmed(served), answers };
   }
 
-  /** True if this node owns the client id, its earlier connections are closed, and their wills are published. */
-  hasEnded(clientId: string): boolean {
-    return this.#find(this.role.slotOf(clientId))?.endings?.has(clientId) === false;
+  /** True if this node owns the client id, and no such effect of the client is on its way. */
+  isDone(effect: Effect, clientId: string): boolean {
+    const owned = this.#find(this.role.slotOf(clientId));
+    if (owned?.endings === undefined) return false;
+    return !(effect === 'wills' ? owned.endings : owned.receipts).has(clientId);
   }
 
   /** Does what is due, and sweeps one slot. */
@@ -163,6 +169,7 @@ export class OwnedSlots {
       slot,
       finishedJobs: [],
       endings: undefined,
+      receipts: new Map<string, number>(),
       writing: undefined,
       route: undefined,
       knownRoute: undefined,
@@ -194,7 +201,7 @@ export class OwnedSlots {
       (receipts) => {
         const copies = receipts.at(-1)?.copies ?? 1;
         if (owned.writing === writing) owned.writing = undefined;
-        if (changes.size > 0 && copies < this.#deps.limits.sessionCopies) this.#deps.counters.storedOnOneNode += 1;
+        if (changes.size > 0 && copies === 1 && this.#deps.keeping.copies > 1) this.#deps.counters.storedOnOneNode += 1;
         if (route !== earlier) void this.#announce(owned, route, earlier === undefined);
         if (earlier === undefined && owned.slot.gaps.hasReturnedMembers) {
           owned.membersKnown = this.#deps.notices.sendToAll({ kind: 'route', route });
@@ -239,12 +246,15 @@ export class OwnedSlots {
   async #run(owned: Owned, job: JobRecord): Promise<void> {
     const running = this.#deps.runJob(job);
     const clientId = findEndedClient(job.job);
-    if (clientId !== undefined && !(await this.#holdBack(owned, clientId, running, willMsMax))) {
+    const sender = findSender(job.job);
+    if (sender !== undefined) addCount(owned.receipts, sender, 1);
+    if (clientId !== undefined && !(await this.#holdBack(owned, clientId, running, waitMsMax))) {
       this.#deps.log.warn('the will of an MQTT client is late and may follow messages of its next connection', {
         clientId: clientId.slice(0, 200),
       });
     }
     await running;
+    if (sender !== undefined) addCount(owned.receipts, sender, -1);
     if (owned.finishedJobs.push(job) > 1) return;
     this.#deps.clock.afterTurn(() => {
       if (this.#find(owned.index) === owned) this.#commit(owned);
@@ -253,11 +263,9 @@ export class OwnedSlots {
 
   /** The next connection of a client waits for the work. Resolves with false if the time was over first. */
   async #holdBack({ endings }: Owned, clientId: string, work: Promise<unknown>, msMax: number): Promise<boolean> {
-    endings?.set(clientId, (endings.get(clientId) ?? 0) + 1);
+    addCount(endings, clientId, 1);
     const isInTime = await endsInTime(this.#deps.clock, msMax, work);
-    const count = (endings?.get(clientId) ?? 0) - 1;
-    if (count > 0) endings?.set(clientId, count);
-    else endings?.delete(clientId);
+    addCount(endings, clientId, -1);
     return isInTime;
   }
 }
@@ -271,6 +279,12 @@ async function whenConfirmed(served: readonly Owned[]): Promise<number[]> {
   }
   for (const { membersKnown } of served) if (membersKnown !== undefined) await membersKnown;
   return confirmed;
+}
+
+function addCount(counts: Map<string, number> | undefined, clientId: string, change: 1 | -1): void {
+  const count = (counts?.get(clientId) ?? 0) + change;
+  if (count > 0) counts?.set(clientId, count);
+  else counts?.delete(clientId);
 }
 
 /** How long a new connection waits until the old one is closed. Short, because clients often move away from a node that has just died. */

@@ -39,8 +39,8 @@ export class MqttIncoming {
   readonly #deps: IncomingDeps;
   /** QoS 2 messages between PUBLISH and PUBREL. */
   readonly #unreleased = new PacketIdSet();
-  /** Messages without the decision of the owner. */
-  #undecided = 0;
+  /** Acknowledgements leave in the order of their messages (4.6). So a repetition is not acknowledged before its original. */
+  readonly #waiting: Waiting[] = [];
 
   constructor(deps: IncomingDeps) {
     this.#deps = deps;
@@ -55,13 +55,13 @@ export class MqttIncoming {
       return 'stop';
     }
     if (qos === 2) {
-      if (this.#unreleased.has(packetId)) return this.#acknowledge(packetId, qos, 'taken');
+      if (this.#unreleased.has(packetId)) return this.#answer(packetId, qos, 'taken');
       this.#unreleased.add(packetId);
     }
     this.#deps.counters.messagesIn += 1;
     if (verdict === 'valid') return this.#deliver(packet);
     this.#deps.onRefused(topic, 'topic-invalid');
-    return this.#acknowledge(packetId, qos, 'topic-invalid');
+    return this.#answer(packetId, qos, 'topic-invalid');
   }
 
   /** The client has seen PUBREC and forgets the message. */
@@ -83,22 +83,33 @@ export class MqttIncoming {
     this.#deps.counters.messagesIn += 1;
     this.#deps.onRefused(topic, 'too-large');
     if (qos === 2) this.#unreleased.add(packetId);
-    return this.#acknowledge(packetId, qos, 'payload-invalid');
+    return this.#answer(packetId, qos, 'payload-invalid');
   }
 
   #deliver(packet: PublishPacket): FrameAnswer {
-    const { counters, version, retain, inFlightMax, deliver } = this.#deps;
+    const { counters, retain, deliver } = this.#deps;
     const { topic, qos, packetId } = packet;
     if (packet.retain && !retain) counters.retainIgnored += 1;
     const { headers, dropped } = propertiesToHeaders(packet.properties.userProperties);
     counters.headersDropped += dropped;
     const message: TransportMessage = { topic, payload: bytesToPayload(packet.payload), qos, headers };
     const outcome = deliver(packet.retain && retain ? { ...message, retain } : message);
-    if (typeof outcome === 'string') return this.#acknowledge(packetId, qos, outcome);
-    this.#undecided += 1;
-    void this.#settle(packetId, qos, outcome);
+    if (typeof outcome === 'string') return this.#answer(packetId, qos, outcome);
+    const waiting = { packetId, qos, outcome: undefined };
+    void this.#settle(waiting, outcome);
+    return this.#wait(waiting);
+  }
+
+  #answer(packetId: number, qos: 0 | 1 | 2, outcome: MessageOutcome): FrameAnswer {
+    const isNext = qos === 0 || this.#waiting.length === 0;
+    return isNext ? this.#acknowledge(packetId, qos, outcome) : this.#wait({ packetId, qos, outcome });
+  }
+
+  #wait(waiting: Waiting): FrameAnswer {
+    const { version, inFlightMax } = this.#deps;
+    this.#waiting.push(waiting);
     // An MQTT 3.1.1 client knows no Receive Maximum, so it is read more slowly instead.
-    return this.#undecided >= inFlightMax && version === 4 ? 'wait' : 'more';
+    return this.#waiting.length >= (version === 4 ? 1 : 2) * inFlightMax ? 'wait' : 'more';
   }
 
   /** Finds what a PUBLISH breaks: the protocol, or something that CONNACK announced. */
@@ -107,19 +118,23 @@ export class MqttIncoming {
     if (properties.topicAlias !== undefined) return 'topic-alias';
     if (qos === 0) return undefined;
     // Only MQTT 5 clients know the maximum. QoS 2 messages count until PUBCOMP.
-    const isBeyondMaximum = version === 5 && this.#undecided + this.#unreleased.size >= inFlightMax;
-    return isBeyondMaximum ? 'receive-maximum' : undefined;
+    if (version === 4) return undefined;
+    const open = this.#waiting.filter((waiting) => waiting.qos === 1).length + this.#unreleased.size;
+    return open >= inFlightMax ? 'receive-maximum' : undefined;
   }
 
-  async #settle(packetId: number, qos: 0 | 1 | 2, outcome: Promise<MessageOutcome>): Promise<void> {
+  async #settle(waiting: Waiting, outcome: Promise<MessageOutcome>): Promise<void> {
     let settled: MessageOutcome = 'retry';
     try {
       settled = await outcome;
     } catch {
       // An owner must not reject. The message may be lost, so the client sends it again.
     }
-    this.#undecided -= 1;
-    this.#acknowledge(packetId, qos, settled);
+    waiting.outcome = settled;
+    for (let first = this.#waiting[0]; first?.outcome !== undefined; first = this.#waiting[0]) {
+      this.#waiting.shift();
+      this.#acknowledge(first.packetId, first.qos, first.outcome);
+    }
     this.#deps.channel.proceed();
   }
 
@@ -137,6 +152,13 @@ export class MqttIncoming {
     channel.send(writeAcknowledgement(qos === 1 ? 'puback' : 'pubrec', packetId, code));
     return 'more';
   }
+}
+
+interface Waiting {
+  readonly packetId: number;
+  readonly qos: 0 | 1 | 2;
+  /** `undefined` until the owner has decided. */
+  outcome: MessageOutcome | undefined;
 }
 
 /** The reason codes of PUBACK and PUBREC (MQTT 5, 3.4.2.1). */

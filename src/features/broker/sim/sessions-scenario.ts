@@ -5,10 +5,10 @@ import { type SimOutcome, type SimScenario, toOutcome } from '../../../testing/s
 import { mergedMs } from '../machine/slot/slot-gaps.js';
 import { OrderClients } from './order-clients.js';
 import { findDeliveryFaults, type SentMessage } from './sessions-checker.js';
-import { SimBrokers } from './sim-brokers.js';
+import { SimBrokers, withCopies } from './sim-brokers.js';
 import { type SimClientOptions, SimMqttClient } from './sim-mqtt-client.js';
 
-/** MQTT clients that roam between three brokers while these fail. */
+/** MQTT clients that roam between three brokers while these fail. One run in four has the switch `copies`, and then no failure is an excuse. */
 export const sessionsScenario: SimScenario = {
   name: 'sessions',
   summary:
@@ -37,6 +37,7 @@ interface Published extends Omit<SentMessage, 'isPromised'> {
 
 class SessionsRun {
   readonly #failure: (typeof failures)[number];
+  readonly #hasCopies: boolean;
   readonly #brokers: SimBrokers;
   readonly #cluster: SimCluster;
   readonly #random: Random;
@@ -60,7 +61,9 @@ class SessionsRun {
   constructor(seed: number) {
     this.#failure = failures[seed % failures.length] ?? 'kill';
     const hasData = this.#failure === 'power' || this.#failure === 'staggered' || seed % 5 === 0;
-    this.#brokers = new SimBrokers(seed, names, { slots: 4 }, hasData ? { data: '/data' } : {});
+    this.#hasCopies = seed % 4 === 2;
+    const plain = hasData ? { data: '/data' } : {};
+    this.#brokers = new SimBrokers(seed, names, { slots: 4 }, this.#hasCopies ? withCopies(names) : plain);
     this.#cluster = this.#brokers.cluster;
     this.#random = this.#cluster.simulator.random.fork('sessions');
     this.#order = new OrderClients(this.#cluster, seed);
@@ -102,6 +105,7 @@ class SessionsRun {
     const faults = [...this.#findFaults(late), ...(await this.#order.findFaults())];
     const counts = {
       [this.#failure]: 1,
+      'with copies': Number(this.#hasCopies),
       published: this.#published.length,
       received: this.#roamers.reduce((sum, { messages }) => sum + messages.length, 0),
       wills: this.#willReader.messages.length,
@@ -120,6 +124,7 @@ class SessionsRun {
         break;
       case 'two-kills':
         this.#kill(victim);
+        if (this.#hasCopies) cluster.disk(victim).erase();
         if (this.#random.below(2) === 0) await this.#brokers.calm();
         await this.#brokers.startAll();
         this.#kill(await this.#beginLoad());
@@ -153,7 +158,7 @@ class SessionsRun {
     for (const name of names) this.#kill(name);
     const first = this.#random.below(names.length);
     for (const name of [...names.slice(first), ...names.slice(0, first)]) {
-      await this.#brokers.start([name]);
+      await (this.#hasCopies ? this.#brokers.open([name]) : this.#brokers.start([name]));
       const pauseMs = 100 + this.#random.below(15_000);
       this.#planLoad(15, pauseMs);
       await cluster.pass(pauseMs);
@@ -241,7 +246,7 @@ class SessionsRun {
   }
 
   #findFaults(late: SimMqttClient): string[] {
-    const isWhole = this.#failure !== 'partition';
+    const isWhole = this.#hasCopies || this.#failure !== 'partition';
     const sent = (prefix: string): SentMessage[] =>
       this.#published
         .filter(({ topic }) => topic.startsWith(prefix))
@@ -253,7 +258,7 @@ class SessionsRun {
           isPromised: one.by.acknowledged.has(one.payload) && (isWhole || (one.qos === 1 && !this.#uncertain.has(one))),
         }));
     // A message that was on its way when all nodes died may be kept for a session that has it already.
-    const promise = { isOnce: isWhole && this.#failure !== 'staggered', isOrdered: isWhole };
+    const promise = { isOnce: this.#hasCopies || (isWhole && this.#failure !== 'staggered'), isOrdered: isWhole };
     const faults = [
       ...this.#findUnfinished().map(({ clientId, state }) => `${clientId} is ${state} and cannot finish`),
       ...this.#readers.flatMap(({ clientId, payloads }) =>

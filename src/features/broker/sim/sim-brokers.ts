@@ -7,10 +7,17 @@ import { MqttServer } from '../gateway/mqtt-server.js';
 import { serveBroker } from '../broker-service.js';
 import { otherNodesOf } from '../cluster/other-nodes.js';
 import { concernsOf } from '../../../host/concerns.js';
+import { copiesOf } from '../../../host/copies.js';
 import type { NodeOptions } from '../../../node/options/node-options.js';
 import type { Placement, RoleInfo } from '../../../state/placement/api.js';
+import { keeperOf } from '../../../state/takers/api/keeper-of.js';
 import { SimCluster } from '../../../testing/sim-cluster.js';
 import { read } from '../../../config/read.js';
+
+/** The options of nodes with the switch `copies`, all of which are voters. */
+export function withCopies(names: readonly string[]): NodeOptions {
+  return { copies: 3, data: '/data', registry: { voters: names.map((name) => `${name}:7700`) } };
+}
 
 /** Whole nodes on simulated machines, each with an MQTT broker on port 1883. */
 export class SimBrokers {
@@ -62,8 +69,13 @@ export class SimBrokers {
 
   /** Starts some nodes, and waits for calm. With a suffix they get other names than their machines. */
   async start(names: readonly string[], suffix = '', options: NodeOptions = {}): Promise<void> {
-    await this.cluster.settle(Promise.all(names.map((name) => this.#start(name, { ...options, name: name + suffix }))));
+    await this.open(names, suffix, options);
     await this.calm();
+  }
+
+  /** Like `start`, but it only waits until the ports are open. */
+  async open(names: readonly string[], suffix = '', options: NodeOptions = {}): Promise<void> {
+    await this.cluster.settle(Promise.all(names.map((name) => this.#start(name, { ...options, name: name + suffix }))));
   }
 
   /** Lets time pass until `isCalm`. */
@@ -96,6 +108,8 @@ export class SimBrokers {
       counters,
       concerns: concernsOf(node),
       otherNodes: otherNodesOf(node),
+      copies: copiesOf(node),
+      keeper: keeperOf(node),
       gate,
       isAlone,
     });

@@ -14,6 +14,7 @@ import { productsOf } from './node-products.js';
 import { checkRunning } from '../../../host/running-node.js';
 import { hostOf } from '../../../host/host-of.js';
 import { type NodeParts, partsOf } from '../../../state/placement/feature.js';
+import { keeperOf } from '../../../state/takers/api/keeper-of.js';
 import type { Given } from '../../../config/field.js';
 import { code, fields, having } from '../../../config/kinds.js';
 import { read } from '../../../config/read.js';
@@ -152,6 +153,7 @@ export async function openGateway(node: HostNode, options: NodeGatewayOptions): 
   const gateway = new Gateway(
     {
       bus,
+      keeper: keeperOf(node),
       component,
       protocol,
       sessions,

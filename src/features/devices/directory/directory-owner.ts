@@ -19,6 +19,8 @@ export interface OwnerDeps {
   readonly wire: DirectoryWire;
   readonly holders: Holders;
   readonly slots: number;
+  /** A merge would drop one of two changes of an entry, and both halves would send a kept command. */
+  readonly isStrict: boolean;
 }
 
 type Handlers = {
@@ -60,6 +62,7 @@ export class DirectoryOwner implements Owners {
     const role = placement.join({
       name: roleName,
       slots,
+      strict: deps.isStrict,
       delaysStartup: false,
       handle: (call) => this.#handle(call),
       merge: (name, sides) =>

@@ -5,6 +5,7 @@ import { LimitedLog } from '../../../core/limited-log.js';
 import type { Logger } from '../../../core/logger.js';
 import type { Random } from '../../../core/random.js';
 import type { BusApi } from '../../../cluster/bus/api.js';
+import type { Keeper } from '../../../state/takers/api.js';
 import type {
   DeviceClient,
   DeviceProtocol,
@@ -36,6 +37,8 @@ import { Revocations } from '../../../cluster/access/revocations.js';
 /** What a gateway needs. */
 export interface GatewayDeps {
   readonly bus: BusApi;
+  /** A node has one under the switch `copies`. An acknowledgement then means that all takers have the message. */
+  readonly keeper?: Keeper | undefined;
   readonly component: NetworkComponent;
   readonly protocol: DeviceProtocol;
   /** Gateways of one node can share this table: then a device has one session, whatever transport it uses. */
@@ -92,7 +95,13 @@ export class DeviceGateway implements Startable {
       },
     );
     const publisher = new DevicePublisher(
-      { bus, clock, counters, refuse: ({ client }, ...refused) => this.#refuse(client, ...refused) },
+      {
+        bus,
+        keeper: deps.keeper,
+        clock,
+        counters,
+        refuse: ({ client }, ...refused) => this.#refuse(client, ...refused),
+      },
       { level: options.acknowledge, timeoutMs: options.acknowledgeTimeoutMs },
     );
     this.#devices = new OnlineDevices({
@@ -207,11 +216,13 @@ export class DeviceGateway implements Startable {
         `${topic} ${why}`.trim(),
       );
     }
-    if (this.#warned.has(client) && client.isPooled !== true) return outcome;
+    // Some transports acknowledge `overloaded`, or tell the device to give up.
+    const answer = outcome === 'overloaded' && this.#deps.keeper !== undefined ? 'retry' : outcome;
+    if (this.#warned.has(client) && client.isPooled !== true) return answer;
     // One line for each connection is enough: a device that is wrong once is wrong with every message.
     this.#warned.add(client);
     this.#log.warn('a message of a device was refused', { clientId, remote, topic, reason: why });
-    return outcome;
+    return answer;
   }
 
   async #onCommand(session: DeviceSession, command: PortCommand): Promise<unknown> {

@@ -64,13 +64,13 @@ export class DeviceInbox {
   /** The login had a secret, so the directory must confirm each child. */
   #isProven = false;
   /** The end of the last message that later ones must wait for. */
-  #tail: Promise<MessageOutcome> | undefined;
+  #tail: Promise<unknown> | undefined;
   #waiting = 0;
   #waitingBytes = 0;
   /** Bytes that were queued since the last pause. */
   #bytesSincePause = 0;
-  /** How often the directory was asked. */
-  #admissions = 0;
+  /** How often a message had to wait before all of it was published. The wait for a confirmation does not count, because it holds back no later message. */
+  #delays = 0;
   #isClosed = false;
 
   constructor(deps: InboxDeps, client: DeviceClient) {
@@ -150,7 +150,7 @@ export class DeviceInbox {
       : this.#enqueue(this.#tail, message);
   }
 
-  #enqueue(tail: Promise<MessageOutcome>, message: TransportMessage): Outcome {
+  #enqueue(tail: Promise<unknown>, message: TransportMessage): Outcome {
     if (this.#waiting >= waitingMax && this.#waitingBytes >= waitingBytesMax) {
       return this.#refuse(message, 'overloaded', 'too many of its messages wait');
     }
@@ -159,22 +159,26 @@ export class DeviceInbox {
     this.#bytesSincePause += kept.payload.length;
     const pauses = this.#bytesSincePause > bytesPerCallbackMax;
     if (pauses) this.#bytesSincePause = 0;
-    const turn: Promise<unknown> = pauses ? tail.then(this.#deps.pause) : tail;
-    return this.#hold(
-      turn.then(() => this.#read(kept)),
-      kept.topic.length + kept.payload.length + waitingCostBytes,
-    );
+    const turn = pauses ? tail.then(this.#deps.pause) : tail;
+    const read = turn.then(async () => {
+      const delays = this.#delays;
+      const outcome = this.#read(kept);
+      // In an object, so that the next message does not wait for the confirmation of this one.
+      return { outcome: delays === this.#delays ? outcome : await outcome };
+    });
+    return this.#hold(read, kept.topic.length + kept.payload.length + waitingCostBytes).then(({ outcome }) => outcome);
   }
 
-  #hold(work: Promise<MessageOutcome>, bytes = 0): Promise<MessageOutcome> {
+  #hold<T>(work: Promise<T>, bytes = 0): Promise<T> {
     this.#waiting += 1;
     this.#waitingBytes += bytes;
-    this.#tail = work.finally(() => {
+    const tail = work.finally(() => {
       this.#waiting -= 1;
       this.#waitingBytes -= bytes;
       if (this.#waiting === 0) this.#tail = undefined;
     });
-    return this.#tail;
+    this.#tail = tail;
+    return tail;
   }
 
   #read(message: TransportMessage): Outcome {
@@ -197,11 +201,11 @@ export class DeviceInbox {
       return isOtherTopic ? decoded.fault : this.#refuse(message, decoded.fault, decoded.why);
     }
     const isPlain = 'kind' in decoded && decoded.kind !== 'login' && decoded.kind !== 'more';
-    const admissions = this.#admissions;
+    const delays = this.#delays;
     const outcome = isPlain
       ? this.#onItem(decoded, message)
       : this.#onItems('kind' in decoded ? [decoded] : decoded, message, 0, 'taken');
-    if (isPlain && admissions === this.#admissions) return outcome;
+    if (delays === this.#delays) return outcome;
     return typeof outcome === 'string' || this.#tail !== undefined || message.response !== undefined
       ? outcome
       : this.#hold(outcome);
@@ -216,18 +220,23 @@ export class DeviceInbox {
     if (isAnonymous || sessions.of(client).length !== 1) host.log(device, 'unreadable', why);
   }
 
-  /** One refused item does not cost the others. The frame has the outcome of the first refusal. */
+  /** One refused item does not cost the others. The frame has the outcome of the first refusal, unless an item must be sent again. */
   #onItems(items: readonly DecodedItem[], message: TransportMessage, from: number, before: MessageOutcome): Outcome {
-    let result = before;
+    let result: Outcome = before;
+    const goOn = (earlier: Outcome, index: number): Outcome => {
+      this.#delays += 1;
+      return Promise.resolve(earlier).then((last) => this.#onItems(items, message, index, last));
+    };
     for (let index = from; index < items.length; index += 1) {
       const item = items[index];
-      if (item === undefined || isSkippedAfter(result, item)) continue;
+      if (item === undefined || (typeof result === 'string' && isSkippedAfter(result, item))) continue;
+      // An answer to the device often is its acknowledgement.
+      if (typeof result !== 'string' && (item.kind === 'send' || item.kind === 'more')) return goOn(result, index);
+      const delays = this.#delays;
       const outcome = this.#onItem(item, message);
-      if (typeof outcome === 'string') result = combine(result, outcome);
-      else {
-        const earlier = result;
-        return outcome.then((last) => this.#onItems(items, message, index + 1, combine(earlier, last)));
-      }
+      result = combineLater(result, outcome);
+      const isPublished = (item.kind === 'report' || item.kind === 'event') && delays === this.#delays;
+      if (typeof outcome !== 'string' && !isPublished) return goOn(result, index + 1);
     }
     return result;
   }
@@ -307,7 +316,7 @@ export class DeviceInbox {
     if (typeof verdict === 'string') {
       return this.#refuse(message, 'not-authorized', `the device directory refuses ${name}`);
     }
-    this.#admissions += 1;
+    this.#delays += 1;
     // Bytes in the item may be a part of the payload, which is valid only during this call.
     const kept = findDataFault(item) === undefined ? structuredClone(item) : item;
     return verdict.then((answer) => this.#onVerdict(answer, kept, message));
@@ -409,7 +418,13 @@ function isSkippedAfter(outcome: MessageOutcome, { kind }: DecodedItem): boolean
 }
 
 function combine(before: MessageOutcome, next: MessageOutcome): MessageOutcome {
+  if (next === 'retry') return next;
   return before !== 'taken' || next === 'no-subscribers' ? before : next;
+}
+
+function combineLater(before: Outcome, next: Outcome): Outcome {
+  if (typeof before === 'string' && typeof next === 'string') return combine(before, next);
+  return Promise.all([before, next]).then((both) => combine(...both));
 }
 
 function isSameDevice(one: DeviceRef, other: DeviceRef): boolean {

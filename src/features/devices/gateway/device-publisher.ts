@@ -1,17 +1,19 @@
 import type { Clock } from '../../../core/clock.js';
 import { eventTopic, reportTopic } from '../api/device-topic.js';
 import { ClusterError } from '../../../core/errors.js';
-import type { BusApi, ConfirmLevel } from '../../../cluster/bus/api.js';
+import type { BusApi, ConfirmLevel, Receipt } from '../../../cluster/bus/api.js';
+import type { Keeper, KeepOptions, KeepOutcome } from '../../../state/takers/api.js';
 import type { DeviceMessage, DeviceSession, MessageOutcome, TransportMessage } from '../api/device.js';
 import type { Product } from '../api/product.js';
 import type { GatewayCounters } from './gateway-counters.js';
 import { type OnlineDevice, orderKeyOf } from './online-devices.js';
 import { withoutSystemHeaders } from '../../../cluster/access/system-names.js';
-import { dataDepthMax, isData } from '../../../core/data.js';
+import { dataDepthMax, isData, findDataFault, isBytes } from '../../../core/data.js';
 
 /** What publishing needs. */
 export interface PublisherDeps {
   readonly bus: BusApi;
+  readonly keeper: Keeper | undefined;
   readonly clock: Clock;
   readonly counters: GatewayCounters;
   /** Counts and reports a message that the bus did not accept; returns `outcome`. */
@@ -31,10 +33,13 @@ export type PublishedMessage = DeviceMessage & { readonly kind: 'report' | 'even
 export class DevicePublisher {
   readonly #deps: PublisherDeps;
   readonly #acknowledge: AcknowledgeOptions;
+  readonly #keepOptions: KeepOptions;
 
   constructor(deps: PublisherDeps, acknowledge: AcknowledgeOptions) {
     this.#deps = deps;
     this.#acknowledge = acknowledge;
+    const { level, timeoutMs } = acknowledge;
+    this.#keepOptions = level === 'accepted' ? {} : { level, timeoutMs: Math.max(timeoutMs, takeoverMs) };
   }
 
   /** `known` has the texts that are the same for all messages of the device. */
@@ -44,7 +49,7 @@ export class DevicePublisher {
     decoded: PublishedMessage,
     message: TransportMessage,
   ): MessageOutcome | Promise<MessageOutcome> {
-    const { bus, clock, counters } = this.#deps;
+    const { keeper, clock } = this.#deps;
     const { product, id } = session.device;
     const timeMs = decoded.timeMs ?? clock.wallMs();
     const topic =
@@ -58,14 +63,18 @@ export class DevicePublisher {
     this.#keep(known, decoded, timeMs);
     const headers = withoutSystemHeaders(message.headers, 'device');
     const options = { key: known?.orderKey ?? orderKeyOf(session.device), headers };
+    if (message.qos > 0 && keeper?.isNeeded(topic) === true) {
+      return this.#onKept(
+        session,
+        topic,
+        keeper.keep(topic, withOwnBytes(value), { ...options, ...this.#keepOptions }),
+      );
+    }
     try {
       if (message.qos > 0 && this.#acknowledge.level !== 'accepted') {
         return this.#confirm(topic, value, options).catch((error: unknown) => this.#onFault(session, topic, error));
       }
-      const receipt = bus.publish(topic, value, options);
-      counters.published += 1;
-      if (receipt.local + receipt.nodes + receipt.groups > 0) return 'taken';
-      return receipt.dropped > 0 ? 'overloaded' : 'no-subscribers';
+      return this.#onAccepted(this.#deps.bus.publish(topic, value, options));
     } catch (error) {
       return this.#onFault(session, topic, error);
     }
@@ -78,6 +87,26 @@ export class DevicePublisher {
     known?.attached.report(decoded.properties, keptMs);
   }
 
+  #onAccepted({ local, nodes, groups, dropped }: Receipt): MessageOutcome {
+    this.#deps.counters.published += 1;
+    if (local + nodes + groups > 0) return 'taken';
+    return dropped > 0 ? 'overloaded' : 'no-subscribers';
+  }
+
+  async #onKept(session: DeviceSession, topic: string, keeping: Promise<KeepOutcome>): Promise<MessageOutcome> {
+    const { counters, refuse } = this.#deps;
+    const outcome = await keeping;
+    if (outcome.kind !== 'kept') {
+      const { code, message } = outcome.error;
+      // The failure of a program's handler may pass, and `handled` asks for its success.
+      const mayPass = outcome.kind === 'retry' || (code === 'handler-failed' && this.#acknowledge.level === 'handled');
+      return refuse(session, topic, mayPass ? 'retry' : 'payload-invalid', message);
+    }
+    counters.published += 1;
+    if (outcome.missing > 0) return 'retry';
+    return outcome.reached > 0 ? 'taken' : 'no-subscribers';
+  }
+
   async #confirm(
     topic: string,
     value: unknown,
@@ -88,7 +117,8 @@ export class DevicePublisher {
     const confirmed = level === 'accepted' ? 'written' : level;
     const report = await bus.publishConfirmed(topic, value, { ...options, level: confirmed, timeoutMs });
     counters.published += 1;
-    if (report.missing.length > 0 || report.dropped > 0) return 'retry';
+    if (report.dropped > 0 || report.missing.some(({ isFinal }) => isFinal !== true)) return 'retry';
+    if (report.missing.length > 0) throw new ClusterError('invalid-value', 'a subscriber can never take this message');
     return report.local + report.nodes + report.groups > 0 ? 'taken' : 'no-subscribers';
   }
 
@@ -116,6 +146,19 @@ function hasProtoKey(value: unknown, depth: number): boolean {
   if (typeof value !== 'object' || value === null || depth >= dataDepthMax || isData(value, depth)) return false;
   return Object.hasOwn(value, '__proto__') || Object.values(value).some((inner) => hasProtoKey(inner, depth + 1));
 }
+
+/** Bytes in a value may be a part of the payload, which is valid only during the call. */
+function withOwnBytes(value: unknown): unknown {
+  return hasBytes(value, dataDepthMax) && findDataFault(value) === undefined ? structuredClone(value) : value;
+}
+
+function hasBytes(value: unknown, depth: number): boolean {
+  if (typeof value !== 'object' || value === null || depth === 0) return false;
+  return isBytes(value) || Object.values(value).some((part) => hasBytes(part, depth - 1));
+}
+
+/** A taker whose node has died has a new one within this time. */
+const takeoverMs = 20_000;
 
 /** A message that the bus can never accept must not be sent again. */
 function outcomeOf(code: string): MessageOutcome {

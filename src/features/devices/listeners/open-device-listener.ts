@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { ComponentContext, type ComponentSettings } from '../network/clients/component-context.js';
 import type { Decoded, DecodedItem, DeviceProtocol } from '../api/device.js';
+import { copiesOf } from '../../../host/copies.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { createGateway, type NodeGateway } from '../api/gateway.js';
 import { createComponent } from './create-component.js';
@@ -86,6 +87,7 @@ function toSettings(node: HostNode, { options, protocol, transport }: ListenerPl
     ...(transport.kind === 'mqtt-client' ? { messageBytesMax: 4_194_304, onlineForMs: Infinity } : {}),
     ...options,
     paused,
+    withholdsAcks: copiesOf(node) !== undefined,
     hasTopics: protocol.filters !== undefined,
     authenticate: authenticate === 'directory' ? (attempt) => devicesOf(node).authenticate(attempt) : authenticate,
   };

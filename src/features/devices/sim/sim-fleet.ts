@@ -16,6 +16,7 @@ import type {
   NetworkComponent,
   TransportMessage,
 } from '../api/device.js';
+import { keeperOf } from '../../../state/takers/api/keeper-of.js';
 import type { SimCluster } from '../../../testing/sim-cluster.js';
 
 /** Gateways on simulated nodes, and devices that connect to them without a network. */
@@ -48,6 +49,7 @@ export class SimFleet {
     };
     const gateway = new DeviceGateway({
       bus: node.bus,
+      keeper: keeperOf(node),
       clock,
       random,
       logger,

@@ -104,6 +104,7 @@ export const requestLayout: Layout<PeerRequest> = kinds<PeerRequest>({
   describe: { clients },
   wills: { clientIds: list(text) },
   retained: { slots: list(whole) },
+  receipts: { clientIds: list(text) },
 });
 
 /** A reply on a link. */

@@ -179,6 +179,11 @@ export function findEndedClient(job: Job): string | undefined {
   return job.kind === 'publish' && job.willId !== undefined ? bytesToMessage(job.message, 0)?.publisher : undefined;
 }
 
+/** The client id, if the job is a QoS 2 message of a client. */
+export function findSender(job: Job): string | undefined {
+  return job.kind === 'publish' && job.willId === undefined ? bytesToMessage(job.message, 0)?.publisher : undefined;
+}
+
 /** How long a repeated command is recognised. */
 const progressMs = 3_600_000;
 const jobsMax = 65_536;

@@ -14,6 +14,8 @@ export interface ComponentSettings extends Resolved<typeof listenerLimits> {
   readonly paused: boolean;
   /** The protocol needs topics. */
   readonly hasTopics: boolean;
+  /** An acknowledgement must mean that the message is kept, also one that carries an error. @defaultValue false */
+  readonly withholdsAcks?: boolean;
   readonly authenticate: Authenticate | undefined;
 }
 

@@ -3,7 +3,7 @@ import { after, type CancelTimer } from '../../../../core/clock.js';
 import { errorText } from '../../../../core/errors.js';
 import type { DatagramSocket } from '../../../../io/transport/datagrams.js';
 import type { ComponentContext } from '../clients/component-context.js';
-import type { CoapAnswer } from './coap-options.js';
+import { type CoapAnswer, findBlock } from './coap-options.js';
 import { RecentMap } from './recent-map.js';
 
 /** Answers a request. It MUST NOT reject. */
@@ -78,13 +78,20 @@ export class CoapEndpoint {
       return;
     }
     const finish = (answer: CoapAnswer): void => {
+      if (this.#withholds(request, answer)) return this.#answers.delete(key);
       this.#answers.set(key, answer);
-      this.#respond(from, request, answer);
+      return this.#respond(from, request, answer);
     };
     const answer = this.#serve(from, request);
     if (!(answer instanceof Promise)) return finish(answer);
     this.#answers.set(key, 'open');
     void answer.then(finish);
+  }
+
+  /** Without an ACK the device repeats its message by itself. The last block of a transfer cannot be repeated alone. */
+  #withholds(request: ParsedPacket, { code }: CoapAnswer): boolean {
+    const isReport = request.confirmable && request.code !== '0.01' && findBlock(request, 'Block1') === undefined;
+    return code === '5.03' && isReport && this.#context.settings.withholdsAcks === true;
   }
 
   #respond(to: string, { confirmable, messageId, token }: ParsedPacket, answer: CoapAnswer): void {

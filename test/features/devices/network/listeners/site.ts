@@ -10,6 +10,7 @@ import type { Connection } from '../../../../../src/io/transport/connections.js'
 import type { ProtocolDefinition } from '../../../../../src/features/devices/api/device-definition.js';
 import type { DeviceProtocol } from '../../../../../src/features/devices/api/device.js';
 import type { DeviceCommandOptions } from '../../../../../src/features/devices/api.js';
+import type { NodeOptions } from '../../../../../src/node/options/node-options.js';
 import { Plant } from '../../../../state/resources/plant.js';
 
 /** Simulated nodes, and a machine `field` with devices. Node `a` watches and commands them. */
@@ -17,10 +18,14 @@ export class Site extends Plant {
   /** Each report as `device properties`. */
   readonly reports: string[] = [];
 
-  static async open(...others: readonly string[]): Promise<Site> {
+  static open(...others: readonly string[]): Promise<Site> {
+    return Site.openWith({}, ...others);
+  }
+
+  static async openWith(options: NodeOptions, ...others: readonly string[]): Promise<Site> {
     await loadModules();
     const site = new Site(1, ['a', ...others]);
-    for (const name of ['a', ...others]) await site.add(name, { logger: false });
+    for (const name of ['a', ...others]) await site.add(name, { logger: false, ...options });
     site.node('a').bus.subscribe('/device/*/*/message/property/report', ({ value }) => {
       site.reports.push(`${String(readField(value, 'device'))} ${JSON.stringify(readField(value, 'properties'))}`);
     });

@@ -4,44 +4,51 @@ import { codes } from '../../../io/mqtt/machine/reason-codes.js';
 import type { BrokerPeers } from './broker-peers.js';
 import { answerToCode } from './slot-outbox.js';
 
+/**
+ * What the slot of a client id does after its answer. `wills`: it closes the earlier connection and publishes its will, which a new connection waits for
+ * (MQTT 5, 3.1.4). `receipts`: it publishes the client's QoS 2 messages, which a PUBREC may wait for.
+ */
+export type Effect = 'wills' | 'receipts';
+
 /** What the waits need. */
-export interface WillWaitsDeps {
+export interface EffectWaitsDeps {
+  readonly effect: Effect;
   readonly clock: Clock;
   readonly peers: BrokerPeers;
   readonly findOwner: (clientId: string) => string | undefined;
-  /** True if this node owns the client id, and its earlier connections have ended with all their effects. */
-  readonly hasEndedHere: (clientId: string) => boolean;
+  /** True if this node owns the client id, and the effect is done. */
+  readonly isDoneHere: (clientId: string) => boolean;
 }
 
 interface Wait {
   readonly clientId: string;
   readonly deadlineAt: number;
   pauses: number;
-  onEnd: (() => void) | undefined;
+  onEnd: ((isDone: boolean) => void) | undefined;
 }
 
 /**
- * Lets a new connection wait until the earlier one of its client id is closed and its will is published (MQTT 5, 3.1.4). It asks the owner of the slot again and again.
- * The owner cannot hold back its answer to `open` instead: the commands of the will may stand in line behind that request.
+ * Waits for an effect of a slot. It asks the owner of the slot again and again.
+ * The owner cannot hold back its answer instead: the commands of the effect may stand in line behind that request.
  */
-export class WillWaits {
-  readonly #deps: WillWaitsDeps;
+export class EffectWaits {
+  readonly #deps: EffectWaitsDeps;
   readonly #due: Wait[] = [];
 
-  constructor(deps: WillWaitsDeps) {
+  constructor(deps: EffectWaitsDeps) {
     this.#deps = deps;
   }
 
-  /** Calls `onEnd` once: when the will is published, after `willMsMax`, or when the returned function is called. Returns `undefined` if it has called it already. */
-  wait(clientId: string, onEnd: () => void): (() => void) | undefined {
-    const { clock, hasEndedHere } = this.#deps;
-    if (hasEndedHere(clientId)) {
-      onEnd();
+  /** Calls `onEnd` once: when the effect is done, after `waitMsMax`, or when the returned function is called. Returns `undefined` if it has called it already. */
+  wait(clientId: string, onEnd: (isDone: boolean) => void): (() => void) | undefined {
+    const { clock, isDoneHere } = this.#deps;
+    if (isDoneHere(clientId)) {
+      onEnd(true);
       return undefined;
     }
-    const wait = { clientId, deadlineAt: clock.now() + willMsMax, pauses: 0, onEnd };
+    const wait = { clientId, deadlineAt: clock.now() + waitMsMax, pauses: 0, onEnd };
     this.#plan(wait);
-    return () => end(wait);
+    return () => end(wait, false);
   }
 
   #plan(wait: Wait): void {
@@ -60,32 +67,32 @@ export class WillWaits {
 
   async #ask(owner: string, waits: readonly Wait[]): Promise<void> {
     const reply = await this.#deps.peers.ask(owner, {
-      kind: 'wills',
+      kind: this.#deps.effect,
       clientIds: waits.map(({ clientId }) => clientId),
     });
     for (const [at, wait] of waits.entries()) {
       const answer = reply?.answers[at];
       if (reply === undefined || (answer !== undefined && answerToCode(answer) === codes.busy)) this.#pause(wait);
-      else end(wait);
+      else end(wait, true);
     }
   }
 
   #pause(wait: Wait): void {
     const { clock } = this.#deps;
-    if (clock.now() >= wait.deadlineAt) end(wait);
+    if (clock.now() >= wait.deadlineAt) end(wait, false);
     if (wait.onEnd === undefined) return;
     clock.setTimer(after(clock.now(), retryDelayMs(backoff, wait.pauses)), () => this.#plan(wait));
     wait.pauses += 1;
   }
 }
 
-function end(wait: Wait): void {
+function end(wait: Wait, isDone: boolean): void {
   const { onEnd } = wait;
   wait.onEnd = undefined;
-  onEnd?.();
+  onEnd?.(isDone);
 }
 
-/** The longest time that a will holds back the next connection. It is longer than the others need to replace a silent node. */
-export const willMsMax = 30_000;
+/** The longest wait. It is longer than the others need to replace a silent node. */
+export const waitMsMax = 30_000;
 
 const backoff = { backoffMs: 1, backoffMaxMs: 100 };

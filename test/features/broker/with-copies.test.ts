@@ -1,0 +1,73 @@
+import assert from 'node:assert/strict';
+import { SimBrokers, withCopies } from '../../../src/features/broker/sim/sim-brokers.js';
+import { SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
+import { concernsOf } from '../../../src/host/concerns.js';
+import { connect, cutOff, heal, nodes, numbers, otherNode, publish, startBrokers } from './cluster-fixture.js';
+
+const options = withCopies(nodes);
+
+/** A client of each id whose session waits for the topic `t`. */
+async function leaveSessions(brokers: SimBrokers): Promise<SimMqttClient[]> {
+  const clients: SimMqttClient[] = [];
+  for (const clientId of numbers(6)) clients.push(await connect(brokers, 'a', { clientId, filters: ['t'] }));
+  for (const client of clients) client.drop();
+  return clients;
+}
+
+async function assertKept(brokers: SimBrokers, clients: SimMqttClient[], expected: readonly string[]): Promise<void> {
+  for (const client of clients) {
+    const { payloads, newSessionCount } = await connect(brokers, 'b', client);
+    assert.deepEqual([payloads, newSessionCount], [expected, 1]);
+  }
+}
+
+describe('MQTT brokers with the switch copies', function copies() {
+  this.timeout(120_000);
+
+  it('acknowledge nothing and refuse nobody on the smaller side of a partition', async () => {
+    const brokers = await startBrokers({}, options);
+    const clients = await leaveSessions(brokers);
+    const publisher = await connect(brokers, 'a', { clientId: 'p', clean: true });
+    await cutOff(brokers, 'a');
+    publisher.publish('t', 'alone', 1);
+    const late = new SimMqttClient(brokers.cluster, { clientId: '0' });
+    late.connect('a');
+    await publish(brokers, 'b', 't', ['majority']);
+    await brokers.cluster.pass(11_000);
+    const { refused } = brokers.broker('a').counters;
+    assert.deepEqual([publisher.acknowledged.size, late.state, refused], [0, 'away', 0]);
+    await heal(brokers);
+    for (const client of clients) assert.equal((await connect(brokers, 'a', client)).payloads[0], 'majority');
+  });
+
+  for (const how of ['wiped', 'restored'] as const) {
+    it(`lose nothing if a node is ${how}`, async () => {
+      const brokers = await startBrokers({}, options);
+      const { cluster } = brokers;
+      const clients = await leaveSessions(brokers);
+      const { owner } = brokers.placeOf('0');
+      const backup = cluster.disk(owner).backUp();
+      await publish(brokers, otherNode(owner), 't', ['kept']);
+      cluster.kill(owner, 'reset');
+      if (how === 'wiped') cluster.disk(owner).erase();
+      else cluster.disk(owner).restore(backup);
+      await brokers.startAll();
+      await assertKept(brokers, clients, ['kept']);
+    });
+  }
+
+  it('start one by one, and say why the first one admits nobody', async () => {
+    const brokers = new SimBrokers(1, nodes, {}, options);
+    await brokers.open(['a']);
+    const subjects = (): string[] =>
+      concernsOf(brokers.cluster.node('a'))
+        .list()
+        .map(({ subject }) => subject);
+    assert.ok(subjects().includes('MQTT broker'));
+    await brokers.open(['b']);
+    await brokers.start(['c']);
+    await brokers.cluster.pass(1000);
+    await connect(brokers, 'a', { clientId: 'me' });
+    assert.ok(!subjects().includes('MQTT broker'));
+  });
+});

@@ -1,0 +1,75 @@
+import assert from 'node:assert/strict';
+import { ClusterError } from '../../../../src/core/errors.js';
+import { silentLogger } from '../../../../src/core/logger.js';
+import type { DecodedItem } from '../../../../src/features/devices/api/device.js';
+import { DeviceGateway } from '../../../../src/features/devices/gateway/device-gateway.js';
+import { JsonProtocol } from '../../../../src/features/devices/gateway/json-protocol.js';
+import { SessionTable } from '../../../../src/features/devices/session/session-table.js';
+import type { KeepOutcome } from '../../../../src/state/takers/api.js';
+import { Simulator } from '../../../../src/testing/simulator.js';
+import { type FakeClient, FakeComponent } from '../fake-client.js';
+import { PlainCluster } from '../plain-bus.js';
+import { createPlainHost } from '../plain-host.js';
+
+const kept: KeepOutcome = { kind: 'kept', reached: 1, missing: 0 };
+const retry: KeepOutcome = { kind: 'retry', error: new ClusterError('unavailable', 'the stream is away') };
+const refused: KeepOutcome = { kind: 'refused', error: new ClusterError('too-large', 'the record is too large') };
+const report: DecodedItem = { kind: 'report', device: { product: 'p', id: 'd' }, properties: {} };
+const answer: DecodedItem = { kind: 'send', message: { topic: 'ok', payload: new Uint8Array(), qos: 0, headers: {} } };
+
+interface Setup {
+  readonly gateway: DeviceGateway;
+  readonly client: FakeClient;
+  /** Each one ends a call of `keep`. */
+  readonly open: ((outcome: KeepOutcome) => void)[];
+}
+
+/** A gateway that reads these items from each frame. */
+async function startGateway(items: readonly DecodedItem[]): Promise<Setup> {
+  const simulator = new Simulator({ seed: 1 });
+  const bus = new PlainCluster(simulator).bus('n1');
+  const component = new FakeComponent();
+  const open: Setup['open'] = [];
+  const gateway = new DeviceGateway({
+    bus,
+    keeper: { isNeeded: () => true, keep: () => new Promise((resolve) => void open.push(resolve)) },
+    component,
+    protocol: Object.assign(new JsonProtocol(), { decode: () => items }),
+    sessions: new SessionTable(),
+    clock: simulator,
+    random: simulator.random,
+    logger: silentLogger,
+    host: createPlainHost(bus, simulator, 'n1'),
+  });
+  await gateway.start();
+  return { gateway, client: component.connect('c'), open };
+}
+
+describe('a device gateway with the switch copies', () => {
+  for (const [outcomes, expected, answerCount] of [
+    [[kept, kept], 'taken', 1],
+    [[kept, retry], 'retry', 0],
+    [[refused, retry], 'retry', 0],
+    [[refused, kept], 'payload-invalid', 0],
+  ] as const) {
+    it(`says ${expected} to a frame whose reports are ${outcomes.map(({ kind }) => kind).join(' and ')}`, async () => {
+      const { gateway, client, open } = await startGateway([report, report, answer]);
+      client.say('frame', '', { qos: 1 });
+      assert.deepEqual([open.length, client.sent], [2, []]);
+      for (const [at, outcome] of outcomes.entries()) open[at]?.(outcome);
+      assert.deepEqual([await client.outcome, client.sent.length], [expected, answerCount]);
+      assert.equal(gateway.counters.messagesRefused, outcomes.filter((one) => one !== kept).length);
+    });
+  }
+
+  it('lets no frame wait for the confirmation of an earlier one', async () => {
+    const { client, open } = await startGateway([report, report]);
+    for (let count = 0; count < 3; count += 1) client.say('frame', '', { qos: 1 });
+    assert.equal(open.length, 6);
+  });
+
+  it('does not wait for a report that gets no acknowledgement', async () => {
+    const { client, open } = await startGateway([report]);
+    assert.deepEqual([client.say('frame', ''), open], ['taken', []]);
+  });
+});
