@@ -30,6 +30,11 @@ const simPort = 7700;
 /** Longer than anything that a sound cluster does. */
 const patienceMs = 60_000;
 
+/** The options of nodes with the switch `copies`, all of which are voters. */
+export function withCopies(names: readonly string[]): NodeOptions {
+  return { copies: 3, data: '/data', registry: { voters: names.map((name) => `${name}:${simPort}`) } };
+}
+
 /** Whole nodes on simulated machines, built by the same code as in production. */
 export class SimCluster {
   readonly simulator: Simulator;

@@ -1,11 +1,11 @@
 import { after } from '../../../core/clock.js';
 import { findRandom, type Random } from '../../../core/random.js';
-import type { SimCluster } from '../../../testing/sim-cluster.js';
+import { type SimCluster, withCopies } from '../../../testing/sim-cluster.js';
 import { type SimOutcome, type SimScenario, toOutcome } from '../../../testing/sim-scenario.js';
 import { mergedMs } from '../machine/slot/slot-gaps.js';
 import { OrderClients } from './order-clients.js';
 import { findDeliveryFaults, type SentMessage } from './sessions-checker.js';
-import { SimBrokers, withCopies } from './sim-brokers.js';
+import { SimBrokers } from './sim-brokers.js';
 import { type SimClientOptions, SimMqttClient } from './sim-mqtt-client.js';
 
 /** MQTT clients that roam between three brokers while these fail. One run in four has the switch `copies`, and then no failure is an excuse. */

@@ -14,11 +14,6 @@ import { keeperOf } from '../../../state/takers/api/keeper-of.js';
 import { SimCluster } from '../../../testing/sim-cluster.js';
 import { read } from '../../../config/read.js';
 
-/** The options of nodes with the switch `copies`, all of which are voters. */
-export function withCopies(names: readonly string[]): NodeOptions {
-  return { copies: 3, data: '/data', registry: { voters: names.map((name) => `${name}:7700`) } };
-}
-
 /** Whole nodes on simulated machines, each with an MQTT broker on port 1883. */
 export class SimBrokers {
   readonly cluster: SimCluster;

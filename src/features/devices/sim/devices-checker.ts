@@ -17,6 +17,8 @@ export interface CommandFacts {
   /** The cluster had been split by then. */
   readonly wasSplit: boolean;
   readonly wasKept: boolean;
+  /** Only one side of a split cluster has the records. */
+  readonly isStrict?: boolean;
 }
 
 const truths: Readonly<Record<string, (facts: CommandFacts) => boolean>> = {
@@ -31,13 +33,17 @@ const truths: Readonly<Record<string, (facts: CommandFacts) => boolean>> = {
 };
 
 /** Each half of a split cluster has the kept command, and speaks only for itself. */
-function isUnsentKept({ wasKept, received, wasSplit }: CommandFacts): boolean {
-  return wasKept && (received === 0 || wasSplit);
+function wasKeptTwice({ wasKept, wasSplit, isStrict = false }: CommandFacts): boolean {
+  return wasKept && wasSplit && !isStrict;
+}
+
+function isUnsentKept(facts: CommandFacts): boolean {
+  return facts.wasKept && (facts.received === 0 || wasKeptTwice(facts));
 }
 
 /** Says what is wrong with the result of a command. */
 export function findCommandFault(facts: CommandFacts): string | undefined {
-  const isTrue = truths[facts.result]?.(facts) === true && (facts.received < 2 || (facts.wasKept && facts.wasSplit));
+  const isTrue = truths[facts.result]?.(facts) === true && (facts.received < 2 || wasKeptTwice(facts));
   return isTrue ? undefined : `a command has a false result: ${JSON.stringify(facts)}`;
 }
 

@@ -1,13 +1,14 @@
 import { errorText, readField } from '../../../core/errors.js';
 import { pickRandom, type Random } from '../../../core/random.js';
 import type { ClusterNode } from '../../../node/cluster-node.js';
+import type { NodeOptions } from '../../../node/options/node-options.js';
 import type { DeviceStatus } from '../api.js';
-import { SimCluster } from '../../../testing/sim-cluster.js';
+import { SimCluster, withCopies } from '../../../testing/sim-cluster.js';
 import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../../testing/sim-scenario.js';
 import { type CommandFacts, findCommandFault, findWatchFaults } from './devices-checker.js';
 import { type SimDevice, SimFleet } from './sim-fleet.js';
 
-/** Devices that come, go and move, while nodes die, stop, restart and separate. */
+/** Devices that come, go and move, while nodes die, stop, restart and separate. One run in four has the switch `copies`. */
 export const devicesScenario: SimScenario = {
   name: 'devices',
   summary:
@@ -21,6 +22,7 @@ const steady = 'p/steady';
 
 class DevicesRun {
   readonly #names: readonly string[];
+  readonly #options: NodeOptions;
   readonly #cluster: SimCluster;
   readonly #fleet: SimFleet;
   readonly #random: Random;
@@ -36,6 +38,7 @@ class DevicesRun {
 
   constructor(seed: number) {
     this.#names = seed % 4 === 0 ? ['n1', 'n2', 'n3', 'n4'] : ['n1', 'n2', 'n3'];
+    this.#options = seed % 4 === 2 ? withCopies(this.#names) : {};
     this.#cluster = new SimCluster(seed, this.#names);
     this.#cluster.deviceSlots = 4;
     this.#fleet = new SimFleet(this.#cluster);
@@ -70,7 +73,7 @@ class DevicesRun {
   }
 
   async #start(name: string): Promise<void> {
-    await this.#fleet.start(name);
+    await this.#fleet.start(name, this.#options);
     const node = this.#cluster.node(name);
     const seen: DeviceStatus[] = [];
     this.#up.add(node);
@@ -152,6 +155,7 @@ class DevicesRun {
       wasConnected,
       wasCalm: this.#wasCalm,
       wasSplit: this.#wasSplit,
+      isStrict: this.#options.copies !== undefined,
     });
   }
 

@@ -456,6 +456,18 @@ describe('an MQTT listener', () => {
       }
     });
 
+    it('are acknowledged in their order, and a repetition not before its original', async () => {
+      const fixture = await new MqttFixture().start();
+      const first = deferred<'taken'>();
+      fixture.owner.outcome = () => (fixture.owner.messages.length === 1 ? first.promise : 'taken');
+      const client = await fixture.connect({ clientId: 'c1' });
+      client.take();
+      for (const messageId of [1, 1, 2]) assert.deepEqual(await client.say(publish({ qos: 2, messageId })), []);
+      first.resolve('taken');
+      await client.turn();
+      assert.deepEqual(client.take(), ['pubrec 1 0x0', 'pubrec 1 0x0', 'pubrec 2 0x0']);
+    });
+
     it('of QoS 2 that are refused need no release in MQTT 5', async () => {
       const fixture = await new MqttFixture({ inFlightMax: 1 }).start();
       fixture.owner.outcome = () => 'payload-invalid';

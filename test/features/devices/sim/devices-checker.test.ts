@@ -19,6 +19,9 @@ describe('features/devices/sim/devices-checker', () => {
   itRefuses('the reply to another command', /false result/, () => judge({ output: 8 }));
   itRefuses('a reply from a device that got nothing', /false result/, () => judge({ received: 0 }));
   itRefuses('a command that arrives twice', /false result/, () => judge({ received: 2 }));
+  itRefuses('a kept command that both sides send although its record is strict', /false result/, () =>
+    judge({ received: 2, wasKept: true, wasSplit: true, isStrict: true }),
+  );
   itRefuses('a refusal from a device that answered', /false result/, () => judge({ result: 'refused' }));
   itRefuses('no answer from a device that answered', /false result/, () => judge({ result: 'no-answer' }));
   itRefuses('an unknown answer without a failure', /false result/, () => judge({ result: 'unknown-answer' }));
