@@ -104,6 +104,10 @@ class SingleRole implements PlacedRole {
     return result.answer;
   }
 
+  get isStrict(): boolean {
+    return this.#definition.strict === true;
+  }
+
   slotOf(key: string): number {
     return keyToSlot(key, this.slots);
   }
@@ -173,7 +177,9 @@ class SingleRole implements PlacedRole {
     let records = 0;
     for (const { size } of this.#records.values()) records += size;
     const owned = this.#records.size;
-    return { role: this.name, slots: this.slots, owned, incomplete: 0, partial: 0, copies: 0, moving: 0, records };
+    const counts = { slots: this.slots, owned, incomplete: 0, partial: 0, copies: 0, moving: 0, records };
+    const kept = { copies: 1, strict: this.isStrict, isLossless: this.#definition.isLossless === true };
+    return { role: this.name, ...counts, kept, waiting: { slots: 0, nodes: [] } };
   }
 
   #recordsOf(slot: number): Map<string, Uint8Array> {

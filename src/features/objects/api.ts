@@ -43,9 +43,12 @@ export interface ObjectDefinition<State, Methods, Reads> {
   readonly methodMax?: Duration;
   /** `methodMax` in milliseconds. */
   readonly methodMsMax?: number;
-  /** Nodes that have each object, the owner included. @defaultValue 2 */
-  readonly copies?: 1 | 2;
-  /** An object never has two owners, and stops in a half without a majority. It needs a registry and two nodes. @defaultValue false */
+  /** Nodes that have each object, the owner included. @defaultValue the option `copies` of the node, else 2 */
+  readonly copies?: 1 | 2 | 3;
+  /**
+   * An object never has two owners, and stops in a half without a majority. It needs a registry and two nodes. A change counts when all nodes have it.
+   * @defaultValue false; on a node with the option `copies` true, unless the type has `merge`, `copies: 1` or `stored: false`
+   */
   readonly strict?: boolean;
   /** Keeps the state in the data folder, on nodes that have one. @defaultValue true */
   readonly stored?: boolean;

@@ -21,6 +21,8 @@ export interface ObjectsDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly wire: ObjectWire;
+  /** True on a node with the switch `copies`. */
+  readonly keepsAll?: boolean;
 }
 
 /** The role of a type in placement. */
@@ -49,8 +51,12 @@ export class HostedType implements TypeContext {
   readonly #loaded = new Map<number, Map<string, LoadedObject>>();
   #cancelSweep: CancelTimer | undefined;
 
-  constructor({ name, definition }: ObjectType, { placement, bus, clock, logger, wire }: ObjectsDeps) {
-    const { state, methods, reads = {}, merge, copies, strict, stored, slots } = definition;
+  constructor(
+    { name, definition }: ObjectType,
+    { placement, bus, clock, logger, wire, keepsAll = false }: ObjectsDeps,
+  ) {
+    const { state, methods, reads = {}, merge, copies, stored, slots } = definition;
+    const { strict = keepsAll && merge === undefined && copies !== 1 && stored !== false } = definition;
     const { idleMs, methodMsMax } = readTimes(definition);
     this.name = name;
     this.clock = clock;
@@ -68,6 +74,7 @@ export class HostedType implements TypeContext {
     this.role = placement.join({
       ...withoutUndefined({ copies, strict, stored, slots }),
       name: typeToRole(name),
+      isLossless: merge !== undefined,
       handle: (call) => this.#handle(call),
       merge: (key, sides, dropped) => mergeObject({ type: this, bus, merge, dropped }, key, sides),
       loaded: (slot) => this.#findReminders(slot),

@@ -1,7 +1,7 @@
 import type { KeyPlacement, RoleInfo } from '../../state/placement/api.js';
 
 /** A type of objects on one node. */
-export interface TypeInfo extends RoleInfo {
+export interface TypeInfo extends Omit<RoleInfo, 'kept' | 'waiting'> {
   readonly type: string;
   /** Objects whose state is decoded. */
   readonly loaded: number;

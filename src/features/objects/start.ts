@@ -5,6 +5,7 @@ import type { Placement } from '../../state/placement/api.js';
 import { CounterMetrics, type CounterReading } from '../../io/metrics/counter-metrics.js';
 import type { ObjectInfo, TypeInfo } from './object-info.js';
 import { objectsContract } from './operations.js';
+import { copiesOf } from '../../host/copies.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { placementOf } from '../../state/placement/feature.js';
 
@@ -20,7 +21,7 @@ export async function start(host: FeatureHost): Promise<RunningObjects> {
   const { clock, logger } = parts;
   const placement = await placementOf(host);
   const wire = new ObjectWire(createMsgpackCodec({ codeGeneration: false }));
-  const objects = new NodeObjects({ placement, bus, clock, logger, wire });
+  const objects = new NodeObjects({ placement, bus, clock, logger, wire, keepsAll: copiesOf(host) !== undefined });
   rpc.register(
     objectsContract,
     {
@@ -39,7 +40,9 @@ function listTypes({ types }: NodeObjects, placement: Placement): readonly TypeI
   const infos: TypeInfo[] = [];
   for (const [type, { role, loadedCount }] of types) {
     const info = roles.find((one) => one.role === role.name);
-    if (info !== undefined) infos.push({ type, ...info, loaded: loadedCount });
+    if (info === undefined) continue;
+    const { kept: _kept, waiting: _waiting, ...counts } = info;
+    infos.push({ type, ...counts, loaded: loadedCount });
   }
   return infos;
 }

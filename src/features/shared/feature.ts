@@ -1,3 +1,4 @@
+import { copiesOf } from '../../host/copies.js';
 import { defineFeature, type Feature } from '../../host/feature.js';
 import { placement } from '../../state/placement/feature.js';
 import type { SharedData } from './api.js';
@@ -10,4 +11,12 @@ export const shared: Feature<SharedClient, SharedData, unknown> = defineFeature(
   needs: [placement],
   load: () => import('./start.js'),
   api: (host) => createSharedData(() => host.use(shared)),
+  onRunning: (host) => {
+    // A change needs other holders, also where only one node uses shared data.
+    if (copiesOf(host) === undefined) return;
+    host.use(shared).catch((error: unknown) => {
+      const level = host.stopAsked.cancelled ? 'debug' : 'error';
+      host.environment.logger[level]('this node keeps no copies of shared data', { error });
+    });
+  },
 });

@@ -24,6 +24,8 @@ export interface SharedDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
+  /** True on a node with the switch `copies`, because maps and queues cannot merge without loss. */
+  readonly isStrict?: boolean;
 }
 
 /** The shared data of one node: it calls the owners of collections, and is an owner itself. */
@@ -36,11 +38,11 @@ export class SharedClient {
   #ids = 0;
 
   constructor(deps: SharedDeps) {
-    const { placement, clock, random, logger } = deps;
+    const { placement, clock, random, logger, isStrict = false } = deps;
     this.clock = clock;
     this.#deps = deps;
     this.#idPrefix = `${Math.floor(clock.wallMs()).toString(36)}.${random.below(0x1_0000_0000).toString(36)}`;
-    this.#owner = new SharedOwner(placement, { clock, logger, createId: () => this.createId() });
+    this.#owner = new SharedOwner(placement, isStrict, { clock, logger, createId: () => this.createId() });
   }
 
   createId(): string {

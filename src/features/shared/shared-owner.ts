@@ -14,11 +14,12 @@ export class SharedOwner {
   readonly #slots = new Map<number, OwnedSlot>();
   #isStopping = false;
 
-  constructor(placement: Placement, deps: OwnerDeps) {
+  constructor(placement: Placement, strict: boolean, deps: OwnerDeps) {
     this.#deps = deps;
     this.#role = placement.join({
       name: roleName,
       slots,
+      strict,
       handle: ({ slot, key, body }) => this.#open(slot).handle(key, bytesToRequest(body)),
       merge: (_key, sides, dropped) => mergeRecords(sides, dropped),
       loaded: (slot) => this.#drop(slot),

@@ -1,7 +1,7 @@
 import type { CancelToken } from '../../core/cancel.js';
 
 /**
- * Placement: for each key one node that owns it, and another one that keeps a copy. It hands keys over when nodes come and go, so that a module
+ * Placement: for each key one node that owns it, and one or two that keep a copy. It hands keys over when nodes come and go, so that a module
  * finds its records on whichever node owns them now.
  *
  * A *role* is one kind of keys, such as the objects of one type. The keys of a role fall into *slots*, and slots are what moves. Only nodes that
@@ -49,11 +49,12 @@ export interface PlacementRole {
   readonly stored?: boolean;
   /** `false`: listeners for devices do not wait until every slot of the role has an owner. @defaultValue true */
   readonly delaysStartup?: boolean;
-  /** `false`: an owner without another node of the role confirms nothing, so its changes wait. @defaultValue true */
+  /** `false`: an owner without another node of the role confirms nothing, so its changes wait. @defaultValue true, but false for stored copies on a node with the option `copies` */
   readonly confirmAlone?: boolean;
   /**
    * A key never has two owners, also in a partition. It needs a registry, and two nodes of the role. Keys stop where the registry has no
-   * majority. Records are never merged. The same on every node and for ever; not with `copies: 1` or `lease: false`. @defaultValue false
+   * majority. Not with `copies: 1` or `lease: false`. A role keeps its mode until all of its nodes ask for the other one, see `PlacedRole.isStrict`.
+   * Only records from before that change are merged. @defaultValue false
    */
   readonly strict?: boolean;
   /**
@@ -67,6 +68,8 @@ export interface PlacementRole {
    * @defaultValue the first side
    */
   merge?(key: string, sides: readonly RecordSide[], dropped?: () => void): Uint8Array | undefined;
+  /** Says that `merge` keeps the changes of all sides. It only informs the operator. @defaultValue false */
+  readonly isLossless?: boolean;
   /** True if a key of `writeSlot` has the same value in every slot, and never another one. A node then keeps the value once. */
   isShared?(key: string): boolean;
   /** This node owns the slot from now on, and has all of its records. */
@@ -86,6 +89,8 @@ export interface PlacedRole {
   readonly slots: number;
   /** The format in which records are written now: the newest that every node of the role reads. It grows when the last old node has gone. */
   readonly format: number;
+  /** True if the role is strict now. When that changes, each slot is released and loaded again. */
+  readonly isStrict: boolean;
   /** The slot of a key; the same on every node. */
   slotOf(key: string): number;
   /** Slots that this node owns now. */
@@ -226,4 +231,8 @@ export interface RoleInfo {
   readonly moving: number;
   /** Records in owned slots. */
   readonly records: number;
+  /** How the role is kept now. That differs from its definition while other nodes have another one, or an earlier release. */
+  readonly kept: { readonly copies: number; readonly strict: boolean; readonly isLossless: boolean };
+  /** Strict slots that have stopped, and the nodes whose records they wait for. */
+  readonly waiting: { readonly slots: number; readonly nodes: readonly string[] };
 }

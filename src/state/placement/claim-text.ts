@@ -1,7 +1,10 @@
 import type { SlotClaim } from './machine/strict-ledger.js';
 
+/** The keys of all strict roles lie below this path. */
+export const claimsPath = '/placement';
+
 /** The value of a slot's key in the registry. */
-export function claimToText({ term, session, holders, listedIn }: SlotClaim): string {
+export function claimToText({ term, session, holders, listedIn, isLeased }: SlotClaim): string {
   return JSON.stringify({
     version: 1,
     token: term.counter,
@@ -10,15 +13,16 @@ export function claimToText({ term, session, holders, listedIn }: SlotClaim): st
     session,
     holders,
     listedIn,
+    leased: isLeased ? true : undefined,
   });
 }
 
 /** Returns `undefined` if the text is malformed or of a later version. */
 export function textToClaim(text: string): SlotClaim | undefined {
-  const { version, token, owner, epoch, session, holders, listedIn } = parseObject(text);
+  const { version, token, owner, epoch, session, holders, listedIn, leased } = parseObject(text);
   if (version !== 1 || !isCount(token) || !isCount(epoch) || !isCount(listedIn)) return undefined;
   if (!isText(owner) || !isText(session) || !Array.isArray(holders) || !holders.every(isText)) return undefined;
-  return { term: { counter: token, node: owner, epoch }, session, holders, listedIn };
+  return { term: { counter: token, node: owner, epoch }, session, holders, listedIn, isLeased: leased === true };
 }
 
 function parseObject(text: string): Readonly<Record<string, unknown>> {

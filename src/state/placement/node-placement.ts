@@ -16,6 +16,7 @@ import type { Membership } from '../../cluster/membership/api.js';
 import type { KeyCall, KeyPlacement, PlacedRole, Placement, PlacementRole, RoleInfo } from './api.js';
 import type { Registry } from '../registry/api.js';
 import type { Concerns } from '../../host/concerns.js';
+import type { Copies } from '../../host/copies.js';
 import type { Startup } from '../../host/startup.js';
 import type { StateStore } from '../../io/storage/state-store.js';
 import type { SharedTable, TableChange } from '../../cluster/table/api.js';
@@ -26,6 +27,7 @@ import { PeerChannels } from './peer-channels.js';
 import { nodeRow, nodeRowValue, readRoleKey } from './placement-rows.js';
 import { PresentNodes } from './present-nodes.js';
 import { RoleHome } from './role-home.js';
+import type { SlotCounts } from './slot-counts.js';
 import { findSlots, RoleView } from './role-view.js';
 
 /** What placement needs of its node. */
@@ -42,6 +44,8 @@ export interface NodePlacementDeps {
   readonly startup: Pick<Startup, 'add'>;
   /** Missing without a data folder. */
   readonly state: StateStore | undefined;
+  /** The switch of the node. */
+  readonly copies: Copies | undefined;
   /** Called only for strict roles. */
   readonly registry: () => Registry;
 }
@@ -141,10 +145,7 @@ export class NodePlacement implements Placement {
       const text = `role ${name} has ${view.slots} slots on other nodes, and ${slots} here: it must be the same on every node`;
       throw new ClusterError('invalid-options', text);
     }
-    if ([...view.nodes.values()].some(({ strict }) => strict !== (role.strict === true))) {
-      throw new ClusterError('invalid-options', `role ${name} must be strict on every node, or on none`);
-    }
-    const { table, clock, logger, state, registry, concerns } = this.#deps;
+    const { table, clock, logger, state, registry, concerns, copies } = this.#deps;
     const home = new RoleHome(role, {
       self: this.#self,
       clock,
@@ -154,6 +155,7 @@ export class NodePlacement implements Placement {
       view,
       state,
       registry,
+      copies,
       machine: this.#machine,
       hostOf: (node) => this.#hostOf(node),
       count: (event) => {
@@ -166,12 +168,11 @@ export class NodePlacement implements Placement {
     });
     if (this.#homes.size === 0) this.#present.joined(clock.now());
     this.#machine.view.isReady = this.#present.isReady(clock.now());
-    view.strict = role.strict === true;
     this.#homes.set(name, home);
     table.set(nodeRow, nodeRowValue(true));
     home.nodesChanged();
     // A role that needs a second node or the registry must not keep the first node of a cluster from becoming ready.
-    if (!view.strict && role.confirmAlone !== false && role.delaysStartup !== false) {
+    if (home.confirmsAlone && role.delaysStartup !== false) {
       this.#deps.startup.add(`placement of ${name}`, home.ready);
     }
     return home;
@@ -201,7 +202,7 @@ export class NodePlacement implements Placement {
   }
 
   /** Like `info`, without the records: for metrics. */
-  countSlots(): readonly Omit<RoleInfo, 'records'>[] {
+  countSlots(): readonly SlotCounts[] {
     return Array.from(this.#homes.values(), (home) => home.countSlots());
   }
 

@@ -1,3 +1,4 @@
+import { sameBytes } from '../../core/bytes.js';
 import type { Clock } from '../../core/clock.js';
 import type { SlotState } from './machine/slot-state.js';
 import type { SharedTable } from '../../cluster/table/api.js';
@@ -6,6 +7,7 @@ import {
   roleKey,
   type RolePhase,
   type RoleRow,
+  type RoleStance,
   slotsPerRow,
   writeCounters,
   writeRoleRow,
@@ -47,6 +49,13 @@ export class OwnRows {
     if (isFailing === (this.#row.isFailing === true)) return;
     this.#row = { ...this.#row, isFailing };
     this.setPhase(this.#row.phase);
+  }
+
+  setMode(strict: boolean, stance: RoleStance): void {
+    const row = { ...this.#row, strict, stance };
+    if (sameBytes(writeRoleRow(row), writeRoleRow(this.#row))) return;
+    this.#row = row;
+    this.setPhase(row.phase);
   }
 
   /** This node owns a slot, or does not own it any more. The changes of one turn of the event loop are told together. */

@@ -2,10 +2,12 @@
  * Rows of the table `placement`, which each node writes about itself.
  *
  *     node                      u8 version, u8 1 if it takes part in placement
- *     role NAME                 u8 version, varint slots, u8 copies, varint format, u8 phase, u8 1 if strict, [u8 1 if its disk fails]
+ *     role NAME                 u8 version, varint slots, u8 copies, varint format, u8 phase, u8 1 if strict, [u8 1 if its disk fails],
+ *                               [stance: u8 flags (1 it asks for strict, 2 firm), u8 standing]
  *     owned PART NAME           for each of 256 slots from PART * 256 on: varint counter of its term, 0 if another node owns it
  */
 import { ByteReader, ByteWriter } from '../../core/bytes.js';
+import { type Standing, standings } from './machine/record-union.js';
 
 /** Says in hello that a node can take part in placement. */
 export const placementCapability = 'placement';
@@ -33,6 +35,16 @@ export interface RoleRow {
   readonly strict: boolean;
   /** Its disk stores nothing now. */
   readonly isFailing?: boolean;
+  /** Missing on nodes of earlier releases, which keep two holders and cannot change `strict`. */
+  readonly stance?: RoleStance;
+}
+
+/** What a node asks for, and where it stands. `RoleRow.strict` is the mode in force. */
+export interface RoleStance {
+  readonly wantsStrict: boolean;
+  /** See `RoleMode.isFirm`. */
+  readonly isFirm: boolean;
+  readonly standing: Standing;
 }
 
 /** A row about a role, by its key. `part` is set for a row of owned slots. */
@@ -69,7 +81,7 @@ export function readRoleKey(key: string): RoleKey | undefined {
 }
 
 /** The value of a row about a role. */
-export function writeRoleRow({ slots, copies, format, phase, strict, isFailing }: RoleRow): Uint8Array {
+export function writeRoleRow({ slots, copies, format, phase, strict, isFailing, stance }: RoleRow): Uint8Array {
   const writer = new ByteWriter(16);
   writer.u8(rowVersion);
   writer.varint(slots);
@@ -77,7 +89,11 @@ export function writeRoleRow({ slots, copies, format, phase, strict, isFailing }
   writer.varint(format);
   writer.u8(phases.indexOf(phase));
   writer.u8(strict ? 1 : 0);
-  if (isFailing === true) writer.u8(1);
+  if (isFailing === true || stance !== undefined) writer.u8(isFailing === true ? 1 : 0);
+  if (stance !== undefined) {
+    writer.u8((stance.wantsStrict ? 1 : 0) | (stance.isFirm ? 2 : 0));
+    writer.u8(standings.indexOf(stance.standing));
+  }
   return writer.take();
 }
 
@@ -89,7 +105,12 @@ export function readRoleRow(value: Uint8Array): RoleRow | undefined {
   const phase = phases[reader.u8()];
   const strict = reader.u8() === 1;
   if (!reader.ok || version !== rowVersion || phase === undefined || !areSlots(row.slots)) return undefined;
-  return { ...row, phase, strict, isFailing: reader.remaining > 0 && reader.u8() === 1 };
+  const isFailing = reader.remaining > 0 && reader.u8() === 1;
+  if (reader.remaining < 2) return { ...row, phase, strict, isFailing };
+  const flags = reader.u8();
+  const standing = standings[reader.u8()] ?? 'unknown';
+  const stance = { wantsStrict: (flags & 1) !== 0, isFirm: (flags & 2) !== 0, standing };
+  return { ...row, phase, strict, isFailing, stance };
 }
 
 /** Says whether a role may have this number of slots: a power of two. */

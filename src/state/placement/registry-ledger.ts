@@ -1,10 +1,12 @@
 import type { Clock, MonotonicMs } from '../../core/clock.js';
+import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
 import { sleep } from '../../core/time/waiting.js';
 import type { LedgerEntry, LedgerWritten, SlotClaim, StrictLedger } from './machine/strict-ledger.js';
+import { watchLostNodes } from '../registry/api/lost-nodes.js';
 import type { RegistryChange } from '../registry/api/registry-backend.js';
 import type { Registry, RegistryEvent, RegistrySession } from '../registry/api.js';
-import { claimToText, textToClaim } from './claim-text.js';
+import { claimsPath, claimToText, textToClaim } from './claim-text.js';
 
 /** What the ledger of a role needs. */
 export interface RegistryLedgerDeps {
@@ -25,12 +27,22 @@ interface ClaimWrite {
  * key is older than its claims, so a claim without that key belongs to a session that has ended.
  */
 export class RegistryLedger implements StrictLedger {
+  /** True when the role has ceased to be strict since this ledger began. It then has no session, and writes nothing. */
+  isOver = false;
+  /** True once a claim has listed holders. */
+  hasHolders = false;
   readonly #deps: RegistryLedgerDeps;
   readonly #path: string;
   readonly #entries = new Map<string, LedgerEntry>();
   readonly #sessions = new Set<string>();
   readonly #deleted = new Set<string>();
+  readonly #wasPlain: boolean;
   #lost: readonly string[] = [];
+  #lostEverywhere: ReadonlySet<string> = new Set();
+  #unwatchLost: Unlisten | undefined;
+  /** The revision at which the role last ceased to be strict. Older claims are void. */
+  #endedAt = 0;
+  #isEnding = false;
   #writes: ClaimWrite[] = [];
   #watch: { readonly closed: boolean; unsubscribe(): void } | undefined;
   #session: RegistrySession | undefined;
@@ -39,27 +51,27 @@ export class RegistryLedger implements StrictLedger {
   #hasWarned = false;
   #isClosed = false;
 
-  constructor(role: string, deps: RegistryLedgerDeps) {
+  /** `wasPlain`: the role may have had records on this node while it was not strict. */
+  constructor(role: string, wasPlain: boolean, deps: RegistryLedgerDeps) {
+    this.#wasPlain = wasPlain;
     this.#deps = deps;
-    this.#path = `/placement/${encodeURIComponent(role)}`;
+    this.#path = `${claimsPath}/${encodeURIComponent(role)}`;
   }
 
   get session(): string | undefined {
-    return this.#hasSnapshot && this.#session?.isValid === true ? this.#session.id : undefined;
+    return this.#hasSnapshot && !this.isOver && this.#session?.isValid === true ? this.#session.id : undefined;
   }
 
-  /** The key in which an operator lists the nodes that are lost for good. */
-  get lostPath(): string {
-    return `${this.#path}/lost`;
+  get followsPlain(): boolean {
+    return this.#wasPlain || this.#endedAt > 0;
   }
 
   knows(slot: number): boolean {
-    const path = this.#slotPath(slot);
-    return this.#entries.has(path) || this.#deleted.has(path);
+    return (this.entryOf(slot)?.holders.length ?? 0) > 0 || this.#deleted.has(this.#slotPath(slot));
   }
 
   isLost(node: string): boolean {
-    return this.#lost.includes(node);
+    return this.#lostEverywhere.has(node) || this.#lost.includes(node);
   }
 
   entryOf(slot: number): LedgerEntry | undefined {
@@ -79,19 +91,36 @@ export class RegistryLedger implements StrictLedger {
     });
   }
 
+  /** Makes all claims void, because they say nothing about the changes of a role that is not strict. `isOver` shows the result. */
+  endClaims(): void {
+    if (this.#isEnding || this.session === undefined) return;
+    this.#isEnding = true;
+    const path = this.#endedPath;
+    const commit = {
+      conditions: [{ path, revision: this.#endedAt }],
+      writes: [{ type: 'put', path, value: '' } as const],
+    };
+    this.#deps.registry.commit(commit).catch((error: unknown) => {
+      this.#report(error);
+      this.#isEnding = false;
+    });
+  }
+
   /** Opens watch and session if they are missing. Called regularly. */
   tick(now: MonotonicMs): void {
-    if (now < this.#connectAt || (this.#session?.isValid === true && this.#watch?.closed === false)) return;
+    const isWatching = this.#watch?.closed === false && this.#unwatchLost !== undefined;
+    if (now < this.#connectAt || (this.#session?.isValid === true && isWatching)) return;
     this.#connectAt = Number.POSITIVE_INFINITY;
     void this.#connect();
   }
 
   /** This node owns nothing any more. The next owners need not wait for the end of its session. */
   close(): void {
-    const { session } = this;
+    const session = this.#session?.isValid === true ? this.#session.id : undefined;
     this.#isClosed = true;
     this.#session = undefined;
     this.#watch?.unsubscribe();
+    this.#unwatchLost?.();
     if (session === undefined) return;
     this.#deps.registry.delete(this.#sessionPath(session)).catch((error: unknown) => this.#report(error));
   }
@@ -105,6 +134,14 @@ export class RegistryLedger implements StrictLedger {
           error: (error: unknown) => this.#report(error),
         });
       }
+      this.#unwatchLost ??= watchLostNodes(
+        registry,
+        (lost) => (this.#lostEverywhere = lost),
+        (error) => {
+          this.#unwatchLost = undefined;
+          this.#report(error);
+        },
+      );
       const session = await registry.session();
       const put = { type: 'put', path: this.#sessionPath(session.id), value: '', session: session.id } as const;
       const { committed } = await registry.commit({ writes: [put] });
@@ -125,14 +162,17 @@ export class RegistryLedger implements StrictLedger {
     this.#entries.clear();
     this.#deleted.clear();
     this.#lost = [];
+    this.#setEndedAt(event.entries.find(({ path }) => path === this.#endedPath)?.revision ?? 0);
     for (const entry of event.entries) this.#change({ type: 'put', ...entry });
     this.#hasSnapshot = true;
   }
 
   #change(change: RegistryChange): void {
     const { path } = change;
-    if (path === this.lostPath) this.#lost = change.type === 'delete' ? [] : change.value.split(/[\s,"[\]]+/);
-    else if (change.type === 'delete') {
+    if (path === this.#endedPath) this.#setEndedAt(change.type === 'delete' ? 0 : change.revision);
+    else if (path === `${this.#path}/lost`) {
+      this.#lost = change.type === 'delete' ? [] : change.value.split(/[\s,"[\]]+/);
+    } else if (change.type === 'delete') {
       this.#sessions.delete(path);
       if (this.#entries.delete(path)) this.#deleted.add(path);
     } else if (path.startsWith(this.#sessionPath(''))) this.#sessions.add(path);
@@ -144,8 +184,17 @@ export class RegistryLedger implements StrictLedger {
     }
   }
 
+  #setEndedAt(revision: number): void {
+    if (this.#hasSnapshot && revision !== this.#endedAt && revision > 0) this.isOver = true;
+    this.#endedAt = revision;
+  }
+
+  /** Of a void claim only the token counts, which must keep growing. */
   #keep(path: string, entry: LedgerEntry): void {
-    if (entry.revision > (this.#entries.get(path)?.revision ?? 0)) this.#entries.set(path, entry);
+    if (entry.revision <= (this.#entries.get(path)?.revision ?? 0)) return;
+    const isVoid = entry.revision < this.#endedAt;
+    this.#entries.set(path, isVoid ? { ...entry, session: '', holders: [], listedIn: 0 } : entry);
+    this.hasHolders ||= !isVoid && entry.holders.length > 0;
   }
 
   async #commit(batch: readonly ClaimWrite[]): Promise<void> {
@@ -167,6 +216,7 @@ export class RegistryLedger implements StrictLedger {
   async #send(batch: readonly ClaimWrite[]): Promise<number | undefined> {
     const { registry, clock } = this.#deps;
     const conditions = batch.map(({ slot, ifRevision }) => ({ path: this.#slotPath(slot), revision: ifRevision }));
+    conditions.push({ path: this.#endedPath, revision: this.#endedAt });
     const writes = batch.map(({ slot, claim }) => ({
       type: 'put' as const,
       path: this.#slotPath(slot),
@@ -188,6 +238,10 @@ export class RegistryLedger implements StrictLedger {
     const level = this.#hasWarned || this.#isClosed ? 'debug' : 'warn';
     this.#hasWarned = true;
     this.#deps.logger[level]('strict keys wait for the registry', { path: this.#path, error });
+  }
+
+  get #endedPath(): string {
+    return `${this.#path}/ended`;
   }
 
   #slotPath(slot: number): string {
@@ -212,5 +266,5 @@ function toBatches(writes: readonly ClaimWrite[]): readonly (readonly ClaimWrite
 }
 
 /** External registries limit the operations of one commit. */
-const batchMax = 64;
+const batchMax = 63;
 const retryMs = 250;

@@ -35,8 +35,6 @@ export class RoleCallbacks {
 
   merge(key: string, sides: readonly RecordSide[]): Uint8Array | undefined {
     if (key.startsWith(ownKeyMark)) return mergeAnswers(sides);
-    // Only damaged holders of a strict slot differ, and the newest side has the changes of the others.
-    if (this.#role.strict === true) return sides[0]?.value;
     if (this.#role.merge === undefined) return this.#keepFirst(sides);
     try {
       const value = this.#role.merge(key, sides, this.#dropped);

@@ -1,4 +1,5 @@
 import type { Concerns } from '../../host/concerns.js';
+import type { RoleInfo } from './api.js';
 import type { RoleContext } from './machine/role-context.js';
 
 /** Tells the operator when keys of a role have stopped or changes were given up. */
@@ -7,6 +8,7 @@ export class RoleConcerns {
   readonly #concerns: Pick<Concerns, 'raise'>;
   #dropped = 0;
   #areStopped = false;
+  #aloneSince: number | undefined;
   #clearStopped: (() => void) | undefined;
   #clearDisk: (() => void) | undefined;
 
@@ -31,23 +33,47 @@ export class RoleConcerns {
     this.#areStopped = true;
   }
 
-  /** Called regularly in a strict role. `lostPath` is the key in which an operator gives nodes up. */
-  checkStopped({ slots, directory, ledger, absent }: RoleContext, lostPath: string): void {
-    if (!this.#areStopped) return;
+  /** The slots that have stopped, and the nodes that they wait for. */
+  findWaiting({ slots, directory, ledger, absent }: RoleContext): RoleInfo['waiting'] {
+    if (!this.#areStopped || ledger === undefined) return { slots: 0, nodes: [] };
     const unowned = slots.filter(({ index, ownership }) => (ownership ?? directory.ownerOf(index)) === undefined);
-    if (unowned.length === 0) {
-      this.#areStopped = false;
+    const nodes = unowned.flatMap(({ index }) =>
+      ledger.knows(index) ? (ledger.entryOf(index)?.holders ?? []) : absent,
+    );
+    return { slots: unowned.length, nodes: [...new Set(nodes)].filter((node) => !ledger.isLost(node)).toSorted() };
+  }
+
+  /** Called regularly. */
+  check(context: RoleContext): void {
+    const { ranking, settings, self, now } = context;
+    const { slots, nodes } = this.findWaiting(context);
+    this.#areStopped = slots > 0;
+    this.#aloneSince = settings.confirmAlone || ranking.hasOther(self) ? undefined : (this.#aloneSince ?? now);
+    if (slots > 0) {
+      this.#raiseStopped(
+        `The strict keys of ${slots} slots have stopped, because no node that has their records is here.`,
+        `Start ${nodes.join(', ')} with their data folders. If those are lost for good, run \`scalebus lose NAME\` for each of them. ` +
+          'This gives up the changes that only these nodes had.',
+      );
+    } else if (now - (this.#aloneSince ?? now) > aloneMs) {
+      this.#raiseStopped(
+        'Changes wait, because no second node can keep a copy.',
+        'Start another node that defines the same, or give this definition `copies: 1`.',
+      );
+    } else {
       this.#clearStopped?.();
-      return;
+      this.#clearStopped = undefined;
     }
-    const nodes = [...new Set(unowned.flatMap(({ index }) => ledger?.entryOf(index)?.holders ?? absent))].toSorted();
-    this.#clearStopped = this.#concerns.raise({
-      kind: 'stopped',
+  }
+
+  /** This node served keys while the others were strict, and they drop what it changed. */
+  overruled(): void {
+    this.#concerns.raise({
+      kind: 'lost',
       subject: this.#subject,
-      message: `The strict keys of ${unowned.length} slots have stopped, because no node that has their records is here.`,
-      remedy:
-        `Start ${nodes.join(', ')} with their data folders. If those are lost for good, run \`scalebus registry put ${lostPath} ${nodes.join()}\`, ` +
-        'and delete that key when the keys work again. This gives up the changes that only these nodes had.',
+      message:
+        'This node changed records while it was apart from nodes on which they are strict. These changes may be dropped.',
+      remedy: 'Check these records, and give all nodes the same `strict` and `copies`.',
     });
   }
 
@@ -72,4 +98,10 @@ export class RoleConcerns {
     this.#clearStopped?.();
     this.#clearDisk?.();
   }
+
+  #raiseStopped(message: string, remedy: string): void {
+    this.#clearStopped = this.#concerns.raise({ kind: 'stopped', subject: this.#subject, message, remedy });
+  }
 }
+
+const aloneMs = 10_000;

@@ -1,7 +1,7 @@
 import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import type { Logger } from '../../core/logger.js';
-import { findCopy, isComplete } from './machine/confirmations.js';
+import { countHolders, findCopy } from './machine/confirmations.js';
 import { keyToSlot } from './machine/key-slot.js';
 import type { PlacementMachine } from './machine/placement-machine.js';
 import type { KeyChange } from './machine/placement-messages.js';
@@ -14,20 +14,25 @@ import type { PlacedRole, PlacementRole, RoleInfo, WriteReceipt } from './api.js
 import type { SharedTable } from '../../cluster/table/api.js';
 import type { SlotContents } from './machine/slot-contents.js';
 import type { Concerns } from '../../host/concerns.js';
+import type { Copies } from '../../host/copies.js';
 import type { Registry } from '../registry/api.js';
 import type { StateStore } from '../../io/storage/state-store.js';
 import { ownKeyMark } from './answer-memory.js';
 import { checkKey } from './check-role.js';
-import { RegistryLedger } from './registry-ledger.js';
+import type { RoleStance } from './placement-rows.js';
 import { RoleCallbacks } from './role-callbacks.js';
 import { RoleConcerns } from './role-concerns.js';
+import { RoleMode } from './role-mode.js';
 import { RolePhases } from './role-phases.js';
+import { chooseSettings } from './role-settings.js';
+import { RoleStanding } from './role-standing.js';
 import { RoleStore } from './stored/role-store.js';
 import { OwnRows } from './own-rows.js';
 import type { RoleView } from './role-view.js';
 import type { ArrivedCall } from './arrived-call.js';
 import { SlotCalls } from './slot-calls.js';
 import { checkValue, SlotChanges } from './slot-changes.js';
+import { countRecords, countSlots, type SlotCounts } from './slot-counts.js';
 
 /** What a role needs of its node. */
 export interface RoleHomeDeps {
@@ -40,6 +45,7 @@ export interface RoleHomeDeps {
   readonly view: RoleView;
   readonly state: StateStore | undefined;
   readonly registry: () => Registry;
+  readonly copies: Copies | undefined;
   /** Where a node runs: copies are kept on other hosts. */
   readonly hostOf: (node: string) => string;
   readonly count: (event: PlacementEvent) => void;
@@ -68,7 +74,8 @@ export class RoleHome implements PlacedRole {
   readonly #concerns: RoleConcerns;
   readonly #phases: RolePhases;
   readonly #store: RoleStore | undefined;
-  readonly #ledger: RegistryLedger | undefined;
+  readonly #mode: RoleMode;
+  readonly #standing: RoleStanding;
   /** What stays in the data folder of a node that leaves. When it returns, it needs only what changed. */
   readonly #leftOnDisk = new Map<number, SlotContents>();
   #flushedAt = 0;
@@ -84,25 +91,33 @@ export class RoleHome implements PlacedRole {
     this.ready = new Promise((resolve) => {
       this.#whenReady = resolve;
     });
-    const { copies = 2, format = 1, strict = false, stored = true } = definition;
+    const { format = 1, strict: wantsStrict = false, stored = true } = definition;
     this.#concerns = new RoleConcerns(this.name, deps.concerns);
     this.#callbacks = new RoleCallbacks(definition, logger, () => {
       deps.count('dropped-changes');
       this.#concerns.dropped();
     });
     if (stored && state !== undefined) this.#store = new RoleStore(definition, this.slots, { state, clock, logger });
-    if (strict) this.#ledger = new RegistryLedger(this.name, { registry: deps.registry(), clock, logger });
+    const ledgerDeps = () => ({ registry: deps.registry(), clock, logger });
+    this.#mode = new RoleMode({ view, wantsStrict, wasStrict: this.#store?.isStrict === true, ledgerDeps });
+    this.#standing = new RoleStanding(this.#store?.members.length ?? 0);
+    view.setStrict(this.isStrict, table);
     this.#machine = machine.createRole(
       this.name,
-      { settings: this.#settings(), effects: this.#effects(), directory: view.directory, ledger: this.#ledger },
+      { settings: this.#settings(), effects: this.#effects(), directory: view.directory, ledger: this.#mode.ledger },
       clock.now(),
     );
     const { context } = this.#machine;
+    context.peers = view.nodes;
     this.#store?.load(context);
     machine.roles.set(this.name, this.#machine);
     this.#phases = new RolePhases(context, view, this.#store?.members ?? [], logger);
-    const row = { slots: this.slots, copies, format, strict, phase: 'new' } as const;
-    this.#rows = new OwnRows(this.name, row, { table, clock, slots: context.slots });
+    const row = { slots: this.slots, copies: context.settings.copies, format, strict: this.isStrict };
+    this.#rows = new OwnRows(
+      this.name,
+      { ...row, phase: 'new', stance: this.#stance('unknown') },
+      { table, clock, slots: context.slots },
+    );
     this.#changes = new SlotChanges(this.#machine, clock);
     this.#calls = new SlotCalls({ role: definition, machine: this.#machine, changes: this.#changes, clock });
   }
@@ -110,6 +125,15 @@ export class RoleHome implements PlacedRole {
   get format(): number {
     const { format = 1 } = this.#definition;
     return Math.min(format, ...Array.from(this.#deps.view.nodes.values(), (row) => row.format));
+  }
+
+  get isStrict(): boolean {
+    return this.#mode.ledger !== undefined;
+  }
+
+  /** False if the role needs a second node. */
+  get confirmsAlone(): boolean {
+    return this.#definition.strict !== true && this.#machine.context.settings.confirmAlone;
   }
 
   slotOf(key: string): number {
@@ -152,7 +176,8 @@ export class RoleHome implements PlacedRole {
 
   writeSlot(slot: number, changes: readonly KeyChange[]): Promise<WriteReceipt> {
     return new Promise((resolve, reject) => {
-      const waiting = this.#owned(slot).ownership?.waiting.length ?? 0;
+      const { ownership } = this.#owned(slot);
+      const waiting = ownership?.waiting.length ?? 0;
       if (waiting >= this.#machine.context.limits.waitingMax) {
         throw new ClusterError('overloaded', `${waiting} changes of slot ${slot} wait for their confirmation`);
       }
@@ -165,7 +190,9 @@ export class RoleHome implements PlacedRole {
       };
       this.#changes.flush(slot);
       if (changes.length > 0) this.#machine.write(slot, changes, done, this.#deps.clock.now());
-      else if (this.#machine.whenConfirmed(slot, done)) done(this.copyOf(slot) === undefined ? 1 : 2);
+      else if (this.#machine.whenConfirmed(slot, done)) {
+        done(ownership && countHolders(this.#machine.context, ownership));
+      }
     });
   }
 
@@ -217,12 +244,14 @@ export class RoleHome implements PlacedRole {
       candidates.push({ name, host: hostOf(name), isSettled: phase === 'settled' });
     }
     this.#store?.setFacts(this.#phases.members('new'), 1);
+    this.#machine.context.settings = this.#settings();
+    this.#machine.context.isMixed = this.#mode.isMixed;
     this.#machine.setCandidates(candidates, clock.now());
   }
 
   /** Called regularly. */
   tick(now: MonotonicMs): void {
-    this.#ledger?.tick(now);
+    this.#checkMode(now);
     this.#checkDisk(now);
     const phase = this.#phases.next(this.#rows.phase, now);
     if (phase !== this.#rows.phase) {
@@ -232,7 +261,7 @@ export class RoleHome implements PlacedRole {
     if (now - this.#flushedAt >= unconfirmedMs) {
       this.#flushedAt = now;
       this.#changes.flushUnconfirmed();
-      if (this.#ledger !== undefined) this.#concerns.checkStopped(this.#machine.context, this.#ledger.lostPath);
+      this.#concerns.check(this.#machine.context);
       this.#store?.setFacts(this.#phases.members(phase), phase === 'settled' ? this.format : 1);
     }
     if (this.#whenReady !== undefined && this.#phases.isReady) this.#markReady();
@@ -241,27 +270,14 @@ export class RoleHome implements PlacedRole {
   }
 
   info(): RoleInfo {
-    let records = 0;
-    for (const { ownership, contents } of this.#machine.context.slots) {
-      if (ownership === undefined) continue;
-      for (const key of contents.records.keys()) if (!key.startsWith(ownKeyMark)) records += 1;
-    }
-    return { ...this.countSlots(), records };
+    const { context } = this.#machine;
+    const { isLossless = false } = this.#definition;
+    const kept = { copies: context.settings.copies, strict: this.isStrict, isLossless };
+    return { ...this.countSlots(), records: countRecords(context), kept, waiting: this.#concerns.findWaiting(context) };
   }
 
-  /** Like `info`, without the records: for metrics. */
-  countSlots(): Omit<RoleInfo, 'records'> {
-    const { context } = this.#machine;
-    const counts = { owned: 0, incomplete: 0, partial: 0, copies: 0, moving: 0 };
-    for (const { index, ownership, following } of context.slots) {
-      if (following?.isLive === true) counts.copies += 1;
-      if (ownership === undefined) continue;
-      counts.owned += 1;
-      if (ownership.isPartial) counts.partial += 1;
-      if (!isComplete(context, ownership)) counts.incomplete += 1;
-      if (context.ranking.firstOf(index) !== context.self) counts.moving += 1;
-    }
-    return { role: this.name, slots: this.slots, ...counts };
+  countSlots(): SlotCounts {
+    return countSlots(this.name, this.#machine.context);
   }
 
   /** The node that has the copy of a slot which this node owns. */
@@ -290,7 +306,7 @@ export class RoleHome implements PlacedRole {
       for (const { done } of waiting) done(undefined);
     }
     this.#store?.close();
-    this.#ledger?.close();
+    this.#mode.ledger?.close();
     this.#concerns.end();
     this.#calls.end();
     this.#markReady();
@@ -315,13 +331,34 @@ export class RoleHome implements PlacedRole {
     this.#whenReady = undefined;
   }
 
+  #checkMode(now: MonotonicMs): void {
+    const { view, table } = this.#deps;
+    const { context } = this.#machine;
+    const mode = this.#mode;
+    const isChanged = mode.tick(this.#leaving === undefined && this.#phases.areAllHere, now);
+    if (isChanged) {
+      const hasChanges = context.slots.some(
+        ({ ownership, contents }) => ownership !== undefined && contents.number > 0,
+      );
+      if (hasChanges && context.ledger === undefined && mode.isOverruled) this.#concerns.overruled();
+      context.ledger = mode.ledger;
+      view.setStrict(this.isStrict, table);
+      this.#machine.modeChanged(now);
+      this.nodesChanged();
+    }
+    if (this.#store !== undefined) this.#store.isStrict = mode.isFirm;
+    context.standing = this.#standing.update(view.nodes, context.mayOwn, now);
+    this.#rows.setMode(this.isStrict, this.#stance(context.standing));
+  }
+
+  #stance(standing: RoleStance['standing']): RoleStance {
+    return { wantsStrict: this.#definition.strict === true, isFirm: this.#mode.isFirm, standing };
+  }
+
   #settings(): RoleSettings {
-    const { copies = 2, lease = true, confirmAlone = true, strict = false } = this.#definition;
     return {
+      ...chooseSettings(this.#definition, this.#deps.copies, this.#deps.view),
       slots: this.slots,
-      copies,
-      lease: lease && !strict,
-      confirmAlone: confirmAlone && !strict,
       isShared: this.#definition.isShared?.bind(this.#definition),
       merge: (key, sides) => {
         this.#deps.count('merged-records');

@@ -40,7 +40,7 @@ export class RolePhases {
   next(phase: RolePhase, now: MonotonicMs): RolePhase {
     const { ledger, limits } = this.#context;
     if (this.#context.isRestoring) this.#checkRestored(now);
-    if (ledger !== undefined) this.#context.absent = this.#findAbsent();
+    this.#context.absent = ledger === undefined ? [] : this.#findAbsent();
     this.missingNodes = this.missingNodes.filter((node) => !this.#view.nodes.has(node));
     if (phase === 'leaving') return phase;
     if (phase === 'settled') this.#isFirst = false;
@@ -78,6 +78,13 @@ export class RolePhases {
     }
     if (this.#members.size === nodes.size) this.#context.missesMembers = false;
     return [...this.#members];
+  }
+
+  /** True if no node is away that may have records, unless it is declared lost. */
+  get areAllHere(): boolean {
+    const { ledger, isRestoring, view } = this.#context;
+    if (isRestoring || !view.isReady) return false;
+    return [...this.#members].every((node) => this.#view.nodes.has(node) || ledger?.isLost(node) === true);
   }
 
   /** True if each slot has an owner, and those of this node have their copies. */

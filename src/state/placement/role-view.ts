@@ -11,15 +11,23 @@ export class RoleView {
   readonly directory: OwnerDirectory;
   /** The other nodes that have joined the role with the same number of slots. */
   readonly nodes: Map<string, RoleRow> = new Map();
-  /** Nodes that define the role in another way. They joined at the same moment as this one, or in a partition. */
-  readonly misfits: Set<string> = new Set();
-  /** Known once this node has joined. */
+  /** Nodes that define the role in another way. They joined at the same moment as this one, or in a partition. Those that differ only in `strict` have their row. */
+  readonly misfits: Map<string, RoleRow | undefined> = new Map();
+  /** The mode in force; known once this node has joined. */
   strict: boolean | undefined;
 
   constructor(name: string, slots: number) {
     this.name = name;
     this.slots = slots;
     this.directory = new OwnerDirectory(slots);
+  }
+
+  /** Sets the mode of this node. It decides which nodes of earlier releases fit. */
+  setStrict(strict: boolean, table: SharedTable): void {
+    this.strict = strict;
+    for (const node of table.nodes()) {
+      if (this.nodes.has(node.name) || this.misfits.has(node.name)) this.load(node, table);
+    }
   }
 
   /** Takes all rows of a node. */
@@ -34,13 +42,13 @@ export class RoleView {
 
   setNode(node: string, value: Uint8Array | undefined): void {
     const row = value === undefined ? undefined : readRoleRow(value);
-    if (row?.slots === this.slots && row.strict === (this.strict ?? row.strict)) {
+    if (row?.slots === this.slots && (row.stance !== undefined || row.strict === (this.strict ?? row.strict))) {
       this.nodes.set(node, row);
       this.misfits.delete(node);
       return;
     }
     this.remove(node);
-    if (value !== undefined) this.misfits.add(node);
+    if (value !== undefined) this.misfits.set(node, row?.slots === this.slots ? row : undefined);
   }
 
   setOwned(node: string, part: number, value: Uint8Array | undefined): void {

@@ -2,6 +2,7 @@ import { NodePlacement, type NodePlacementDeps } from './node-placement.js';
 import type { Placement } from './api.js';
 import { CounterMetrics, type CounterReading } from '../../io/metrics/counter-metrics.js';
 import { concernsOf } from '../../host/concerns.js';
+import { copiesOf } from '../../host/copies.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { registry } from '../registry/feature.js';
 
@@ -27,6 +28,7 @@ export function start(host: FeatureHost<PlacementHostOptions>): RunningPlacement
   const placement = new NodePlacement({
     ...shared,
     concerns: concernsOf(host),
+    copies: copiesOf(host),
     state: host.storage?.state,
     registry: () => host.api(registry),
   });

@@ -254,14 +254,15 @@ describe('strict keys after a new registry', function newRegistry() {
       useNewRegistry();
       await start(third);
       await nodes.cluster.pass(15_000);
-      const lost = [owner, copy].toSorted().join();
+      const lost = [owner, copy].toSorted();
       assert.equal(nodes.info(third).owned, 0);
-      assert.ok(concerns('stopped').join().includes(`scalebus registry put /placement/words/lost ${lost}`));
+      assert.match(concerns('stopped').join(), new RegExp(`Start ${lost.join(', ')} .*scalebus lose NAME`));
+      assert.deepEqual(nodes.info(third).waiting, { slots: 4, nodes: lost });
       if (end === 'return') {
         await start(copy);
         assert.equal(await nodes.call(third, 'k', '', patient), 'one');
-      } else await nodes.cluster.settle(nodes.cluster.node(third).registry.put('/placement/words/lost', lost));
-      await nodes.cluster.until(() => concerns('stopped').length === 0, 15_000);
+      } else await nodes.cluster.settle(nodes.cluster.node(third).registry.put('/placement/words/lost', lost.join()));
+      await nodes.cluster.until(() => !concerns('stopped').join().includes('have stopped'), 15_000);
       assert.ok(nodes.info(third).owned > 0);
     });
   }

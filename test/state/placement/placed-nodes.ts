@@ -31,11 +31,12 @@ export class PlacedNodes {
   readonly roles: Map<string, PlacedRole> = new Map();
   /** Words in the order in which handlers ran. */
   readonly ran: string[] = [];
-  readonly #definition: Partial<PlacementRole>;
+  /** Nodes that join from now on use it. */
+  definition: Partial<PlacementRole>;
 
   constructor(seed: number, names: readonly string[], definition: Partial<PlacementRole> = {}) {
     this.cluster = new SimCluster(seed, names);
-    this.#definition = { slots: 64, ...definition };
+    this.definition = { slots: 64, ...definition };
   }
 
   /** Starts a node that takes part; with `joins: false` it only calls. */
@@ -51,7 +52,7 @@ export class PlacedNodes {
     const role: PlacedRole = this.placement(name).join({
       name: 'words',
       handle: ({ key, body }) => this.#append(role, key, bytesToText(body)),
-      ...this.#definition,
+      ...this.definition,
     });
     this.roles.set(name, role);
     return role;
@@ -125,7 +126,8 @@ export class PlacedNodes {
     const sum = (count: (info: NonNullable<(typeof infos)[number]>) => number): number =>
       infos.reduce((total, info) => total + (info === undefined ? 0 : count(info)), 0);
     const slots = infos[0]?.slots ?? 0;
-    const areCopied = sum(({ copies }) => copies) === (infos.length > 1 ? slots : 0);
+    const holders = Math.max(2, infos[0]?.kept.copies ?? 0);
+    const areCopied = sum(({ copies }) => copies) === slots * (Math.min(infos.length, holders) - 1);
     return (
       sum(({ owned }) => owned) === slots && areCopied && sum(({ incomplete, moving }) => incomplete + moving) === 0
     );

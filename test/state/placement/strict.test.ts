@@ -49,10 +49,9 @@ describe('strict keys', function strict() {
     assert.equal(await nodes.call(third, 'k', 'new'), 'new');
   });
 
-  it('are refused with one copy, and where other nodes differ', async () => {
+  it('are refused with one copy', async () => {
     const role = { name: 'words', slots: 64, handle: () => ({ answer: new Uint8Array(0) }) };
     await nodes.cluster.settle(nodes.role('a').leave());
-    assert.throws(() => nodes.placement('a').join(role), /strict on every node/);
     assert.throws(() => nodes.placement('a').join({ ...role, strict: true, copies: 1 }), /two copies/);
   });
 });

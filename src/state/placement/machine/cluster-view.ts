@@ -1,6 +1,8 @@
 import type { MonotonicMs } from '../../../core/clock.js';
 import type { NodeId } from '../../../core/ids.js';
+import { holderLeaseMs } from './holder-leases.js';
 import { doubtMs, leaseMs } from './lease.js';
+import type { Term } from './term.js';
 
 /**
  * The nodes that take part in placement, as this node sees them and as they see each other. A new owner asks everybody in its own view and in the
@@ -21,9 +23,14 @@ export class ClusterView {
   readonly #views = new Map<string, ReadonlySet<string>>();
   /** When this node last gave a lease to each node. */
   readonly #leases = new Map<string, MonotonicMs>();
+  /** The same for the lives that are present, and for the last life of each node that has ended. */
+  readonly #givenAt = new Map<string, MonotonicMs>();
+  readonly #givenBefore = new Map<string, MonotonicMs>();
+  readonly #startedAt: MonotonicMs;
 
-  constructor(self: NodeId) {
+  constructor(self: NodeId, now: MonotonicMs) {
     this.self = self;
+    this.#startedAt = now;
   }
 
   /** The other nodes that are alive or suspect, with their epochs. */
@@ -44,7 +51,13 @@ export class ClusterView {
 
   setPresent(nodes: ReadonlyMap<string, number>, now: MonotonicMs): void {
     for (const [node, { untilMs }] of this.#removed) if (untilMs + leaseMs < now) this.#removed.delete(node);
+    for (const [node, givenAt] of this.#givenBefore) if (now - givenAt > holderLeaseMs) this.#givenBefore.delete(node);
     for (const [node, epoch] of this.#present) {
+      const givenAt = this.#givenAt.get(node);
+      if (givenAt !== undefined && nodes.get(node) !== epoch) {
+        this.#givenBefore.set(node, givenAt);
+        this.#givenAt.delete(node);
+      }
       if (!nodes.has(node)) this.#removed.set(node, { epoch, untilMs: now + 2 * leaseMs + doubtMs });
     }
     for (const node of this.#seenSince.keys()) if (!nodes.has(node)) this.#seenSince.delete(node);
@@ -72,7 +85,17 @@ export class ClusterView {
     const removed = this.#removed.get(node);
     if (removed !== undefined && removed.epoch === this.#present.get(node) && now < removed.untilMs) return false;
     this.#leases.set(node, now);
+    this.#givenAt.set(node, now);
     return true;
+  }
+
+  /**
+   * True if the owner of a term is gone, and has no lease of this node as a holder, also none from before a restart of this node. If it returns,
+   * its next lease shows the break.
+   */
+  hasOusted({ node, epoch }: Term, now: MonotonicMs): boolean {
+    if ((this.#present.get(node) ?? Number.POSITIVE_INFINITY) <= epoch) return false;
+    return now - (this.#givenBefore.get(node) ?? this.#startedAt) > holderLeaseMs;
   }
 
   /** True for a node that is back after its removal, until it has had the time to get a lease. */

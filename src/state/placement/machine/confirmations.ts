@@ -7,12 +7,12 @@ export function confirmChanges(context: RoleContext, ownership: Ownership): void
   const isSingle = isAlone(context, ownership);
   let number = ownership.stored;
   if (strict !== undefined) number = Math.min(number, heldByAll(context, ownership, strict));
-  else if (!isSingle) number = Math.min(number, heldByOne(ownership));
+  else if (!isSingle) number = Math.min(number, heldByCopies(context, ownership));
   else if (context.settings.copies > 1 && !context.view.isReady) return;
   if (number <= ownership.confirmed || context.isStale) return;
   ownership.confirmed = number;
   ownership.progressAt = context.now;
-  answerWaiting(ownership, isSingle ? 1 : 2);
+  answerWaiting(ownership, isSingle ? 1 : Math.max(2, countHolders(context, ownership)));
 }
 
 function answerWaiting({ waiting, confirmed }: Ownership, copies: number): void {
@@ -36,9 +36,28 @@ export function confirmWhenStored(context: RoleContext, slot: SlotState, ownersh
 export function isComplete(context: RoleContext, ownership: Ownership): boolean {
   if (isAlone(context, ownership)) return true;
   const { strict, followers } = ownership;
-  if (strict === undefined) return findCopy(ownership) !== undefined;
-  const isThere = (node: string): boolean => node === context.self || hasAll(ownership, followers.get(node));
-  return isListed(strict) && strict.entry.holders.every(isThere);
+  const { ranking, settings, self } = context;
+  const wanted = Math.max(1, Math.min(settings.copies - 1, ranking.size - Number(ranking.has(self))));
+  if (strict === undefined) return followers.values().filter((one) => hasAll(ownership, one)).length >= wanted;
+  const isThere = (one: Follower): boolean => followers.get(one.node) === one && hasAll(ownership, one);
+  return isListed(strict) && strict.listed.length >= wanted && strict.listed.every(isThere);
+}
+
+/** The nodes that have all confirmed changes of an owned slot, up to the number that the role asks for. */
+export function countHolders({ settings }: RoleContext, { followers, confirmed }: Ownership): number {
+  let count = 1;
+  for (const { phase, held } of followers.values()) if (phase === 'live' && held >= confirmed) count += 1;
+  return Math.min(count, settings.copies);
+}
+
+/** True if a follower answers, and waits for no transfer. */
+export function isComing({ isSilent, transfer }: Follower): boolean {
+  return !isSilent && transfer === undefined;
+}
+
+/** True if a copy on this node is enough for a confirmation. */
+export function isApart({ settings, ranking, self }: RoleContext, node: string): boolean {
+  return settings.needsTwoHosts !== true || ranking.areApart(self, node);
 }
 
 /** A node that has all confirmed changes of an owned slot. */
@@ -62,21 +81,29 @@ function isAlone({ settings, ranking, self }: RoleContext, { followers }: Owners
   return settings.copies === 1 || (followers.size === 0 && settings.confirmAlone && !ranking.hasOther(self));
 }
 
-function heldByOne({ followers }: Ownership): number {
-  if (followers.only?.isRetiring === false) return followers.only.held;
-  let number = -1;
-  for (const { held, isRetiring } of followers.values()) if (!isRetiring && held > number) number = held;
-  return number;
+/** One copy must have a change. With three holders it also waits for a second one, unless that is silent or still being filled. */
+function heldByCopies(context: RoleContext, { followers }: Ownership): number {
+  const { only } = followers;
+  if (only?.isRetiring === false && isApart(context, only.node)) return only.held;
+  let [first, second, apart, coming] = [-1, -1, -1, 0];
+  for (const follower of followers.values()) {
+    const { held, isRetiring, node } = follower;
+    if (isRetiring) continue;
+    if (isComing(follower)) coming += 1;
+    if (held > apart && isApart(context, node)) apart = held;
+    second = Math.max(second, Math.min(first, held));
+    first = Math.max(first, held);
+  }
+  return context.settings.copies === 3 && coming >= 2 ? Math.min(apart, second) : apart;
 }
 
-function heldByAll({ ledger, self }: RoleContext, { followers }: Ownership, strict: StrictOwnership): number {
-  const { entry, proposed } = strict;
-  if (entry.listedIn !== entry.term.counter || ledger?.session !== entry.session) return -1;
+function heldByAll({ ledger }: RoleContext, { followers }: Ownership, strict: StrictOwnership): number {
+  const { entry, listed, proposed } = strict;
+  if (listed.length === 0 || ledger?.session !== entry.session) return -1;
   let number = Number.POSITIVE_INFINITY;
+  for (const { held } of listed) number = Math.min(number, held);
   // While a new list is on its way, the registry may have either of them.
-  for (const node of proposed === undefined ? entry.holders : [...entry.holders, ...proposed]) {
-    if (node !== self) number = Math.min(number, followers.get(node)?.held ?? -1);
-  }
+  if (proposed !== undefined) for (const { held } of proposed) number = Math.min(number, held);
   // Without this, a slower node would never have all confirmed changes, and could never be listed.
   for (const { phase, isSilent, held } of followers.values()) {
     if (phase === 'live' && !isSilent) number = Math.min(number, held);

@@ -1,4 +1,4 @@
-import { confirmChanges, confirmWhenStored, hasAll, isComplete, isListed } from './confirmations.js';
+import { confirmChanges, confirmWhenStored, hasAll, isApart, isComplete, isListed } from './confirmations.js';
 import { type History, noHistory } from './history.js';
 import { completes } from './partial-terms.js';
 import type { KeyChange } from './placement-messages.js';
@@ -6,7 +6,7 @@ import type { RoleContext } from './role-context.js';
 import type { Follower, Ownership, SlotState, WaitingChange } from './slot-state.js';
 import type { Transfers } from './transfers.js';
 
-/** What an owner does so that another node always has its records. */
+/** What an owner does so that other nodes always have its records. */
 export class Copies {
   readonly #context: RoleContext;
   readonly #transfers: Transfers;
@@ -50,9 +50,11 @@ export class Copies {
     for (const follower of followers.values()) this.#checkSilence(slot, ownership, follower);
     const wanted = this.#wanted(slot, ownership);
     for (const node of wanted) if (!followers.has(node)) this.follow(slot, ownership, node);
-    const answering = wanted.map((node) => followers.get(node)).filter((one) => one?.isSilent === false);
-    const isEnough = answering.length > 0 || (wanted.length === 0 && this.#context.settings.confirmAlone);
-    const areLive = isEnough && answering.every((one) => one?.phase === 'live');
+    const answering = followers.values().filter(({ node, isSilent }) => !isSilent && wanted.includes(node));
+    const isEnough =
+      answering.some((one) => isApart(this.#context, one.node)) ||
+      (wanted.length === 0 && this.#context.settings.confirmAlone);
+    const areLive = isEnough && answering.every((one) => one.phase === 'live');
     const haveAll = areLive && answering.every((one) => hasAll(ownership, one));
     for (const follower of followers.values()) {
       // The old copy stays until the new one has all that was confirmed.
@@ -139,16 +141,17 @@ export class Copies {
     if (isInOrder && isComplete(this.#context, ownership)) this.#dismiss(slot, ownership, from, history);
   }
 
-  /** The next owner or the best node for the copy, and one more for each that is silent. */
+  /** The next owner and the best nodes for the copies, and one more for each that is silent. */
   #wanted(slot: SlotState, { followers }: Ownership): readonly string[] {
     const { ranking, settings, self, limits } = this.#context;
     const first = ranking.firstOf(slot.index);
     const wanted = first === undefined || first === self ? [] : [first];
     if (settings.copies === 1) return wanted;
-    for (const { name } of ranking.copiesOf(slot.index, self)) {
-      const areSilent = wanted.every((node) => followers.get(node)?.isSilent === true);
-      if (!areSilent || wanted.length === limits.followersMax) break;
+    let missing = settings.copies - 1;
+    for (const { name } of ranking.copiesOf(slot.index, self).slice(0, missing + limits.sparesMax)) {
       if (name !== first) wanted.push(name);
+      if (followers.get(name)?.isSilent !== true) missing -= 1;
+      if (missing === 0) break;
     }
     return wanted;
   }

@@ -1,33 +1,67 @@
-import { hasAll, isListed } from './confirmations.js';
+import { hasAll, isApart, isComing, isListed } from './confirmations.js';
 import type { RoleContext } from './role-context.js';
-import type { Ownership, SlotState } from './slot-state.js';
+import type { Follower, Ownership, SlotState, StrictOwnership } from './slot-state.js';
+import type { SlotClaim } from './strict-ledger.js';
 
 /**
- * In a strict role, writes to the registry which nodes have every confirmed change. The list always has two nodes, so a node leaves it only
- * together with its replacement. `written` gets false if another node may have taken the slot.
+ * In a strict role, writes to the registry which nodes have every confirmed change. A failure shortens the list, but never below two nodes.
+ * A copy that began again is listed again, because it may have forgotten a promise. `written` gets false if another node may have taken the slot.
+ * Returns true if the list needs no change.
  */
 export function listHolders(
   context: RoleContext,
   slot: SlotState,
   ownership: Ownership,
   written: (isDone: boolean) => void,
-): void {
-  const { strict, followers, term } = ownership;
-  if (strict === undefined || strict.proposed !== undefined || ownership.stored < 0) return;
-  const copies = followers.values().filter((one) => !one.isRetiring && hasAll(ownership, one));
-  const holders = [context.self, ...copies.map(({ node }) => node)];
+): boolean {
+  const { strict, term } = ownership;
+  if (strict === undefined) return true;
+  if (strict.proposed !== undefined || ownership.stored < 0) return false;
+  const copies = chooseCopies(context, ownership);
+  if (copies === undefined) return false;
   const { entry } = strict;
-  const isSame = holders.length === entry.holders.length && holders.every((node) => entry.holders.includes(node));
-  if (copies.length === 0 || (isSame && isListed(strict))) return;
-  strict.proposed = holders;
-  const claim = { term, session: entry.session, holders, listedIn: term.counter };
+  if (copies.length === 0 && !(entry.isLeased && mayServeAlone(context, ownership))) return false;
+  if (copies.length > 0 && isSame(strict, copies)) return true;
+  const holders = [context.self, ...copies.map(({ node }) => node)];
+  // Without a copy the old list stays. Reads then go on by the session alone, and the next owner waits for its end.
+  const claim: SlotClaim =
+    copies.length === 0
+      ? { ...entry, isLeased: false }
+      : { term, session: entry.session, holders, listedIn: term.counter, isLeased: true };
+  strict.proposed = copies;
   context.ledger?.write(slot.index, claim, entry.revision, (next, now) => {
     if (slot.ownership !== ownership) return;
     context.wake(now);
     if (next !== undefined) {
       strict.entry = next;
+      if (copies.length > 0) strict.listed = copies;
       strict.proposed = undefined;
     }
     written(next !== undefined);
   });
+  return false;
+}
+
+/** The copies for the list; `undefined` if a missing one is only a message away. */
+function chooseCopies(context: RoleContext, ownership: Ownership): readonly Follower[] | undefined {
+  const { holderLeases, now, settings } = context;
+  const answering = ownership.followers.values().filter((one) => !one.isRetiring && !holderLeases.isLapsed(one.node));
+  const copies = answering.filter((one) => hasAll(ownership, one) && holderLeases.isValid(one.node, now));
+  const isSafe = copies.some(({ node }) => isApart(context, node));
+  if (isSafe && copies.length >= settings.copies - 1) return copies;
+  if (answering.some((one) => !copies.includes(one) && isComing(one))) return undefined;
+  return isSafe ? copies : [];
+}
+
+/** An owner that is cut off may still reach the registry. Where changes must go on, it keeps the slot only to fill a new copy. */
+function mayServeAlone({ settings, holderLeases }: RoleContext, { followers }: Ownership): boolean {
+  if (settings.needsTwoHosts !== true) return true;
+  return followers.values().some(({ node, transfer }) => transfer !== undefined && !holderLeases.isLapsed(node));
+}
+
+function isSame(strict: StrictOwnership, copies: readonly Follower[]): boolean {
+  const { entry, listed } = strict;
+  return (
+    isListed(strict) && entry.isLeased && copies.length === listed.length && copies.every((one) => listed.includes(one))
+  );
 }

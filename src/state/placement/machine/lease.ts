@@ -40,6 +40,11 @@ export class Lease {
     return { question, nodes: giver !== undefined && !isLate && present.has(giver) ? [giver] : [...present.keys()] };
   }
 
+  /** When a question was sent; `undefined` if that is too long ago. */
+  sentAtOf(question: number): MonotonicMs | undefined {
+    return this.#questions.get(question);
+  }
+
   /** A node has seen this one for `seenMs` without a break. If a stale lease is older than that, it is over. */
   checkWitness(seenMs: number, now: MonotonicMs): void {
     if (this.stateAt(now) === 'stale' && seenMs < now - this.#heldFrom) this.#heldFrom = Number.NEGATIVE_INFINITY;

@@ -15,7 +15,7 @@ export function completes(other: History, partial: History): boolean {
 
 /** The counter of the term from which on the owners up to `term` lacked earlier records; 0 if they lacked none. */
 export function partialSince(history: History | undefined, term: Term): number {
-  if (!isPartialTerm(term)) return 0;
+  if (!isPartialTerm(term) || (history !== undefined && !endsPartial(history))) return 0;
   let since = term.counter;
   for (const entry of history?.entries.toReversed() ?? []) {
     if (compareTerms(entry.term, term) > 0) continue;
@@ -25,6 +25,7 @@ export function partialSince(history: History | undefined, term: Term): number {
   return since;
 }
 
-function endsPartial({ newest }: History): boolean {
+/** True if the last owner of these records lacked earlier ones. */
+export function endsPartial({ newest }: History): boolean {
   return newest !== undefined && isPartialTerm(newest.term);
 }

@@ -6,8 +6,8 @@ export interface PlacementLimits {
   readonly backOffMs: number;
   /** A copy that is silent for this time is joined by another one. */
   readonly silentMs: number;
-  /** Nodes that an owner asks to keep a copy, the silent ones included. */
-  readonly followersMax: number;
+  /** Nodes that an owner asks to keep a copy in place of silent ones. */
+  readonly sparesMax: number;
   /** A transfer without progress for this time starts again. */
   readonly restartMs: number;
   /** Changes fail when nothing was confirmed for this time. */
@@ -26,6 +26,8 @@ export interface PlacementLimits {
   readonly handoversMax: number;
   /** Slots that get new copies in one tick, besides those with waiting changes. */
   readonly startsMax: number;
+  /** After this time a slot that began without its records counts as whole. */
+  readonly partialMs: number;
   /** Records are sent in pieces of this size. */
   readonly pieceBytes: number;
   /** Bytes of pieces for one node that may wait for their acknowledgement. */
@@ -39,7 +41,7 @@ export const placementLimits: PlacementLimits = {
   askAgainMs: 250,
   backOffMs: 1000,
   silentMs: 900,
-  followersMax: 3,
+  sparesMax: 2,
   restartMs: 5000,
   confirmMs: 60_000,
   restoreMs: 10_000,
@@ -49,6 +51,7 @@ export const placementLimits: PlacementLimits = {
   handoverMs: 10_000,
   handoversMax: 32,
   startsMax: 160,
+  partialMs: 86_400_000,
   pieceBytes: 65_536,
   windowBytes: 524_288,
   waitingMax: 65_536,

@@ -3,6 +3,7 @@ import type { NodeId } from '../../../core/ids.js';
 import { RateLimit } from '../../../core/time/rate-limit.js';
 import { ClusterView } from './cluster-view.js';
 import { noHistory } from './history.js';
+import { HolderLeases } from './holder-leases.js';
 import { Lease, leaseAskMs } from './lease.js';
 import type { OwnerDirectory } from './owner-directory.js';
 import { placementLimits } from './placement-limits.js';
@@ -23,6 +24,7 @@ export class PlacementMachine {
   readonly view: ClusterView;
   readonly lease: Lease;
   readonly roles: Map<string, RoleMachine> = new Map();
+  readonly #holderLeases = new HolderLeases();
   readonly #effects: PlacementEffects;
   /** The bytes of records that all roles may send, so that calls and events keep their speed while slots move. */
   readonly #budget: RateLimit;
@@ -31,7 +33,7 @@ export class PlacementMachine {
   #leaseAskedAt = 0;
 
   constructor(self: NodeId, effects: PlacementEffects, now: MonotonicMs, transferBytesPerSecond: number) {
-    this.view = new ClusterView(self);
+    this.view = new ClusterView(self, now);
     this.lease = new Lease(now);
     this.#effects = effects;
     this.#budget = new RateLimit(transferBytesPerSecond, transferBytesPerSecond / 5);
@@ -42,6 +44,7 @@ export class PlacementMachine {
     const context = new RoleContext({
       view: this.view,
       lease: this.lease,
+      holderLeases: this.#holderLeases,
       directory,
       limits: placementLimits,
       effects: { ...effects, send: (node, message) => this.#effects.sendSlot(node, name, message) },
@@ -67,6 +70,7 @@ export class PlacementMachine {
   /** A node left, failed, or has a new life. */
   nodeGone(node: string, now: MonotonicMs): void {
     this.#askers.delete(node);
+    this.#holderLeases.remove(node);
     for (const role of this.roles.values()) role.nodeGone(node, now);
   }
 
@@ -81,11 +85,7 @@ export class PlacementMachine {
     if (view.present.size === 0) lease.checkWitness(0, now);
     this.#checkLease(now);
     if (view.isReady && view.present.size === 0) lease.setAlone(true, now);
-    if (this.roles.size > 0 && now - this.#leaseAskedAt >= leaseAskMs) {
-      this.#leaseAskedAt = now;
-      const { question, nodes } = lease.ask(now, view.present);
-      for (const node of nodes) this.#effects.sendNode(node, { kind: 'lease', question });
-    }
+    if (this.roles.size > 0 && now - this.#leaseAskedAt >= leaseAskMs) this.#askLeases(now);
     for (const role of this.roles.values()) role.tick(now);
   }
 
@@ -108,6 +108,7 @@ export class PlacementMachine {
         this.lease.checkWitness(message.seenMs, now);
         this.#checkLease(now);
         this.lease.granted(message.question, from);
+        this.#holderGranted(from, message, now);
         return;
       case 'members':
         this.view.setViewOf(from, message.names);
@@ -133,6 +134,34 @@ export class PlacementMachine {
       ? { kind: 'wait', slot, term }
       : { kind: 'promise', slot, term, history: noHistory };
     this.#effects.sendSlot(from, role, answer);
+  }
+
+  /** Strict roles need a lease of each of their nodes, and the others one of any node. */
+  #askLeases(now: MonotonicMs): void {
+    const { present } = this.view;
+    const { question, nodes } = this.lease.ask(now, present);
+    const strictRoles = this.#strictRoles;
+    this.#leaseAskedAt = now;
+    for (const node of present.keys()) {
+      const isHolder = strictRoles.some(({ context }) => context.peers.has(node));
+      if (!isHolder) this.#holderLeases.remove(node);
+      else if (this.#holderLeases.asked(node, question)) for (const role of strictRoles) role.review(now);
+      if (isHolder || nodes.includes(node)) this.#effects.sendNode(node, { kind: 'lease', question });
+    }
+  }
+
+  #holderGranted(from: string, { question, seenMs }: NodeMessage & { kind: 'leased' }, now: MonotonicMs): void {
+    const sentAt = this.lease.sentAtOf(question);
+    const result = sentAt === undefined ? 'same' : this.#holderLeases.granted(from, { question, sentAt, seenMs }, now);
+    if (result === 'same') return;
+    for (const role of this.#strictRoles) {
+      if (result === 'broken') role.reconnected(from, now);
+      role.review(now);
+    }
+  }
+
+  get #strictRoles(): readonly RoleMachine[] {
+    return [...this.roles.values()].filter(({ context }) => context.ledger !== undefined);
   }
 
   #checkLease(now: MonotonicMs): void {

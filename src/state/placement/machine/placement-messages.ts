@@ -14,6 +14,10 @@ export type SlotMessage =
   | { readonly kind: 'wait'; readonly slot: number; readonly term: Term }
   /** No: I have promised a newer term. */
   | { readonly kind: 'refused'; readonly slot: number; readonly term: Term }
+  /** I ask in `term`. Has the owner of this earlier term lost your lease? */
+  | { readonly kind: 'oust'; readonly slot: number; readonly term: Term; readonly owner: Term }
+  /** Yes. */
+  | { readonly kind: 'ousted'; readonly slot: number; readonly term: Term }
   /** You should own the slot: ask everybody. */
   | { readonly kind: 'take'; readonly slot: number }
   /** Send me all that you have. */

@@ -16,6 +16,7 @@
  *     21 held     varint slot, varint attempt, varint number
  *     22 got      varint slot, varint attempt, varint index
  *     23 forget   varint slot, term, varint attempt, history
+ *     24 oust     varint slot, term, term of the owner   25 ousted   varint slot, term; both only for nodes whose role row has a stance
  *     term        varint counter, text node, varint epoch
  *     history     varint count, then for each: term, varint last
  */
@@ -53,6 +54,8 @@ const slotTags = {
   held: 21,
   got: 22,
   forget: 23,
+  oust: 24,
+  ousted: 25,
 } as const;
 
 /** Adds a message about a node to an item. */
@@ -87,6 +90,7 @@ export function writeSlotMessage(writer: ByteWriter, message: SlotMessage): void
   writer.u8(slotTags[message.kind]);
   writer.varint(message.slot);
   if ('term' in message) writeTerm(writer, message.term);
+  if (message.kind === 'oust') writeTerm(writer, message.owner);
   if ('attempt' in message) writer.varint(message.attempt);
   if (message.kind === 'got') writer.varint(message.index);
   if ('history' in message && message.kind !== 'records') writeHistory(writer, message.history);
@@ -179,6 +183,10 @@ function readSlotMessage(reader: ByteReader, tag: number): SlotMessage | undefin
       return { kind: 'wait', slot, term: readTerm(reader) };
     case slotTags.refused:
       return { kind: 'refused', slot, term: readTerm(reader) };
+    case slotTags.oust:
+      return { kind: 'oust', slot, term: readTerm(reader), owner: readTerm(reader) };
+    case slotTags.ousted:
+      return { kind: 'ousted', slot, term: readTerm(reader) };
     case slotTags.take:
       return { kind: 'take', slot };
     case slotTags.follow:

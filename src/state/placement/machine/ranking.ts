@@ -68,12 +68,29 @@ export class Ranking {
     return this.#candidates.some(({ name }) => name !== node);
   }
 
-  /** Nodes that can keep a copy beside `owner`, the best one first: those on other hosts come before those on the same one. */
+  /** False if both nodes run on one host although there are others. */
+  areApart(left: string, right: string): boolean {
+    const host = this.#hostOf(left);
+    return host !== this.#hostOf(right) || this.#candidates.every((one) => one.host === host);
+  }
+
+  /** Nodes that can keep a copy beside `owner`, the best one first: one of each other host, then the rest of these hosts, then its own host. */
   copiesOf(slot: number, owner: string): readonly Candidate[] {
     const order = this.orderOf(slot);
-    const host = this.#candidates.find(({ name }) => name === owner)?.host;
+    const host = this.#hostOf(owner);
     const others = order.filter(({ name }) => name !== owner);
-    return [...others.filter((one) => one.host !== host), ...others.filter((one) => one.host === host)];
+    const hosts = new Set<string>();
+    const groups: [Candidate[], Candidate[], Candidate[]] = [[], [], []];
+    for (const one of others) {
+      if (one.host === host) groups[2].push(one);
+      else groups[hosts.has(one.host) ? 1 : 0].push(one);
+      hosts.add(one.host);
+    }
+    return groups.flat();
+  }
+
+  #hostOf(node: string): string | undefined {
+    return this.#candidates.find(({ name }) => name === node)?.host;
   }
 }
 

@@ -9,6 +9,20 @@ import { compareTerms, compareVersions, type Term, type Version } from './term.j
 export type MergeRecords = (key: string, sides: readonly RecordSide[]) => Uint8Array | undefined;
 
 /**
+ * Where a node was lately. `majority` and `minority`: with more or with less than half of the nodes of the role. `alone`: it began without
+ * records, and has served without knowing of any other node.
+ */
+export type Standing = (typeof standings)[number];
+
+/** In the order of their numbers in a row. */
+export const standings = ['unknown', 'majority', 'minority', 'alone'] as const;
+
+/** True for a node that began alone, beside nodes that were a cluster. Its records are never the earlier ones of that cluster. */
+export function isStranger(standing: Standing, all: readonly Standing[]): boolean {
+  return standing === 'alone' && (all.includes('majority') || all.includes('minority'));
+}
+
+/**
  * Joins what several nodes have of a slot after they were separated. What only one side changed needs no decision: a record that the other side has
  * seen and lacks was deleted there. Records that both sides changed are kept side by side, and merged only at the end: a merged record is a
  * new one, and a third side that had deleted both of its origins would not know it.
@@ -16,10 +30,10 @@ export type MergeRecords = (key: string, sides: readonly RecordSide[]) => Uint8A
 export class RecordUnion {
   #history: History = noHistory;
   #records = new Map<string, readonly PackedRecord[]>();
-  readonly #sides: History[] = [];
+  readonly #sides: { readonly history: History; readonly standing: Standing }[] = [];
 
-  add(records: ReadonlyMap<string, PackedRecord>, history: History): void {
-    this.#sides.push(history);
+  add(records: ReadonlyMap<string, PackedRecord>, history: History, standing: Standing = 'unknown'): void {
+    this.#sides.push({ history, standing });
     const joined = new Map<string, readonly PackedRecord[]>();
     for (const [key, known] of this.#records) {
       const other = records.get(key);
@@ -50,13 +64,18 @@ export class RecordUnion {
     return contents;
   }
 
-  /** Of two sides that both began without earlier records, the one that began later lacks more. */
+  /** Of two sides that both began without earlier records, the one that began later lacks more. Among equals a minority comes after a majority. */
   #toSides(versions: readonly PackedRecord[]): readonly RecordSide[] {
+    const all = this.#sides.map(({ standing }) => standing);
     const ranked = versions.map((record) => {
-      const history = this.#sides.find((side) => side.contains(record));
-      return { record, since: partialSince(history, record.term) };
+      const { history, standing = 'unknown' } = this.#sides.find((side) => side.history.contains(record)) ?? {};
+      const since = isStranger(standing, all) ? Number.MAX_SAFE_INTEGER : partialSince(history, record.term);
+      return { record, since, outvoted: Number(standing === 'minority' && all.includes('majority')) };
     });
-    ranked.sort((left, right) => left.since - right.since || compareVersions(right.record, left.record));
+    ranked.sort(
+      (left, right) =>
+        left.since - right.since || left.outvoted - right.outvoted || compareVersions(right.record, left.record),
+    );
     const best = ranked[0]?.since;
     return ranked.map(({ record, since }) => ({
       value: record.value,

@@ -1,14 +1,16 @@
 import type { MonotonicMs } from '../../../core/clock.js';
 import type { ClusterView } from './cluster-view.js';
+import type { HolderLeases } from './holder-leases.js';
 import type { Lease } from './lease.js';
 import type { OwnerDirectory } from './owner-directory.js';
+import { endsPartial } from './partial-terms.js';
 import type { PlacementLimits } from './placement-limits.js';
 import type { SlotMessage } from './placement-messages.js';
 import type { Ranking } from './ranking.js';
 import { RecordMemory } from './record-memory.js';
-import type { MergeRecords } from './record-union.js';
+import type { MergeRecords, Standing } from './record-union.js';
 import type { SlotContents } from './slot-contents.js';
-import { type Ownership, SlotState } from './slot-state.js';
+import { type Follower, type Ownership, SlotState } from './slot-state.js';
 import type { StrictLedger } from './strict-ledger.js';
 
 /** What the state machine of a role asks of its driver. */
@@ -21,7 +23,7 @@ export interface RoleEffects {
   released(slot: number, reason: 'handed-over' | 'lost'): void;
   /** Hold new calls back, and call `drained` when no call runs any more. */
   drain(slot: number): void;
-  /** The handover was given up: let calls run again. */
+  /** The handover was given up, or the holders are listed: let calls run again. */
   resume(slot: number): void;
   /** A record changed. */
   changed(slot: SlotState, key: string): void;
@@ -51,12 +53,13 @@ export class RoleContext {
   readonly slots: SlotState[];
   readonly view: ClusterView;
   readonly lease: Lease;
+  readonly holderLeases: HolderLeases;
   readonly directory: OwnerDirectory;
   readonly limits: PlacementLimits;
   readonly effects: RoleEffects;
-  readonly settings: RoleSettings;
-  /** Set in a strict role. */
-  readonly ledger: StrictLedger | undefined;
+  settings: RoleSettings;
+  /** Set while the role is strict. */
+  ledger: StrictLedger | undefined;
   readonly memory: RecordMemory;
   ranking: Ranking;
   /** The time of the current input. */
@@ -73,18 +76,24 @@ export class RoleContext {
   absent: readonly string[] = [];
   /** This node leaves its slots to the others until its disk works again. */
   isStandingBy = false;
+  /** Another node of the role differs in `strict`, and one of the two is about to change. */
+  isMixed = false;
+  standing: Standing = 'unknown';
+  /** The other nodes of the role. Those of earlier releases have no stance. */
+  peers: ReadonlyMap<string, { readonly stance?: { readonly standing: Standing } }> = new Map();
   #attempts = 0;
 
   constructor(
     parts: Pick<
       RoleContext,
-      'view' | 'lease' | 'directory' | 'limits' | 'effects' | 'settings' | 'ledger' | 'ranking' | 'now'
+      'view' | 'lease' | 'holderLeases' | 'directory' | 'limits' | 'effects' | 'settings' | 'ledger' | 'ranking' | 'now'
     >,
   ) {
     this.memory = new RecordMemory(parts.settings.isShared);
     this.ledger = parts.ledger;
     this.view = parts.view;
     this.lease = parts.lease;
+    this.holderLeases = parts.holderLeases;
     this.directory = parts.directory;
     this.limits = parts.limits;
     this.effects = parts.effects;
@@ -106,7 +115,7 @@ export class RoleContext {
   /** True if this node may become the owner of slots now. */
   get mayOwn(): boolean {
     const hasSession = this.ledger === undefined || this.ledger.session !== undefined;
-    const isAble = !this.isRestoring && !this.isClosing && !this.isStandingBy;
+    const isAble = !this.isRestoring && !this.isClosing && !this.isStandingBy && !this.isMixed;
     return this.view.isReady && isAble && hasSession && !this.isStale;
   }
 
@@ -117,9 +126,25 @@ export class RoleContext {
   }
 
   /** True if no other node can have taken an owned slot, as far as the role asks for that. */
-  isSure({ strict }: Ownership, now: MonotonicMs): boolean {
-    if (strict !== undefined) return strict.entry.session === this.ledger?.session;
-    return !this.settings.lease || this.lease.stateAt(now) === 'valid';
+  isSure(ownership: Ownership, now: MonotonicMs): boolean {
+    const { strict } = ownership;
+    if (strict === undefined) {
+      return this.ledger === undefined && (!this.settings.lease || this.lease.stateAt(now) === 'valid');
+    }
+    const { entry, listed, proposed } = strict;
+    if (entry.session !== this.ledger?.session) return false;
+    // While a new list is on its way, the registry may have either of them.
+    if (proposed !== undefined && !this.#hasLeases(ownership, proposed, now)) return false;
+    return !entry.isLeased || (listed.length > 0 && this.#hasLeases(ownership, listed, now));
+  }
+
+  standingOf(node: string): Standing {
+    return node === this.self ? this.standing : (this.peers.get(node)?.stance?.standing ?? 'unknown');
+  }
+
+  /** True if a slot has gone on without its earlier records for so long that they would do more harm than good. */
+  hasOutgrown({ partialAt }: SlotState): boolean {
+    return partialAt !== undefined && this.now - partialAt > this.limits.partialMs && this.standing !== 'minority';
   }
 
   /** An input has come. */
@@ -131,6 +156,7 @@ export class RoleContext {
   replace(slot: SlotState, contents: SlotContents): void {
     const old = slot.contents;
     slot.contents = contents;
+    slot.partialAt = endsPartial(contents.history) ? (slot.partialAt ?? this.now) : undefined;
     this.effects.replaced(slot, old);
   }
 
@@ -138,15 +164,24 @@ export class RoleContext {
     this.#attempts += 1;
     return this.#attempts;
   }
+
+  #hasLeases({ followers }: Ownership, copies: readonly Follower[], now: MonotonicMs): boolean {
+    for (const copy of copies) {
+      if (followers.get(copy.node) !== copy || !this.holderLeases.isValid(copy.node, now)) return false;
+    }
+    return true;
+  }
 }
 
 /** What the role's module chose. */
 export interface RoleSettings {
   readonly slots: number;
   readonly copies: 1 | 2 | 3;
-  /** False also in a strict role, where the session of the registry does the work of the lease. */
+  /** False also in a strict role, which has the leases of its holders. */
   readonly lease: boolean;
   readonly confirmAlone: boolean;
+  /** A change is confirmed only when two hosts have it, if the role has nodes on two. */
+  readonly needsTwoHosts?: boolean;
   readonly isShared?: ((key: string) => boolean) | undefined;
   readonly merge: MergeRecords;
 }

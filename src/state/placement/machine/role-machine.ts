@@ -53,6 +53,21 @@ export class RoleMachine {
     this.tick(now, context.limits.startsMax / 5);
   }
 
+  /** Something has changed that slots in order depend on. */
+  review(now: MonotonicMs): void {
+    this.context.wake(now);
+    this.context.revision += 1;
+  }
+
+  /** The role has become strict, or has ceased to be. Each owned slot begins a new term. */
+  modeChanged(now: MonotonicMs): void {
+    this.review(now);
+    for (const slot of this.context.slots) {
+      slot.question = undefined;
+      if (slot.ownership !== undefined) this.#handovers.renew(slot, slot.ownership);
+    }
+  }
+
   /** Called ten times a second. It looks at the slots only if something has happened, or may be due. */
   tick(now: MonotonicMs, copiesMax: number = this.context.limits.startsMax): void {
     const { context } = this;
@@ -241,6 +256,13 @@ export class RoleMachine {
       case 'refused':
         this.#onRefused(slot, message.term);
         return;
+      case 'oust':
+        if (!this.context.view.hasOusted(message.owner, this.context.now)) return;
+        this.context.effects.send(from, { kind: 'ousted', slot: slot.index, term: message.term });
+        return;
+      case 'ousted':
+        this.#takeovers.onOusted(slot, message.term);
+        return;
       case 'take':
         this.#onTake(slot);
         return;
@@ -271,11 +293,17 @@ export class RoleMachine {
   #mayStartLater(slot: SlotState): boolean {
     const { ownership } = slot;
     if (ownership?.quietSince === undefined || ownership.quietSince === this.context.revision) return false;
+    if (ownership.strict !== undefined && !this.context.isSure(ownership, this.context.now)) return false;
     return ownership.waiting.length === 0 && !this.#isReplaced(slot, ownership);
   }
 
   #careOwned(slot: SlotState, ownership: Ownership): boolean {
     const { context } = this;
+    if ((ownership.strict === undefined) !== (context.ledger === undefined) || context.hasOutgrown(slot)) {
+      this.#handovers.renew(slot, ownership);
+      this.#handovers.care(slot, ownership);
+      return false;
+    }
     if (this.#isReplaced(slot, ownership)) {
       this.#lose(slot, ownership);
       return false;
@@ -286,13 +314,19 @@ export class RoleMachine {
     if (ownership.quietSince === context.revision && isOnTime) return isConfirmed;
     if (waitedMs > context.limits.confirmMs) for (const { done } of ownership.waiting.splice(0)) done(undefined);
     const areCopied = this.#copies.care(slot, ownership);
-    listHolders(context, slot, ownership, (isDone) => {
-      if (isDone) this.#care(slot);
-      else this.#lose(slot, ownership);
-    });
-    const isInOrder = this.#handovers.care(slot, ownership) && areCopied && isComplete(context, ownership);
+    const areListed = listHolders(context, slot, ownership, (isDone) => this.#listed(slot, ownership, isDone));
+    const isInOrder = this.#handovers.care(slot, ownership) && areCopied && areListed && isComplete(context, ownership);
     ownership.quietSince = isInOrder ? context.revision : undefined;
     return false;
+  }
+
+  #listed(slot: SlotState, ownership: Ownership, isDone: boolean): void {
+    if (!isDone) {
+      this.#lose(slot, ownership);
+      return;
+    }
+    if (ownership.handover === undefined) this.context.effects.resume(slot.index);
+    this.#care(slot);
   }
 
   /** True if another node has a later term, or if the session in which a strict slot was taken is over. */

@@ -1,5 +1,5 @@
 import { compareNewest, type History } from './history.js';
-import { isHolder, type SlotClaim } from './strict-ledger.js';
+import { isHolder, type SlotClaim, type StrictLedger } from './strict-ledger.js';
 
 /** A node, and what it has of a slot. */
 export type Source = readonly [node: string, history: History];
@@ -22,9 +22,15 @@ export function chooseSources(all: readonly Source[]): readonly Source[] {
 export function chooseStrictSources(
   all: readonly Source[],
   claim: SlotClaim | undefined,
-  isLost: (node: string) => boolean,
+  ledger: Pick<StrictLedger, 'isLost' | 'followsPlain'>,
 ): readonly Source[] {
-  if (claim === undefined || claim.holders.length === 0) return chooseUnlisted(all);
+  if (claim === undefined || claim.holders.length === 0) {
+    return ledger.followsPlain ? chooseSources(all) : chooseUnlisted(all);
+  }
+  // Each strict term is claimed first, so a holder with a later one shows that the claim is outdated.
+  const isLater = ([node, { newest }]: Source): boolean =>
+    claim.holders.includes(node) && (newest?.term.counter ?? 0) > claim.term.counter;
+  if (all.some(isLater)) return chooseUnlisted(all);
   const countOf = ([, { entries }]: Source): number =>
     entries.find(({ term }) => term.counter === claim.listedIn)?.last ?? 0;
   const holders = all.filter(([node, history]) => isHolder(claim, node, history));
@@ -32,7 +38,8 @@ export function chooseStrictSources(
   // Each of them had every confirmed change, so together they lack only what all of them have lost.
   const damaged = all.filter(([node, history]) => history.isDamaged && claim.holders.includes(node));
   if (damaged.length === claim.holders.length) return damaged;
-  return claim.holders.every(isLost) ? chooseUnlisted(all) : [];
+  const isGivenUp = (node: string): boolean => ledger.isLost(node) || damaged.some(([name]) => name === node);
+  return claim.holders.every(isGivenUp) ? chooseUnlisted(all) : [];
 }
 
 /** Each term began with all confirmed changes, so the latest one has them. A damaged node may have been in a later term still. */

@@ -30,6 +30,8 @@ export class SlotState {
   givenTo: string | undefined;
   /** Not before this time does the node offer records again that it need not keep. */
   offerAt: number = 0;
+  /** Since when this node has records that began without earlier ones. */
+  partialAt: MonotonicMs | undefined;
 
   constructor(index: number) {
     this.index = index;
@@ -51,6 +53,9 @@ export interface Question {
   /** In a strict role: what the registry said when the question began, and whether that owner had surely stopped. */
   readonly entry: LedgerEntry | undefined;
   readonly wasFree: boolean;
+  /** A holder has said that the old owner has no lease of it, or when the holders were last asked that. */
+  isOusted: boolean;
+  oustedAt: number;
   /** The claim is on its way to the registry. */
   isClaiming: boolean;
 }
@@ -101,7 +106,7 @@ export class Ownership {
     this.term = start.term;
     this.isPartial = start.isPartial;
     this.taken = start.taken;
-    this.strict = start.entry === undefined ? undefined : { entry: start.entry, proposed: undefined };
+    this.strict = start.entry === undefined ? undefined : { entry: start.entry, listed: [], proposed: undefined };
     this.progressAt = now;
   }
 }
@@ -146,8 +151,10 @@ export class Followers {
 /** What the owner of a strict slot has written to the registry. */
 export interface StrictOwnership {
   entry: LedgerEntry;
-  /** Holders that are on their way to the registry. */
-  proposed: readonly string[] | undefined;
+  /** The copies that this owner has listed. One that was replaced or removed since then holds no further change. */
+  listed: readonly Follower[];
+  /** Set while a claim is on its way to the registry: the copies that it lists. */
+  proposed: readonly Follower[] | undefined;
 }
 
 /** The records of one slot for one node. */

@@ -12,6 +12,8 @@ export interface SlotClaim {
   readonly holders: readonly string[];
   /** The counter of the term that listed the holders. No later term has confirmed anything. */
   readonly listedIn: number;
+  /** The owner serves only when it has listed the holders, and has a lease from each of them. */
+  readonly isLeased: boolean;
 }
 
 /** A claim with its revision in the registry. */
@@ -26,8 +28,10 @@ export type LedgerWritten = (entry: LedgerEntry | undefined, now: MonotonicMs) =
 export interface StrictLedger {
   /** The session of this node while it is valid. */
   readonly session: string | undefined;
+  /** True if slots without listed holders may have records from a time when the role was not strict. */
+  readonly followsPlain: boolean;
   entryOf(slot: number): LedgerEntry | undefined;
-  /** True if the registry has a claim for the slot, or an operator has deleted it. A new registry knows no slot. */
+  /** True if the registry lists holders for the slot, or an operator has deleted its claim. A new registry knows no slot. */
   knows(slot: number): boolean;
   /** True if an operator has given up the records of a node. */
   isLost(node: string): boolean;

@@ -2,7 +2,7 @@ import { addPiece } from './following.js';
 import type { History } from './history.js';
 import { staysPartial } from './partial-terms.js';
 import type { RecordsMessage } from './placement-messages.js';
-import { RecordUnion } from './record-union.js';
+import { isStranger, type MergeRecords, RecordUnion, type Standing } from './record-union.js';
 import type { RoleContext } from './role-context.js';
 import { SlotContents } from './slot-contents.js';
 import { chooseSources, chooseStrictSources, type Source } from './slot-sources.js';
@@ -40,6 +40,8 @@ export class Takeovers {
       collection: undefined,
       entry,
       wasFree: this.#isFree(entry),
+      isOusted: false,
+      oustedAt: Number.NEGATIVE_INFINITY,
       isClaiming: false,
     };
     this.check(slot);
@@ -91,6 +93,14 @@ export class Takeovers {
     this.check(slot);
   }
 
+  /** A holder says that the old owner has lost its lease. */
+  onOusted(slot: SlotState, term: Term): void {
+    const { question } = slot;
+    if (question === undefined || compareTerms(question.term, term) !== 0) return;
+    question.isOusted = true;
+    this.check(slot);
+  }
+
   /** Another node owns the slot. */
   onMine(slot: SlotState, term: Term): void {
     if (slot.question === undefined) return;
@@ -138,7 +148,7 @@ export class Takeovers {
       this.begin(slot);
       return;
     }
-    collection.union.add(source.records, message.history);
+    collection.union.add(source.records, message.history, this.#standingOf(slot, question, message.history));
     collection.sources.delete(from);
     if (collection.sources.size === 0) this.#claim(slot, question);
   }
@@ -184,15 +194,44 @@ export class Takeovers {
     );
   }
 
-  /** In a strict role, promises count only if the old owner gave one too, or if they were given after the end of its session. */
-  #isFenced(slot: SlotState, { entry, wasFree, promises }: Question): boolean {
+  /** In a strict role, promises count only if the old owner gave one too, if it has lost a lease, or if they were given after the end of its session. */
+  #isFenced(slot: SlotState, question: Question): boolean {
+    const { entry, wasFree, promises } = question;
     const { ledger, view } = this.#context;
     const isCurrent = ledger?.entryOf(slot.index)?.revision === entry?.revision;
     const owner = entry?.term;
     const hasPromised = owner !== undefined && promises.has(owner.node) && view.present.get(owner.node) === owner.epoch;
-    if (isCurrent && (wasFree || hasPromised)) return true;
+    if (isCurrent && (wasFree || hasPromised || this.#isOusted(slot, question))) return true;
     if (!isCurrent || this.#isFree(entry)) this.begin(slot);
     return false;
+  }
+
+  /** True if the old owner cannot serve without a new claim, which would refuse the claim of this node. Otherwise it asks the holders. */
+  #isOusted({ index }: SlotState, question: Question): boolean {
+    const { view, self, peers, effects, limits, now } = this.#context;
+    const { entry, term } = question;
+    if (entry?.isLeased !== true) return false;
+    if (question.isOusted || entry.listedIn !== entry.term.counter) return true;
+    const copies = entry.holders.filter((node) => node !== entry.term.node);
+    if (copies.includes(self)) return view.hasOusted(entry.term, now);
+    if (now - question.oustedAt < limits.askAgainMs) return false;
+    question.oustedAt = now;
+    for (const node of copies) {
+      if (peers.get(node)?.stance === undefined) continue;
+      effects.send(node, { kind: 'oust', slot: index, term, owner: entry.term });
+    }
+    return false;
+  }
+
+  /** The standing of a node that has these records. A majority counts if any of its nodes has them. */
+  #standingOf(slot: SlotState, question: Question, history: History): Standing {
+    const having = this.#sourcesOf(slot, question).filter(([, other]) => other.equals(history));
+    const all = having.map(([node]) => this.#context.standingOf(node));
+    return all.includes('majority') ? 'majority' : (all[0] ?? 'unknown');
+  }
+
+  #sourcesOf(slot: SlotState, { promises }: Question): readonly Source[] {
+    return [[this.#context.self, slot.contents.history], ...promises];
   }
 
   /** Everybody has promised. */
@@ -213,11 +252,11 @@ export class Takeovers {
     } else this.#collect(slot, question, sources);
   }
 
-  #choose(slot: SlotState, { promises, entry }: Question): readonly Source[] {
-    const { self, ledger } = this.#context;
-    const all: readonly Source[] = [[self, slot.contents.history], ...promises];
+  #choose(slot: SlotState, question: Question): readonly Source[] {
+    const { ledger } = this.#context;
+    const all = this.#sourcesOf(slot, question);
     if (ledger === undefined) return chooseSources(all);
-    return this.#lacksHolders(slot) ? [] : chooseStrictSources(all, entry, (node) => ledger.isLost(node));
+    return this.#lacksHolders(slot) ? [] : chooseStrictSources(all, question.entry, ledger);
   }
 
   /** True if the registry does not know the holders of a strict slot, and both of them may be among the nodes that are away. */
@@ -238,7 +277,7 @@ export class Takeovers {
     if (isOvertaken || question.entry !== undefined) slot.failCarried();
     for (const [node, history] of chosen) {
       if (node === self) {
-        union.add(slot.contents.records, history);
+        union.add(slot.contents.records, history, this.#standingOf(slot, question, history));
         continue;
       }
       const attempt = this.#context.nextAttempt();
@@ -256,23 +295,31 @@ export class Takeovers {
     else {
       const { holders, listedIn, revision } = question.entry ?? { holders: [], listedIn: 0, revision: 0 };
       question.isClaiming = true;
-      ledger.write(slot.index, { term: question.term, session, holders, listedIn }, revision, (entry, now) => {
-        if (slot.question !== question) return;
-        this.#context.wake(now);
-        if (entry === undefined || ledger.session !== session) this.#askLater(slot);
-        else this.#start(slot, question, entry);
-      });
+      ledger.write(
+        slot.index,
+        { term: question.term, session, holders, listedIn, isLeased: true },
+        revision,
+        (entry, now) => {
+          if (slot.question !== question) return;
+          this.#context.wake(now);
+          if (entry === undefined || ledger.session !== session) this.#askLater(slot);
+          else this.#start(slot, question, entry);
+        },
+      );
     }
   }
 
-  #start(slot: SlotState, { term: asked, promises, collection }: Question, entry: LedgerEntry | undefined): void {
+  #start(slot: SlotState, question: Question, entry: LedgerEntry | undefined): void {
+    const { term: asked, promises, collection } = question;
     const { effects, settings, memory, now } = this.#context;
     const { records, history, bytes } = slot.contents;
     const histories = [history, ...promises.values()];
     const isPartial = entry === undefined && this.#isPartial(slot, histories);
-    const term = entry === undefined && this.#yields(slot, histories) ? toPartialTerm(asked) : asked;
+    const term = entry === undefined && this.#yields(slot, question, histories) ? toPartialTerm(asked) : asked;
     slot.promised = laterTerm(slot.promised, term);
-    const contents = collection?.union.finish(term, settings.merge, memory);
+    const isListed = entry !== undefined && (entry.holders.length > 0 || this.#context.ledger?.followsPlain !== true);
+    const contents = collection?.union.finish(term, isListed ? keepNewest : settings.merge, memory);
+    if (this.#context.hasOutgrown(slot)) slot.partialAt = undefined;
     this.#context.replace(slot, contents ?? new SlotContents(records, history.with(term, 0), bytes));
     slot.question = undefined;
     slot.isOffered = false;
@@ -283,6 +330,13 @@ export class Takeovers {
     effects.count('taken-over');
     if (isPartial) effects.count('partial');
     this.#started(slot, ownership);
+  }
+
+  /** What the nodes have of the past of this cluster. */
+  #withoutStrangers(slot: SlotState, question: Question): readonly History[] {
+    const sources = this.#sourcesOf(slot, question);
+    const all = sources.map(([node]) => this.#context.standingOf(node));
+    return sources.filter(([node]) => !isStranger(this.#context.standingOf(node), all)).map(([, history]) => history);
   }
 
   /** True if nobody has the records of the last owner that this node knows of. */
@@ -296,12 +350,15 @@ export class Takeovers {
   }
 
   /** True if the changes of the new term must give way to those of a node that returns with the records. */
-  #yields(slot: SlotState, histories: readonly History[]): boolean {
+  #yields(slot: SlotState, question: Question, histories: readonly History[]): boolean {
     const { directory, missesMembers } = this.#context;
-    if (staysPartial(histories)) return true;
+    if (staysPartial(this.#withoutStrangers(slot, question))) return !this.#context.hasOutgrown(slot);
     // A holder is back after a restart of all nodes. What a late node has beyond them is probably a change that was never confirmed.
     const hasRecords = histories.some(({ newest, isDamaged }) => newest !== undefined && !isDamaged);
     if (missesMembers && hasRecords && directory.highestOf(slot.index) === 0) return false;
     return this.#isPartial(slot, histories);
   }
 }
+
+/** Only damaged holders of a strict slot differ, and the newest side has the changes of the others. */
+const keepNewest: MergeRecords = (_key, [newest]) => newest?.value;

@@ -10,6 +10,7 @@ import { addCount } from '../../../testing/sim-scenario.js';
 /** What differs between the clusters of the scenario. */
 export interface ClusterKind {
   readonly isStrict: boolean;
+  readonly copies: 2 | 3;
   readonly isStored: boolean;
   readonly isThrottled: boolean;
 }
@@ -32,7 +33,8 @@ const slots = 4;
 /** Whole nodes with one role, and a checker that watches them. */
 export class PlacedCluster {
   readonly sim: SimCluster;
-  readonly kind: ClusterKind;
+  /** Nodes that start from now on define the role in this way. */
+  kind: ClusterKind;
   readonly random: Random;
   readonly registry: MemoryRegistry;
   readonly checker: PlacementChecker;
@@ -40,10 +42,13 @@ export class PlacedCluster {
   readonly counts: Record<string, number> = {};
   /** While true, a call that fails is a fault. */
   isGentle = false;
+  readonly #wasStrict: boolean;
+  #wasPlain = false;
 
   constructor(seed: number, kind: ClusterKind) {
     this.sim = new SimCluster(seed, machines);
     this.kind = kind;
+    this.#wasStrict = kind.isStrict;
     const { simulator } = this.sim;
     this.random = simulator.random.fork('scenario');
     this.registry = new MemoryRegistry(simulator);
@@ -74,11 +79,13 @@ export class PlacedCluster {
   }
 
   async start(name: string, seeds: readonly string[] = this.names): Promise<void> {
-    const { isStrict, isStored, isThrottled } = this.kind;
+    const { isStrict, copies, isStored, isThrottled } = this.kind;
+    const hasRegistry = isStrict || this.#wasStrict || this.counts['redefined'] !== undefined;
+    this.#wasPlain ||= !isStrict;
     const starting = this.sim.start(name, {
       seeds: [...new Set([name, ...seeds])].map((host) => `${host}:7700`),
       ...(isStored ? { data: 'data' } : {}),
-      ...(isStrict ? { registry: { backend: this.registry, sessionMs } } : {}),
+      ...(hasRegistry ? { registry: { backend: this.registry, sessionMs } } : {}),
       ...(isThrottled ? { transferBytesPerSecond: 1000 } : {}),
     });
     const node = await this.sim.settle(starting);
@@ -86,11 +93,12 @@ export class PlacedCluster {
     const role: PlacedRole = placement.join({
       name: roleName,
       slots,
+      copies,
       strict: isStrict,
       handle: (call) => this.#handle(name, role, call),
       merge: (key, sides) => {
         this.count('merges');
-        if (isStrict) this.checker.fail(`the strict key ${key} was merged`);
+        if (!this.#wasPlain) this.checker.fail(`the strict key ${key} was merged`);
         return textToBytes([...new Set(sides.flatMap(({ value }) => bytesToList(value)))].join());
       },
     });
@@ -114,7 +122,7 @@ export class PlacedCluster {
     this.checker.isSplit = !this.kind.isStrict;
   }
 
-  /** Waits until all nodes know each other, and each slot has its owner and one copy. Then the next failure may come. */
+  /** Waits until all nodes know each other, and each slot has its owner and its copies. Then the next failure may come. */
   async calm(): Promise<void> {
     // After a partition the last records are offered within a second.
     const calmMs = this.checker.isSplit ? 1500 : 200;
@@ -129,6 +137,17 @@ export class PlacedCluster {
     this.checker.isSplit = false;
   }
 
+  /** Waits until each slot has an owner and complete copies, whatever the nodes have defined. */
+  async copied(): Promise<void> {
+    const isCopied = (): boolean => {
+      const infos = [...this.nodes.values()].flatMap(({ placement }) => placement.info());
+      const owned = infos.reduce((total, info) => total + info.owned, 0);
+      return owned === slots && infos.every(({ incomplete }) => incomplete === 0);
+    };
+    await this.sim.pass(50);
+    await this.sim.until(isCopied, calmMaxMs);
+  }
+
   get #isCalm(): boolean {
     const { size } = this.nodes;
     const infos: RoleInfo[] = [];
@@ -138,13 +157,13 @@ export class PlacedCluster {
       if (members.some((one) => !this.nodes.has(one.name) || one.epoch !== this.sim.node(one.name).epoch)) return false;
       if (placement.explain(roleName, 'key').ranked.length !== size) return false;
       if (![...role.owned()].every((slot) => role.isServing(slot))) return false;
+      if (role.isStrict !== this.kind.isStrict) return false;
       infos.push(...placement.info());
     }
     const sum = (field: 'owned' | 'copies' | 'incomplete' | 'moving'): number =>
       infos.reduce((total, info) => total + info[field], 0);
-    return (
-      sum('owned') === slots && sum('copies') === (size > 1 ? slots : 0) && sum('incomplete') + sum('moving') === 0
-    );
+    const copies = slots * (Math.min(size, this.kind.copies) - 1);
+    return sum('owned') === slots && sum('copies') === copies && sum('incomplete') + sum('moving') === 0;
   }
 
   #handle(name: string, role: PlacedRole, { key, slot, body }: OwnedCall): CallResult {
@@ -152,7 +171,7 @@ export class PlacedCluster {
       slot,
       this.names.filter((one) => this.nodes.get(one)?.role.isServing(slot) === true),
     );
-    if (this.kind.isStrict) this.checker.fenced(slot, name, role.tokenOf(slot));
+    if (role.isStrict) this.checker.fenced(slot, name, role.tokenOf(slot));
     if (role.isPartial(slot)) this.count('partial');
     const old = role.read(key) ?? new Uint8Array(0);
     const order = bytesToText(body);

@@ -1,6 +1,6 @@
 import { findRandom } from '../../../core/random.js';
 import { type SimOutcome, type SimScenario, toOutcome } from '../../../testing/sim-scenario.js';
-import { PlacedCluster } from './placed-cluster.js';
+import { type ClusterKind, PlacedCluster } from './placed-cluster.js';
 import { PlacementClients } from './placement-clients.js';
 import { diskSchedules, schedules } from './placement-schedules.js';
 
@@ -8,19 +8,14 @@ import { diskSchedules, schedules } from './placement-schedules.js';
 export const placementScenario: SimScenario = {
   name: 'placement',
   summary:
-    'keys under kills, pauses, partitions, restarts and bad disks: one owner, no confirmed change lost, no old state',
+    'keys under kills, pauses, partitions, restarts, new definitions and bad disks: one owner, no confirmed change lost, no old state',
   run,
 };
 
 async function run(seed: number): Promise<SimOutcome> {
   const names = Object.keys(schedules);
   const first = names[seed % names.length] ?? '';
-  const round = Math.floor(seed / names.length);
-  const kind = {
-    isStrict: round % 3 === 1 || first === 'sessionLost',
-    isStored: round % 4 === 2 || first === 'powerFailure',
-    isThrottled: round % 5 === 3,
-  };
+  const kind = chooseKind(first, Math.floor(seed / names.length));
   const cluster = new PlacedCluster(seed, kind);
   const { checker, random } = cluster;
   const clients = new PlacementClients(cluster);
@@ -47,4 +42,13 @@ async function run(seed: number): Promise<SimOutcome> {
   }
   const faults = checker.faults.length === 0 ? [] : [story.join(', '), ...checker.faults];
   return toOutcome(cluster.sim.simulator, faults, cluster.counts);
+}
+
+function chooseKind(schedule: string, round: number): ClusterKind {
+  return {
+    isStrict: round % 3 === 1 || schedule === 'sessionLost',
+    copies: (round % 7) % 2 === 1 || schedule === 'twoFail' ? 3 : 2,
+    isStored: round % 4 === 2 || schedule === 'powerFailure',
+    isThrottled: round % 5 === 3,
+  };
 }

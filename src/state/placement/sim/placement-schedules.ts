@@ -173,6 +173,46 @@ export const schedules: Readonly<Record<string, Schedule>> = {
     cluster.registry.reconnect(name);
     await cluster.sim.pass(sessionMs);
   },
+
+  /** With three holders, two of five nodes may fail at once or one after the other, and return with empty disks. */
+  async twoFail(cluster, clients) {
+    const { random, sim } = cluster;
+    if (cluster.kind.copies < 3) return;
+    while (cluster.spare !== undefined) await join(cluster);
+    await cluster.calm();
+    const first = cluster.pick();
+    const victims = [first, cluster.pick(first)];
+    for (const name of victims) {
+      clients.call(12);
+      await cluster.pass(random.below(2) === 0 ? 5 : 3000);
+      cluster.kill(name, random.below(2) === 0 ? 'power' : 'reset');
+      if (random.below(2) === 0) sim.disk(name).erase();
+    }
+    clients.call(12);
+    await cluster.pass(4000);
+    for (const name of victims) if (random.below(3) > 0) await cluster.start(name);
+  },
+
+  /** `strict` and `copies` change node by node. One node may crash instead of stopping, also while the mode changes. */
+  async redefined(cluster, clients) {
+    const { random, kind } = cluster;
+    if (cluster.nodes.size < 3) await join(cluster);
+    await cluster.calm();
+    const isStrict = random.below(4) === 0 ? kind.isStrict : !kind.isStrict;
+    cluster.kind = { ...kind, isStrict, copies: random.below(2) === 0 ? 2 : 3 };
+    const crashAt = random.below(2 * cluster.nodes.size);
+    const names = [...cluster.names, ...(crashAt === cluster.nodes.size ? [cluster.pick()] : [])];
+    for (const [index, name] of names.entries()) {
+      clients.call(10);
+      await cluster.pass(200);
+      if (index === crashAt) cluster.kill(name, 'reset');
+      else await cluster.stop(name);
+      await cluster.start(name);
+      // The crash comes when the copies are complete again, and no node leaves before they are.
+      if (index === crashAt || index + 1 === crashAt) await cluster.copied();
+      else await cluster.pass(7000);
+    }
+  },
 };
 
 /** One of these ends each run with data folders. */

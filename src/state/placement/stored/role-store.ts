@@ -8,7 +8,7 @@ import type { SlotState } from '../machine/slot-state.js';
 import type { PlacementRole } from '../api.js';
 import type { StateStore } from '../../../io/storage/state-store.js';
 import { SlotTables, type UnstoredSlot, WritePlan } from './slot-tables.js';
-import { factsKey, type RoleFacts, StoredFormat } from './stored-format.js';
+import { factsKey, type RoleFacts, StoredFormat, strictKey } from './stored-format.js';
 
 /** What the store of a role needs. */
 export interface RoleStoreDeps {
@@ -25,6 +25,7 @@ export class RoleStore {
   readonly #tables: SlotTables;
   readonly #unstored = new Map<number, UnstoredSlot>();
   #facts: RoleFacts;
+  #isStrict: boolean;
   #areFactsStored = false;
   #waiting: (() => void)[] = [];
   #isWriting = false;
@@ -41,6 +42,7 @@ export class RoleStore {
     this.#deps = deps;
     this.#format = new StoredFormat(name);
     this.#tables = new SlotTables(deps.state, this.#format, (key) => role.isShared?.(key) === true);
+    this.#isStrict = deps.state.table(this.#format.headTable).has(strictKey);
     const bytes = deps.state.table(this.#format.headTable).get(factsKey);
     this.#facts = bytes === undefined ? { slots, format: 1, members: [] } : this.#format.readFacts(bytes);
     if (this.#facts.slots !== slots) {
@@ -56,6 +58,18 @@ export class RoleStore {
   /** The other nodes that may have records of the role. */
   get members(): readonly string[] {
     return this.#facts.members;
+  }
+
+  /** True if the records are those of a strict role. */
+  get isStrict(): boolean {
+    return this.#isStrict;
+  }
+
+  set isStrict(isStrict: boolean) {
+    if (isStrict === this.#isStrict) return;
+    this.#isStrict = isStrict;
+    this.#areFactsStored = false;
+    this.#plan();
   }
 
   /** True if the state store has all changes. */
@@ -154,7 +168,10 @@ export class RoleStore {
     if (this.#isClosed) return;
     const plan = new WritePlan();
     if (!this.#areFactsStored) {
-      plan.add([{ table: this.#format.headTable, key: factsKey, value: this.#format.writeFacts(this.#facts) }]);
+      const table = this.#format.headTable;
+      plan.add([{ table, key: factsKey, value: this.#format.writeFacts(this.#facts) }]);
+      if (this.#isStrict) plan.add([{ table, key: strictKey, value: Uint8Array.of(1) }]);
+      else if (this.#deps.state.table(table).has(strictKey)) plan.add([{ table, key: strictKey }]);
       this.#areFactsStored = true;
     }
     for (const [slot, unstored] of this.#unstored) this.#tables.save(slot, unstored, plan);

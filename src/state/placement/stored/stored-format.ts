@@ -29,6 +29,9 @@ export interface StoredHead extends SlotHead {
 /** The key of `RoleFacts`. */
 export const factsKey = 'role';
 
+/** This key is there while the records are those of a strict role. */
+export const strictKey = 'strict';
+
 /** Names and values of the tables of one role. Reading throws `incompatible`. */
 export class StoredFormat {
   /** Has the facts, and for each slot the keys `hSLOT` (head) and `nSLOT` (last number and checksum). */

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { endsPartial } from '../../../../src/state/placement/machine/partial-terms.js';
 import { PlacementNet } from './placement-net.js';
 
 describe('placement of keys', () => {
@@ -30,6 +31,24 @@ describe('placement of keys', () => {
     assert.ok(times.length > 100);
     assert.ok(times.every((time) => times.filter((other) => other === time).length <= 32));
     assert.ok(Math.max(...times) - Math.min(...times) < 10);
+  });
+
+  it('ends the mark of a slot that began empty when its time is over', () => {
+    const net = new PlacementNet(1, 1);
+    const all = ['a', 'b', 'c'].map((name) => net.start(name));
+    assert.ok(net.until(() => net.isCalm));
+    const third = all.find(({ role }) => role.context.slots[0]?.contents.isEmpty === true);
+    assert.ok(third);
+    for (const { name } of all) if (name !== third.name) net.kill(name);
+    const { context } = third.role;
+    const isMarked = (): boolean => context.slots.some(({ contents }) => endsPartial(contents.history));
+    assert.ok(net.until(isMarked));
+    Object.assign(context, { limits: { ...context.limits, partialMs: 30_000 } });
+    assert.equal(
+      net.until(() => !isMarked(), 25_000),
+      false,
+    );
+    assert.ok(net.until(() => !isMarked() && net.isCalm, 20_000));
   });
 
   it('keeps confirmed changes when the owner fails', () => {

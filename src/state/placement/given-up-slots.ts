@@ -1,0 +1,34 @@
+import type { Registry } from '../registry/api.js';
+import { claimsPath, textToClaim } from './claim-text.js';
+
+/** Strict slots of one role that only the named nodes hold. */
+export interface GivenUpSlots {
+  readonly role: string;
+  readonly slots: readonly number[];
+}
+
+/**
+ * Finds the strict slots that lose confirmed changes if these nodes never return. `nodes` must include those that are declared lost already.
+ * Such a slot goes on with what other nodes have left of it, which may be nothing. Rejects like `Registry.list`.
+ */
+export async function findGivenUpSlots(
+  registry: Pick<Registry, 'list'>,
+  nodes: ReadonlySet<string>,
+): Promise<readonly GivenUpSlots[]> {
+  const { entries } = await registry.list(claimsPath);
+  const endedAt = new Map(entries.map(({ path, revision }) => [path, revision]));
+  const roles = new Map<string, number[]>();
+  for (const { path, value, revision } of entries) {
+    const [role = '', kind, slot] = path.slice(claimsPath.length + 1).split('/');
+    if (kind !== 'slots' || revision < (endedAt.get(`${claimsPath}/${role}/ended`) ?? 0)) continue;
+    const holders = textToClaim(value)?.holders ?? [];
+    if (holders.length === 0 || !holders.every((node) => nodes.has(node))) continue;
+    const slots = roles.get(role) ?? [];
+    slots.push(Number(slot));
+    roles.set(role, slots);
+  }
+  return Array.from(roles, ([role, slots]) => ({
+    role: decodeURIComponent(role),
+    slots: slots.toSorted((left, right) => left - right),
+  }));
+}

@@ -1,0 +1,67 @@
+import type { MonotonicMs } from '../../../core/clock.js';
+
+interface HolderLease {
+  /** The last question that the node answered, and when it was sent. */
+  question: number;
+  heldFrom: number;
+  /** All copies on that node were begun after this time, or the node has seen this one from their beginning until then. */
+  trustedAt: number;
+  isLapsed: boolean;
+}
+
+/**
+ * The leases that each other node has given to this one. The owner of a strict slot serves only with a lease of every listed holder. So one holder
+ * can tell a new owner that the old one has stopped, long before its session in the registry ends.
+ */
+export class HolderLeases {
+  readonly #leases = new Map<string, HolderLease>();
+
+  isValid(node: string, now: MonotonicMs): boolean {
+    const lease = this.#leases.get(node);
+    return lease !== undefined && now - lease.heldFrom < holderLeaseMs;
+  }
+
+  /** True if a node has left many questions unanswered. Counting questions keeps a pause of this node from blaming the others. */
+  isLapsed(node: string): boolean {
+    return this.#leases.get(node)?.isLapsed === true;
+  }
+
+  /** A question goes to a node. Returns true if its lease lapses now. */
+  asked(node: string, question: number): boolean {
+    const never = Number.NEGATIVE_INFINITY;
+    const lease = this.#leases.get(node) ?? { question, heldFrom: never, trustedAt: never, isLapsed: false };
+    this.#leases.set(node, lease);
+    if (lease.isLapsed || question - lease.question <= questionsMax) return false;
+    lease.isLapsed = true;
+    return true;
+  }
+
+  /**
+   * An answer came from a node that has seen this one for `seenMs`. `broken`: it may have let another node take the slots, so its copies MUST begin
+   * again. `back`: the lease had lapsed.
+   */
+  granted(
+    node: string,
+    { question, sentAt, seenMs }: { readonly question: number; readonly sentAt: number; readonly seenMs: number },
+    now: MonotonicMs,
+  ): 'broken' | 'back' | 'same' {
+    const lease = this.#leases.get(node);
+    if (lease === undefined) return 'same';
+    const isBroken = now - seenMs > lease.trustedAt;
+    const isBack = lease.isLapsed && now - sentAt < holderLeaseMs;
+    lease.trustedAt = isBroken ? now : Math.max(lease.trustedAt, sentAt);
+    lease.question = Math.max(lease.question, question);
+    lease.heldFrom = Math.max(lease.heldFrom, sentAt);
+    if (isBack) lease.isLapsed = false;
+    if (isBroken) return 'broken';
+    return isBack ? 'back' : 'same';
+  }
+
+  remove(node: string): void {
+    this.#leases.delete(node);
+  }
+}
+
+/** How long the lease of a holder lasts. Nodes of all releases MUST agree on it. */
+export const holderLeaseMs = 1500;
+const questionsMax = 7;

@@ -1,0 +1,31 @@
+import { ownKeyMark } from './answer-memory.js';
+import type { RoleInfo } from './api.js';
+import { isComplete } from './machine/confirmations.js';
+import type { RoleContext } from './machine/role-context.js';
+
+/** The part of `RoleInfo` that is cheap enough for metrics. */
+export type SlotCounts = Omit<RoleInfo, 'records' | 'kept' | 'waiting'>;
+
+/** Counts the slots of a role on this node by their state. */
+export function countSlots(role: string, context: RoleContext): SlotCounts {
+  const counts = { owned: 0, incomplete: 0, partial: 0, copies: 0, moving: 0 };
+  for (const { index, ownership, following } of context.slots) {
+    if (following?.isLive === true) counts.copies += 1;
+    if (ownership === undefined) continue;
+    counts.owned += 1;
+    if (ownership.isPartial) counts.partial += 1;
+    if (!isComplete(context, ownership)) counts.incomplete += 1;
+    if (context.ranking.firstOf(index) !== context.self) counts.moving += 1;
+  }
+  return { role, slots: context.slots.length, ...counts };
+}
+
+/** Counts the records of the module in owned slots. */
+export function countRecords({ slots }: RoleContext): number {
+  let records = 0;
+  for (const { ownership, contents } of slots) {
+    if (ownership === undefined) continue;
+    for (const key of contents.records.keys()) if (!key.startsWith(ownKeyMark)) records += 1;
+  }
+  return records;
+}

@@ -1,0 +1,218 @@
+import assert from 'node:assert/strict';
+import { textToBytes } from '../../../src/core/text.js';
+import { concernsOf } from '../../../src/host/concerns.js';
+import type { NodeOptions } from '../../../src/node/options/node-options.js';
+import type { PlacementRole } from '../../../src/state/placement/api.js';
+import { findGivenUpSlots } from '../../../src/state/placement/given-up-slots.js';
+import { lostNodePath } from '../../../src/state/registry/api/lost-nodes.js';
+import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
+import { PlacedNodes } from './placed-nodes.js';
+
+const three = ['a', 'b', 'c'];
+const five = [...three, 'd', 'e'];
+const patient = { repeat: true, timeoutMs: 30_000 };
+let nodes: PlacedNodes;
+let registry: MemoryRegistry;
+let options: NodeOptions;
+
+async function begin(names: readonly string[], role: Partial<PlacementRole>, more: NodeOptions = {}): Promise<void> {
+  nodes = new PlacedNodes(1, names, { slots: 4, ...role });
+  registry = new MemoryRegistry(nodes.cluster.simulator);
+  options = { data: 'data', registry: { backend: registry, sessionMs: 20_000 }, ...more };
+  await start(...names);
+  await nodes.cluster.pass(7000);
+  await nodes.calm();
+  await nodes.call('a', 'k', 'one');
+}
+
+async function start(...names: readonly string[]): Promise<void> {
+  for (const name of names) await nodes.start(name, options);
+}
+
+/** The owner of `k` first, then the other nodes in their rank. */
+function ranked(): readonly [string, string, string, ...string[]] {
+  const [first = '', second = '', third = '', ...rest] = nodes.placement('a').explain('words', 'k').ranked;
+  return [first, second, third, ...rest];
+}
+
+async function copiesOfWrite(owner: string): Promise<number> {
+  return (await nodes.cluster.settle(nodes.role(owner).write('k', textToBytes('one')))).copies;
+}
+
+async function measure(from: string): Promise<number> {
+  const { simulator } = nodes.cluster;
+  const startedAt = simulator.now();
+  await nodes.call(from, 'k', 'two', patient);
+  return simulator.now() - startedAt;
+}
+
+function modes(): readonly boolean[] {
+  return Array.from(nodes.roles.values(), ({ isStrict }) => isStrict);
+}
+
+for (const strict of [false, true]) {
+  describe(`${strict ? 'strict' : 'default'} keys with three holders`, function holders() {
+    this.timeout(60_000);
+
+    it('are confirmed by three nodes, then by two, and never by one', async () => {
+      await begin(three, { strict }, { copies: 3 });
+      const [owner, second, third] = ranked();
+      assert.equal(await copiesOfWrite(owner), 3);
+      nodes.kill(third);
+      assert.equal(await copiesOfWrite(owner), 2);
+      nodes.kill(second);
+      await assert.rejects(nodes.call(owner, 'k', 'alone', { timeoutMs: 15_000 }));
+      const concerns = concernsOf(nodes.cluster.node(owner)).list();
+      assert.ok(concerns.some(({ kind, subject }) => kind === 'stopped' && subject === 'keys of words'));
+    });
+
+    it('survive the loss of two of five disks @slow', async () => {
+      await begin(five, { strict, copies: 3 });
+      const [owner, second, third] = ranked();
+      await nodes.call(owner, 'k', 'two');
+      for (const name of [owner, second]) nodes.kill(name);
+      assert.equal(await nodes.call(third, 'k', 'three', patient), 'one two three');
+    });
+
+    it('answer while a new copy is filled', async () => {
+      await begin(three, { strict, copies: 3, slots: 1 }, { transferBytesPerSecond: 10_000 });
+      await nodes.fill(10, 60_000);
+      const [owner, , third] = ranked();
+      nodes.kill(third);
+      nodes.cluster.disk(third).erase();
+      await start(third);
+      await nodes.cluster.pass(2000);
+      assert.ok((await measure(owner)) < 200);
+      assert.equal(nodes.info(owner).incomplete, 1);
+    });
+
+    for (const victim of [0, 1]) {
+      for (const [fault, limitMs] of Object.entries({ stop: 1000, kill: 3000, cut: 10_000 })) {
+        it(`answer within ${limitMs} ms after a ${fault} of ${victim === 0 ? 'the owner' : 'a copy'}`, async () => {
+          await begin(three, { strict, copies: 3 });
+          const { [victim]: name = '', 2: caller } = ranked();
+          const stopped = fault === 'stop' ? nodes.cluster.stop(name) : undefined;
+          if (fault === 'kill') nodes.kill(name);
+          if (fault === 'cut') nodes.cluster.network.faults.isolate(name);
+          if (fault === 'cut') registry.cutOff(name);
+          await nodes.cluster.pass(1);
+          const waitedMs = await measure(caller);
+          assert.ok(waitedMs <= limitMs, `${waitedMs} ms`);
+          if (stopped !== undefined) await nodes.cluster.settle(stopped);
+        });
+      }
+    }
+  });
+}
+
+describe('a strict owner that is cut off but keeps its session', () => {
+  it('stops before the next owner begins', async () => {
+    await begin(three, { strict: true }, { copies: 3 });
+    const [owner, second] = ranked();
+    const slot = nodes.role(owner).slotOf('k');
+    nodes.cluster.network.faults.isolate(owner);
+    await nodes.cluster.until(() => nodes.role(second).isServing(slot), 40_000);
+    assert.equal(nodes.role(owner).isServing(slot), false);
+    assert.equal(await nodes.call(second, 'k', 'two'), 'one two');
+  }).timeout(60_000);
+});
+
+describe('a change of `strict`', function change() {
+  this.timeout(60_000);
+
+  it('counts when the last node has it, in both directions, and keeps the records @slow', async () => {
+    await begin(three, {});
+    const words = ['one'];
+    for (const strict of [true, false, true]) {
+      nodes.definition = { slots: 4, strict, copies: strict ? 3 : 2 };
+      for (const name of three) {
+        await nodes.stop(name);
+        await nodes.cluster.pass(1000);
+        assert.deepEqual(modes(), [!strict, !strict]);
+        await start(name);
+        words.push(name);
+        assert.equal(await nodes.call(name, 'k', name), words.join(' '));
+      }
+      await nodes.cluster.pass(6000);
+      await nodes.calm();
+      assert.deepEqual(modes(), [strict, strict, strict]);
+    }
+  });
+
+  it('does not let a restarted node serve alone while the others are strict', async () => {
+    await begin(three, { strict: true, copies: 3 });
+    nodes.kill('a');
+    nodes.cluster.network.faults.isolate('a');
+    nodes.definition = { slots: 4 };
+    await start('a');
+    await assert.rejects(nodes.call('a', 'k', 'alone', { timeoutMs: 20_000 }));
+    nodes.cluster.network.faults.heal();
+    assert.equal(await nodes.call('a', 'k', 'two', patient), 'one two');
+    assert.deepEqual(modes(), [true, true, true]);
+  });
+
+  it('begins no key empty after a restart of all nodes', async () => {
+    await begin(three, {});
+    for (let index = 0; index < 20; index += 1) await nodes.call('a', `other ${index}`, 'one');
+    const [owner, second, third] = ranked();
+    for (const name of three) nodes.kill(name);
+    nodes.definition = { slots: 4, strict: true };
+    await start(third);
+    await assert.rejects(nodes.call(third, 'k', '', { timeoutMs: 15_000 }), { code: 'unavailable' });
+    await start(owner, second);
+    assert.equal(await nodes.call(third, 'k', 'two', patient), 'one two');
+  });
+});
+
+describe('strict keys whose holders are declared lost', () => {
+  it('are named before, and begin empty afterwards', async () => {
+    await begin(['a', 'b', 'c', 'd'], { strict: true, slots: 1 });
+    const [owner, second, third] = ranked();
+    const { cluster } = nodes;
+    const { registry: keys } = cluster.node(third);
+    for (const name of [owner, second]) nodes.kill(name);
+    assert.deepEqual(await cluster.settle(findGivenUpSlots(keys, new Set([owner]))), []);
+    const givenUp = await cluster.settle(findGivenUpSlots(keys, new Set([owner, second])));
+    assert.deepEqual(givenUp, [{ role: 'words', slots: [0] }]);
+    await cluster.settle(keys.put(lostNodePath(owner), '{}'));
+    await cluster.pass(2000);
+    await assert.rejects(nodes.call(third, 'k', '', { timeoutMs: 25_000 }), { code: 'unavailable' });
+    await cluster.settle(keys.put(lostNodePath(second), '{}'));
+    assert.equal(await nodes.call(third, 'k', 'new', patient), 'new');
+  }).timeout(60_000);
+});
+
+describe('default keys after a partition', function partition() {
+  this.timeout(60_000);
+
+  for (const place of [0, 1]) {
+    it(`have the state of the majority if ${place === 0 ? 'the owner' : 'the copy'} was cut off`, async () => {
+      await begin(three, {});
+      await nodes.cluster.pass(4000);
+      const { [place]: lone = '', 2: other } = ranked();
+      nodes.cluster.network.faults.isolate(lone);
+      await nodes.call(other, 'k', 'many', patient);
+      await nodes.cluster.until(() => nodes.role(lone).owns('k') && nodes.cluster.node(lone).members().length === 1);
+      await nodes.call(lone, 'k', 'lone', patient);
+      await nodes.cluster.pass(3000);
+      nodes.cluster.network.faults.heal();
+      await nodes.cluster.pass(15_000);
+      assert.equal(await nodes.call(lone, 'k', ''), 'one many');
+    });
+  }
+
+  it('keep a state that began empty against a new node that started alone', async () => {
+    await begin(five, {});
+    const [owner, second, third] = ranked();
+    for (const name of [owner, second]) nodes.kill(name);
+    await nodes.call(third, 'k', 'second life', patient);
+    nodes.cluster.disk(owner).erase();
+    nodes.cluster.network.faults.isolate(owner);
+    await start(owner);
+    await nodes.call(owner, 'k', 'fresh', patient);
+    await nodes.cluster.pass(4000);
+    nodes.cluster.network.faults.heal();
+    await nodes.cluster.pass(15_000);
+    assert.equal(await nodes.call(owner, 'k', ''), 'second life');
+  });
+});
