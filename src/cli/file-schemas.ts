@@ -8,6 +8,7 @@ import { productFields } from '../features/devices/products/product-fields.js';
 import { profileFields } from '../features/devices/profiles/profile-fields.js';
 import { ruleFields } from '../features/rules/options.js';
 import { configFileFields } from './config-fields.js';
+import { documentKindsOf } from '../host/feature.js';
 
 /** The files that are no resources. */
 export const plainFiles = {
@@ -25,9 +26,8 @@ export const plainFiles = {
 export type FileType = 'resources' | keyof typeof plainFiles;
 
 /** The kinds of resources of all features. */
-export async function loadDocumentKinds(): Promise<ReadonlyMap<string, DocumentKind>> {
-  const modules = await Promise.all(features.map(async ({ documents }) => documents?.()));
-  return new Map(modules.flatMap((module) => Object.entries(module?.documentKinds ?? {})));
+export function loadDocumentKinds(): Promise<ReadonlyMap<string, DocumentKind>> {
+  return documentKindsOf(features);
 }
 
 /** The JSON Schema of each type of file. The fields have their doc comments only while the build runs this. */

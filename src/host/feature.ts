@@ -22,6 +22,8 @@ export interface FeatureHost<Options = unknown> extends HostNode {
   api<Api>(feature: FeatureRef<unknown, Api>): Api;
   /** The kinds of resources of all features. */
   createKinds(context: KindContext): Promise<ReadonlyMap<string, ResourceKind>>;
+  /** The declarations of these kinds. */
+  loadDocumentKinds(): Promise<ReadonlyMap<string, DocumentKind>>;
   /** What later features add at this point. It loads their code, and starts none of them. */
   loadExtensions<Value>(point: ExtensionPoint<Value>): Promise<readonly Value[]>;
   /** One value for each name, which lives as long as the node. See `perNode`. */
@@ -112,8 +114,13 @@ export interface Feature<Running = RunningFeature, Api = unknown, Options = neve
 export function defineFeature<Running extends RunningFeature, Api, Options>(
   feature: Feature<Running, Api, Options>,
 ): Feature<Running, Api, Options> {
-  const { load, kinds } = feature;
-  return { ...feature, ...(load && { load: loadOnce(load) }), ...(kinds && { kinds: loadOnce(kinds) }) };
+  const { load, kinds, documents } = feature;
+  return {
+    ...feature,
+    ...(load && { load: loadOnce(load) }),
+    ...(kinds && { kinds: loadOnce(kinds) }),
+    ...(documents && { documents: loadOnce(documents) }),
+  };
 }
 
 /** Adds what a module makes to the extension point of an earlier feature. */
@@ -126,12 +133,21 @@ export function extend<Value, Options>(
 
 /** Loads the code of features now. The simulator does that first, because loading takes real time. */
 export async function loadFeatures(features: readonly Feature[]): Promise<void> {
-  const loaders = features.flatMap(({ load, kinds, extensions = [] }) => [
+  const loaders = features.flatMap(({ load, kinds, documents, extensions = [] }) => [
     load,
     kinds,
+    documents,
     ...extensions.map((one) => one.load),
   ]);
   await Promise.all(loaders.map(async (load) => load?.()));
+}
+
+/** The declarations of the kinds of resources that these features have. */
+export async function documentKindsOf(
+  features: readonly Pick<Feature, 'documents'>[],
+): Promise<ReadonlyMap<string, DocumentKind>> {
+  const modules = await Promise.all(features.map(async ({ documents }) => documents?.()));
+  return new Map(modules.flatMap((module) => Object.entries(module?.documentKinds ?? {})));
 }
 
 /** Even `import()` of a loaded module may take a turn of the real event loop. */

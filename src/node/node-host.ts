@@ -10,7 +10,7 @@ import { CancelSource } from '../core/cancel.js';
 import { ClusterError, withoutCode } from '../core/errors.js';
 import { concernsOf } from '../host/concerns.js';
 import type { NodeEnvironment, OpenStorage } from '../host/environment.js';
-import type { FeatureHost } from '../host/feature.js';
+import { documentKindsOf, type FeatureHost } from '../host/feature.js';
 import type { NodeState } from '../host/host-node.js';
 import { hostKey } from '../host/host-of.js';
 import type { HostParts } from '../host/host-parts.js';
@@ -51,6 +51,7 @@ export class NodeHost implements FeatureHost<ResolvedNodeOptions> {
   readonly api: FeatureHost['api'] = (feature) => this.#features.api(feature);
   readonly keep: FeatureHost['keep'] = (name, create) => this.#features.keep(name, create);
   readonly createKinds: FeatureHost['createKinds'] = (context) => this.#features.createKinds(context);
+  readonly loadDocumentKinds: FeatureHost['loadDocumentKinds'] = () => documentKindsOf(features);
   readonly loadExtensions: FeatureHost['loadExtensions'] = (point) => this.#features.loadExtensions(point);
 
   constructor(environment: NodeEnvironment, options: ResolvedNodeOptions) {

@@ -105,7 +105,9 @@ function Document({ id, stored, mayChange }: { id: string; stored: string; mayCh
   return (
     <Card
       title={id || 'New resource'}
-      note={text.includes('!hidden') ? 'Secrets are hidden. Type them again before you apply.' : undefined}
+      note={
+        text.includes('!hidden') ? 'Secrets are hidden. They stay as they are, unless you replace them.' : undefined
+      }
     >
       <Editor label="Text of the resource" text={text} onInput={mayChange ? setText : undefined} />
       {mayChange && <Apply area="resources" text={text} onDone={finish} />}

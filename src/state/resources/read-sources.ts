@@ -28,7 +28,7 @@ export interface ReadSources {
 export type Digest = (text: string) => string;
 
 /** The parser needs some seconds for this much. */
-const textLengthMax = 4_000_000;
+export const textLengthMax = 4_000_000;
 
 /** Cuts files into documents and reads their common fields. It awaits `pause` before each document. */
 export async function readSources(
@@ -83,7 +83,7 @@ async function readSource(
 
 const hints: Readonly<Record<string, string>> = {
   DUPLICATE_KEY: '; put a line with --- between two documents',
-  TAG_RESOLVE_FAILED: '; in place of !hidden, write the value',
+  TAG_RESOLVE_FAILED: '; in place of !hidden, write the value, unless the stored resource has one at that place',
 };
 
 function hintOf({ tree: { errors, warnings } }: YamlDocument): string {

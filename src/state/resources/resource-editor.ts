@@ -11,19 +11,31 @@ import type {
   ResourceRevision,
   ResourceSource,
 } from './api.js';
-import { locateError, showResource } from './api/open-document.js';
-import { type Digest, type Draft, placeFaults, readSources, refuseFaults } from './read-sources.js';
+import { locateError } from './api/open-document.js';
+import { type Digest, type Draft, placeFaults, readSources, refuseFaults, textLengthMax } from './read-sources.js';
 import { type CheckerDeps, checkInCluster } from './resource-checker.js';
 import { headPath, type LogWrites, type ResourceLog } from './resource-log.js';
 import type { ResourceMirror } from './resource-mirror.js';
 import { sortByNeeds } from './sort-by-needs.js';
-import { isSameResource, matchesFilter, type ResourceSet, sourceOf, type StoredResource } from './stored-resource.js';
+import {
+  isSameResource,
+  kindOf,
+  matchesFilter,
+  type ResourceSet,
+  sourceOf,
+  type StoredResource,
+} from './stored-resource.js';
+import { showResource } from './api/hide-secrets.js';
+import { type KnownText, restoreHidden } from './restore-hidden.js';
+import type { Field } from '../../config/field.js';
 
 /** What changing resources needs. */
 export interface EditorDeps extends CheckerDeps {
   readonly registry: Registry;
   readonly mirror: ResourceMirror;
   readonly digest: Digest;
+  /** The declaration of a built-in kind. */
+  readonly findFields: (kind: string) => Field | undefined;
   /** Letters and digits that no other writer draws. */
   readonly unique: () => string;
 }
@@ -43,6 +55,8 @@ export class ResourceEditor {
   readonly #deps: EditorDeps;
   /** The commits of one node follow each other. */
   readonly #inTurn = createSerializer();
+  /** The console asks every few seconds, and parsing thousands of documents takes that long. */
+  readonly #shown = new WeakMap<StoredResource, string>();
 
   constructor(deps: EditorDeps) {
     this.#deps = deps;
@@ -59,8 +73,8 @@ export class ResourceEditor {
     return compare(log.resources, next).map(({ id, action }) => ({
       id,
       action,
-      before: show(log.resources.get(id)),
-      after: show(next.get(id)),
+      before: this.#show(log.resources.get(id)),
+      after: this.#show(next.get(id)),
     }));
   }
 
@@ -72,7 +86,7 @@ export class ResourceEditor {
         id: resource.id,
         revision: resource.revision,
         nodes: resource.nodes,
-        text: show(resource),
+        text: this.#show(resource),
       }));
   }
 
@@ -111,7 +125,31 @@ export class ResourceEditor {
     });
   }
 
-  async #prepare(sources: readonly ResourceSource[]): Promise<Edit> {
+  #show(resource: StoredResource | undefined): string {
+    if (resource === undefined) return '';
+    const text = this.#shown.get(resource) ?? showResource(resource, this.#deps.findFields(kindOf(resource.id)));
+    this.#shown.set(resource, text);
+    return text;
+  }
+
+  /** The files with their stored secrets in place of `!hidden`, and the resources that those come from. */
+  async #withSecrets(
+    given: readonly ResourceSource[],
+  ): Promise<[readonly ResourceSource[], readonly StoredResource[]]> {
+    if (!given.some(needsSecrets)) return [given, []];
+    const { log } = await this.#deps.mirror.current();
+    const used: StoredResource[] = [];
+    const find = (id: string): KnownText | undefined => {
+      const resource = log.resources.get(id);
+      if (resource === undefined) return undefined;
+      used.push(resource);
+      return { stored: sourceOf(resource), shown: this.#show(resource) };
+    };
+    return [given.map((one) => (needsSecrets(one) ? { ...one, text: restoreHidden(one.text, find) } : one)), used];
+  }
+
+  async #prepare(given: readonly ResourceSource[]): Promise<Edit> {
+    const [sources, used] = await this.#withSecrets(given);
     const { drafts, faults } = await readSources(sources, this.#deps.digest, createYield(this.#deps.clock));
     // A document that is stored already was checked before its commit, but perhaps not for placeholders.
     const known = this.#deps.mirror.log.resources;
@@ -128,7 +166,12 @@ export class ResourceEditor {
     }
     if (faults.length > 0) throw refuseFaults(faults);
     const note = `apply ${sources.map(({ file }) => file).join(' ')}`.slice(0, 200);
-    return (log) => ({ note, next: checkSet(new Map([...log.resources, ...checked]), drafts) });
+    return (log) => {
+      // Otherwise a password that somebody has just changed would return.
+      const late = used.find(({ id, revision }) => log.resources.get(id)?.revision !== revision);
+      if (late !== undefined) throw new ClusterError('conflict', `${late.id} has just been changed: try again`);
+      return { note, next: checkSet(new Map([...log.resources, ...checked]), drafts) };
+    };
   }
 
   async #newestKnown(): Promise<ResourceLog> {
@@ -180,8 +223,8 @@ export class ResourceEditor {
   }
 }
 
-function show(resource: StoredResource | undefined): string {
-  return resource === undefined ? '' : showResource(resource);
+function needsSecrets({ text }: ResourceSource): boolean {
+  return text.length <= textLengthMax && text.includes('!hidden');
 }
 
 function historyOf({ commits }: ResourceLog, filter: string | undefined): readonly ResourceRevision[] {

@@ -20,6 +20,7 @@ import type { FeatureHost } from '../../host/feature.js';
 import { registry as registryFeature } from '../registry/feature.js';
 import { list, text } from '../../config/kinds.js';
 import { read } from '../../config/read.js';
+import type { Field } from '../../config/field.js';
 
 /** The options of the node that resources read. */
 export interface ResourcesHostOptions {
@@ -31,6 +32,7 @@ export interface ResourcesHostOptions {
 export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<RunningResources> {
   checkRunning(node);
   const kinds = new Map(await node.createKinds({ exists: (id) => mirror.log.resources.has(id) }));
+  const documents = await node.loadDocumentKinds();
   checkRunning(node);
   const { startup, parts } = node;
   const { clock, logger, storage } = parts;
@@ -40,7 +42,8 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
   const runner = new ResourceRunner({ ...checker, startup, target: () => mirror.log });
   const random = parts.random.fork('resources');
   const unique = (): string => digest(`${node.name} ${node.epoch} ${random.below(2 ** 30)}`).slice(0, 12);
-  const editor = new ResourceEditor({ ...checker, registry, mirror, digest, unique });
+  const findFields = (kind: string): Field | undefined => documents.get(kind)?.fields;
+  const editor = new ResourceEditor({ ...checker, registry, mirror, digest, unique, findFields });
   const refresh = (): void => void runner.refresh();
   const setKind = (name: string, kind: ResourceKind | undefined): void => {
     if (kind === undefined) kinds.delete(name);

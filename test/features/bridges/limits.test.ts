@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { sleep } from '../../../src/core/time/waiting.js';
 import { LayoutDecoder } from '../../../src/io/codec/layout-decoder.js';
-import { showResource } from '../../../src/state/resources/api/open-document.js';
+import { showResource } from '../../../src/state/resources/api/hide-secrets.js';
 import type { StoredResource } from '../../../src/state/resources/stored-resource.js';
 import type { BridgeMessage } from '../../../src/features/bridges/api/bridge.js';
 import { BridgeLab } from './bridge-lab.js';

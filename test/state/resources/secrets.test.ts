@@ -4,10 +4,12 @@ import { setTimeout } from 'node:timers/promises';
 import { read } from '../../../src/config/read.js';
 import { must } from '../../../src/core/assert.js';
 import { httpLoginFields, jwtLoginFields } from '../../../src/features/broker/logins/login-options.js';
-import { openDocument, showResource } from '../../../src/state/resources/api/open-document.js';
+import { openDocument } from '../../../src/state/resources/api/open-document.js';
 import { readSources } from '../../../src/state/resources/read-sources.js';
 import { headPath, ResourceLog } from '../../../src/state/resources/resource-log.js';
 import { Plant } from './plant.js';
+import { showResource } from '../../../src/state/resources/api/hide-secrets.js';
+import { ruleFields } from '../../../src/features/rules/options.js';
 
 const secret = 'the real long secret 1234';
 const account = (key: string): string => `kind: account\nname: e\nkey: ${key}\n`;
@@ -93,7 +95,7 @@ describe('secrets of resources', function () {
       `kind: rule\nname: r\nkey: device\nsteps:\n  - http:\n      TLS:\n        key: ${key}\n        pass_phrase: ${passphrase}\n`;
     const show = async (text: string): Promise<string> => {
       const { drafts } = await readSources([{ file: 'f', text }], () => '');
-      return showResource(must(drafts.get('rule/r'), 'a rule').resource);
+      return showResource(must(drafts.get('rule/r'), 'a rule').resource, ruleFields);
     };
     assert.equal(await show(rule('|\n          a\n          b', 'c')), rule('!hidden secret', '!hidden secret'));
     assert.equal(await show(rule('${RULE_A}', '{ env: RULE_B }')), rule('${RULE_A}', '{ env: RULE_B }'));

@@ -23,6 +23,7 @@ import { ServedRules, shortenActivity, unknownRule } from './served-rules.js';
 import { runTrial } from '../trial/rule-trial.js';
 import { readTrialEvent } from '../trial/trial-event.js';
 import { perNode } from '../../../host/host-of.js';
+import { hiddenText } from '../../../state/resources/api/hide-secrets.js';
 
 /** Registers the service `scalebus.rules` with the first call for a node. */
 export const serveRules = perNode('service of rules', (node): ServedRules => {
@@ -157,7 +158,8 @@ function tapAll(self: HostNode, name: string): Observable<RuleActivity> {
 
 function toSources(text: unknown): readonly RuleSource[] {
   if (typeof text === 'string' && text.length <= textLengthMax) {
-    return [{ file: 'rule', text, otherFields: resourceFields }];
+    // Nothing is sent in a check or a trial. This stand-in fits every secret, and keeps the columns of the text.
+    return [{ file: 'rule', text: text.replaceAll(hiddenText, 'https://hidden'), otherFields: resourceFields }];
   }
   throw new ClusterError('invalid-options', `text: give the YAML of a rule, at most ${textLengthMax} characters`);
 }

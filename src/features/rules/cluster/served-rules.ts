@@ -18,7 +18,8 @@ import { toLoggable } from '../../../io/nodejs/json-logger.js';
 import { productsOf } from '../../devices/api/node-products.js';
 import { actionServicesOf } from './action-services.js';
 import type { RuleInfo, RuleRow } from './rule-answers.js';
-import { showRule } from '../../../state/resources/api/open-document.js';
+import { hideSecrets } from '../../../state/resources/api/hide-secrets.js';
+import { ruleFields } from '../options.js';
 import { valueToText } from './value-text.js';
 import { watchRule } from './watch-rule.js';
 
@@ -79,11 +80,11 @@ export class ServedRules {
   }
 
   async info(name: string, key: string | undefined): Promise<RuleInfo> {
-    const text = showRule(this.#compiled(name).text);
+    const { text } = this.#compiled(name);
     const state = key === undefined ? undefined : await this.#find(name).runner.describeKey(name, key);
     return {
       ...this.#row(name),
-      text,
+      text: hideSecrets(text, ruleFields),
       flow: this.flowOf(text),
       missing: [],
       ...(state === undefined ? {} : { state }),

@@ -1,8 +1,7 @@
-import { isCollection, isPair, isScalar, visit } from 'yaml';
+import { isCollection, isPair, isScalar } from 'yaml';
 import { must } from '../../../core/assert.js';
 import { base64ToBytes } from '../../../core/base64.js';
 import { errorText, readField, withoutCode } from '../../../core/errors.js';
-import { simplify } from '../../../config/similar-names.js';
 import { decodeTextFile } from '../../../config/text-file.js';
 import { parseYaml, type YamlDocument } from '../../../config/yaml.js';
 import type { ResourceDocument, ResourceFile } from '../../../host/resource-kind.js';
@@ -103,50 +102,3 @@ function findNamed(node: unknown, message: string, isRoot = false): Mention | un
   const items = node.items.filter((item) => !isRoot || !isPair(item) || isMeant(String(item.key)));
   return items.flatMap((item) => findNamed(item, message) ?? []).toSorted((left, right) => left.index - right.index)[0];
 }
-
-/** The YAML of a resource for people. Secrets become `!hidden`, which `apply` refuses. */
-export function showResource(resource: StoredResource): string {
-  const { id, sourceWithVariables } = resource;
-  const source = sourceOf(resource);
-  if (id.startsWith('rule/')) return showRule(source);
-  if (!/key|pass|secret|token|authorization|credentials|@|=/.test(simplify(source))) return source;
-  return hideValues(source, (names, text) => {
-    if (sourceWithVariables !== undefined && onlyVariable.test(text)) return false;
-    // The key of a forward is an expression.
-    return (
-      (secretName.test(names) && names !== 'forwards.key') || urlWithPassword.test(text) || urlWithToken.test(text)
-    );
-  });
-}
-
-/** The YAML of a rule for people, without the key and the passphrase of `tls`. Its other fields with the name `key` are expressions. */
-export function showRule(source: string): string {
-  if (!simplify(source).includes('tls')) return source;
-  return hideValues(
-    source,
-    (names, text) => /(?:^|\.)tls\.(?:key|passphrase)$/.test(names) && !onlyVariable.test(text),
-  );
-}
-
-/** `isSecret` gets the names of the fields above a value, with dots between them. */
-function hideValues(source: string, isSecret: (names: string, text: string) => boolean): string {
-  let text = '';
-  let done = 0;
-  visit(parseOne(source).tree, {
-    Scalar: (place, value, path) => {
-      if (place === 'key' || value.tag === '!file' || !value.range) return;
-      const names = path.flatMap((node) => (isPair(node) ? [simplify(String(node.key))] : [])).join('.');
-      if (!isSecret(names, value.source ?? '')) return;
-      const [start, end] = value.range;
-      text += `${source.slice(done, start)}!hidden secret${source[end - 1] === '\n' ? '\n' : ''}`;
-      done = end;
-    },
-  });
-  return text + source.slice(done);
-}
-
-/** The name of a variable is no secret. */
-const onlyVariable = /^\$\{\w+\}$/;
-const secretName = /(?:key|password|passwordHash|passphrase|secret|token|authorization|credentials)$/i;
-const urlWithToken = /^nats:\/\/[^/]*@|^https?:\/\/[^?]*[?&](?:sig|code)=/i;
-const urlWithPassword = /^[\w:+-]{1,30}\/\/(?:[^/:]*:[^@]*@|.*[?&](?:p|[\w-]{0,30}(?:key|password|secret|token))=)/i;

@@ -1,0 +1,29 @@
+import { type Field, type FieldPath, formOf } from './field.js';
+import { findField } from './read.js';
+import { simplify } from './similar-names.js';
+
+/** What a declaration says about a value: it is a secret, it is none, or nothing, because its content is free or its name is unknown. */
+export type Secrecy = 'secret' | 'open' | 'undeclared';
+
+/** Looks up the value at a path in a declaration. Where the value has several forms, one that is a secret decides. */
+export function secrecyAt(field: Field, path: FieldPath): Secrecy {
+  const form = formOf(field);
+  const [step, ...rest] = path;
+  if (form.kind === 'lazy') return secrecyAt(form.get(), path);
+  if (form.kind === 'either') return strictest(form.choices, path);
+  if (form.kind === 'union') return strictest(Object.values(form.groups), path);
+  if (form.kind === 'list') return secrecyAt(form.item, typeof step === 'number' ? rest : path);
+  if (form.kind === 'secret' || (form.kind === 'path' && form.isSecret)) {
+    // `{ env: NAME }` and `{ file: NAME }` only say where the secret is.
+    return path.length === 1 && ['env', 'file'].includes(simplify(String(step))) ? 'open' : 'secret';
+  }
+  if (step === undefined) return 'open';
+  if (form.kind === 'map') return secrecyAt(form.item, rest);
+  const part = form.kind === 'group' ? findField(form.shape, String(step), { from: 'file' }) : undefined;
+  return part === undefined ? 'undeclared' : secrecyAt(part.field, rest);
+}
+
+function strictest(fields: readonly Field[], path: FieldPath): Secrecy {
+  const all = new Set(fields.map((field) => secrecyAt(field, path)));
+  return (['secret', 'open'] as const).find((one) => all.has(one)) ?? 'undeclared';
+}

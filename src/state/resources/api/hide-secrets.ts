@@ -1,0 +1,111 @@
+import { isAlias, isMap, isScalar, isSeq, Lexer, type Scalar } from 'yaml';
+import type { Field, FieldPath } from '../../../config/field.js';
+import { secrecyAt } from '../../../config/secret-paths.js';
+import { simplify } from '../../../config/similar-names.js';
+import { parseYaml, type YamlDocument } from '../../../config/yaml.js';
+import { kindOf, sourceOf, type StoredResource } from '../stored-resource.js';
+
+/** What people see in place of a secret. Given back to `apply`, it keeps the stored value. */
+export const hiddenText = '!hidden secret';
+
+/** The YAML of a resource for people. `fields` is the declaration of its kind, if this node has one. */
+export function showResource(resource: StoredResource, fields?: Field): string {
+  // Without the mark, an older node has stored the document, and its placeholders are the secrets themselves. Rules always refused those.
+  const namesVariables = resource.sourceWithVariables !== undefined || kindOf(resource.id) === 'rule';
+  return hideSecrets(sourceOf(resource), fields, namesVariables);
+}
+
+/**
+ * Hides each value that `fields` declares a secret. Where nothing is declared, as in a config, names and the form of a URL are all that is left
+ * to go by. Comments that assign a secret are hidden too.
+ */
+export function hideSecrets(source: string, fields: Field | undefined, namesVariables = true): string {
+  const [document] = parseYaml(source);
+  if (document === undefined) return source;
+  const secrets = new Set<Scalar>();
+  for (const [path, value] of scalarsOf(document)) {
+    const text = value.source ?? '';
+    const isOnlyName = value.tag === '!file' || (namesVariables && onlyVariable.test(text));
+    if (isOnlyName || text === '' || typeof value.value === 'boolean') continue;
+    if (isSecret(fields, path, text)) secrets.add(value);
+  }
+  return hideComments(
+    replaceRanges(
+      source,
+      Array.from(secrets, (value) => [rangeOf(value, source), hiddenText]),
+    ),
+  );
+}
+
+function isSecret(fields: Field | undefined, path: FieldPath, text: string): boolean {
+  const names = path.flatMap((step) => (typeof step === 'string' ? simplify(step) : []));
+  const secrecy = fields === undefined ? 'undeclared' : secrecyAt(fields, path);
+  if (secrecy === 'secret') return !isOpenAddress(names.at(-1) ?? '', text);
+  if (urlWithPassword.test(text) || urlWithToken.test(text)) return true;
+  return secrecy === 'undeclared' && names.some((name) => secretName.test(name)) && !placeName.test(names.at(-1) ?? '');
+}
+
+/** An address is declared a secret for its login, its query or the path of a webhook. Without those it has none. */
+function isOpenAddress(name: string, text: string): boolean {
+  if (!/(?:servers?|url|webhook|database)$/.test(name)) return false;
+  return /^https?:/i.test(text) ? /^\w+:\/\/[\w.:[\]-]+\/?$/.test(text) : /^(?:[\w:+-]+\/\/)?[\w.:,/[\]-]+$/.test(text);
+}
+
+/** The name of a variable is no secret. */
+const onlyVariable = /^(?:Bearer |Basic )?\$\{\w+\}$/;
+const secretName = /(?:key|password|passwordhash|passphrase|pwd|secret|token|auth|authorization|cookie|credential)s?$/;
+const placeName = /^(?:env|file)$/;
+const urlWithToken = /^nats:\/\/[^/]*@|^https?:\/\/[^?]*[?&](?:sig|code)=/i;
+const urlWithPassword = /^[\w:+-]{1,30}\/\/(?:[^/:]*:[^@]*@|.*[?&](?:p|[\w-]{0,30}(?:key|password|secret|token))=)/i;
+const assignsSecret =
+  /(?:key|password|passphrase|pwd|secret|token|authorization)s?(?: is| was| ?[:=]) ?\S|:\/\/[^/@ ]{1,200}@/i;
+
+/** People keep an old password in a comment. */
+function hideComments(source: string): string {
+  if (!source.includes('#')) return source;
+  let result = '';
+  let isText = false;
+  for (const token of new Lexer().lex(source)) {
+    // The lexer adds marks of its own. One says that a text follows, which may begin with `#`.
+    const isSecretComment = !isText && token.startsWith('#') && assignsSecret.test(token);
+    if (!lexerMarks.has(token)) result += isSecretComment ? '# hidden' : token;
+    isText = token === '\u001F';
+  }
+  return result;
+}
+
+const lexerMarks: ReadonlySet<string> = new Set(['\u0002', '\u0018', '\u001F']);
+
+/** Each value with its path. A value with an anchor comes again for each alias. */
+export function* scalarsOf(
+  document: YamlDocument,
+  node: unknown = document.tree.contents,
+  path: FieldPath = [],
+): Generator<readonly [FieldPath, Scalar]> {
+  if (isScalar(node)) yield [path, node];
+  else if (isAlias(node)) yield* scalarsOf(document, node.resolve(document.tree) ?? null, path);
+  else if (isSeq(node)) for (const [at, item] of node.items.entries()) yield* scalarsOf(document, item, [...path, at]);
+  else if (isMap(node)) {
+    for (const { key, value } of node.items) yield* scalarsOf(document, value, [...path, String(key)]);
+  }
+}
+
+/** A part of a text, from its first offset to the one after it. */
+export type Range = readonly [start: number, end: number];
+
+/** Where a value stands. A block ends with a line break, which is not part of it. */
+export function rangeOf({ range }: Scalar, text: string): Range {
+  const [start = 0, end = 0] = range ?? [];
+  return [start, text[end - 1] === '\n' ? end - 1 : end];
+}
+
+/** Replaces parts of a text, which do not overlap. */
+export function replaceRanges(text: string, parts: readonly (readonly [Range, string])[]): string {
+  let result = '';
+  let done = 0;
+  for (const [[start, end], part] of parts.toSorted(([left], [right]) => left[0] - right[0])) {
+    result += text.slice(done, start) + part;
+    done = end;
+  }
+  return result + text.slice(done);
+}

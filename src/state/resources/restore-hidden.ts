@@ -1,0 +1,108 @@
+import { isDeepStrictEqual } from 'node:util';
+import { isAlias, isCollection, isScalar, isSeq, type Scalar, visit } from 'yaml';
+import type { FieldPath } from '../../config/field.js';
+import { parseYaml, type YamlDocument } from '../../config/yaml.js';
+import { readField } from '../../core/errors.js';
+import { type Range, rangeOf, replaceRanges } from './api/hide-secrets.js';
+
+/** The YAML of a resource as it is stored, and as people see it. */
+export interface KnownText {
+  readonly stored: string;
+  readonly shown: string;
+}
+
+/** Puts the stored value in place of each `!hidden`. One without a certain place in the stored document stays, and is then refused as a mistake. */
+export function restoreHidden(given: string, find: (id: string) => KnownText | undefined): string {
+  const documents = [...parseYaml(given.replaceAll('\r\n', '\n'))];
+  const parts = documents.flatMap((document) => {
+    const { tree } = document;
+    if (tree.errors.length > 0) return [];
+    const hidden = findHidden(document);
+    const known =
+      hidden.length === 0 ? undefined : find(['kind', 'name'].map((one) => textOf(tree.get(one, true))).join('/'));
+    const [[stored], [shown]] = [parseYaml(known?.stored ?? ''), parseYaml(known?.shown ?? '')];
+    if (stored === undefined || shown === undefined) return [];
+    return hidden.flatMap(([path, value]): (readonly [Range, string])[] => {
+      const old = nodeAt(stored, toStoredPath(document, shown, path));
+      const [start, end] = rangeOf(value, document.text);
+      const tagAt = document.text.lastIndexOf('!hidden', start);
+      // An empty value stands after the spaces that follow its tag. A comment needs those.
+      const place = [tagAt, start >= end ? tagAt + '!hidden'.length : end] as const;
+      return isScalar(old) && old.tag !== '!file' ? [[place, write(old, stored.text, document.text, place)]] : [];
+    });
+  });
+  return parts.length === 0 ? given : replaceRanges(documents[0]?.text ?? '', parts);
+}
+
+/** It follows no alias, because nothing has limited their number yet. */
+function findHidden({ tree }: YamlDocument): readonly (readonly [FieldPath, Scalar])[] {
+  const found: (readonly [FieldPath, Scalar])[] = [];
+  visit(tree, {
+    Scalar: (place, value, above) => {
+      if (place === 'key' || value.tag !== '!hidden') return;
+      const path = above.flatMap((node, at): FieldPath => {
+        if (isSeq(node)) return [node.items.indexOf(above[at + 1] ?? value)];
+        return 'key' in node ? [String(node.key)] : [];
+      });
+      found.push([path, value]);
+    },
+  });
+  return found;
+}
+
+/** Items of a list have no names. A secret must not go to the server of its neighbour when an item is added, removed or moved. */
+function toStoredPath(given: YamlDocument, shown: YamlDocument, path: FieldPath): FieldPath | undefined {
+  const result: (string | number)[] = [];
+  for (const [at, step] of path.entries()) {
+    const itemsOf = (list: unknown): readonly string[] =>
+      isSeq(list) ? list.items.map((item) => JSON.stringify(item, withoutHiddenText)) : [];
+    const next =
+      typeof step === 'string'
+        ? step
+        : findItem(itemsOf(nodeAt(given, path.slice(0, at))), itemsOf(nodeAt(shown, result)), step);
+    if (next === undefined) return undefined;
+    result.push(next);
+  }
+  return result;
+}
+
+/** An item is the one old item that looks the same. If there is none, it was edited: that is certain only while all others keep their places. */
+function findItem(items: readonly string[], old: readonly string[], index: number): number | undefined {
+  const isInPlace = items.length === old.length && items.every((item, at) => item === old[at] || !old.includes(item));
+  if (isInPlace) return index;
+  const same = old.flatMap((item, at) => (item === items[index] ? at : []));
+  return same.length === 1 ? same[0] : undefined;
+}
+
+function nodeAt({ tree }: YamlDocument, path: FieldPath | undefined): unknown {
+  const resolve = (node: unknown): unknown => (isAlias(node) ? node.resolve(tree) : node);
+  let node: unknown = path && tree.contents;
+  for (const step of path ?? []) node = isCollection(node) ? resolve(node.get(step, true)) : undefined;
+  return node;
+}
+
+/** As it was typed, so that a text which is given back unchanged changes nothing. Where that would mean something else in its new place, in quotes. */
+function write(old: Scalar, stored: string, given: string, [start, end]: Range): string {
+  const [from, to] = rangeOf(old, stored);
+  const typed = stored.slice(from, to);
+  const isSamePlace = isDeepStrictEqual(
+    [lineBefore(stored, from), stored.charAt(to)],
+    [lineBefore(given, start), given.charAt(end)],
+  );
+  const fitsAnywhere = !typed.includes('\n') && (old.type !== 'PLAIN' || !/[,[\]{}]/.test(typed));
+  return isSamePlace || fitsAnywhere ? typed : JSON.stringify(textOf(old));
+}
+
+function lineBefore(text: string, offset: number): string {
+  return text.slice(text.lastIndexOf('\n', offset - 1) + 1, offset);
+}
+
+/** `!hidden` and `!hidden secret` are the same. */
+function withoutHiddenText(_name: string, value: unknown): unknown {
+  return value === 'secret' ? '' : value;
+}
+
+function textOf(node: unknown): string {
+  const source = readField(node, 'source');
+  return typeof source === 'string' ? source : '';
+}

@@ -1,0 +1,83 @@
+import assert from 'node:assert/strict';
+import { loadDocumentKinds } from '../../../src/cli/file-schemas.js';
+import { hideSecrets } from '../../../src/state/resources/api/hide-secrets.js';
+import { restoreHidden } from '../../../src/state/resources/restore-hidden.js';
+import { Plant } from './plant.js';
+
+/** Each `S3` is a secret. */
+const planted: readonly (readonly [kind: string, text: string, open: readonly string[]])[] = [
+  [
+    'rule',
+    `key: device
+steps:
+  - http: { url: 'https://erp.test/hook/S3', headers: { x-anything: S3, authorization: 'Bearer \${RULE_A}' } }
+  - parallel:
+      - notify:
+          mail: { server: 'smtp://mail.test:25', password: S3, from: a@b.test, to: c@d.test }
+          key: topic
+  - ownStep: { apiToken: S3 }
+onFailure:
+  notify: { webhook: 'https://chat.test/S3', text: failed, body: { password: "'S3'" } }`,
+    ['key: device', 'key: topic', 'smtp://mail.test:25', '${RULE_A}'],
+  ],
+  [
+    'bridge',
+    `server: mqtt://hub.test:1883 # the password was S3
+backup_server: postgres://app:S3@db.test/plant
+headers: { cookie: S3, x-auth: S3, x-plant: { env: BRIDGE_A } }
+# password: S3
+# Sends the readings.
+forwards: [{ from: /a, key: topic }]
+tls:
+  key: |
+    # S3
+    S3`,
+    ['mqtt://hub.test:1883', 'BRIDGE_A', 'key: topic', '# Sends the readings.'],
+  ],
+  ['config', 'value: { secrets: { a: S3 }, tokens: [S3, S3], pwd: S3, user: ann }', ['user: ann']],
+  ['listener', 'product: &same S3\npassword: *same', []],
+];
+
+describe('a secret of a resource', () => {
+  for (const [kind, fields, open] of planted) {
+    it(`is hidden in a ${kind}, and returns when the text is given back`, async () => {
+      const stored = `kind: ${kind}\nname: x\n${fields}\n`;
+      const shown = hideSecrets(stored, (await loadDocumentKinds()).get(kind)?.fields);
+      assert.doesNotMatch(shown, /S3/);
+      for (const part of open) assert.ok(shown.includes(part), `${part} is missing in ${shown}`);
+      const restored = restoreHidden(shown, () => ({ stored, shown }));
+      assert.equal(restored, stored.replaceAll(/# (?:the )?password.*/g, '# hidden'));
+    });
+  }
+
+  it('stays with its item of a list, or is not restored', () => {
+    const list = (...items: readonly string[]): string =>
+      `kind: config\nname: x\nvalue:\n${items.map((item) => `  - { ${item} }\n`).join('')}`;
+    const stored = list('host: a, password: one', 'host: b, password: "t,wo"');
+    const restore = (...hosts: readonly string[]): string =>
+      restoreHidden(list(...hosts.map((host) => `host: ${host}, password: !hidden`)), () => ({
+        stored,
+        shown: hideSecrets(stored, undefined),
+      }));
+    assert.equal(restore('b', 'a'), list('host: b, password: "t,wo"', 'host: a, password: one'));
+    assert.equal(restore('b'), list('host: b, password: "t,wo"'));
+    assert.equal(restore('a', 'c'), list('host: a, password: one', 'host: c, password: "t,wo"'));
+    assert.equal(restore('c', 'a'), list('host: c, password: !hidden', 'host: a, password: one'));
+  });
+
+  it('stays when an administrator edits the account, and does not move to another one', async () => {
+    const plant = await Plant.of({ a: {} });
+    await plant.commit('kind: account\nname: ben\nkey: a long password, with a comma\nview: [devices]');
+    const [{ text } = { text: '' }] = await plant.settle(plant.resources.get());
+    const { access } = plant.node('a').parts;
+    await plant.pass(100);
+    const key = access.keyOf('ben');
+    assert.deepEqual((await plant.commit(text)).changes, []);
+    const edited = await plant.commit('{ kind: account, name: ben, key: !hidden secret, view: [cluster] }');
+    assert.deepEqual(edited.changes, [{ id: 'account/ben', action: 'changed' }]);
+    await plant.pass(100);
+    assert.notEqual(key, undefined);
+    assert.deepEqual(access.keyOf('ben'), key);
+    await assert.rejects(plant.commit(text.replace('ben', 'eve')), /in place of !hidden, write the value/);
+  });
+});
