@@ -1,11 +1,12 @@
 import { must } from '../core/assert.js';
-import { ClusterError } from '../core/errors.js';
 import { findRandom, pickRandom, type Random } from '../core/random.js';
 import { type BusEvent, groupStrategies, type GroupStrategy, type OverflowPolicy } from '../cluster/bus/api.js';
 import { BusChecker, GapLog, type MarkedValue } from '../cluster/bus/sim/bus-checker.js';
-import { EventNode, findDifferences, isQuiet, LossLog } from '../cluster/bus/sim/event-node.js';
+import { EventNode, isQuiet, listInterests, LossLog } from '../cluster/bus/sim/event-node.js';
 import { everyTopic, knownLanes } from '../cluster/bus/sim/event-views.js';
 import { GroupChecker } from '../cluster/bus/sim/group-checker.js';
+import { findInterestFaults } from '../cluster/bus/sim/interest-checker.js';
+import { RequestChecker } from '../cluster/bus/sim/request-checker.js';
 import { SimCluster } from './sim-cluster.js';
 import { addCount, type SimOutcome, type SimScenario, toOutcome } from './sim-scenario.js';
 import type { SubscriptionRules } from '../cluster/bus/sim/random-subscriptions.js';
@@ -37,6 +38,7 @@ class EventRun {
   readonly #groupOverflow: OverflowPolicy;
   readonly #rules: SubscriptionRules;
   readonly #checker = new BusChecker();
+  readonly #requests = new RequestChecker();
   readonly #log = new LossLog(this.#checker);
   readonly #hosts = new Map<string, EventNode>();
   readonly #groups = new Map<string, GroupChecker>();
@@ -81,7 +83,10 @@ class EventRun {
     for (const name of this.#names) await this.#start(name);
     for (let step = 0; step < steps; step += 1) await this.#step();
     await this.#heal();
-    const faults = [...this.#faults, ...this.#checker.faults, ...this.#eachGroup().flatMap((group) => group.faults)];
+    const faults = [
+      ...this.#faults,
+      ...[this.#checker, this.#requests, ...this.#eachGroup()].flatMap((one) => one.faults),
+    ];
     return toOutcome(this.#cluster.simulator, faults, {
       published: this.#checker.publishedCount,
       delivered: this.#checker.deliveries,
@@ -243,27 +248,23 @@ class EventRun {
     const answer = host.node.bus.request(`/ask/${name}`, question, { timeoutMs: requestMs });
     this.#watch(host, `request ${question} of ${name}`, answer, (event) => {
       this.#counts.answered += 1;
-      const [life = '', ...words] = String(event.value).split(' ');
-      if (!life.startsWith(`${name}@`) || words.join(' ') !== question) {
-        this.#faults.push(`${question} of ${name} was answered by ${String(event.value)}`);
-      }
+      this.#requests.answered(question, name, event.value);
     });
   }
 
-  /** Each promise of a running node MUST settle soon after its deadline. A rejection MUST be a `ClusterError`. */
   #watch<T>(host: EventNode, what: string, promise: Promise<T>, then: (value: T) => void): void {
     host.open += 1;
     const dueMs = this.#cluster.simulator.now() + requestMs;
     const settled = promise.then(then, (error: unknown) => {
       this.#counts.unanswered += 1;
-      if (!(error instanceof ClusterError)) this.#faults.push(`${what} failed with ${String(error)}`);
+      this.#requests.failed(what, error);
       return undefined;
     });
     void settled.finally(() => {
       host.open -= 1;
       // Stalls of the machine delay it, and they add up.
       const lateMs = this.#cluster.simulator.now() - Math.max(dueMs, host.stalledUntilMs);
-      if (lateMs > 1000) this.#faults.push(`${what} settled ${lateMs} ms late at ${host.life}`);
+      this.#requests.settled(`${what} at ${host.life}`, lateMs);
     });
   }
 
@@ -311,16 +312,14 @@ class EventRun {
     network.faults.heal();
     network.faults.setEverywhere({ lossPercent: 0 });
     for (const name of this.#names) if (!this.#hosts.has(name)) await this.#start(name);
-    const differences = (): readonly string[] => findDifferences([...this.#hosts.values()]);
+    const differences = (): readonly string[] => findInterestFaults(listInterests([...this.#hosts.values()]));
     const isEqual = (): boolean => differences().length === 0;
     if (!(await simulator.runUntil(isEqual, healMaxMs))) this.#faults.push(...differences());
     // A slow lossless subscription takes 30 ms for each of up to 1024 events of each node. A lane that is blocked
     // never ends.
     await simulator.runUntil(() => isQuiet([...this.#hosts.values()]), 180_000);
     await this.#cluster.pass(quietMs);
-    for (const { life, open } of this.#hosts.values()) {
-      if (open !== 0) this.#faults.push(`${open} requests or confirmations of ${life} never settled`);
-    }
+    for (const { life, open } of this.#hosts.values()) this.#requests.ended(life, open);
     this.#checker.judgeLosses();
     for (const group of this.#eachGroup()) group.judge((from, to) => this.#log.toldOf(from, to));
     for (const name of this.#names) await this.#stopNode(name);

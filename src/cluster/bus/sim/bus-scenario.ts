@@ -9,6 +9,7 @@ import { MemoryLinks, type MemoryNode } from '../../../testing/memory-links.js';
 import { Simulator } from '../../../testing/simulator.js';
 import { BusChecker } from './bus-checker.js';
 import { everyTopic, knownLanes, linkedLives } from './event-views.js';
+import { findInterestFaults } from './interest-checker.js';
 import { RandomSubscriptions } from './random-subscriptions.js';
 import { type SimOutcome, type SimScenario, toOutcome } from '../../../testing/sim-scenario.js';
 import { must } from '../../../core/assert.js';
@@ -94,17 +95,15 @@ class BusRun {
   }
 
   #compareInterest(): void {
-    for (const topic of everyTopic) {
-      const wanting = names.filter((name) => this.#host(name).subscriptions.wants(topic));
-      for (const [name, { bus }] of this.#hosts) {
-        const known = new Set(bus.explain(topic).nodes.map(({ node }) => node));
-        const expected = wanting.filter((other) => other !== name);
-        if (known.size === expected.length && expected.every((other) => known.has(other))) continue;
-        this.#checker.faults.push(
-          `${name} believes that ${[...known].join(' ')} want ${topic}, not ${expected.join(' ')}`,
-        );
-      }
-    }
+    const interests = everyTopic.flatMap((topic) =>
+      Array.from(this.#hosts, ([node, { bus, subscriptions }]) => ({
+        node,
+        topic,
+        wants: subscriptions.wants(topic),
+        sendsTo: [...new Set(bus.explain(topic).nodes.map((one) => one.node))],
+      })),
+    );
+    this.#checker.faults.push(...findInterestFaults(interests));
   }
 
   #publishBurst(name: string): void {

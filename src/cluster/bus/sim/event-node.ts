@@ -3,6 +3,7 @@ import type { ClusterNode } from '../../../node/cluster-node.js';
 import type { BusSubscription } from '../api.js';
 import type { BusChecker } from './bus-checker.js';
 import type { CheckedMember, GroupChecker } from './group-checker.js';
+import type { Interest } from './interest-checker.js';
 import { RandomSubscriptions, type SubscriptionRules } from './random-subscriptions.js';
 import { everyTopic, linkedTo } from './event-views.js';
 
@@ -76,21 +77,14 @@ export function isQuiet(hosts: readonly EventNode[]): boolean {
   });
 }
 
-/** Where a node's belief about who wants a topic is not the truth. */
-export function findDifferences(hosts: readonly EventNode[]): readonly string[] {
-  const differences: string[] = [];
-  for (const topic of everyTopic) {
-    for (const { node } of hosts) {
-      const wanting = hosts.filter((other) => other.node !== node && other.subscriptions.wants(topic));
-      const expected = toWords(wanting.map((other) => other.node.name));
-      const explained = node.bus.explain(topic).nodes;
-      const known = toWords(explained.filter(({ linked }) => linked).map((one) => one.node));
-      if (known !== expected) differences.push(`${node.name} believes that ${known} want ${topic}, not ${expected}`);
-    }
-  }
-  return differences;
-}
-
-function toWords(names: readonly string[]): string {
-  return names.toSorted().join(' ');
+/** What each node knows about each topic. */
+export function listInterests(hosts: readonly EventNode[]): readonly Interest[] {
+  return everyTopic.flatMap((topic) =>
+    hosts.map(({ node, subscriptions }) => ({
+      node: node.name,
+      topic,
+      wants: subscriptions.wants(topic),
+      sendsTo: node.bus.explain(topic).nodes.flatMap((one) => (one.linked ? one.node : [])),
+    })),
+  );
 }

@@ -38,3 +38,38 @@ export function findDeliveryFaults(
   }
   return faults;
 }
+
+/** Judges what a subscriber that comes last gets of one retained topic. `isWhole` is false after a partition. */
+export function findRetainedFaults(sent: readonly SentMessage[], got: readonly string[], isWhole: boolean): string[] {
+  if (got.length === 0) return sent.some(({ isPromised }) => isPromised) ? ['the retained message is lost'] : [];
+  // A repetition at QoS 1 may bring an older message back.
+  const kept = sent.find(({ payload, qos }) => payload === got.at(-1) && qos === 2);
+  if (!isWhole || kept === undefined || sent.findLast(({ line }) => line === kept.line) === kept) return [];
+  return [`${kept.payload} is retained, and not the last`];
+}
+
+/** The clients at the end of a run. */
+export interface ClientsAtEnd {
+  /** Clients that share one id. */
+  readonly twins: readonly { readonly state: string }[];
+  /** Clients with a persistent session. */
+  readonly roamers: readonly { readonly clientId: string; readonly newSessionCount: number }[];
+  /** Each has the name of its node as its will. */
+  readonly devices: readonly { readonly node: string; readonly state: string }[];
+  /** The wills that were published. */
+  readonly wills: readonly string[];
+}
+
+/** One id has one connection, a session stays, and a will comes once for a client that has gone. A partition ends some of these promises. */
+export function findClientFaults({ twins, roamers, devices, wills }: ClientsAtEnd, isWhole: boolean): string[] {
+  const faults = devices.flatMap(({ node, state }) => {
+    const count = wills.filter((payload) => payload === node).length;
+    const isRight = state === 'connected' ? count === 0 : count === 1 || !isWhole;
+    return isRight ? [] : [`the device on ${node} is ${state}, and its will came ${count} times`];
+  });
+  if (twins.every(({ state }) => state === 'connected')) faults.push('two clients with one id are connected');
+  for (const { clientId, newSessionCount } of roamers) {
+    if (isWhole && newSessionCount > 1) faults.push(`${clientId} lost its session`);
+  }
+  return faults;
+}

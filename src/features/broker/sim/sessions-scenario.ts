@@ -4,7 +4,7 @@ import { type SimCluster, withCopies } from '../../../testing/sim-cluster.js';
 import { type SimOutcome, type SimScenario, toOutcome } from '../../../testing/sim-scenario.js';
 import { mergedMs } from '../machine/slot/slot-gaps.js';
 import { OrderClients } from './order-clients.js';
-import { findDeliveryFaults, type SentMessage } from './sessions-checker.js';
+import { findClientFaults, findDeliveryFaults, findRetainedFaults, type SentMessage } from './sessions-checker.js';
 import { SimBrokers } from './sim-brokers.js';
 import { type SimClientOptions, SimMqttClient } from './sim-mqtt-client.js';
 
@@ -259,7 +259,13 @@ class SessionsRun {
         }));
     // A message that was on its way when all nodes died may be kept for a session that has it already.
     const promise = { isOnce: this.#hasCopies || (isWhole && this.#failure !== 'staggered'), isOrdered: isWhole };
-    const faults = [
+    const clients = {
+      twins: this.#twins,
+      roamers: this.#roamers,
+      devices: this.#devices,
+      wills: this.#willReader.payloads,
+    };
+    return [
       ...this.#findUnfinished().map(({ clientId, state }) => `${clientId} is ${state} and cannot finish`),
       ...this.#readers.flatMap(({ clientId, payloads }) =>
         findDeliveryFaults(clientId, sent('data/'), payloads, promise),
@@ -271,30 +277,8 @@ class SessionsRun {
         this.#workers.flatMap(({ payloads }) => payloads),
         { ...promise, isOrdered: false },
       ),
-      ...this.#findWillFaults(isWhole),
+      ...findClientFaults(clients, isWhole),
+      ...findRetainedFaults(sent('data/retained'), late.payloads, isWhole),
     ];
-    if (this.#twins.every(({ state }) => state === 'connected')) faults.push('two clients with one id are connected');
-    const retained = sent('data/retained');
-    if (retained.some(({ isPromised }) => isPromised) && late.messages.length === 0) {
-      faults.push('the retained message is lost');
-    }
-    if (!isWhole) return faults;
-    for (const { clientId, newSessionCount } of this.#roamers) {
-      if (newSessionCount > 1) faults.push(`${clientId} lost its session`);
-    }
-    for (const { payload, line } of retained.filter((one) => one.payload === late.payloads.at(-1) && one.qos === 2)) {
-      if (retained.findLast((other) => other.line === line)?.payload !== payload) {
-        faults.push(`${payload} is retained, and not the last`);
-      }
-    }
-    return faults;
-  }
-
-  #findWillFaults(isWhole: boolean): string[] {
-    return this.#devices.flatMap(({ node, state }) => {
-      const count = this.#willReader.payloads.filter((payload) => payload === node).length;
-      const isRight = state === 'connected' ? count === 0 : count === 1 || !isWhole;
-      return isRight ? [] : [`the device on ${node} is ${state}, and its will came ${count} times`];
-    });
   }
 }

@@ -62,3 +62,26 @@ export function findWatchFaults(seen: readonly DeviceStatus[], connected: Readon
   }
   return faults;
 }
+
+/** Judges the states that all watchers got of a device that kept one connection in a cluster that stayed whole. */
+export function findFlickerFaults(seen: readonly DeviceStatus[], steady: string): readonly string[] {
+  const flickers = seen.some(({ device, state }) => device === steady && state !== 'online');
+  return flickers ? ['a device that never left was reported away'] : [];
+}
+
+/** A device at a node. */
+export interface DevicePlace {
+  readonly device: string;
+  readonly node?: string | undefined;
+}
+
+/** The records say `online` for exactly the connections that exist, each with its node. */
+export function findRecordFaults(
+  online: readonly DevicePlace[],
+  connections: readonly DevicePlace[],
+): readonly string[] {
+  const [stored, truth] = [online, connections].map((places) =>
+    places.map(({ device, node }) => `${device}@${node}`).join(' '),
+  );
+  return stored === truth ? [] : [`the records say ${stored} instead of ${truth}`];
+}

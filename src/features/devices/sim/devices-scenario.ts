@@ -5,7 +5,13 @@ import type { NodeOptions } from '../../../node/options/node-options.js';
 import type { DeviceStatus } from '../api.js';
 import { SimCluster, withCopies } from '../../../testing/sim-cluster.js';
 import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../../testing/sim-scenario.js';
-import { type CommandFacts, findCommandFault, findWatchFaults } from './devices-checker.js';
+import {
+  type CommandFacts,
+  findCommandFault,
+  findFlickerFaults,
+  findRecordFaults,
+  findWatchFaults,
+} from './devices-checker.js';
 import { type SimDevice, SimFleet } from './sim-fleet.js';
 
 /** Devices that come, go and move, while nodes die, stop, restart and separate. One run in four has the switch `copies`. */
@@ -65,10 +71,7 @@ class DevicesRun {
     }
     const seen = [...this.#seen.values()].flat();
     for (const { state, reason = state } of seen) addCount(this.#counts, `state ${reason}`);
-    const flickers = seen.some(({ device, state }) => device === steady && state !== 'online');
-    if (flickers && !this.#wasSplit && this.#live(steady).length > 0) {
-      faults.push('a device that never left was reported away');
-    }
+    if (!this.#wasSplit && this.#live(steady).length > 0) faults.push(...findFlickerFaults(seen, steady));
     return toOutcome(cluster.simulator, faults, this.#counts);
   }
 
@@ -177,14 +180,14 @@ class DevicesRun {
 
   async #findRecordFaults(): Promise<readonly string[]> {
     const { devices } = this.#pick([...this.#up]);
-    const listed = devices
-      .list({ state: 'online' })
-      .then((page) => page.devices.map(({ device, node }) => `${device}@${node}`).join(' '), errorText);
-    const stored = await this.#cluster.settle(listed);
-    const truth = [...deviceNames, steady]
-      .flatMap((name) => this.#live(name).map(({ node }) => `${name}@${node.name}`))
-      .join(' ');
-    return stored === truth ? [] : [`the records say ${stored} instead of ${truth}`];
+    const listed = devices.list({ state: 'online' }).then((page) => page.devices, errorText);
+    const online = await this.#cluster.settle(listed);
+    const connections = [...deviceNames, steady].flatMap((device) =>
+      this.#live(device).map(({ node }) => ({ device, node: node.name })),
+    );
+    return typeof online === 'string'
+      ? [`the records cannot be listed: ${online}`]
+      : findRecordFaults(online, connections);
   }
 
   #live(name: string): readonly SimDevice[] {

@@ -32,8 +32,26 @@ export function findRuleFaults(plan: RulePlan, history: RuleHistory): string[] {
   return faults;
 }
 
+/** What the cluster says of a rule when all is calm again. */
+export interface RuleEnd {
+  /** The ids in the list of alarms. */
+  readonly listed: readonly string[];
+  /** Of each node that runs. */
+  readonly nodes: readonly { readonly pending: number | undefined; readonly error: string | undefined }[];
+}
+
+/** In the end, the list has the alarms that the actions have told of, no output waits, and no action has failed. */
+export function findEndFaults(runs: readonly ActionRun[], { listed, nodes }: RuleEnd): string[] {
+  const open = openAlarms(runs).join();
+  const faults = nodes
+    .filter(({ pending, error }) => pending !== 0 || error !== undefined)
+    .map(({ pending, error }) => `${pending} outputs wait; ${error}`);
+  if (listed.join() !== open) faults.push(`the list has the alarms ${listed.join()}, and the messages say ${open}`);
+  return faults;
+}
+
 /** The ids of alarms that were raised and not cleared, as a receiver of all messages knows them. */
-export function openAlarms(runs: readonly ActionRun[]): string[] {
+function openAlarms(runs: readonly ActionRun[]): string[] {
   const idsOf = (active: boolean): Set<string> =>
     new Set(
       runs

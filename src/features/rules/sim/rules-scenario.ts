@@ -13,7 +13,7 @@ import type { RuleStep } from '../api.js';
 import type { SimCluster } from '../../../testing/sim-cluster.js';
 import { type SimOutcome, type SimScenario, toOutcome } from '../../../testing/sim-scenario.js';
 import type { ActionRun, Outage, SentEvent, TakenEvent } from './rule-history.js';
-import { findRuleFaults, openAlarms } from './rules-checker.js';
+import { findEndFaults, findRuleFaults } from './rules-checker.js';
 import { SimRules, textToRules } from './sim-rules.js';
 
 /** A rule with state on three nodes that fail, compared with the same rule on one perfect node. */
@@ -294,15 +294,11 @@ class RulesRun {
     const cluster = this.#cluster;
     const seen = { sent: this.#sent, taken: this.#taken, runs: this.#runs, outages: this.#outages };
     const faults = findRuleFaults(this.#rule().plan, { ...seen, startMs, endMs: cluster.simulator.wallMs() });
-    const open = openAlarms(this.#runs).join();
     const { alarms } = await cluster.settle(clusterAlarms(cluster.node('c')).list());
-    const listed = alarms.map(({ id }) => id).join();
-    if (listed !== open) faults.push(`the list has the alarms ${listed}, and the messages say ${open}`);
-    for (const { lastError, state } of cluster.running.flatMap((name) => this.#rules.runner(name).stats())) {
-      if (lastError !== undefined || state?.pending !== 0) {
-        faults.push(`${state?.pending} outputs wait; ${lastError?.message}`);
-      }
-    }
+    const nodes = cluster.running
+      .flatMap((name) => this.#rules.runner(name).stats())
+      .map(({ lastError, state }) => ({ pending: state?.pending, error: lastError?.message }));
+    faults.push(...findEndFaults(this.#runs, { listed: alarms.map(({ id }) => id), nodes }));
     const times = this.#outages
       .map(({ fromMs, untilMs }) => `from ${Math.round(fromMs - startMs)} to ${Math.round(untilMs - startMs)} ms`)
       .join();

@@ -1,4 +1,10 @@
-import { findDeliveryFaults, type SentMessage } from '../../../../src/features/broker/sim/sessions-checker.js';
+import {
+  type ClientsAtEnd,
+  findClientFaults,
+  findDeliveryFaults,
+  findRetainedFaults,
+  type SentMessage,
+} from '../../../../src/features/broker/sim/sessions-checker.js';
 import { itAccepts, itRefuses } from '../../../testing/checker-cases.js';
 
 describe('features/broker/sim/sessions-checker', () => {
@@ -14,4 +20,22 @@ describe('features/broker/sim/sessions-checker', () => {
   itRefuses('a message for another client', /not for it/, () => judge('a', 'b', 'x'));
   itRefuses('a repetition at QoS 2', /got a twice/, () => judge('a', 'b', 'a'));
   itRefuses('another order in one line', /b too early/, () => judge('b', 'a'));
+
+  itAccepts('the last retained message of a line', () => findRetainedFaults(sent, ['b'], true));
+  itRefuses('an older retained message', /a is retained/, () => findRetainedFaults(sent, ['a'], true));
+  itRefuses('no retained message, also after a partition', /is lost/, () => findRetainedFaults(sent, [], false));
+
+  const [here, gone] = [
+    { node: 'a', state: 'connected' },
+    { node: 'b', state: 'closed' },
+  ];
+  const roamer = { clientId: 'r', newSessionCount: 1 };
+  const end = (given: Partial<ClientsAtEnd>): string[] =>
+    findClientFaults({ twins: [here, gone], roamers: [roamer], devices: [here, gone], wills: ['b'], ...given }, true);
+  itAccepts('one connection for an id, one session, and one will', () => end({}));
+  itRefuses('two connections with one id', /one id/, () => end({ twins: [here, here] }));
+  itRefuses('a second session', /lost its session/, () => end({ roamers: [{ ...roamer, newSessionCount: 2 }] }));
+  itRefuses('a missing will', /came 0 times/, () => end({ wills: [] }));
+  itRefuses('a will that comes twice', /came 2 times/, () => end({ wills: ['b', 'b'] }));
+  itRefuses('the will of a connected client', /a is connected/, () => end({ wills: ['a', 'b'] }));
 });

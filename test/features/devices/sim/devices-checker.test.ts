@@ -2,11 +2,24 @@ import type { DeviceStatus } from '../../../../src/features/devices/api.js';
 import {
   type CommandFacts,
   findCommandFault,
+  findFlickerFaults,
+  findRecordFaults,
   findWatchFaults,
 } from '../../../../src/features/devices/sim/devices-checker.js';
 import { itAccepts, itRefuses } from '../../../testing/checker-cases.js';
 
 describe('features/devices/sim/devices-checker', () => {
+  const [here, there] = [
+    { device: 'd', node: 'a' },
+    { device: 'd', node: 'b' },
+  ];
+  const away = [{ device: 'd', state: 'offline' } as DeviceStatus];
+  itAccepts('a record for each connection', () => findRecordFaults([here], [here]));
+  itRefuses('a record with another node', /d@b instead of d@a/, () => findRecordFaults([there], [here]));
+  itRefuses('a record without a connection', /say d@a instead/, () => findRecordFaults([here], []));
+  itRefuses('a connection without a record', /instead of d@a/, () => findRecordFaults([], [here]));
+  itAccepts('that another device than the steady one is away', () => findFlickerFaults(away, 'steady'));
+  itRefuses('that the steady device is away', /never left/, () => findFlickerFaults(away, 'd'));
   itAccepts('a reply', () => judge({}));
   itAccepts('a refusal', () => judge({ name: 'refuse', result: 'refused' }));
   itAccepts('no answer from a device that gives none', () => judge({ name: 'ignore', result: 'no-answer' }));

@@ -8,7 +8,7 @@ import type {
 } from '../../../../src/features/rules/sim/rule-history.js';
 import { textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
-import { findRuleFaults, openAlarms } from '../../../../src/features/rules/sim/rules-checker.js';
+import { findEndFaults, findRuleFaults, type RuleEnd } from '../../../../src/features/rules/sim/rules-checker.js';
 import { itAccepts, itRefuses } from '../../../testing/checker-cases.js';
 
 const keyed = 'from: /in/{device}\neach: device\n';
@@ -105,13 +105,20 @@ describe('features/rules/sim/rules-checker', () => {
     );
   });
 
-  it('knows the alarms that were raised and not cleared', () => {
+  describe('in the end', () => {
     const outputs = [
       { id: 'x', active: true },
       { id: 'y', active: true },
       { id: 'x', active: false },
     ];
-    assert.deepEqual(openAlarms(outputs.map((output) => run(output, 0))), ['y']);
+    const runs = outputs.map((output) => run(output, 0));
+    const idle = { pending: 0, error: undefined };
+    const end = (given: Partial<RuleEnd>): string[] => findEndFaults(runs, { listed: ['y'], nodes: [idle], ...given });
+    itAccepts('a list of the alarms that were raised and not cleared', () => end({}));
+    itRefuses('a list without an open alarm', /messages say y/, () => end({ listed: [] }));
+    itRefuses('a list with a cleared alarm', /has the alarms x,y/, () => end({ listed: ['x', 'y'] }));
+    itRefuses('an output that still waits', /1 outputs wait/, () => end({ nodes: [{ ...idle, pending: 1 }] }));
+    itRefuses('a failed action', /broken/, () => end({ nodes: [{ ...idle, error: 'broken' }] }));
   });
 });
 
