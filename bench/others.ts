@@ -68,6 +68,13 @@ export const others: readonly Other[] = [
     run: (_options, args) => runProgram('bench/mqtt-sessions/main.ts', args),
   },
   {
+    name: 'faults',
+    summary: 'time without a success while real nodes are stopped, killed, paused or cut off; needs Linux and root',
+    smoke: false,
+    ownArguments: false,
+    run: () => runNode(['--import', './scripts/typescript.js', 'test/faults/measure.ts']),
+  },
+  {
     name: 'processes',
     summary: 'the MQTT load of two processes beside that of one',
     smoke: false,
@@ -103,6 +110,10 @@ function report(): number {
 }
 
 function runProgram(main: string, args: readonly string[]): number {
-  const { status } = spawnSync(process.execPath, [compiledPath(main), ...args], { cwd: rootDir, stdio: 'inherit' });
+  return runNode([compiledPath(main), ...args]);
+}
+
+function runNode(args: readonly string[]): number {
+  const { status } = spawnSync(process.execPath, args, { cwd: rootDir, stdio: 'inherit' });
   return status ?? 1;
 }

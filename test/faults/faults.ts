@@ -1,48 +1,69 @@
-/** What the fault tests do to a cluster. Each function resolves when its fault is healed. */
+/** What the fault tests do to a cluster. */
 import { cpSync, readdirSync, readFileSync, renameSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
-import type { Random } from '../../src/core/random.js';
-import type { Machine } from './machines.js';
+import { pickRandom, type Random } from '../../src/core/random.js';
+import type { DiskKind, Machine } from './machines.js';
 import type { NodeProcess } from './node-process.js';
 
 /** Where a fault strikes. */
 export interface Scene {
   readonly victim: NodeProcess;
+  /** The other members. */
   readonly others: readonly NodeProcess[];
+  /** The edge, if a workload needs one. */
+  readonly edges: readonly NodeProcess[];
   readonly random: Random;
+  /** Waits for as long as a fault lasts. */
+  readonly last: () => Promise<void>;
+  /** Waits until every workload works on every node. */
+  readonly allWork: () => Promise<void>;
+  /** Says that these nodes are not healthy. Times count from the last call. */
+  readonly begin: (what: string, hit: readonly NodeProcess[]) => void;
 }
 
-/** Every fault, by the words that name it in the title of its test. */
-export const faults: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
-  'an orderly stop': (scene) => restart(scene, 'SIGTERM'),
-  'kill -9': (scene) => restart(scene, 'SIGKILL'),
-  async 'a pause'({ victim, random }) {
+/** One way in which a cluster fails. */
+export interface Fault {
+  /** The words in the title of its test. */
+  readonly title: string;
+  /** With the switch `copies`, the healthy nodes should be without a success for no longer than this. */
+  readonly goalSeconds?: number;
+  /** It needs five members, and so the switch `copies`. */
+  readonly hitsTwo?: true;
+  readonly disk?: DiskKind;
+  /** Resolves when the fault is healed. */
+  strike(scene: Scene): Promise<void>;
+}
+
+/** Harm to one node, which may meet the harm to another one. */
+const harms = {
+  stop: (scene) => restart(scene, 'SIGTERM'),
+  kill: (scene) => restart(scene, 'SIGKILL'),
+  async pause({ victim, last }) {
     victim.signal('SIGSTOP');
-    await last(random);
+    await last();
     victim.signal('SIGCONT');
   },
-  'a node that is cut off': ({ victim, others, random }) =>
+  'cut-off': ({ victim, others, edges, last }) =>
     cut(
-      random,
-      others.flatMap((other) => bothWays(victim, other)),
+      last,
+      [...others, ...edges].flatMap((other) => bothWays(victim, other)),
     ),
-  'a node that hears nothing': ({ victim, others, random }) =>
+  deaf: ({ victim, others, edges, last }) =>
     cut(
-      random,
-      others.map((other) => [other.machine, victim.machine]),
+      last,
+      [...others, ...edges].map((other) => [other.machine, victim.machine]),
     ),
-  'one cut link': ({ victim, others, random }) =>
+  mute: ({ victim, others, edges, last }) =>
     cut(
-      random,
-      others.slice(0, 1).flatMap((other) => bothWays(victim, other)),
+      last,
+      [...others, ...edges].map((other) => [victim.machine, other.machine]),
     ),
-  async 'a full disk'({ victim, random }) {
-    victim.machine.fillDisk();
-    await last(random);
+  async 'full-disk'({ victim, last }) {
+    await victim.machine.fillDisk();
+    await last();
     victim.machine.freeDisk();
   },
-  'a flipped bit in each file of one node': (scene) =>
+  'flipped-bit': (scene) =>
     restart(scene, 'SIGKILL', () => {
       for (const file of listLogs(scene)) {
         const bytes = readFileSync(file);
@@ -51,44 +72,125 @@ export const faults: Readonly<Record<string, (scene: Scene) => Promise<void>>> =
         writeFileSync(file, bytes);
       }
     }),
-  async 'the death of all nodes, with shortened files on one'(scene) {
-    const nodes = [scene.victim, ...scene.others];
-    await Promise.all(nodes.map((node) => node.end('SIGKILL')));
-    for (const file of listLogs(scene)) truncateSync(file, Math.floor(usedBytes(readFileSync(file)) / 2));
-    await Promise.all(nodes.map((node) => node.start()));
-  },
-  async 'the restore of one node from an old copy'(scene) {
-    const { victim, random } = scene;
+  async restore(scene) {
+    const { victim } = scene;
     const [data, copy] = [victim.machine.reach('data'), victim.machine.reach('copy')];
     await victim.end('SIGTERM');
     // A voter is restored empty, because it must not forget a vote.
     cpSync(data, copy, { recursive: true, filter: (path) => !/registry|lock-/.test(basename(path)) });
     await victim.start();
-    await last(random);
+    await scene.last();
     await restart(scene, 'SIGKILL', () => {
       rmSync(data, { recursive: true });
       renameSync(copy, data);
     });
   },
-  'a wiped folder': (scene) =>
-    restart(scene, 'SIGKILL', () => rmSync(scene.victim.machine.reach('data'), { recursive: true })),
-  async 'the death of all nodes, which start one after the other'({ victim, others, random }) {
-    await Promise.all([victim, ...others].map((node) => node.end('SIGKILL')));
-    await victim.start();
-    await last(random);
-    await Promise.all(others.map((node) => node.start()));
+  wipe: (scene) => restart(scene, 'SIGKILL', () => rmSync(scene.victim.machine.reach('data'), { recursive: true })),
+} satisfies Record<string, Fault['strike']>;
+
+type Harm = keyof typeof harms;
+
+/** Every fault, by the name that `FAULT_NAMES` takes. */
+export const faults: Readonly<Record<string, Fault>> = {
+  stop: { title: 'an orderly stop', goalSeconds: 1, strike: once('stop') },
+  kill: { title: 'kill -9', goalSeconds: 3, strike: once('kill') },
+  pause: { title: 'a pause', goalSeconds: 10, strike: once('pause') },
+  'second-pause': { title: 'the second pause of a node', goalSeconds: 10, strike: twice('pause') },
+  'cut-off': { title: 'a node that is cut off', goalSeconds: 10, strike: once('cut-off') },
+  'second-cut': { title: 'the second time that a node is cut off', goalSeconds: 10, strike: twice('cut-off') },
+  deaf: { title: 'a node that hears nothing', goalSeconds: 10, strike: once('deaf') },
+  mute: { title: 'a node that nobody hears', goalSeconds: 10, strike: once('mute') },
+  'cut-link': {
+    title: 'one cut link',
+    goalSeconds: 5,
+    strike({ victim, others, random, last, begin }) {
+      const other = pickRandom(random, others);
+      begin(`a cut between ${victim.machine.name} and ${other.machine.name}`, []);
+      return cut(last, bothWays(victim, other));
+    },
+  },
+  'full-disk': { title: 'a full disk', strike: once('full-disk') },
+  'hanging-disk': {
+    title: 'a hanging disk',
+    disk: 'blocks',
+    strike({ victim, last, begin }) {
+      begin('a hanging disk', [victim]);
+      return victim.machine.freezeDisk(last);
+    },
+  },
+  'flipped-bit': { title: 'a flipped bit in each file of one node', strike: once('flipped-bit') },
+  'short-files': {
+    title: 'the death of all nodes, with shortened files on one',
+    async strike(scene) {
+      const nodes = await killAll(scene, `short files on ${scene.victim.machine.name}`);
+      for (const file of listLogs(scene)) truncateSync(file, Math.floor(usedBytes(readFileSync(file)) / 2));
+      await Promise.all(nodes.map((node) => node.start()));
+    },
+  },
+  restore: { title: 'the restore of one node from an old copy', strike: once('restore') },
+  wipe: { title: 'a wiped folder', strike: once('wipe') },
+  'staggered-start': {
+    title: 'the death of all nodes, which start one after the other',
+    async strike(scene) {
+      const nodes = await killAll(scene, `${scene.victim.machine.name} starts first`);
+      await scene.victim.start();
+      await scene.last();
+      await Promise.all(nodes.filter((node) => node !== scene.victim).map((node) => node.start()));
+    },
+  },
+  'two-kills': {
+    title: 'kill -9 of two of five nodes',
+    goalSeconds: 3,
+    hitsTwo: true,
+    strike: (scene) => hitTwo(scene, 'kill', 'kill'),
+  },
+  'two-faults': {
+    title: 'any two faults on two of five nodes',
+    hitsTwo: true,
+    strike(scene) {
+      const names = Object.keys(harms) as Harm[];
+      return hitTwo(scene, pickRandom(scene.random, names), pickRandom(scene.random, names));
+    },
   },
 };
 
-/** The time for which a fault lasts: 3 to 15 s, so that only some end before the others have removed the node. */
-function last(random: Random): Promise<void> {
-  return pause(3000 + random.below(12_000));
+function once(harm: Harm): Fault['strike'] {
+  return (scene) => {
+    scene.begin(harm, [scene.victim]);
+    return harms[harm](scene);
+  };
 }
 
-async function restart({ victim, random }: Scene, signal: 'SIGTERM' | 'SIGKILL', harm?: () => void): Promise<void> {
+/** A cluster that has once taken a living node for dead may be slower the next time. */
+function twice(harm: Harm): Fault['strike'] {
+  return async (scene) => {
+    await once(harm)(scene);
+    await scene.allWork();
+    await once(harm)(scene);
+  };
+}
+
+async function hitTwo(scene: Scene, first: Harm, second: Harm): Promise<void> {
+  const victim = pickRandom(scene.random, scene.others);
+  const others = [scene.victim, ...scene.others.filter((node) => node !== victim)];
+  scene.begin(`${first} and ${second}`, [scene.victim, victim]);
+  const strikes = [harms[first](scene), harms[second]({ ...scene, victim, others })];
+  // If one fails, the other must not start a node after the machines are gone.
+  await Promise.allSettled(strikes);
+  await Promise.all(strikes);
+}
+
+async function killAll({ victim, others, edges, begin }: Scene, then: string): Promise<readonly NodeProcess[]> {
+  const nodes = [victim, ...others, ...edges];
+  begin(`kill, then ${then}`, nodes);
+  await Promise.all(nodes.map((node) => node.end('SIGKILL')));
+  return nodes;
+}
+
+async function restart({ victim, last }: Scene, signal: 'SIGTERM' | 'SIGKILL', harm?: () => void): Promise<void> {
   await victim.end(signal);
   harm?.();
-  await last(random);
+  await last();
   await victim.start();
 }
 
@@ -101,10 +203,10 @@ function bothWays({ machine: one }: NodeProcess, { machine: other }: NodeProcess
   ];
 }
 
-async function cut(random: Random, ways: readonly Way[]): Promise<void> {
-  for (const [from, to] of ways) from.cutWayTo(to);
-  await last(random);
-  for (const [from, to] of ways) from.mendWayTo(to);
+async function cut(last: Scene['last'], ways: readonly Way[]): Promise<void> {
+  await Promise.all(ways.map(([from, to]) => from.cutWayTo(to)));
+  await last();
+  await Promise.all(ways.map(([from, to]) => from.mendWayTo(to)));
 }
 
 /** The files of the victim that have records. */

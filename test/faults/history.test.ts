@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import { History } from './history.js';
+import { History, type Promises } from './history.js';
 
 /** 1 is confirmed at place 7 and consumed, 2 is refused, and the end of 3 is unknown. */
-function createHistory(): History {
-  const history = new History();
+function createHistory(promises: Promises = {}): History {
+  const history = new History(promises);
   history.end(history.begin(), { result: 'confirmed', place: 7 });
   history.end(history.begin(), { result: 'refused', error: 'no room' });
   history.begin();
-  history.consume(1);
+  history.arrive(1);
   return history;
 }
 
@@ -15,8 +15,8 @@ describe('the checker of the fault tests', () => {
   const one = { id: 1, place: 7 };
 
   it('accepts a write with an unknown end, whether it is there or not', () => {
-    assert.deepEqual(createHistory().check([one], true), []);
-    assert.deepEqual(createHistory().check([one, { id: 3 }], false), []);
+    assert.deepEqual(createHistory({ end: 'consumer' }).check([one]), []);
+    assert.deepEqual(createHistory().check([one, { id: 3 }]), []);
   });
 
   for (const [held, fault] of [
@@ -27,6 +27,24 @@ describe('the checker of the fault tests', () => {
     [[one, { id: 3 }], '3 reached no consumer'],
     [[one, { id: 4 }], '4 was never written'],
   ] as const) {
-    it(`finds that ${fault}`, () => assert.deepEqual(createHistory().check(held, true), [fault]));
+    it(`finds that ${fault}`, () => assert.deepEqual(createHistory({ end: 'consumer' }).check(held), [fault]));
   }
+
+  describe('for reports', () => {
+    const createReports = (): History => createHistory({ end: 'bridge', isAtLeastOnce: true });
+
+    it('accepts a repetition, and a report without an acknowledgement that only the stream has', () => {
+      assert.deepEqual(createReports().check([one, one, { id: 3, lacks: 'alarm' }]), []);
+    });
+
+    it('finds an acknowledged report without its alarm', () => {
+      assert.deepEqual(createReports().check([{ ...one, lacks: 'alarm' }]), ['1 has no alarm']);
+    });
+
+    it('finds an acknowledged report that the bridge has not delivered', () => {
+      const history = createReports();
+      history.end(3, { result: 'confirmed' });
+      assert.deepEqual(history.check([one, { id: 3 }]), ['3 reached no bridge']);
+    });
+  });
 });

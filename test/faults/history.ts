@@ -1,50 +1,78 @@
-import type { Held } from './workloads.js';
-
 /** What a writer was told. `refused` says that the write has not happened. */
 export type Outcome =
   | { readonly result: 'confirmed'; readonly place?: number | undefined }
   | { readonly result: 'refused' | 'unknown'; readonly error: string };
 
+/** A number that a workload holds. */
+export interface Held {
+  readonly id: number;
+  /** Where it is, if the workload promises that this never changes. */
+  readonly place?: number;
+  /** What should have followed from it, and has not. */
+  readonly lacks?: string;
+}
+
+/** What a workload promises besides keeping each confirmed write. */
+export interface Promises {
+  /** Every number that is held also arrives there. */
+  readonly end?: string;
+  /** A number may be held twice, and nothing need follow from one that was not confirmed. */
+  readonly isAtLeastOnce?: true;
+}
+
 /** All that the writers and consumers of one workload have seen. */
 export class History {
+  readonly #promises: Promises;
   readonly #outcomes = new Map<number, Outcome>();
-  readonly #consumed = new Set<number>();
-  #ids = 0;
+  readonly #arrived = new Set<number>();
+
+  constructor(promises: Promises) {
+    this.#promises = promises;
+  }
 
   get confirmed(): number {
     return [...this.#outcomes.values()].filter(({ result }) => result === 'confirmed').length;
   }
 
+  get lastId(): number {
+    return this.#outcomes.size;
+  }
+
   /** Gives the number of a new write. */
   begin(): number {
-    this.#ids += 1;
-    this.#outcomes.set(this.#ids, { result: 'unknown', error: 'no answer yet' });
-    return this.#ids;
+    this.#outcomes.set(this.lastId + 1, { result: 'unknown', error: 'no answer yet' });
+    return this.lastId;
   }
 
   end(id: number, outcome: Outcome): void {
     this.#outcomes.set(id, outcome);
   }
 
-  consume(id: number): void {
-    this.#consumed.add(id);
+  arrive(id: number): void {
+    this.#arrived.add(id);
   }
 
   /** Each broken promise, if the workload holds these numbers at the end. */
-  check(held: readonly Held[], hasConsumer: boolean): readonly string[] {
+  check(held: readonly Held[]): readonly string[] {
     const found = new Map<number, Held>();
     const faults: string[] = [];
     for (const one of held) {
-      if (found.has(one.id)) faults.push(`${one.id} is there twice`);
+      if (found.has(one.id) && !this.#promises.isAtLeastOnce) faults.push(`${one.id} is there twice`);
       if (!this.#outcomes.has(one.id)) faults.push(`${one.id} was never written`);
       found.set(one.id, one);
     }
     for (const [id, outcome] of this.#outcomes) {
-      const fault = judge(outcome, found.get(id));
+      const fault = judge(outcome, found.get(id)) ?? this.#judgeEffects(outcome, found.get(id));
       if (fault !== undefined) faults.push(`${id} ${fault}`);
-      else if (hasConsumer && found.has(id) && !this.#consumed.has(id)) faults.push(`${id} reached no consumer`);
     }
     return faults;
+  }
+
+  #judgeEffects({ result }: Outcome, held: Held | undefined): string | undefined {
+    const { end, isAtLeastOnce } = this.#promises;
+    if (held === undefined || (isAtLeastOnce && result !== 'confirmed')) return undefined;
+    if (held.lacks !== undefined) return `has no ${held.lacks}`;
+    return end === undefined || this.#arrived.has(held.id) ? undefined : `reached no ${end}`;
   }
 }
 

@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { connect, type IClientOptions, type MqttClient } from 'mqtt';
+import { connectToBroker } from './local-broker.js';
 import type { Workload, WorkloadContext } from './workloads.js';
 
 const lanes = [0, 1, 2, 3];
@@ -9,10 +9,10 @@ const answerMs = 30_000;
  * Messages at QoS 1 for clients that are away. Each node has a broker, a publisher, and persistent sessions that together subscribe to
  * all messages. The first `read` makes the sessions.
  */
-export async function openMqtt({ node, scalebus }: WorkloadContext): Promise<Workload> {
-  await scalebus.createMqttBroker(node, { listen: '127.0.0.1:1883', queueMax: 100_000 }).start();
+export async function openMqtt({ node, startBroker }: WorkloadContext): Promise<Workload> {
+  await startBroker();
   // It connects again by itself, and then repeats what was not acknowledged.
-  const publisher = open({ clientId: `publisher-${node.name}`, clean: false, reconnectPeriod: 200 });
+  const publisher = connectToBroker({ clientId: `publisher-${node.name}`, clean: false, reconnectPeriod: 200 });
   const received = new Set<number>();
   let marks = 0;
 
@@ -20,7 +20,7 @@ export async function openMqtt({ node, scalebus }: WorkloadContext): Promise<Wor
   async function drain(lane: number): Promise<void> {
     const clientId = `reader-${node.name}-${lane}`;
     const mark = `mark ${Date.now()} ${(marks += 1)}`;
-    const client = open({ clientId, clean: false, reconnectPeriod: 0 });
+    const client = connectToBroker({ clientId, clean: false, reconnectPeriod: 0 });
     const marked = new EventTarget();
     client.on('message', (topic, payload) => {
       if (topic !== clientId) received.add(Number(String(payload)));
@@ -38,8 +38,8 @@ export async function openMqtt({ node, scalebus }: WorkloadContext): Promise<Wor
   }
 
   return {
-    async write(id) {
-      await publisher.publishAsync(`faults/${id % lanes.length}`, String(id), { qos: 1 });
+    async write(id, lane) {
+      await publisher.publishAsync(`faults/${lane % lanes.length}`, String(id), { qos: 1 });
       return undefined;
     },
     async read() {
@@ -47,10 +47,4 @@ export async function openMqtt({ node, scalebus }: WorkloadContext): Promise<Wor
       return Array.from(received, (id) => ({ id }));
     },
   };
-}
-
-function open(options: IClientOptions): MqttClient {
-  return connect('mqtt://127.0.0.1:1883', options).on('error', (error) =>
-    process.stdout.write(`${options.clientId}: ${error.message}\n`),
-  );
 }

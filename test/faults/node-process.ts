@@ -1,90 +1,88 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { appendFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { builtEntryUrl } from '../integration/built-package.js';
 import { Ipc, type IpcMessage } from '../integration/ipc.js';
 import { typescriptFlags } from '../integration/process-fixture.js';
 import type { Machine } from './machines.js';
-import type { NodeOrder } from './node-program.js';
-import type { WorkloadName } from './workloads.js';
+import type { Arrival, NodeOrder } from './node-program.js';
 
 const program = fileURLToPath(new URL('node-program.ts', import.meta.url));
 const processMs = 60_000;
-const logCharactersMax = 200_000;
+
+/** What a node is given for all its starts. */
+export interface NodeSetup {
+  readonly order: Omit<NodeOrder, 'isFirstStart'>;
+  readonly logFile: string;
+  readonly onArrival: (arrival: Arrival) => void;
+}
 
 /** The node of one machine, over all its restarts. */
 export class NodeProcess {
   readonly machine: Machine;
-  /** The end of what the node has logged. */
-  log = '';
   /** Set if the process has ended although nobody has told it to. */
   crash: string | undefined;
-  readonly #all: readonly Machine[];
-  readonly #onConsumed: (name: WorkloadName, id: number) => void;
-  #running: { readonly child: ChildProcess; readonly ipc: Ipc } | undefined;
+  readonly #setup: NodeSetup;
+  #child: ChildProcess | undefined;
+  /** Set while the process takes questions. */
+  #ipc: Ipc | undefined;
   #isFirstStart = true;
 
-  constructor(machine: Machine, all: readonly Machine[], onConsumed: (name: WorkloadName, id: number) => void) {
+  constructor(machine: Machine, setup: NodeSetup) {
     this.machine = machine;
-    this.#all = all;
-    this.#onConsumed = onConsumed;
+    this.#setup = setup;
   }
 
   get isRunning(): boolean {
-    return this.#running !== undefined;
+    return this.#ipc !== undefined;
   }
 
   /** Resolves when the process takes questions. Its node may still be starting. */
   async start(): Promise<void> {
-    const words = [process.execPath, ...typescriptFlags, program, JSON.stringify(this.#order())];
+    const order: NodeOrder = { ...this.#setup.order, isFirstStart: this.#isFirstStart };
+    const words = [process.execPath, ...typescriptFlags, program, JSON.stringify(order)];
     const child = spawn('nsenter', [...this.machine.entry, ...words], { stdio: ['ignore', 'pipe', 'pipe', 'ipc'] });
     this.#isFirstStart = false;
-    for (const output of [child.stdout, child.stderr]) output?.on('data', (text: Buffer) => this.note(String(text)));
+    for (const output of [child.stdout, child.stderr]) {
+      output?.on('data', (text: Buffer) => appendFileSync(this.#setup.logFile, text));
+    }
     const ipc = new Ipc({
       send: (message) => child.send(message, (error) => error && ipc.end(error)),
       listen: (take) => child.on('message', (message: IpcMessage) => take(message)),
     });
-    ipc.serve('consumed', ({ name, id }: { name: WorkloadName; id: number }) => this.#onConsumed(name, id));
+    ipc.serve('arrived', this.#setup.onArrival);
     ipc.serve('listening', () => undefined);
     child.once('exit', (code, signal) => {
       if (!child.killed) this.crash = `${this.machine.name} has ended by itself with ${code ?? signal}`;
-      this.#running = undefined;
+      this.#child = undefined;
+      this.#ipc = undefined;
       ipc.end(new Error('the process has ended'));
     });
+    this.#child = child;
     await once(child, 'message', { signal: AbortSignal.timeout(processMs) });
-    this.#running = { child, ipc };
+    this.#ipc = ipc;
   }
 
   ask<Answer>(what: 'write' | 'read', body: unknown): Promise<Answer> {
-    return this.#running?.ipc.ask(what, body) ?? Promise.reject(new Error('the process does not run'));
+    return this.#ipc?.ask(what, body) ?? Promise.reject(new Error('the process does not run'));
   }
 
   /** Sends a signal that does not end the process. */
   signal(signal: 'SIGSTOP' | 'SIGCONT'): void {
     // `child.kill` would mark the child as killed, and so hide a later crash.
-    const pid = this.#running?.child.pid;
+    const pid = this.#child?.pid;
     if (pid !== undefined) process.kill(pid, signal);
   }
 
   async end(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
-    const child = this.#running?.child;
+    const child = this.#child;
     if (child === undefined) return;
     child.kill(signal);
     await once(child, 'exit', { signal: AbortSignal.timeout(processMs) });
   }
 
+  /** Puts a line of the test between those of the node. */
   note(text: string): void {
-    this.log = (this.log + text).slice(-logCharactersMax);
-  }
-
-  #order(): NodeOrder {
-    const { name, host, data } = this.machine;
-    const addresses = this.#all.map((one) => `${one.host}:7700`);
-    return {
-      entryUrl: builtEntryUrl(),
-      names: this.#all.map((one) => one.name),
-      isFirstStart: this.#isFirstStart,
-      options: { name, host, data, insecure: true, seeds: addresses, registry: { voters: addresses } },
-    };
+    appendFileSync(this.#setup.logFile, `${new Date().toISOString()} ${text}\n`);
   }
 }

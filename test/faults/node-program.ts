@@ -2,51 +2,70 @@
 import type * as Package from '../../src/index.js';
 import { Ipc, type IpcMessage } from '../integration/ipc.js';
 import type { Outcome } from './history.js';
-import { type Workload, type WorkloadName, workloads } from './workloads.js';
+import { brokerAddress } from './local-broker.js';
+import { startTarget } from './report-senders.js';
+import { type Workload, workloads } from './workloads.js';
 
 /** What the process is started with. */
 export interface NodeOrder {
   readonly entryUrl: string;
+  /** The names of all members. */
   readonly names: readonly string[];
   readonly isFirstStart: boolean;
   readonly options: Package.NodeOptions;
 }
 
+/** A number of a workload has reached the end that the workload promises. */
+export interface Arrival {
+  readonly name: string;
+  readonly id: number;
+}
+
 const { entryUrl, options, ...order } = JSON.parse(process.argv[2] ?? '') as NodeOrder;
 const scalebus = (await import(entryUrl)) as typeof Package;
-const { createNode, ClusterError, JsonLogger, lan, mayHaveRun } = scalebus;
+const { createNode, createMqttBroker, ClusterError, JsonLogger, lan, mayHaveRun } = scalebus;
 const node = createNode({ ...options, profile: lan(order.names.length), logger: new JsonLogger() });
 const ipc = new Ipc({
   send: (message) => process.send?.(message),
   listen: (take) => process.on('message', (message: IpcMessage) => take(message)),
 });
+const tell = (arrival: Arrival): Promise<unknown> => ipc.ask('arrived', arrival);
+await startTarget((product, id) => tell({ name: `${product}-report`, id }));
 const started = node.start();
-const opened = new Map<WorkloadName, Promise<Workload>>();
+const startBroker = keepSuccess(() =>
+  createMqttBroker(node, { listen: brokerAddress, devices: true, queueMax: 100_000 }).start(),
+);
+const context = { ...order, scalebus, node, startBroker, hasCopies: options.copies !== undefined };
+const openers = new Map(
+  Object.entries(workloads).map(([name, kind]) => [
+    name,
+    keepSuccess(() => started.then(() => kind.open({ ...context, onArrival: (id) => tell({ name, id }) }))),
+  ]),
+);
 
 /** A program tries again to open what it needs, and so does this one. */
-function open(name: WorkloadName): Promise<Workload> {
-  const onConsumed = (id: number): Promise<unknown> => ipc.ask('consumed', { name, id });
-  const opening =
-    opened.get(name) ??
-    started
-      .then(() => workloads[name]({ ...order, scalebus, node, onConsumed }))
-      .catch((error: unknown) => {
-        opened.delete(name);
-        throw error;
-      });
-  opened.set(name, opening);
-  return opening;
+function keepSuccess<Value>(attempt: () => Promise<Value>): () => Promise<Value> {
+  let opening: Promise<Value> | undefined;
+  return () =>
+    (opening ??= attempt().catch((error: unknown) => {
+      opening = undefined;
+      throw error;
+    }));
 }
 
-ipc.serve('write', async ({ name, id }: { name: WorkloadName; id: number }): Promise<Outcome> => {
+function open(name: string): Promise<Workload> {
+  return openers.get(name)?.() ?? Promise.reject(new Error(`there is no workload ${name}`));
+}
+
+ipc.serve('write', async ({ name, id, lane }: { name: string; id: number; lane: number }): Promise<Outcome> => {
   try {
-    return { result: 'confirmed', place: await (await open(name)).write(id) };
+    return { result: 'confirmed', place: await (await open(name)).write(id, lane) };
   } catch (error) {
     if (!(error instanceof ClusterError)) throw error;
     return { result: mayHaveRun(error) ? 'unknown' : 'refused', error: error.message };
   }
 });
-ipc.serve('read', async (name: WorkloadName) => (await open(name)).read());
+ipc.serve('read', async ({ name, lastId }: { name: string; lastId: number }) => (await open(name)).read(lastId));
 process.on('disconnect', () => process.exit(1));
 process.on('SIGTERM', () => void node.stop().then(() => process.exit(0)));
 await ipc.ask('listening', undefined);

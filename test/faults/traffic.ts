@@ -1,70 +1,126 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { errorText } from '../../src/core/errors.js';
-import { History, type Outcome } from './history.js';
+import { within } from '../../src/core/time/waiting.js';
+import { NodeClock } from '../../src/io/nodejs/node-clock.js';
+import { type Held, History, type Outcome } from './history.js';
 import type { NodeProcess } from './node-process.js';
-import type { Held, WorkloadName } from './workloads.js';
+import { longestWaitMs, recoveryMs, type Write } from './waits.js';
+import type { WorkloadKind } from './workloads.js';
 
-const pauseMs = 100;
-/** Writers of one workload on one node. While one waits for a failed node, the others reach other keys. */
-const writersPerNode = 2;
+/** For each writer of a node, `insists` says whether it does. The writes in a row are enough to reach every stream, key and lock. */
+const paces = {
+  light: { pauseMs: 100, insists: [true, false], writesInARow: 16 },
+  heavy: { pauseMs: 250, insists: [true], writesInARow: 6 },
+};
+const readMs = 45_000;
+const clock = new NodeClock();
+
+/** It goes from key to key. */
+interface Writer {
+  readonly node: NodeProcess;
+  readonly writes: Write[];
+  /** It stays with a key until it has a success there, and so measures the wait. Others go on, and reach the keys that still work. */
+  readonly insists: boolean;
+  lane: number;
+  /** Confirmed writes in a row. */
+  streak: number;
+  lastError: string;
+}
 
 /** The paced writers of one workload on all nodes. */
 export class Traffic {
-  readonly name: WorkloadName;
-  readonly history = new History();
-  /** Writes that each node has had confirmed in a row. */
-  readonly #streaks = new Map<NodeProcess, number>();
-  #lastError = '';
-  #writers: readonly Promise<void>[] = [];
+  readonly name: string;
+  readonly kind: WorkloadKind;
+  readonly history: History;
+  /** A line for each write, to trace a failure. */
+  readonly journal: string[] = [];
+  readonly #pace: (typeof paces)['light' | 'heavy'];
+  #writers: readonly Writer[] = [];
+  #loops: readonly Promise<void>[] = [];
   #isWriting = false;
 
-  constructor(name: WorkloadName) {
+  constructor(name: string, kind: WorkloadKind) {
     this.name = name;
+    this.kind = kind;
+    this.#pace = paces[kind.isHeavy ? 'heavy' : 'light'];
+    this.history = new History(kind);
   }
 
   start(nodes: readonly NodeProcess[]): void {
     this.#isWriting = true;
-    for (const node of nodes) this.#streaks.set(node, 0);
-    this.#writers = nodes.flatMap((node) => Array.from({ length: writersPerNode }, () => this.#write(node)));
+    // The writers begin at different keys, so that one of them soon meets a key that has failed.
+    this.#writers = nodes
+      .flatMap((node) => this.#pace.insists.map((insists) => ({ node, insists })))
+      .map(({ node, insists }, index) => ({
+        node,
+        insists,
+        writes: [],
+        lane: 5 * index,
+        streak: 0,
+        lastError: 'none',
+      }));
+    this.#loops = this.#writers.map((writer) => this.#write(writer));
   }
 
-  /** From now on, `findStall` counts from zero. */
+  /** From now on, `findStalls` counts from zero. */
   mark(): void {
-    for (const node of this.#streaks.keys()) this.#streaks.set(node, 0);
+    for (const writer of this.#writers) writer.streak = 0;
   }
 
-  /** Names a node that has not had this many writes confirmed in a row since `mark`. */
-  findStall(writes: number): string | undefined {
-    const [node] = [...this.#streaks].find(([, streak]) => streak < writes) ?? [];
-    return node && `${this.name} does not work on ${node.machine.name}; its last error: ${this.#lastError}`;
+  /** Names the nodes that have not had enough writes confirmed in a row since `mark`. */
+  findStalls(): readonly string[] {
+    return this.#writers
+      .filter(({ streak }) => streak < this.#pace.writesInARow)
+      .map(
+        ({ node, lane, lastError }) =>
+          `${this.name} does not work on ${node.machine.name} in lane ${lane}; its last error: ${lastError}`,
+      );
   }
 
   async stop(): Promise<void> {
     this.#isWriting = false;
-    await Promise.all(this.#writers);
+    await Promise.all(this.#loops);
   }
 
-  /** The first broken promises in what a node reads. */
-  async check(node: NodeProcess): Promise<string | undefined> {
-    const faults = await node.ask<readonly Held[]>('read', this.name).then(
-      (held) => this.history.check(held, this.name.includes('stream')),
+  /** The longest wait for a success on the nodes that were not hit; `undefined` if all were. */
+  findWaitMs(sinceMs: number, hit: readonly NodeProcess[]): number | undefined {
+    const healthy = this.#writers.filter(({ node }) => !hit.includes(node));
+    return healthy.length === 0 ? undefined : Math.max(...healthy.map(({ writes }) => longestWaitMs(writes, sinceMs)));
+  }
+
+  /** The time until it worked on every node. */
+  recoveryMs(healedMs: number): number {
+    return Math.max(...this.#writers.map(({ writes }) => recoveryMs(writes, healedMs)));
+  }
+
+  /** The broken promises in what a node reads. */
+  async check(node: NodeProcess): Promise<readonly string[]> {
+    const reading = node.ask<readonly Held[]>('read', { name: this.name, lastId: this.history.lastId });
+    const faults = await within(clock, readMs, reading).then(
+      (held) => this.history.check(held),
       (error: unknown) => [errorText(error)],
     );
-    if (faults.length === 0) return undefined;
-    return `${this.name}, read on ${node.machine.name}, has ${faults.length} faults: ${faults.slice(0, 5).join('; ')}`;
+    if (faults.length === 0) return [];
+    return [`${this.name}, read on ${node.machine.name}, has ${faults.length} faults: ${faults.join('; ')}`];
   }
 
-  async #write(node: NodeProcess): Promise<void> {
+  async #write(writer: Writer): Promise<void> {
+    const { node } = writer;
     while (this.#isWriting) {
-      await pause(pauseMs);
+      await pause(this.#pace.pauseMs);
       if (!node.isRunning) continue;
-      const id = this.history.begin();
+      const [id, fromMs, at] = [this.history.begin(), performance.now(), new Date().toISOString()];
       const outcome = await node
-        .ask<Outcome>('write', { name: this.name, id })
+        .ask<Outcome>('write', { name: this.name, id, lane: writer.lane })
         .catch((error: unknown): Outcome => ({ result: 'unknown', error: errorText(error) }));
+      const untilMs = performance.now();
+      const tookMs = Math.round(untilMs - fromMs);
       this.history.end(id, outcome);
-      if (outcome.result !== 'confirmed') this.#lastError = outcome.error;
-      this.#streaks.set(node, outcome.result === 'confirmed' ? (this.#streaks.get(node) ?? 0) + 1 : 0);
+      this.journal.push(JSON.stringify({ id, at, node: node.machine.name, lane: writer.lane, tookMs, ...outcome }));
+      writer.writes.push({ fromMs, untilMs, isConfirmed: outcome.result === 'confirmed' });
+      writer.streak = outcome.result === 'confirmed' ? writer.streak + 1 : 0;
+      if (outcome.result === 'confirmed' || !writer.insists) writer.lane += 1;
+      if (outcome.result !== 'confirmed') writer.lastError = outcome.error;
     }
   }
 }

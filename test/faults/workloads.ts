@@ -1,19 +1,17 @@
 /** What the nodes of the fault tests do, through the public API alone. Every write has a number of its own. */
 import type * as Package from '../../src/index.js';
+import { openEdge } from './edge-workload.js';
+import type { Held, Promises } from './history.js';
 import { openMqtt } from './mqtt-workload.js';
-
-/** A number that a workload holds. */
-export interface Held {
-  readonly id: number;
-  /** Where it is, if the workload promises that this never changes. */
-  readonly place?: number;
-}
+import { openJobs, openLocks, openRegistry } from './registry-workloads.js';
+import { openReports, type ReportWay } from './report-workload.js';
 
 /** One kind of stored data. */
 export interface Workload {
-  /** Resolves with the place of the number, if places are promised. */
-  write(id: number): Promise<number | undefined>;
-  read(): Promise<readonly Held[]>;
+  /** The lane chooses the key or the stream. Resolves with the place of the number, if places are promised. */
+  write(id: number, lane: number): Promise<number | undefined>;
+  /** No write has had a number above `lastId`. */
+  read(lastId: number): Promise<readonly Held[]>;
 }
 
 /** What a workload gets from its process. */
@@ -21,50 +19,75 @@ export interface WorkloadContext {
   /** The built package. */
   readonly scalebus: typeof Package;
   readonly node: Package.ClusterNode;
-  /** The names of all nodes. */
+  /** The names of all members. */
   readonly names: readonly string[];
   /** False after a restart. */
   readonly isFirstStart: boolean;
-  /** Tells the test that a consumer has got a number. */
-  readonly onConsumed: (id: number) => Promise<unknown>;
+  /** The cluster has the switch `copies`, so the workload gives no settings of its own. */
+  readonly hasCopies: boolean;
+  /** Starts the one MQTT broker of this node, if it does not run yet. */
+  readonly startBroker: () => Promise<unknown>;
+  /** Tells the test that a number has reached the end that the workload promises. */
+  readonly onArrival: (id: number) => Promise<unknown>;
+}
+
+/** A workload as the test process knows it. */
+export interface WorkloadKind extends Promises {
+  readonly open: (context: WorkloadContext) => Promise<Workload>;
+  /** Its promises hold only with the switch `copies`. */
+  readonly needsCopies?: true;
+  /** Its writers are at the edge, and not on the members. */
+  readonly writesAtEdge?: true;
+  /** A write costs much, so there are fewer of them. */
+  readonly isHeavy?: true;
+  /** What a dead node holds is free only when its session has ended, so no goal limits the wait. */
+  readonly waitsForSession?: true;
 }
 
 const keys = Array.from({ length: 16 }, (_, index) => `key${index}`);
 
-/** All workloads. They run at the same time, as they do for users. */
-export const workloads = {
-  'strict stream': (context) => openStreams(context, 'strict'),
-  'stream with a copy': (context) => openStreams(context, 'copied'),
-  'strict object': openObjects,
-  'shared set': openSet,
-  'MQTT session': openMqtt,
-  registry: ({ node: { registry } }) =>
-    Promise.resolve({
-      write: (id) => registry.put(`/faults/${id}`, 'written').then(() => undefined),
-      read: async () => (await registry.children('/faults')).map((name) => ({ id: Number(name) })),
-    }),
-} satisfies Record<string, (context: WorkloadContext) => Promise<Workload>>;
+/** All workloads, by the name that `FAULT_WORKLOADS` takes. They run at the same time, as they do for users. */
+export const workloads: Readonly<Record<string, WorkloadKind>> = {
+  'strict-stream': { open: (context) => openStreams(context, 'strict'), end: 'consumer' },
+  stream: { open: (context) => openStreams(context, 'copied'), end: 'consumer' },
+  object: { open: openObjects },
+  set: { open: openSet },
+  map: { open: openMap },
+  session: { open: openMqtt },
+  registry: { open: openRegistry },
+  lock: { open: openLocks, isHeavy: true, waitsForSession: true },
+  job: { open: openJobs, end: 'handler', isHeavy: true },
+  edge: { open: openEdge, writesAtEdge: true },
+  'mqtt3-report': reports('mqtt3'),
+  'mqtt5-report': reports('mqtt5'),
+  'http-report': reports('http'),
+  'coap-report': reports('coap'),
+};
 
-/** The name of a workload. */
-export type WorkloadName = keyof typeof workloads;
+/** A report without an acknowledgement may have reached only some takers, and a device repeats it. */
+function reports(way: ReportWay): WorkloadKind {
+  const open = (context: WorkloadContext): Promise<Workload> => openReports(context, way);
+  return { open, end: 'target of the bridge', isAtLeastOnce: true, needsCopies: true, isHeavy: true };
+}
 
 /** Each node is the first home of one stream, so every fault hits a home and a copy. */
 async function openStreams(context: WorkloadContext, kind: 'strict' | 'copied'): Promise<Workload> {
-  const { node, names, isFirstStart, onConsumed } = context;
+  const { node, names, isFirstStart, hasCopies, onArrival } = context;
   const strict = kind === 'strict';
-  const settings = strict ? { strict } : { copies: 2 as const, whenFull: 'refuse' as const };
+  const copied = hasCopies ? {} : ({ copies: 2, whenFull: 'refuse' } as const);
+  const settings = strict ? { strict } : copied;
   if (isFirstStart) await node.streams.define(`${kind}-${node.name}`, settings);
   const streams = new Map<string, Package.EventStream>();
   async function open(name: string): Promise<Package.EventStream> {
     const stream = streams.get(name) ?? (await node.streams.open(`${kind}-${name}`));
     if (streams.has(name)) return stream;
     streams.set(name, stream);
-    stream.consumer('count', { from: 'start', ackWait: '3s' }).handle(({ value }) => onConsumed(Number(value)));
+    stream.consumer('count', { from: 'start', ackWait: '3s' }).handle(({ value }) => onArrival(Number(value)));
     return stream;
   }
   return {
-    async write(id) {
-      const { sequence } = await (await open(pick(names, id))).append(id, { id: String(id) });
+    async write(id, lane) {
+      const { sequence } = await (await open(pick(names, lane))).append(id, { id: String(id) });
       return strict ? sequence : undefined;
     },
     async read() {
@@ -80,16 +103,16 @@ async function openStreams(context: WorkloadContext, kind: 'strict' | 'copied'):
   };
 }
 
-async function openObjects({ node }: WorkloadContext): Promise<Workload> {
+async function openObjects({ node, hasCopies }: WorkloadContext): Promise<Workload> {
   const type = await node.objects.define('list', {
-    strict: true,
+    ...(hasCopies ? {} : { strict: true }),
     slots: 16,
     state: { ids: [] as number[] },
     methods: { add: ({ state }, id: number) => state.ids.push(id) },
     reads: { all: ({ state }) => state.ids },
   });
   return {
-    write: (id) => node.objects.get(type, pick(keys, id)).add(id),
+    write: (id, lane) => node.objects.get(type, pick(keys, lane)).add(id),
     async read() {
       const lists = await Promise.all(keys.map((key) => node.objects.get(type, key).all()));
       return lists.flatMap((ids) => ids.map((id, index) => ({ id, place: index + 1 })));
@@ -100,8 +123,8 @@ async function openObjects({ node }: WorkloadContext): Promise<Workload> {
 async function openSet({ node: { shared } }: WorkloadContext): Promise<Workload> {
   await shared.join();
   return {
-    async write(id) {
-      await shared.set(pick(keys, id)).add(String(id));
+    async write(id, lane) {
+      await shared.set(pick(keys, lane)).add(String(id));
       return undefined;
     },
     async read() {
@@ -111,6 +134,21 @@ async function openSet({ node: { shared } }: WorkloadContext): Promise<Workload>
   };
 }
 
-function pick(names: readonly string[], id: number): string {
-  return names[id % names.length] ?? '';
+async function openMap({ node: { shared } }: WorkloadContext): Promise<Workload> {
+  await shared.join();
+  const mapOf = (key: string): Package.SharedMap<number> => shared.map<number>(`map-${key}`);
+  return {
+    async write(id, lane) {
+      await mapOf(pick(keys, lane)).set(String(id), id);
+      return undefined;
+    },
+    async read() {
+      const maps = await Promise.all(keys.map((key) => mapOf(key).entries()));
+      return maps.flatMap((map) => Array.from(map.values(), (id) => ({ id })));
+    },
+  };
+}
+
+function pick(names: readonly string[], lane: number): string {
+  return names[lane % names.length] ?? '';
 }

@@ -1,0 +1,29 @@
+import assert from 'node:assert/strict';
+import { faults } from './faults.js';
+import { commandOf, readPlan } from './plan.js';
+
+describe('the plan of the fault tests', () => {
+  it('gives each fault of three nodes to the cluster without the switch once in four seeds', () => {
+    const { trials } = readPlan({ FAULT_SEEDS: '4', FAULT_CLUSTERS: 'copies,plain' });
+    const plain = trials.filter(({ cluster }) => cluster === 'plain');
+    const expected = Object.entries(faults).flatMap(([name, { hitsTwo }]) => (hitsTwo ? [] : name));
+    assert.deepEqual(plain.map(({ name }) => name).toSorted(), expected.toSorted());
+    assert.equal(trials.length - plain.length, 4 * Object.keys(faults).length);
+  });
+
+  it('repeats each trial alone by its command', () => {
+    for (const trial of readPlan({ FAULT_FROM: '7', FAULT_SECONDS: '20', FAULT_CLUSTERS: 'copies,plain' }).trials) {
+      const variables = Array.from(
+        commandOf(trial).matchAll(/(\w+)=(\S+)/g),
+        ([, name = '', value]) => [name, value] as const,
+      );
+      assert.deepEqual(readPlan(Object.fromEntries(variables)).trials, [trial]);
+    }
+  });
+
+  it('refuses variables that choose nothing', () => {
+    assert.throws(() => readPlan({ FAULT_NAMES: 'kill,flood' }), /"flood": give some of stop,kill/);
+    assert.throws(() => readPlan({ FAULT_SEEDS: '0' }), /whole number/);
+    assert.throws(() => readPlan({ FAULT_CLUSTERS: 'plain', FAULT_NAMES: 'two-kills' }), /no trial/);
+  });
+});

@@ -1,0 +1,80 @@
+/** Which trials a run of the fault tests has. Variables choose them, so that a failure can be repeated alone. */
+import { type Fault, faults } from './faults.js';
+import { workloads } from './workloads.js';
+
+/** One fault on one new cluster. */
+export interface Trial {
+  /** `copies` has the switch `copies: 3`. In `plain`, each workload asks for its own copies. */
+  readonly cluster: 'copies' | 'plain';
+  readonly name: string;
+  readonly fault: Fault;
+  readonly seed: number;
+  readonly workloads: readonly string[];
+  /** How long the fault lasts. Without it, the seed decides. */
+  readonly seconds: number | undefined;
+}
+
+/** The trials of a run. */
+export interface Plan {
+  readonly trials: readonly Trial[];
+  /** How many of them run side by side. */
+  readonly jobs: number;
+}
+
+type Variables = Readonly<Record<string, string | undefined>>;
+
+/** Beside the cluster with the switch, the one without it gets each fault in one of so many seeds. */
+const plainEvery = 4;
+
+/** Reads the variables `FAULT_…`, which docs/internals/fault-tests.md lists. Throws for a value that means nothing. */
+export function readPlan(variables: Variables): Plan {
+  const firstSeed = findCount(variables, 'FAULT_FROM') ?? 1;
+  const seeds = Array.from({ length: findCount(variables, 'FAULT_SEEDS') ?? 1 }, (_, index) => firstSeed + index);
+  const clusters = readNames({ FAULT_CLUSTERS: 'plain', ...variables }, 'FAULT_CLUSTERS', ['copies', 'plain'] as const);
+  const names = readNames(variables, 'FAULT_NAMES', Object.keys(faults));
+  const chosen = readNames(variables, 'FAULT_WORKLOADS', Object.keys(workloads));
+  const seconds = findCount(variables, 'FAULT_SECONDS');
+  const isThinned = clusters.length > 1 && variables['FAULT_NAMES'] === undefined;
+  const trials: Trial[] = [];
+  for (const seed of seeds) {
+    for (const cluster of clusters) {
+      const own = listWorkloads(cluster).filter((name) => chosen.includes(name));
+      for (const [index, [name, fault]] of Object.entries(faults).entries()) {
+        const isLeftOut =
+          cluster === 'plain' && (fault.hitsTwo || (isThinned && index % plainEvery !== seed % plainEvery));
+        if (isLeftOut || !names.includes(name) || own.length === 0) continue;
+        trials.push({ cluster, name, fault, seed, workloads: own, seconds });
+      }
+    }
+  }
+  if (trials.length === 0) {
+    throw new Error('the variables choose no trial: reports and five nodes need the cluster copies');
+  }
+  return { trials, jobs: findCount(variables, 'FAULT_JOBS') ?? 2 };
+}
+
+/** The command that runs this trial alone. */
+export function commandOf({ cluster, name, seed, workloads: chosen, seconds }: Trial): string {
+  const words = [`FAULT_CLUSTERS=${cluster}`, `FAULT_NAMES=${name}`, `FAULT_FROM=${seed}`];
+  if (chosen.length < listWorkloads(cluster).length) words.push(`FAULT_WORKLOADS=${chosen.join()}`);
+  if (seconds !== undefined) words.push(`FAULT_SECONDS=${seconds}`);
+  return `${words.join(' ')} npm run test:faults`;
+}
+
+function listWorkloads(cluster: Trial['cluster']): readonly string[] {
+  return Object.keys(workloads).filter((name) => cluster === 'copies' || !workloads[name]?.needsCopies);
+}
+
+function findCount(variables: Variables, name: string): number | undefined {
+  const text = variables[name];
+  if (text === undefined) return undefined;
+  if (!/^[1-9]\d*$/.test(text)) throw new Error(`${name} is "${text}": give a whole number from 1`);
+  return Number(text);
+}
+
+function readNames<Name extends string>(variables: Variables, name: string, known: readonly Name[]): readonly Name[] {
+  const given = variables[name]?.split(',') ?? known;
+  const unknown = given.find((one) => !known.some((other) => other === one));
+  if (unknown !== undefined) throw new Error(`${name} has "${unknown}": give some of ${known.join()}`);
+  return known.filter((one) => given.includes(one));
+}

@@ -1,0 +1,201 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { errorText } from '../../src/core/errors.js';
+import { pickRandom, type Random, SeededRandom } from '../../src/core/random.js';
+import type { NodeOptions } from '../../src/index.js';
+import { builtEntryUrl } from '../integration/built-package.js';
+import { edgeName } from './edge-workload.js';
+import { createMachines, type Machine } from './machines.js';
+import { NodeProcess } from './node-process.js';
+import type { Arrival } from './node-program.js';
+import { commandOf, type Trial } from './plan.js';
+import { Traffic } from './traffic.js';
+import { workloads } from './workloads.js';
+
+/** What one workload went through in a trial that has passed. */
+export interface Measured {
+  readonly trial: Trial;
+  readonly workload: string;
+  readonly confirmed: number;
+  /** The longest time without a success on the healthy nodes; `undefined` if there were none. */
+  readonly waitMs: number | undefined;
+  /** From the end of the fault until it worked on all nodes. */
+  readonly recoveryMs: number;
+}
+
+/** It only ends a trial that would hang. */
+const patienceMs = 90_000;
+const edgeKey = 'the secret key of the edge';
+const shownCharactersMax = 400;
+
+/** Runs a trial on machines of its own. Rejects if a confirmed write is lost or a workload stays down, and then keeps the logs. */
+export async function runTrial(trial: Trial): Promise<readonly Measured[]> {
+  const members = Array.from({ length: trial.fault.hitsTwo ? 5 : 3 }, (_, index) => `n${index + 1}`);
+  const hasEdge = trial.workloads.some((name) => workloads[name]?.writesAtEdge);
+  const { machines, close } = await createMachines(
+    hasEdge ? [...members, edgeName] : members,
+    trial.fault.disk ?? 'memory',
+  );
+  try {
+    return await new TrialRun(trial, machines).run();
+  } finally {
+    await close();
+  }
+}
+
+class TrialRun {
+  readonly #trial: Trial;
+  readonly #random: Random;
+  readonly #folder = mkdtempSync(join(tmpdir(), 'scalebus-fault-logs-'));
+  readonly #traffic: readonly Traffic[];
+  readonly #nodes: readonly NodeProcess[];
+  readonly #members: readonly NodeProcess[];
+  readonly #edges: readonly NodeProcess[];
+  /** What has happened so far. */
+  readonly #story: string[] = [];
+  #hit: readonly NodeProcess[] = [];
+  #begunMs = 0;
+
+  constructor(trial: Trial, machines: readonly Machine[]) {
+    this.#trial = trial;
+    this.#random = new SeededRandom(trial.seed).fork(trial.name);
+    this.#traffic = Object.entries(workloads).flatMap(([name, kind]) =>
+      trial.workloads.includes(name) ? new Traffic(name, kind) : [],
+    );
+    const members = machines.filter(({ name }) => name !== edgeName);
+    const names = members.map(({ name }) => name);
+    const onArrival = ({ name, id }: Arrival): void =>
+      this.#traffic.find((one) => one.name === name)?.history.arrive(id);
+    this.#nodes = machines.map((machine) => {
+      const order = { entryUrl: builtEntryUrl(), names, options: optionsOf(machine, members, trial) };
+      return new NodeProcess(machine, { order, onArrival, logFile: join(this.#folder, `${machine.name}.log`) });
+    });
+    this.#members = this.#nodes.slice(0, members.length);
+    this.#edges = this.#nodes.slice(members.length);
+  }
+
+  async run(): Promise<readonly Measured[]> {
+    let measured: readonly Measured[];
+    try {
+      measured = await this.#play();
+    } catch (error) {
+      throw this.#explain(error);
+    } finally {
+      await Promise.all(this.#nodes.map((node) => node.end('SIGKILL')));
+      await Promise.all(this.#traffic.map((one) => one.stop()));
+    }
+    rmSync(this.#folder, { recursive: true });
+    return measured;
+  }
+
+  async #play(): Promise<readonly Measured[]> {
+    this.#note('the nodes start');
+    await Promise.all(this.#nodes.map((node) => node.start()));
+    await this.#allIsKept();
+    this.#note('the writers start');
+    for (const one of this.#traffic) one.start(one.kind.writesAtEdge ? this.#edges : this.#members);
+    await this.#allWork();
+    const victim = pickRandom(this.#random, this.#members);
+    await this.#trial.fault.strike({
+      victim,
+      others: this.#members.filter((node) => node !== victim),
+      edges: this.#edges,
+      random: this.#random,
+      last: () => pause(this.#drawLengthMs()),
+      allWork: () => this.#allWork(),
+      begin: (what, hit) => {
+        this.#hit = hit;
+        this.#begunMs = performance.now();
+        this.#note(`the fault begins: ${[what, ...hit.map(({ machine }) => machine.name)].join(', ')}`);
+      },
+    });
+    const healedMs = performance.now();
+    this.#note('the fault is healed');
+    await this.#allWork();
+    await this.#stopWriters();
+    await this.#allIsKept();
+    return this.#traffic.map((one) => ({
+      trial: this.#trial,
+      workload: one.name,
+      confirmed: one.history.confirmed,
+      waitMs: one.findWaitMs(this.#begunMs, this.#hit),
+      recoveryMs: one.recoveryMs(healedMs),
+    }));
+  }
+
+  /** Of 3 to 15 s, only some end before the others have removed the node. After 45 s, a node that is cut off has removed them too. */
+  #drawLengthMs(): number {
+    const { seconds, seed } = this.#trial;
+    if (seconds !== undefined) return 1000 * seconds;
+    return seed % 5 === 0 ? 45_000 : 3000 + this.#random.below(12_000);
+  }
+
+  async #allWork(): Promise<void> {
+    for (const one of this.#traffic) one.mark();
+    let slowest: readonly Traffic[] = [];
+    await this.#untilRight(async () => {
+      const stalled = this.#traffic.filter((one) => one.findStalls().length > 0);
+      if (stalled.length > 0) slowest = stalled;
+      return stalled.flatMap((one) => one.findStalls());
+    });
+    this.#note(`everything works, at last ${slowest.map(({ name }) => name).join(', ')}`);
+  }
+
+  async #stopWriters(): Promise<void> {
+    const writing = new Set(this.#traffic);
+    for (const one of this.#traffic) void one.stop().then(() => writing.delete(one));
+    await this.#untilRight(async () => Array.from(writing, ({ name }) => `the last write of ${name} does not end`));
+  }
+
+  async #allIsKept(): Promise<void> {
+    // Nobody writes now. A workload is read until it is right on all nodes at once.
+    const open = new Set(this.#traffic);
+    const check = async (one: Traffic): Promise<readonly string[]> => {
+      const faults = (await Promise.all(this.#members.map((node) => one.check(node)))).flat();
+      if (faults.length === 0) open.delete(one);
+      return faults;
+    };
+    await this.#untilRight(async () => (await Promise.all(Array.from(open, check))).flat());
+  }
+
+  /** Merges and consumers need time after a repair, so only what is still wrong at the end counts. */
+  async #untilRight(look: () => Promise<readonly string[]>): Promise<void> {
+    const endMs = performance.now() + patienceMs;
+    for (;;) {
+      const wrong = await look();
+      const crashes = this.#nodes.flatMap(({ crash }) => crash ?? []);
+      if (crashes.length > 0) throw new Error(crashes.join('\n'));
+      if (wrong.length === 0) return;
+      if (performance.now() > endMs) throw new Error(wrong.join('\n'));
+      await pause(250);
+    }
+  }
+
+  #note(text: string): void {
+    this.#story.push(`${new Date().toISOString()} ${text}`);
+    for (const node of this.#nodes) node.note(text);
+  }
+
+  #explain(error: unknown): Error {
+    const faults = errorText(error).split('\n');
+    const head = [`repeat it with: ${commandOf(this.#trial)}`, ...this.#story];
+    writeFileSync(join(this.#folder, 'failure.txt'), [...head, ...faults, ''].join('\n'));
+    for (const { name, journal } of this.#traffic) {
+      writeFileSync(join(this.#folder, `${name}.jsonl`), `${journal.join('\n')}\n`);
+    }
+    const shown = faults.map((fault) => fault.slice(0, shownCharactersMax));
+    return new Error(
+      [...shown, ...head, `all faults, each write and the logs of the nodes are in ${this.#folder}`].join('\n'),
+    );
+  }
+}
+
+function optionsOf({ name, host, data }: Machine, members: readonly Machine[], { cluster }: Trial): NodeOptions {
+  const addresses = members.map((one) => `${one.host}:7700`);
+  const own = { name, host, data, insecure: true };
+  if (name === edgeName) return { ...own, label: name, seeds: [], edge: { hub: addresses, key: edgeKey } };
+  const member = { ...own, seeds: addresses, registry: { voters: addresses }, accounts: { [edgeName]: edgeKey } };
+  return cluster === 'copies' ? { ...member, copies: 3 } : member;
+}

@@ -1,0 +1,29 @@
+import assert from 'node:assert/strict';
+import { longestWaitMs, recoveryMs, type Write } from './waits.js';
+
+const confirmed = (fromMs: number, untilMs: number): Write => ({ fromMs, untilMs, isConfirmed: true });
+const failed = (fromMs: number, untilMs: number): Write => ({ fromMs, untilMs, isConfirmed: false });
+
+describe('the times of the fault tests', () => {
+  const writes = [
+    confirmed(0, 5000),
+    failed(6000, 6010),
+    failed(7000, 7010),
+    confirmed(8000, 8010),
+    confirmed(9000, 9010),
+  ];
+
+  it('count quick refusals as one wait, and nothing from before the fault', () => {
+    assert.equal(longestWaitMs(writes, 5500), 2010);
+    assert.equal(longestWaitMs(writes, 1000), 4000);
+  });
+
+  it('end a recovery with the success after the last failure', () => {
+    assert.equal(recoveryMs(writes, 4000), 4010);
+    assert.equal(recoveryMs(writes, 8500), 510);
+  });
+
+  it('end a recovery with a later write that was held up', () => {
+    assert.equal(recoveryMs([...writes, confirmed(10_000, 13_000), confirmed(13_100, 13_110)], 8500), 4500);
+  });
+});
