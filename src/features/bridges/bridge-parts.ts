@@ -11,6 +11,7 @@ import type { Concerns } from '../../host/concerns.js';
 import type { Connection } from '../../io/transport/connections.js';
 import type { Log } from '../../io/storage/log.js';
 import type { StreamDefinition, StreamEvent, StreamGap, Streams } from '../../state/streams/api.js';
+import type { Takers } from '../../state/takers/api.js';
 
 /** A record for a queue or its dead letters. */
 export interface QueueRecord {
@@ -21,6 +22,8 @@ export interface QueueRecord {
   readonly headers: Readonly<Record<string, string>>;
   /** The result of `Queues.encode`. */
   readonly value: Uint8Array;
+  /** Another node may have stored it already. */
+  readonly mayRepeat?: boolean;
 }
 
 /** The records that a stream did not take, by their index. */
@@ -29,6 +32,8 @@ export type Refusals = ReadonlyMap<number, ClusterError>;
 /** A queue whose home is this node. */
 export interface QueueHome {
   readonly log: Pick<Log, 'id' | 'first' | 'end' | 'next' | 'trim'>;
+  /** Only one half of a partition can store a position. */
+  readonly isStrict: boolean;
   /** Reads in chunks. `next` waits for records, and resolves with `undefined` after `close`. */
   read(from: number): { next(): Promise<readonly (StreamEvent | StreamGap)[] | undefined>; close(): void };
   loadProgress(): Uint8Array | undefined;
@@ -59,6 +64,8 @@ export interface BridgeDeps {
   readonly self: string;
   readonly bus: BusApi;
   readonly queues: Queues;
+  /** Only under the switch `copies`. */
+  readonly takers?: Takers | undefined;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;

@@ -1,3 +1,4 @@
+import { withoutUndefined } from '../../core/option-checks.js';
 import { readField } from '../../core/errors.js';
 import { textToBytes } from '../../core/text.js';
 import { routeHeader, viaHeader, withoutHeaders } from './machine/marks.js';
@@ -17,10 +18,13 @@ export class DeadLetters {
   readonly #writer: QueueWriter;
   #defining: Promise<void> | undefined;
 
-  constructor(queue: string, { copies = 1 }: StreamDefinition, parts: BridgeParts) {
+  constructor(queue: string, { copies, strict }: StreamDefinition, parts: BridgeParts) {
     this.name = `${queue}.dead`;
     this.#parts = parts;
-    this.#definition = { copies, retention: { bytes: 1024 ** 3 } };
+    this.#definition = {
+      ...withoutUndefined({ copies: copies ?? (strict === true ? 2 : undefined) }),
+      retention: { bytes: 1024 ** 3 },
+    };
     // These records are counted elsewhere.
     this.#writer = new QueueWriter(this.name, { ...parts, intake: { arriving: 0, filtered: 0, looped: 0, missed: 0 } });
   }

@@ -3,6 +3,7 @@ import { checkFunction, optionError } from '../../core/option-checks.js';
 import { defineFeature, extend, type FeatureHost } from '../../host/feature.js';
 import { resources } from '../../state/resources/feature.js';
 import { streams } from '../../state/streams/feature.js';
+import { takers } from '../../state/takers/feature.js';
 import { broker } from '../broker/feature.js';
 import { bridgeHistory } from '../devices/api/directory.js';
 import { devices } from '../devices/feature.js';
@@ -13,7 +14,7 @@ import { bridgesRef, loadBridges, ownEndsOf } from './load-bridges.js';
 export const bridges = defineFeature({
   ...bridgesRef,
   needs: [streams],
-  uses: [resources, devices, broker],
+  uses: [takers, resources, devices, broker],
   stops: 'storage',
   load: () => import('./start.js'),
   kinds: () => import('./kinds.js'),
@@ -30,7 +31,7 @@ function createApi(host: FeatureHost): Bridges {
       const running = await load();
       await running.run(await running.read({ name, fields }, false));
     },
-    stop: async (name) => (await load()).stop(name),
+    stop: async (name) => (await load()).end(name, false),
     send: async (name, topic, value, options = {}) => (await load()).send(name, { topic, value, options }),
     list: async (page) => (await load()).peers.list(page),
     info: async (name) => (await load()).peers.info(name),

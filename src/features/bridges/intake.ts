@@ -5,10 +5,18 @@ import { within } from '../../core/time/waiting.js';
 import { fromHeader, idHeader, loopMark, readHops, routeHeader, routeMarkToText } from './machine/marks.js';
 import type { BridgeSendOptions } from './api.js';
 import type { BusEvent, BusSubscription } from '../../cluster/bus/api.js';
+import type { Claim, KeptEvent } from '../../state/takers/api.js';
 import { type BridgeParts, queueName, type Receipt } from './bridge-parts.js';
 import type { BridgeFile } from './file/read-bridge.js';
 import { Forwards, keyOf, type Match, toEvent } from './forwards.js';
 import { QueueWriter } from './queue-writer.js';
+
+/** How an event came, if not by the bus: by `send`, or as a report that waits for its acknowledgement. */
+type Way =
+  | { readonly sent: BridgeSendOptions; readonly keptId?: undefined }
+  | { readonly sent?: undefined; readonly keptId?: string };
+
+const byBus: Way = {};
 
 /** Takes the events of a bridge from the bus. It runs on each node, so an event does not depend on the node that sends. */
 export class Intake {
@@ -18,6 +26,7 @@ export class Intake {
   #file: BridgeFile;
   #forwards = new Forwards([]);
   #subscription: BusSubscription | undefined;
+  #claim: Claim | undefined;
 
   constructor(file: BridgeFile, parts: BridgeParts) {
     this.#file = file;
@@ -33,19 +42,29 @@ export class Intake {
     }
     this.#file = file;
     this.#forwards = new Forwards(file.forwards);
-    if (patterns.length === 0) return;
-    const { bus, logger, name } = this.#parts;
+    if (patterns.length === 0) return this.withdraw();
+    const { bus, logger, name, takers } = this.#parts;
+    const group = `bridge-${name}-${file.intake}`;
     this.#subscription?.update(patterns);
-    this.#subscription ??= bus.subscribe(patterns, (event) => this.#onEvent(event), {
+    this.#subscription ??= bus.subscribe(patterns, (event) => this.#onEvent(event, byBus), {
       id: `bridge ${name}`,
-      group: { name: `bridge-${name}-${file.intake}`, strategy: file.intake },
+      group: { name: group, strategy: file.intake },
       concurrencyMax: 1_000_000,
       onDropped: (count) => this.#miss(count, 'too many events wait for their acknowledgement'),
       onGap: ({ node }) => this.#miss(0, `events of node ${node} were lost on their way to this node`),
     });
+    const take = (event: KeptEvent): Promise<unknown> | undefined =>
+      this.#onEvent({ ...event, captures: {} }, { keptId: event.id });
+    this.#claim = takers?.claim({ kind: 'bridge', name, patterns, group, take });
     await this.#subscription.ready({ scope: 'cluster', timeoutMs: 2000 }).catch((error: unknown) => {
       logger.info('a node does not know a new bridge yet', { bridge: name, error });
     });
+    await this.#claim?.known();
+  }
+
+  /** Reports do not wait for the bridge of this node any more. */
+  async withdraw(): Promise<void> {
+    await this.#claim?.withdraw();
   }
 
   async send(topic: string, value: unknown, options: BridgeSendOptions): Promise<void> {
@@ -56,7 +75,7 @@ export class Intake {
     const headers = { ...options.headers };
     if (options.id === undefined) Reflect.deleteProperty(headers, idHeader);
     else headers[idHeader] = options.id;
-    const taken = this.#take({ topic, value, headers, source: self, captures: {} }, options);
+    const taken = this.#take({ topic, value, headers, source: self, captures: {} }, { sent: options });
     if (taken !== undefined) {
       await within(
         clock,
@@ -80,6 +99,7 @@ export class Intake {
   async stop(): Promise<void> {
     const { clock, logger, intake, name: bridge } = this.#parts;
     this.#subscription?.stop();
+    this.#claim?.release();
     await within(clock, 3000, Promise.all(this.#writers.map((writer) => writer.drained()))).catch(() => {
       logger.error('a bridge stops with messages that have not reached its queue', { bridge, count: intake.arriving });
     });
@@ -93,14 +113,14 @@ export class Intake {
     }
   }
 
-  #onEvent(event: BusEvent): Promise<unknown> | undefined {
+  #onEvent(event: BusEvent, way: Way): Promise<unknown> | undefined {
     const from = event.headers[fromHeader];
-    if (from === undefined || from !== loopMark(this.#parts.name, event.topic)) return this.#take(event, undefined);
+    if (from === undefined || from !== loopMark(this.#parts.name, event.topic)) return this.#take(event, way);
     this.#parts.intake.looped += 1;
     return undefined;
   }
 
-  #take(event: BusEvent, sent: BridgeSendOptions | undefined): Promise<unknown> | undefined {
+  #take(event: BusEvent, way: Way): Promise<unknown> | undefined {
     if (readHops(event.headers).length >= this.#file.hopsMax) {
       const { intake, log, name: bridge } = this.#parts;
       intake.looped += 1;
@@ -112,24 +132,20 @@ export class Intake {
     }
     let all: Promise<unknown> | undefined;
     let index = 0;
-    for (const match of this.#forwards.match(event.topic, sent !== undefined)) {
-      const one = this.#takeOne(event, match, index, sent);
+    for (const match of this.#forwards.match(event.topic, way.sent !== undefined)) {
+      const one = this.#takeOne(event, match, index, way);
       all = all === undefined ? one : Promise.all([all, one]);
       index += 1;
     }
     return all;
   }
 
-  #takeOne(
-    event: BusEvent,
-    match: Match,
-    index: number,
-    sent: BridgeSendOptions | undefined,
-  ): Promise<unknown> | undefined {
+  #takeOne(event: BusEvent, match: Match, index: number, { sent, keptId }: Way): Promise<unknown> | undefined {
     const { queues, newId, intake } = this.#parts;
     const { topic, source } = event;
     try {
-      const id = newId();
+      const mayRepeat = keptId !== undefined;
+      const id = mayRepeat ? `${keptId}-${index}` : newId();
       if (match.forward.where?.(toEvent(event, match, id)) === false) {
         intake.filtered += 1;
         return undefined;
@@ -140,11 +156,12 @@ export class Intake {
       while (this.#writers.length <= part) {
         this.#writers.push(new QueueWriter(queueName(name, this.#writers.length), this.#parts));
       }
-      const headers = this.#mark(event.headers, index, sent !== undefined);
-      return this.#acknowledge(
-        id,
-        this.#writers[part]?.write({ topic, source, id, key, headers, value: queues.encode(event.value) }),
-      );
+      const waits = !mayRepeat && this.#file.ack === 'delivered';
+      const headers = this.#mark(event.headers, index, sent !== undefined, waits ? this.#parts.self : '');
+      const value = queues.encode(event.value);
+      const stored = this.#writers[part]?.write({ topic, source, id, key, headers, value, mayRepeat });
+      // A report is acknowledged when the queue has it, whatever `ack` says: a repetition would get no second receipt.
+      return mayRepeat ? stored : this.#acknowledge(id, stored);
     } catch (error) {
       this.#miss(1, `${topic}: ${errorText(error)}`);
       return Promise.reject(ClusterError.from(error, 'invalid-value'));
@@ -152,8 +169,7 @@ export class Intake {
   }
 
   /** A mark that a publisher has set is replaced. */
-  #mark(headers: BusEvent['headers'], index: number, isSent: boolean): BusEvent['headers'] {
-    const waiter = this.#file.ack === 'delivered' ? this.#parts.self : '';
+  #mark(headers: BusEvent['headers'], index: number, isSent: boolean, waiter: string): BusEvent['headers'] {
     if (index === 0 && !isSent && waiter === '' && headers[routeHeader] === undefined) return headers;
     return { ...headers, [routeHeader]: routeMarkToText({ kind: isSent ? 'sent' : 'event', index, waiter }) };
   }

@@ -3,14 +3,14 @@ import type { BridgeFile, BridgeSource } from './file/read-bridge.js';
 import { ClusterError } from '../../core/errors.js';
 import { selectsNodes } from '../../state/resources/api/open-document.js';
 import type { DocumentKind, ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
-import type { FeatureHost } from '../../host/feature.js';
+import type { FeatureHost, KindContext } from '../../host/feature.js';
 import { loadBridges } from './load-bridges.js';
 import { findSpelling } from '../../config/similar-names.js';
 import { NodeClock } from '../../io/nodejs/node-clock.js';
 import { bridgeResource } from './options.js';
 
 /** The kind `bridge`. Deleting the document keeps the queue. */
-export function createKinds(host: FeatureHost): Record<string, ResourceKind> {
+export function createKinds(host: FeatureHost, { exists }: KindContext): Record<string, ResourceKind> {
   const load = (): ReturnType<typeof loadBridges> => loadBridges(host);
   const read = async (document: ResourceDocument): Promise<BridgeFile> => {
     const running = await load();
@@ -26,7 +26,10 @@ export function createKinds(host: FeatureHost): Record<string, ResourceKind> {
       // The node stops its bridges itself, after all that may publish.
       return {
         update: run,
-        stop: async (reason) => (reason === 'node-stops' ? undefined : (await load()).stop(document.name)),
+        stop: async (reason) => {
+          if (reason === 'removed') await (await load()).end(document.name, !exists(`bridge/${document.name}`));
+          else if (reason === 'replaced') await (await load()).stop(document.name);
+        },
       };
     },
   };
@@ -41,10 +44,12 @@ async function readDocument(
   // Other nodes would choose one of the selected nodes for each event, which breaks the order.
   const intake = findSpelling('intake', Object.keys(document.fields)) ?? 'intake';
   const file = await read({ ...document, fields: { [intake]: 'oldest', ...document.fields } });
-  if (file.queue.copies !== 2) return file;
+  const { copies = 1, strict = false } = file.queue;
+  // The switch `copies` must not add any.
+  if (copies === 1 && !strict) return { ...file, queue: { ...file.queue, copies, strict } };
   throw new ClusterError(
     'invalid-options',
-    'nodes: a queue with two copies can move to any node with a data folder, so remove this field',
+    'nodes: a queue with two copies or more can move to any node with a data folder, so remove this field',
   );
 }
 

@@ -1,4 +1,4 @@
-import { type BridgeDeps, queueName } from './bridge-parts.js';
+import type { BridgeDeps } from './bridge-parts.js';
 import { type BridgeFile, type BridgeSource, type EndEntry, readBridge } from './file/read-bridge.js';
 import { readHistory } from './read-history.js';
 import { RunningBridge } from './running-bridge.js';
@@ -10,7 +10,8 @@ import { noMetrics } from '../../io/metrics/no-metrics.js';
 import type { RuleFunctions } from '../../expression/api.js';
 import type { Secrets } from '../../core/secrets.js';
 import { createTlsDialer } from '../../io/transport/tls-connections.js';
-import { checkDefinition, type NodeStreams } from '../../state/streams/api/engine.js';
+import type { NodeStreams } from '../../state/streams/api/engine.js';
+import { keeperOf } from '../../state/takers/api/keeper-of.js';
 import { concernsOf } from '../../host/concerns.js';
 import type { HostNode } from '../../host/host-node.js';
 import { checkRunning } from '../../host/running-node.js';
@@ -64,7 +65,7 @@ export class NodeBridges {
 
   /** Checks a bridge, and changes nothing. */
   async read(source: BridgeSource, isApplied: boolean): Promise<BridgeFile> {
-    const { node, streams, functions } = this.#deps;
+    const { node, functions } = this.#deps;
     const ends = new Map<string, EndEntry>(Object.entries(bridgeEnds));
     for (const [type, end] of this.#deps.ends) {
       ends.set(type, { schemes: [type], tlsSchemes: [], load: () => Promise.resolve(end) });
@@ -72,15 +73,7 @@ export class NodeBridges {
     const { clock, logger } = node.parts;
     const warn =
       source.warn ?? ((doubt) => logger.warn('a bridge has a doubtful text', { bridge: source.name, doubt }));
-    const file = await readBridge(source, ends, createFileTools(clock, functions, isApplied, warn));
-    const queue = queueName(file.name, 0);
-    const wanted = checkDefinition(file.queue);
-    const known = streams.definitionOf(queue) ?? wanted;
-    if ((known.copies ?? 1) === (wanted.copies ?? 1) && known.strict === wanted.strict) return file;
-    throw new ClusterError(
-      'invalid-options',
-      `queue.copies and when_split cannot change while the stream ${queue} exists: use a new name for the bridge`,
-    );
+    return readBridge(source, ends, createFileTools(clock, functions, isApplied, warn));
   }
 
   /** Starts a bridge, or gives it a new version. */
@@ -95,6 +88,14 @@ export class NodeBridges {
       if (known === undefined) await this.stop(file.name);
       throw error;
     }
+  }
+
+  /** Stops a bridge that will not run here again, or with `isDeleted` on no node. Reports do not wait for it any more. */
+  async end(name: string, isDeleted: boolean): Promise<void> {
+    const unlisted = isDeleted
+      ? this.#shared.takers?.remove('bridge', name)
+      : this.#running.get(name)?.bridge.intake.withdraw();
+    await Promise.all([unlisted, this.stop(name)]);
   }
 
   /** Does nothing for a bridge that does not run here. */
@@ -159,6 +160,7 @@ function createShared({ node, streams, secrets }: NodeBridgesDeps, peers: Bridge
     self: node.name,
     bus: node.bus,
     queues: createQueues(streams),
+    takers: keeperOf(node),
     clock,
     random: random.fork('bridges'),
     logger,

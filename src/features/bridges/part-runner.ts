@@ -145,7 +145,7 @@ export class PartRunner {
     this.#alarm.set(this.#parts.clock.now() + lookMs);
     this.#sender.skip(this.home.log.first, 'queue-limit');
     this.#connectOrClose();
-    if (this.#isSaving || !this.#isHome() || !(this.#isChanged || this.file.queue.strict === true)) return;
+    if (this.#isSaving || !this.#isHome() || !(this.#isChanged || this.home.isStrict)) return;
     this.#isSaving = true;
     void this.#save()
       .catch((error: unknown) => this.#warnUnsaved(error))
@@ -210,7 +210,7 @@ export class PartRunner {
   }
 
   #hasLease(): boolean {
-    return this.file.queue.strict !== true || this.#parts.clock.now() < this.#leaseUntilMs;
+    return !this.home.isStrict || this.#parts.clock.now() < this.#leaseUntilMs;
   }
 
   #state(): BridgeState {

@@ -108,8 +108,9 @@ export class QueueWriter {
     const { queues, clock, log, name: bridge } = this.#parts;
     const refuseAll = (error: unknown): Refusals =>
       new Map(records.map((_, index) => [index, ClusterError.from(error, 'unavailable')]));
+    const mayRepeat = records.some((record) => record.mayRepeat === true);
     for (let attempt = 0; !this.#isStopped; attempt += 1) {
-      const refusals = await queues.append(this.#stream, records, attempt > 0).catch(refuseAll);
+      const refusals = await queues.append(this.#stream, records, mayRepeat || attempt > 0).catch(refuseAll);
       const passing = [...refusals.values()].find(({ code }) => !finalCodes.has(code));
       if (passing === undefined) return refusals;
       if (attempt === 100) {

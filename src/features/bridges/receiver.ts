@@ -18,6 +18,8 @@ import {
 import { valueBytesMax } from '../../io/storage/machine/record-writer.js';
 import type { ReceivedMessage } from './api/bridge.js';
 import type { BusEvent, PublishOptions, Receipt } from '../../cluster/bus/api.js';
+import type { Draft } from '../../cluster/bus/hooks.js';
+import type { Keeper } from '../../state/takers/api.js';
 import type { StreamEvent } from '../../state/streams/api.js';
 import type { BridgeParts } from './bridge-parts.js';
 import type { DeadLetters } from './dead-letters.js';
@@ -28,6 +30,7 @@ import type { Route } from './file/read-routes.js';
 const togetherMax = 256;
 /** Ids in each of two generations. */
 const idsMax = 50_000;
+const keepRetryMaxMs = 2000;
 /** What a record of the dead letters can hold, with room for our marks. A letter that does not fit would stop its subscription for ever. */
 const letterHeadersBytesMax = 32 * 1024;
 const letterBytesMax = valueBytesMax - 1024;
@@ -117,12 +120,27 @@ export class Receiver {
     headers[fromHeader] = loopMark(name, topic);
     const plain = topic.startsWith('/mqtt/') ? payload : decoded;
     const value = route.value === undefined ? plain : route.value(event);
-    const { local, nodes, groups } = await this.#confirm(
-      topic,
-      value,
-      key === undefined ? { headers } : { headers, key },
-    );
+    const options = key === undefined ? { headers } : { headers, key };
+    const { takers } = this.#parts;
+    if (takers !== undefined && this.#file.ack !== 'received') {
+      return (await this.#keep(takers, { topic, value, options })) > 0 ? 'published' : 'unheard';
+    }
+    const { local, nodes, groups } = await this.#confirm(topic, value, options);
     return local + nodes + groups > 0 ? 'published' : 'unheard';
+  }
+
+  /** Under the switch `copies`, only a final failure makes a dead letter. Returns the number of receivers. */
+  async #keep(takers: Keeper, { topic, value, options }: Draft): Promise<number> {
+    const { clock, newId } = this.#parts;
+    const { ackTimeoutMs: timeoutMs, sending } = this.#file;
+    const id = newId();
+    for (let attempt = 0; ; attempt += 1) {
+      const outcome = await takers.keep(topic, value, { ...options, id, level: 'handled', timeoutMs });
+      if (outcome.kind === 'kept') return outcome.reached;
+      if (outcome.kind === 'refused') throw outcome.error;
+      await sleep(clock, Math.min(keepRetryMaxMs, retryDelayMs(sending, attempt)));
+      this.#checkRunning();
+    }
   }
 
   /** A lost node gets more attempts. A handler that throws does not, because all later messages would wait. */

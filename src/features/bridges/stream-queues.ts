@@ -66,6 +66,7 @@ function createHome(hosted: HostedStream, decoder: ValueDecoder): QueueHome {
   const { log, name } = hosted.home;
   return {
     log,
+    isStrict: hosted.definition.strict === true,
     loadProgress: () => hosted.loadOwnerState(),
     saveProgress: (bytes) => hosted.saveOwnerState(bytes),
     read: (sequence) => {

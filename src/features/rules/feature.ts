@@ -2,6 +2,7 @@ import { defineFeature } from '../../host/feature.js';
 import { resources } from '../../state/resources/feature.js';
 import { placement } from '../../state/placement/feature.js';
 import { streams } from '../../state/streams/feature.js';
+import { takers } from '../../state/takers/feature.js';
 import { bridges } from '../bridges/feature.js';
 import { devices } from '../devices/feature.js';
 import { shared } from '../shared/feature.js';
@@ -9,7 +10,7 @@ import { shared } from '../shared/feature.js';
 /** Rules in YAML. They come from `startRules` or from resources. */
 export const rules = defineFeature({
   name: 'rules',
-  uses: [resources, placement, streams, shared, devices, bridges],
+  uses: [takers, resources, placement, streams, shared, devices, bridges],
   kinds: () => import('./kinds.js'),
   documents: () => import('./kinds.js'),
   operations: () => import('./operations.js'),

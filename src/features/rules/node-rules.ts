@@ -30,7 +30,7 @@ export interface NodeRules {
   readonly names: readonly string[];
   /** Counters and the last error of each rule at this node. */
   stats(): readonly RuleStats[];
-  /** Unsubscribes, lets running actions finish, and hands the state over. Idempotent. When the node stops, it stops its rules first. */
+  /** Unsubscribes, lets running actions finish, and hands the state over. Idempotent. When the node stops, it stops its rules first. Under the switch `copies`, reports wait for the rules of a node that has stopped, but not after this call. */
   stop(): Promise<void>;
 }
 
@@ -57,7 +57,7 @@ export async function startRules(
   checkRunning(node);
   const stop = (): Promise<void> => {
     forget();
-    return started.stop();
+    return started.stop(node.state === 'running' ? 'ended' : undefined);
   };
   const forget = parts.onStop('rules', stop);
   return { names: rules.map((rule) => rule.name), stats: () => started.runner.stats(), stop };

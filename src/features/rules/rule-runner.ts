@@ -15,6 +15,7 @@ import type { KeyedRule } from './state/keyed-rule.js';
  * When that node is suspect, leaves or dies, the next event goes to another one. There is no election, so nothing waits for one.
  *
  * A rule with state passes each event on to the owner of its key. Events on their way to a node, or in its queue, can be lost with it.
+ * That does not hold for events that wait for their acknowledgement: see `RuleTaker`.
  */
 export class RuleRunner implements Startable {
   readonly partName = 'rules';
@@ -77,7 +78,7 @@ export class RuleRunner implements Startable {
     return this.#find(name).keyed?.describe(key);
   }
 
-  /** Hands the state over. The reason `deleted` says that no node runs the rules any more, so their state is deleted. `removed`: they go on, on other nodes. Idempotent. */
+  /** Hands the state over. The reason `deleted` says that no node runs the rules any more, so their state is deleted. `removed`: they go on, on other nodes. `ended`: the program wants them no more. Idempotent. */
   stop(reason?: string): Promise<void> {
     this.#stopping ??= this.#stop(reason);
     return this.#stopping;
@@ -91,7 +92,7 @@ export class RuleRunner implements Startable {
   }
 
   async #stop(reason: string | undefined): Promise<void> {
-    for (const rule of this.#rules) rule.unsubscribe();
+    for (const rule of this.#rules) rule.unsubscribe(reason);
     await Promise.allSettled([this.#changing]);
     await Promise.all(this.#rules.map((rule) => rule.stop(reason)));
   }

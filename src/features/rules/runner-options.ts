@@ -3,6 +3,7 @@ import { count, duration, fields } from '../../config/kinds.js';
 import type { Clock } from '../../core/clock.js';
 import type { Logger } from '../../core/logger.js';
 import type { BusApi } from '../../cluster/bus/api.js';
+import type { Takers } from '../../state/takers/api.js';
 import type { RuleServices } from './api/rule-services.js';
 import type { RuleCounters } from './api.js';
 import type { RuleFailure } from './rule-monitor.js';
@@ -16,6 +17,8 @@ export interface RuleRunnerDeps {
   readonly services?: RuleServices;
   /** Only rules with state or with `with` need it. */
   readonly host?: RuleHost;
+  /** Only under the switch `copies`. */
+  readonly takers?: Takers | undefined;
 }
 
 /** How rules run. */

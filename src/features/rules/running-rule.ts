@@ -1,14 +1,17 @@
 import { must } from '../../core/assert.js';
 import { CancelSource } from '../../core/cancel.js';
 import { after } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
 import { segmentToText } from '../../core/topic.js';
 import type { RuleEvent } from './machine/rule-effects.js';
 import { singleKey } from './machine/rule-plan.js';
 import type { BusEvent, BusSubscription, SubscribeOptions } from '../../cluster/bus/api.js';
 import type { RunActions } from './flow/flow-runner.js';
+import { KeptOutputs } from './kept-outputs.js';
 import { RuleMonitor } from './rule-monitor.js';
 import { buildForEvents, buildForOutputs } from './rule-program.js';
 import type { CompiledRule } from './rule-reader.js';
+import { groupOf, RuleTaker } from './rule-taker.js';
 import type { RuleRunnerDeps, RuleStats, RunnerSettings } from './runner-options.js';
 import { readAlarmRequest } from './state/alarm-requests.js';
 import { alarmTopic } from './state/alarm-topic.js';
@@ -29,6 +32,12 @@ export class RunningRule {
   readonly #running = new Set<Promise<void>>();
   /** By a text that changes when the subscription must change. */
   readonly #subscriptions = new Map<string, BusSubscription>();
+  /** Both only under the switch `copies`. */
+  readonly #taker: RuleTaker | undefined;
+  readonly #createOutputs: (() => KeptOutputs) | undefined;
+  #unlisted: Promise<unknown> | undefined;
+  /** Acknowledged events of a rule without state whose outputs are not kept yet. */
+  #keepingCount = 0;
   #run: RunActions = () => undefined;
   #joins: RuleJoins | undefined;
   #isPaused = false;
@@ -38,6 +47,11 @@ export class RunningRule {
     this.#options = options;
     this.rule = rule;
     this.monitor = new RuleMonitor(rule.name, deps);
+    const { takers, clock } = deps;
+    if (takers === undefined) return;
+    const refused = (error: ClusterError): void => this.monitor.outputFailed(error);
+    this.#taker = new RuleTaker(takers, rule.name, (event, id) => this.#onKept(event, id));
+    this.#createOutputs = () => new KeptOutputs({ takers, clock, cancel: this.#cancel, refused });
   }
 
   /** Runs a version of the rule. Each event meets one of the versions. If it rejects, the version before goes on. */
@@ -48,6 +62,7 @@ export class RunningRule {
     const cluster = next.role === undefined ? undefined : await this.#host().cluster?.();
     const joins = next.role === undefined && next.joins.length === 0 ? undefined : await this.#openJoins(next);
     await this.#switchTo(next, run, joins, cluster);
+    if (this.#taker !== undefined) await this.#taker.use(next);
   }
 
   async #switchTo(
@@ -80,7 +95,8 @@ export class RunningRule {
     this.#isPaused = isPaused;
   }
 
-  unsubscribe(): void {
+  unsubscribe(reason: string | undefined): void {
+    this.#unlisted = this.#taker && Promise.all([this.#unlisted, this.#taker.stop(reason)]);
     for (const subscription of this.#subscriptions.values()) subscription.stop();
   }
 
@@ -89,7 +105,7 @@ export class RunningRule {
     const isDeleted = reason === 'deleted';
     const { clock } = this.#deps;
     const { drainMs } = this.#options;
-    this.unsubscribe();
+    this.unsubscribe(reason);
     if (isDeleted) this.#clearAlarms(this.keyed);
     await (isDeleted ? this.keyed?.erase() : this.keyed?.leave(drainMs, reason === 'removed'));
     const giveUp = clock.setTimer(after(clock.now(), drainMs), () => this.#cancel.cancel());
@@ -98,6 +114,7 @@ export class RunningRule {
     giveUp();
     this.#cancel.cancel();
     this.#joins?.close();
+    await this.#unlisted;
   }
 
   stats(): RuleStats {
@@ -131,7 +148,9 @@ export class RunningRule {
     if (role === undefined) return undefined;
     const joins = (): RuleJoins => must(this.#joins, 'the joins of a rule with state');
     const parts = { ...this.#options, clock: this.#deps.clock, codec: this.#host().codec, monitor: this.monitor };
-    const keyed = new KeyedRule({ ...parts, cluster, joins, run: (output) => this.#run(output) }, plan, role);
+    const strict = role.strict ?? this.#taker !== undefined;
+    const deps = { ...parts, cluster, joins, createOutputs: this.#createOutputs };
+    const keyed = new KeyedRule({ ...deps, run: (output) => this.#run(output) }, plan, { name: role.name, strict });
     if (this.#isPaused) keyed.state.pause(true);
     if (cluster !== undefined && plans.some(({ kind }) => kind === 'latest')) keyed.fetchLatest();
     return keyed;
@@ -168,7 +187,7 @@ export class RunningRule {
       // A gap without an end counts as one event, because its size is unknown.
       onGap: (gap) => void (counters.lost += gap.to === undefined ? 1 : gap.to - gap.from + 1),
     };
-    const group = { name: `rule/${name}`, strategy: placement === 'one' ? 'oldest' : 'by-key' } as const;
+    const group = { name: groupOf(name), strategy: placement === 'one' ? 'oldest' : 'by-key' } as const;
     const latest = joins.filter(({ kind }) => kind === 'latest').map(({ source }) => source);
     const wanted = new Map<string, () => BusSubscription>();
     if (latest.length > 0) {
@@ -211,7 +230,26 @@ export class RunningRule {
     }
   }
 
-  #onEvent(given: BusEvent): void | Promise<void> {
+  /** The bus does not limit these events, so their sender waits while the rule is busy. */
+  #onKept(event: BusEvent, id: string): void | Promise<void> {
+    const { concurrencyMax, queueMax } = this.#options;
+    if (this.keyed === undefined && (this.#running.size >= concurrencyMax || this.#keepingCount >= queueMax)) {
+      throw new ClusterError('overloaded', 'too many events wait for the actions of the rule');
+    }
+    return this.#onEvent(event, id);
+  }
+
+  /** Slow steps do not delay the acknowledgement: it waits for what the actions send at once. */
+  async #runKept(event: RuleEvent, outputs: KeptOutputs): Promise<void> {
+    const wait = this.#run(outputs.attach(event));
+    if (wait !== undefined) void this.#track(wait);
+    this.#keepingCount += 1;
+    const isKept = await outputs.kept();
+    this.#keepingCount -= 1;
+    if (!isKept) throw new ClusterError('stopped', 'the rule has stopped before its outputs were kept');
+  }
+
+  #onEvent(given: BusEvent, id?: string): void | Promise<void> {
     const { monitor, keyed } = this;
     if (this.#isPaused) return void (monitor.counters.paused += 1);
     let event: RuleEvent | undefined;
@@ -220,12 +258,14 @@ export class RunningRule {
       const isFirst = this.rule.isWhereFirst && monitor.watchers.size === 0;
       if (isFirst && this.rule.plan.where?.(given) === false) return monitor.ended('filtered', given);
       event = this.#toEvent(given);
-      if (keyed !== undefined) return keyed.take(this.#keyOf(event), event);
+      if (keyed !== undefined) return keyed.take(this.#keyOf(event), event, id);
       if (!isFirst && !this.#passes(event)) return monitor.ended('filtered', event);
     } catch (error) {
       return monitor.failed(error, event ?? given);
     }
     monitor.counters.matched += 1;
+    const outputs = id === undefined ? undefined : this.#createOutputs?.();
+    if (outputs !== undefined) return this.#runKept({ ...event, id: `${this.rule.name}/${id}` }, outputs);
     const wait = this.#run(event);
     return wait === undefined ? undefined : this.#track(wait);
   }

@@ -1,13 +1,14 @@
 import { callLater } from '../../host/call-later.js';
 import { defineFeature, type Feature } from '../../host/feature.js';
 import { registry } from '../registry/feature.js';
+import { takers } from '../takers/feature.js';
 import type { Streams } from './api.js';
 import type { RunningStreams, StreamsHostOptions } from './start.js';
 
 /** Recorded events and their consumers. */
 export const streams: Feature<RunningStreams, Streams, StreamsHostOptions> = defineFeature({
   name: 'streams',
-  uses: [registry],
+  uses: [takers, registry],
   stops: 'storage',
   startsWhileDraining: true,
   load: () => import('./start.js'),

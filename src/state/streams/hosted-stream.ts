@@ -92,9 +92,9 @@ export class HostedStream {
     return this.#usedOrigins;
   }
 
-  /** Resolves when every node knows that this one records. */
+  /** Resolves when every node knows whether this one records. */
   async ready(): Promise<void> {
-    await this.recorder?.ready();
+    await (this.recorder?.ready() ?? this.#parts.takers?.removeListed('stream', this.home.name));
   }
 
   /** The home was away since then, so events may be missing. */

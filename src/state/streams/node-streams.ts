@@ -7,8 +7,10 @@ import { findRendezvous } from '../../core/rendezvous.js';
 import { endsInTime, sleep, waitFor, waitUntil } from '../../core/time/waiting.js';
 import type { Codec } from '../../io/codec/api.js';
 import type { EventStream, LaterOptions, StreamDefinition, StreamSettings, StreamInfo, Streams } from './api.js';
+import type { Takers } from '../takers/api.js';
 import { checkAppendOptions } from './append-options.js';
 import { checkSameDefinition, checkStreamName, readDefinition, textOf } from './definition.js';
+import { createKeptAppends } from './kept-appends.js';
 import type { LocalStreams } from './local-streams.js';
 import { HomeConflicts } from './home-conflicts.js';
 import { isKeptAlike, resolveKeeping, toShown } from './keeping.js';
@@ -24,6 +26,8 @@ export interface NodeStreamsParts
   readonly self: string;
   readonly edge: string | undefined;
   readonly directory: StreamDirectory;
+  /** Only under the switch `copies`. */
+  readonly takers?: Takers | undefined;
   /** Missing on a node without a data folder: its streams live on other nodes. */
   readonly local: LocalStreams | undefined;
   /** The streams of another node; `undefined` while it has no link. */
@@ -78,6 +82,7 @@ export class NodeStreams implements Streams {
       hasCopies,
       hostOf: (stream) => this.hostOf(stream),
     };
+    parts.takers?.serveStreams(createKeptAppends(this.#streamParts));
   }
 
   /** Opens the streams that live here, and tells the others. */
@@ -226,6 +231,7 @@ export class NodeStreams implements Streams {
     }
     this.#parts.directory.forget(name);
     this.#streams.delete(name);
+    await this.#parts.takers?.remove('stream', name);
   }
 
   /** A strict stream that a new registry does not know may never get a home, so any of its holders removes it. Returns false if none did. */

@@ -8,6 +8,7 @@ import { LayoutDecoder } from '../../io/codec/layout-decoder.js';
 import { createMsgpackCodec } from '../../io/codec/msgpack-codec.js';
 import type { Logs } from '../../io/storage/log.js';
 import { registry } from '../registry/feature.js';
+import { keeperOf } from '../takers/api/keeper-of.js';
 import { bytesToHex } from '../../io/storage/machine/log-id.js';
 import { type StreamsExtension, streamsExtension } from './api/extension.js';
 import { findUsualCopies } from './keeping.js';
@@ -47,7 +48,7 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
   const streams = createStreams(host, { codec, directory, extension, logs, isStarting: () => isStarting });
   const { local } = streams;
   // Before the logs are opened, which takes time: older nodes take a missing service for proof that their stream was removed.
-  if (local !== undefined) rpc.register(streamContract, streamHandlers(local), { id: 'node' });
+  if (local !== undefined) rpc.register(streamContract, streamHandlers(local, keeperOf(host)), { id: 'node' });
   await streams.start();
   const shared = { self, directory, clock, logger, secrets, bus, rpc, membership, registry: host.api(registry) };
   const copies =
@@ -92,7 +93,18 @@ function createStreams(
   const { clock, logger, metrics } = environment;
   const { edge, hold } = extension;
   const usualCopies = () => findUsualCopies(storage && { copies: copiesOf(host) }, directory.dataNodes());
-  const shared = { self, edge, directory, codec, clock, logger, bus, concerns: concernsOf(host), usualCopies };
+  const shared = {
+    self,
+    edge,
+    directory,
+    codec,
+    clock,
+    logger,
+    bus,
+    concerns: concernsOf(host),
+    usualCopies,
+    takers: keeperOf(host),
+  };
   const findHome = (stream: string): StreamHost | undefined => {
     return directory.find(stream) === undefined ? undefined : streams.hostOf(stream);
   };

@@ -7,6 +7,7 @@ import type { Codec } from '../../io/codec/api.js';
 import type { Log, Logs } from '../../io/storage/log.js';
 import type { Metrics } from '../../io/metrics/api.js';
 import type { StateChange, StateStore } from '../../io/storage/state-store.js';
+import type { Takers } from '../takers/api.js';
 import type { StreamDefinition } from './api.js';
 import type { ValueDecoder } from './reading/event-reader.js';
 import type { EarlyFeed } from './recorder-feed.js';
@@ -37,6 +38,8 @@ export interface LocalStreamsParts {
   readonly concerns: Concerns;
   /** The copies of a stream that is defined without its own. */
   readonly usualCopies?: () => Copies | undefined;
+  /** Only under the switch `copies`. */
+  readonly takers?: Takers | undefined;
   /** True until the node has looked at all streams in its data folder. */
   readonly isStarting?: () => boolean;
 }

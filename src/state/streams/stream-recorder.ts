@@ -4,6 +4,7 @@ import type { Logger } from '../../core/logger.js';
 import type { BusApi, BusEvent } from '../../cluster/bus/api.js';
 import type { Concerns } from '../../host/concerns.js';
 import type { Codec } from '../../io/codec/api.js';
+import type { Claim, Takers } from '../takers/api.js';
 import { type EarlyFeed, type FeedSink, RecorderFeed } from './recorder-feed.js';
 import type { StreamCounts } from './stream-counts.js';
 import type { StreamHome } from './stream-home.js';
@@ -17,6 +18,7 @@ export interface RecorderParts {
   readonly logger: Logger;
   readonly concerns: Concerns;
   readonly counts: StreamCounts;
+  readonly takers?: Takers | undefined;
 }
 
 /**
@@ -27,6 +29,7 @@ export class StreamRecorder {
   readonly feed: RecorderFeed;
   readonly #home: StreamHome;
   readonly #parts: RecorderParts;
+  readonly #claim: Claim | undefined;
   /** Set while events are missing that no record names yet. */
   #missedSinceMs: number | undefined;
   #stored: Promise<void> | undefined;
@@ -38,6 +41,7 @@ export class StreamRecorder {
     this.#parts = parts;
     const sink: FeedSink = { record: (event) => this.#record(event), miss: (sinceMs) => this.#miss(sinceMs) };
     this.feed = early?.attach(sink) ?? new RecorderFeed(parts.bus, home.name, topics, sink);
+    this.#claim = parts.takers?.claim({ kind: 'stream', name: home.name, patterns: topics });
     this.#tryWriteMissed();
   }
 
@@ -47,12 +51,13 @@ export class StreamRecorder {
     this.#tryWriteMissed();
   }
 
-  ready(): Promise<void> {
-    return this.feed.subscription.ready({ scope: 'cluster' });
+  async ready(): Promise<void> {
+    await Promise.all([this.feed.subscription.ready({ scope: 'cluster' }), this.#claim?.known()]);
   }
 
   stop(): void {
     this.feed.subscription.stop();
+    this.#claim?.release();
     this.#clearConcern?.();
     this.#tryWriteMissed();
   }

@@ -1,5 +1,6 @@
 import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
 import { ClusterError, mayHaveRun } from '../../core/errors.js';
+import type { Takers } from '../takers/api.js';
 import { chunkToBytes, readChunk } from './machine/chunk.js';
 import type { LocalStreams } from './local-streams.js';
 import type { ChunkSource, MemberPort } from './stream-host.js';
@@ -7,7 +8,7 @@ import { PushQueue } from '../../core/collections/push-queue.js';
 import type { HomeMessage, MemberMessage, StreamMethods } from './stream-contract.js';
 
 /** Serves the streams of this node to others. */
-export function streamHandlers(local: LocalStreams): ServiceHandlers<StreamMethods> {
+export function streamHandlers(local: LocalStreams, takers?: Takers): ServiceHandlers<StreamMethods> {
   return {
     append: async ({ stream, records }) => {
       const results = await local.append(stream, records);
@@ -27,7 +28,11 @@ export function streamHandlers(local: LocalStreams): ServiceHandlers<StreamMetho
     removeConsumer: (request) => local.removeConsumer(request),
     create: ({ stream, definition }) => local.create(stream, definition),
     update: ({ stream, definition }) => local.update(stream, definition),
-    remove: ({ stream }) => local.remove(stream),
+    remove: async ({ stream }) => {
+      await local.remove(stream);
+      // The caller does that too, but it may be gone, or run without the switch.
+      void takers?.remove('stream', stream);
+    },
   };
 }
 

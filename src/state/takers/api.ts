@@ -37,6 +37,8 @@ export interface Takers extends Keeper {
   claim(taker: TakerClaim): Claim;
   /** The taker exists on no node any more. Resolves when the registry has that, or after a few seconds; the removal then goes on. */
   remove(kind: TakerKind, name: string): Promise<void>;
+  /** Like `remove`, but it does nothing for a taker that this node has not heard of, and so needs no registry then. */
+  removeListed(kind: TakerKind, name: string): Promise<void>;
   /** Says how this node appends to any stream. */
   serveStreams(append: (stream: string, event: KeptEvent) => Promise<unknown>): void;
   /** Like `keep`, for an event that nobody sends again: it waits for the takers without a limit. Throws like `publish`. */

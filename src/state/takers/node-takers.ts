@@ -2,6 +2,7 @@ import type { ConfirmOptions, PublishOptions } from '../../cluster/bus/api.js';
 import type { ChooseBypassed } from '../../cluster/bus/bypass.js';
 import { noHeaders } from '../../cluster/bus/event.js';
 import type { Draft } from '../../cluster/bus/hooks.js';
+import { outsideCalls } from '../../cluster/rpc/call-scope.js';
 import type { ServiceClient } from '../../cluster/rpc/service-types.js';
 import { ClusterError } from '../../core/errors.js';
 import type { Unlisten } from '../../core/listeners.js';
@@ -143,11 +144,12 @@ export class NodeTakers implements Takers {
     return this.#own.claim(taker);
   }
 
-  async remove(kind: TakerKind, name: string): Promise<void> {
-    const id = takerId({ kind, name });
-    // Most streams record nothing, and must not wait for the registry.
-    if (this.#list.isFresh && !this.#list.newest.has(id) && this.#own.find(id) === undefined) return;
-    await this.#own.end(id, true);
+  remove(kind: TakerKind, name: string): Promise<void> {
+    return this.#own.end(takerId({ kind, name }), true);
+  }
+
+  async removeListed(kind: TakerKind, name: string): Promise<void> {
+    if (this.#list.newest.has(takerId({ kind, name }))) await this.remove(kind, name);
   }
 
   serveStreams(append: (stream: string, event: KeptEvent) => Promise<unknown>): void {
@@ -233,7 +235,8 @@ export class NodeTakers implements Takers {
   async #takeHere(id: string, event: KeptEvent): Promise<void> {
     const take = this.#own.find(id)?.take;
     if (take === undefined) throw new ClusterError('unavailable', `node ${this.#host.name} does not run ${id} now`);
-    await take(event);
+    // What the taker begins must not end with the call that brought the event.
+    await outsideCalls(async () => take(event));
   }
 
   #changed(): void {

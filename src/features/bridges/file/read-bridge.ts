@@ -111,13 +111,14 @@ function readRules(top: Fields): BridgeRules {
     whenSplit,
     ...rules
   } = top.take(deliveryFields);
-  const strict = whenSplit === 'one';
-  const { bytes, messages: events, age: ageMs, whenFull, copies = strict ? 2 : 1 } = queue;
-  if (strict && copies === 1) throw (top.group('queue') ?? top).fault('copies', 'give 2 with whenSplit: one');
+  // What the file leaves out, the queue gets like any stream.
+  const strict = whenSplit === undefined ? undefined : whenSplit === 'one';
+  const { bytes, messages: events, age: ageMs, whenFull, copies } = queue;
+  if (strict === true && copies === 1) throw (top.group('queue') ?? top).fault('copies', 'give 2 with whenSplit: one');
   return {
     ...rules,
     failover: { backoffMs, backoffMaxMs, probeMs: probe.every, probes: probe.successes, returnMs: probe.over },
     sending: { batchMessages: batch.messages, batchBytes: batch.bytes, batchWaitMs: batch.wait, rate, ...retry },
-    queue: { retention: withoutUndefined({ bytes, events, ageMs }), whenFull, strict, copies },
+    queue: { retention: withoutUndefined({ bytes, events, ageMs }), whenFull, ...withoutUndefined({ strict, copies }) },
   };
 }

@@ -10,6 +10,7 @@ import { createLocalHost } from './local-host.js';
 import { joinRuleCluster } from './rule-cluster.js';
 import { serveRules } from './rule-service.js';
 import { perNode } from '../../../host/host-of.js';
+import { keeperOf } from '../../../state/takers/api/keeper-of.js';
 import { shared } from '../../shared/feature.js';
 
 /** Rules that run on a node, with their metrics. */
@@ -46,7 +47,13 @@ export async function startRunner(
 ): Promise<StartedRunner> {
   const { bus, parts } = node;
   const { runners, host } = nodeRunners(node);
-  const deps = { bus, clock: parts.clock, logger: parts.logger, services: actionServicesOf(node) };
+  const deps = {
+    bus,
+    clock: parts.clock,
+    logger: parts.logger,
+    services: actionServicesOf(node),
+    takers: keeperOf(node),
+  };
   const runner = new RuleRunner({ ...deps, host: { ...host, ...ownHost } }, rules, options);
   const served = serveRules(node);
   served.extend(options);

@@ -35,8 +35,8 @@ export interface RuleMemory {
   readonly joins: readonly JoinPlan[];
   /** True if `where` can decide before the captures of an event are read. */
   readonly isWhereFirst: boolean;
-  /** Its role in placement; `undefined` if it remembers nothing. */
-  readonly role: { readonly name: string; readonly strict: boolean } | undefined;
+  /** Its role in placement; `undefined` if it remembers nothing. Without `strict`, the switch `copies` decides. */
+  readonly role: { readonly name: string; readonly strict: boolean | undefined } | undefined;
 }
 
 /** The fields of one rule. */
@@ -109,11 +109,11 @@ export class PlanReader {
 
   #readRole(name: string, hasState: boolean): RuleMemory['role'] {
     const strict = this.#fields.get('strict');
-    if (strict && !hasState) {
+    if (strict === true && !hasState) {
       this.#find('strict')?.refuse('strict in a rule with at, alarm or window', 'a rule without state');
     }
-    // Placement never changes the slots or the strictness of a role.
-    const role = `rule${this.#plan.nextAt === undefined ? '' : '-at'}${strict ? '-strict' : ''}/${name}`;
+    // The switch does not change the name, so that a rule keeps its state when the switch is turned on.
+    const role = `rule${this.#plan.nextAt === undefined ? '' : '-at'}${strict === true ? '-strict' : ''}/${name}`;
     return hasState ? { name: role, strict } : undefined;
   }
 

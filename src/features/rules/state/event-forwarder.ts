@@ -1,6 +1,7 @@
 import { ByteReader, ByteWriter } from '../../../core/bytes.js';
 import { after, type Clock } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
+import { Pending } from '../../../core/pending.js';
 import type { RuleEvent } from '../machine/rule-effects.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { RuleMonitor } from '../rule-monitor.js';
@@ -25,7 +26,10 @@ const waitMsMax = 40;
 
 interface Batch {
   readonly writer: ByteWriter;
+  /** Events without an id. Nobody sends them again. */
   count: number;
+  /** For events with an id: settles with the call. */
+  kept: Pending | undefined;
 }
 
 /** The events for one slot. All its calls go to one key, which keeps them in order. */
@@ -58,26 +62,33 @@ export class EventForwarder {
     return this.gate !== undefined || (this.#lines.size > 0 && this.#lines.has(slot));
   }
 
-  /** Throws `invalid-value`. */
-  add(slot: number, key: string, { topic, value, headers, source, captures }: RuleEvent, takenMs: number): void {
-    const bytes = writeList(this.#deps.codec, [key, takenMs, topic, value, headers, source, captures]);
+  /** Throws `invalid-value`. For an event with an id it returns a promise, which resolves when the owner has kept its effect. */
+  add(slot: number, { key, takenMs, event, id }: ForwardedEvent): Promise<void> | undefined {
+    const { topic, value, headers, source, captures } = event;
+    const fields = [key, takenMs, topic, value, headers, source, captures];
+    if (id !== undefined) fields.push(id);
+    const bytes = writeList(this.#deps.codec, fields);
     if (this.#bytes + bytes.length > waitingBytesMax) {
-      this.#lose(1, new ClusterError('overloaded', 'too many events wait for the owners of their keys'));
-      return;
+      const error = new ClusterError('overloaded', 'too many events wait for the owners of their keys');
+      if (id !== undefined && bytes.length <= waitingBytesMax) return Promise.reject(error);
+      this.#lose(1, error);
+      return undefined;
     }
     const known = this.#lines.get(slot);
     const line = known ?? { slot, key, batches: [], openCount: 0 };
     let batch = line.batches.at(-1);
     if (batch === undefined || batch.writer.length + bytes.length > batchBytes) {
-      batch = { writer: new ByteWriter(), count: 0 };
+      batch = { writer: new ByteWriter(), count: 0, kept: undefined };
       line.batches.push(batch);
     }
     this.#bytes -= batch.writer.length;
     batch.writer.block(bytes);
-    batch.count += 1;
+    if (id === undefined) batch.count += 1;
+    else batch.kept ??= new Pending();
     this.#bytes += batch.writer.length;
     if (known === undefined) void this.#open(line);
     else if (line.openCount > 0 && !this.#isTimerSet) this.#sendSoon();
+    return id === undefined ? undefined : batch.kept?.promise;
   }
 
   async #open(line: Line): Promise<void> {
@@ -100,13 +111,15 @@ export class EventForwarder {
     if (line.openCount === 0) this.#lines.delete(line.slot);
   }
 
-  async #call(line: Line, { writer, count }: Batch): Promise<void> {
+  async #call(line: Line, { writer, count, kept }: Batch): Promise<void> {
     const { role, codec, clockId } = this.#deps;
     line.openCount += 1;
     try {
       const body = writeList(codec, ['events', clockId, writer.view()]);
       await role.call({ key: line.key, body, repeat: true, ordered: true, timeoutMs: forwardMsMax });
+      kept?.resolve();
     } catch (error) {
+      kept?.reject(error);
       this.#lose(count, error);
     }
     this.#bytes -= writer.length;
@@ -122,15 +135,24 @@ export class EventForwarder {
 
 type Texts = Readonly<Record<string, string>>;
 
+/** An event on its way to the owner of its key. */
+export interface ForwardedEvent {
+  readonly key: string;
+  readonly takenMs: number;
+  readonly event: RuleEvent;
+  /** Only an event that waits for its acknowledgement has one. */
+  readonly id: string | undefined;
+}
+
 /** Reads the events of one call. */
-export function readEvents(codec: Codec, bytes: Uint8Array): { key: string; takenMs: number; event: RuleEvent }[] {
+export function readEvents(codec: Codec, bytes: Uint8Array): ForwardedEvent[] {
   const reader = new ByteReader(bytes);
   const events = [];
   while (reader.remaining > 0) {
-    const [key, takenMs, topic, value, headers, source, captures] = readList<
-      [string, number, string, unknown, Texts, string, Texts]
+    const [key, takenMs, topic, value, headers, source, captures, id] = readList<
+      [string, number, string, unknown, Texts, string, Texts, string?]
     >(codec, reader.block(bytes.length));
-    events.push({ key, takenMs, event: { topic, value, headers, source, captures, variables: undefined } });
+    events.push({ key, takenMs, id, event: { topic, value, headers, source, captures, variables: undefined } });
   }
   return events;
 }

@@ -4,13 +4,14 @@ import { ClusterError } from '../../../core/errors.js';
 import { sleep } from '../../../core/time/waiting.js';
 import { KeyState } from '../machine/key-state.js';
 import type { RuleEvent } from '../machine/rule-effects.js';
-import type { RulePlan } from '../machine/rule-plan.js';
+import { type RulePlan, singleKey } from '../machine/rule-plan.js';
 import type { CallResult, OwnedCall, PlacementRole } from '../../../state/placement/api.js';
 import type { Alarm, AlarmRequest, RuleKeyInfo } from '../api/rule-state.js';
-import { EventForwarder, forwardMsMax, readEvents } from './event-forwarder.js';
+import { EventForwarder, type ForwardedEvent, forwardMsMax, readEvents } from './event-forwarder.js';
 import { OwnedSlot } from './owned-slot.js';
-import { createLocalRole, isStateKey, latestMark, readList, type RuleRole, writeList } from './rule-role.js';
+import { createLocalRole, isStateKey, latestMark, readList, type RuleRole, seenMark, writeList } from './rule-role.js';
 import { RuleState, type RuleStateDeps } from './rule-state.js';
+import { SeenIds } from './seen-ids.js';
 
 /** What a rule with state needs. */
 export type KeyedRuleDeps = Omit<RuleStateDeps, 'placed' | 'slots'>;
@@ -24,6 +25,10 @@ export interface OwnAlarms {
   readonly served: readonly (readonly [slot: number, count: number])[];
   readonly partial: boolean;
 }
+
+/** Ids that a slot remembers. A rule without `each` uses only one of its slots. */
+const slotIdsMax = 2048;
+const singleIdsMax = 65_536;
 
 type OwnerRequest =
   | readonly ['events', clockId: number, events: Uint8Array]
@@ -67,18 +72,18 @@ export class KeyedRule {
     return count;
   }
 
-  /** Throws `invalid-value`. */
-  take(key: string, event: RuleEvent): void {
+  /** Throws `invalid-value`. With an id the event counts once, and the promise resolves when its effect is confirmed. */
+  take(key: string, event: RuleEvent, id?: string): Promise<void> | undefined {
     const { state } = this;
     const { placed } = this.#role;
     const index = placed.slotOf(checkKey(key));
     const slot = state.slot(index);
-    if (slot === undefined || this.#forwarder.isBusy(index) || !placed.isServing(index)) {
-      this.#forwarder.add(index, key, event, state.time.now());
-      return;
+    if (id !== undefined || slot === undefined || this.#forwarder.isBusy(index) || !placed.isServing(index)) {
+      return this.#forwarder.add(index, { key, event, takenMs: state.time.now(), id });
     }
     state.take(slot, key, event, state.time.now());
     state.writeIfMany();
+    return undefined;
   }
 
   /** Remembers the last value of a topic. Throws `too-large`. */
@@ -204,7 +209,9 @@ export class KeyedRule {
     if (request[0] === 'events') return this.#takeForwarded(slot, request[1], request[2]);
     if (request[0] === 'latest') {
       this.state.write(slot);
-      return [...this.#role.placed.records(slot.index)].filter(([name]) => name.startsWith(latestMark));
+      return [...this.#role.placed.records(slot.index)].filter(
+        ([name]) => name.startsWith(latestMark) && !name.startsWith(seenMark),
+      );
     }
     const known = store.find(slot, key);
     if (request[0] === 'describe') {
@@ -222,10 +229,31 @@ export class KeyedRule {
     const { codec, cluster } = this.#deps;
     const nowMs = this.state.time.now();
     const aheadMs = cluster?.aheadOf(clockId) ?? 0;
-    for (const { key, takenMs, event } of readEvents(codec, events)) {
+    for (const { key, takenMs, event } of this.#dropRepeated(slot, readEvents(codec, events), nowMs)) {
       const ageMs = nowMs - takenMs - aheadMs;
       this.state.take(slot, key, event, ageMs < 0 || ageMs > forwardMsMax ? nowMs : nowMs - ageMs);
     }
+  }
+
+  /** The ids of the other events go into the same write as their effects. */
+  #dropRepeated(slot: OwnedSlot, events: readonly ForwardedEvent[], nowMs: number): readonly ForwardedEvent[] {
+    const ids = new Set<string>();
+    let stored: ReadonlySet<string> | undefined;
+    const isNew = ({ id }: ForwardedEvent): boolean => {
+      if (id === undefined) return true;
+      const record = slot.seen?.findRecord(id);
+      if (record !== undefined) {
+        // If placement has refused that write, the effect of the event is gone too.
+        stored ??= new Set(Array.from(this.#role.placed.records(slot.index), ([name]) => name));
+        if (stored.has(record)) return false;
+      }
+      return ids.size < ids.add(id).size;
+    };
+    const fresh = events.filter(isNew);
+    if (ids.size === 0) return fresh;
+    const idsMax = fresh[0]?.key === singleKey ? singleIdsMax : slotIdsMax;
+    slot.changes.push(...(slot.seen ??= new SeenIds()).add(this.#deps.codec, [...ids], nowMs, idsMax));
+    return fresh;
   }
 }
 

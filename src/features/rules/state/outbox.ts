@@ -1,6 +1,7 @@
 import { BoundedQueue } from '../../../core/collections/bounded-queue.js';
 import type { KeyOutput } from '../machine/rule-effects.js';
 import type { Codec } from '../../../io/codec/api.js';
+import type { KeptOutputs } from '../kept-outputs.js';
 import type { OwnedSlot, PendingOutput } from './owned-slot.js';
 import { outputMark, readList, writeList } from './rule-role.js';
 
@@ -10,6 +11,8 @@ export interface OutboxDeps {
   readonly concurrencyMax: number;
   /** Runs the actions. It never throws or rejects. */
   run(output: KeyOutput): Promise<void> | undefined;
+  /** Under the switch `copies`: the record of an output stays until all that its actions have sent is kept. */
+  readonly createOutputs?: (() => KeptOutputs) | undefined;
   /** `sweep` has work. */
   finished(): void;
 }
@@ -100,18 +103,24 @@ export class Outbox {
       const pending = this.#queue.shift();
       if (pending === undefined) return;
       if (pending.slot.phase === 'released') continue;
-      const running = this.#deps.run(pending.output);
-      if (running === undefined) this.#finish(pending);
-      else void this.#await(pending, running);
+      const outputs = this.#deps.createOutputs?.();
+      const running = this.#deps.run(outputs?.attach(pending.output) ?? pending.output);
+      if (running === undefined) this.#finishWhenKept(pending, outputs);
+      else void this.#await(pending, running, outputs);
     }
   }
 
-  async #await(pending: PendingOutput, running: Promise<void>): Promise<void> {
+  async #await(pending: PendingOutput, running: Promise<void>, outputs: KeptOutputs | undefined): Promise<void> {
     this.#runningCount += 1;
     await running;
     this.#runningCount -= 1;
-    this.#finish(pending);
+    this.#finishWhenKept(pending, outputs);
     this.#runNext();
+  }
+
+  #finishWhenKept(pending: PendingOutput, outputs: KeptOutputs | undefined): void {
+    if (outputs === undefined) this.#finish(pending);
+    else void outputs.kept().then((isKept) => (isKept ? this.#finish(pending) : undefined));
   }
 
   /** A record stays as long as an earlier one of its key. Otherwise a new owner could repeat `raised` without the `cleared` behind it. */

@@ -1,6 +1,7 @@
 import type { KeyState } from '../machine/key-state.js';
 import type { KeyOutput } from '../machine/rule-effects.js';
 import type { SlotChange } from './rule-role.js';
+import type { SeenIds } from './seen-ids.js';
 
 /** An output whose actions have not ended. */
 export interface PendingOutput {
@@ -39,6 +40,8 @@ export class OwnedSlot {
   readonly lastOutputs: Map<string, PendingOutput> = new Map();
   /** The keys with an active alarm. */
   readonly alarms: Set<string> = new Set();
+  /** Made by the first event with an id. */
+  seen: SeenIds | undefined = undefined;
 
   constructor(index: number) {
     this.index = index;

@@ -24,6 +24,9 @@ export const outputMark = '\u0001';
 /** Begins the key of the last value of a topic. */
 export const latestMark = '\u0002';
 
+/** Begins the key of some ids of events. No topic begins with `#`, and an older node deletes such a record. */
+export const seenMark = '\u0002#';
+
 /** True for the keys that `each` may give. */
 export function isStateKey(key: string): boolean {
   return key.length <= 256 && key.charCodeAt(0) > 2 && isWellFormed(key);

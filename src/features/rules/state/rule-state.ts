@@ -8,11 +8,12 @@ import { KeyStore, type KeyStoreDeps } from './key-store.js';
 import { Outbox, type OutboxDeps } from './outbox.js';
 import type { OwnedSlot } from './owned-slot.js';
 import type { RuleJoins } from './rule-joins.js';
-import { isStateKey, outputMark, type SlotChange } from './rule-role.js';
+import { isStateKey, outputMark, seenMark, type SlotChange } from './rule-role.js';
 import { RuleTime } from './rule-time.js';
+import { SeenIds } from './seen-ids.js';
 
 /** What the state of a rule needs. */
-export interface RuleStateDeps extends KeyStoreDeps, Pick<OutboxDeps, 'run' | 'concurrencyMax'> {
+export interface RuleStateDeps extends KeyStoreDeps, Pick<OutboxDeps, 'run' | 'createOutputs' | 'concurrencyMax'> {
   readonly clock: Clock;
   joins(): RuleJoins;
 }
@@ -155,7 +156,7 @@ export class RuleState {
   }
 
   #load(slot: OwnedSlot): void {
-    const { placed, monitor, cluster } = this.#deps;
+    const { placed, monitor, cluster, codec } = this.#deps;
     const { latest } = this.#deps.joins();
     const isNew = slot.phase === 'new';
     const nowMs = this.time.now();
@@ -166,6 +167,8 @@ export class RuleState {
         if (isStateKey(key)) this.store.adopt(slot, key, record, slot.shiftMs);
         else if (key.startsWith(outputMark)) {
           if (isNew) this.outbox.adopt(slot, record);
+        } else if (key.startsWith(seenMark)) {
+          if (isNew) (slot.seen ??= new SeenIds()).adopt(codec, record);
         } else if (latest === undefined) slot.changes.push({ key, value: undefined });
         else latest.adopt(slot, key, record);
       } catch (error) {

@@ -6,7 +6,7 @@ import type { RuleContext, RuleMessage, RuleNode, RuleStep } from '../api.js';
 import type { FileField } from '../fields/file-field.js';
 import { commandFields } from '../options.js';
 import { countHop, idHeader } from '../rule-hops.js';
-import { servicesOf, withStepId } from './step-parts.js';
+import { servicesOf, publishOutput, withStepId } from './step-parts.js';
 
 /** `command`: sends a command to a device and hands on its answer. */
 export const command: RuleStep<CommandSettings> = {
@@ -86,6 +86,7 @@ class CommandNode implements RuleNode {
     const { answerTo } = this.#settings;
     if (answerTo === undefined) return;
     const topic = answerTo(message);
-    this.#context.bus.publish(topic, value, { headers: countHop(withStepId(this.#context, message), topic) });
+    const options = { headers: countHop(withStepId(this.#context, message), topic) };
+    publishOutput(this.#context, message, { topic, value, options });
   }
 }

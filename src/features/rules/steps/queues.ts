@@ -1,5 +1,6 @@
 import type { RuleStep, RuleValue } from '../api.js';
 import type { FileField } from '../fields/file-field.js';
+import { KeptOutputs } from '../kept-outputs.js';
 import { actionFields } from '../options.js';
 import { createAction, servicesOf, toOutput } from './step-parts.js';
 
@@ -8,7 +9,11 @@ export const stream: RuleStep<Target> = {
   read: (field: FileField) => toTarget(field.read(actionFields.stream)),
   compile: ({ name, topic }, context) => {
     const services = servicesOf(context);
-    return createAction('stream', (message) => services.append(name, toOutput(context, message, topic(message))));
+    return createAction('stream', (message) => {
+      const output = toOutput(context, message, topic(message));
+      const append = (): Promise<number> => services.append(name, output);
+      return KeptOutputs.find(message)?.send('stream', append) ?? append();
+    });
   },
 };
 
@@ -17,7 +22,11 @@ export const bridge: RuleStep<Target> = {
   read: (field: FileField) => toTarget(field.read(actionFields.bridge)),
   compile: ({ name, topic }, context) => {
     const services = servicesOf(context);
-    return createAction('bridge', (message) => services.forward(name, toOutput(context, message, topic(message))));
+    return createAction('bridge', (message) => {
+      const output = toOutput(context, message, topic(message));
+      const forward = (): Promise<void> => services.forward(name, output);
+      return KeptOutputs.find(message)?.send('bridge', forward) ?? forward();
+    });
   },
 };
 

@@ -1,7 +1,9 @@
+import type { Draft } from '../../../cluster/bus/hooks.js';
 import { ClusterError } from '../../../core/errors.js';
 import { waitFor } from '../../../core/time/waiting.js';
 import type { RuleOutput, RuleServices } from '../api/rule-services.js';
 import type { RuleContext, RuleMessage, RuleNode } from '../api.js';
+import { KeptOutputs } from '../kept-outputs.js';
 import { countHop } from '../rule-hops.js';
 
 /** The `output` of a step whose result nobody uses. A step that gets it need not build a result. */
@@ -33,6 +35,15 @@ export function findActionId({ step = '' }: RuleContext, { id }: RuleMessage): s
 /** The message with the id for the header `rule-id`. Two steps of a list must not look like repetitions of each other. */
 export function withStepId({ step = '' }: RuleContext, message: RuleMessage): RuleMessage {
   return message.id !== undefined && step.includes('.') ? { ...message, id: `${message.id}/${step}` } : message;
+}
+
+/** Publishes an event of a step, and returns the number of its receivers. */
+export function publishOutput(context: RuleContext, message: RuleMessage, { topic, value, options }: Draft): number {
+  const outputs = KeptOutputs.find(message);
+  const id = outputs && findActionId(context, message);
+  if (outputs !== undefined && id !== undefined) return outputs.publish(topic, value, { ...options, id });
+  const { local, nodes, groups } = context.bus.publish(topic, value, options);
+  return local + nodes + groups;
 }
 
 /** The event that a stream or a bridge gets. */

@@ -2,7 +2,7 @@ import type { RuleStep, RuleValue } from '../api.js';
 import type { FileField } from '../fields/file-field.js';
 import { actionFields } from '../options.js';
 import { countHop } from '../rule-hops.js';
-import { ignoreOutput, withStepId } from './step-parts.js';
+import { ignoreOutput, publishOutput, withStepId } from './step-parts.js';
 
 /**
  * `to`: publishes the selected value on a topic. The headers of the message are kept, with a count of the rules that the event has passed, so
@@ -13,14 +13,14 @@ export const to: RuleStep<RuleValue<string>> = {
   compile: (topicOf, context) => ({
     kind: 'publish',
     handle(message, output) {
-      const { bus, counters, key, select } = context;
+      const { counters, key, select } = context;
       const topic = topicOf(message);
       const headers = countHop(withStepId(context, message), topic);
       const options = key === undefined ? { headers } : { headers, key: key(message) };
       const value = select === undefined ? message.value : select(message);
-      const receipt = bus.publish(topic, value, options);
+      const reached = publishOutput(context, message, { topic, value, options });
       counters.published += 1;
-      if (receipt.local + receipt.nodes + receipt.groups === 0) counters.unheard += 1;
+      if (reached === 0) counters.unheard += 1;
       if (output !== ignoreOutput) output({ ...message, topic, value, headers });
     },
   }),

@@ -1,0 +1,88 @@
+import type { PublishOptions } from '../../cluster/bus/api.js';
+import type { CancelToken } from '../../core/cancel.js';
+import type { Clock } from '../../core/clock.js';
+import { ClusterError, type ErrorCode } from '../../core/errors.js';
+import { sleep } from '../../core/time/waiting.js';
+import type { RuleMessage } from '../../expression/api.js';
+import type { Takers } from '../../state/takers/api.js';
+
+/** Steps copy a message with all its fields, so this one reaches each of them. */
+const outputsKey = Symbol('kept outputs');
+
+/** What the outputs of a rule need. */
+export interface KeptOutputsDeps {
+  readonly takers: Pick<Takers, 'keepOutput'>;
+  readonly clock: Clock;
+  readonly cancel: CancelToken;
+  /** Gets an output that can never be stored. */
+  readonly refused: (error: ClusterError) => void;
+}
+
+/** The taker is away, and has not taken the output. */
+const awayCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+  'unavailable',
+  'not-executed',
+  'no-responders',
+  'link-lost',
+  'overloaded',
+  'stopped',
+]);
+/** A bridge goes on by itself after these. A stream does not, and stores an id once. */
+const streamCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['deadline-exceeded', 'disk-full', 'disk-failed']);
+const retryMs = 500;
+
+/** What the actions for one message send to streams, bridges and rules. No step waits for it, so a stream that is away delays no alarm. */
+export class KeptOutputs {
+  readonly #deps: KeptOutputsDeps;
+  readonly #waits: Promise<boolean>[] = [];
+
+  constructor(deps: KeptOutputsDeps) {
+    this.#deps = deps;
+  }
+
+  /** Only messages whose outputs must survive this node have them. */
+  static find(message: RuleMessage & { readonly [outputsKey]?: KeptOutputs }): KeptOutputs | undefined {
+    return message[outputsKey];
+  }
+
+  /** The message for the actions. */
+  attach<Message extends RuleMessage>(message: Message): Message {
+    return { ...message, [outputsKey]: this };
+  }
+
+  /** Throws like `publish`. Returns the number of receivers. */
+  publish(topic: string, value: unknown, options: PublishOptions & { readonly id: string }): number {
+    const { reached, outcome } = this.#deps.takers.keepOutput(topic, value, options);
+    this.#waits.push(
+      outcome.then((end) => {
+        if (end.kind === 'refused') this.#deps.refused(end.error);
+        return end.kind !== 'retry';
+      }),
+    );
+    return reached;
+  }
+
+  /** Returns the first attempt, whose failure the step reports. Further ones follow while the stream or bridge is away. */
+  send<Result>(kind: 'stream' | 'bridge', attempt: () => Promise<Result>): Promise<Result> {
+    const first = attempt();
+    this.#waits.push(this.#repeat(kind, first, attempt));
+    return first;
+  }
+
+  /** Resolves with true when all that was sent up to now is kept or refused, and with false if the rule or its node stops before. */
+  async kept(): Promise<boolean> {
+    return (await Promise.all(this.#waits)).every(Boolean);
+  }
+
+  async #repeat(kind: 'stream' | 'bridge', first: Promise<unknown>, attempt: () => Promise<unknown>): Promise<boolean> {
+    const { clock, cancel } = this.#deps;
+    for (let running = first; ; running = attempt()) {
+      const [result] = await Promise.allSettled([running]);
+      if (result.status === 'fulfilled') return true;
+      const { code } = ClusterError.from(result.reason, 'internal');
+      if (!awayCodes.has(code) && !(kind === 'stream' && streamCodes.has(code))) return true;
+      if (!cancel.cancelled) await sleep(clock, retryMs);
+      if (cancel.cancelled) return false;
+    }
+  }
+}

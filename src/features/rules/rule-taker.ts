@@ -1,0 +1,71 @@
+import type { BusEvent } from '../../cluster/bus/api.js';
+import { OwnEvent, SharedEvent } from '../../cluster/bus/event.js';
+import { createSubscriptionFilter } from '../../cluster/bus/subscription-filter.js';
+import { BoundedMap } from '../../core/collections/bounded-map.js';
+import { ClusterError } from '../../core/errors.js';
+import type { Claim, KeptEvent, Takers } from '../../state/takers/api.js';
+import type { CompiledRule } from './rule-reader.js';
+
+/** Ids that a rule without state remembers on one node. */
+const idsMax = 20_000;
+
+/** Gives an event to the rule. A promise resolves when the effect survives this node. */
+export type TakeEvent = (event: BusEvent, id: string) => void | Promise<void>;
+
+/** The group of a rule's subscriptions. */
+export function groupOf(rule: string): string {
+  return `rule/${rule}`;
+}
+
+/** Under the switch `copies`: lists a rule as a taker, and gives it the events that wait for their acknowledgement. */
+export class RuleTaker {
+  readonly #takers: Takers;
+  readonly #name: string;
+  readonly #take: TakeEvent;
+  /** Each with the end of its outputs. A rule with state keeps its ids with that state. */
+  readonly #taken = new BoundedMap<string, Promise<void> | undefined>(idsMax);
+  #claim: Claim | undefined;
+
+  constructor(takers: Takers, name: string, take: TakeEvent) {
+    this.#takers = takers;
+    this.#name = name;
+    this.#take = take;
+  }
+
+  /** Resolves when no node acknowledges without this version of the rule. */
+  async use({ name, from, role }: CompiledRule): Promise<void> {
+    if (from.length === 0) return this.stop('removed');
+    const filter = createSubscriptionFilter(from);
+    const take = (kept: KeptEvent): Promise<void> | undefined => {
+      // Its sender has not heard of this version yet.
+      if (!filter.wants(kept.topic)) return undefined;
+      const shared = new SharedEvent(kept.topic, kept.value, { ...kept, expiresAt: undefined });
+      const event = filter.hasCaptures ? new OwnEvent(shared, kept.value, filter.patterns) : shared;
+      return role === undefined ? this.#takeOnce(event, kept.id) : (this.#take(event, kept.id) ?? undefined);
+    };
+    // With state, the owner of the key decides, so the way over another member would only be longer.
+    const isLocalFirst = role !== undefined;
+    this.#claim = this.#takers.claim({ kind: 'rule', name, patterns: from, group: groupOf(name), isLocalFirst, take });
+    await this.#claim.known();
+  }
+
+  /** See `RuleRunner.stop` for the reasons. With any other one the rule still counts. */
+  async stop(reason: string | undefined): Promise<void> {
+    const claim = this.#claim;
+    this.#claim = undefined;
+    if (claim === undefined) return;
+    if (reason === 'deleted') await this.#takers.remove('rule', this.#name);
+    else if (reason === 'removed' || reason === 'ended') await claim.withdraw();
+    else claim.release();
+  }
+
+  #takeOnce(event: BusEvent, id: string): Promise<void> | undefined {
+    if (this.#taken.has(id)) return this.#taken.get(id);
+    const taken = this.#take(event, id)?.catch((error: unknown) => {
+      this.#taken.delete(id);
+      throw ClusterError.from(error, 'unavailable');
+    });
+    this.#taken.set(id, taken);
+    return taken;
+  }
+}

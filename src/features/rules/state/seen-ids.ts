@@ -1,0 +1,57 @@
+import type { Codec } from '../../../io/codec/api.js';
+import { readList, seenMark, type SlotChange, writeList } from './rule-role.js';
+
+/** A device sends a report again within this time. */
+const keepMs = 600_000;
+
+/** The ids of one call. */
+interface Batch {
+  readonly number: number;
+  readonly atMs: number;
+  readonly ids: readonly string[];
+}
+
+/** The ids of the last acknowledged events of a slot. They are records, written together with the effects of their events. */
+export class SeenIds {
+  readonly #numbers = new Map<string, number>();
+  /** Oldest first, unless `adopt` has added some. */
+  readonly #batches: Batch[] = [];
+  #isSorted = true;
+  #next = 0;
+
+  /** The key of the record that names an id. */
+  findRecord(id: string): string | undefined {
+    const number = this.#numbers.get(id);
+    return number === undefined ? undefined : seenMark + number;
+  }
+
+  /** Takes the record of an earlier owner. */
+  adopt(codec: Codec, record: Uint8Array): void {
+    const [number, atMs, ids] = readList<[number, number, string[]]>(codec, record);
+    this.#hold({ number, atMs, ids });
+    this.#isSorted = false;
+  }
+
+  /** Returns the changes that store the ids, and that delete old ones. */
+  add(codec: Codec, ids: readonly string[], atMs: number, idsMax: number): SlotChange[] {
+    if (!this.#isSorted) this.#batches.sort((left, right) => left.number - right.number);
+    this.#isSorted = true;
+    const changes: SlotChange[] = [];
+    for (let [old] = this.#batches; old !== undefined; [old] = this.#batches) {
+      if (this.#numbers.size <= idsMax && atMs - old.atMs <= keepMs) break;
+      this.#batches.shift();
+      for (const id of old.ids) if (this.#numbers.get(id) === old.number) this.#numbers.delete(id);
+      changes.push({ key: seenMark + old.number, value: undefined });
+    }
+    const number = this.#next;
+    this.#hold({ number, atMs, ids });
+    changes.push({ key: seenMark + number, value: writeList(codec, [number, atMs, ids]) });
+    return changes;
+  }
+
+  #hold(batch: Batch): void {
+    this.#batches.push(batch);
+    this.#next = Math.max(this.#next, batch.number + 1);
+    for (const id of batch.ids) this.#numbers.set(id, batch.number);
+  }
+}
