@@ -1,30 +1,58 @@
+import { must } from '../../../core/assert.js';
 import { ClusterError } from '../../../core/errors.js';
 import { pickRandom } from '../../../core/random.js';
 import type { NodeOptions } from '../../../node/options/node-options.js';
-import type { EventStream, StreamEvent, StreamInfo } from '../api.js';
+import type { EventStream, StreamEvent, StreamInfo, StreamSettings } from '../api.js';
 import { MemoryRegistry } from '../../registry/sim/memory-registry.js';
 import type { SimOutcome, SimScenario } from '../../../testing/sim-scenario.js';
 import { CopiesChecker } from './copies-checker.js';
 import { ChaosRun } from '../../../testing/chaos-run.js';
 
 /**
- * Three nodes and an edge write to a stream with copies, and faults come while records are on their way. Seeds take turns between three kinds of
- * runs. `single`: one node at a time is lost with its disk, and at last one holder has a wrong bit. `merging` and `strict`: faults overlap, partitions included.
+ * Nodes and an edge write to a stream with copies, and faults come while records are on their way. Seeds take turns between the kinds of runs in
+ * `plans`.
  */
 export const copiesScenario: SimScenario = {
   name: 'copies',
-  summary: 'a stream with copies, also strict: lost disks, kills, pauses, partitions; then every confirmed record once',
+  summary: 'a stream with two or three holders: lost disks, kills, pauses, partitions, new settings; then every confirmed record once',
   run: (seed) => new CopiesRun(seed).run(),
 };
 
-const kinds = ['single', 'merging', 'strict'] as const;
-const names = ['a', 'b', 'c'] as const;
+/** One kind of run. */
+interface Plan {
+  readonly name: string;
+  readonly nodes: 3 | 5;
+  /** Without it, the stream follows the option `copies: 3` of the nodes. */
+  readonly settings?: StreamSettings;
+  /** So many nodes at a time are lost, also with their disks, and at last one holder has a wrong bit. Without it, faults overlap, partitions included. */
+  readonly losses?: 1 | 2;
+  /** Before each fault the stream gets one of these settings. */
+  readonly changes?: readonly StreamSettings[];
+  /** No merge may move a record. */
+  readonly keepsSequences: boolean;
+}
+
+const strictSettings = ([2, 3] as const).map((copies) => ({ copies, strict: true }));
+const allSettings = [...strictSettings, ...([1, 2, 3] as const).map((copies) => ({ copies, strict: false }))];
+const plans: readonly Plan[] = [
+  { name: 'single', nodes: 3, settings: { copies: 2 }, losses: 1, keepsSequences: true },
+  { name: 'merging', nodes: 3, settings: { copies: 2 }, keepsSequences: false },
+  { name: 'strict', nodes: 3, settings: { strict: true }, keepsSequences: true },
+  { name: 'one of three', nodes: 3, losses: 1, keepsSequences: true },
+  { name: 'two of five', nodes: 5, losses: 2, keepsSequences: true },
+  { name: 'three merging', nodes: 3, settings: { copies: 3 }, keepsSequences: false },
+  { name: 'three strict', nodes: 3, keepsSequences: true },
+  { name: 'strict changes', nodes: 5, changes: strictSettings, keepsSequences: true },
+  { name: 'all changes', nodes: 3, settings: {}, changes: allSettings, keepsSequences: false },
+];
 const key = 'the secret key of the edge';
+const sources = [{ edge: '*', stream: 'jobs' }];
 const calmMaxMs = 180_000;
 const consumerOptions = { ackWaitMs: 3000, retryMs: 100, retryMaxMs: 1000, attemptsMax: 1000 } as const;
 
 class CopiesRun {
-  readonly #kind: (typeof kinds)[number];
+  readonly #plan: Plan;
+  readonly #names: readonly string[];
   readonly #run: ChaosRun;
   readonly #registry: MemoryRegistry;
   readonly #checker = new CopiesChecker();
@@ -32,11 +60,12 @@ class CopiesRun {
   #appended = 0;
 
   constructor(seed: number) {
-    this.#kind = kinds[seed % kinds.length] ?? 'single';
+    this.#plan = must(plans[seed % plans.length], 'a plan');
+    this.#names = ['a', 'b', 'c', 'd', 'e'].slice(0, this.#plan.nodes);
     this.#run = new ChaosRun(
       seed,
-      [...names, 'edge'],
-      ['refused', 'takeOvers', 'merges', 'takenBack', 'lostDisks', 'wrongBits'],
+      [...this.#names, 'edge'],
+      ['refused', 'takeOvers', 'merges', 'takenBack', 'lostDisks', 'restores', 'wrongBits', 'changes'],
     );
     this.#registry = new MemoryRegistry(this.#run.cluster.network.machine('registry').clock);
   }
@@ -44,14 +73,15 @@ class CopiesRun {
   async run(): Promise<SimOutcome> {
     try {
       await this.#begin();
-      if (this.#kind === 'single') for (let step = 0; step < 3; step += 1) await this.#loseOne();
+      const { losses } = this.#plan;
+      if (losses !== undefined) for (let step = 0; step < 3; step += 1) await this.#lose(losses);
       else for (let step = 0; step < 6; step += 1) await this.#disturb();
       await this.#repair();
       await this.#until(() => this.#judge());
-      if (this.#kind === 'single') await this.#flipBit();
+      if (losses !== undefined) await this.#flipBit();
       await this.#run.stopAll();
     } catch (error) {
-      this.#run.faults.push(`${this.#kind}: ${String(error)}`);
+      this.#run.faults.push(`${this.#plan.name}: ${String(error)}`);
     }
     return this.#run.outcome({ appended: this.#appended, confirmed: this.#checker.promised });
   }
@@ -59,11 +89,8 @@ class CopiesRun {
   async #begin(): Promise<void> {
     const { cluster } = this.#run;
     await this.#repair();
-    const sources = [{ edge: '*', stream: 'jobs' }];
-    await cluster.settle(
-      cluster.node('a').streams.define('jobs', { copies: 2, strict: this.#kind === 'strict', sources }),
-    );
-    const edge = { hub: names.map((name) => `${name}:7700`), key };
+    await cluster.settle(cluster.node('a').streams.define('jobs', { ...this.#plan.settings, sources }));
+    const edge = { hub: this.#names.map((name) => `${name}:7700`), key };
     await cluster.settle(cluster.start('edge', { data: 'data', label: 'edge', seeds: [], edge }));
     await cluster.settle(cluster.node('edge').streams.define('jobs', { retention: { untilAcknowledged: true } }));
     await cluster.pass(1000);
@@ -72,7 +99,7 @@ class CopiesRun {
   async #repair(): Promise<void> {
     const { cluster } = this.#run;
     cluster.network.faults.heal();
-    for (const name of names) {
+    for (const name of this.#names) {
       this.#registry.reconnect(name);
       if (!cluster.running.includes(name)) await cluster.settle(cluster.start(name, this.#options()));
     }
@@ -85,29 +112,65 @@ class CopiesRun {
       if (text.startsWith('records that never got')) this.#run.count('takenBack');
     };
     const logger = { error: count, warn: count, info: count, debug: () => undefined };
-    const registry = this.#kind === 'strict' ? { registry: this.#registry } : undefined;
-    return { data: 'data', accounts: { edge: key }, logger, ...registry };
+    const usual = this.#plan.settings === undefined && ({ copies: 3 } as const);
+    return { data: 'data', accounts: { edge: key }, logger, registry: this.#registry, ...usual };
   }
 
-  async #loseOne(): Promise<void> {
+  async #lose(count: number): Promise<void> {
     const { cluster, random } = this.#run;
-    let nodes: readonly string[] = [];
+    let holders: readonly string[] = [];
     await this.#until(async () => {
       await (await cluster.node('a').streams.open('jobs')).append(this.#nextValue());
-      const { home, copy } = await this.#info();
-      nodes = [home, home, copy ?? home];
-      return copy === undefined ? ['the copy is not complete'] : [];
+      const info = await this.#info();
+      holders = holdersOf(info);
+      return holders.length === info.definition.copies ? [] : ['the copies are not complete'];
     });
-    await this.#load();
-    const name = pickRandom(random, nodes);
-    cluster.kill(name, random.below(3) === 0 ? 'silent' : 'reset');
-    if (random.below(2) === 0) {
-      this.#run.count('lostDisks');
-      cluster.disk(name).erase();
+    const backups = new Map(holders.map((name) => [name, cluster.disk(name).backUp()]));
+    for (let lost = 0; lost < count; lost += 1) {
+      await this.#load();
+      const left = holders.filter((name) => cluster.running.includes(name));
+      const name = pickRandom(random, [...left.slice(0, 1), ...left]);
+      cluster.kill(name, random.below(3) === 0 ? 'silent' : 'reset');
+      const fate = random.below(3);
+      if (fate === 0) {
+        this.#run.count('lostDisks');
+        cluster.disk(name).erase();
+      } else if (fate === 1 && this.#plan.settings === undefined) {
+        this.#run.count('restores');
+        cluster.disk(name).restore(must(backups.get(name), 'a backup'));
+      }
+      await this.#load();
+      await cluster.pass(random.below(3000));
     }
-    await this.#load();
-    await cluster.pass(random.below(3000));
+    if (this.#plan.settings === undefined && random.below(2) === 0) await this.#restartSlowly();
     await this.#repair();
+  }
+
+  /** The power fails, and the nodes come back one after the other. */
+  async #restartSlowly(): Promise<void> {
+    const { cluster, random } = this.#run;
+    await this.#load();
+    cluster.failPower(...this.#names.filter((name) => cluster.running.includes(name)));
+    for (let { missing } = this.#run; missing.length > 0; { missing } = this.#run) {
+      await cluster.settle(cluster.start(pickRandom(random, missing), this.#options()));
+      await this.#load();
+      await cluster.pass(random.below(13_000));
+    }
+  }
+
+  /** Returns while the change is on its way. */
+  async #change(settings: StreamSettings): Promise<void> {
+    const { cluster, random } = this.#run;
+    const name = pickRandom(random, this.#names);
+    if (!cluster.running.includes(name)) return;
+    cluster
+      .node(name)
+      .streams.update('jobs', { ...settings, sources })
+      .then(
+        () => this.#run.count('changes'),
+        (error: unknown) => this.#noteFailure(error),
+      );
+    await cluster.pass(random.below(3) === 0 ? 1000 : random.below(20));
   }
 
   /** One holder has a wrong bit, and the other one is away until a third node has a copy. */
@@ -134,6 +197,8 @@ class CopiesRun {
 
   async #disturb(): Promise<void> {
     const { cluster, random } = this.#run;
+    const names = this.#names;
+    if (this.#plan.changes !== undefined) await this.#change(pickRandom(random, this.#plan.changes));
     await this.#load();
     const name = pickRandom(random, names);
     const fault = random.below(8);
@@ -169,9 +234,13 @@ class CopiesRun {
       const { sequence } = await stream.append(value, value % 2 === 0 ? { id: `${value}` } : { key: `${value}` });
       this.#checker.acknowledge(value, name === 'edge' ? undefined : sequence);
     } catch (error) {
-      if (error instanceof ClusterError) this.#run.count('refused');
-      else this.#run.faults.push(String(error));
+      this.#noteFailure(error);
     }
+  }
+
+  #noteFailure(error: unknown): void {
+    if (error instanceof ClusterError) this.#run.count('refused');
+    else this.#run.faults.push(String(error));
   }
 
   #nextValue(): number {
@@ -191,16 +260,19 @@ class CopiesRun {
   }
 
   async #judge(): Promise<readonly string[]> {
+    const names = this.#names;
     const infos = await Promise.all(names.map(async (name) => (await this.#open(name)).info()));
-    const { home, copy } = await this.#info();
-    if (copy === undefined || infos.some((info) => info.home !== home)) return ['there is not one home with one copy'];
+    const first = await this.#info();
+    const { copies = 1 } = first.definition;
+    if (infos.some(({ home }) => home !== first.home)) return ['there is not one home'];
+    if (holdersOf(first).length !== copies) return ['the home does not have all its copies'];
     const holders = names.filter((name) =>
       this.#run.cluster.disk(name).names.filePaths.some((path) => path.includes('jobs')),
     );
-    if (holders.length > 2) return ['a third node still has records'];
+    if (holders.length > copies) return ['a further node still has records'];
     const events: StreamEvent[] = [];
     for await (const event of (await this.#open('a')).read({ untilNow: true })) events.push(event);
-    return this.#checker.judge(events, this.#kind !== 'merging');
+    return this.#checker.judge(events, this.#plan.keepsSequences);
   }
 
   /** Lets time pass until `look` finds no fault. Throws with the faults that stay. */
@@ -210,4 +282,9 @@ class CopiesRun {
     const faults = await this.#run.untilRight(1000, calmMaxMs, settled);
     if (faults.length > 0) throw new ClusterError('deadline-exceeded', faults.join('; '));
   }
+}
+
+/** The home comes first. */
+function holdersOf({ home, copy, copyNodes = copy === undefined ? [] : [copy] }: StreamInfo): readonly string[] {
+  return [home, ...copyNodes];
 }
