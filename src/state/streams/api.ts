@@ -124,9 +124,9 @@ export interface StreamGap {
   readonly to: number;
   /**
    * `removed`: retention deleted them. `damaged`: the disk lost them. `not-recorded`: the home was away, or too slow, while events
-   * were published.
+   * were published. `merged`: the reader goes on where it has read the other half of a partition, and these sequences have other records now.
    */
-  readonly reason: 'removed' | 'damaged' | 'not-recorded';
+  readonly reason: 'removed' | 'damaged' | 'not-recorded' | 'merged';
   /** For `not-recorded`: the time that nothing was recorded in. */
   readonly sinceMs?: number;
   readonly untilMs?: number;

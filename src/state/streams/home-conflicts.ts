@@ -3,6 +3,7 @@ import { ClusterError } from '../../core/errors.js';
 import type { Logger } from '../../core/logger.js';
 import type { StreamDefinition } from './api.js';
 import { checkSameDefinition } from './definition.js';
+import { findLifeFork } from './lives/log-lives.js';
 import type { LocalStreams } from './local-streams.js';
 import { isBefore, type StreamDirectory, type StreamPlace } from './stream-directory.js';
 import type { StreamHost } from './stream-host.js';
@@ -123,8 +124,9 @@ export class HomeConflicts {
  * twice. Consumers go on there: what they did not have begins with the moved records.
  */
 async function moveStream(name: string, local: LocalStreams, target: StreamHost): Promise<void> {
-  const { log, consumers } = local.retire(name);
-  for (const request of consumers) {
+  const stream = local.retire(name);
+  const { log } = stream.home;
+  for (const request of stream.consumerRequests()) {
     try {
       await target.acknowledge(request, 0);
     } catch (error) {
@@ -134,7 +136,10 @@ async function moveStream(name: string, local: LocalStreams, target: StreamHost)
   }
   await log.stored();
   let from = await target.transferPosition(name, log.id);
-  const source = local.readRetired(name, from);
+  // A backup from before the stream got copies has the same log, and the other home has its older records.
+  const { id, lives } = await target.sourceInfo(name);
+  const shared = id === log.id && lives !== undefined ? findLifeFork(stream.lives(), lives) : 1;
+  const source = local.readRetired(name, Math.min(Math.max(from, shared), log.next));
   try {
     for (let chunk = await source.next(); chunk !== undefined; chunk = await source.next()) {
       await target.transfer(name, { log: log.id, from, ...chunk });
@@ -143,6 +148,8 @@ async function moveStream(name: string, local: LocalStreams, target: StreamHost)
   } finally {
     source.close();
   }
-  if (from < log.next) throw new ClusterError('unavailable', `stream ${name} was closed before all of it had moved`);
+  if (Math.max(from, shared) < log.next) {
+    throw new ClusterError('unavailable', `stream ${name} was closed before all of it had moved`);
+  }
   await local.dropRetired(name);
 }

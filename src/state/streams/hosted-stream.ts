@@ -305,6 +305,7 @@ export class HostedStream {
       name,
       stream: this.home.name,
       log: this.home.log,
+      patientLog: this.home.copied?.patientLog,
       rules: toRules(settings),
       filter: createFilter(settings.patterns, this.home.newest),
       start,

@@ -262,18 +262,18 @@ export class LocalStreams implements StreamHost {
   }
 
   /** Another node keeps the stream from now on. This one takes no more records of it; its consumers are wanted there. */
-  retire(name: string): { readonly log: Log; readonly consumers: readonly ConsumerRequest[] } {
+  retire(name: string): HostedStream {
     const stream = this.#retired.get(name) ?? this.#find(name);
     if (this.#streams.delete(name)) {
       this.#retired.set(name, stream);
       stream.retire(new ClusterError('unavailable', `stream ${name} moves to another node`));
     }
-    return { log: stream.home.log, consumers: stream.consumerRequests() };
+    return stream;
   }
 
   /** Reads what a retired stream has, from a sequence on. */
   readRetired(name: string, sequence: number): ChunkSource {
-    const { log } = this.retire(name);
+    const { log } = this.retire(name).home;
     const from = { kind: 'sequence', sequence } as const;
     return new LogSource(log, { stream: name, from, patterns: undefined, untilNow: true });
   }

@@ -7,6 +7,7 @@ import type {
   EventStream,
   ReadOptions,
   StreamConsumer,
+  StreamGap,
   StreamInfo,
   StreamReading,
 } from './api.js';
@@ -18,16 +19,18 @@ import { checkStreamName } from './definition.js';
 import { EventReader } from './reading/event-reader.js';
 import type { NodeStreamParts } from './stream-context.js';
 import { NodeConsumer } from './consumers/node-consumer.js';
+import { PastReadings } from './reading/past-readings.js';
 import { Reading } from './reading/reading.js';
 import { PendingSource } from './reading/pending-source.js';
 import { toPatterns, toStartPoint } from './reading/start-point.js';
-import type { NewRecord } from './stream-host.js';
+import type { ChunkSource, NewRecord } from './stream-host.js';
 
 /** A stream as a program on any node uses it. */
 export class NodeStream implements EventStream {
   readonly name: string;
   readonly #parts: NodeStreamParts;
   #line: AppendLine | undefined;
+  #past: PastReadings | undefined;
 
   constructor(name: string, parts: NodeStreamParts) {
     this.name = name;
@@ -47,19 +50,24 @@ export class NodeStream implements EventStream {
   }
 
   read(options: ReadOptions = {}): StreamReading {
-    const { onGap, signal, untilNow = false } = options;
+    const { hostOf, canMerge, logger } = this.#parts;
+    const warn = (gap: StreamGap): void =>
+      logger.warn('a reader of a stream misses events', { stream: this.name, ...gap });
+    const { onGap = warn, signal, untilNow = false } = options;
     const request = {
       stream: this.name,
       from: toStartPoint(options.from ?? 'start'),
       patterns: toPatterns(options.topics),
       untilNow,
     };
+    const open = async (): Promise<ChunkSource> => {
+      const host = hostOf(this.name);
+      return canMerge(this.name) ? (this.#past ??= new PastReadings()).open(host, request, onGap) : host.read(request);
+    };
     return new Reading({
-      open: () => new PendingSource(async () => this.#parts.hostOf(this.name).read(request)),
+      open: () => new PendingSource(open),
       newReader: () => new EventReader(this.#parts.decoder),
-      onGap:
-        onGap ??
-        ((gap) => this.#parts.logger.warn('a reader of a stream misses events', { stream: this.name, ...gap })),
+      onGap,
       signal,
     });
   }

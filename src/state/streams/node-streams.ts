@@ -4,7 +4,7 @@ import { optionError } from '../../core/option-checks.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
 import { findRendezvous } from '../../core/rendezvous.js';
-import { endsInTime, sleep, waitFor, waitUntil } from '../../core/time/waiting.js';
+import { endsInTime, sleep, waitFor, waitUntil, within } from '../../core/time/waiting.js';
 import type { Codec } from '../../io/codec/api.js';
 import type { EventStream, LaterOptions, StreamDefinition, StreamSettings, StreamInfo, Streams } from './api.js';
 import type { Takers } from '../takers/api.js';
@@ -34,6 +34,8 @@ export interface NodeStreamsParts
   readonly findHost: (node: string) => StreamHost | undefined;
   /** The nodes that serve streams, also those that are still opening theirs. */
   readonly servers?: () => readonly string[];
+  /** True if all nodes that the registry lists for a strict stream are declared lost. */
+  readonly isGivenUp?: (stream: string) => Promise<boolean>;
   /** Rejects when a stream would collect its own records. */
   readonly checkSources?: (stream: string, definition: StreamDefinition) => Promise<void>;
   readonly codec: Codec;
@@ -55,6 +57,8 @@ const claimWaitMs = 2000;
 const answerWaitMs = 2000;
 /** How long `open` asks again while such a node starts or stops. Programs that start together rely on `not-found`. */
 const holderWaitMs = 5000;
+/** How long a call waits to learn whether a stream without a home is given up. */
+const registryWaitMs = 250;
 const askAgainMs = 100;
 
 /** The streams of the cluster, as a program on this node uses them. */
@@ -80,6 +84,7 @@ export class NodeStreams implements Streams {
       clock,
       logger,
       hasCopies,
+      canMerge: (stream) => hasCopies(stream) && this.definitionOf(stream)?.strict !== true,
       hostOf: (stream) => this.hostOf(stream),
     };
     parts.takers?.serveStreams(createKeptAppends(this.#streamParts));
@@ -298,11 +303,25 @@ export class NodeStreams implements Streams {
     const { self, directory, local } = this.#parts;
     const place = directory.find(name);
     if (place === undefined || place.present || place.home === self || local?.holdsCopy(name) === true) return;
-    if ((await this.#askFor(name, place.home)) !== 'none') return;
+    const isGivenUp = place.definition.strict === true && (await this.#isGivenUp(name));
+    if (!isGivenUp && (await this.#askFor(name, place.home)) !== 'none') return;
     // The home may have lost its disk, while another node has the copy and has not taken over yet.
     const others = place.term === undefined ? [] : directory.dataNodes();
     const answers = await Promise.all(others.map((node) => this.#askFor(name, node.name)));
     if (!answers.includes('may-have-it')) directory.forgetHome(name);
+  }
+
+  /** A registry that is slow or away says nothing, and the stream stays known. */
+  async #isGivenUp(name: string): Promise<boolean> {
+    const { isGivenUp, clock, logger } = this.#parts;
+    try {
+      return (
+        isGivenUp !== undefined && (await within(clock, registryWaitMs, isGivenUp(name), 'the registry is silent'))
+      );
+    } catch (error) {
+      logger.debug('the registry did not answer for a stream', { stream: name, error });
+      return false;
+    }
   }
 
   /** Waits until a stream is known, or no node may have it. Returns the node that still may. */

@@ -11,6 +11,7 @@ import { registry } from '../registry/feature.js';
 import { keeperOf } from '../takers/api/keeper-of.js';
 import { bytesToHex } from '../../io/storage/machine/log-id.js';
 import { type StreamsExtension, streamsExtension } from './api/extension.js';
+import { areHoldersLost } from './copies/strict-entry.js';
 import { findUsualCopies } from './keeping.js';
 import { LocalStreams } from './local-streams.js';
 import { NodeStreams } from './node-streams.js';
@@ -132,6 +133,7 @@ function createStreams(
   const checkSources: StreamsExtension['checkSources'] = (...input) => extension.checkSources(...input);
   const decoder = new LayoutDecoder(codec, options.codeGeneration && canGenerate());
   const servers = (): readonly string[] => rpc.instances(streamContract.name).map(({ node }) => node);
-  const streams = new NodeStreams({ ...shared, decoder, local, findHost, servers, checkSources });
+  const isGivenUp = (stream: string): Promise<boolean> => areHoldersLost(host.api(registry), stream);
+  const streams = new NodeStreams({ ...shared, isGivenUp, decoder, local, findHost, servers, checkSources });
   return streams;
 }

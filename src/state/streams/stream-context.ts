@@ -59,6 +59,8 @@ export interface NodeStreamParts {
   readonly hostOf: (stream: string) => StreamHost;
   /** True for a stream whose home can change. */
   readonly hasCopies: (stream: string) => boolean;
+  /** True for a stream that can have two homes in a partition. */
+  readonly canMerge: (stream: string) => boolean;
 }
 
 /** Where a home keeps consumers and positions. */
@@ -69,6 +71,8 @@ export interface CopiedStorage {
   /** Its `stored` and its readers wait for the copy. So does `stored` of the state. */
   readonly log: Log;
   readonly state: StreamState;
+  /** Reads like `log`, but waits at damaged records while a node that may have them is away. */
+  readonly patientLog: Pick<Log, 'read'>;
   /** The log of this node alone. */
   readonly ownLog: Log;
   /** Nodes that have the records that were confirmed last. */

@@ -40,11 +40,43 @@ describe('the copies of a stream', () => {
     assert.deepEqual([after.id, after.consumers?.[0]?.position, after.next], [id, 2, 8]);
   });
 
+  it('get no record twice from a backup that is older than they are', async () => {
+    await begin();
+    await nodes.define('a', {});
+    await nodes.append('a', 'one');
+    const backup = nodes.cluster.disk('a').backUp();
+    await nodes.define('a', { copies: 3, strict: true });
+    await nodes.append('a', 'two');
+    nodes.cluster.kill('a', 'reset');
+    nodes.cluster.disk('a').restore(backup);
+    await nodes.append('b', 'three');
+    await nodes.start('a');
+    await nodes.cluster.pass(2000);
+    assert.deepEqual(await nodes.read('a'), ['one', 'two', 'three']);
+    assert.deepEqual((await nodes.info('a')).copyNodes, ['a', 'c']);
+  });
+
   it('come without a failed append', async () => {
     await begin();
     await nodes.define('a', {});
     const pauseMs = await nodes.measurePause('a', () => nodes.define('b', { copies: 3, strict: true }), 500);
     assert.ok(pauseMs < 1000, `${pauseMs} ms`);
+  });
+
+  it('follow a resource file', async () => {
+    await begin(3);
+    const { resources } = nodes.cluster.node('b');
+    for (const [fields, copies] of [
+      ['', 3],
+      [', copies: 2', 2],
+      [', copies: 3', 3],
+    ] as const) {
+      await nodes.cluster.settle(
+        resources.apply([{ file: 'jobs.yaml', text: `{ kind: stream, name: jobs${fields} }` }]),
+      );
+      await nodes.cluster.pass(3000);
+      assert.deepEqual((await nodes.info('c')).definition, { copies, strict: true });
+    }
   });
 
   it('stay as they are if a definition leaves them out', async () => {
@@ -81,6 +113,23 @@ describe('the copies of a stream', () => {
     await nodes.append('c', 'two');
     await nodes.cluster.pass(3000);
     assert.deepEqual(await nodes.read('c', 'all'), ['one', 'two']);
+  });
+
+  it('let it live at an edge, whose hub gets each record once through a takeover', async () => {
+    const key = 'the secret key of the edge';
+    nodes = new HolderCluster([...names, 'hub'], { label: 'site', edge: { name: 'site', hub: ['hub:7700'], key } });
+    const hub = { data: 'data', label: 'hub', seeds: [], accounts: { site: key } };
+    await nodes.cluster.settle(nodes.cluster.start('hub', hub));
+    const sources = [{ edge: '*', stream: 'jobs' }];
+    await nodes.cluster.settle(nodes.cluster.node('hub').streams.define('all', { sources }));
+    await nodes.start(...names);
+    await nodes.define('a', { copies: 3 });
+    await nodes.append('c', 'one');
+    await nodes.cluster.pass(1000);
+    nodes.cluster.kill('a', 'reset');
+    await nodes.append('c', 'two');
+    await nodes.cluster.pass(3000);
+    assert.deepEqual(await nodes.read('hub', 'all'), ['one', 'two']);
   });
 
   describe('with the option copies of the nodes', () => {

@@ -111,6 +111,20 @@ describe('the holders of a stream with copies', () => {
       assert.match(concerns('a')[0]?.message ?? '', /^Records 2 to 2 are damaged on node a/);
     });
 
+    it('let a consumer wait for an intact holder that is away', async () => {
+      await begin({ copies: 2 });
+      damage('a', 'order 2');
+      await stop('b');
+      const handled: unknown[] = [];
+      const stream = await define('a', { copies: 2 });
+      stream.consumer('billing').handle(({ value }) => void handled.push(value));
+      await cluster.pass(10_000);
+      assert.deepEqual(handled, ['order 1']);
+      await start('b');
+      await cluster.pass(3000);
+      assert.deepEqual(handled, orders);
+    });
+
     for (const survivor of ['a', 'c']) {
       it(`delete an old copy only when ${survivor} has everything that it has`, async () => {
         await begin({ strict: true });

@@ -89,6 +89,35 @@ describe('a stream with three holders', () => {
     assert.match(concernsOf(nodes.cluster.node('c')).list()[0]?.message ?? '', /records from 2 on/);
   });
 
+  it('can be defined again when every node that had it is declared lost', async () => {
+    await begin(['a', 'b', 'c'], { copies: 3, strict: true });
+    await nodes.start('d', 'e');
+    for (const name of ['a', 'b', 'c']) nodes.cluster.kill(name, 'reset');
+    await nodes.cluster.pass(5000);
+    const { registry } = nodes.cluster.node('d');
+    await nodes.cluster.settle(Promise.all(['a', 'b', 'c'].map((name) => registry.put(`/lost/${name}`, ''))));
+    await nodes.define('d', { copies: 3, strict: true });
+    assert.equal((await nodes.append('e', 'new')).sequence, 1);
+    assert.equal(concernsOf(nodes.cluster.node('d')).list()[0]?.kind, 'lost');
+  });
+
+  it('tells a reader of the half that gave way which records it has not seen', async () => {
+    await begin(['a', 'b', 'c'], { copies: 3 });
+    await nodes.start('d');
+    nodes.cluster.network.faults.partition(['a', 'b'], ['c', 'd']);
+    await nodes.cluster.pass(12_000);
+    for (const name of ['a', 'c']) await nodes.append(name, `at ${name}`);
+    assert.deepEqual(await nodes.read('a'), ['one', 'at a']);
+    nodes.cluster.network.faults.heal();
+    await nodes.cluster.pass(15_000);
+    const seen: unknown[] = [];
+    await nodes.use('a', async (stream) => {
+      const options = { from: { sequence: 3 }, untilNow: true, onGap: (gap: unknown) => void seen.push(gap) };
+      for await (const { value } of stream.read(options)) seen.push(value);
+    });
+    assert.deepEqual(seen, [{ from: 2, to: 3, reason: 'merged' }, 'at a']);
+  });
+
   describe('gives receipts again', () => {
     const faults: Record<string, readonly [limitMs: number, (name: string) => unknown]> = {
       'an orderly stop': [1000, (name) => nodes.stop(name)],

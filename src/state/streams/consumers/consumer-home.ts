@@ -25,6 +25,8 @@ export interface ConsumerParts {
   readonly name: string;
   readonly stream: string;
   readonly log: Log;
+  /** See `CopiedStorage.patientLog`. */
+  readonly patientLog?: Pick<Log, 'read'> | undefined;
   readonly rules: ConsumerRules;
   readonly filter: TopicFilter | undefined;
   /** Where a new consumer begins. */
@@ -87,7 +89,7 @@ export class ConsumerHome {
     this.wasAhead = isAhead;
     const state = isAhead ? { position: end, open: known.open.filter(({ sequence }) => sequence < end) } : known;
     this.#machine = new ConsumerMachine(parts.rules, state.position);
-    this.#reader = new ConsumerReader(parts.log, parts.filter, state, (gap) => {
+    this.#reader = new ConsumerReader(parts.patientLog ?? parts.log, parts.filter, state, (gap) => {
       const { stream, name: consumer, logger, counts } = parts;
       const { first: from, next: to, reason } = gap;
       counts.missed += to - from;

@@ -40,7 +40,7 @@ export function recordsToBatch({ sequence: first, batch, start }: OpenRecord, la
 export class ConsumerReader {
   /** The record of each open event, the oldest first. */
   readonly records: Map<number, OpenRecord> = new Map();
-  readonly #log: Log;
+  readonly #log: Pick<Log, 'read'>;
   readonly #filter: TopicFilter | undefined;
   readonly #onGap: (gap: GapBatch) => void;
   readonly #heads = new RecordHeadReader();
@@ -56,7 +56,12 @@ export class ConsumerReader {
   #batches: LogBatch[] = [];
   #batch: RecordBatch | undefined;
 
-  constructor(log: Log, filter: TopicFilter | undefined, state: ConsumerState, onGap: (gap: GapBatch) => void) {
+  constructor(
+    log: Pick<Log, 'read'>,
+    filter: TopicFilter | undefined,
+    state: ConsumerState,
+    onGap: (gap: GapBatch) => void,
+  ) {
     this.#log = log;
     this.#filter = filter;
     this.#onGap = onGap;

@@ -122,6 +122,7 @@ export class MemberSession {
       }
       this.#port = port;
       this.#missingSinceMs = undefined;
+      this.#clearConcern?.();
       if (this.#credit > 0) port.request(this.#credit);
     } catch (cause) {
       if (round !== this.#round) return;
@@ -134,26 +135,32 @@ export class MemberSession {
 
   #lose(error: ClusterError, isDoubted = false): void {
     if (this.#isStopped) return;
-    const { clock, concerns, logger } = this.#parts;
+    const { clock, logger } = this.#parts;
     const { stream, consumer } = this.#request;
     this.#port?.leave();
     this.#port = undefined;
     this.#round += 1;
     if (final.has(error.code) && !isDoubted) {
       this.#isStopped = true;
-      this.#clearConcern = concerns.raise({
-        kind: 'stopped',
-        subject: `a program with ${consumerSubject(stream, consumer)}`,
-        message: `The program gets no more events: ${error.message}`,
-        remedy: 'Correct the cause, and start the program again.',
-      });
+      this.#report(
+        `The program gets no more events: ${error.message}`,
+        'Correct the cause, and start the program again.',
+      );
       this.#user.ended(error);
       return;
+    }
+    if (!usual.has(error.code)) {
+      this.#report(`The program gets no events now: ${error.message}`, 'Correct the cause. The program keeps trying.');
     }
     const isNews = !usual.has(error.code) && clock.now() >= this.#warnsAtMs;
     if (isNews) this.#warnsAtMs = clock.now() + warnAgainMs;
     logger[isNews ? 'warn' : 'debug']('a program joins its consumer again', { stream, consumer, error });
     this.#cancelTimer = clock.setTimer(after(clock.now(), rejoinMs), () => void this.#join());
+  }
+
+  #report(message: string, remedy: string): void {
+    const subject = `a program with ${consumerSubject(this.#request.stream, this.#request.consumer)}`;
+    this.#clearConcern = this.#parts.concerns.raise({ kind: 'stopped', subject, message, remedy });
   }
 
   #deliver({ chunk, attempts }: Deliveries): void {

@@ -4,18 +4,21 @@ import type { Confirmations } from './confirmations.js';
 import type { DiskTrouble } from './disk-trouble.js';
 import type { HeldStream } from './held-stream.js';
 import { OwnLog } from './own-log.js';
+import type { Repairs } from './repairs.js';
 
 /** The log of a home with a copy. A record counts as stored, and readers see it, only when it is confirmed. */
 export class ConfirmedLog extends OwnLog {
-  /** The log takes no more records until it is opened again. */
+  /** The disk has refused a write with an error, so a copy should take over. */
   hasFailed = false;
   readonly #trouble: DiskTrouble;
   readonly #confirmations: Confirmations;
+  readonly #repairs: Repairs;
   #turn: { readonly local: Promise<void>; readonly confirmed: Promise<void> } | undefined;
 
   constructor(held: HeldStream, confirmations: Confirmations, trouble: DiskTrouble) {
     super(held, trouble);
     this.#trouble = trouble;
+    this.#repairs = held.repairs;
     this.#confirmations = confirmations;
   }
 
@@ -31,6 +34,11 @@ export class ConfirmedLog extends OwnLog {
 
   override read(from: number): LogReader {
     return new ConfirmedReader(super.read(from), this.#confirmations);
+  }
+
+  /** See `Repairs.readPatiently`. Its wait is no sign of a hanging disk. */
+  readPatiently(from: number): LogReader {
+    return new ConfirmedReader(this.#repairs.readPatiently(from), this.#confirmations);
   }
 
   async #confirm(local: Promise<void>): Promise<void> {

@@ -73,9 +73,11 @@ export class CopiedHome {
   async start(standby: Standby | undefined): Promise<void> {
     const { row } = this.#held;
     const { confirmations } = this;
-    this.#log = new ConfirmedLog(this.#held, confirmations, this.#trouble);
+    const log = new ConfirmedLog(this.#held, confirmations, this.#trouble);
+    this.#log = log;
     this.#hosted = await this.#parts.local.host(row.stream, row.definition, {
-      log: this.#log,
+      log,
+      patientLog: { read: (from) => log.readPatiently(from) },
       ownLog: new OwnLog(this.#held, this.#trouble),
       state: this.#state,
       copies: () => confirmations.copies,

@@ -1,7 +1,9 @@
 import { ClusterError } from '../../../core/errors.js';
+import { Listeners } from '../../../core/listeners.js';
 import { createSerializer } from '../../../core/time/serializer.js';
+import { waitFor } from '../../../core/time/waiting.js';
 import type { Log, LogBatch, LogReader, RecordBatch } from '../../../io/storage/log.js';
-import { findFork, type Term } from '../machine/term-history.js';
+import { findFork, holdersOfTerm, type Term } from '../machine/term-history.js';
 import { type CopyParts, updateBytes } from './copy-context.js';
 import type { CheckedRange, StreamFacts } from './copy-peer.js';
 import { batchesBefore, damageAt, leadingRecords, MendingReader, type SequenceRange } from './damage.js';
@@ -16,6 +18,10 @@ export interface RepairedStream {
   readonly row: StreamFacts & { readonly terms: readonly Term[]; readonly repairs?: readonly Repair[] };
   save(change: { readonly repairs: readonly Repair[] }): Promise<void>;
 }
+
+/** How long consumers wait at damaged records for a node that is away. It may never come back. */
+const patienceMs = 600_000;
+const askAgainMs = 2000;
 
 /** The name of the log with the repairs of a stream. It is as long as that of the stream's own log, so that it fits too. */
 export function repairsLogName(stream: string): string {
@@ -34,6 +40,9 @@ export class Repairs {
   #repairsLog: Log | undefined;
   #lost: { readonly first: number; readonly clear: () => void } | undefined;
   #isClosed = false;
+  readonly #closing = new Listeners<undefined>();
+  /** When consumers stop to wait. A repair ends the period. */
+  #waitsUntilMs: number | undefined;
 
   constructor(stream: RepairedStream, log: Log, parts: CopyParts) {
     this.#stream = stream;
@@ -44,6 +53,20 @@ export class Repairs {
   /** Reads the stream, and repairs damage on the way. A gap stays where no holder that answers has the records. */
   read(from: number): LogReader {
     return this.#read(from, (damage) => this.#fetch(damage));
+  }
+
+  /** Like `read`, but a gap comes only when no node that may have the records is away, or after a long wait. */
+  readPatiently(from: number): LogReader {
+    const { clock } = this.#parts;
+    return this.#read(from, async (damage) => {
+      for (;;) {
+        const isComplete = !this.#isHolderAway(damage);
+        const batches = await this.#fetch(damage);
+        if (batches[0]?.kind !== 'gap' || isComplete) return batches;
+        if (clock.now() >= (this.#waitsUntilMs ??= clock.now() + patienceMs)) return batches;
+        await waitFor(clock, askAgainMs, (done) => this.#closing.add(done));
+      }
+    });
   }
 
   /** Resolves with the first batches of a range as this node has them, without asking others. */
@@ -91,8 +114,20 @@ export class Repairs {
 
   async close(): Promise<void> {
     this.#isClosed = true;
+    this.#closing.tell(undefined);
     this.#lost?.clear();
     await this.#inTurn(async () => this.#repairsLog?.close());
+  }
+
+  #isHolderAway({ first }: SequenceRange): boolean {
+    const { self, dataNodes } = this.#parts;
+    const { terms } = this.#stream.row;
+    const since = Math.max(
+      0,
+      terms.findLastIndex((term) => term.first <= first),
+    );
+    const present = new Set([self, ...dataNodes().map(({ name }) => name)]);
+    return terms.slice(since).some((term) => holdersOfTerm(term).some((node) => !present.has(node)));
   }
 
   /** In the order in which they were stored. */
@@ -156,6 +191,7 @@ export class Repairs {
     await log.stored();
     await this.#stream.save({ repairs: [...this.#all, { first, next, at }] });
     if (this.#lost?.first === first) this.#lost.clear();
+    this.#waitsUntilMs = undefined;
     const fields = { stream: this.#stream.row.stream, from: first, records: next - first };
     this.#parts.logger.warn('damaged records of a stream were repaired from another node: check the disks', fields);
     return batches;
@@ -167,7 +203,8 @@ export class Repairs {
       kind: 'lost',
       subject: `records of stream ${this.#stream.row.stream}`,
       message: `Records ${first} to ${next - 1} are damaged on node ${self}, and no node that answers has them.`,
-      remedy: 'Start the nodes that kept this stream earlier, and check the disks.',
+      remedy:
+        'Start the nodes that kept this stream earlier, and check the disks. Consumers wait up to ten minutes for them.',
     });
     this.#lost = { first, clear };
   }

@@ -409,8 +409,7 @@ export class StreamHolder {
     if (this.#home === undefined) return;
     this.#hasDiskFailed = this.#home.mustHandOver;
     if (this.#hasDiskFailed) {
-      const text =
-        'the disk is full, hangs or has failed, so a stream moves to its copy: check the disk, and restart this node if it has failed';
+      const text = 'the disk is full, hangs or has failed, so a stream moves to its copy: check the disk';
       this.#parts.logger.error(text, { stream: this.row.stream });
     }
     this.#leave(new ClusterError('unavailable', `stream ${this.row.stream} has changed its home`));

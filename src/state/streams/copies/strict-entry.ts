@@ -63,7 +63,7 @@ export class StrictEntry {
   constructor(stream: string, parts: CopyParts) {
     this.#parts = parts;
     this.#stream = stream;
-    this.#path = `/streams/${stream}`;
+    this.#path = pathOf(stream);
   }
 
   /** Enters this node as the home. Resolves with `undefined` if another holder goes first, and rejects if this one may lack confirmed records. */
@@ -162,7 +162,7 @@ export class StrictEntry {
     if (isUnlisted && entry.holders.some((one) => others.ids.includes(one))) throw this.#unlistedError(entry);
     const awaited = entry === undefined ? others.missing : this.#findAwaited(row, entry, succession);
     if (awaited.length === 0 && !isUnlisted) return [];
-    const lost = await this.#findLost(awaited);
+    const lost = await findLost(this.#parts.registry, awaited);
     if (lost.length > 0 && lost.length === awaited.length && others.better.length === 0) return lost;
     const absent = awaited.filter((node) => !lost.includes(node));
     throw this.#reportWaiting(row, absent);
@@ -172,8 +172,7 @@ export class StrictEntry {
   async #checkUnasked({ holder, terms }: HeldRow, entry: Entry | undefined): Promise<readonly string[]> {
     if (entry === undefined) throw this.#refusal('the registry does not know it');
     if (entry.holders.includes(holder)) return [];
-    const nodes = entry.holders.flatMap((one) => entry.nodes?.[one] ?? []);
-    if (terms.length === 0 && nodes.length > 0 && (await this.#findLost(nodes)).length === nodes.length) return nodes;
+    if (terms.length === 0 && (await isAllLost(this.#parts.registry, entry))) return Object.values(entry.nodes ?? {});
     throw this.#unlistedError(entry);
   }
 
@@ -194,11 +193,6 @@ export class StrictEntry {
     if (hasAll || others.ids.some((id) => id === undefined || listed.includes(id))) return [];
     // A node that answers without its holder has lost its disk.
     return nodes.filter((node) => node !== this.#parts.self && !others.working.includes(node));
-  }
-
-  async #findLost(nodes: readonly string[]): Promise<readonly string[]> {
-    const marks = await Promise.all(nodes.map((node) => this.#parts.registry.get(lostNodePath(node))));
-    return nodes.filter((_, index) => marks[index] !== undefined);
   }
 
   #reportWaiting({ id, holder }: HeldRow, awaited: readonly string[]): ClusterError {
@@ -242,6 +236,27 @@ export class StrictEntry {
   #write(entry: Entry, ifRevision: number): Promise<number> {
     return this.#parts.registry.put(this.#path, JSON.stringify(entry), { ifRevision });
   }
+}
+
+/** True if the registry lists holders for a stream, and all their nodes are declared lost. */
+export async function areHoldersLost(registry: CopyParts['registry'], stream: string): Promise<boolean> {
+  const found = await registry.get(pathOf(stream));
+  const entry: unknown = found === undefined ? undefined : JSON.parse(found.value);
+  return isEntry(entry) && isAllLost(registry, entry);
+}
+
+async function isAllLost(registry: CopyParts['registry'], { holders, nodes }: Entry): Promise<boolean> {
+  const names = holders.flatMap((one) => nodes?.[one] ?? []);
+  return (await findLost(registry, names)).length === holders.length;
+}
+
+async function findLost(registry: CopyParts['registry'], nodes: readonly string[]): Promise<readonly string[]> {
+  const marks = await Promise.all(nodes.map((node) => registry.get(lostNodePath(node))));
+  return nodes.filter((_, index) => marks[index] !== undefined);
+}
+
+function pathOf(stream: string): string {
+  return `/streams/${stream}`;
 }
 
 /** True if another holder should take over. If it is only as good, the wait ends, because that one may not reach the registry. */

@@ -102,6 +102,14 @@ export function oneLife(log: string): readonly Life[] {
   return [{ id: log, first: 1 }];
 }
 
+/** The first sequence at which two disks of one log may have different records. */
+export function findLifeFork(left: readonly Life[], right: readonly Life[]): number {
+  const ends = new Map(right.map(({ id }, index) => [id, right[index + 1]?.first ?? Infinity]));
+  return left.reduce((fork, { id }, index) => {
+    return Math.max(fork, Math.min(ends.get(id) ?? 1, left[index + 1]?.first ?? Infinity));
+  }, 1);
+}
+
 function isStoredLives(value: unknown): value is StoredLives {
   return typeof value === 'object' && value !== null && 'log' in value && 'lives' in value;
 }
