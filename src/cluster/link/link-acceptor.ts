@@ -1,4 +1,4 @@
-import { after, type CancelTimer, type Clock } from '../../core/clock.js';
+import { after } from '../../core/clock.js';
 import type { Connection } from '../../io/transport/connections.js';
 import type { IncomingStream, LinkPeer, StreamSink } from './api.js';
 import type { Membership } from '../membership/api.js';
@@ -12,10 +12,10 @@ import { type LinkHub, refuse } from './link-hub.js';
 import type { LinkOptions } from './link-options.js';
 import type { RsocketLink } from './rsocket-link.js';
 import { type HelloVerdict, judgeHello, type PresentLink } from './tie-break.js';
+import { type StrangerEnd, StrangerLimit, type StrangerParts } from '../../io/transport/stranger-limit.js';
 
 /** What a `LinkAcceptor` needs. */
-export interface LinkAcceptorDeps {
-  readonly clock: Clock;
+export interface LinkAcceptorDeps extends StrangerParts {
   readonly membership: Membership;
   readonly hub: LinkHub;
   readonly hello: HelloDeps;
@@ -38,7 +38,8 @@ export class LinkAcceptor {
   readonly #options: LinkOptions;
   readonly #owner: LinkAcceptorOwner;
   readonly #foreignSetup: ForeignSetup;
-  readonly #pendingHellos = new Map<RsocketLink, PendingHello>();
+  readonly #pendingHellos = new Map<RsocketLink, HelloAcceptor>();
+  readonly #strangers: StrangerLimit;
   /** By name: ends the wait of a hello that `#hold` put off. */
   readonly #held = new Map<string, () => void>();
 
@@ -46,6 +47,8 @@ export class LinkAcceptor {
     this.#deps = deps;
     this.#options = deps.hello.options;
     this.#owner = owner;
+    const { pendingHellosMax: connectionsMax, helloTimeoutMs: timeoutMs } = this.#options;
+    this.#strangers = new StrangerLimit(deps, { port: 'cluster', connectionsMax, timeoutMs });
     this.#foreignSetup = new ForeignSetup(this.#options, {
       findRefusal: (name) => {
         if (this.#isTaken(name, 'stock')) return 'the name is taken';
@@ -57,21 +60,23 @@ export class LinkAcceptor {
   }
 
   accept(connection: Connection): void {
-    const { clock, hub, hello } = this.#deps;
-    const { pendingHellosMax, helloTimeoutMs } = this.#options;
-    if (this.#owner.isLeaving() || this.#isFull() || this.#pendingHellos.size >= pendingHellosMax) {
+    const { hub, hello } = this.#deps;
+    const { remote } = connection;
+    const drop = (why: StrangerEnd): void => {
+      hub.metrics.count(why === 'late' ? 'hello-timeout' : 'refused-full');
+      link.close('silent');
+    };
+    const hasRoom = !this.#owner.isLeaving() && (!this.#isFull() || this.#strangers.makeRoom(remote));
+    const stranger = hasRoom ? this.#strangers.enter({ remote, drop }) : undefined;
+    if (stranger === undefined) {
       hub.metrics.count('refused-full');
       connection.destroy();
       return;
     }
     hub.metrics.count('accepted');
     const link = hub.create(connection, false);
-    const acceptor = new HelloAcceptor(hello, (proved) => this.#onProved(link, proved));
-    const cancelTimer = clock.setTimer(after(clock.now(), helloTimeoutMs), () => {
-      hub.metrics.count('hello-timeout');
-      link.close('silent');
-    });
-    this.#pendingHellos.set(link, { acceptor, cancelTimer });
+    link.stranger = stranger;
+    this.#pendingHellos.set(link, new HelloAcceptor(hello, (proved) => this.#onProved(link, proved)));
   }
 
   onSetup(link: RsocketLink, setup: Setup): 'accept' | 'wait' | SetupRefusal {
@@ -79,7 +84,7 @@ export class LinkAcceptor {
   }
 
   onHello(link: RsocketLink, stream: IncomingStream): StreamSink {
-    return this.#pendingHellos.get(link)?.acceptor.onRequest(stream) ?? refuse(stream, 'hello is for acceptors');
+    return this.#pendingHellos.get(link)?.onRequest(stream) ?? refuse(stream, 'hello is for acceptors');
   }
 
   /** Our dial of that node ended: a hello that waited for it can be decided. */
@@ -89,7 +94,8 @@ export class LinkAcceptor {
 
   /** A connection ended. */
   onEnded(link: RsocketLink): void {
-    this.#pendingHellos.get(link)?.cancelTimer();
+    link.stranger?.leave();
+    link.stranger = undefined;
     this.#pendingHellos.delete(link);
   }
 
@@ -212,10 +218,4 @@ export class LinkAcceptor {
     const { size } = hub.connections;
     return size >= guestsMax && size >= guestsMax + membership.members().length;
   }
-}
-
-/** An accepted connection that has not finished hello. */
-interface PendingHello {
-  readonly acceptor: HelloAcceptor;
-  readonly cancelTimer: CancelTimer;
 }

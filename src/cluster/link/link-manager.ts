@@ -90,9 +90,8 @@ export class LinkManager implements Links {
     this.direct = new DirectLinks(this.#dialDeps, (peer) => this.watch.findRelay(peer));
     this.#exchanger = new Exchanger(this.#dialDeps, options);
     this.#faults = new LinkFaults(deps.clock, deps.logger);
-    const { clock, membership } = deps;
     this.#acceptor = new LinkAcceptor(
-      { clock, membership, hub: this.#hub, hello: this.#hello, faults: this.#faults },
+      { ...deps, hub: this.#hub, hello: this.#hello, faults: this.#faults },
       {
         isLeaving: () => this.#isLeaving,
         isDialing: (peer) => this.#dialers.get(peer)?.isDialing ?? false,

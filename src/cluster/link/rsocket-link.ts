@@ -9,6 +9,7 @@ import type { EngineFactory, LinkEngine } from './link-engine.js';
 import type { LinkOptions } from './link-options.js';
 import { kindBytes, linkMime, bytesMime } from './stream-kinds.js';
 import { emptyBytes } from '../../core/bytes.js';
+import type { Stranger } from '../../io/transport/stranger-limit.js';
 
 /** Runs one RSocket engine on one connection: passes bytes, flushes, sends keep-alives, and reports the end once. */
 export class RsocketLink implements Link, RsocketEffects {
@@ -16,6 +17,8 @@ export class RsocketLink implements Link, RsocketEffects {
   readonly isDialer: boolean;
   readonly connection: Connection;
   readonly engine: LinkEngine;
+  /** The place of an accepted connection until its hello is over. */
+  stranger: Stranger | undefined;
   readonly #owner: LinkOwner;
   readonly #clock: Clock;
   readonly #options: LinkOptions;
@@ -195,6 +198,7 @@ export class RsocketLink implements Link, RsocketEffects {
     this.#heardAt = now;
     this.#wasHeard = true;
     this.#receivedBytes += bytes.length;
+    this.stranger?.hear(bytes.length);
     if (this.#state === 'hello' && this.#receivedBytes > this.#options.helloBytesMax) {
       this.#finish('protocol', true);
       return;

@@ -15,10 +15,10 @@ export type MqttGateway = NodeGateway;
 export function createMqttGateway(node: HostNode, options: MqttGatewayOptions = {}): MqttGateway {
   checkRunning(node);
   const { listen, ...rest } = readMqttGateway(options);
-  const component: CreateComponent = async ({ clock, random, logger, deviceConnections: connections }) => {
+  const component: CreateComponent = async ({ clock, random, logger, metrics, deviceConnections: connections }) => {
     // The MQTT parser is loaded only by nodes with MQTT devices.
     const { MqttServer } = await import('./gateway/mqtt-server.js');
-    return new MqttServer({ connections, clock, random: random.fork('mqtt'), logger }, { ...rest, listen });
+    return new MqttServer({ connections, clock, random: random.fork('mqtt'), logger, metrics }, { ...rest, listen });
   };
   return new GatewayOnNode(node, { ...rest, component }, listen);
 }

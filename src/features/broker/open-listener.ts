@@ -45,7 +45,7 @@ export async function openListener(listener: ResolvedListener, deps: ListenerDep
   const { scheme } = listener;
   const layers = await createLayers(listener, deps);
   const handshakes = { layers, handshakeMs: connectTimeoutMs, handshakesMax: 5 * connectingMax };
-  const layered = new LayeredListener({ clock, logger, metrics, ...handshakes });
+  const layered = new LayeredListener({ clock, logger, metrics, port: 'mqtt', ...handshakes });
   const limits = { clientsMax, connectingMax, connectTimeoutMs, packetBytesMax, bufferedBytesMax, connectBytesMax };
   const server = new MqttServer(
     {
@@ -53,6 +53,7 @@ export async function openListener(listener: ResolvedListener, deps: ListenerDep
       clock,
       random: random.fork('mqtt'),
       logger,
+      metrics,
       scheme,
     },
     // The address was checked with the options of the broker.

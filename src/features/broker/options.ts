@@ -129,7 +129,7 @@ export const mqttBrokerFields = fields({
   ),
   /** Allows a broker without logins on addresses that other machines can reach. @defaultValue false */
   insecure: boolean(),
-  /** Open connections of each listener. Further ones are closed at once. */
+  /** Open connections of each listener. A further one takes the place of a connection without a login, or is closed. */
   clientsMax: count({ usual: 100_000 }),
   /** Connections in their CONNECT phase; four times as many can wait. */
   connectingMax: count({ usual: 4096 }),
@@ -149,9 +149,9 @@ export interface MqttBrokerOptions extends Given<typeof mqttBrokerFields> {}
 
 /** Limits of the listener of an MQTT gateway. They count for each connection unless they say otherwise. */
 export const mqttGatewayLimits = fields({
-  /** Open connections of the whole listener. Further ones are closed at once. */
+  /** Open connections of the whole listener. A further one takes the place of a connection without a login, or is closed. */
   clientsMax: count({ usual: 20_000 }),
-  /** Connections of the whole listener that are in their CONNECT phase. Four times as many can wait in a queue; further ones are closed at once. */
+  /** Connections of the whole listener that are in their CONNECT phase. Four times as many can wait in a queue; beyond that, the oldest silent one is closed. */
   connectingMax: count({ usual: 1024 }),
   /** Longest time for CONNECT and authentication, and longest time in the queue before. */
   connectTimeoutMs: duration({ usual: '10s' }),

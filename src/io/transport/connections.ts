@@ -59,6 +59,8 @@ export interface Connection {
   resume(): void;
   /** Optional, inside `onBytes`: the next read waits a millisecond, so that many small packets come together. */
   readLater?(): void;
+  /** Optional: all bytes that have come, also those that TLS or WebSocket still holds back. */
+  readonly countBytes?: (() => number) | undefined;
   /** Sends what is buffered, then closes both directions within a limited time. */
   end(): void;
   /** Closes at once. What is buffered is lost. */

@@ -1,7 +1,7 @@
 import { createServer, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { Address } from '../../core/address.js';
-import { after, type CancelTimer, type Clock } from '../../core/clock.js';
+import type { Clock } from '../../core/clock.js';
 import { FaultLog } from '../../core/fault-log.js';
 import { LimitedLog } from '../../core/limited-log.js';
 import type { Logger } from '../../core/logger.js';
@@ -12,6 +12,7 @@ import { SocketConnection } from './socket-connection.js';
 import { startListening } from './socket-listening.js';
 import { countAcceptFailures, remoteOf } from './tcp-connections.js';
 import { deviceReading, lingerDefaultMs } from './transport-defaults.js';
+import { type Stranger, type StrangerEnd, StrangerLimit, type StrangerOptions } from './stranger-limit.js';
 
 /** A connection on its way through the layers. */
 export interface Arrival {
@@ -37,8 +38,9 @@ export interface LayeredListenerOptions {
   readonly layers: readonly Layer[];
   /** Time for all handshakes of a connection. */
   readonly handshakeMs: number;
-  /** Connections in their handshakes. Further ones are closed at once. */
+  /** Connections in their handshakes. */
   readonly handshakesMax: number;
+  readonly port: StrangerOptions['port'];
 }
 
 /** Accepts connections that pass handshakes first. */
@@ -48,12 +50,15 @@ export class LayeredListener implements Pick<Connections, 'listen'> {
   readonly #options: LayeredListenerOptions;
   readonly #reading: ReadingShare;
   readonly #log: LimitedLog;
-  readonly #pending = new Map<Socket, CancelTimer>();
+  readonly #pending = new Map<Socket, Stranger>();
+  readonly #strangers: StrangerLimit;
 
   constructor(options: LayeredListenerOptions) {
     this.#options = options;
     this.#reading = new ReadingShare(options.clock, deviceReading.readingMsMax);
     this.#log = new LimitedLog(options.logger, options.clock);
+    const { port, handshakesMax: connectionsMax, handshakeMs: timeoutMs } = options;
+    this.#strangers = new StrangerLimit(options, { port, connectionsMax, timeoutMs });
   }
 
   async listen(local: Address, accept: (connection: Connection) => void): Promise<ConnectionServer> {
@@ -71,36 +76,44 @@ export class LayeredListener implements Pick<Connections, 'listen'> {
   }
 
   #onSocket(socket: Socket, remote: string, accept: (connection: Connection) => void): void {
-    const { clock, layers, handshakeMs, handshakesMax } = this.#options;
     const refuse = (reason: string): void => {
       this.failed += 1;
       this.#log.warn('the handshake of a client failed', { remote, reason });
       socket.destroy();
     };
+    const drop = (why: StrangerEnd): void => refuse(reasons[why]);
+    const takePlace = (from: string): boolean => {
+      this.#settle(socket);
+      const before = socket.bytesRead;
+      const stranger = this.#strangers.enter({ remote: from, drop, countBytes: () => socket.bytesRead - before });
+      if (stranger === undefined) drop('full');
+      else this.#pending.set(socket, stranger);
+      return stranger !== undefined;
+    };
+    const enter = (index: number, arrival: Arrival): void => {
+      const layer = this.#options.layers[index];
+      if (layer === undefined) this.#settle(socket);
+      if (socket.destroyed) return;
+      if (layer === undefined) return accept(this.#wrap(arrival, socket));
+      const pass = (next: Arrival): void => {
+        // After a PROXY header the connection counts for its client, and not for the load balancer.
+        if (next.remote === arrival.remote || takePlace(next.remote)) enter(index + 1, next);
+      };
+      layer(arrival, { pass, refuse });
+    };
     // Probes of load balancers reset their connection. That is no fault.
     socket.on('error', () => socket.destroy());
-    if (this.#pending.size >= handshakesMax) return refuse('too many connections are in their handshake');
-    const deadline = after(clock.now(), handshakeMs);
-    this.#pending.set(
-      socket,
-      clock.setTimer(deadline, () => refuse('it took too long')),
-    );
     socket.once('close', () => this.#settle(socket));
-    const enter = (index: number, arrival: Arrival): void => {
-      const layer = layers[index];
-      if (layer !== undefined) return layer(arrival, { pass: (next) => enter(index + 1, next), refuse });
-      this.#settle(socket);
-      if (!socket.destroyed) accept(this.#wrap(arrival));
-    };
-    enter(0, { stream: socket, remote, certificate: undefined });
+    if (takePlace(remote)) enter(0, { stream: socket, remote, certificate: undefined });
   }
 
   #settle(socket: Socket): void {
-    this.#pending.get(socket)?.();
+    this.#pending.get(socket)?.leave();
     this.#pending.delete(socket);
   }
 
-  #wrap({ stream, remote, certificate }: Arrival): Connection {
+  #wrap({ stream, remote, certificate }: Arrival, socket: Socket): Connection {
+    const handshakeBytes = socket.bytesRead;
     const connection = new SocketConnection({
       socket: stream,
       clock: this.#options.clock,
@@ -110,6 +123,7 @@ export class LayeredListener implements Pick<Connections, 'listen'> {
       awake: undefined,
       remote,
       certificate,
+      countBytes: () => socket.bytesRead - handshakeBytes,
       reset: () => void stream.destroy(),
     });
     stream.on('data', (chunk: Buffer) => {
@@ -119,3 +133,9 @@ export class LayeredListener implements Pick<Connections, 'listen'> {
     return connection;
   }
 }
+
+const reasons: Readonly<Record<StrangerEnd, string>> = {
+  full: 'too many connections are in their handshake',
+  bytes: 'it sent too much',
+  late: 'it took too long',
+};

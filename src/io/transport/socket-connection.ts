@@ -22,6 +22,7 @@ export interface SocketConnectionDeps {
   readonly certificate: PeerCertificate | undefined;
   /** Tries each write without the stream of the socket first. MUST NOT be set with TLS. */
   readonly writesAtOnce?: boolean;
+  readonly countBytes?: () => number;
   /** Closes the socket with a reset, if this kind of socket has one. */
   readonly reset: () => void;
 }
@@ -37,6 +38,7 @@ export interface SocketConnectionDeps {
 export class SocketConnection implements Connection {
   readonly remote: string;
   readonly certificate: PeerCertificate | undefined;
+  readonly countBytes: (() => number) | undefined;
   readonly #socket: Duplex;
   readonly #clock: Clock;
   readonly #lingerMs: number;
@@ -62,6 +64,7 @@ export class SocketConnection implements Connection {
   constructor(deps: SocketConnectionDeps) {
     this.remote = deps.remote;
     this.certificate = deps.certificate;
+    this.countBytes = deps.countBytes;
     this.#socket = deps.socket;
     this.#clock = deps.clock;
     this.#lingerMs = deps.lingerMs;

@@ -22,8 +22,8 @@ export interface StrangerOptions {
   readonly connectionsMax?: number;
   /** Time until the login. @defaultValue none: the owner has a timer of its own */
   readonly timeoutMs?: number;
-  /** The largest message that the port allows before a login, if that may be more than a few MiB. */
-  readonly messageBytesMax?: number;
+  /** What all strangers together may send beyond 4 KiB each. It is never less than 16 MiB. */
+  readonly extraBytesMax?: number;
 }
 
 /** Why a connection is closed before its login. */
@@ -48,7 +48,7 @@ export interface Newcomer {
 
 /** Bytes that are enough for a usual login. Only what a stranger sends beyond them counts against `extraBytesMax`. */
 const ownBytes = 4096;
-const extraBytesMax = 16 * 1024 * 1024;
+const extraBytesLeast = 16 * 1024 * 1024;
 const countEveryMs = 100;
 
 interface Entry {
@@ -149,7 +149,7 @@ export class StrangerLimit {
     entry.bytes = total;
     if (total <= ownBytes) return;
     this.#large.add(entry);
-    const bytesMax = Math.max(extraBytesMax, 2 * (this.#options.messageBytesMax ?? 0));
+    const bytesMax = Math.max(extraBytesLeast, this.#options.extraBytesMax ?? 0);
     for (const oldest of this.#large) {
       if (this.#extraBytes <= bytesMax) return;
       this.#drop(oldest, 'bytes');

@@ -39,6 +39,7 @@ import { findTlsFault } from './tls-faults.js';
 import { lingerDefaultMs, pausedBytesMax, readingMsMax } from './transport-defaults.js';
 import type { Certificates, ConnectTls } from '../tls/tls-options.js';
 import { withoutUndefined } from '../../core/option-checks.js';
+import { type Stranger, StrangerLimit } from './stranger-limit.js';
 
 /** Options of TLS connections. Certificates and keys are PEM text. */
 export interface TlsConnectionsOptions extends ConnectTls {
@@ -63,6 +64,9 @@ export interface TlsConnectionsOptions extends ConnectTls {
   readonly awake?: AwakeLoop | undefined;
 }
 
+/** Incoming handshakes at a time: enough for all members and guests of a node. */
+const handshakesMax = 2048;
+
 /**
  * Connections over TLS 1.3. The constructor throws `invalid-options` for a certificate or key that cannot be read, or that do not belong
  * together. With TLS 1.3 the dialing side learns only after `dial` that the other side refused its certificate: the connection then
@@ -77,6 +81,7 @@ export class TlsConnections implements Connections {
   readonly #handshakeFailures: Counter;
   readonly #faults: FaultLog;
   #steps: TlsSteps | undefined;
+  readonly #strangers: StrangerLimit;
 
   constructor(options: TlsConnectionsOptions) {
     this.#options = options;
@@ -84,6 +89,8 @@ export class TlsConnections implements Connections {
     this.#context = createContext(secureOptions(options));
     const metrics = options.metrics ?? noMetrics;
     this.#faults = new FaultLog(options.clock, options.logger ?? silentLogger);
+    const parts = { clock: options.clock, logger: options.logger ?? silentLogger, metrics };
+    this.#strangers = new StrangerLimit(parts, { port: 'cluster', connectionsMax: handshakesMax });
     this.#failures = { counter: countAcceptFailures(metrics), faults: this.#faults };
     this.#handshakeFailures = metrics.counter(
       'scalebus_tls_handshake_failed_total',
@@ -104,6 +111,7 @@ export class TlsConnections implements Connections {
     if (cert === undefined || key === undefined) {
       throw new ClusterError('invalid-options', 'listening with TLS needs a certificate and its key');
     }
+    const handshakes = new WeakMap<object, Stranger>();
     const server = createServer(
       {
         ...secureOptions(this.#options),
@@ -115,14 +123,29 @@ export class TlsConnections implements Connections {
       (socket) => {
         // Only the TCP socket below can be reset.
         const below: unknown = Reflect.get(socket, '_parent');
+        if (isSocket(below)) handshakes.get(below)?.leave();
         const reset = isSocket(below) ? () => resetSocket(below) : () => void socket.destroy();
         accept(this.#wrap(socket, remoteOf(socket) ?? 'unknown', reset));
       },
     );
+    server.on('connection', (socket: Socket) => {
+      const drop = (): void => void socket.destroy();
+      const remote = remoteOf(socket) ?? 'unknown';
+      const stranger = this.#strangers.enter({ remote, drop, countBytes: () => socket.bytesRead });
+      if (stranger === undefined) drop();
+      else {
+        handshakes.set(
+          socket.once('close', () => stranger.leave()),
+          stranger,
+        );
+      }
+    });
     server.on('tlsClientError', (error, socket) => {
       this.#handshakeFailures.add();
       // A new port for each attempt would make each one a subject of its own.
       this.#report(socket.remoteAddress ?? 'unknown', error, socket);
+      // Node leaves the socket open when the time is over.
+      socket.destroy();
     });
     server.once('listening', () => this.#servers.add(server)).once('close', () => this.#servers.delete(server));
     return startListening(server, local, this.#failures);

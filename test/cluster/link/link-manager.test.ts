@@ -461,11 +461,16 @@ describe('connections before hello', () => {
     await world.stop();
   });
 
-  it('are limited in number', async () => {
-    const { world, dial } = await withRawClients({ pendingHellosMax: 3 });
+  it('are limited in number, and the oldest silent one gives way', async () => {
+    const { world, node, dial } = await withRawClients({ pendingHellosMax: 3 });
     const all = [await dial(), await dial(), await dial(), await dial()];
-    await world.until(() => all[3]?.closed === true);
-    assert.equal(all.filter((one) => one.closed).length, 1);
+    await world.run(100);
+    assert.deepEqual(
+      all.map((one) => one.closed),
+      [true, false, false, false],
+    );
+    await world.simulator.settle(newGuest(world, 'g1', []).dial(addressToText(node.address)), 1000);
+    assert.deepEqual(world.warnings, [`${node.name}: a port is full`]);
     await world.stop();
   });
 

@@ -29,12 +29,17 @@ export class ConnectQueue {
     if (this.#waiting.size === 1) this.#watch();
   }
 
+  /** Says whether the connection was in the queue. */
+  delete(connection: Connection): boolean {
+    const wasWaiting = this.#waiting.delete(connection);
+    if (this.#waiting.size === 0) this.#cancelTimer?.();
+    return wasWaiting;
+  }
+
   /** Removes and returns the oldest connection; `undefined` if the queue is empty. */
   take(): Connection | undefined {
     const [first] = this.#waiting.keys();
-    if (first === undefined) return undefined;
-    this.#waiting.delete(first);
-    if (this.#waiting.size === 0) this.#cancelTimer?.();
+    if (first !== undefined) this.delete(first);
     return first;
   }
 

@@ -4,6 +4,7 @@ import type { MqttVersion } from './mqtt-packets.js';
 import { type FrameAnswer, PacketFramer } from '../../../io/mqtt/machine/packet-framer.js';
 import { whenOverdue } from '../../../core/time/when-overdue.js';
 import { writeJoined } from './write-joined.js';
+import type { Stranger } from '../../../io/transport/stranger-limit.js';
 
 /** Handles what a channel receives. */
 export interface ChannelOwner {
@@ -29,6 +30,8 @@ export interface ChannelOwner {
 /** What a channel needs. */
 export interface ChannelDeps {
   readonly connection: Connection;
+  /** Its place among the connections without a login. `handOver` gives it up. */
+  readonly stranger?: Stranger;
   readonly clock: Clock;
   /** If more bytes than this wait to be sent, nothing is read until all of them are sent. */
   readonly bufferedBytesMax: number;
@@ -46,6 +49,7 @@ export class MqttChannel implements ConnectionHandlers {
   readonly #take = (packet: Uint8Array): FrameAnswer => this.#onFrame(packet);
   readonly #flush = (): void => this.#write();
   #owner: ChannelOwner | undefined;
+  #stranger: Stranger | undefined;
   #waiting: Uint8Array[] = [];
   #waitingBytes = 0;
   #flushDue = false;
@@ -64,6 +68,7 @@ export class MqttChannel implements ConnectionHandlers {
 
   constructor(deps: ChannelDeps, packetBytesMax: number) {
     this.#deps = deps;
+    this.#stranger = deps.stranger;
     this.#framer = new PacketFramer(packetBytesMax);
     this.#heardAt = deps.clock.now();
   }
@@ -86,6 +91,8 @@ export class MqttChannel implements ConnectionHandlers {
 
   /** Gives the channel to another owner, with another size limit for packets. */
   handOver(owner: ChannelOwner, packetBytesMax: number): void {
+    this.#stranger?.leave();
+    this.#stranger = undefined;
     this.#owner = owner;
     this.#framer.bytesMax = packetBytesMax;
     const isInformed = this.version === 5 || owner.onLarge === undefined;
@@ -139,6 +146,7 @@ export class MqttChannel implements ConnectionHandlers {
   }
 
   onBytes(bytes: Uint8Array): void {
+    this.#stranger?.hear(bytes.length);
     if (this.closed) return;
     this.#heardAt = this.#deps.clock.now();
     if (!this.#hasFirstByte && bytes.length > 0) {
@@ -197,6 +205,7 @@ export class MqttChannel implements ConnectionHandlers {
   onClosed(): void {
     this.#state = 'closed';
     this.#waiting = [];
+    this.#stranger?.leave();
     this.#cancelWatch?.();
     this.#owner?.onClosed();
     this.#deps.onGone(this);

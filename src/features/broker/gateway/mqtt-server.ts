@@ -20,6 +20,8 @@ import { MqttHandshake } from './mqtt-handshake.js';
 import { type MqttOptions, type ResolvedMqttOptions, resolveMqttOptions } from './mqtt-options.js';
 import { PacketPort } from './packet-port.js';
 import { writeConnack } from '../../../io/mqtt/machine/write-packet.js';
+import type { Metrics } from '../../../io/metrics/api.js';
+import { type Stranger, StrangerLimit } from '../../../io/transport/stranger-limit.js';
 
 /** What an MQTT listener needs. */
 export interface MqttDeps {
@@ -28,6 +30,7 @@ export interface MqttDeps {
   /** Draws client ids for clients without one. */
   readonly random: Random;
   readonly logger: Logger;
+  readonly metrics?: Metrics;
   /** What `connections` carry MQTT in, as in a URL. @defaultValue 'mqtt' */
   readonly scheme?: string;
 }
@@ -45,6 +48,9 @@ export class MqttServer implements NetworkComponent {
   readonly #channels = new Set<MqttChannel>();
   readonly #clients = new Set<MqttClient>();
   readonly #queue: ConnectQueue;
+  readonly #strangers: StrangerLimit;
+  /** The places of the connections that have not begun. */
+  readonly #places = new WeakMap<Connection, Stranger>();
   #connecting = 0;
   #server: ConnectionServer | undefined;
   #owner: SessionOwner | undefined;
@@ -59,8 +65,11 @@ export class MqttServer implements NetworkComponent {
     this.#log = new LimitedLog(deps.logger, deps.clock);
     this.#queue = new ConnectQueue(deps.clock, this.#options.connectTimeoutMs, (connection) => {
       this.#counters.connectTimeouts += 1;
-      discard(connection);
+      this.#discard(connection);
     });
+    const { connectingMax, connectBytesMax } = this.#options;
+    const limits = { connectionsMax: connectingMax * (1 + queueFactor), extraBytesMax: 2 * connectBytesMax };
+    this.#strangers = new StrangerLimit(deps, { port: 'mqtt', ...limits });
   }
 
   get local(): Address {
@@ -112,7 +121,9 @@ export class MqttServer implements NetworkComponent {
   /** Accepts no more connections. Those that have begun stay open. Idempotent. */
   async closePort(): Promise<void> {
     await this.#server?.close();
-    for (let waiting = this.#queue.take(); waiting !== undefined; waiting = this.#queue.take()) discard(waiting);
+    for (let waiting = this.#queue.take(); waiting !== undefined; waiting = this.#queue.take()) {
+      this.#discard(waiting);
+    }
   }
 
   stop(): Promise<void> {
@@ -132,21 +143,47 @@ export class MqttServer implements NetworkComponent {
 
   #onConnection(connection: Connection): void {
     const { clientsMax, connectingMax } = this.#options;
-    const { size: waiting } = this.#queue;
-    const isFull = this.#channels.size + waiting >= clientsMax || waiting >= connectingMax * queueFactor;
-    if (isFull || this.#stopping !== undefined) {
+    const { remote, countBytes } = connection;
+    const isFull = this.#channels.size + this.#queue.size >= clientsMax;
+    const hasRoom = this.#stopping === undefined && (!isFull || this.#strangers.makeRoom(remote));
+    // Another address that fills the queue must not make this one wait.
+    const mayPass = this.#connecting >= connectingMax && this.#strangers.isOutnumbered(remote);
+    const drop = (): void => this.#drop(connection);
+    const stranger = hasRoom ? this.#strangers.enter({ remote, drop, countBytes }) : undefined;
+    if (stranger === undefined) {
       this.#counters.overLimit += 1;
       const limits = { clientsMax, connectingMax };
-      if (isFull) this.#log.warn('an MQTT connection was closed, because there are too many', limits);
-      discard(connection);
-    } else if (this.#connecting >= connectingMax) this.#queue.add(connection);
-    else this.#begin(connection);
+      if (this.#stopping === undefined) {
+        this.#log.warn('an MQTT connection was closed, because there are too many', limits);
+      }
+      this.#discard(connection);
+      return;
+    }
+    this.#places.set(connection, stranger);
+    if (this.#connecting < connectingMax || mayPass) this.#begin(connection);
+    else this.#queue.add(connection);
+  }
+
+  #drop(connection: Connection): void {
+    this.#counters.overLimit += 1;
+    if (this.#queue.delete(connection)) this.#discard(connection);
+    else connection.destroy();
+  }
+
+  /** Closes a connection that has no listener yet. */
+  #discard(connection: Connection): void {
+    this.#places.get(connection)?.leave();
+    connection.listen({ onBytes: () => undefined, onDrain: () => undefined, onClosed: () => undefined });
+    connection.destroy();
   }
 
   #begin(connection: Connection): void {
     const { clock } = this.#deps;
     const { connectBytesMax, bufferedBytesMax } = this.#options;
-    const channel = new MqttChannel({ connection, clock, bufferedBytesMax, onGone: this.#onGone }, connectBytesMax);
+    const stranger = must(this.#places.get(connection), 'a place for each new connection');
+    this.#places.delete(connection);
+    const parts = { connection, stranger, clock, bufferedBytesMax, onGone: this.#onGone };
+    const channel = new MqttChannel(parts, connectBytesMax);
     this.#channels.add(channel);
     this.#connecting += 1;
     this.#counters.accepted += 1;
@@ -201,7 +238,7 @@ export class MqttServer implements NetworkComponent {
   /** A client is admitted or has gone: the next connection of the queue can begin. */
   readonly #onConnected = (): void => {
     this.#connecting -= 1;
-    const next = this.#queue.take();
+    const next = this.#connecting < this.#options.connectingMax ? this.#queue.take() : undefined;
     if (next !== undefined) this.#begin(next);
   };
 
@@ -239,12 +276,6 @@ export class MqttServer implements NetworkComponent {
 
 /** Connections that can wait for each one in its CONNECT phase. Each of them needs a little memory. */
 const queueFactor = 4;
-
-/** Closes a connection that has no listener yet. */
-function discard(connection: Connection): void {
-  connection.listen({ onBytes: () => undefined, onDrain: () => undefined, onClosed: () => undefined });
-  connection.destroy();
-}
 
 interface Admitted {
   readonly request: ConnectRequest;

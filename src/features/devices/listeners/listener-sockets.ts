@@ -50,7 +50,8 @@ export class ListenerSockets implements Connections {
       ...this.#parts,
       layers: [(arrival, exit) => must(this.#server, 'certificates')().layer(arrival, exit)],
       handshakeMs: this.#handshakeMs,
-      handshakesMax: 4096,
+      handshakesMax: 20_480,
+      port: 'devices',
     }).listen(local, accept);
   };
 

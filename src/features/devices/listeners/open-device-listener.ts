@@ -88,6 +88,7 @@ function toSettings(node: HostNode, { options, protocol, transport }: ListenerPl
     ...options,
     paused,
     withholdsAcks: copiesOf(node) !== undefined,
+    needsLogin: protocol.needsLogin === true,
     hasTopics: protocol.filters !== undefined,
     authenticate: authenticate === 'directory' ? (attempt) => devicesOf(node).authenticate(attempt) : authenticate,
   };

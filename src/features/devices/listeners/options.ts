@@ -21,7 +21,7 @@ import { registerFields } from '../network/modbus/register-table.js';
 
 /** The limits of a listener. They can change while it runs. */
 export const listenerLimits = fields({
-  /** Connections, senders of datagrams, or logins. Further ones are refused. */
+  /** Connections, senders of datagrams, or logins. Further ones are refused, unless a connection without a login gives way. */
   clientsMax: count({ usual: 20_000 }),
   /** Largest frame, datagram or body. A slow sender can occupy twice that memory. An MQTT client takes 4MiB by default. */
   messageBytesMax: size({ usual: '64KiB', most: deviceFrameBytesMax }),

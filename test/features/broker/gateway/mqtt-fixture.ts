@@ -43,8 +43,8 @@ export class MqttFixture {
   }
 
   /** Opens a connection that has said nothing yet. */
-  async dial(version: 4 | 5 = 5): Promise<RawClient> {
-    const { connections } = this.network.host('10.0.0.9');
+  async dial(version: 4 | 5 = 5, from = '10.0.0.9'): Promise<RawClient> {
+    const { connections } = this.network.host(from);
     const dial = connections.dial({ host: '127.0.0.1', port: 1883 }, { timeoutMs: 1000 });
     return new RawClient(this.simulator, await this.simulator.settle(dial, 2000), version);
   }

@@ -110,7 +110,7 @@ describe('an MQTT listener', () => {
       assert.equal(fixture.server.counters.tooLarge, 1);
     });
 
-    it('closes connections beyond its bound as they come', async () => {
+    it('closes the oldest silent connections beyond its bound', async () => {
       // One on its way in, and those that wait: two with so few clients, four for each place on the way in with many.
       for (const [clientsMax, taken] of [
         [3, 3],
@@ -122,10 +122,34 @@ describe('an MQTT listener', () => {
         await mute[0]?.turn();
         assert.deepEqual(
           mute.map(({ closed }) => closed),
-          mute.map((_, index) => index >= taken),
+          mute.map((_, index) => index < 7 - taken),
         );
         assert.equal(fixture.server.counters.overLimit, 7 - taken);
       }
+    });
+
+    it('admits a client at once while another address fills all places', async () => {
+      const fixture = await new MqttFixture({ connectingMax: 4 }).start();
+      for (let count = 0; count < 20; count += 1) {
+        (await fixture.dial(5, '10.6.6.6')).connection.write(Uint8Array.of(0x10));
+      }
+      assert.deepEqual((await fixture.connect({ clientId: 'a' })).take(), ['connack 0x0']);
+      assert.equal(fixture.server.counters.overLimit, 1);
+    });
+
+    it('closes connections when their unfinished CONNECTs take too much memory together', async () => {
+      const fixture = await new MqttFixture({ connectBytesMax: 4_000_000 }).start();
+      const clients = [];
+      for (let count = 0; count < 9; count += 1) {
+        const client = await fixture.dial();
+        client.connection.write(new Uint8Array(2_000_000).fill(0x10, 0, 1).fill(0xff, 1, 3).fill(0x7f, 3, 4));
+        await client.turn(100);
+        clients.push(client);
+      }
+      assert.deepEqual(
+        clients.map(({ closed }) => closed),
+        clients.map((_, index) => index === 0),
+      );
     });
 
     it('admits clients that connect at the same time one after the other', async () => {

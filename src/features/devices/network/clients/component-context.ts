@@ -2,12 +2,13 @@ import type { Clock } from '../../../../core/clock.js';
 import { errorText } from '../../../../core/errors.js';
 import { LimitedLog } from '../../../../core/limited-log.js';
 import { Listeners } from '../../../../core/listeners.js';
-import type { Logger } from '../../../../core/logger.js';
 import { forkNext, type Random } from '../../../../core/random.js';
 import { within } from '../../../../core/time/waiting.js';
 import type { Admission, Authenticate, ConnectAttempt, DeviceClient, MessageOutcome } from '../../api/device.js';
 import type { Resolved } from '../../../../config/field.js';
 import type { listenerLimits } from '../../listeners/options.js';
+import type { Connection } from '../../../../io/transport/connections.js';
+import { type Stranger, StrangerLimit, type StrangerParts } from '../../../../io/transport/stranger-limit.js';
 
 /** What a component reads again each time it needs it. */
 export interface ComponentSettings extends Resolved<typeof listenerLimits> {
@@ -17,6 +18,8 @@ export interface ComponentSettings extends Resolved<typeof listenerLimits> {
   /** An acknowledgement must mean that the message is kept, also one that carries an error. @defaultValue false */
   readonly withholdsAcks?: boolean;
   readonly authenticate: Authenticate | undefined;
+  /** The protocol has a login. */
+  readonly needsLogin?: boolean;
 }
 
 /** Hands a client to the gateway. */
@@ -26,6 +29,9 @@ export type Accept = (client: DeviceClient) => void;
 export type Refusal = 'malformed' | 'timedOut' | 'notAuthorized' | 'overloaded' | 'dialsFailed' | 'requestsFailed';
 
 type Counter = Refusal | 'connections' | 'clients' | 'accepted' | 'received' | 'sent' | 'dropped' | 'repeated';
+
+/** More than on other ports, because the first request of an HTTP device has its report too. */
+const strangerBytesMax = 64 * 1024 * 1024;
 
 /** The admission of every client of a listener without a hook. */
 export const admitAll: Admission & { kind: 'admitted' } = { kind: 'admitted', allows: () => true };
@@ -51,16 +57,21 @@ export class ComponentContext {
     requestsFailed: 0,
   };
   readonly #log: LimitedLog;
+  readonly #strangers: StrangerLimit;
   #settings: ComponentSettings;
 
-  constructor(
-    parts: { readonly clock: Clock; readonly random: Random; readonly logger: Logger },
-    settings: ComponentSettings,
-  ) {
+  constructor(parts: StrangerParts & { readonly random: Random }, settings: ComponentSettings) {
     this.clock = parts.clock;
     this.random = forkNext(parts.random, 'listener');
     this.#log = new LimitedLog(parts.logger, parts.clock);
     this.#settings = settings;
+    const readBytesMax = (): number => Math.max(strangerBytesMax, 2 * this.#settings.messageBytesMax);
+    this.#strangers = new StrangerLimit(parts, {
+      port: 'devices',
+      get extraBytesMax() {
+        return readBytesMax();
+      },
+    });
   }
 
   get settings(): ComponentSettings {
@@ -83,6 +94,23 @@ export class ComponentContext {
     if (count < this.#settings.clientsMax) return true;
     this.report('overloaded', remote, `the listener has ${count} clients: raise clientsMax, or add nodes`);
     return false;
+  }
+
+  /** Gives a new connection its place until it has logged in. Reports if there is none. */
+  enter(connection: Connection): Stranger | undefined {
+    const { remote } = connection;
+    const { connections } = this.counters;
+    const { clientsMax, authenticate, needsLogin = false } = this.#settings;
+    const madeRoom = connections >= clientsMax && this.#strangers.makeRoom(remote);
+    if (!madeRoom && !this.hasRoom(connections, remote)) return undefined;
+    const drop = (): void => {
+      this.counters.overloaded += 1;
+      connection.destroy();
+    };
+    const stranger = this.#strangers.enter({ remote, drop });
+    if (stranger === undefined || needsLogin || authenticate !== undefined) return stranger;
+    // Without logins every sender is a device, and its first messages may be as large as later ones.
+    return { hear: () => stranger.hear(1), leave: () => stranger.leave() };
   }
 
   /** Asks the hook, within the time limit. Reports a refusal and never rejects. */

@@ -11,11 +11,14 @@ import { ByteWindow } from '../framing/byte-window.js';
 import { lineToMessage, messageToLine, noHeaders } from '../framing/topic-line.js';
 import { type Accept, admitAll, type ComponentContext, isAccepted } from './component-context.js';
 import { IdleTimer } from './idle-timer.js';
+import type { Stranger } from '../../../../io/transport/stranger-limit.js';
 
 /** What carries whole frames to and from one peer. */
 export interface FrameWire {
   readonly remote: string;
   readonly user?: string | undefined;
+  /** Leaves when the hook has admitted the client, or when its first message is accepted. */
+  readonly stranger?: Stranger | undefined;
   /** Throws as `DeviceClient.send` rejects. */
   write(frame: Uint8Array): void;
   /** Slows the sender down. A wire without a connection cannot. */
@@ -70,6 +73,7 @@ export class FrameClient implements DeviceClient {
 
   open(accept: Accept): void {
     if (this.#isClosed) return;
+    if (this.#context.settings.authenticate !== undefined) this.#wire.stranger?.leave();
     this.#context.counters.clients += 1;
     this.#context.counters.accepted += 1;
     accept(this);
@@ -174,6 +178,7 @@ export class FrameClient implements DeviceClient {
 
   #onOutcome(outcome: MessageOutcome): void {
     if (isAccepted(outcome)) {
+      if (!this.#isKnown) this.#wire.stranger?.leave();
       this.#isKnown = true;
       this.#isFresh = true;
     } else if (this.onlineForMs === undefined) {

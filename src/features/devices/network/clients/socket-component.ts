@@ -4,12 +4,14 @@ import type { Connection, Connections } from '../../../../io/transport/connectio
 import type { Datagrams, DatagramSocket } from '../../../../io/transport/datagrams.js';
 import type { DeviceClient, NetworkComponent } from '../../api/device.js';
 import type { Accept, ComponentContext } from './component-context.js';
+import type { Stranger } from '../../../../io/transport/stranger-limit.js';
 
 /** Speaks one transport on accepted connections, and counts them in `connections`. */
 export interface ConnectionService {
   /** Clients that reconnect when they lose their connection. */
   readonly clients?: ReadonlySet<DeviceClient>;
-  onConnection(connection: Connection): void;
+  /** `stranger` MUST leave when the client has logged in or has gone. */
+  onConnection(connection: Connection, stranger: Stranger): void;
   stop(): void;
 }
 
@@ -60,9 +62,9 @@ export class SocketComponent implements NetworkComponent {
     const service = plan.serve(accept);
     this.#service = service;
     this.#socket = await plan.connections.listen(plan.address, (connection) => {
-      const isOpen = this.#service !== undefined;
-      if (isOpen && context.hasRoom(context.counters.connections, connection.remote)) service.onConnection(connection);
-      else connection.destroy();
+      const stranger = this.#service === undefined ? undefined : context.enter(connection);
+      if (stranger === undefined) connection.destroy();
+      else service.onConnection(connection, stranger);
     });
   }
 

@@ -2,19 +2,22 @@ import { Duplex } from 'node:stream';
 import type { Connection } from '../../../../io/transport/connections.js';
 import type { ComponentContext } from '../clients/component-context.js';
 import { IdleTimer } from '../clients/idle-timer.js';
+import type { Stranger } from '../../../../io/transport/stranger-limit.js';
 
 /** A connection as a stream, so that `node:http` and `ws` also run on the simulated network. */
 export class ConnectionStream extends Duplex {
   readonly connection: Connection;
+  readonly stranger: Stranger;
   /** Ends the connection of a client that is too slow. */
   readonly deadline: IdleTimer;
   /** Requests without a response. */
   requests = 0;
   #onDrain: (() => void) | undefined;
 
-  constructor(context: ComponentContext, connection: Connection) {
+  constructor(context: ComponentContext, connection: Connection, stranger: Stranger) {
     super({ allowHalfOpen: false, decodeStrings: true });
     this.connection = connection;
+    this.stranger = stranger;
     this.deadline = new IdleTimer(context.clock, () => {
       if (this.requests > 0) context.report('timedOut', connection.remote, 'a request was not complete in time');
       this.destroy();
@@ -22,10 +25,12 @@ export class ConnectionStream extends Duplex {
     this.deadline.allow(context.settings.firstMessageMs);
     connection.listen({
       onBytes: (bytes) => {
+        stranger.hear(bytes.length);
         if (!this.destroyed && !this.push(Buffer.from(bytes))) connection.pause();
       },
       onDrain: () => this.#drain(),
       onClosed: (end) => {
+        stranger.leave();
         if (end === 'ended') this.push(null);
         else this.destroy();
         this.#drain();

@@ -3,6 +3,7 @@ import type { Connection } from '../../../../io/transport/connections.js';
 import type { ComponentContext } from '../clients/component-context.js';
 import type { Credentials } from '../clients/request-clients.js';
 import { ConnectionStream } from './connection-stream.js';
+import type { Stranger } from '../../../../io/transport/stranger-limit.js';
 
 /** Reads HTTP requests from connections. Its time limits use the node's clock. */
 export class HttpFront {
@@ -19,9 +20,9 @@ export class HttpFront {
     });
   }
 
-  add(connection: Connection): void {
+  add(connection: Connection, stranger: Stranger): void {
     const { counters } = this.#context;
-    const stream = new ConnectionStream(this.#context, connection);
+    const stream = new ConnectionStream(this.#context, connection, stranger);
     counters.connections = this.#streams.add(stream).size;
     stream.once('close', () => {
       this.#streams.delete(stream);

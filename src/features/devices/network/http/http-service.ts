@@ -10,6 +10,7 @@ import { ByteWindow } from '../framing/byte-window.js';
 import { noHeaders } from '../framing/topic-line.js';
 import { ConnectionStream } from './connection-stream.js';
 import { findQuery, HttpFront, readCredentials, turnAway } from './http-front.js';
+import type { Stranger } from '../../../../io/transport/stranger-limit.js';
 
 interface Exchange {
   readonly stream: ConnectionStream;
@@ -33,8 +34,8 @@ export class HttpService implements ConnectionService {
     });
   }
 
-  onConnection(connection: Connection): void {
-    this.#front.add(connection);
+  onConnection(connection: Connection, stranger: Stranger): void {
+    this.#front.add(connection, stranger);
   }
 
   stop(): void {
@@ -82,6 +83,7 @@ export class HttpService implements ConnectionService {
     const found = this.#clients.find(readCredentials(request, stream.connection));
     const client = found instanceof Promise ? await found : found;
     if (typeof client === 'string') return refuse(response, client);
+    stream.stranger.leave();
     return method === 'GET' ? this.#poll(exchange, client, topic) : push(response, client, topic, payload);
   }
 

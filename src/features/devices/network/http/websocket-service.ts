@@ -10,6 +10,7 @@ import { type Credentials, credentialsToAttempt } from '../clients/request-clien
 import type { ConnectionService } from '../clients/socket-component.js';
 import { ConnectionStream } from './connection-stream.js';
 import { HttpFront, readCredentials, turnAway } from './http-front.js';
+import type { Stranger } from '../../../../io/transport/stranger-limit.js';
 
 /** Serves devices by WebSocket. One message is one frame; a device gets text if it sends text. */
 export class WebSocketService implements ConnectionService {
@@ -40,8 +41,8 @@ export class WebSocketService implements ConnectionService {
     return this.#clients;
   }
 
-  onConnection(connection: Connection): void {
-    this.#front.add(connection);
+  onConnection(connection: Connection, stranger: Stranger): void {
+    this.#front.add(connection, stranger);
   }
 
   stop(): void {
@@ -86,6 +87,7 @@ export class WebSocketService implements ConnectionService {
     const client: FrameClient = new FrameClient(context, {
       remote,
       user,
+      stranger: stream.stranger,
       write: (frame) => {
         if (socket.readyState !== socket.OPEN) throw new ClusterError('unavailable', `${remote} has disconnected`);
         if (isFull()) throw new ClusterError('overloaded', `${remote} does not read its messages`);

@@ -4,11 +4,14 @@ import type { ClientEnd, Framing } from '../../api/device.js';
 import type { ComponentContext } from '../clients/component-context.js';
 import { FrameClient } from '../clients/frame-client.js';
 import { Framer } from '../framing/framer.js';
+import type { Stranger } from '../../../../io/transport/stranger-limit.js';
 
 /** How a connection becomes a client. */
 export interface FramedOptions {
   readonly framing: Framing;
   readonly user?: string | undefined;
+  /** The place of an accepted connection until its login. */
+  readonly stranger?: Stranger;
   readonly onEnd: (end: ClientEnd) => void;
 }
 
@@ -16,7 +19,7 @@ export interface FramedOptions {
 export function frameConnection(
   context: ComponentContext,
   connection: Connection,
-  { framing, user, onEnd }: FramedOptions,
+  { framing, user, stranger, onEnd }: FramedOptions,
 ): FrameClient {
   const { remote } = connection;
   const framer = new Framer(framing, context.settings.messageBytesMax);
@@ -24,6 +27,7 @@ export function frameConnection(
   const client = new FrameClient(context, {
     remote,
     user,
+    stranger,
     write: (frame) => {
       const bytes = framer.wrap(frame);
       if (bytes === undefined) throw new ClusterError('invalid-value', 'the message contains the delimiter of frames');
@@ -43,6 +47,7 @@ export function frameConnection(
   connection.listen({
     onBytes: (bytes) => {
       if (isOver) return;
+      stranger?.hear(bytes.length);
       const fault = framer.push(bytes, client.onFrame);
       if (fault === undefined) return client.proceed();
       isOver = true;
@@ -52,6 +57,7 @@ export function frameConnection(
     },
     onDrain: () => undefined,
     onClosed: (end) => {
+      stranger?.leave();
       if (!isOver && framer.waitingBytes > 0) {
         context.report(
           'malformed',

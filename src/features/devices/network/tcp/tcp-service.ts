@@ -13,16 +13,17 @@ export function createTcpService(context: ComponentContext, accept: Accept, fram
   });
   return {
     clients,
-    onConnection: (connection) => {
+    onConnection: (connection, stranger) => {
       if (context.settings.paused) {
         counters.dropped += 1;
+        stranger.leave();
         return connection.destroy();
       }
       const onEnd = (): void => {
         clients.delete(client);
         counters.connections = clients.size;
       };
-      const client = frameConnection(context, connection, { framing, onEnd });
+      const client = frameConnection(context, connection, { framing, stranger, onEnd });
       counters.connections = clients.add(client).size;
       void client.admit(accept, connection.certificate);
     },

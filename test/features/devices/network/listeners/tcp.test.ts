@@ -111,7 +111,8 @@ describe('devices on TCP', function suite() {
   it('end only their own connection when they are endless, slow or too many', async () => {
     const site = await Site.open();
     const listener = await site.listen({ listen, firstMessageMs: 2000, idleMs: 4000, clientsMax: 4 });
-    const [good, endless, slow, stalled, extra] = [
+    // The oldest silent connection gives way to the last one.
+    const [extra, good, endless, slow, stalled] = [
       await site.dial(),
       await site.dial(),
       await site.dial(),
