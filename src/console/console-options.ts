@@ -1,11 +1,11 @@
 import { readField } from '../core/errors.js';
 import type { Given, Resolved } from '../config/field.js';
-import { boolean, callback, code, converted, count, either, fields, list, map, secret, text } from '../config/kinds.js';
+import { boolean, callback, code, count, either, fields, list, map, secret, text } from '../config/kinds.js';
 import { serverTls } from '../io/tls/tls-fields.js';
 import type { FixedAccess } from '../cluster/access/api.js';
 import type { ConsoleAccount, ConsoleLogin } from './access/logins.js';
 import type { ConsoleAuthenticate } from './access/request-guard.js';
-import { findIpRange } from '../core/ip-range.js';
+import { proxiesField } from '../io/transport/proxies-field.js';
 
 const expected = 'a password as a text';
 
@@ -32,11 +32,6 @@ const origin = text({
   expected: "a site without a path or a final slash, such as 'https://app.example.com'",
 });
 
-const proxy = converted(text(), (given) => {
-  if (findIpRange(given) !== undefined) return given;
-  throw new Error(`give an IP address, or a range such as 10.0.0.0/8, not ${given}`);
-});
-
 /** The options of `createConsole`. */
 export const consoleFields = fields({
   /** `host:port` to listen on. Port 0 takes any free port. @defaultValue 127.0.0.1:7780 */
@@ -59,7 +54,7 @@ export const consoleFields = fields({
     expected: "a list of sites without a path or a final slash, such as ['https://app.example.com']",
   }),
   /** Addresses or ranges of proxies, such as `10.0.0.0/8`. Their header `X-Forwarded-For` names the client, for limits and the audit log. @defaultValue none */
-  trustedProxies: list(proxy, { expected: "a list of IP addresses or ranges, such as ['10.0.0.0/8']" }),
+  trustedProxies: proxiesField,
   /** WebSocket clients at a time. @defaultValue 10000 */
   socketsMax: count({ least: 0, most: 1_000_000 }),
   /** Certificate and key. The console then speaks HTTPS. */

@@ -23,9 +23,10 @@ import { readPackedPage } from './packed-page.js';
 import { hostOf } from '../host/host-of.js';
 import { auditOf } from '../host/node-audit.js';
 import { watchCertificates } from '../io/tls/certificates.js';
-import { findIpRange } from '../core/ip-range.js';
+import { proxiesToRanges } from '../io/transport/proxies-field.js';
 import { ConsolePort, requestMs } from './access/console-port.js';
 import { followLabels } from '../features/devices/api/follow-labels.js';
+import { guessesOf } from '../host/node-guesses.js';
 
 /** A console that can answer requests. */
 export interface OpenConsole {
@@ -68,6 +69,7 @@ export async function openConsole(node: ClusterNode, options: ConsoleSettings): 
     access,
     logins,
     audit,
+    guesses: guessesOf(node),
     authenticate,
     needsLogin: () => needsLogin,
     cookies: new SessionCookies({ node, secrets, logins, sessions }),
@@ -79,10 +81,7 @@ export async function openConsole(node: ClusterNode, options: ConsoleSettings): 
     page: () => (page ??= loadPage()),
   });
   const { origins = [], socketsMax = 10_000, trustedProxies = [] } = options;
-  const port = new ConsolePort(
-    node.parts,
-    trustedProxies.flatMap((text) => findIpRange(text) ?? []),
-  );
+  const port = new ConsolePort(node.parts, proxiesToRanges(trustedProxies));
   const listener = new HttpListener(app, logger, port);
   const sockets = new SocketListener({
     node,

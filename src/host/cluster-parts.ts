@@ -5,6 +5,7 @@ import type { Membership } from '../cluster/membership/api.js';
 import type { RpcManager } from '../cluster/rpc/rpc-manager.js';
 import type { SharedTable } from '../cluster/table/api.js';
 import type { EchoSocket } from '../io/transport/echo-socket.js';
+import type { GuessLimit } from '../cluster/access/guess-limit.js';
 
 /** What connects a node with the others. Features are built on it. */
 export interface ClusterParts {
@@ -12,6 +13,8 @@ export interface ClusterParts {
   readonly ports: { readonly datagrams: EchoSocket };
   readonly membership: Membership;
   readonly links: LinkManager;
+  /** Limits wrong secrets at all ways in. */
+  readonly guesses: GuessLimit;
   readonly rpc: RpcManager;
   readonly bus: EventBus & { readonly bypass: BusBypass };
   /** Who keeps which stream. It is open from the start, so that streams are known when a program asks for one. */

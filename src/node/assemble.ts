@@ -36,6 +36,7 @@ import { StopSteps } from '../host/stop-steps.js';
 import { startTelemetry } from './telemetry/start-telemetry.js';
 import { UndoStack } from '../core/collections/undo-stack.js';
 import type { ClusterParts } from '../host/cluster-parts.js';
+import { GuessLimit } from '../cluster/access/guess-limit.js';
 
 /** The parts of a running node, connected to each other. */
 export interface RunningParts extends ClusterParts {
@@ -77,7 +78,8 @@ export async function startParts(
     const createEngine = await loadEngine(options);
     const codec = createMsgpackCodec(options);
     const busCodec = chooseBusCodec(codec, options.bus);
-    const links = createLinks(environment, options, { membership, createEngine, codec: busCodec });
+    const guesses = new GuessLimit(environment);
+    const links = createLinks(environment, options, { membership, guesses, createEngine, codec: busCodec });
     accept = (connection) => links.accept(connection);
     links.start();
     undo.push(() => links.stop(0));
@@ -102,7 +104,7 @@ export async function startParts(
     undo.push(() => bus.stop());
     await tables.start();
     undo.push(() => tables.stop());
-    return { ports, address, membership, links, tables, ...opened, rpc, bus, stopTelemetry };
+    return { ports, address, membership, links, guesses, tables, ...opened, rpc, bus, stopTelemetry };
   } catch (error) {
     await undo.run();
     throw error;
@@ -166,9 +168,12 @@ async function loadEngine(options: ResolvedNodeOptions): Promise<EngineFactory> 
 function createLinks(
   environment: NodeEnvironment,
   options: ResolvedNodeOptions,
-  parts: { readonly membership: NodeMembership; readonly createEngine: EngineFactory; readonly codec: LaneCodec },
+  parts: Pick<RunningParts, 'membership' | 'guesses'> & {
+    readonly createEngine: EngineFactory;
+    readonly codec: LaneCodec;
+  },
 ): LinkManager {
-  const { membership, createEngine } = parts;
+  const { membership, guesses, createEngine } = parts;
   const { clock, random, secrets, connections, logger, metrics } = environment;
   const { name, epoch, address } = membership.self;
   return new LinkManager(
@@ -179,6 +184,7 @@ function createLinks(
       secrets,
       connections,
       membership,
+      guesses,
       logger,
       metrics,
       createEngine,
@@ -195,6 +201,7 @@ function createLinks(
       ...nodeLinkTimes,
       ...(options.profile.kind === 'wan' ? { watchMs: wanWatchMs } : {}),
       linksMax: options.linksMax,
+      refusesOldHello: options.refuseOldHandshake,
       accountKey: (account: string) => options.access.keyOf(account),
       ...versionsOf(environment),
       checkCertificate: options.tls === undefined ? undefined : certificateCheck(options.tls.mutual),

@@ -165,6 +165,9 @@ export class NodeHost implements FeatureHost<ResolvedNodeOptions> {
       this.#parts = parts;
       parts.membership.listenFault((fault) => this.#endReplaced(fault));
       parts.links.watch.listen((name, via) => this.#reportRelayed(name, via));
+      parts.guesses.listen(({ way, ...refused }) => {
+        auditOf(this).record({ ...refused, action: 'login', subject: way === 'console' ? '' : way });
+      });
       this.#meter = serveGuests(parts, this.api(streams), this.environment, auditOf(this));
       for (const { onLinked } of features) onLinked?.(this);
       await whenSettled(parts, this.environment.clock, this.stopAsked);

@@ -75,7 +75,7 @@ function toError(address: string, outcome: Exclude<DialOutcome, { kind: 'welcome
   const why = outcome.kind === 'refused' ? outcome.why : outcome.fault;
   // The dial accepts every name except its own.
   if (why === 'wrong-name') return new ClusterError('name-taken', `the node at ${address} has the name of this node`);
-  if (why === 'unauthorized' || why === 'wrong-key') {
+  if (why === 'unauthorized' || why === 'wrong-key' || why === 'held-back') {
     return new ClusterError('unauthorized', `the node at ${address} has another cluster key, or needs one`);
   }
   return new ClusterError('unavailable', `no node answers at ${address} (${why})`);

@@ -4,13 +4,16 @@ import type { Setup, SetupRefusal } from './machine/setup.js';
 import type { LinkOptions } from './link-options.js';
 import type { RsocketLink } from './rsocket-link.js';
 import { compositeMime, linkMime } from './stream-kinds.js';
+import type { GuessLimit } from '../access/guess-limit.js';
 
 /** Decides on the SETUP of a connection: nodes and guests continue with hello, other RSocket clients need the `authenticate` hook. */
 export class ForeignSetup {
   readonly #options: LinkOptions;
+  readonly #guesses: GuessLimit;
   readonly #owner: ForeignSetupOwner;
 
-  constructor(options: LinkOptions, owner: ForeignSetupOwner) {
+  constructor(options: LinkOptions, guesses: GuessLimit, owner: ForeignSetupOwner) {
+    this.#guesses = guesses;
     this.#options = options;
     this.#owner = owner;
   }
@@ -27,14 +30,15 @@ export class ForeignSetup {
     }
     const { remote, certificate } = link.connection;
     const { metadataMime, dataMime, metadata, data } = setup;
-    // Called inside the promise, so that an exception of the hook becomes a rejection and cannot end the process.
-    const asked = new Promise<unknown>((resolve) => {
-      resolve(authenticate({ remote, certificate, metadataMime, dataMime, metadata, data }));
-    });
-    asked.then(
-      (name) => this.#onAnswer(link, name, dataMime),
-      () => this.#onAnswer(link, undefined, dataMime),
-    );
+    const login = { way: 'rsocket', remote, account: '', secret: Uint8Array.from([...metadata, ...data]) } as const;
+    // A hook may refuse by an exception too.
+    const ask = (): Promise<unknown> =>
+      new Promise((resolve) => {
+        resolve(authenticate({ remote, certificate, metadataMime, dataMime, metadata, data }));
+      }).catch(() => undefined);
+    void this.#guesses
+      .guard(login, ask, { isRight: (name) => typeof name === 'string' && name !== '', held: () => undefined })
+      .then((name) => this.#onAnswer(link, name, dataMime));
     return 'wait';
   }
 

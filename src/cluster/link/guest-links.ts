@@ -159,6 +159,10 @@ function toError(address: string, outcome: Exclude<DialOutcome, { readonly kind:
     const text = `the node at ${address} refuses this guest: it has another cluster key, or needs one`;
     return new ClusterError('unauthorized', text);
   }
+  if (why === 'held-back') {
+    const text = `the node at ${address} refuses this guest after too many wrong keys: check the key, and wait a minute`;
+    return new ClusterError('unauthorized', text);
+  }
   if (why === 'incompatible') {
     return new ClusterError(
       why,

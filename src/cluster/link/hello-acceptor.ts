@@ -9,12 +9,17 @@ import {
   encodeHello,
   encodeWelcome,
   type HelloMessage,
-  isProof,
+  findProvedKey,
+  guestNamePrefix,
   prove,
   splitProof,
   type Transcript,
   withProof,
 } from './hello-message.js';
+import type { GuessLimit, LoginTry } from '../access/guess-limit.js';
+import type { LinkFaults } from './link-faults.js';
+import { remoteToHost } from '../../core/ip-range.js';
+import { must } from '../../core/assert.js';
 
 /** A hello whose proof is valid. The owner answers it once, now or later. */
 export interface ProvedHello {
@@ -25,18 +30,26 @@ export interface ProvedHello {
   refuse(why: HelloRefusal): void;
 }
 
+/** What the acceptor's side needs. */
+export interface HelloAcceptorDeps extends HelloDeps {
+  readonly guesses: GuessLimit;
+  readonly faults: LinkFaults;
+  /** The address that the connection comes from. */
+  readonly remote: string;
+}
+
 /** The acceptor's side of hello, for one connection. */
 export class HelloAcceptor {
-  readonly #deps: HelloDeps;
+  readonly #deps: HelloAcceptorDeps;
   readonly #onProved: (hello: ProvedHello) => void;
-  #state: 'waiting' | 'challenged' | 'proved' = 'waiting';
+  #state: 'waiting' | 'challenged' | 'over' = 'waiting';
   #said: Transcript = { hello: emptyBytes, challenge: emptyBytes };
   #message: HelloMessage | undefined;
   /** The keys that the other side may have: its account's, or the cluster's. */
   #keys: readonly Uint8Array[] = [];
   #account: string | undefined;
 
-  constructor(deps: HelloDeps, onProved: (hello: ProvedHello) => void) {
+  constructor(deps: HelloAcceptorDeps, onProved: (hello: ProvedHello) => void) {
     this.#deps = deps;
     this.#onProved = onProved;
   }
@@ -46,14 +59,21 @@ export class HelloAcceptor {
     const { stream } = incoming;
     const bytes = incoming.payload.data().slice();
     const decoded = decodeHello(bytes);
+    const isProof = decoded?.kind === 'proof' || decoded?.kind === 'question';
     if (decoded?.kind === 'hello' && this.#state === 'waiting') this.#onHello(stream, bytes, decoded.message);
-    else if (decoded?.kind === 'proof' && this.#state === 'challenged') this.#onProof(stream, bytes);
+    else if (isProof && this.#state === 'challenged') this.#onProof(stream, bytes, decoded.kind === 'proof');
     else refuseHello(stream, 'malformed');
     return ignoringSink;
   }
 
   #onHello(stream: Stream, bytes: Uint8Array, message: HelloMessage): void {
-    const { self, secrets, options } = this.#deps;
+    const { self, secrets, options, faults, remote } = this.#deps;
+    const { dialerFirst } = message;
+    if (!dialerFirst && options.refusesOldHello) {
+      faults.report('old-handshake', remoteToHost(remote), { name: message.name });
+      refuseHello(stream, 'incompatible');
+      return;
+    }
     if (commonVersion(message, options.wireVersions) === undefined) {
       refuseHello(stream, 'incompatible');
       return;
@@ -64,30 +84,59 @@ export class HelloAcceptor {
     }
     this.#state = 'challenged';
     this.#message = message;
-    this.#said = { hello: bytes, challenge: encodeHello('challenge', introduce(this.#deps, message.name)) };
+    const challenge = encodeHello('challenge', { ...introduce(this.#deps, message.name), dialerFirst });
+    this.#said = { hello: bytes, challenge };
     const accountKey = message.role === 'guest' ? options.accountKey?.(message.name) : undefined;
     this.#account = accountKey === undefined ? undefined : message.name;
     this.#keys = accountKey === undefined ? options.keys : [accountKey];
-    const proof = prove(secrets, this.#keys[0] ?? emptyBytes, 'acceptor', this.#said);
-    stream.nextAndComplete(emptyBytes, withProof(this.#said.challenge, proof));
+    const key = this.#keys[0] ?? emptyBytes;
+    const answer = dialerFirst ? challenge : withProof(challenge, prove(secrets, key, 'acceptor', this.#said));
+    stream.nextAndComplete(emptyBytes, answer);
   }
 
-  #onProof(stream: Stream, bytes: Uint8Array): void {
-    const { secrets, options } = this.#deps;
-    const proof = splitProof(bytes)?.proof ?? emptyBytes;
-    const message = this.#message;
-    if (message === undefined || !isProof(secrets, this.#keys, 'dialer', { ...this.#said, proof })) {
-      refuseHello(stream, 'unauthorized');
+  #onProof(stream: Stream, bytes: Uint8Array, wantsLink: boolean): void {
+    const { secrets, options, guesses } = this.#deps;
+    const message = must(this.#message, 'a hello before its proof');
+    const login = this.#toLogin(message);
+    // One connection has one try.
+    this.#state = 'over';
+    if (!guesses.allows(login)) {
+      refuseHello(stream, 'held-back');
       return;
     }
-    this.#state = 'proved';
+    const proof = splitProof(bytes)?.proof ?? emptyBytes;
+    const key = findProvedKey(secrets, this.#keys, 'dialer', { ...this.#said, proof });
+    guesses.note(login, key !== undefined);
+    if (key === undefined) {
+      refuseHello(stream, message.dialerFirst ? 'wrong-key' : 'unauthorized');
+      return;
+    }
+    // An earlier release does not read the welcome.
+    const welcome = (): void =>
+      stream.nextAndComplete(emptyBytes, withProof(encodeWelcome(), prove(secrets, key, 'acceptor', this.#said)));
+    if (!wantsLink) {
+      welcome();
+      return;
+    }
     const peer = toPeer(message, commonVersion(message, options.wireVersions) ?? 0, options.capabilities);
     this.#onProved({
       message,
       peer: this.#account === undefined ? peer : { ...peer, name: nameAccountLink(message), account: this.#account },
-      welcome: () => stream.nextAndComplete(emptyBytes, encodeWelcome()),
+      welcome,
       refuse: (why) => refuseHello(stream, why),
     });
+  }
+
+  /** Edges whose account is missing count apart, so that they do not hold back the nodes and commands at their address. */
+  #toLogin(message: HelloMessage): LoginTry {
+    const isNamedGuest = message.role === 'guest' && !message.name.startsWith(guestNamePrefix);
+    const { remote } = this.#deps;
+    return {
+      way: isNamedGuest ? 'edge' : 'cluster',
+      remote,
+      account: this.#account ?? '',
+      client: nameAccountLink(message),
+    };
   }
 }
 

@@ -11,10 +11,11 @@ import {
   encodeHello,
   encodeProof,
   type HelloMessage,
-  isProof,
+  findProvedKey,
   nonceBytes,
   prove,
   splitProof,
+  type Transcript,
   withProof,
 } from './hello-message.js';
 import type { LinkOptions } from './link-options.js';
@@ -39,8 +40,10 @@ export interface HelloIntent {
 
 /** Why a hello failed: the acceptor refused it for this reason, or this side found it. */
 export type HelloRefusal =
-  /** This side found that the other has another cluster key. */
+  /** One side found that the other has another key. */
   | 'wrong-key'
+  /** Too many wrong keys have come from this address. */
+  | 'held-back'
   /** This side found a certificate that does not contain the other's name. */
   | 'wrong-certificate'
   /** The other side refuses the key or the certificate of this one. */
@@ -99,33 +102,52 @@ export class HelloDialer {
   }
 
   #onChallenge(answer: Uint8Array): void {
-    const parts = splitProof(answer);
     const decoded = decodeHello(answer);
-    if (parts === undefined || decoded?.kind !== 'challenge') {
+    const challenge = decoded?.message.dialerFirst === true ? answer : splitProof(answer)?.body;
+    if (challenge === undefined || decoded?.kind !== 'challenge') {
       this.fail('malformed');
       return;
     }
-    const said = { hello: this.#hello, challenge: parts.body };
+    const said = { hello: this.#hello, challenge };
     const { message } = decoded;
+    if (message.dialerFirst || this.#hasProof(answer, said)) this.#judge(message, said);
+    else this.fail('wrong-key');
+  }
+
+  #judge(message: HelloMessage, said: Transcript): void {
     const version = commonVersion(message, this.#options.wireVersions);
-    if (!isProof(this.#secrets, this.#options.keys, 'acceptor', { ...said, proof: parts.proof })) {
-      this.fail('wrong-key');
-    } else if (!isCertifiedAs(this.#link, message.name, this.#options)) {
+    if (!isCertifiedAs(this.#link, message.name, this.#options)) {
       this.fail('wrong-certificate');
     } else if (message.name === this.#self.name || (this.#wanted !== '' && message.name !== this.#wanted)) {
       this.fail('wrong-name');
     } else if (version === undefined) {
       this.fail('incompatible');
     } else if (this.#epochs !== undefined && message.lastEpoch > this.#self.epoch) {
-      // The clock of this node was set back. The next dial says hello with a higher epoch.
-      this.#epochs.learn(message.lastEpoch);
-      this.fail('stale');
+      // The clock of this node was set back. The next dial says hello with a higher epoch, which only a proved node may set.
+      const learn = (): void => {
+        this.#epochs?.learn(message.lastEpoch);
+        this.fail('stale');
+      };
+      if (message.dialerFirst) this.#prove('question', message, said, learn);
+      else learn();
     } else {
-      const key = this.#options.keys[0] ?? emptyBytes;
-      const proof = withProof(encodeProof(), prove(this.#secrets, key, 'dialer', said));
       const peer = toPeer(message, version, this.#options.capabilities);
-      this.#ask(proof, () => this.#settle({ kind: 'welcome', peer }));
+      this.#prove('proof', message, said, () => this.#settle({ kind: 'welcome', peer }));
     }
+  }
+
+  /** Calls `next` when both sides have proved their key. */
+  #prove(kind: 'proof' | 'question', { dialerFirst }: HelloMessage, said: Transcript, next: () => void): void {
+    const proof = prove(this.#secrets, this.#options.keys[0] ?? emptyBytes, 'dialer', said);
+    this.#ask(withProof(encodeProof(kind), proof), (welcome) => {
+      if (dialerFirst && !this.#hasProof(welcome, said)) this.fail('wrong-key');
+      else next();
+    });
+  }
+
+  #hasProof(answer: Uint8Array, said: Transcript): boolean {
+    const proof = splitProof(answer)?.proof ?? emptyBytes;
+    return findProvedKey(this.#secrets, this.#options.keys, 'acceptor', { ...said, proof }) !== undefined;
   }
 
   #ask(data: Uint8Array, next: (answer: Uint8Array) => void): void {
@@ -181,6 +203,7 @@ export function introduce(deps: HelloDeps, receiver: string): HelloMessage {
     insists: false,
     wanted: '',
     lastEpoch: deps.epochs?.findLast(receiver) ?? 0,
+    dialerFirst: true,
   };
 }
 
@@ -247,6 +270,8 @@ function findRefusal(data: Uint8Array): HelloRefusal {
 
 /** Refusals that an acceptor sends. */
 const refusals: readonly HelloRefusal[] = [
+  'wrong-key',
+  'held-back',
   'unauthorized',
   'incompatible',
   'duplicate',

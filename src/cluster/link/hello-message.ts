@@ -2,9 +2,12 @@
  * Hello: the two request-responses that begin every link.
  *
  *     dialer    hello      name, epoch, role, purpose, address, versions, capabilities, nonce
- *     acceptor  challenge  the same fields about itself, and a proof over hello and challenge
- *     dialer    proof      proof over hello, challenge and its proof
- *     acceptor  welcome    or ERROR REJECTED with a refusal
+ *     acceptor  challenge  the same fields about itself
+ *     dialer    proof      its proof
+ *     acceptor  welcome    its proof; or ERROR REJECTED with a refusal
+ *
+ * Both say `dialerFirst`. If one does not, it is of an earlier release: then the acceptor's proof comes with the challenge already.
+ * A dialer that wants only the acceptor's proof, and no link, sends its own as a `question`.
  *
  * A proof is the HMAC-SHA-256 of a label and both whole messages under the cluster key. So it covers names, epochs, both nonces, versions
  * and capabilities. A message is a byte 1, a kind byte, and fields of (tag, length, bytes). Unknown tags are skipped.
@@ -33,10 +36,12 @@ export interface HelloMessage {
   readonly wanted: string;
   /** The epoch of the receiver's last life that the sender knows; 0 if it knows none, or has a link to it. */
   readonly lastEpoch: number;
+  /** The dialer proves its key first, so that a stranger gets nothing to test guesses against. */
+  readonly dialerFirst: boolean;
 }
 
 /** Kinds of messages. */
-export type HelloKind = 'hello' | 'challenge' | 'proof' | 'welcome';
+export type HelloKind = 'hello' | 'challenge' | 'proof' | 'welcome' | 'question';
 
 /** Returns the bytes of a hello, or of a challenge without its proof. */
 export function encodeHello(kind: 'hello' | 'challenge', message: HelloMessage): Uint8Array {
@@ -52,10 +57,11 @@ export function encodeHello(kind: 'hello' | 'challenge', message: HelloMessage):
   if (message.insists) field(writer, 9, emptyBytes);
   if (message.wanted !== '') field(writer, 10, textToBytes(message.wanted));
   if (message.lastEpoch > 0) field(writer, 12, u64(message.lastEpoch));
+  if (message.dialerFirst) field(writer, 13, emptyBytes);
   return writer.take();
 }
 
-/** Returns a message with a proof as its last field. The dialer appends its proof to `encodeProof()`. */
+/** Returns a message with a proof as its last field. The dialer appends its proof to `encodeProof`. */
 export function withProof(message: Uint8Array, proof: Uint8Array): Uint8Array {
   const writer = new ByteWriter(message.length + proofFieldBytes);
   writer.bytes(message);
@@ -71,11 +77,11 @@ export function splitProof(bytes: Uint8Array): { readonly body: Uint8Array; read
 }
 
 /** Returns the dialer's second message without its proof. */
-export function encodeProof(): Uint8Array {
-  return begin('proof').take();
+export function encodeProof(kind: 'proof' | 'question'): Uint8Array {
+  return begin(kind).take();
 }
 
-/** Returns the bytes of a welcome. */
+/** Returns a welcome without its proof. */
 export function encodeWelcome(): Uint8Array {
   return begin('welcome').take();
 }
@@ -110,16 +116,17 @@ export function prove(secrets: Secrets, key: Uint8Array, side: 'dialer' | 'accep
   return secrets.hmac(key, writer.view());
 }
 
-/** Says whether a proof is valid under one of the keys. Without keys, the empty key is used. */
-export function isProof(
+/** Finds the key under which a proof is valid. Without keys, the empty key is used. */
+export function findProvedKey(
   secrets: Secrets,
   keys: readonly Uint8Array[],
   side: 'dialer' | 'acceptor',
   said: Transcript & { readonly proof: Uint8Array },
-): boolean {
+): Uint8Array | undefined {
   const all = keys.length === 0 ? [emptyBytes] : keys;
   // Tries every key, so that the time does not reveal which one fits.
-  return all.filter((key) => secrets.isEqual(prove(secrets, key, side, said), said.proof)).length > 0;
+  const fits = all.map((key) => secrets.isEqual(prove(secrets, key, side, said), said.proof));
+  return all[fits.indexOf(true)];
 }
 
 /** Length of a nonce in bytes. */
@@ -172,12 +179,13 @@ function toMessage(fields: ReadonlyMap<number, Uint8Array>, capabilities: readon
     insists: fields.has(9),
     wanted: short(10),
     lastEpoch: fields.has(12) ? new ByteReader(get(12)).u64() : 0,
+    dialerFirst: fields.has(13),
   };
 }
 
 /** The format of hello itself. It must never change: two builds use hello to agree on a wire version. */
 const helloVersion = 1;
-const helloKinds: readonly HelloKind[] = ['hello', 'challenge', 'proof', 'welcome'];
+const helloKinds: readonly HelloKind[] = ['hello', 'challenge', 'proof', 'welcome', 'question'];
 const proofBytes = 32;
 const proofFieldBytes: number = proofBytes + 2;
 const fieldBytesMax = 1024;

@@ -13,6 +13,7 @@ import type { LinkOptions } from './link-options.js';
 import type { RsocketLink } from './rsocket-link.js';
 import { type HelloVerdict, judgeHello, type PresentLink } from './tie-break.js';
 import { type StrangerEnd, StrangerLimit, type StrangerParts } from '../../io/transport/stranger-limit.js';
+import type { GuessLimit } from '../access/guess-limit.js';
 
 /** What a `LinkAcceptor` needs. */
 export interface LinkAcceptorDeps extends StrangerParts {
@@ -20,6 +21,7 @@ export interface LinkAcceptorDeps extends StrangerParts {
   readonly hub: LinkHub;
   readonly hello: HelloDeps;
   readonly faults: LinkFaults;
+  readonly guesses: GuessLimit;
 }
 
 /** The owner of the links. */
@@ -49,7 +51,7 @@ export class LinkAcceptor {
     this.#owner = owner;
     const { pendingHellosMax: connectionsMax, helloTimeoutMs: timeoutMs } = this.#options;
     this.#strangers = new StrangerLimit(deps, { port: 'cluster', connectionsMax, timeoutMs });
-    this.#foreignSetup = new ForeignSetup(this.#options, {
+    this.#foreignSetup = new ForeignSetup(this.#options, deps.guesses, {
       findRefusal: (name) => {
         if (this.#isTaken(name, 'stock')) return 'the name is taken';
         return this.#hasGuestsMax() ? 'too many clients are connected' : undefined;
@@ -60,7 +62,7 @@ export class LinkAcceptor {
   }
 
   accept(connection: Connection): void {
-    const { hub, hello } = this.#deps;
+    const { hub, hello, guesses, faults } = this.#deps;
     const { remote } = connection;
     const drop = (why: StrangerEnd): void => {
       hub.metrics.count(why === 'late' ? 'hello-timeout' : 'refused-full');
@@ -76,7 +78,8 @@ export class LinkAcceptor {
     hub.metrics.count('accepted');
     const link = hub.create(connection, false);
     link.stranger = stranger;
-    this.#pendingHellos.set(link, new HelloAcceptor(hello, (proved) => this.#onProved(link, proved)));
+    const parts = { ...hello, guesses, faults, remote };
+    this.#pendingHellos.set(link, new HelloAcceptor(parts, (proved) => this.#onProved(link, proved)));
   }
 
   onSetup(link: RsocketLink, setup: Setup): 'accept' | 'wait' | SetupRefusal {

@@ -27,6 +27,10 @@ const texts = {
     'there is no link to a node, because its TLS certificate does not contain its name: give it a certificate for this name',
   refused:
     'there is no link to a node, because it refuses this one: give both the same key, and this node a TLS certificate for its own name',
+  'held-back':
+    'there is no link to a node, because too many wrong keys have come to it from this address: give all nodes and commands the same key',
+  'old-handshake':
+    'a node, edge or command of an earlier release was refused, because refuseOldHandshake is set: update it',
   'wrong-version':
     'there is no link to a node, because its version is too old or too new for this one: update the older node',
   unreachable:

@@ -26,6 +26,7 @@ import { type DialTarget, PeerDialer } from './peer-dialer.js';
 import type { RsocketLink } from './rsocket-link.js';
 import { LinkAcceptor } from './link-acceptor.js';
 import { judgeHello } from './tie-break.js';
+import type { GuessLimit } from '../access/guess-limit.js';
 
 /** What the links of a node need from other modules. */
 export interface LinkManagerDeps {
@@ -36,6 +37,7 @@ export interface LinkManagerDeps {
   readonly secrets: Secrets;
   readonly connections: Connections;
   readonly membership: Membership;
+  readonly guesses: GuessLimit;
   readonly logger: Logger;
   readonly metrics: Metrics;
   /** Creates another engine than our own, such as `rsocketJsEngines`. */
@@ -353,6 +355,7 @@ const refusalFaults: Readonly<Partial<Record<HelloRefusal, LinkFault>>> = {
   'wrong-key': 'wrong-key',
   'wrong-certificate': 'wrong-certificate',
   unauthorized: 'refused',
+  'held-back': 'held-back',
   incompatible: 'wrong-version',
 };
 

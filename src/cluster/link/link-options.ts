@@ -41,6 +41,8 @@ export interface LinkOptions {
   readonly exchangesMax: number;
   /** The cluster keys, newest first. This node proves itself with the first and accepts any. @defaultValue []: no key */
   readonly keys: readonly Uint8Array[];
+  /** Refuses dialers that do not prove their key first. @defaultValue false */
+  readonly refusesOldHello: boolean;
   /** The key of an account, by the guest's name: such a guest proves this one instead of the cluster key. @defaultValue undefined: no accounts */
   readonly accountKey: ((name: string) => Uint8Array | undefined) | undefined;
   /** Optional features of this build, beyond its wire version. @defaultValue [] */
@@ -105,6 +107,7 @@ const linkDefaults: Omit<LinkOptions, 'engine'> = {
   replacedDrainMs: 10_000,
   exchangesMax: 64,
   keys: [],
+  refusesOldHello: false,
   accountKey: undefined,
   capabilities: [],
   wireVersions: { min: wireVersionMin, max: wireVersion },

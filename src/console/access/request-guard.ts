@@ -1,6 +1,5 @@
 import { isLoopbackHost } from '../../core/address.js';
-import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
-import { BoundedMap } from '../../core/collections/bounded-map.js';
+import type { Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { bytesToText } from '../../core/text.js';
 import { within } from '../../core/time/waiting.js';
@@ -11,6 +10,7 @@ import type { AuditLog } from '../../host/audit-log.js';
 import { Caller, type ConsoleUser } from './caller.js';
 import { isUser, type KnownUser, type Logins } from './logins.js';
 import type { SessionCookies } from './session-cookies.js';
+import type { GuessLimit } from '../../cluster/access/guess-limit.js';
 
 /** Finds the user of a request by its headers, such as a token or the cookie of another program. `from` is the address of the client. */
 export type ConsoleAuthenticate = (request: {
@@ -25,30 +25,22 @@ export interface GuardParts {
   readonly logins: Logins;
   readonly cookies: SessionCookies;
   readonly audit: AuditLog;
+  readonly guesses: GuessLimit;
   readonly authenticate: ConsoleAuthenticate | undefined;
   readonly needsLogin: () => boolean;
 }
 
 /** Without a login everybody on this machine may do everything. */
 const localUser: ConsoleUser = { name: 'local', mayChange: true };
-/** Wrong passwords for one name from one address, and for all names, until the address has to wait. Many users may share the address of a proxy. */
-const failuresMax = 20;
-const addressFailuresMax = 200;
-const failureWindowMs = 60_000;
-/** Counters at a time. The oldest gives way. */
-const countersMax = 10_000;
 /** Time that a function of the program has to find a user. */
 const hookMs = 10_000;
 
 /** Decides who may send a request. */
 export class RequestGuard {
   readonly #parts: GuardParts;
-  readonly #failures = new BoundedMap<string, number>(countersMax);
-  #windowEnd: MonotonicMs;
 
   constructor(parts: GuardParts) {
     this.#parts = parts;
-    this.#windowEnd = parts.clock.now();
   }
 
   /** Returns the caller, or the refusal. Rejects like `checkPassword`. */
@@ -70,16 +62,18 @@ export class RequestGuard {
   }
 
   /** Rejects with `overloaded` after too many wrong passwords. */
-  async checkPassword(name: string, password: string, from: string): Promise<KnownUser | undefined> {
-    const pair = JSON.stringify([from, name.slice(0, 100)]);
-    this.#checkFailures(from, pair);
-    const known = await this.#inTime(this.#parts.logins.check(name, password));
-    // Guesses that were sent at the same time have all passed the first check.
-    this.#checkFailures(from, pair);
-    if (known !== undefined) return known;
-    for (const key of [from, pair]) this.#failures.set(key, (this.#failures.get(key) ?? 0) + 1);
-    this.#parts.audit.record({ user: name, from, action: 'login', subject: '', result: 'unauthorized' });
-    return undefined;
+  checkPassword(name: string, password: string, from: string): Promise<KnownUser | undefined> {
+    const { guesses, logins } = this.#parts;
+    return guesses.guard(
+      { way: 'console', remote: from, account: name },
+      () => this.#inTime(logins.check(name, password)),
+      {
+        isRight: (known) => known !== undefined,
+        held: () => {
+          throw new ClusterError('overloaded', 'too many wrong passwords: wait a minute');
+        },
+      },
+    );
   }
 
   async #findUser(request: ConsoleRequest): Promise<ConsoleUser | undefined> {
@@ -92,16 +86,6 @@ export class RequestGuard {
     return given === undefined
       ? cookies.find(request)
       : (await this.checkPassword(given.name, given.password, from))?.user;
-  }
-
-  #checkFailures(from: string, pair: string): void {
-    const now = this.#parts.clock.now();
-    if (now >= this.#windowEnd) {
-      this.#failures.clear();
-      this.#windowEnd = after(now, failureWindowMs);
-    }
-    if ((this.#failures.get(pair) ?? 0) < failuresMax && (this.#failures.get(from) ?? 0) < addressFailuresMax) return;
-    throw new ClusterError('overloaded', 'too many wrong passwords: wait a minute');
   }
 
   #inTime<T>(work: Promise<T>): Promise<T> {

@@ -7,6 +7,8 @@ import { checkRunning } from '../../host/running-node.js';
 import type { Resolved } from '../../config/field.js';
 import { read } from '../../config/read.js';
 import { mqttGatewayFields, type MqttGatewayOptions } from './options.js';
+import { guessesOf } from '../../host/node-guesses.js';
+import { limitGuesses } from '../devices/api/limit-guesses.js';
 
 /** The MQTT devices of one node. */
 export type MqttGateway = NodeGateway;
@@ -18,7 +20,11 @@ export function createMqttGateway(node: HostNode, options: MqttGatewayOptions = 
   const component: CreateComponent = async ({ clock, random, logger, metrics, deviceConnections: connections }) => {
     // The MQTT parser is loaded only by nodes with MQTT devices.
     const { MqttServer } = await import('./gateway/mqtt-server.js');
-    return new MqttServer({ connections, clock, random: random.fork('mqtt'), logger, metrics }, { ...rest, listen });
+    const limited = rest.authenticate && { authenticate: limitGuesses(guessesOf(node), 'mqtt', rest.authenticate) };
+    return new MqttServer(
+      { connections, clock, random: random.fork('mqtt'), logger, metrics },
+      { ...rest, ...limited, listen },
+    );
   };
   return new GatewayOnNode(node, { ...rest, component }, listen);
 }

@@ -20,6 +20,7 @@ import { SharedDenyList } from './shared-deny-list.js';
 import { WatchedFiles } from '../../io/nodejs/watched-files.js';
 import { placementOf } from '../../state/placement/feature.js';
 import { keeperOf } from '../../state/takers/api/keeper-of.js';
+import { guessesOf } from '../../host/node-guesses.js';
 
 /** What a broker is made from. */
 export interface BrokerPlan {
@@ -106,6 +107,7 @@ async function openGate(plan: BrokerPlan, files: WatchedFiles, onAcl: Broker['re
   const defaultRights = aclFile === undefined ? undefined : await openAclFile(aclFile, files, onAcl);
   const { connectsPerMinuteMax } = settings.options;
   return new ClientGate({
+    guesses: guessesOf(node),
     clock: parts.clock,
     logger: parts.logger,
     counters,

@@ -1,6 +1,6 @@
 import { isIP, SocketAddress } from 'node:net';
 import { addressToText } from '../../core/address.js';
-import { bytesToText, textToBytes } from '../../core/text.js';
+import { textToBytes } from '../../core/text.js';
 
 /** What a load balancer sends before the bytes of a client. */
 export interface ProxyHeader {
@@ -28,25 +28,32 @@ function beginsLike(bytes: Uint8Array, signature: Uint8Array): boolean {
 }
 
 function readText(bytes: Uint8Array): ReturnType<typeof readProxyHeader> {
-  const end = bytes.subarray(0, textBytesMax).indexOf(0x0a);
+  // A single CR or LF does not end the line.
+  const end = bytes.subarray(0, textBytesMax).findIndex((byte, at) => byte === 0x0a && bytes[at - 1] === 0x0d);
   if (end < 0) return bytes.length < textBytesMax ? 'incomplete' : 'malformed';
   const length = end + 1;
-  const line = bytesToText(bytes.subarray(0, length));
-  if (/^PROXY UNKNOWN.*\r\n$/.test(line)) return { length, remote: undefined };
-  const [, family, host = '', port] = /^PROXY TCP([46]) ([\da-fA-F.:]+) \S+ (\d{1,5}) \d{1,5}\r\n$/.exec(line) ?? [];
-  if (isIP(host) !== Number(family) || Number(port) > 65_535) return 'malformed';
+  const line = String.fromCharCode(...bytes.subarray(0, length));
+  if (line.startsWith('PROXY UNKNOWN')) return { length, remote: undefined };
+  const [, family, host = '', target = '', port, targetPort] = textLine.exec(line) ?? [];
+  const hasAddresses = isIP(host) === Number(family) && isIP(target) === Number(family);
+  if (!hasAddresses || Math.max(Number(port), Number(targetPort)) > 65_535) return 'malformed';
   return { length, remote: toRemote(host, Number(port)) };
 }
+
+/** Numbers have no leading zeros. */
+const textLine = /^PROXY TCP([46]) ([\da-fA-F.:]+) ([\da-fA-F.:]+) (0|[1-9]\d{0,4}) (0|[1-9]\d{0,4})\r\n$/;
 
 function readBinary(bytes: Uint8Array): ReturnType<typeof readProxyHeader> {
   if (bytes.length < fixedBytes) return 'incomplete';
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-  const [command, family] = [view.getUint8(12), view.getUint8(13) >> 4];
+  const [command, family, protocol] = [view.getUint8(12), view.getUint8(13) >> 4, view.getUint8(13) & 0x0f];
   const length = fixedBytes + view.getUint16(14);
-  if ((command !== 0x20 && command !== 0x21) || family > 3 || length > binaryBytesMax) return 'malformed';
+  // 0x20 is LOCAL, whose family means nothing. 0x21 is PROXY.
+  const isKnown = command === 0x20 || (command === 0x21 && family <= 3 && protocol <= 2);
+  if (!isKnown || length > binaryBytesMax) return 'malformed';
   if (bytes.length < length) return 'incomplete';
-  // 0x20 is LOCAL. The families 1 and 2 are IPv4 and IPv6.
-  if (command === 0x20 || (family !== 1 && family !== 2)) return { length, remote: undefined };
+  // The families 1 and 2 are IPv4 and IPv6. With the protocol 0 the addresses mean nothing.
+  if (command === 0x20 || protocol === 0 || (family !== 1 && family !== 2)) return { length, remote: undefined };
   const portAt = fixedBytes + (family === 1 ? 8 : 32);
   if (length < portAt + 4) return 'malformed';
   const host =

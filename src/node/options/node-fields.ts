@@ -185,6 +185,16 @@ export const nodeFields = fields({
   }),
   /** Up to two further keys that other nodes may use, while the key of the cluster changes. */
   acceptedKeys: list(keyField, { most: 2, expected: 'a list of at most 2 keys' }),
+  /**
+   * Refuses nodes, edges and commands of releases in which the dialed node proves its key first. With that handshake, anybody who reaches the
+   * port gets a proof to test guesses against. Set it when all of them are updated.
+   */
+  refuseOldHandshake: boolean({
+    usual: false,
+    flag: '--refuse-old-handshake',
+    variable: 'SCALEBUS_REFUSE_OLD_HANDSHAKE',
+    about: 'refuse earlier releases, whose handshake lets strangers guess the key',
+  }),
   /** Allows a node without a key to listen beyond loopback. Everybody who reaches the port can then join. For closed networks only. */
   insecure: boolean({
     usual: false,

@@ -139,7 +139,7 @@ describe('link manager', function manager() {
     assert.equal(right.links.findLink('a'), undefined);
     assert.deepEqual(right.events, ['up c@1']);
     // c proves itself with the new key, which a does not know yet: a can dial c, but c cannot dial a.
-    assert.deepEqual(left.events, []);
+    assert.deepEqual(left.events, ['up c@1']);
     const older = await world.add('d', { keys: [keyA, keyB] });
     meet([rolling, older]);
     await world.until(() => older.links.findLink('c') !== undefined);

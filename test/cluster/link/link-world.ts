@@ -14,6 +14,7 @@ import { MemoryNetwork } from '../../../src/io/transport/memory-network.js';
 import { MemoryMembership, memoryMember } from '../../../src/testing/memory-membership.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 import { CountedMetrics } from '../../testing/counted-metrics.js';
+import { GuessLimit } from '../../../src/cluster/access/guess-limit.js';
 
 /** Real HMAC, seeded nonces. */
 export class TestSecrets implements Secrets {
@@ -99,6 +100,7 @@ export function makeNode(parts: NodeParts): LinkNode {
       secrets: new TestSecrets(random.fork('secrets')),
       connections,
       membership,
+      guesses: new GuessLimit({ clock, random, logger: silentLogger, metrics }),
       logger: parts.logger ?? silentLogger,
       metrics,
       ...(parts.createEngine === undefined ? {} : { createEngine: parts.createEngine }),

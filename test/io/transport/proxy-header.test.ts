@@ -3,6 +3,7 @@ import * as fc from 'fast-check';
 import { readProxyHeader } from '../../../src/io/transport/proxy-header.js';
 
 const binary = (hex: string): Buffer => Buffer.from(`0d0a0d0a000d0a515549540a${hex.replaceAll(' ', '')}`, 'hex');
+const word = (value: number): string => value.toString(16).padStart(4, '0');
 const headers = [
   [Buffer.from('PROXY TCP4 192.0.2.7 192.0.2.1 4711 1883\r\n'), '192.0.2.7:4711'],
   [Buffer.from('PROXY TCP6 2001:DB8:0::7 ::1 4711 1883\r\n'), '[2001:db8::7]:4711'],
@@ -10,6 +11,8 @@ const headers = [
   [binary('21 11 0010 c0000207 c0000201 1267 075b 04000100'), '192.0.2.7:4711'],
   [binary(`21 21 0024 20010db8${'0'.repeat(23)}7 ${'0'.repeat(32)} 1267 075b`), '[2001:db8::7]:4711'],
   [binary('20 00 0000'), undefined],
+  [binary('20 ff 0001 00'), undefined],
+  [Buffer.from('PROXY UNKNOWN a\nb\r\n'), undefined],
 ] as const;
 
 describe('the header of the PROXY protocol', () => {
@@ -27,6 +30,33 @@ describe('the header of the PROXY protocol', () => {
     for (const bytes of [...texts, binary('21 11 ffff'), binary('21 11 0001 00')]) {
       assert.equal(readProxyHeader(bytes), 'malformed');
     }
+  });
+
+  it('is refused if it does not keep to the specification', () => {
+    const lines = ['1.2.3.4 ::1 1 1', '1.2.3.4 1.2.3.04 1 1', '1.2.3.4 1.2.3.4 01 1', '1.2.3.4 1.2.3.4 1 65536'];
+    const texts = lines.map((line) => Buffer.from(`PROXY TCP4 ${line}\r\n`));
+    for (const bytes of [...texts, ...['22 11', '11 11', '21 41', '21 13'].map((head) => binary(`${head} 0000`))]) {
+      assert.equal(readProxyHeader(bytes), 'malformed');
+    }
+  });
+
+  it('gives the same client in both versions, and takes no byte that follows', () => {
+    const client = fc.oneof(...[4, 16].map((size) => fc.uint8Array({ minLength: size, maxLength: size })));
+    const property = fc.property(client, fc.nat(65_535), fc.uint8Array(), (ip, port, more) => {
+      const [hex, isOld] = [Buffer.from(ip).toString('hex'), ip.length === 4];
+      const host = isOld ? ip.join('.') : hex.replaceAll(/.{4}(?!$)/g, '$&:');
+      const text = Buffer.from(`PROXY TCP${isOld ? 4 : 6} ${host} ${host} ${port} 0\r\n`);
+      const rest = `${hex}${hex}${word(port)}0000 e0${word(more.length)}${Buffer.from(more).toString('hex')}`;
+      const packed = binary(`21 ${isOld ? 11 : 21} ${word(2 * ip.length + 7 + more.length)} ${rest}`);
+      const remotes = [text, packed].map((bytes) => {
+        const header = readProxyHeader(Buffer.concat([bytes, more]));
+        assert.ok(typeof header === 'object' && header.length === bytes.length);
+        return header.remote;
+      });
+      assert.equal(remotes[0], remotes[1]);
+      assert.ok(remotes[0]?.endsWith(`${isOld ? host : ''}:${port}`));
+    });
+    fc.assert(property, { seed: 1, numRuns: 500 });
   });
 
   it('stays within its bytes when one of them is damaged', () => {

@@ -20,12 +20,16 @@ import { admissionToGrants, type Admitted, type Login, type Verdict } from './ad
 import { Principal } from '../../../cluster/access/principal.js';
 import { Revocations } from '../../../cluster/access/revocations.js';
 import { withoutUndefined } from '../../../core/option-checks.js';
+import type { GuessLimit } from '../../../cluster/access/guess-limit.js';
+import { guardLogin, type Held } from '../../devices/api/limit-guesses.js';
 
 /** What the access control of a broker needs. */
 export interface ClientGateDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly counters: BrokerCounters;
+  /** Without it, wrong secrets have no limit. */
+  readonly guesses?: GuessLimit;
   /** Asked in order. Without logins and methods every client is admitted. */
   readonly logins?: readonly Login[];
   readonly authMethods?: Readonly<Record<string, BrokerAuthMethod>> | undefined;
@@ -74,6 +78,9 @@ export class ClientGate {
   /** Never throws or rejects. */
   authenticate(attempt: ConnectAttempt): Verdict | Promise<Verdict> {
     if (this.denyList.denies(attempt)) return banned;
+    if (this.verifiesUsers && attempt.password !== undefined) {
+      return this.#guard(attempt, () => this.#askLogins(attempt));
+    }
     return this.verifiesUsers ? this.#askLogins(attempt) : this.#complete(admitted, attempt, this.revocations.count);
   }
 
@@ -86,10 +93,18 @@ export class ClientGate {
     const since = this.revocations.count;
     return async (data) => {
       if (this.denyList.denies(attempt)) return banned;
-      const step = await askExchange((bytes) => (exchange ??= begin(attempt))(bytes), data, attempt, this.#log);
+      // The secret lies in the exchange, so the password says nothing about a repetition.
+      const step = await this.#guard({ ...attempt, password: undefined }, () =>
+        askExchange((bytes) => (exchange ??= begin(attempt))(bytes), data, attempt, this.#log),
+      );
       if (step.kind === 'continue') return step;
-      return { ...this.#complete(step, attempt, since), ...(step.data && { data: step.data }) };
+      return { ...this.#complete(step, attempt, since), ...('data' in step && step.data && { data: step.data }) };
     };
+  }
+
+  #guard<Answer>(attempt: ConnectAttempt, check: () => Promise<Answer>): Promise<Answer | Held> {
+    const { guesses } = this.#deps;
+    return guesses === undefined ? check() : guardLogin(guesses, 'mqtt', attempt, check);
   }
 
   async #askLogins(attempt: ConnectAttempt): Promise<Verdict> {

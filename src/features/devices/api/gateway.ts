@@ -19,6 +19,8 @@ import type { Given } from '../../../config/field.js';
 import { code, fields, having } from '../../../config/kinds.js';
 import { read } from '../../../config/read.js';
 import { gatewayFields } from './gateway-options.js';
+import { guessesOf } from '../../../host/node-guesses.js';
+import { textToBytes } from '../../../core/text.js';
 
 /** Makes a network component from what a node offers. It is called once, when the gateway starts. */
 export type CreateComponent = (parts: NodeParts) => NetworkComponent | Promise<NetworkComponent>;
@@ -142,8 +144,16 @@ export async function openGateway(node: HostNode, options: NodeGatewayOptions): 
   const { component: given, protocol = new JsonProtocol(), ...rest } = options;
   const { parts, bus } = node;
   const devices = await loadDevices(node);
-  const login: CheckLogin = async (claimed) => {
-    const verdict = await devices.login(claimed);
+  const login: CheckLogin = async (claimed, { remote }) => {
+    const { device, secret, verify } = claimed;
+    const account = `${device.product}/${device.id}`;
+    const given = secret === undefined || verify !== undefined ? undefined : textToBytes(secret);
+    const verdict = await ((secret ?? verify) === undefined
+      ? devices.login(claimed)
+      : guessesOf(node).guard({ way: 'devices', remote, account, secret: given }, () => devices.login(claimed), {
+          isRight: (answer) => (answer === 'unavailable' ? undefined : answer === 'admitted'),
+          held: () => 'unavailable' as const,
+        }));
     return verdict === 'admitted' ? undefined : verdict;
   };
   const { clock, random, logger } = parts;

@@ -194,7 +194,8 @@ function checkLogins({ options, protocol, scheme, transport: { kind } }: Listene
 export function needsSecrets({ options, address }: ListenerPlan): boolean {
   const { tls = {}, listen, authenticate, insecure } = options;
   const checksClients = authenticate !== undefined || (tls.ca !== undefined && tls.mutual !== false);
-  return listen !== undefined && !checksClients && insecure !== true && !isLoopbackHost(address.host);
+  const isExposed = options.proxyProtocol !== undefined || !isLoopbackHost(address.host);
+  return listen !== undefined && !checksClients && insecure !== true && isExposed;
 }
 
 function checkExposure(plan: ListenerPlan): void {

@@ -1,6 +1,6 @@
 import { must } from '../../../core/assert.js';
 import type { Connections } from '../../../io/transport/connections.js';
-import { LayeredListener } from '../../../io/transport/layered-listener.js';
+import { type Layer, LayeredListener } from '../../../io/transport/layered-listener.js';
 import { TlsLayer } from '../../../io/transport/tls-layer.js';
 import type { HostParts } from '../../../host/host-parts.js';
 import { defaultLimits, type ListenerPlan } from './listener-plan.js';
@@ -8,11 +8,15 @@ import { WatchedFiles } from '../../../io/nodejs/watched-files.js';
 import { watchCertificates } from '../../../io/tls/certificates.js';
 import { clientCertificates, toConnectTls } from '../../../io/tls/tls-options.js';
 import { TlsConnections } from '../../../io/transport/tls-connections.js';
+import { findRemoteIp, isInRange } from '../../../core/ip-range.js';
+import { proxiesToRanges } from '../../../io/transport/proxies-field.js';
+import { createProxyLayer } from '../../../io/transport/proxy-layer.js';
 
 /** The TCP connections of one listener, with TLS if its URL says so. New certificates apply to new connections. */
 export class ListenerSockets implements Connections {
   readonly #parts: HostParts;
   #handshakeMs = defaultLimits.connectTimeoutMs;
+  #proxy: Layer | undefined;
   #files: WatchedFiles | undefined;
   #server: (() => TlsLayer) | undefined;
   #client: (() => TlsConnections) | undefined;
@@ -23,9 +27,13 @@ export class ListenerSockets implements Connections {
 
   /** Rejects with `invalid-options`, and keeps the earlier certificates then. */
   async use({ isSecure, options }: ListenerPlan): Promise<void> {
+    const proxies = options.proxyProtocol && proxiesToRanges(options.proxyProtocol);
+    this.#proxy =
+      proxies && createProxyLayer((remote) => proxies.some((range) => isInRange(findRemoteIp(remote), range)));
+    this.#handshakeMs = options.connectTimeoutMs ?? defaultLimits.connectTimeoutMs;
     if (!isSecure) return;
     const { clock, logger, metrics } = this.#parts;
-    const { tls = {}, connectTimeoutMs = defaultLimits.connectTimeoutMs } = options;
+    const { tls = {} } = options;
     const files = new WatchedFiles(this.#parts);
     if (options.listen === undefined) {
       this.#client = await watchCertificates(files, tls, (certificates) => {
@@ -41,14 +49,17 @@ export class ListenerSockets implements Connections {
     }
     this.stop();
     this.#files = files;
-    this.#handshakeMs = connectTimeoutMs;
   }
 
   readonly listen: Connections['listen'] = (local, accept) => {
-    if (this.#server === undefined) return this.#parts.deviceConnections.listen(local, accept);
+    const layers = this.#proxy === undefined ? [] : [this.#proxy];
+    if (this.#server !== undefined) {
+      layers.push((arrival, exit) => must(this.#server, 'certificates')().layer(arrival, exit));
+    }
+    if (layers.length === 0) return this.#parts.deviceConnections.listen(local, accept);
     return new LayeredListener({
       ...this.#parts,
-      layers: [(arrival, exit) => must(this.#server, 'certificates')().layer(arrival, exit)],
+      layers,
       handshakeMs: this.#handshakeMs,
       handshakesMax: 20_480,
       port: 'devices',

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { ComponentContext, type ComponentSettings } from '../network/clients/component-context.js';
-import type { Decoded, DecodedItem, DeviceProtocol } from '../api/device.js';
 import { copiesOf } from '../../../host/copies.js';
+import type { Authenticate, Decoded, DecodedItem, DeviceProtocol } from '../api/device.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { createGateway, type NodeGateway } from '../api/gateway.js';
 import { createComponent } from './create-component.js';
@@ -9,6 +9,8 @@ import { defaultLimits, type ListenerPlan, needsSecrets } from './listener-plan.
 import { ListenerSockets } from './listener-sockets.js';
 import { devicesOf } from '../api/directory.js';
 import { gatewayLimits } from '../api/gateway-options.js';
+import { guessesOf } from '../../../host/node-guesses.js';
+import { limitGuesses } from '../api/limit-guesses.js';
 
 /** A listener on one socket. */
 export interface OpenDeviceListener {
@@ -81,6 +83,8 @@ function fixedPart({ options, transport, protocol }: ListenerPlan): unknown {
 
 function toSettings(node: HostNode, { options, protocol, transport }: ListenerPlan): ComponentSettings {
   const { authenticate, paused = false } = options;
+  const check: Authenticate | undefined =
+    authenticate === 'directory' ? (attempt) => devicesOf(node).authenticate(attempt) : authenticate;
   return {
     ...defaultLimits,
     // The device list of a Zigbee bridge is large, and a lamp that has said `online` may be quiet for days.
@@ -90,7 +94,7 @@ function toSettings(node: HostNode, { options, protocol, transport }: ListenerPl
     withholdsAcks: copiesOf(node) !== undefined,
     needsLogin: protocol.needsLogin === true,
     hasTopics: protocol.filters !== undefined,
-    authenticate: authenticate === 'directory' ? (attempt) => devicesOf(node).authenticate(attempt) : authenticate,
+    authenticate: check && limitGuesses(guessesOf(node), 'devices', check),
   };
 }
 

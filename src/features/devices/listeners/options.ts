@@ -18,6 +18,7 @@ import type { Authenticate } from '../api/device.js';
 import { gatewayFields, moduleFields } from '../api/gateway-options.js';
 import { deviceFrameBytesMax, framingField, textOrBytes } from '../network/framing/framing-field.js';
 import { registerFields } from '../network/modbus/register-table.js';
+import { proxiesField } from '../../../io/transport/proxies-field.js';
 
 /** The limits of a listener. They can change while it runs. */
 export const listenerLimits = fields({
@@ -56,6 +57,12 @@ const server = {
   insecure: boolean({ usual: false }),
 };
 
+const connected = {
+  ...server,
+  /** TCP, HTTP and WebSocket: addresses or ranges of load balancers. Only they may connect, and each connection begins with a PROXY header. @defaultValue none */
+  proxyProtocol: proxiesField,
+};
+
 const client = {
   /** A URL with `tcp`, `tls`, `modbus`, `modbuss`, `mqtt` or `mqtts`. */
   connect: text(),
@@ -81,12 +88,12 @@ export const modbusFields = fields({
 
 /** What only some transports take. */
 export const transportShapes = {
-  tcp: { ...server, ...framed },
+  tcp: { ...connected, ...framed },
   udp: server,
-  http: server,
+  http: connected,
   coap: server,
   ws: {
-    ...server,
+    ...connected,
     /** WebSocket: origins of web pages that may connect. @defaultValue none */
     origins: list(text(), { expected: "a list of texts, such as ['https://example.com']" }),
   },

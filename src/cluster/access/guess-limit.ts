@@ -1,0 +1,212 @@
+import type { Clock } from '../../core/clock.js';
+import { BoundedMap } from '../../core/collections/bounded-map.js';
+import { FaultLog } from '../../core/fault-log.js';
+import { hashBytes, hashText } from '../../core/hash.js';
+import { remoteToHost, remoteToSource } from '../../core/ip-range.js';
+import { Listeners, type Unlisten } from '../../core/listeners.js';
+import type { Logger } from '../../core/logger.js';
+import type { Random } from '../../core/random.js';
+import { bytesToText } from '../../core/text.js';
+import { KeyLimit, RateLimit, WindowLimit } from '../../core/time/rate-limit.js';
+import type { Metrics } from '../../io/metrics/api.js';
+
+/** One attempt to log in with a secret. */
+export interface LoginTry {
+  readonly way: 'cluster' | 'edge' | 'rsocket' | 'console' | 'mqtt' | 'devices';
+  /** `host:port`, or a host. */
+  readonly remote: string;
+  /** Empty if the secret belongs to no name, as the cluster key. */
+  readonly account: string;
+  /** What tells apart the clients of one account, such as a client id. */
+  readonly client?: string | undefined;
+  /** With it, the same wrong secret counts once a minute. Only a short hash of a wrong one is kept. */
+  readonly secret?: Uint8Array | undefined;
+}
+
+/** A refused login, for the audit log. `overloaded`: it came after too many wrong secrets. */
+export interface RefusedLogin {
+  readonly way: LoginTry['way'];
+  readonly user: string;
+  readonly from: string;
+  readonly result: 'unauthorized' | 'overloaded';
+}
+
+/** What a `GuessLimit` needs. */
+export interface GuessLimitParts {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  readonly metrics: Metrics;
+}
+
+const minuteMs = 60_000;
+/** Wrong secrets in a minute for one account from one address: for a client that has logged in before, usually, and during an attack. */
+const pairMax = { known: 200, usual: 20, attacked: 3 };
+/** Wrong secrets in a minute that show an attack from an address, or on an account. */
+const addressAttacked = 200;
+const accountAttacked = 100;
+/** Above it an account is open only for addresses that have logged in to it. */
+const accountMax = 1000;
+/** One client stays below `pairMax.usual`, so that it cannot lock out the others. */
+const clientBurst = 5;
+const clientPerSecond = 0.2;
+const countersMax = 20_000;
+const knownMax = 100_000;
+const auditPerMinuteMax = 600;
+
+/** Names have any length, so keys have their hashes. */
+interface Keys {
+  readonly address: string;
+  readonly account: string | undefined;
+  readonly pair: string;
+  readonly client: string | undefined;
+}
+
+/** Limits wrong secrets at all ways into one node. No count of an address or an account alone locks out somebody who has logged in before. */
+export class GuessLimit {
+  readonly #parts: GuessLimitParts;
+  readonly #seed: number;
+  readonly #log: FaultLog;
+  readonly #listeners = new Listeners<RefusedLogin>();
+  /** Apart, so that many names do not push out the count of the address that tries them. */
+  readonly #pairs = new MinuteCounts();
+  readonly #addresses = new MinuteCounts();
+  readonly #accounts = new MinuteCounts();
+  readonly #wrongSecrets = new MinuteCounts();
+  readonly #clients = new BoundedMap<string, RateLimit>(countersMax);
+  /** Pairs and clients that have logged in. */
+  readonly #known = new BoundedMap<string, true>(knownMax);
+  readonly #audited = new WindowLimit(auditPerMinuteMax, minuteMs);
+  readonly #auditedWaits = new KeyLimit(minuteMs, countersMax);
+
+  constructor(parts: GuessLimitParts) {
+    this.#parts = parts;
+    this.#seed = parts.random.fork('guesses').below(2 ** 32);
+    this.#log = new FaultLog(parts.clock, parts.logger);
+  }
+
+  /** Says whether the secret may be checked now. Ask again after a check that takes time: attempts that came together have all passed. */
+  allows(login: LoginTry): boolean {
+    const keys = this.#toKeys(login);
+    if (this.#hasRoom(keys) || this.#isRepeated(login, keys) || isSignedToken(login)) return true;
+    const { way } = login;
+    this.#count(way, 'held');
+    this.#log.warn(heldText, way, { way, address: keys.address, user: login.account.slice(0, 100) });
+    if (this.#auditedWaits.take(keys.pair, this.#parts.clock.now())) this.#audit(login, 'overloaded');
+    return false;
+  }
+
+  /** Takes the result of a check. */
+  note(login: LoginTry, isRight: boolean): void {
+    const keys = this.#toKeys(login);
+    const { address, account, pair, client } = keys;
+    if (isRight) {
+      this.#known.set(pair, true);
+      if (client !== undefined) this.#known.set(client, true);
+      return;
+    }
+    this.#count(login.way, 'wrong');
+    if (this.#isRepeated(login, keys)) return;
+    const now = this.#parts.clock.now();
+    this.#audit(login, 'unauthorized');
+    if (login.secret !== undefined) this.#wrongSecrets.add(this.#secretKey(login, keys), now);
+    if (isSignedToken(login)) return;
+    this.#pairs.add(pair, now);
+    this.#addresses.add(address, now);
+    if (account !== undefined) this.#accounts.add(account, now);
+    if (client === undefined) return;
+    const rate = this.#clients.get(client) ?? new RateLimit(clientPerSecond, clientBurst);
+    rate.spend(1, now);
+    this.#clients.set(client, rate);
+  }
+
+  /** Runs a check within the limits. `isRight` gives `undefined` for an answer that says nothing about the secret. `held` replaces the answer. */
+  async guard<Answer>(
+    login: LoginTry,
+    check: () => Answer | Promise<Answer>,
+    { isRight, held }: { readonly isRight: (answer: Answer) => boolean | undefined; readonly held: () => Answer },
+  ): Promise<Answer> {
+    if (!this.allows(login)) return held();
+    const answer = await check();
+    if (!this.allows(login)) return held();
+    const verdict = isRight(answer);
+    if (verdict !== undefined) this.note(login, verdict);
+    return answer;
+  }
+
+  /** Tells of refused logins, at most 600 in a minute. */
+  listen(listener: (refused: RefusedLogin) => void): Unlisten {
+    return this.#listeners.add(listener);
+  }
+
+  #hasRoom({ address, account, pair, client }: Keys): boolean {
+    const now = this.#parts.clock.now();
+    const wrong = this.#pairs.get(pair, now);
+    if (client !== undefined) {
+      if ((this.#clients.get(client)?.available(now) ?? 1) < 1) return false;
+      if (this.#known.has(client)) return wrong < pairMax.known;
+    }
+    if (this.#known.has(pair)) return wrong < pairMax.usual;
+    const ofAccount = account === undefined ? 0 : this.#accounts.get(account, now);
+    const isAttacked = ofAccount >= accountAttacked || this.#addresses.get(address, now) >= addressAttacked;
+    return ofAccount < accountMax && wrong < (isAttacked ? pairMax.attacked : pairMax.usual);
+  }
+
+  /** A secret that was wrong a moment ago is no new guess. It is still checked, because the operator may have made it right. */
+  #isRepeated(login: LoginTry, keys: Keys): boolean {
+    const now = this.#parts.clock.now();
+    return login.secret !== undefined && this.#wrongSecrets.get(this.#secretKey(login, keys), now) > 0;
+  }
+
+  #secretKey({ account, secret = new Uint8Array() }: LoginTry, { pair }: Keys): string {
+    return `${pair} ${hashBytes(secret, hashText(account, this.#seed))}`;
+  }
+
+  #toKeys({ way, remote, account: name, client }: LoginTry): Keys {
+    const address = remoteToSource(remote);
+    // A database may take other spellings of a name as the same one.
+    const account = name === '' ? undefined : String(hashText(name.trim().toLowerCase(), this.#seed));
+    const pair = `${address} ${account ?? way}`;
+    return {
+      address,
+      account,
+      pair,
+      client: client === undefined ? client : `${pair} ${hashText(client, this.#seed)}`,
+    };
+  }
+
+  #count(way: string, result: 'wrong' | 'held'): void {
+    const help = 'Logins with a wrong secret, and logins that were held back after too many of those';
+    this.#parts.metrics.counter('scalebus_logins_refused_total', help, { way, result }).add();
+  }
+
+  #audit({ way, account, remote }: LoginTry, result: RefusedLogin['result']): void {
+    if (!this.#audited.take(this.#parts.clock.now())) return;
+    this.#listeners.tell({ way, user: account, from: remoteToHost(remote), result });
+  }
+}
+
+/** Counts by key. The minute of a key begins with its first count. */
+class MinuteCounts {
+  readonly #counts = new BoundedMap<string, { readonly untilMs: number; count: number }>(countersMax);
+
+  get(key: string, nowMs: number): number {
+    const found = this.#counts.get(key);
+    return found !== undefined && nowMs < found.untilMs ? found.count : 0;
+  }
+
+  add(key: string, nowMs: number): void {
+    const found = this.#counts.get(key);
+    const counter = found !== undefined && nowMs < found.untilMs ? found : { untilMs: nowMs + minuteMs, count: 0 };
+    counter.count += 1;
+    this.#counts.set(key, counter);
+  }
+}
+
+/** Nobody guesses a JWT, but the tokens of a whole fleet can expire together. */
+function isSignedToken({ secret }: LoginTry): boolean {
+  return secret !== undefined && secret.length > 64 && /^eyJ[\w-]+\.[\w-]+\.[\w-]+$/.test(bytesToText(secret));
+}
+
+const heldText =
+  'logins are held back after too many wrong secrets: correct the client, or block its address in the firewall';

@@ -1,0 +1,15 @@
+import { converted, list, text } from '../../config/kinds.js';
+import { findIpRange, type IpRange } from '../../core/ip-range.js';
+
+const proxy = converted(text(), (given) => {
+  if (findIpRange(given) !== undefined) return given;
+  throw new Error(`give an IP address, or a range such as 10.0.0.0/8, not ${given}`);
+});
+
+/** The proxies that may name the address of a client. */
+export const proxiesField = list(proxy, { expected: "a list of IP addresses or ranges, such as ['10.0.0.0/8']" });
+
+/** The ranges of a checked `proxiesField`. */
+export function proxiesToRanges(proxies: readonly string[]): readonly IpRange[] {
+  return proxies.flatMap((one) => findIpRange(one) ?? []);
+}

@@ -1,0 +1,101 @@
+import assert from 'node:assert/strict';
+import { GuessLimit, type LoginTry, type RefusedLogin } from '../../../src/cluster/access/guess-limit.js';
+import { silentLogger } from '../../../src/core/logger.js';
+import { textToBytes } from '../../../src/core/text.js';
+import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
+import { Simulator } from '../../../src/testing/simulator.js';
+
+function create() {
+  const clock = new Simulator({ seed: 1 });
+  const limit = new GuessLimit({ clock, random: clock.random, logger: silentLogger, metrics: noMetrics });
+  const audit: RefusedLogin[] = [];
+  limit.listen((refused) => audit.push(refused));
+  const logIn = (secret: string, more: Partial<LoginTry> = {}): 'in' | 'wrong' | 'held' => {
+    const login = {
+      way: 'mqtt',
+      remote: '10.0.0.1:1',
+      account: 'fleet',
+      secret: textToBytes(secret),
+      ...more,
+    } as const;
+    if (!limit.allows(login)) return 'held';
+    limit.note(login, secret === 'right');
+    return secret === 'right' ? 'in' : 'wrong';
+  };
+  /** Returns how many of the guesses were checked. */
+  const guess = (count: number, more: (index: number) => Partial<LoginTry> = () => ({})): number =>
+    Array.from({ length: count }, (_, index) => logIn(`guess ${index}`, more(index))).filter((one) => one === 'wrong')
+      .length;
+  return { clock, limit, audit, logIn, guess };
+}
+
+describe('the limit for wrong secrets', () => {
+  it('checks 20 guesses in a minute, whatever client id, port, spelling and way they use, and audits them', async () => {
+    const { clock, audit, logIn, guess } = create();
+    const vary = (index: number): Partial<LoginTry> => ({
+      client: `c${index}`,
+      remote: `[2001:db8::${index}]:${index}`,
+      ...(index % 2 === 1 && { way: 'devices', account: 'Fleet ' }),
+    });
+    assert.equal(guess(300, vary), 20);
+    assert.deepEqual([logIn('right', vary(0)), logIn('right')], ['held', 'in']);
+    assert.deepEqual(audit[0], { way: 'mqtt', user: 'fleet', from: '2001:db8::0', result: 'unauthorized' });
+    assert.deepEqual([audit.length, audit.at(-1)?.result], [21, 'overloaded']);
+    await clock.runAsync(60_000);
+    assert.equal(logIn('right', vary(0)), 'in');
+  });
+
+  it('withholds the answers of guesses that were sent together', async () => {
+    const { limit } = create();
+    const verdicts = { isRight: (answer: string) => answer === 'in', held: () => 'held' };
+    const login = { way: 'console', remote: '10.0.0.1', account: 'anna' } as const;
+    const all = Array.from({ length: 30 }, (_, index) =>
+      limit.guard(login, async () => (index === 29 ? 'in' : 'no'), verdicts),
+    );
+    assert.equal((await Promise.all(all)).at(-1), 'held');
+  });
+
+  it('lets a fleet in while some of its devices have an old password, or one signs wrongly', async () => {
+    const { clock, logIn } = create();
+    for (let second = 0; second < 180; second += 1) {
+      assert.equal(logIn('old', { client: `old${second}` }), 'wrong');
+      assert.notEqual(logIn(`signature ${second}`, { client: 'broken' }), 'in');
+      assert.equal(logIn('right', { client: `c${second}` }), 'in');
+      await clock.runAsync(1000);
+    }
+  });
+
+  it('lets known clients in while a visitor at their address guesses their password', () => {
+    const { logIn, guess } = create();
+    logIn('right', { client: 'boiler' });
+    guess(100);
+    assert.deepEqual([logIn('right', { client: 'boiler' }), logIn('right', { client: 'new' })], ['in', 'held']);
+    assert.equal(
+      guess(100, () => ({ client: 'boiler' })),
+      20 + 5,
+      'the 20 repeated guesses, and 5 new ones',
+    );
+  });
+
+  it('gives fewer tries to an address that guesses at many names, but lets its other users in', () => {
+    const { logIn, guess, audit } = create();
+    guess(1000, (index) => ({ account: `name${index}` }));
+    assert.deepEqual([guess(20), logIn('right', { account: 'ben' }), audit.length], [3, 'in', 600]);
+  });
+
+  it('closes an account that many addresses guess at, except for addresses that have logged in', () => {
+    const { logIn, guess } = create();
+    logIn('right');
+    assert.equal(
+      guess(1500, (index) => ({ remote: `10.1.${index >> 8}.${index % 256}:1` })),
+      1000,
+    );
+    assert.deepEqual([logIn('right'), logIn('right', { remote: '10.0.0.2:1' })], ['in', 'held']);
+  });
+
+  it('does not count expired tokens as guesses', () => {
+    const { logIn } = create();
+    for (let count = 0; count < 50; count += 1) logIn(`eyJhbGc.${'a'.repeat(40)}${count}.${'b'.repeat(43)}`);
+    assert.equal(logIn('right'), 'in');
+  });
+});

@@ -1,0 +1,93 @@
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import mqtt from 'mqtt';
+import { bytesToText } from '../../src/core/text.js';
+import { auditOf } from '../../src/host/node-audit.js';
+import {
+  type Authenticate,
+  type ClusterNode,
+  createConsole,
+  createMqttBroker,
+  createMqttGateway,
+  createNode,
+  startListener,
+} from '../../src/index.js';
+
+type LogIn = (password: string) => Promise<boolean>;
+
+const authenticate: Authenticate = ({ password = new Uint8Array() }) =>
+  bytesToText(password) === 'right'
+    ? { kind: 'admitted', allows: () => true }
+    : { kind: 'refused', reason: 'bad-credentials' };
+
+const byMqtt =
+  (address: string): LogIn =>
+  (password) =>
+    mqtt.connectAsync(`mqtt://${address}`, { username: 'anna', password, reconnectPeriod: 0 }, false).then(
+      (client) => client.endAsync().then(() => true),
+      () => false,
+    );
+
+const byHttp =
+  (url: string, more: RequestInit = {}): LogIn =>
+  async (password) =>
+    (await fetch(url, { ...more, headers: { authorization: `Basic ${btoa(`anna:${password}`)}` } })).ok;
+
+const ways: Readonly<Record<string, (node: ClusterNode) => Promise<LogIn>>> = {
+  console: async (node) => {
+    const started = createConsole(node, { listen: '127.0.0.1:0', users: { anna: 'right' } });
+    await started.start();
+    return byHttp(`${started.url}api/members`);
+  },
+  broker: async (node) => {
+    const broker = createMqttBroker(node, { listen: '127.0.0.1:0', authenticate });
+    await broker.start();
+    return byMqtt(broker.address);
+  },
+  gateway: async (node) => {
+    const gateway = createMqttGateway(node, { listen: '127.0.0.1:0', authenticate });
+    await gateway.start();
+    return byMqtt(gateway.address);
+  },
+  'device listener': async (node) => {
+    const { address } = await startListener(node, { listen: 'http://127.0.0.1:0', authenticate });
+    return byHttp(`http://${address}/room/r1/report`, { method: 'POST', body: '{}' });
+  },
+};
+
+describe('wrong secrets', () => {
+  let node: ClusterNode;
+
+  beforeEach(async () => {
+    node = createNode({ port: 0, seeds: [], logger: false });
+    await node.start();
+  });
+  afterEach(() => node.stop());
+
+  for (const [name, open] of Object.entries(ways)) {
+    it(`are limited and audited at the ${name}`, async () => {
+      const logIn = await open(node);
+      for (let count = 0; count < 20; count += 1) assert.equal(await logIn(`guess ${count}`), false);
+      assert.equal(await logIn('right'), false);
+      const results = auditOf(node)
+        .read('anna', 100)
+        .map(({ result }) => result);
+      assert.deepEqual(results, ['overloaded', ...Array.from({ length: 20 }, () => 'unauthorized')]);
+    });
+  }
+
+  it('count for the client that a load balancer names', async () => {
+    const { address } = await startListener(node, {
+      listen: 'http://127.0.0.1:0',
+      authenticate,
+      proxyProtocol: ['127.0.0.1'],
+    });
+    const socket = connect(Number(address.split(':')[1]), '127.0.0.1');
+    socket.write('PROXY TCP4 192.0.2.7 192.0.2.1 4711 80\r\n');
+    socket.write(`GET /room/r1/command HTTP/1.1\r\nauthorization: Basic ${btoa('anna:guess')}\r\n\r\n`);
+    assert.match(String(await once(socket, 'data')), /^HTTP\S+ 401/);
+    socket.destroy();
+    assert.equal(auditOf(node).read('anna', 1)[0]?.from, '192.0.2.7');
+  });
+});
