@@ -19,7 +19,7 @@ import { nodeRow, nodeRowValue, placementCapability } from '../state/placement/p
 import { traceCapability } from '../cluster/rpc/call-metadata.js';
 import { NodeRpc } from '../cluster/rpc/node-rpc.js';
 import { SharedTables } from '../cluster/table/shared-tables.js';
-import { addressToText } from '../core/address.js';
+import { addressToText, isLoopbackHost } from '../core/address.js';
 import { CancelSource, type CancelToken } from '../core/cancel.js';
 import type { Logger } from '../core/logger.js';
 import type { LaneCodec } from '../io/codec/api.js';
@@ -37,10 +37,12 @@ import { startTelemetry } from './telemetry/start-telemetry.js';
 import { UndoStack } from '../core/collections/undo-stack.js';
 import type { ClusterParts } from '../host/cluster-parts.js';
 import { GuessLimit } from '../cluster/access/guess-limit.js';
+import { CertifiedGossip } from './certified-gossip.js';
 
 /** The parts of a running node, connected to each other. */
 export interface RunningParts extends ClusterParts {
   readonly ports: NodePorts;
+  readonly certified: CertifiedGossip | undefined;
   readonly membership: NodeMembership;
   readonly tables: SharedTables;
   readonly rpc: NodeRpc;
@@ -68,7 +70,9 @@ export async function startParts(
     undo.push(() => Promise.resolve(early.destroy()));
     undo.push(() => ports.datagrams.close());
     const address = options.advertise ?? (await findOwnAddress(environment, options, ports));
-    const membership = createMembership(environment, options, { address, ports });
+    const certified = certifyGossip(environment, options, { address, socket: ports.datagrams });
+    undo.push(async () => certified?.close());
+    const membership = createMembership(environment, options, { address, socket: certified ?? ports.datagrams });
     // A node that others have already seen says good-bye, so that they do not suspect it.
     undo.push(() => membership.leave(leaveMsMax));
     const unlisten = cancel.listen(() => void membership.leave(leaveMsMax));
@@ -81,6 +85,7 @@ export async function startParts(
     const guesses = new GuessLimit(environment);
     const links = createLinks(environment, options, { membership, guesses, createEngine, codec: busCodec });
     accept = (connection) => links.accept(connection);
+    if (certified !== undefined) links.listen((event) => certified.onLink(event));
     links.start();
     undo.push(() => links.stop(0));
     early.release(accept);
@@ -104,7 +109,7 @@ export async function startParts(
     undo.push(() => bus.stop());
     await tables.start();
     undo.push(() => tables.stop());
-    return { ports, address, membership, links, guesses, tables, ...opened, rpc, bus, stopTelemetry };
+    return { ports, certified, address, membership, links, guesses, tables, ...opened, rpc, bus, stopTelemetry };
   } catch (error) {
     await undo.run();
     throw error;
@@ -136,6 +141,7 @@ export async function stopParts(parts: RunningParts, drainMs: number, logger: Lo
   await steps.step('tables', () => tables.stop());
   await steps.step('links', () => links.stop(0));
   await steps.step('membership', () => membership.stop());
+  await steps.step('ports', async () => parts.certified?.close());
   await steps.step('ports', () => ports.server.close());
   await steps.step('ports', () => ports.datagrams.close());
   steps.assertAllEnded();
@@ -163,6 +169,17 @@ function chooseBusCodec(base: LaneCodec, { codec = 'msgpack' }: NodeBusOptions):
 
 async function loadEngine(options: ResolvedNodeOptions): Promise<EngineFactory> {
   return options.engine === 'rsocket-js' ? rsocketJsEngines(await loadRsocketJs()) : createOwnEngine;
+}
+
+/** Beyond loopback and without a key, only the certificates can keep strangers out of gossip. */
+function certifyGossip(
+  environment: NodeEnvironment,
+  { key, tls, insecure, host, nodes }: ResolvedNodeOptions,
+  own: ConstructorParameters<typeof CertifiedGossip>[1],
+): CertifiedGossip | undefined {
+  if ((key ?? nodes) !== undefined || tls?.mutual !== true || insecure || isLoopbackHost(host)) return undefined;
+  environment.logger.warn('gossip has no key, so it can be read on the network, and forged with the address of a member: give key', {});
+  return new CertifiedGossip(environment, own, { ...versionsOf(environment), checkCertificate: certificateCheck(true) });
 }
 
 function createLinks(

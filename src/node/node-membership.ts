@@ -12,7 +12,7 @@ import type { KeyRing } from '../cluster/membership/machine/gossip-keys.js';
 import type { Links } from '../cluster/link/api.js';
 import type { ClusterWatch, Gossip, Member, Membership } from '../cluster/membership/api.js';
 import { type NodeEnvironment, versionsOf } from '../host/environment.js';
-import type { NodePorts } from './node-ports.js';
+import type { DatagramSocket } from '../io/transport/datagrams.js';
 import type { ResolvedNodeOptions } from './options/node-options.js';
 import type { Profile } from '../cluster/membership/node-profiles.js';
 
@@ -33,7 +33,7 @@ export interface NodeMembership extends Membership {
 export function createMembership(
   environment: NodeEnvironment,
   options: ResolvedNodeOptions,
-  own: { readonly address: string; readonly ports: NodePorts },
+  own: { readonly address: string; readonly socket: DatagramSocket },
 ): NodeMembership {
   const { clock, random, logger } = environment;
   const { address } = own;
@@ -52,7 +52,7 @@ export function createMembership(
     {
       clock,
       random: ownRandom,
-      socket: own.ports.datagrams,
+      socket: own.socket,
       logger,
       metrics,
       cipher,

@@ -20,6 +20,8 @@ import { connectionErrorCodes } from './machine/frame.js';
 export interface GuestLinksDeps {
   /** The guest's name. It must differ from the names of all members. */
   readonly self: NodeId;
+  /** Where the process listens, if it does. */
+  readonly address?: string;
   readonly clock: Clock;
   readonly secrets: Secrets;
   readonly connections: Connections;
@@ -50,7 +52,7 @@ export class GuestLinks implements Links {
       onTick: () => undefined,
       onEnded: () => this.#drain.check(),
     });
-    const self = { ...deps.self, role: 'guest', address: '' } as const;
+    const self = { ...deps.self, role: 'guest', address: deps.address ?? '' } as const;
     const hello = { self, secrets: deps.secrets, options };
     this.#dialDeps = { hub: this.#hub, clock: deps.clock, connections: deps.connections, hello };
     this.direct = new DirectLinks(this.#dialDeps);

@@ -1,0 +1,132 @@
+import { type Address, addressToText, findAddress } from '../core/address.js';
+import type { Clock } from '../core/clock.js';
+import { BoundedMap } from '../core/collections/bounded-map.js';
+import { findIp } from '../core/ip-range.js';
+import type { Logger } from '../core/logger.js';
+import { KeyLimit } from '../core/time/rate-limit.js';
+import type { LinkEvent } from '../cluster/link/api.js';
+import { GuestLinks } from '../cluster/link/guest-links.js';
+import { guestNamePrefix } from '../cluster/link/hello-message.js';
+import { type GivenLinkOptions, resolveLinkOptions } from '../cluster/link/link-options.js';
+import type { NodeEnvironment } from '../host/environment.js';
+import type { DatagramHandler, DatagramSocket } from '../io/transport/datagrams.js';
+import type { HostResolver } from '../io/transport/host-resolver.js';
+
+/** A node has no links before it has joined, so it introduces itself as a guest with this name and its own address. */
+const visitorPrefix = `${guestNamePrefix}node-`;
+/** Time that an address stays open without a link. */
+const trustMs = 30_000;
+const addressesMax = 4096;
+const heldMax = 4;
+/** Visits at a time. Strangers can cause only those for incoming datagrams. */
+const visitsMax = { in: 16, out: 256 };
+
+/**
+ * The gossip socket of a node that has mutual TLS and no key. It passes datagrams only from and to addresses that a node has named as its own
+ * over TLS. That the port of an address answers with a certificate is not enough: a stranger could forward it to a member.
+ */
+export class CertifiedGossip implements DatagramSocket {
+  readonly local: Address;
+  readonly #socket: DatagramSocket;
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #resolver: HostResolver | undefined;
+  readonly #visitor: GuestLinks;
+  readonly #trustedUntil = new BoundedMap<string, number>(addressesMax);
+  /** For a seed that is given by another address than its own. */
+  readonly #ownAddresses = new BoundedMap<string, string>(addressesMax);
+  readonly #held = new Map<string, (() => void)[]>();
+  readonly #visited = { in: new KeyLimit(1000, addressesMax), out: new KeyLimit(200, addressesMax) };
+
+  /** `own.address` is the address that other nodes use for this one. */
+  constructor(environment: NodeEnvironment, own: { readonly socket: DatagramSocket; readonly address: string }, links: GivenLinkOptions) {
+    const { clock, random } = environment;
+    this.local = own.socket.local;
+    this.#socket = own.socket;
+    this.#clock = clock;
+    this.#logger = environment.logger;
+    this.#resolver = environment.resolver;
+    const self = { name: `${visitorPrefix}${random.fork('visitor').below(2 ** 32).toString(36)}`, epoch: clock.wallMs() };
+    this.#visitor = new GuestLinks({ ...environment, self, address: own.address }, resolveLinkOptions(links));
+  }
+
+  send(to: string, bytes: Uint8Array): void {
+    if (this.#trySend(to, bytes)) return;
+    const copy = bytes.slice();
+    this.#hold(to, 'out', () => this.#trySend(to, copy));
+  }
+
+  listen(handle: DatagramHandler): void {
+    this.#socket.listen((from, bytes) => {
+      if (this.#isTrusted(from)) return handle(from, bytes);
+      const copy = bytes.slice();
+      // A node of an earlier release does not introduce itself.
+      return this.#hold(from, 'in', () => (this.#isTrusted(from) ? handle(from, copy) : undefined));
+    });
+  }
+
+  /** Ends the visits. The socket below stays open. */
+  close(): Promise<void> {
+    this.#held.clear();
+    return this.#visitor.stop();
+  }
+
+  /** Takes the events of the node's own links. */
+  onLink({ kind, link: { peer } }: LinkEvent): void {
+    if (peer.role === 'peer') void this.#trust(peer.address, kind === 'up' ? Infinity : trustMs);
+    else if (kind === 'up' && peer.role === 'guest' && peer.account === undefined && peer.name.startsWith(visitorPrefix)) {
+      if (!this.#isTrusted(peer.address)) void this.#trust(peer.address, trustMs);
+    }
+  }
+
+  #isTrusted(address: string): boolean {
+    return this.#clock.now() < (this.#trustedUntil.get(address) ?? -Infinity);
+  }
+
+  #trySend(to: string, bytes: Uint8Array): boolean {
+    const target = this.#isTrusted(to) ? to : this.#ownAddresses.get(to);
+    if (target === undefined || !this.#isTrusted(target)) return false;
+    this.#socket.send(target, bytes);
+    return true;
+  }
+
+  #hold(address: string, way: 'in' | 'out', retry: () => void): void {
+    const held = this.#held.get(address);
+    if (held !== undefined) {
+      if (held.push(retry) > heldMax) held.shift();
+    } else if (this.#held.size < visitsMax[way] && this.#visited[way].take(address, this.#clock.now())) {
+      this.#held.set(address, [retry]);
+      void this.#visit(address, way);
+    }
+  }
+
+  async #visit(address: string, way: 'in' | 'out'): Promise<void> {
+    try {
+      const link = await this.#visitor.dial(address);
+      const own = link.peer.address;
+      link.close('left');
+      if (way === 'out') this.#ownAddresses.set(address, own);
+      if (!this.#isTrusted(own)) await this.#trust(own, trustMs);
+    } catch (error) {
+      // TLS warns of a wrong certificate, and membership of a seed that does not answer.
+      this.#logger.debug('gossip with an address is dropped, because it shows no certificate', { address, error });
+    }
+    const held = this.#held.get(address) ?? [];
+    this.#held.delete(address);
+    for (const retry of held) retry();
+  }
+
+  /** Never rejects. */
+  async #trust(address: string, forMs: number): Promise<void> {
+    const untilMs = this.#clock.now() + forMs;
+    this.#trustedUntil.set(address, untilMs);
+    const { host = '', port = 0 } = findAddress(address) ?? {};
+    if (findIp(host) !== undefined || this.#resolver === undefined) return;
+    // Datagrams come from an IP address, also if the node has a name.
+    const hosts = await this.#resolver.resolveHost(host).catch((error: unknown) => {
+      this.#logger.info('the address of a node could not be looked up', { address, error });
+      return [];
+    });
+    for (const one of hosts) this.#trustedUntil.set(addressToText({ host: one, port }), untilMs);
+  }
+}
