@@ -178,8 +178,14 @@ function certifyGossip(
   own: ConstructorParameters<typeof CertifiedGossip>[1],
 ): CertifiedGossip | undefined {
   if ((key ?? nodes) !== undefined || tls?.mutual !== true || insecure || isLoopbackHost(host)) return undefined;
-  environment.logger.warn('gossip has no key, so it can be read on the network, and forged with the address of a member: give key', {});
-  return new CertifiedGossip(environment, own, { ...versionsOf(environment), checkCertificate: certificateCheck(true) });
+  environment.logger.warn(
+    'gossip has no key, so it can be read on the network, and forged with the address of a member: give key',
+    {},
+  );
+  return new CertifiedGossip(environment, own, {
+    ...versionsOf(environment),
+    checkCertificate: certificateCheck(true),
+  });
 }
 
 function createLinks(

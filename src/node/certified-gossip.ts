@@ -39,14 +39,24 @@ export class CertifiedGossip implements DatagramSocket {
   readonly #visited = { in: new KeyLimit(1000, addressesMax), out: new KeyLimit(200, addressesMax) };
 
   /** `own.address` is the address that other nodes use for this one. */
-  constructor(environment: NodeEnvironment, own: { readonly socket: DatagramSocket; readonly address: string }, links: GivenLinkOptions) {
+  constructor(
+    environment: NodeEnvironment,
+    own: { readonly socket: DatagramSocket; readonly address: string },
+    links: GivenLinkOptions,
+  ) {
     const { clock, random } = environment;
     this.local = own.socket.local;
     this.#socket = own.socket;
     this.#clock = clock;
     this.#logger = environment.logger;
     this.#resolver = environment.resolver;
-    const self = { name: `${visitorPrefix}${random.fork('visitor').below(2 ** 32).toString(36)}`, epoch: clock.wallMs() };
+    const self = {
+      name: `${visitorPrefix}${random
+        .fork('visitor')
+        .below(2 ** 32)
+        .toString(36)}`,
+      epoch: clock.wallMs(),
+    };
     this.#visitor = new GuestLinks({ ...environment, self, address: own.address }, resolveLinkOptions(links));
   }
 
@@ -74,7 +84,12 @@ export class CertifiedGossip implements DatagramSocket {
   /** Takes the events of the node's own links. */
   onLink({ kind, link: { peer } }: LinkEvent): void {
     if (peer.role === 'peer') void this.#trust(peer.address, kind === 'up' ? Infinity : trustMs);
-    else if (kind === 'up' && peer.role === 'guest' && peer.account === undefined && peer.name.startsWith(visitorPrefix)) {
+    else if (
+      kind === 'up' &&
+      peer.role === 'guest' &&
+      peer.account === undefined &&
+      peer.name.startsWith(visitorPrefix)
+    ) {
       if (!this.#isTrusted(peer.address)) void this.#trust(peer.address, trustMs);
     }
   }

@@ -6,7 +6,11 @@ import { connect, createServer } from 'node:net';
 import { type ClusterNode, createNode, type NodeOptions } from '../../src/index.js';
 
 const pem = (name: string): string => readFileSync(new URL(`../fixtures/tls/${name}.pem`, import.meta.url), 'utf8');
-const namesOf = (node: ClusterNode): string[] => node.members().map(({ name }) => name).toSorted();
+const namesOf = (node: ClusterNode): string[] =>
+  node
+    .members()
+    .map(({ name }) => name)
+    .toSorted();
 const portOf = ({ address }: ClusterNode): number => Number(address.split(':')[1]);
 
 describe('gossip with mutual TLS and without a key', () => {
@@ -24,14 +28,24 @@ describe('gossip with mutual TLS and without a key', () => {
 
   const startCertified = (name: string, more: NodeOptions = {}): Promise<ClusterNode> =>
     start({ name, host: '0.0.0.0', tls: { key: pem(`${name}-key`), cert: pem(name), ca: pem('cluster-ca') }, ...more });
-  const joining = (seed: string, joinTimeoutMs: number): NodeOptions => ({ seeds: [seed], joinRequired: true, joinTimeoutMs });
+  const joining = (seed: string, joinTimeoutMs: number): NodeOptions => ({
+    seeds: [seed],
+    joinRequired: true,
+    joinTimeoutMs,
+  });
 
   it('admits a node with a certificate, and answers no stranger', async () => {
     const a = await startCertified('node-a');
     const seed = `127.0.0.1:${portOf(a)}`;
     const b = await startCertified('node-b', joining(seed, 20_000));
     await assert.rejects(start({ name: 'stranger', ...joining(seed, 500) }), { code: 'join-failed' });
-    assert.deepEqual([namesOf(a), namesOf(b)], [['node-a', 'node-b'], ['node-a', 'node-b']]);
+    assert.deepEqual(
+      [namesOf(a), namesOf(b)],
+      [
+        ['node-a', 'node-b'],
+        ['node-a', 'node-b'],
+      ],
+    );
   });
 
   it('answers no stranger that forwards its TCP port to a member', async () => {
@@ -47,7 +61,10 @@ describe('gossip with mutual TLS and without a key', () => {
     const tcp = createServer((socket) => {
       forwarded += 1;
       const member = connect(portOf(a), '127.0.0.1').on('error', () => socket.destroy());
-      socket.on('error', () => member.destroy()).pipe(member).pipe(socket);
+      socket
+        .on('error', () => member.destroy())
+        .pipe(member)
+        .pipe(socket);
     }).listen(port, '127.0.0.1');
     try {
       const visited = once(tcp, 'connection');

@@ -98,7 +98,7 @@ export class ClientGate {
         askExchange((bytes) => (exchange ??= begin(attempt))(bytes), data, attempt, this.#log),
       );
       if (step.kind === 'continue') return step;
-      return { ...this.#complete(step, attempt, since), ...('data' in step && step.data && { data: step.data }) };
+      return { ...this.#complete(step, attempt, since), ...('data' in step && { data: step.data }) };
     };
   }
 

@@ -147,10 +147,10 @@ export async function openGateway(node: HostNode, options: NodeGatewayOptions): 
   const login: CheckLogin = async (claimed, { remote }) => {
     const { device, secret, verify } = claimed;
     const account = `${device.product}/${device.id}`;
-    const given = secret === undefined || verify !== undefined ? undefined : textToBytes(secret);
+    const bytes = secret === undefined || verify !== undefined ? undefined : textToBytes(secret);
     const verdict = await ((secret ?? verify) === undefined
       ? devices.login(claimed)
-      : guessesOf(node).guard({ way: 'devices', remote, account, secret: given }, () => devices.login(claimed), {
+      : guessesOf(node).guard({ way: 'devices', remote, account, secret: bytes }, () => devices.login(claimed), {
           isRight: (answer) => (answer === 'unavailable' ? undefined : answer === 'admitted'),
           held: () => 'unavailable' as const,
         }));
