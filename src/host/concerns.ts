@@ -19,6 +19,9 @@ export interface RaisedConcern extends Concern {
   readonly sinceMs: number;
 }
 
+/** Something that one failure can lose, because of how it is set up. Unlike a concern, it needs no fault to appear. */
+export type WeakPoint = Omit<Concern, 'kind'>;
+
 const concernsMax = 200;
 const charactersMax = 500;
 
@@ -31,6 +34,8 @@ export class Concerns {
     lost: new BoundedMap(concernsMax),
     'at-risk': new BoundedMap(concernsMax),
   };
+
+  #findWeakPoints: () => readonly WeakPoint[] = () => [];
 
   constructor(clock: { wallMs(): number }) {
     this.#clock = clock;
@@ -51,6 +56,25 @@ export class Concerns {
   list(): readonly RaisedConcern[] {
     return Object.values(this.#open).flatMap((open) => Array.from(open, ([, concern]) => concern));
   }
+
+  /** Names the function that finds the weak points of this node. It runs only when somebody asks. */
+  watch(find: () => readonly WeakPoint[]): void {
+    this.#findWeakPoints = find;
+  }
+
+  /** The first 200 weak points, and then one that counts the others. */
+  weakPoints(): readonly WeakPoint[] {
+    const all = this.#findWeakPoints();
+    if (all.length <= concernsMax) return all;
+    const message = `${all.length - concernsMax} are not listed`;
+    return [...all.slice(0, concernsMax), { subject: 'more data', message, remedy: 'mend the others first' }];
+  }
+}
+
+/** Each weak point once, although several nodes name it. */
+export function mergeWeakPoints(lists: readonly (readonly WeakPoint[] | undefined)[]): readonly WeakPoint[] {
+  const all = lists.flatMap((list) => list ?? []);
+  return [...new Map(all.map((one) => [`${one.subject}\n${one.message}`, one])).values()];
 }
 
 /** The concerns of a node, for `scalebus status` and the console. */

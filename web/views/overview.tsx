@@ -7,6 +7,7 @@ import { Badge, Bar, Card, Code, Figures, Link, Losses, Show, Text } from '../ui
 import { Chart } from '../ui/chart.js';
 import { Table, type Column } from '../ui/table.js';
 import { NodeChecks } from './node.js';
+import { WeakPoints } from './weak-points.js';
 
 const problemsMax = 8;
 
@@ -50,6 +51,7 @@ export function Overview({ cluster, session }: ViewProps): VNode {
             <Chart title="Between nodes" note="Copies per second" points={data.sent} isFromZero />
           </div>
           <Nodes cluster={data} />
+          <WeakPoints session={session} />
           <Agreement cluster={data} />
         </>
       )}

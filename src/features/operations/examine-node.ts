@@ -1,5 +1,5 @@
 import type { HostNode } from '../../host/host-node.js';
-import { failure, type Finding, warnUnless } from './finding.js';
+import { failure, type Finding, warnUnless, weakPointToFinding } from './finding.js';
 import { judgeMachine, readMachineFacts } from './machine-checks.js';
 import { checkClock } from './network-checks.js';
 import { type NodeCondition, operationsContract } from './operations-contract.js';
@@ -31,6 +31,7 @@ export async function examineNode(
       unsettled.join('; ') || 'nothing is being copied',
       'wait before you stop a node',
     ),
+    ...concernsOf({ parts }).weakPoints().map(weakPointToFinding),
     ...concernsOf({ parts }).list().map(concernToFinding),
   ];
 }

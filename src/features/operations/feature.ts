@@ -3,6 +3,7 @@ import { placement } from '../../state/placement/feature.js';
 import { registry } from '../../state/registry/feature.js';
 import { streams } from '../../state/streams/feature.js';
 import { serveOperations } from './serve-operations.js';
+import { withdrawOwnLoss } from './lose-node.js';
 
 /** What operators do with a node: drain, backup, doctor and bench. Every node serves it. */
 export const operations = defineFeature({
@@ -10,4 +11,5 @@ export const operations = defineFeature({
   uses: [registry, placement, streams],
   operations: () => import('./operations.js'),
   onLinked: serveOperations,
+  onRunning: withdrawOwnLoss,
 });

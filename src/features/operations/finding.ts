@@ -1,4 +1,5 @@
 import { ClusterError, withoutCode } from '../../core/errors.js';
+import type { WeakPoint } from '../../host/concerns.js';
 
 /** The result of one check of `scalebus doctor`. */
 export interface Finding {
@@ -13,6 +14,11 @@ export interface Finding {
 /** `ok`, or a warning with the advice. */
 export function warnUnless(isGood: boolean, check: string, text: string, advice: string): Finding {
   return isGood ? { check, result: 'ok', text } : { check, result: 'warning', text, advice };
+}
+
+/** A weak point is a warning, because the node works. */
+export function weakPointToFinding({ subject, message, remedy }: WeakPoint): Finding {
+  return { check: subject, result: 'warning', text: message, advice: remedy };
 }
 
 /** A check that ended with an error. */

@@ -5,13 +5,15 @@ import { readField } from '../../core/errors.js';
 import { waitFor } from '../../core/time/waiting.js';
 import type { NodeEnvironment } from '../../host/environment.js';
 import { defaultPort } from '../../cluster/membership/node-profiles.js';
-import { failure, type Finding, warnUnless } from './finding.js';
+import { failure, type Finding, warnUnless, weakPointToFinding } from './finding.js';
 import { operate, type OperationsCaller, operationsContract, type OperationsTarget } from './operations-contract.js';
+import type { ServiceInstance } from '../../cluster/rpc/api.js';
+import { mergeWeakPoints } from '../../host/concerns.js';
 
 /** What the checks need of a guest of a node. */
 export interface CheckingGuest extends OperationsCaller {
   readonly host: { readonly name: string };
-  instances(service: string): Promise<readonly { readonly node: string }[]>;
+  instances(service: string): Promise<readonly Pick<ServiceInstance, 'node' | 'service'>[]>;
   stop(): Promise<void>;
 }
 
@@ -53,7 +55,11 @@ export async function checkSeeds(deps: NetworkDeps, seeds: readonly string[]): P
     found: (addresses) => void checks.push(...addresses.map((address) => checkSeed(deps, address))),
     failed: (fault) => void failures.push(failure('seeds', fault, 'check the name, and the DNS of this machine')),
   });
-  if (checks.length + failures.length > 0) return [...failures, ...(await Promise.all(checks)).flat()];
+  if (checks.length + failures.length > 0) {
+    // Each seed tells the weak points of the whole cluster.
+    const found = [...failures, ...(await Promise.all(checks)).flat()];
+    return [...new Map(found.map((one) => [JSON.stringify(one), one])).values()];
+  }
   return [
     warnUnless(false, 'seeds', 'none, so the way to other nodes is not checked', 'give --seed with a running node'),
   ];
@@ -77,6 +83,7 @@ async function checkSeed(deps: NetworkDeps, address: string): Promise<readonly F
           reached,
           await checkClock(deps.clock, guest, { node: guest.host.name, timeoutMs: 10_000 }),
           await checkUdp(deps, guest, address),
+          ...(await checkKeeping(guest)),
         ]
       : [reached];
   } catch (error) {
@@ -93,6 +100,23 @@ async function checkSeed(deps: NetworkDeps, address: string): Promise<readonly F
   } finally {
     await guest?.stop();
   }
+}
+
+/** Asks each member what one failure can lose. */
+async function checkKeeping(guest: CheckingGuest): Promise<readonly Finding[]> {
+  const able = (await guest.instances(operationsContract.name)).filter(
+    ({ service }) => 'weakPoints' in service.methods,
+  );
+  const silent: Finding[] = [];
+  const lists = await Promise.all(
+    able.map(({ node }) =>
+      operate(guest, { node, timeoutMs: 3000 }, 'weakPoints', undefined).catch((error: unknown) => {
+        silent.push({ ...failure(`data of ${node}`, error, 'see the log of that node'), result: 'warning' });
+        return [];
+      }),
+    ),
+  );
+  return [...mergeWeakPoints(lists).map(weakPointToFinding), ...silent];
 }
 
 /** Compares the clock of a node with this one. */

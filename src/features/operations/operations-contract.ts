@@ -3,6 +3,7 @@ import type { MethodInput, MethodOutput } from '../../cluster/rpc/rpc-manager.js
 import type { FamilyLines, ProcessShare } from '../../io/metrics/metrics-page.js';
 import type { Finding } from './finding.js';
 import type { VoterRow } from './node-voters.js';
+import type { WeakPoint } from '../../host/concerns.js';
 
 /** What an operator needs to know about a node before a change. */
 export interface NodeCondition {
@@ -23,6 +24,23 @@ export interface NodeCondition {
 export interface DrainRequest {
   /** The longest wait for complete copies. With 0 the node does not look at them. */
   readonly waitMs: number;
+}
+
+/** Asks what the loss of a node gives up. */
+export interface LossRequest {
+  readonly node: string;
+  /** Declares it lost. Otherwise nothing changes. */
+  readonly yes: boolean;
+}
+
+/** What the loss of a node gives up. */
+export interface LossReport {
+  readonly node: string;
+  /** This request has declared it lost. */
+  readonly isLost: boolean;
+  readonly givesUp: readonly string[];
+  /** Members that did not answer. They may wait for more. */
+  readonly unasked: readonly string[];
 }
 
 /** A file of a backup. */
@@ -71,6 +89,10 @@ export const operationsContract = defineService('scalebus.operations', {
     removeVoter: call<string, readonly VoterRow[]>(),
     /** Answers when the node begins to stop. */
     drain: call<DrainRequest>(),
+    lose: call<LossRequest, LossReport>({ idempotent: true }),
+    /** Takes the name of a node that is away, and answers what waits for it here. */
+    waitsFor: call<string, readonly string[]>({ idempotent: true }),
+    weakPoints: call<void, readonly WeakPoint[]>({ idempotent: true }),
     beginBackup: call<string, readonly BackupFile[]>(),
     resumeWrites: call<string>(),
     readBackup: call<BackupRead, Uint8Array>({ idempotent: true }),

@@ -16,7 +16,7 @@ import {
 } from '../../host/operations/inputs.js';
 import { defineOperation } from '../../host/operations/operation.js';
 import { wiresOf } from '../../host/operations/wire.js';
-import { type LoadRequest, operationsContract } from './operations-contract.js';
+import { type LoadRequest, type LossReport, operationsContract } from './operations-contract.js';
 import type { VoterRow } from './node-voters.js';
 
 const wires = wiresOf(operationsContract);
@@ -66,6 +66,18 @@ export const operations = [
       if (waitMs === 0 && !force) throw new ClusterError('invalid-options', '--wait: give a time above 0, or --force');
       await (await import('./commands/drain-node.js')).drainNode(work, name, force ? 0 : waitMs);
     },
+  }),
+  defineOperation({
+    ...manage,
+    summary: 'say what waits for a node that is away, and declare it lost for good',
+    input: fields({
+      node: required('the node'),
+      yes: flag('--yes', 'declare it lost; without this nothing changes', toggle),
+    }),
+    wire: wires.lose,
+    http: 'POST /api/lose',
+    audit: ['node', ['yes', 'declared lost', 'only asked']],
+    cli: { usage: 'lose <node>', lines: lossToLines },
   }),
   defineOperation({
     summary: 'hold the writes of a node, and list its files',
@@ -146,6 +158,19 @@ export const operations = [
     commands: ['registry voters remove'],
   }),
 ];
+
+function lossToLines({ node, isLost, givesUp, unasked }: LossReport): readonly string[] {
+  const head = isLost ? `${node} is declared lost. This gives up` : `To declare ${node} lost would give up`;
+  return [
+    ...(givesUp.length === 0
+      ? [`${head} nothing: no data waits for it.`]
+      : [`${head}:`, ...givesUp.map((one) => `  ${one}`)]),
+    ...(unasked.length === 0 ? [] : [`No answer came from ${unasked.join(', ')}, so there may be more.`]),
+    isLost
+      ? `Do not start ${node} with its old data folder. If it was a voter, see scalebus registry voters.`
+      : 'Nothing has changed. If its data folder is gone for good, repeat the command with --yes.',
+  ];
+}
 
 const votersMs = 35_000;
 

@@ -8,6 +8,9 @@ import type { FeatureHost } from '../../host/feature.js';
 import { placement } from '../../state/placement/feature.js';
 import { registry } from '../../state/registry/feature.js';
 import { streams as streamsFeature } from '../../state/streams/feature.js';
+import { concernsOf } from '../../host/concerns.js';
+import { findWaiting, loseNode } from './lose-node.js';
+import { watchKeeping } from './read-keeping.js';
 
 /** Registers the service behind `scalebus drain`, `backup`, `doctor` and `bench`. */
 export function serveOperations(node: FeatureHost): void {
@@ -23,6 +26,9 @@ export function serveOperations(node: FeatureHost): void {
     addVoter: (name) => voters.add(name),
     removeVoter: (address) => voters.remove(address),
     drain: (request, { signal }) => drain(node, request, signal),
+    lose: (request) => loseNode(node, request),
+    waitsFor: (name) => findWaiting(node, name),
+    weakPoints: () => concernsOf(node).weakPoints(),
     beginBackup: (id) => {
       if (storage?.pause === undefined) throw new ClusterError('not-found', `${node.name} has no data folder`);
       return backups.begin(id, storage.pause);
@@ -38,6 +44,7 @@ export function serveOperations(node: FeatureHost): void {
     },
   };
   parts.rpc.register(operationsContract, handlers, { id: 'node' });
+  watchKeeping(node);
 }
 
 async function readCondition(node: FeatureHost): Promise<NodeCondition> {

@@ -22,6 +22,7 @@ export const auditedMethods = new Map<string, AuditRule>([
   ["scalebus.operations/addVoter", {"action":"registry/voters/add","subject":["node"],"isBare":true}],
   ["scalebus.operations/beginBackup", {"action":"backup","subject":["at"]}],
   ["scalebus.operations/drain", {"action":"drain","subject":["node","at"]}],
+  ["scalebus.operations/lose", {"action":"lose","subject":["node",["yes","declared lost","only asked"]]}],
   ["scalebus.operations/removeVoter", {"action":"registry/voters/remove","subject":["address"],"isBare":true}],
   ["scalebus.operations/sendLoad", {"action":"bench","subject":["kind","node","at","to"]}],
   ["scalebus.resources/apply", {"action":"resources/apply","subject":[],"isCommit":true}],

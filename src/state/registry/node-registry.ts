@@ -73,6 +73,11 @@ export class NodeRegistry implements Registry {
     return this.#running?.voters() ?? [];
   }
 
+  /** The options name a registry, or a member has announced voters. */
+  get isPresent(): boolean {
+    return this.#waiting === undefined;
+  }
+
   /** Calls the listener once, as soon as the options name a registry or a member announces voters. */
   whenPresent(listener: () => void): void {
     if (this.#waiting === undefined) listener();

@@ -1,7 +1,7 @@
 import type { Unlisten } from '../../core/listeners.js';
 import type { ResourceFile, ResourceKind } from '../../host/resource-kind.js';
 import type { StartupPart } from '../../host/startup.js';
-import type { RaisedConcern } from '../../host/concerns.js';
+import type { RaisedConcern, WeakPoint } from '../../host/concerns.js';
 
 /** YAML with one or more documents. */
 export interface ResourceSource {
@@ -77,6 +77,8 @@ export interface NodeReport {
   readonly resources: readonly ResourceState[];
   /** What has stopped, was lost or is at risk on this node. Absent if there is nothing. It does not change `state`. */
   readonly concerns?: readonly RaisedConcern[];
+  /** What one failure can lose, as this node is set up. Absent if there is nothing, and in the answer to a wait for a commit. */
+  readonly weakPoints?: readonly WeakPoint[];
 }
 
 /**

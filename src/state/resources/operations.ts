@@ -15,6 +15,7 @@ import {
   reportToLines,
   resourceToLine,
   revisionToLine,
+  weakPointsToLines,
 } from './commands/resource-lines.js';
 import { readSources, refuseFaults } from './read-sources.js';
 import type { Verdict } from './resource-checker.js';
@@ -220,8 +221,9 @@ async function showCommit(work: GuestWork, done: ResourceCommit, input: { readon
   showReports(work, reports, `revision ${revision} is committed, but not all nodes are ready`);
 }
 
-function showReports({ print }: Work, reports: readonly NodeReport[], message: string): void {
+function showReports({ print, hint }: Work, reports: readonly NodeReport[], message: string): void {
   for (const report of reports) print(report, reportToLines(report));
+  for (const line of weakPointsToLines(reports)) hint(line);
   const others = reports.filter(({ state }) => state !== 'ready' && state !== 'unused');
   if (others.length === 0) return;
   const code = others.some(({ state }) => state === 'failed') ? 'remote' : 'deadline-exceeded';

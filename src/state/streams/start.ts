@@ -30,6 +30,7 @@ export type StreamsHostOptions = Parameters<typeof createMsgpackCodec>[0] & { re
 /** The streams of a running node. */
 export interface RunningStreams {
   readonly streams: NodeStreams;
+  readonly directory: Pick<StreamDirectory, 'names' | 'find' | 'dataNodes'>;
   stop(): Promise<void>;
 }
 
@@ -74,7 +75,7 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
       await streams.stop().finally(() => homes?.stop());
     }
   };
-  return { streams, stop };
+  return { streams, directory, stop };
 }
 
 interface StreamParts {

@@ -3,7 +3,7 @@ import { textToBytes } from '../../../src/core/text.js';
 import { concernsOf } from '../../../src/host/concerns.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import type { PlacementRole } from '../../../src/state/placement/api.js';
-import { findGivenUpSlots } from '../../../src/state/placement/given-up-slots.js';
+import { findGivenUpSlots } from '../../../src/state/placement/api/given-up-slots.js';
 import { lostNodePath } from '../../../src/state/registry/api/lost-nodes.js';
 import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
 import { PlacedNodes } from './placed-nodes.js';

@@ -8,6 +8,7 @@ import type {
   ResourceInfo,
   ResourceRevision,
 } from '../api.js';
+import { mergeWeakPoints } from '../../../host/concerns.js';
 
 /** What a command has changed. */
 export function commitToLines({ revision, changes }: ResourceCommit): readonly string[] {
@@ -56,6 +57,15 @@ export function reportToLines(report: NodeReport): readonly string[] {
     `    ${remedy}`,
   ]);
   return [`${node}: ${head}`, ...details, ...advice];
+}
+
+/** What one failure can lose, each thing once. */
+export function weakPointsToLines(reports: readonly NodeReport[]): readonly string[] {
+  const lines = mergeWeakPoints(reports.map(({ weakPoints }) => weakPoints)).flatMap(({ subject, message, remedy }) => [
+    `  ${subject}: ${message}`,
+    `    ${remedy}`,
+  ]);
+  return lines.length === 0 ? [] : [pc.yellow('What one failure can lose:'), ...lines];
 }
 
 /** The document with `-` before the lines that go and `+` before those that come. */

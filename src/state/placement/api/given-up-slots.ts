@@ -1,5 +1,5 @@
-import type { Registry } from '../registry/api.js';
-import { claimsPath, textToClaim } from './claim-text.js';
+import type { Registry } from '../../registry/api.js';
+import { claimsPath, textToClaim } from '../claim-text.js';
 
 /** Strict slots of one role that only the named nodes hold. */
 export interface GivenUpSlots {

@@ -1,0 +1,70 @@
+import { ClusterError } from '../../core/errors.js';
+import { isNodeName } from '../../core/ids.js';
+import { optionError } from '../../core/option-checks.js';
+import type { FeatureHost } from '../../host/feature.js';
+import { askEach } from '../../host/operations/ask-nodes.js';
+import { wiresOf } from '../../host/operations/wire.js';
+import { placement } from '../../state/placement/feature.js';
+import { lostNodePath, lostNodesPath, watchLostNodes } from '../../state/registry/api/lost-nodes.js';
+import { registry } from '../../state/registry/feature.js';
+import { streams } from '../../state/streams/feature.js';
+import { type LossReport, type LossRequest, operationsContract } from './operations-contract.js';
+import { describeRole } from './weak-points.js';
+import { findGivenUpSlots } from '../../state/placement/api/given-up-slots.js';
+
+/** Says what waits for a node that is away. If the request is confirmed, it declares the node lost for good, and the cluster stops waiting. */
+export async function loseNode(host: FeatureHost, { node, yes }: LossRequest): Promise<LossReport> {
+  if (!isNodeName(node)) throw optionError('node', 'give the name of a node', node);
+  refuseMember(host, node);
+  const { answers, missing } = await askEach(host.rpc, wiresOf(operationsContract).waitsFor, node, {});
+  const keys = host.api(registry);
+  const emptied = await findGivenUpSlots(keys, new Set([node, ...(await keys.children(lostNodesPath))]));
+  const givesUp = [
+    ...new Set(answers.flatMap(({ answer }) => answer).toSorted()),
+    ...emptied.map(({ role, slots }) => `${slots.length} slots of ${describeRole(role)}, which have no other holder`),
+  ];
+  const unasked = missing.map((one) => one.node);
+  if (!yes) return { node, isLost: false, givesUp, unasked };
+  refuseMember(host, node);
+  await keys.put(lostNodePath(node), JSON.stringify({ atMs: host.parts.clock.wallMs() }));
+  host.parts.logger.warn('a node was declared lost for good', { node, givesUp });
+  return { node, isLost: true, givesUp, unasked };
+}
+
+/** What this node would give up if the other one never came back. */
+export function findWaiting(host: FeatureHost, node: string): readonly string[] {
+  const directory = host.find(streams)?.directory;
+  const ofStreams = [...(directory?.names() ?? [])].flatMap((name) => {
+    const place = directory?.find(name);
+    return place?.present === false && place.home === node ? `the records of stream ${name} that only ${node} has` : [];
+  });
+  const ofRoles = (host.find(placement)?.placement.info() ?? []).flatMap(({ role, waiting }) =>
+    waiting.nodes.includes(node) ? `the changes of ${describeRole(role)} that only ${node} has` : [],
+  );
+  return [...ofStreams, ...ofRoles];
+}
+
+/** A name can be used again. If its key stayed, the next short absence of this node would give its data up. */
+export function withdrawOwnLoss(host: FeatureHost): void {
+  if (host.storage === undefined) return;
+  const { logger } = host.parts;
+  const keys = host.api(registry);
+  const failed = (error: unknown): void => {
+    if (host.state !== 'running') return;
+    const text = `this node may still count as lost: check with scalebus registry get ${lostNodePath(host.name)}`;
+    logger.warn(text, { error });
+  };
+  keys.whenPresent(() => {
+    const unwatch = watchLostNodes(keys, (lost) => (lost.has(host.name) ? withdraw() : undefined), failed);
+    host.stopAsked.listen(unwatch);
+  });
+  function withdraw(): void {
+    logger.warn('this node was declared lost and is back; what the cluster gave up does not return');
+    keys.delete(lostNodePath(host.name)).catch(failed);
+  }
+}
+
+function refuseMember(host: FeatureHost, node: string): void {
+  if (!host.members().some(({ name }) => name === node)) return;
+  throw new ClusterError('conflict', `${node} is a member: only a node that is away can be declared lost`);
+}

@@ -1,0 +1,50 @@
+import { findAddress } from '../../core/address.js';
+import { after } from '../../core/clock.js';
+import { concernsOf } from '../../host/concerns.js';
+import { copiesOf } from '../../host/copies.js';
+import type { FeatureHost } from '../../host/feature.js';
+import { placement } from '../../state/placement/feature.js';
+import { registry } from '../../state/registry/feature.js';
+import { streams } from '../../state/streams/feature.js';
+import { findDisagreement, findWeakPoints, type Keeping } from './weak-points.js';
+
+/** Nodes that start together have found each other after this time. */
+const settleMs = 30_000;
+
+/** Lets `status` list the weak points of this node. A wrong switch is also logged, because `status` needs a registry. */
+export function watchKeeping(node: FeatureHost): void {
+  concernsOf(node).watch(() => findWeakPoints(readKeeping(node)));
+  if (copiesOf(node) === undefined) return;
+  const { clock, logger } = node.parts;
+  const cancelTimer = clock.setTimer(after(clock.now(), settleMs), () => {
+    const { hasRegistry, dataNodes } = readKeeping(node);
+    if (!hasRegistry) {
+      logger.error('the option copies needs a registry, and no member has one: give the option registry');
+    }
+    const groups = findDisagreement(dataNodes);
+    if (groups !== undefined) logger.warn(`the nodes disagree about the option copies: it is ${groups}`);
+  });
+  node.stopAsked.listen(cancelTimer);
+}
+
+function readKeeping(node: FeatureHost): Keeping {
+  const directory = node.find(streams)?.directory;
+  const { voters, isPresent } = node.api(registry);
+  const own = node.storage === undefined ? [] : [{ name: node.name, copies: copiesOf(node) }];
+  return {
+    self: node.name,
+    copies: copiesOf(node),
+    dataNodes: [...own, ...(directory?.dataNodes() ?? [])].map(({ name, copies }) => ({
+      name,
+      copies,
+      machine: findAddress(node.clusterParts.membership.findMember(name)?.address ?? '')?.host ?? name,
+    })),
+    hasRegistry: isPresent,
+    voters,
+    streams: [...(directory?.names() ?? [])].toSorted().flatMap((name) => {
+      const place = directory?.find(name);
+      return place?.home === node.name ? { name, definition: place.definition } : [];
+    }),
+    roles: node.find(placement)?.placement.info() ?? [],
+  };
+}

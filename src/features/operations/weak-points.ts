@@ -1,0 +1,136 @@
+import type { WeakPoint } from '../../host/concerns.js';
+import type { Copies } from '../../host/copies.js';
+import type { StreamDefinition } from '../../state/streams/api.js';
+import type { RoleInfo } from '../../state/placement/api.js';
+
+/** A member with a data folder. */
+export interface DataNode {
+  readonly name: string;
+  /** The host of its address. */
+  readonly machine: string;
+  /** Its switch. */
+  readonly copies: Copies | undefined;
+}
+
+type KeptRole = Pick<RoleInfo, 'role' | 'kept'>;
+
+/** How one node keeps its data. */
+export interface Keeping {
+  readonly self: string;
+  readonly copies: Copies | undefined;
+  /** This node too, if it has a folder. */
+  readonly dataNodes: readonly DataNode[];
+  readonly hasRegistry: boolean;
+  /** All voters, if this node is one. */
+  readonly voters: readonly string[];
+  /** The streams whose home this node is. */
+  readonly streams: readonly { readonly name: string; readonly definition: StreamDefinition }[];
+  readonly roles: readonly KeptRole[];
+}
+
+const setSwitch = 'set `copies: 3` on three nodes';
+
+/** What one failure can lose. Nodes that see the same thing give the same words, so that a reader can list it once. */
+export function findWeakPoints(keeping: Keeping): readonly WeakPoint[] {
+  return [
+    ...judgeSwitch(keeping),
+    ...judgeMachines(keeping),
+    ...judgeRegistry(keeping),
+    ...keeping.streams.flatMap(({ name, definition }) => judgeStream(name, definition, keeping.copies)),
+    ...keeping.roles.flatMap((role) => judgeRole(role)),
+    ...judgeReports(keeping),
+  ];
+}
+
+/** Names the nodes by their switch if they disagree, as in `3 on a, b; not set on c`. */
+export function findDisagreement(nodes: readonly Pick<DataNode, 'name' | 'copies'>[]): string | undefined {
+  const groups = ([3, 2, undefined] as const).flatMap((value) => {
+    const names = nodes.filter(({ copies }) => copies === value).map(({ name }) => name);
+    return names.length === 0 ? [] : `${value ?? 'not set'} on ${listNames(names)}`;
+  });
+  return groups.length > 1 ? groups.join('; ') : undefined;
+}
+
+function judgeSwitch({ dataNodes, copies, hasRegistry }: Keeping): readonly WeakPoint[] {
+  const subject = 'option copies';
+  if (copies !== undefined && !hasRegistry) {
+    const message = 'it needs a registry, and no member has one, so nothing that is strict can be stored';
+    return [{ subject, message, remedy: 'name three voters in the option `registry`' }];
+  }
+  const groups = findDisagreement(dataNodes);
+  if (groups === undefined) return [];
+  const message = `it is ${groups}, so some data may be kept less safely than you expect`;
+  return [{ subject, message, remedy: 'give all nodes with a data folder the same value, and restart them in turn' }];
+}
+
+function judgeMachines({ dataNodes, streams, roles, copies }: Keeping): readonly WeakPoint[] {
+  if (streams.length + roles.length === 0 && copies === undefined) return [];
+  const subject = 'all stored data';
+  const names = listNames(dataNodes.map(({ name }) => name));
+  if (dataNodes.length === 0) {
+    const message = 'no node has a data folder, so it is lost when all nodes stop, as in a power failure';
+    return [{ subject, message, remedy: 'give three nodes the option `data`' }];
+  }
+  const remedy = 'run three nodes with data folders on three machines';
+  if (dataNodes.length === 1) return [{ subject, message: `only ${names} has a data folder and runs`, remedy }];
+  if (new Set(dataNodes.map(({ machine }) => machine)).size > 1) return [];
+  return [{ subject, message: `the nodes with a data folder (${names}) run on one machine`, remedy }];
+}
+
+function judgeRegistry({ voters, self }: Keeping): readonly WeakPoint[] {
+  if (voters.length !== 1) return [];
+  const message = `its only voter is ${self}, so resources and jobs are lost with that disk`;
+  return [{ subject: 'registry', message, remedy: 'add two voters with `scalebus registry voters add`' }];
+}
+
+function judgeStream(name: string, definition: StreamDefinition, copies: Copies | undefined): readonly WeakPoint[] {
+  const subject = `stream ${name}`;
+  if (definition.strict !== true && (definition.copies ?? 1) === 1) {
+    const message = 'it has one copy, so its records are lost with the disk of its home';
+    return [{ subject, message, remedy: remedyOf('give it `copies: 3`', copies) }];
+  }
+  if (copies !== undefined || (definition.topics ?? []).length === 0) return [];
+  return [
+    { subject, message: 'it misses the events that are published while its home is replaced', remedy: setSwitch },
+  ];
+}
+
+function judgeRole({ role, kept: { copies, strict, isLossless } }: KeptRole): readonly WeakPoint[] {
+  const subject = describeRole(role);
+  if (copies === 1) {
+    return [
+      { subject, message: 'only one node has each key, so it is lost with that node', remedy: 'give it `copies: 3`' },
+    ];
+  }
+  if (strict || isLossless) return [];
+  const message = 'if both halves of a partition change the same key, the change of one is dropped';
+  return [{ subject, message, remedy: `${setSwitch}, and do not define it with \`strict: false\`` }];
+}
+
+function judgeReports({ roles, copies }: Keeping): readonly WeakPoint[] {
+  if (copies !== undefined || !roles.some(({ role }) => role === 'mqtt' || role === 'devices')) return [];
+  const message = 'a stream, rule or bridge whose node fails misses reports that were acknowledged';
+  return [{ subject: 'reports of devices', message, remedy: setSwitch }];
+}
+
+function remedyOf(own: string, copies: Copies | undefined): string {
+  return copies === undefined ? `${own}, or ${setSwitch}` : own;
+}
+
+const roleWords: ReadonlyMap<string, string> = new Map([
+  ['mqtt', 'MQTT sessions and retained messages'],
+  ['devices', 'devices'],
+  ['$shared', 'shared data'],
+]);
+
+/** What a person calls the keys of a role. */
+export function describeRole(role: string): string {
+  return (
+    roleWords.get(role) ?? role.replace(/^object:/, 'objects of the type ').replace(/^rule[:/]/, 'state of the rule ')
+  );
+}
+
+function listNames(names: readonly string[]): string {
+  const shown = names.toSorted().slice(0, 10).join(', ');
+  return names.length > 10 ? `${shown} and ${names.length - 10} more` : shown;
+}

@@ -1,0 +1,87 @@
+import assert from 'node:assert/strict';
+import { stripVTControlCharacters } from 'node:util';
+import { operate } from '../../../src/features/operations/operations-contract.js';
+import { mergeWeakPoints } from '../../../src/host/concerns.js';
+import { type ClusterNode, defineObject, type NodeOptions } from '../../../src/index.js';
+import { weakPointsToLines } from '../../../src/state/resources/commands/resource-lines.js';
+import { SimCluster } from '../../../src/testing/sim-cluster.js';
+
+const names = ['a', 'b', 'c'];
+const stored = { data: 'data', registry: { voters: names.map((name) => `${name}:7700`) } };
+const order = defineObject('order', { slots: 4, state: { count: 0 }, methods: { add: ({ state }) => ++state.count } });
+
+async function startAll(optionsOf: (name: string) => NodeOptions): Promise<SimCluster> {
+  const cluster = new SimCluster(1, names);
+  await cluster.settle(Promise.all(names.map((name) => cluster.start(name, { ...stored, ...optionsOf(name) }))));
+  await cluster.pass(5000);
+  return cluster;
+}
+
+async function defineData(cluster: SimCluster): Promise<void> {
+  const { streams } = cluster.node('a');
+  await cluster.settle(streams.define('plain'));
+  await cluster.settle(streams.define('reports', { copies: 2, topics: ['/report'] }));
+  await cluster.settle(Promise.all(names.map((name) => cluster.node(name).objects.define(order))));
+  await cluster.pass(5000);
+}
+
+async function subjectsOf(cluster: SimCluster, node: ClusterNode): Promise<readonly string[]> {
+  const reports = await cluster.settle(node.resources.status());
+  return mergeWeakPoints(reports.map(({ weakPoints }) => weakPoints))
+    .map(({ subject }) => subject)
+    .toSorted();
+}
+
+describe('what one failure can lose', () => {
+  it('is named once for each thing in a cluster without the switch', async () => {
+    const cluster = await startAll(() => ({}));
+    assert.deepEqual(await subjectsOf(cluster, cluster.node('b')), []);
+    await defineData(cluster);
+    const subjects = await subjectsOf(cluster, cluster.node('b'));
+    assert.deepEqual(subjects, ['objects of the type order', 'stream plain', 'stream reports']);
+    const waited = await cluster.settle(cluster.node('b').resources.wait(1, 0));
+    assert.deepEqual(weakPointsToLines(waited), []);
+  });
+
+  it('is nothing with the switch on three machines', async () => {
+    const cluster = await startAll(() => ({ copies: 3 }));
+    await defineData(cluster);
+    assert.deepEqual(await subjectsOf(cluster, cluster.node('b')), []);
+  });
+
+  it('has nodes that disagree about the switch, in the status and in the log', async () => {
+    const warnings: string[] = [];
+    const logger = { error() {}, info() {}, debug() {}, warn: (text: string) => void warnings.push(text) };
+    const cluster = await startAll((name) => (name === 'c' ? {} : { copies: 3, logger }));
+    const lines = weakPointsToLines(await cluster.settle(cluster.node('c').resources.status()));
+    assert.deepEqual(lines.map(stripVTControlCharacters), [
+      'What one failure can lose:',
+      '  option copies: it is 3 on a, b; not set on c, so some data may be kept less safely than you expect',
+      '    give all nodes with a data folder the same value, and restart them in turn',
+    ]);
+    await cluster.until(() => warnings.some((text) => text.includes('disagree about the option copies')));
+  });
+
+  it('has a single node, its only voter, and a switch without a registry', async () => {
+    for (const [options, expected] of [
+      [{ registry: true }, ['all stored data', 'registry', 'stream plain']],
+      [{ copies: 2 }, ['option copies', 'all stored data']],
+    ] as const) {
+      const cluster = new SimCluster(1, ['a']);
+      const node = await cluster.settle(cluster.start('a', { data: 'data', ...options }));
+      if ('registry' in options) await cluster.settle(node.streams.define('plain'));
+      const found = await cluster.settle(operate(node.rpc, { node: 'a', timeoutMs: 5000 }, 'weakPoints', undefined));
+      assert.deepEqual(
+        found.map(({ subject }) => subject),
+        expected,
+      );
+    }
+  });
+
+  it('cannot be mended by the switch on a node without a folder', async () => {
+    await assert.rejects(
+      async () => new SimCluster(1, ['a']).start('a', { copies: 3 }),
+      /copies needs the option data/,
+    );
+  });
+});
