@@ -57,6 +57,21 @@ describe('MQTT brokers with the switch copies', function copies() {
     });
   }
 
+  it('keep the sessions and retained messages from before the switch', async () => {
+    const { copies: count, ...before } = options;
+    const brokers = await startBrokers({}, before);
+    const clients = await leaveSessions(brokers);
+    (await connect(brokers, 'a', { clientId: 'p' })).publish('r', 'retained', 1, { retain: true });
+    for (const node of nodes) {
+      await publish(brokers, otherNode(node), 't', [node]);
+      await brokers.cluster.settle(brokers.cluster.stop(node));
+      await brokers.start([node], '', { copies: count });
+    }
+    await brokers.cluster.pass(10_000);
+    await assertKept(brokers, clients, nodes);
+    assert.deepEqual((await connect(brokers, 'c', { clientId: 'r', filters: ['r'] })).payloads, ['retained']);
+  });
+
   it('start one by one, and say why the first one admits nobody', async () => {
     const brokers = new SimBrokers(1, nodes, {}, options);
     await brokers.open(['a']);

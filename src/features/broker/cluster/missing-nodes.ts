@@ -82,7 +82,7 @@ export class MissingNodes {
   /** The nodes that may have more records of a slot that this node has just taken; `undefined` if there are none. */
   findAbsence(role: PlacedRole, slot: number): Absence | undefined {
     // A strict slot has an owner only with all its records.
-    if (this.#deps.keeping.strict) return undefined;
+    if (role.isStrict) return undefined;
     const { clock, limits } = this.#deps;
     const runMs = clock.now() - this.#startedAt;
     const notBack = runMs < gapMsMax ? role.missingNodes : [];
