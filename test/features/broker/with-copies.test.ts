@@ -42,7 +42,7 @@ describe('MQTT brokers with the switch copies', function copies() {
   });
 
   for (const how of ['wiped', 'restored'] as const) {
-    it(`lose nothing if a node is ${how}`, async () => {
+    it(`lose nothing if a node is ${how} @slow`, async () => {
       const brokers = await startBrokers({}, options);
       const { cluster } = brokers;
       const clients = await leaveSessions(brokers);
@@ -57,7 +57,7 @@ describe('MQTT brokers with the switch copies', function copies() {
     });
   }
 
-  it('keep the sessions and retained messages from before the switch', async () => {
+  it('keep the sessions and retained messages from before the switch @slow', async () => {
     const { copies: count, ...before } = options;
     const brokers = await startBrokers({}, before);
     const clients = await leaveSessions(brokers);
