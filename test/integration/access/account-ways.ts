@@ -1,0 +1,185 @@
+import assert from 'node:assert/strict';
+import { inspect } from 'node:util';
+import { WebSocket } from 'ws';
+import { connect } from '../../../src/clients/browser/connect.js';
+import type { Role } from '../../../src/cluster/access/options.js';
+import { readField } from '../../../src/core/errors.js';
+import { silentLogger } from '../../../src/core/logger.js';
+import type { BusApi } from '../../../src/cluster/bus/api.js';
+import type { ClusterNode } from '../../../src/index.js';
+import { key } from '../console/console-fixture.js';
+import { eventually } from '../process-fixture.js';
+import { serve, type Site } from './site.js';
+import { defineWay, tryEach, tryInOrder, type Way } from './way.js';
+
+/** One account for the console, the browser and the edge. */
+const rights = {
+  publish: ['/own/**', '/device/**'],
+  subscribe: ['/own/**', '/device/**'],
+  request: ['/ask/own'],
+  answer: ['/edge/own'],
+  call: ['own'],
+  serve: ['edge-own'],
+  follow: ['own'],
+  view: ['cluster'],
+  manage: ['devices'],
+  devices: ['boiler/*'],
+} satisfies Role;
+
+const names = ['own', 'other'] as const;
+const topicsOf = (name: string): [string, string] => [`/own/${name}`, `/other/${name}`];
+const deviceTopicsOf = (name: string): [string, string] => [`/device/boiler/${name}/x`, `/device/pump/${name}/x`];
+
+function isAllowed(work: Promise<unknown>): Promise<boolean> {
+  return work.then(
+    () => true,
+    (error: unknown) => {
+      assert.match(String(readField(error, 'code')), /^(?:unauthorized|no-responders)$/);
+      return false;
+    },
+  );
+}
+
+function isAnswered(status: number): boolean {
+  assert.ok(status === 200 || status === 403, `the status ${status}`);
+  return status === 200;
+}
+
+/** The row of the HTTP addresses. */
+export const consoleWay: Way = defineWay({
+  enter: async (site, name) => {
+    await site.putAccount(name, rights);
+    const client = site.console.as(name);
+    return { name, client, may: async (path: string, body?: unknown) => isAnswered(await client.status(path, body)) };
+  },
+  rights: {
+    publish: ({ name, may }) => tryEach(topicsOf(name), (topic) => may('publish', { topic })),
+    subscribe: ({ name, may }) => tryEach(topicsOf(name), (topic) => may(`live?topic=${topic}`)),
+    request: ({ may }) => tryEach(names, (one) => may('request', { topic: `/ask/${one}` })),
+    call: ({ may }) => tryEach(names, (one) => may(`services/${one}/who`, {})),
+    follow: ({ may }) => tryEach(names, (one) => may(`streams/${one}/events`)),
+    view: ({ may }) => tryEach(['members', 'streams'], may),
+    manage: async ({ may }) => [
+      await may('devices/put', { device: 'boiler/b1' }),
+      await may('streams/absent/remove', {}),
+    ],
+  },
+  scope: ({ name, may }) => tryEach(deviceTopicsOf(name), (topic) => may('publish', { topic })),
+  revoke: async ({ name, client }, site) => {
+    const live = await client.send('live?topic=/own/quiet');
+    await site.putAccount(name, { ...rights, key: 'another key, long enough' });
+    assert.match(await live.text(), /the login has ended/);
+    assert.equal(await client.status('members'), 401);
+  },
+});
+
+/** The row of the browser client. */
+export const browserWay: Way = defineWay({
+  enter: async (site, name) => {
+    await site.putAccount(name, rights);
+    const client = await connect(site.console.url, { user: name, password: key, WebSocket, onError: () => undefined });
+    site.onEnd(() => client.close());
+    const got: string[] = [];
+    await client.subscribe('/**', ({ topic }) => got.push(topic)).ready();
+    return { name, client, got };
+  },
+  rights: {
+    publish: ({ name, client }) => tryEach(topicsOf(name), (topic) => isAllowed(client.publish(topic, 1))),
+    subscribe: ({ client }) =>
+      tryEach(['/*/x', '/trace/**'], (pattern) => isAllowed(client.subscribe(pattern, () => undefined).ready())),
+    receive: ({ name, got }, { node }) => tryInOrder(topicsOf(name), (topic) => node.bus.publish(topic, 1), got),
+    request: ({ client }) => tryEach(names, (one) => isAllowed(client.request(`/ask/${one}`))),
+    call: ({ client }) => tryEach(names, (one) => isAllowed(client.call(one, 'who'))),
+  },
+  scope: ({ name, got }, { node }) => tryInOrder(deviceTopicsOf(name), (topic) => node.bus.publish(topic, 1), got),
+  revoke: async ({ name, client }, site) => {
+    await site.deleteAccount(name);
+    // Shorter than the time between two regular checks of the login.
+    await eventually('the socket is closed', () => client.state === 'closed', 8000);
+  },
+});
+
+/** Starts an edge with a new account. */
+export async function startEdge(site: Site, name: string, given: Role): Promise<ClusterNode> {
+  await site.putAccount(name, given);
+  const edge = site.createNode({ name, label: name, edge: { hub: [site.node.address], key } });
+  await edge.start();
+  return edge;
+}
+
+function send(bus: BusApi): (topic: string) => unknown {
+  return (topic) => bus.publish(topic, 1);
+}
+
+async function tryRequests(bus: BusApi, base: string): Promise<boolean[]> {
+  await eventually('the request crosses', () => isAllowed(bus.request(`${base}/own`, 1)));
+  return [true, await isAllowed(bus.request(`${base}/other`, 1))];
+}
+
+async function tryServices({ rpc }: ClusterNode, prefix: string): Promise<boolean[]> {
+  await eventually('the service crosses', () => rpc.instances(`${prefix}own`).length > 0);
+  return names.map((one) => rpc.instances(prefix + one).length > 0);
+}
+
+/** Says whether the hub collects a record of an edge. A refusal stops the transfer, which the edge reports. */
+async function isCollected(site: Site, given: Role): Promise<boolean> {
+  const name = site.nextName();
+  const target = await site.node.streams.define(name, { sources: [{ edge: name, stream: 'readings' }] });
+  const warnings: string[] = [];
+  await site.putAccount(name, given);
+  const note = (message: string, fields?: object): void => void warnings.push(`${message} ${inspect(fields)}`);
+  const logger = { ...silentLogger, warn: note, error: note };
+  const edge = site.createNode({ name, label: name, logger, edge: { hub: [site.node.address], key } });
+  await edge.start();
+  await (await edge.streams.define('readings', {})).append(1);
+  const hasRecord = async (): Promise<boolean> => ((await target.info()).next ?? 1) > 1;
+  await eventually(
+    'the hub has decided',
+    async () => warnings.join().includes('may not act as an edge') || hasRecord(),
+  );
+  return hasRecord();
+}
+
+/** The row of the edge link. */
+export const edgeWay: Way = defineWay({
+  enter: async (site, name) => {
+    const edge = await startEdge(site, name, rights);
+    const got: string[] = [];
+    edge.bus.subscribe('/**', ({ topic }) => void got.push(topic));
+    return { name, edge, got };
+  },
+  rights: {
+    edge: (_visitor, site) => tryEach([{}, { view: ['metrics'] }], (given) => isCollected(site, given)),
+    publish: ({ name, edge }, site) => tryInOrder(topicsOf(name), send(edge.bus), site.published),
+    receive: ({ name, got }, { node }) => tryInOrder(topicsOf(name), send(node.bus), got),
+    request: ({ edge }) => tryRequests(edge.bus, '/ask'),
+    answer: async ({ name, edge }, site) => {
+      // The edges of other cells have the same right, and nobody answers there.
+      await site.putAccount(name, { answer: [`/${name}/own`] });
+      edge.bus.respond(`/${name}/*`, () => 'answer');
+      return tryRequests(site.node.bus, `/${name}`);
+    },
+    call: ({ edge }) => tryServices(edge, ''),
+    serve: ({ edge }, { node }) => {
+      for (const one of names.toReversed()) serve(edge, `edge-${one}`);
+      return tryServices(node, 'edge-');
+    },
+    follow: ({ edge }) =>
+      tryEach(names, async (stream) => {
+        const defined = edge.streams.define(stream, { sources: [{ edge: 'hub', stream }] });
+        if (!(await isAllowed(defined))) return false;
+        const copy = await defined;
+        await eventually('the hub has decided', async () => {
+          const { next = 1, stoppedSources = [] } = await copy.info();
+          return next > 1 || stoppedSources.length > 0;
+        });
+        return ((await copy.info()).next ?? 1) > 1;
+      }),
+  },
+  scope: ({ name, edge }, site) => tryInOrder(deviceTopicsOf(name), send(edge.bus), site.published),
+  revoke: async ({ name, edge }, site) => {
+    await tryServices(edge, '');
+    await site.deleteAccount(name);
+    await eventually('the link has ended', () => edge.rpc.instances('own').length === 0);
+  },
+});

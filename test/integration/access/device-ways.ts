@@ -1,0 +1,160 @@
+import { createSocket } from 'node:dgram';
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import { generate, parse } from 'coap-packet';
+import { WebSocket } from 'ws';
+import {
+  createMqttGateway,
+  defineDeviceProtocol,
+  type DeviceListenerOptions,
+  startListener,
+} from '../../../src/index.js';
+import { key } from '../console/console-fixture.js';
+import { eventually } from '../process-fixture.js';
+import { codeOf } from '../real-brokers.js';
+import type { Site } from './site.js';
+import { defineWay, tryInOrder, type Way } from './way.js';
+
+/** A client that has logged in as `boiler/NAME`. */
+interface Device {
+  /** Reports for `boiler/ID`. */
+  readonly report: (id: string) => unknown;
+  /** The node has closed its connection, or refuses its requests. */
+  readonly isLockedOut: () => boolean | Promise<boolean>;
+}
+
+function createWay(logIn: (site: Site, user: string) => Promise<Device>): Way {
+  return defineWay({
+    enter: async (site, name) => {
+      await site.node.devices.put(`boiler/${name}`, { secrets: { password: key } });
+      return { name, ...(await logIn(site, `boiler/${name}`)) };
+    },
+    rights: { speak: trySpeak },
+    scope: 'a login is one device',
+    revoke: async (device, site) => {
+      await trySpeak(device, site);
+      await site.node.devices.put(`boiler/${device.name}`, { secrets: { password: 'another' } });
+      await eventually('the old password is worthless', device.isLockedOut);
+    },
+  });
+}
+
+function trySpeak({ name, report }: Device & { readonly name: string }, site: Site): Promise<boolean[]> {
+  const topicOf = (id: string): string => `/device/boiler/${id}/message/property/report`;
+  return tryInOrder(
+    [topicOf(name), topicOf(`${name}-other`)],
+    (topic) => report(topic.split('/')[3] ?? ''),
+    site.published,
+  );
+}
+
+async function listen(site: Site, scheme: string, options: DeviceListenerOptions): Promise<number> {
+  const listener = await startListener(site.node, { listen: `${scheme}://127.0.0.1:0`, ...options });
+  site.onEnd(() => listener.stop());
+  return Number(listener.address.split(':').at(-1));
+}
+
+/** `ID SECRET` logs in, and `ID` reports. */
+const protocol = defineDeviceProtocol({
+  product: 'boiler',
+  needsLogin: true,
+  frame: { delimiter: '\n' },
+  decode: (_frame, { text }) => {
+    const [device = '', secret] = text.trim().split(/ (.*)/);
+    return secret === undefined ? { device, properties: {} } : { device, login: { secret } };
+  },
+});
+
+const loginOf = (user: string): string => `${user.slice('boiler/'.length)} ${key}\n`;
+const headersOf = (user: string): Record<string, string> => ({ authorization: `Basic ${btoa(`${user}:${key}`)}` });
+
+/** The row of `createMqttGateway`. */
+export const gatewayWay: Way = createWay(async (site, username) => {
+  const { node } = site;
+  const gateway = createMqttGateway(node, {
+    listen: '127.0.0.1:0',
+    authenticate: (attempt) => node.devices.authenticate(attempt),
+  });
+  await gateway.start();
+  const client = await site.connect({ username }, `mqtt://${gateway.address}`);
+  return {
+    report: (id) => codeOf(client.publishAsync(`boiler/${id}/report`, '{}', { qos: 1 })),
+    isLockedOut: () => !client.connected,
+  };
+});
+
+const dials = 'the node dials, so nobody logs in';
+
+/** A row for each kind of listener. */
+export const listenerWays: Readonly<Record<string, Way | string>> = {
+  tcp: createWay(async (site, user) => {
+    const socket = connect(await listen(site, 'tcp', { protocol }), '127.0.0.1').resume();
+    site.onEnd(() => socket.destroy());
+    socket.write(loginOf(user));
+    return { report: (id) => socket.write(`${id}\n`), isLockedOut: () => socket.closed };
+  }),
+  udp: createWay(async (site, user) => {
+    const port = await listen(site, 'udp', { protocol });
+    const socket = createSocket('udp4');
+    site.onEnd(() => socket.close());
+    const send = (text: string): void => socket.send(text, port, '127.0.0.1');
+    const reports = (): number => site.published.filter((topic) => topic.startsWith(`/device/${user}/message`)).length;
+    send(loginOf(user));
+    return {
+      report: send,
+      // Nothing answers a datagram, so a second device shows that the report before its own has been handled.
+      isLockedOut: async () => {
+        const [before, witness] = [reports(), site.nextName()];
+        await site.node.devices.put(`boiler/${witness}`, { secrets: { password: key } });
+        send(user.slice('boiler/'.length));
+        await eventually('the witness is online', () => {
+          send(loginOf(`boiler/${witness}`));
+          return site.published.includes(`/device/boiler/${witness}/online`);
+        });
+        return reports() === before;
+      },
+    };
+  }),
+  ws: createWay(async (site, user) => {
+    const port = await listen(site, 'ws', { authenticate: 'directory' });
+    const socket = new WebSocket(`ws://127.0.0.1:${port}`, { headers: headersOf(user) });
+    site.onEnd(() => socket.terminate());
+    await once(socket, 'open');
+    return {
+      report: (id) => socket.send(`boiler/${id}/report {}`),
+      isLockedOut: () => socket.readyState === socket.CLOSED,
+    };
+  }),
+  http: createWay(async (site, user) => {
+    const port = await listen(site, 'http', { authenticate: 'directory' });
+    const post = async (device: string): Promise<number> => {
+      const answer = await fetch(`http://127.0.0.1:${port}/${device}/report`, {
+        method: 'POST',
+        headers: headersOf(user),
+        body: '{}',
+      });
+      await answer.text();
+      return answer.status;
+    };
+    return { report: (id) => post(`boiler/${id}`), isLockedOut: async () => (await post(user)) === 401 };
+  }),
+  coap: createWay(async (site, user) => {
+    const port = await listen(site, 'coap', { authenticate: 'directory' });
+    const socket = createSocket('udp4');
+    site.onEnd(() => socket.close());
+    let messageId = 0;
+    const post = (device: string): Promise<string> => {
+      const options = [
+        ...`${device}/report`.split('/').map((text) => ({ name: 'Uri-Path', value: Buffer.from(text) })),
+        ...[`user=${user}`, `password=${key}`].map((text) => ({ name: 'Uri-Query', value: Buffer.from(text) })),
+      ];
+      messageId += 1;
+      socket.send(generate({ code: 'POST', messageId, options, payload: Buffer.from('{}') }), port, '127.0.0.1');
+      return new Promise((resolve) => socket.once('message', (bytes) => resolve(parse(bytes).code)));
+    };
+    return { report: (id) => post(`boiler/${id}`), isLockedOut: async () => (await post(user)) === '4.01' };
+  }),
+  'tcp-client': dials,
+  modbus: dials,
+  'mqtt-client': dials,
+};

@@ -1,0 +1,166 @@
+import assert from 'node:assert/strict';
+import type { Role } from '../../../src/cluster/access/options.js';
+import { checkSourceTopics } from '../../../src/features/edge/source-topics.js';
+import { RecordWriter } from '../../../src/io/storage/machine/record-writer.js';
+import { type AlarmPage, createMqttBroker, startRules } from '../../../src/index.js';
+import { key } from '../console/console-fixture.js';
+import { eventually } from '../process-fixture.js';
+import { codeOf, nextDisconnect, nextMessage } from '../real-brokers.js';
+import { startEdge } from './account-ways.js';
+import { Site } from './site.js';
+import { tryInOrder } from './way.js';
+
+describe('the rules for every principal', function suite() {
+  this.timeout(60_000);
+  let site: Site;
+  before(async () => {
+    site = new Site();
+    await site.start();
+  });
+  after(() => site.stop());
+  const stored = { clean: false, properties: { sessionExpiryInterval: 1000 } };
+  const addAccount = async (rights: Role): Promise<string> => {
+    const name = site.nextName();
+    await site.putAccount(name, rights);
+    return name;
+  };
+
+  it('leave a device and its commands alone when a reader subscribes', async () => {
+    const device = await site.connect({ username: 'b1-hook' });
+    await device.subscribeAsync('boiler/b1-hook/command/#', { qos: 1 });
+    const reader = await site.connect({ username: await addAccount({ subscribe: ['/mqtt/**'] }) });
+    await reader.subscribeAsync(['boiler/b1-hook/#', 'boiler/b1-hook/command/#'], { qos: 1 });
+    const got = nextMessage(device);
+    await site.node.devices.command('boiler/b1-hook', 'off', undefined, { wait: 'sent' });
+    assert.match(await got, /command\/off/);
+  });
+
+  it('give a device its commands from its first message, if it may only send events', async () => {
+    const rights = { subscribe: ['/mqtt/bell/**'], publish: ['/mqtt/bell/*/event/*'] };
+    const bell = await site.connect({ username: await addAccount(rights) });
+    await bell.subscribeAsync('bell/b1/command/#', { qos: 1 });
+    await bell.publishAsync('bell/b1/event/ring', '', { qos: 1 });
+    const got = nextMessage(bell);
+    await site.node.devices.command('bell/b1', 'mute', undefined, { wait: 'sent' });
+    assert.match(await got, /command\/mute/);
+  });
+
+  it('keep the headers and topics of the system from an edge', async () => {
+    const edge = await startEdge(site, site.nextName(), { call: ['own'], publish: ['/**'] });
+    await eventually('the service crosses', () => edge.rpc.instances('own').length > 0);
+    assert.equal(await edge.rpc.invoke('own', 'who', null, { headers: { 'scalebus-user': 'anna' } }), 'nobody');
+    const send = (topic: string): unknown => edge.bus.publish(topic, 1);
+    assert.deepEqual(await tryInOrder(['/audit/own', '/audit/console/x'], send, site.published), [true, false]);
+  });
+
+  it('keep the headers of the system from devices and MQTT clients, and refuse the key __proto__', async () => {
+    const seen: object[] = [];
+    site.node.bus.subscribe(['/device/pump/h1/message/**', '/mqtt/pump/h1/report'], ({ headers }) => {
+      seen.push(Object.keys(headers).filter((name) => !/^mqtt-(?:qos|user-properties)$/.test(name)));
+    });
+    const client = await site.connect({ username: 'admin' });
+    const userProperties = { 'mqtt-retain': '1', 'rule-hops': '16', 'scalebus-user': 'anna', unit: 'bar' };
+    await client.publishAsync('pump/h1/report', '{}', { qos: 1, properties: { userProperties } });
+    assert.deepEqual(seen, [['unit'], ['unit']]);
+    await codeOf(client.publishAsync('pump/h2/report', '{"a":[{"__proto__":1}]}', { qos: 1 }));
+    assert.equal(site.published.includes('/device/pump/h2/message/property/report'), false);
+  });
+
+  it('do not read an escaped slash as two levels', async () => {
+    const client = await site.connect({ username: 'admin' });
+    await client.subscribeAsync('hall/#');
+    const got = nextMessage(client);
+    for (const topic of ['/mqtt/hall/door%2Fset', '/mqtt/hall/light']) site.node.bus.publish(topic, 'x');
+    assert.equal(await got, 'hall/light x');
+  });
+
+  it('let a hub refuse records that its source does not name', () => {
+    const check = (topic: string): void => {
+      const writer = new RecordWriter(100, 0);
+      writer.add({ topic, headers: new Uint8Array(), value: new Uint8Array(1) }, 0);
+      const batch = { kind: 'records', first: 1, next: 2, timeMs: 0, life: 1, ...writer.take() } as const;
+      const sources = [{ edge: '*', stream: 'readings', topics: ['/device/**'] }];
+      checkSourceTopics({ log: 'log', from: 1, next: 2, batches: [batch] }, 'all', sources);
+    };
+    check('/device/a');
+    assert.throws(() => check('/orders/a'), { code: 'unauthorized' });
+  });
+
+  it('limit topics and alarms to the devices with a label', async () => {
+    const { node } = site;
+    await node.devices.put('fan/north', { labels: { site: 'north' } });
+    const rule = "{ name: hot, from: '/device/fan/{device}/report', each: device, alarm: { raise: 'true' } }";
+    await startRules(node, [site.file('hot.yaml', rule)]);
+    const client = site.console.as(await addAccount({ devices: ['site=north'], manage: ['alarms'], publish: ['/**'] }));
+    const mayPublish = async (id: string): Promise<boolean> =>
+      (await client.status('publish', { topic: `/device/fan/${id}/x` })) === 200;
+    await eventually('the label is known', () => mayPublish('north'));
+    assert.equal(await mayPublish('south'), false);
+    for (const device of ['north', 'south']) {
+      node.bus.publish(`/device/fan/${device}/report`, { product: 'fan', device });
+    }
+    await eventually(
+      'both are raised',
+      () => site.published.includes('/alarm/hot/south') && site.published.includes('/alarm/hot/north'),
+    );
+    const { alarms, total } = await client.json<AlarmPage>('alarms');
+    assert.deepEqual([alarms.map((alarm) => alarm.key), total], [['north'], 1]);
+    assert.equal(await client.status('alarms/clear', { rule: 'hot', key: 'south' }), 404);
+    assert.equal(await client.status('alarms/clear', { rule: 'hot', key: 'north' }), 200);
+    await node.devices.put('fan/north', { labels: { site: 'south' } });
+    await eventually('the label is gone', async () => !(await mayPublish('north')));
+  });
+
+  it('keep a stored session when its account only gains a right', async () => {
+    const username = await addAccount({ subscribe: ['/mqtt/a'] });
+    const first = await site.connect({ username, clientId: username, ...stored });
+    await first.subscribeAsync('a', { qos: 1 });
+    const disconnected = nextDisconnect(first);
+    await site.putAccount(username, { subscribe: ['/mqtt/a', '/mqtt/b'] });
+    await disconnected;
+    const second = await site.connect({ username, clientId: username, ...stored });
+    const got = nextMessage(second);
+    site.node.bus.publish('/mqtt/a', 'x', { headers: { 'mqtt-qos': '1' } });
+    assert.equal(await got, 'a x');
+  });
+
+  it('end only the sessions that have used a lost line of the ACL file', async () => {
+    await site.setInPasswordFile('ann', true);
+    const setAcl = async (more: string): Promise<void> => {
+      site.file('acl', `pattern kept/#\n${more}`);
+      await site.broker.reload();
+    };
+    await setAcl('pattern lost/#');
+    for (const clientId of ['kept', 'lost']) {
+      const client = await site.connect({ username: 'ann', clientId, ...stored });
+      await client.subscribeAsync(`${clientId}/#`, { qos: 1 });
+      await client.endAsync();
+    }
+    const isTaken = async (clientId: string): Promise<boolean> =>
+      (await codeOf(site.connect({ username: 'admin', clientId }))) === 0x85;
+    assert.equal(await isTaken('lost'), true);
+    await setAcl('');
+    assert.deepEqual([await isTaken('kept'), await isTaken('lost')], [true, false]);
+  });
+
+  it('end the connections and sessions of a device on every node', async () => {
+    const node = site.createNode({ name: 'second', seeds: [site.node.address] });
+    await node.start();
+    const broker = createMqttBroker(node, { listen: '127.0.0.1:0', slots: 4, logins: [{ kind: 'devices' }] });
+    await broker.start();
+    await node.devices.put('boiler/far', { secrets: { password: key } });
+    const count = (): number => broker.stats().sessions + site.broker.stats().sessions;
+    const connect = (clientId: string) =>
+      site.connect(
+        { username: 'boiler/far', clientId, will: { topic: 'boiler/far/will', payload: Buffer.of() }, ...stored },
+        broker.urls[0],
+      );
+    // The slots may still be moving to the new node.
+    for (const id of 'abcdef') await eventually('it is admitted', async () => (await codeOf(connect(id))) === 0);
+    const before = count();
+    await site.node.devices.put('boiler/far', { secrets: { password: 'another' } });
+    assert.equal(broker.stats().clients, 0);
+    await eventually('the sessions have ended', () => count() <= before - 6);
+    assert.equal(site.published.includes('/mqtt/boiler/far/will'), false);
+  });
+});

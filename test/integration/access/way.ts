@@ -1,0 +1,60 @@
+import type { Action } from '../../../src/cluster/access/grants.js';
+import { eventually } from '../process-fixture.js';
+import type { Site } from './site.js';
+
+/** Tries something that the login allows and something that it does not. Resolves with whether each has worked. */
+export type Probe<Visitor> = (visitor: Visitor, site: Site) => Promise<readonly boolean[]>;
+
+/** A row of the table. A text in a cell says why the cell has no test. */
+export interface Row<Visitor> {
+  /** Logs in. `name` is new for each cell. */
+  enter(site: Site, name: string): Promise<Visitor>;
+  readonly rights: { readonly [A in Action]?: Probe<Visitor> };
+  /** Both tries have the right, but the second one is outside of the scope. */
+  readonly scope: Probe<Visitor> | string;
+  /** The first try is within the quota, the second one above it. A row without it has no quota. */
+  readonly quota?: Probe<Visitor>;
+  /** Revokes the login, and resolves when everything of it has ended. */
+  revoke(visitor: Visitor, site: Site): Promise<void>;
+}
+
+/** A row whose cells log in by themselves. */
+export interface Way {
+  readonly probes: ReadonlyMap<string, (site: Site) => Promise<readonly boolean[]>>;
+  revoke(site: Site): Promise<void>;
+}
+
+/** Makes a row for the table. */
+export function defineWay<Visitor>(row: Row<Visitor>): Way {
+  const cells = Object.entries({ ...row.rights, scope: row.scope, quota: row.quota });
+  const probes = new Map<string, (site: Site) => Promise<readonly boolean[]>>();
+  for (const [column, probe] of cells) {
+    if (typeof probe !== 'function') continue;
+    probes.set(column, async (site) => probe(await row.enter(site, site.nextName()), site));
+  }
+  return { probes, revoke: async (site) => row.revoke(await row.enter(site, site.nextName()), site) };
+}
+
+/** Tries each subject, one after the other. */
+export async function tryEach<T>(
+  subjects: readonly T[],
+  attempt: (subject: T) => Promise<boolean>,
+): Promise<boolean[]> {
+  const results: boolean[] = [];
+  for (const subject of subjects) results.push(await attempt(subject));
+  return results;
+}
+
+/** For events that nobody confirms: the refused one is sent first, so it would have arrived before the other. */
+export async function tryInOrder(
+  [own, other]: readonly [string, string],
+  send: (topic: string) => unknown,
+  arrived: readonly string[],
+): Promise<boolean[]> {
+  await eventually(`${own} arrives`, async () => {
+    await send(other);
+    await send(own);
+    return arrived.includes(own);
+  });
+  return [true, arrived.includes(other)];
+}

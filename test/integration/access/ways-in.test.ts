@@ -1,0 +1,111 @@
+import assert from 'node:assert/strict';
+import { adminAreas } from '../../../src/cluster/access/api.js';
+import type { Action } from '../../../src/cluster/access/grants.js';
+import { operations as ownOperations } from '../../../src/console/operations.js';
+import { toRoutes } from '../../../src/console/route.js';
+import { loginField } from '../../../src/features/broker/logins/login-options.js';
+import { transportShapes } from '../../../src/features/devices/listeners/options.js';
+import { loadOperations } from '../../../src/node/all-operations.js';
+import { browserWay, consoleWay, edgeWay } from './account-ways.js';
+import { gatewayWay, listenerWays } from './device-ways.js';
+import { mqttWays } from './mqtt-ways.js';
+import { addressesByRight } from './operation-rights.js';
+import { Site } from './site.js';
+import type { Way } from './way.js';
+import { Caller } from '../../../src/console/access/caller.js';
+
+const withPrefix = <T>(prefix: string, rows: Readonly<Record<string, T>>): Record<string, T> =>
+  Object.fromEntries(Object.entries(rows).map(([kind, row]) => [`${prefix} ${kind}`, row]));
+
+/** Every way in. A text says why nobody logs in there. The columns are in way.ts. */
+const table: Readonly<Record<string, Way | string>> = {
+  console: consoleWay,
+  browser: browserWay,
+  edge: edgeWay,
+  ...withPrefix('broker login', mqttWays),
+  'MQTT gateway': gatewayWay,
+  ...withPrefix('listener', listenerWays),
+};
+
+/** The compiler asks for each new action here. */
+const actions: Record<Action, true> = {
+  publish: true,
+  subscribe: true,
+  receive: true,
+  request: true,
+  answer: true,
+  call: true,
+  serve: true,
+  follow: true,
+  view: true,
+  manage: true,
+  edge: true,
+  speak: true,
+  'take-over': true,
+  'mqtt-session': true,
+  'mqtt-publish': true,
+  'mqtt-subscribe': true,
+  'mqtt-read': true,
+};
+
+describe('the ways in', function suite() {
+  this.timeout(60_000);
+  let site: Site;
+  before(async () => {
+    site = new Site();
+    await site.start();
+  });
+  after(() => site.stop());
+
+  it('are all in the table, and every right is tried', () => {
+    const [builtIn] = loginField.form.kind === 'either' ? loginField.form.choices : [];
+    assert.ok(builtIn?.form.kind === 'union');
+    assert.deepEqual(Object.keys(mqttWays).toSorted(), [...Object.keys(builtIn.form.groups), 'hook'].toSorted());
+    assert.deepEqual(Object.keys(listenerWays).toSorted(), Object.keys(transportShapes).toSorted());
+    const tried = new Set(
+      Object.values(table).flatMap((way) => (typeof way === 'string' ? [] : [...way.probes.keys()])),
+    );
+    assert.deepEqual(
+      Object.keys(actions).filter((action) => !tried.has(action)),
+      [],
+    );
+  });
+
+  for (const [name, way] of Object.entries(table)) {
+    if (typeof way === 'string') continue;
+    describe(name, () => {
+      for (const [column, probe] of way.probes) {
+        it(`keeps to ${column}`, async () => assert.deepEqual(await probe(site), [true, false]));
+      }
+      it('ends with its login', () => way.revoke(site));
+    });
+  }
+
+  describe('the operations', () => {
+    it('are all in the table, with their rights', async () => {
+      const routes = toRoutes([...ownOperations, ...(await loadOperations())]);
+      const declared = routes.map(({ operation: { http, right } }) => `${http}: ${right?.join(' ') ?? 'by input'}`);
+      const listed = Object.entries(addressesByRight).flatMap(([right, all]) => all.map((http) => `${http}: ${right}`));
+      assert.deepEqual(declared.toSorted(), listed.toSorted());
+    });
+
+    for (const [right, addresses] of Object.entries(addressesByRight)) {
+      const [kind, area] = right.split(' ');
+      if (right === 'by input') continue;
+      it(`admit ${right}, and refuse an account that has everything else`, async () => {
+        const name = site.nextName();
+        const others = adminAreas.filter((one) => one !== area);
+        const wide = { publish: ['/**'], subscribe: ['/**'], request: ['/**'], call: ['*'], follow: ['*'] };
+        await site.putAccount(name, { ...wide, manage: others, view: kind === 'manage' ? ['*'] : [] });
+        const only = site.nextName();
+        await site.putAccount(only, kind === 'manage' ? { manage: [area ?? ''] } : { view: [area ?? ''] });
+        const callerOf = (account: string): Caller => new Caller({ name: account, account }, site.node.parts.access);
+        const routes = toRoutes([...ownOperations, ...(await loadOperations())]);
+        for (const { operation } of routes.filter((route) => addresses.includes(route.operation.http ?? ''))) {
+          operation.admit({}, callerOf(only));
+          assert.throws(() => operation.admit({}, callerOf(name)), { code: 'unauthorized' }, operation.http);
+        }
+      });
+    }
+  });
+});
