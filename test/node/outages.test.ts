@@ -83,6 +83,17 @@ for (const [kind, profile] of Object.entries(profiles)) {
       assert.ok(isRemoved(cluster, leader));
     });
 
+    it('ends within 9 s for two of five nodes that are away together, each time @slow', async () => {
+      const { cluster } = await startNodes(seed - 2, five, () => ({ profile }));
+      for (let round = 0; round < 3; round += 1) {
+        for (const name of ['a', 'b']) absences.pause(cluster, name, 30_000);
+        const areRemoved = (): boolean => ['c', 'd', 'e'].every((name) => cluster.node(name).members().length === 3);
+        const removedMs = await timeUntil(cluster, areRemoved);
+        assert.ok(removedMs < 9000, `removed after ${removedMs} ms`);
+        await cluster.pass(33_000 - removedMs);
+      }
+    });
+
     it('ends within 10 s after a partition of a quarter of an hour @slow', async () => {
       const { cluster } = await startNodes(seed, five, () => ({ profile }));
       cluster.network.faults.partition(three, ['d', 'e']);

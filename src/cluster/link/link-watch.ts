@@ -18,6 +18,8 @@ import { isWinner } from './tie-break.js';
 const pingLooks = 2;
 /** After this time a link is silent. */
 const silentLooks = 4;
+/** After this time no relay has helped, and the membership is told. */
+const reportLooks = 5;
 /** The larger name of a pair waits this much longer, so that the two rarely dial at the same time. */
 const yieldLooks = 2;
 /** Time between two attempts to go back to the direct way, and between late attempts to find a relay. */
@@ -136,15 +138,18 @@ export class LinkWatch {
   }
 
   #decide(name: string, way: Way): void {
+    if (way.quietLooks >= reportLooks && way.link !== undefined) this.#reportSilent(way.link.peer, way.quietLooks);
     const waitLooks = isWinner(this.#deps.dial.hub.self.name, name) ? 0 : yieldLooks;
     const lateLooks = way.quietLooks - silentLooks - waitLooks;
-    if (lateLooks < 0) {
-      if (way.via === undefined || way.link === undefined || way.directLooks > 0 || way.attempt !== undefined) return;
+    if (lateLooks >= 0) this.#findRelayedWay(name, way, lateLooks);
+    else if (way.via !== undefined && way.link !== undefined && way.directLooks <= 0 && way.attempt === undefined) {
       if (waitLooks === 0 || way.canDial) this.#dial(name, way, undefined);
       else this.#tryDirect(name, way);
       Object.assign(way, { directLooks: retryLooks, canDial: false });
-      return;
     }
+  }
+
+  #findRelayedWay(name: string, way: Way, lateLooks: number): void {
     if (way.attempt?.isDirect === false || (lateLooks > retryLooks && lateLooks % retryLooks !== 0)) return;
     const relays = this.#deps.dial.hub
       .links()
@@ -152,6 +157,14 @@ export class LinkWatch {
     way.turn += 1;
     const via = relays[way.turn % relays.length];
     if (via !== undefined) this.#dial(name, way, via);
+  }
+
+  /** Probes are slow when two members fail together: each is asked to help with the other, and the prober then doubts itself. */
+  #reportSilent({ name, epoch, address }: LinkPeer, quietLooks: number): void {
+    // A member that has objected is not accused again.
+    if (quietLooks > reportLooks && this.#findMember(name)?.status !== 'suspect') return;
+    if (![...this.#ways.keys()].some((other) => this.#isSound(other))) return;
+    this.#deps.membership.report({ node: { name, epoch }, address, kind: 'silent' });
   }
 
   /**

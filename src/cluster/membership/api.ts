@@ -43,9 +43,9 @@ export interface LinkEvidence {
   readonly address: string;
   /**
    * `refused`: nothing listens at the member's port. `reset`: the connection broke. `closed`: it ended in order.
-   * `heard`: bytes arrived.
+   * `heard`: bytes arrived. `silent`: the link is open and does not answer, while others do.
    */
-  readonly kind: 'refused' | 'reset' | 'closed' | 'heard';
+  readonly kind: 'refused' | 'reset' | 'closed' | 'heard' | 'silent';
   /** For `heard`: how long ago the last bytes arrived. @defaultValue 0 */
   readonly agoMs?: number;
 }

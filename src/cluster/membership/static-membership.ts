@@ -143,6 +143,8 @@ export class StaticMembership implements Membership {
     const { name, epoch } = evidence.node;
     const member = this.#members.get(name);
     if (this.#stopped || member === undefined || member === this.#self) return;
+    // Without gossip, a member could not object.
+    if (evidence.kind === 'silent') return;
     if (evidence.kind === 'heard') this.#hear(member, epoch);
     // The end of a link to an earlier life says nothing about this one.
     else if (epoch === member.epoch && member.status === 'alive') this.#suspect(member);

@@ -95,6 +95,20 @@ export class Facts {
     }
   }
 
+  /** Notes that the link to a live member is silent while others answer. A lack of datagrams then extends nothing. */
+  accuseSilent(now: MonotonicMs, slot: number, out: SwimEffects): void {
+    const { table, self, suspicions, gossip } = this.#parts;
+    this.accuse(now, slot, false, out);
+    const suspicion = suspicions.find(slot);
+    if (suspicion === undefined) return;
+    suspicion.extendableMs = 0;
+    if (suspicion.accusers.length > suspicion.times.confirmations) return;
+    // One piece of news waits for each member, so accusations of the same moment can push each other out.
+    const { name, epoch } = table.lifeOf(slot);
+    const report = { name, epoch, incarnation: suspicion.incarnation, from: self.life.name };
+    gossip.add(slot, partToBytes({ kind: 'suspect', ...report, refused: false }));
+  }
+
   /** Takes a report that another node removed a member after its suspicion. */
   failed(now: MonotonicMs, report: Accusation, out: SwimEffects): void {
     const slot = this.#findSubject(now, 'failed', report, out);

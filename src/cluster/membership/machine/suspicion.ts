@@ -46,7 +46,7 @@ export interface Suspicion {
   /** True if other nodes were not told: see `PrivateSuspicions`. */
   isPrivate: boolean;
   /** Limit for all extensions together. A node that never hears anything must decide by what it sees. */
-  readonly extendableMs: number;
+  extendableMs: number;
   /** Extensions because this node heard nothing: all of them, and the last one. */
   extendedMs: number;
   lastExtendedMs: number;

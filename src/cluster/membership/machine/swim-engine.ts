@@ -54,6 +54,7 @@ export interface SwimEngine {
   readonly outbox: Outbox;
   readonly facts: Facts;
   readonly newLifeCheck: NewLifeCheck;
+  readonly privateSuspicions: PrivateSuspicions;
   readonly prober: Prober;
   readonly relay: Relay;
   readonly joiner: Joiner;
@@ -121,6 +122,7 @@ export function buildEngine(now: MonotonicMs, setup: SwimSetup): SwimEngine {
     outbox,
     facts,
     newLifeCheck,
+    privateSuspicions,
     prober,
     relay,
     joiner,

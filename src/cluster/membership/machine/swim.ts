@@ -161,6 +161,12 @@ export class SwimMachine {
       prober.heard(slot, now - (evidence.agoMs ?? 0));
       return;
     }
+    if (evidence.kind === 'silent') {
+      // Other links answer, so a lack of datagrams does not mean that this node is deaf.
+      this.#engine.privateSuspicions.endAll(out);
+      facts.accuseSilent(now, slot, out);
+      return;
+    }
     parts.workQueue.wantProbe(slot);
     prober.hurry(now);
     if (evidence.kind === 'refused') facts.accuse(now, slot, true, out);
