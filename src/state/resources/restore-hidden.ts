@@ -1,4 +1,3 @@
-import { isDeepStrictEqual } from 'node:util';
 import { isAlias, isCollection, isScalar, isSeq, type Scalar, visit } from 'yaml';
 import type { FieldPath } from '../../config/field.js';
 import { parseYaml, type YamlDocument } from '../../config/yaml.js';
@@ -85,10 +84,7 @@ function nodeAt({ tree }: YamlDocument, path: FieldPath | undefined): unknown {
 function write(old: Scalar, stored: string, given: string, [start, end]: Range): string {
   const [from, to] = rangeOf(old, stored);
   const typed = stored.slice(from, to);
-  const isSamePlace = isDeepStrictEqual(
-    [lineBefore(stored, from), stored.charAt(to)],
-    [lineBefore(given, start), given.charAt(end)],
-  );
+  const isSamePlace = lineBefore(stored, from) === lineBefore(given, start) && stored.charAt(to) === given.charAt(end);
   const fitsAnywhere = !typed.includes('\n') && (old.type !== 'PLAIN' || !/[,[\]{}]/.test(typed));
   return isSamePlace || fitsAnywhere ? typed : JSON.stringify(textOf(old));
 }
