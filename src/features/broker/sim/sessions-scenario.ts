@@ -1,5 +1,7 @@
 import { after } from '../../../core/clock.js';
+import { isBytes } from '../../../core/data.js';
 import { findRandom, type Random } from '../../../core/random.js';
+import { bytesToText } from '../../../core/text.js';
 import { type SimCluster, withCopies } from '../../../testing/sim-cluster.js';
 import { type SimOutcome, type SimScenario, toOutcome } from '../../../testing/sim-scenario.js';
 import { mergedMs } from '../machine/slot/slot-gaps.js';
@@ -89,6 +91,7 @@ class SessionsRun {
   async run(): Promise<SimOutcome> {
     const cluster = this.#cluster;
     await this.#brokers.startAll();
+    if (this.#hasCopies) await this.#defineStream();
     for (const [at, device] of this.#devices.entries()) device.connect(names[at] ?? '');
     await this.#order.connect();
     await this.#finish();
@@ -103,6 +106,7 @@ class SessionsRun {
     // What is only slow gets more time.
     if (this.#findFaults(late).length > 0) await cluster.pass(20_000);
     const faults = [...this.#findFaults(late), ...(await this.#order.findFaults())];
+    if (this.#hasCopies) faults.push(...(await cluster.settle(this.#findStreamFaults())));
     const counts = {
       [this.#failure]: 1,
       'with copies': Number(this.#hasCopies),
@@ -112,6 +116,25 @@ class SessionsRun {
       moves: this.#moves,
     };
     return toOutcome(cluster.simulator, faults, counts);
+  }
+
+  async #defineStream(): Promise<void> {
+    const cluster = this.#cluster;
+    for (const name of names) {
+      await cluster.settle(cluster.node(name).streams.define('data', { topics: ['/mqtt/data/**'] }));
+    }
+    await cluster.pass(1000);
+  }
+
+  /** A stream that was away for long may get messages in another order. */
+  async #findStreamFaults(): Promise<string[]> {
+    const stream = await this.#cluster.node(this.#anyNode()).streams.open('data');
+    const got: string[] = [];
+    for await (const { value } of stream.read({ untilNow: true })) got.push(isBytes(value) ? bytesToText(value) : '');
+    const sent = this.#published
+      .filter(({ topic }) => topic.startsWith('data/'))
+      .map(({ payload, qos, line, by }) => ({ payload, qos, line, isPromised: by.acknowledged.has(payload) }));
+    return findDeliveryFaults('the stream', sent, got, { isOnce: true, isOrdered: false });
   }
 
   async #fail(): Promise<void> {
