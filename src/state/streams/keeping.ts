@@ -4,12 +4,18 @@ import { optionError } from '../../core/option-checks.js';
 import { withoutUndefined } from '../../core/option-checks.js';
 import type { Copies } from '../../host/copies.js';
 import type { StreamDefinition } from './api.js';
-import type { DataNode } from './stream-directory.js';
 
 /** A definition as nodes store it. */
 export interface KeptDefinition extends StreamDefinition {
   /** `copies` and `strict` come from the option of the nodes, and grow with it. */
   readonly inherited?: true;
+}
+
+/** Another node with a data folder; see `DataNode`. */
+interface OtherNode {
+  readonly name: string;
+  readonly copies: Copies | undefined;
+  readonly isCurrent: boolean;
 }
 
 /** What a definition gets if it does not say it. */
@@ -102,15 +108,15 @@ export function findCommonCopies(options: readonly (Copies | undefined)[]): Copi
 
 /** The copies of a new stream. A node without a data folder has no `own`, and follows the others. Earlier releases could keep none of them. */
 export function findUsualCopies(
-  own: Pick<DataNode, 'copies'> | undefined,
-  others: readonly DataNode[],
+  own: Pick<OtherNode, 'copies'> | undefined,
+  others: readonly OtherNode[],
 ): Copies | undefined {
   if (!others.every(({ isCurrent }) => isCurrent)) return undefined;
   return own === undefined ? findCommonCopies(others.map(({ copies }) => copies)) : own.copies;
 }
 
 /** Throws `incompatible` while a node could misread a change of `copies` or `strict`. */
-export function checkChangeable(stream: string, nodes: readonly DataNode[]): void {
+export function checkChangeable(stream: string, nodes: readonly OtherNode[]): void {
   const old = nodes.find(({ isCurrent }) => !isCurrent);
   if (old === undefined) return;
   const text = `copies and strict of stream ${stream} cannot change while node ${old.name} has an earlier release: update it`;
