@@ -86,8 +86,9 @@ describe('objects and shared data with the option `copies`', function copies() {
         await nodes.settle(stopped);
         await cluster.pass(endMs - simulator.now());
         network.faults.heal();
-        if (!cluster.running.includes(name))
+        if (!cluster.running.includes(name)) {
           await nodes.settle((await nodes.startCaller(name, kept)).objects.define(counter));
+        }
         const backMs = await addAll(name);
         assert.ok(backMs <= 15_000, `${backMs} ms on ${name}`);
         await cluster.pass(15_000 - backMs);
