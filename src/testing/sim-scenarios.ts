@@ -11,6 +11,7 @@ import { jobScenario } from '../features/jobs/sim/job-scenario.js';
 import { raftScenario } from '../state/registry/sim/raft-scenario.js';
 import { registryScenario } from '../state/registry/sim/registry-scenario.js';
 import { callScenario } from '../cluster/rpc/sim/rpc-seed.js';
+import { reportsScenario } from '../state/takers/sim/reports-scenario.js';
 import { rulesScenario } from '../features/rules/sim/rules-scenario.js';
 import type { SimScenario } from './sim-scenario.js';
 import { copiesScenario } from '../state/streams/sim/copies-scenario.js';
@@ -32,6 +33,7 @@ export const simScenarios: readonly SimScenario[] = [
   jobScenario,
   rulesScenario,
   sessionsScenario,
+  reportsScenario,
   devicesScenario,
   placementScenario,
   raftScenario,

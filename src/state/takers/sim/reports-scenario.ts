@@ -1,0 +1,174 @@
+import { every } from '../../../core/time/every.js';
+import { pickRandom } from '../../../core/random.js';
+import { type Arrival, SimTarget } from '../../../features/bridges/sim/sim-target.js';
+import { SimBrokers } from '../../../features/broker/sim/sim-brokers.js';
+import { SimMqttClient } from '../../../features/broker/sim/sim-mqtt-client.js';
+import { nodeRunners, startRunner } from '../../../features/rules/cluster/node-runners.js';
+import { textToRules } from '../../../features/rules/sim/sim-rules.js';
+import { withCopies } from '../../../testing/sim-cluster.js';
+import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../../testing/sim-scenario.js';
+import { findReportFaults, type TakenReports } from './reports-checker.js';
+
+/** Reports through the brokers of three nodes with the switch `copies`, to a stream, two rules and a bridge. */
+export const reportsScenario: SimScenario = {
+  name: 'reports',
+  summary:
+    'reports through the broker while each node in turn is killed, paused, cut off or stopped: each acknowledged one is recorded, bridged and has one alarm',
+  run: (seed) => new ReportsRun(seed).run(),
+};
+
+const names = ['a', 'b', 'c'];
+const faultKinds = ['reset', 'pause', 'cut', 'silent', 'stop'] as const;
+const rules = `
+name: hot
+from: /mqtt/plant/{device}
+each: device
+alarm: { raise: 'true' }
+---
+name: ticket
+from: /alarm/hot/{device}
+to: /ticket/{device}
+`;
+
+interface Report {
+  readonly name: string;
+  readonly client: SimMqttClient;
+  readonly qos: 1 | 2;
+  sendsMax: number;
+}
+
+class ReportsRun {
+  readonly #seed: number;
+  readonly #brokers: SimBrokers;
+  readonly #arrivals: Arrival[] = [];
+  readonly #reports: Report[] = [];
+  readonly #counts: Record<string, number> = {};
+  #isSending = true;
+
+  constructor(seed: number) {
+    this.#seed = seed;
+    this.#brokers = new SimBrokers(seed, names, { slots: 4 }, withCopies(names));
+  }
+
+  async run(): Promise<SimOutcome> {
+    const { cluster } = this.#brokers;
+    await cluster.settle(new SimTarget(cluster, 'cloud', this.#arrivals).listen());
+    await this.#start(names);
+    const { streams } = cluster.node('a');
+    await cluster.settle(streams.define('reports', { topics: ['/mqtt/plant/**'] }));
+    await cluster.settle(cluster.node('b').streams.define('alarms', { topics: ['/alarm/**', '/ticket/**'] }));
+    const clients = this.#startClients();
+    await cluster.pass(3000);
+    for (const [index, name] of names.entries()) await this.#disturb(name, this.#seed + index);
+    this.#isSending = false;
+    await cluster.pass(5000);
+    const faults = clients.some(({ openCount }) => openCount > 0) ? ['reports still wait after the last repair'] : [];
+    const sent = this.#reports.map(({ name, client, sendsMax }) => {
+      return { name, sendsMax, isAcknowledged: client.acknowledged.has(name) };
+    });
+    const taken = await cluster.settle(this.#readTaken());
+    const acknowledged = sent.filter(({ isAcknowledged }) => isAcknowledged).length;
+    if (acknowledged < sent.length / 2) faults.push(`only ${acknowledged} of ${sent.length} reports were acknowledged`);
+    const repeated = taken.records.length - new Set(taken.records).size;
+    const counts = { ...this.#counts, sent: sent.length, acknowledged, repeated };
+    return toOutcome(cluster.simulator, [...faults, ...findReportFaults(sent, taken)], counts);
+  }
+
+  async #start(missing: readonly string[]): Promise<void> {
+    const { cluster } = this.#brokers;
+    await this.#brokers.open(missing);
+    const starts = missing.map(async (name) => {
+      const node = cluster.node(name);
+      const ruleCluster = { ...(await nodeRunners(node).host.cluster()), slots: 4 };
+      await startRunner(node, textToRules(rules, node.parts.clock), {}, { cluster: async () => ruleCluster });
+      await node.bridges.start('up', { server: 'tcp://cloud', connectTimeout: '1s', forwards: ['/mqtt/plant/**'] });
+    });
+    await cluster.settle(Promise.all(starts));
+  }
+
+  #startClients(): readonly SimMqttClient[] {
+    const { cluster } = this.#brokers;
+    const random = cluster.simulator.random.fork('devices');
+    const clients = names.map((name) => {
+      const client = new SimMqttClient(cluster, {
+        clientId: `on-${name}`,
+        onAdmitted: (own) => this.#countResends(own),
+      });
+      client.connect(name);
+      return { client, quietTicks: 0, acknowledged: 0 };
+    });
+    every(cluster.network.machine('clients').clock, 400, () => {
+      for (const one of clients) {
+        const { client } = one;
+        const isWaiting = client.state === 'connecting' || client.openCount > 0;
+        one.quietTicks = isWaiting && client.acknowledged.size === one.acknowledged ? one.quietTicks + 1 : 0;
+        one.acknowledged = client.acknowledged.size;
+        if (client.state === 'away' || one.quietTicks > 20) {
+          one.quietTicks = 0;
+          client.connect(pickRandom(random, names));
+        } else if (this.#isSending && client.state === 'connected' && client.openCount < 8) {
+          const report = {
+            name: `d${this.#reports.length}`,
+            client,
+            qos: pickRandom(random, [1, 2] as const),
+            sendsMax: 1,
+          };
+          this.#reports.push(report);
+          client.publish(`plant/${report.name}`, report.name, report.qos);
+        }
+      }
+    });
+    return clients.map(({ client }) => client);
+  }
+
+  #countResends(client: SimMqttClient): void {
+    for (const report of this.#reports) {
+      if (report.client === client && report.qos === 1 && !client.acknowledged.has(report.name)) report.sendsMax += 1;
+    }
+  }
+
+  /** The next fault comes 6 s after the repair. */
+  async #disturb(name: string, number: number): Promise<void> {
+    const { cluster } = this.#brokers;
+    const random = cluster.simulator.random.fork(`fault ${name}`);
+    const kind = faultKinds[number % faultKinds.length] ?? 'reset';
+    const awayMs = pickRandom(random, [2000, 10_000]);
+    addCount(this.#counts, kind);
+    // The fault comes while reports are on their way.
+    const { length } = this.#reports;
+    await cluster.until(() => this.#reports.length > length);
+    await cluster.pass(random.below(100) / 10);
+    if (kind === 'stop') await cluster.settle(cluster.stop(name));
+    else if (kind === 'pause') cluster.network.machine(name).loop.stall(awayMs, 'timer');
+    else if (kind === 'cut') for (const other of names.filter((one) => one !== name)) this.#cut(name, other);
+    else cluster.kill(name, kind);
+    await cluster.pass(awayMs);
+    cluster.network.faults.heal();
+    if (!cluster.running.includes(name)) await this.#start([name]);
+    await cluster.pass(6000);
+  }
+
+  /** Devices still reach the node. */
+  #cut(left: string, right: string): void {
+    const { faults } = this.#brokers.cluster.network;
+    faults.cut(left, right);
+    faults.cut(right, left);
+  }
+
+  async #readTaken(): Promise<TakenReports> {
+    const read = async (stream: string, topics: string): Promise<string[]> => {
+      const found: string[] = [];
+      const opened = await this.#brokers.cluster.node('a').streams.open(stream);
+      for await (const { topic } of opened.read({ topics: [topics], untilNow: true, onGap: () => undefined })) {
+        found.push(topic.slice(topic.lastIndexOf('/') + 1));
+      }
+      return found;
+    };
+    return {
+      records: await read('reports', '/mqtt/**'),
+      alarms: await read('alarms', '/alarm/**'),
+      tickets: await read('alarms', '/ticket/**'),
+      bridged: [...new Map(this.#arrivals.map(({ id, text }) => [`${id} ${text}`, text])).values()],
+    };
+  }
+}
