@@ -247,15 +247,17 @@ describe('clients without Node', function suite() {
     );
   });
 
-  it('limits the connections of one address that have not logged in', async () => {
+  it('closes the oldest silent connection when 500 have not logged in', async () => {
     const opened = await openConsole(front);
-    const sockets = Array.from({ length: 101 }, () => new WebSocket(`${opened.url}api/socket`));
-    const results = await Promise.allSettled(sockets.map((socket) => once(socket, 'open')));
+    const oldest = new WebSocket(`${opened.url}api/socket`);
+    await once(oldest, 'open');
+    const closed = once(oldest, 'close');
+    const sockets = Array.from({ length: 500 }, () => new WebSocket(oldest.url));
+    await Promise.all(sockets.map((socket) => once(socket, 'open')));
+    const [code]: unknown[] = await closed;
     for (const socket of sockets) socket.terminate();
     await opened.stop();
-    deepEqual(
-      results.flatMap((result) => (result.status === 'rejected' ? [String(result.reason)] : [])),
-      ['Error: Unexpected server response: 503'],
-    );
+    // A client that runs into its deadline gets 1008.
+    deepEqual(code, 1006);
   });
 });
