@@ -21,6 +21,7 @@ import { readGroupMetrics } from '../node/processes/group-metrics.js';
 import { serveConsole } from './console-service.js';
 import { readPackedPage } from './packed-page.js';
 import { hostOf } from '../host/host-of.js';
+import { passwordsOf } from '../host/node-passwords.js';
 import { auditOf } from '../host/node-audit.js';
 import { watchCertificates } from '../io/tls/certificates.js';
 import { proxiesToRanges } from '../io/transport/proxies-field.js';
@@ -56,6 +57,7 @@ export async function openConsole(node: ClusterNode, options: ConsoleSettings): 
     login,
     accounts: options.accounts === false ? undefined : access,
     secrets,
+    passwords: passwordsOf(node),
     sha256: (bytes) => createHash('sha256').update(bytes).digest(),
   });
   // It never turns false: deleting the last account must not open the console.

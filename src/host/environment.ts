@@ -9,7 +9,7 @@ import type { Datagrams } from '../io/transport/datagrams.js';
 import type { ProcessUsage } from '../io/metrics/process-usage.js';
 import type { Metrics } from '../io/metrics/api.js';
 import type { ProcessFacts } from '../core/process-facts.js';
-import type { Cipher, Secrets } from '../core/secrets.js';
+import type { Cipher, Scrypt, Secrets } from '../core/secrets.js';
 import type { FolderPause } from '../io/storage/snapshot-files.js';
 import type { NodeStorage } from '../io/storage/api.js';
 
@@ -21,6 +21,8 @@ export interface NodeEnvironment {
   readonly random: Random;
   readonly secrets: Secrets;
   readonly cipher: Cipher;
+  /** Simulations give one that needs no real time. Default: on other threads. */
+  readonly scrypt?: Scrypt;
   /** Resolves the names of seeds. Without it the names go to the sockets as they are. */
   readonly resolver?: HostResolver;
   readonly datagrams: Datagrams;

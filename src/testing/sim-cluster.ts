@@ -10,6 +10,7 @@ import type { NodeEnvironment, OpenStorage } from '../host/environment.js';
 import { deflateAtOnce } from '../io/nodejs/deflate.js';
 import { NodeCipher } from '../io/nodejs/node-cipher.js';
 import { createOptionSources } from '../node/node-environment.js';
+import { blockingScrypt } from '../io/nodejs/node-scrypt.js';
 import { NodeSecrets } from '../io/nodejs/node-secrets.js';
 import { type NodeOptions, resolveNodeOptions } from '../node/options/node-options.js';
 import { lan } from '../cluster/membership/node-profiles.js';
@@ -159,6 +160,7 @@ export class SimCluster {
       random,
       secrets: seededSecrets(random.fork('secrets')),
       cipher: new NodeCipher(),
+      scrypt: blockingScrypt,
       datagrams: machine.datagrams,
       connections: machine.connections,
       deviceConnections: machine.connections,

@@ -3,7 +3,8 @@ import type { FixedAccess, Rights } from './api.js';
 
 /** An account with everything that it may do. */
 export interface KnownAccount {
-  readonly key: Uint8Array;
+  readonly key?: Uint8Array | undefined;
+  readonly password?: string | undefined;
   readonly rights: Rights;
   readonly prefix?: string | undefined;
 }
@@ -39,6 +40,10 @@ export class AccountAccess implements FixedAccess {
 
   keyOf(account: string): Uint8Array | undefined {
     return this.#accounts.get(account)?.key;
+  }
+
+  passwordOf(account: string): string | undefined {
+    return this.#accounts.get(account)?.password;
   }
 
   rightsOf(account: string): Rights {

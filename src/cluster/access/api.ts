@@ -47,8 +47,10 @@ export interface Access extends FixedAccess {
 export interface FixedAccess {
   /** The names of all accounts. */
   readonly accounts: ReadonlySet<string>;
-  /** The secret that an account proves; `undefined` for an unknown account. */
+  /** The secret that an account proves; `undefined` for an unknown account, and for one that has only a password. */
   keyOf(account: string): Uint8Array | undefined;
+  /** Optional. The password of an account, or its hash, for `Passwords.check`. */
+  passwordOf?(account: string): string | undefined;
   /** All rights of an account, those of its roles included. An unknown account has none. */
   rightsOf(account: string): Rights;
   /** Optional. What this cluster puts before the topics of an edge, such as `/hall1`; `undefined` if they keep their names. */

@@ -43,6 +43,10 @@ export class LiveAccess implements Access {
     return this.#sourceOf(account).keyOf(account);
   }
 
+  passwordOf(account: string): string | undefined {
+    return this.#sourceOf(account).passwordOf?.(account);
+  }
+
   rightsOf(account: string): Rights {
     return this.#sourceOf(account).rightsOf(account);
   }
@@ -88,8 +92,11 @@ const noLabels: Labels = {};
 function findRevocation(account: string, before: FixedAccess, after: FixedAccess): Revocation | undefined {
   const why = 'its account has changed';
   if (!before.accounts.has(account)) return { why, keepsSessions: true };
-  const describeLogin = (source: FixedAccess): string => `${source.keyOf(account)?.join()} ${source.prefixOf?.(account)}`;
+  const describeLogin = (source: FixedAccess): string =>
+    `${source.keyOf(account)?.join()} ${source.passwordOf?.(account)} ${source.prefixOf?.(account)}`;
   const [earlier, later] = [before.rightsOf(account), after.rightsOf(account)];
-  if (describeLogin(before) !== describeLogin(after) || !hasAllRights(later, earlier)) return { why, keepsSessions: false };
+  if (describeLogin(before) !== describeLogin(after) || !hasAllRights(later, earlier)) {
+    return { why, keepsSessions: false };
+  }
   return hasAllRights(earlier, later) ? undefined : { why, keepsSessions: true };
 }

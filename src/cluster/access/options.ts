@@ -1,6 +1,7 @@
 import type { Given } from '../../config/field.js';
-import { boolean, converted, either, fields, having, list, map, text } from '../../config/kinds.js';
+import { boolean, converted, either, fields, having, list, map, secret, text } from '../../config/kinds.js';
 import { read } from '../../config/read.js';
+import { ClusterError } from '../../core/errors.js';
 import { isNodeName } from '../../core/ids.js';
 import { optionError } from '../../core/option-checks.js';
 import { AccountAccess, type KnownAccount } from './account-access.js';
@@ -42,11 +43,16 @@ export const roleFields = fields({
   speak: names,
 });
 
+/** The length of the shortest password of an account. */
+export const passwordLengthMin = 8;
+
 /** The fields of an account. */
 export const accountFields = fields({
   ...roleFields.shape,
-  /** A text of at least 16 characters, or 32 bytes. */
-  key: having(keyField, { required: true }),
+  /** A text of at least 16 characters, or 32 bytes. An edge needs it. */
+  key: keyField,
+  /** For the console and MQTT, in place of the key or beside it: at least 8 characters, or their scrypt hash. */
+  password: secret({ least: passwordLengthMin }),
   /** Names of roles. */
   roles: having(names, { expected: "a list of texts, such as ['hall']" }),
   /** Put before the topics of an edge's events, records and commands, such as `/hall1`. Rights name topics without it. */
@@ -90,7 +96,11 @@ export function resolveAccess(accounts: Accounts = {}, roles: Roles = {}, source
     if (name === hubName) throw optionError('accounts', hubAdvice, name);
     const account: Account = typeof given !== 'object' || given instanceof Uint8Array ? { key: given } : given;
     const rights = mergeRights([account, ...findRoles(`accounts.${name}`, account, checked.roles ?? {})]);
-    known.set(name, { key: resolveKey(account.key, sources), rights, prefix: account.prefix });
+    const { key, password, prefix } = account;
+    if (key === undefined && password === undefined) {
+      throw new ClusterError('invalid-options', `option accounts.${name}: give a key or a password`);
+    }
+    known.set(name, { key: key === undefined ? key : resolveKey(key, sources), password, rights, prefix });
   }
   return new AccountAccess(known);
 }

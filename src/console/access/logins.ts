@@ -1,5 +1,7 @@
+import { emptyBytes } from '../../core/bytes.js';
 import { textToBytes } from '../../core/text.js';
 import type { FixedAccess } from '../../cluster/access/api.js';
+import type { Passwords } from '../../cluster/access/passwords.js';
 import type { Secrets } from '../../core/secrets.js';
 import type { ConsoleUser } from './caller.js';
 
@@ -22,6 +24,7 @@ export interface LoginSources {
   readonly login: ConsoleLogin | undefined;
   readonly accounts: FixedAccess | undefined;
   readonly secrets: Secrets;
+  readonly passwords: Passwords;
   readonly sha256: (bytes: Uint8Array) => Uint8Array;
 }
 
@@ -30,6 +33,12 @@ export interface KnownUser {
   readonly user: ConsoleUser;
   /** The hash of the password. A login function gives none. */
   readonly key?: Uint8Array;
+}
+
+/** A user with what proves it. Its `key` changes with each of these. */
+interface StoredUser extends Required<KnownUser> {
+  readonly hashedKey: Uint8Array | undefined;
+  readonly password?: string | undefined;
 }
 
 /** What a session keeps. `proof` ties it to the password, so that it ends when the password changes. */
@@ -47,10 +56,14 @@ export class Logins {
   }
 
   async check(name: string, password: string): Promise<KnownUser | undefined> {
-    const { secrets, sha256, login } = this.#sources;
-    const given = sha256(textToBytes(password));
+    const { secrets, login } = this.#sources;
     const known = this.#find(name);
-    if (known !== undefined) return secrets.isEqual(known.key, given) ? known : undefined;
+    if (known !== undefined) {
+      const { user, key } = known;
+      const isRight = await this.#proves(known, textToBytes(password));
+      // The account may have changed during the check.
+      return isRight && secrets.isEqual(key, this.#find(name)?.key ?? emptyBytes) ? { user, key } : undefined;
+    }
     const user = await login?.(name, password);
     return isUser(user) ? { user } : undefined;
   }
@@ -69,17 +82,25 @@ export class Logins {
       : undefined;
   }
 
-  #find(name: string): Required<KnownUser> | undefined {
+  async #proves({ hashedKey, password }: StoredUser, given: Uint8Array): Promise<boolean> {
+    const { secrets, sha256, passwords } = this.#sources;
+    if (hashedKey !== undefined && secrets.isEqual(hashedKey, sha256(given))) return true;
+    return password !== undefined && passwords.check(password, given);
+  }
+
+  #find(name: string): StoredUser | undefined {
     const { users, accounts, sha256 } = this.#sources;
     const own = Object.hasOwn(users, name) ? users[name] : undefined;
     if (own !== undefined) {
       const { password, mayChange = false } = typeof own === 'string' ? { password: own, mayChange: true } : own;
-      return { user: { name, mayChange }, key: sha256(textToBytes(password)) };
+      const key = sha256(textToBytes(password));
+      return { user: { name, mayChange }, key, hashedKey: key };
     }
-    const key = accounts?.keyOf(name);
+    const [hashedKey, password] = [accounts?.keyOf(name), accounts?.passwordOf?.(name)];
+    const key = password === undefined ? hashedKey : sha256(textToBytes(`${hashedKey?.join()} ${password}`));
     // The rights of an edge with a prefix name other topics than they would here.
     if (key === undefined || accounts?.prefixOf?.(name) !== undefined) return undefined;
-    return { user: { name, account: name }, key };
+    return { user: { name, account: name }, key, hashedKey, password };
   }
 }
 

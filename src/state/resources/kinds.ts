@@ -8,6 +8,9 @@ import type { FeatureHost } from '../../host/feature.js';
 import { streams } from '../streams/feature.js';
 import type { Variables } from '../../config/field.js';
 import { readDocument } from '../../config/read.js';
+import { simplify } from '../../config/similar-names.js';
+import { isPasswordHash } from '../../cluster/access/passwords.js';
+import { findLiteral } from './hash-passwords.js';
 import { accountResource, configResource } from './options.js';
 import { findConfigFault } from './resource-checker.js';
 
@@ -40,6 +43,7 @@ export function createKinds(host: FeatureHost<{ readonly access: LiveAccess }>):
         );
       }
       checkAccount(document);
+      checkHashed(document);
     },
     needs: (document) => (readAccount(document).roles ?? []).map((name) => `role/${name}`),
     start: async (document) => {
@@ -75,7 +79,19 @@ export function createKinds(host: FeatureHost<{ readonly access: LiveAccess }>):
 
 /** The node that checks a document need not have its variable. */
 function checkAccount(document: ResourceDocument): void {
-  toAccess(document.name, readAccount(document), new Map());
+  const account = readAccount(document);
+  if (account.key === undefined && account.password === undefined) {
+    throw new ClusterError('invalid-options', 'an account needs the field "password" or "key"');
+  }
+  toAccess(document.name, account, new Map());
+}
+
+/** The node that takes a document puts the hash in. An older node does not, and the password must not be stored then. */
+function checkHashed({ texts }: ResourceDocument): void {
+  const [, text] = Object.entries(texts).find(([name]) => simplify(name) === 'password') ?? [];
+  const password = typeof text === 'string' ? findLiteral(text) : undefined;
+  if (password === undefined || isPasswordHash(password)) return;
+  throw new ClusterError('incompatible', 'password: it would be stored as plain text; upgrade all nodes first');
 }
 
 function checkRole(document: ResourceDocument): void {

@@ -4,7 +4,8 @@ import type { Unlisten } from '../../core/listeners.js';
 import { checkFunction, checkWord, optionError } from '../../core/option-checks.js';
 import type { ConfigWatcher } from './config-watchers.js';
 import type { ResourceKind } from '../../host/resource-kind.js';
-import type { Resources } from './api.js';
+import type { ResourceCommit, Resources } from './api.js';
+import type { PasswordChange } from './hash-passwords.js';
 import type { Startup } from '../../host/startup.js';
 
 /** A schema of zod, valibot, arktype or another Standard Schema library. */
@@ -24,6 +25,7 @@ export interface ClusterConfig {
 /** The resources of a running node. */
 export interface RunningResources {
   readonly commands: Resources;
+  setPassword(change: PasswordChange): Promise<ResourceCommit>;
   watch(name: string, watcher: ConfigWatcher): Unlisten;
   /** Follows the registry. Resolves when all resources that listeners wait for were tried. */
   start(): Promise<void>;
@@ -67,6 +69,11 @@ export class NodeResources implements Resources, ClusterConfig {
     this.#startup.add('resources', started);
   }
 
+  /** See `setAccountPassword`. */
+  async setPassword(change: PasswordChange): Promise<ResourceCommit> {
+    return (await this.#loaded()).setPassword(change);
+  }
+
   define(name: string, kind: ResourceKind): Unlisten {
     if (!/^[a-z][a-z\d-]*$/.test(name) || this.#kinds.has(name)) {
       throw optionError('the name of a kind', 'give a new name of small letters, digits and "-"', name);
@@ -99,7 +106,11 @@ export class NodeResources implements Resources, ClusterConfig {
   }
 
   async #commands(): Promise<Resources> {
-    if (this.#loading !== undefined) return (await this.#loading).commands;
+    return (await this.#loaded()).commands;
+  }
+
+  async #loaded(): Promise<RunningResources> {
+    if (this.#loading !== undefined) return this.#loading;
     throw new ClusterError('not-found', noRegistryText);
   }
 }

@@ -4,8 +4,10 @@ import { accountFields } from '../../cluster/access/options.js';
 /** The fields of the kind `account`. */
 export const accountResource = fields({
   ...accountFields.shape,
-  /** The password of the account, with at least 16 characters. */
-  key: secret({ least: 16, required: true }),
+  /** The key of the account, with at least 16 characters. An edge needs it, and it also works as a password. */
+  key: secret({ least: 16 }),
+  /** For the console and MQTT, in place of the key or beside it: at least 8 characters. Only its scrypt hash is stored. */
+  password: accountFields.shape.password,
 });
 
 /** The fields of the kind `config`. */

@@ -27,6 +27,9 @@ import {
 } from './stored-resource.js';
 import { showResource } from './api/hide-secrets.js';
 import { type KnownText, restoreHidden } from './restore-hidden.js';
+import { hashPasswords, type PasswordChange, withPasswordHash } from './hash-passwords.js';
+import { passwordLengthMin } from '../../cluster/access/options.js';
+import type { Passwords } from '../../cluster/access/passwords.js';
 import type { Field } from '../../config/field.js';
 
 /** What changing resources needs. */
@@ -34,6 +37,7 @@ export interface EditorDeps extends CheckerDeps {
   readonly registry: Registry;
   readonly mirror: ResourceMirror;
   readonly digest: Digest;
+  readonly passwords: Passwords;
   /** The declaration of a built-in kind. */
   readonly findFields: (kind: string) => Field | undefined;
   /** Letters and digits that no other writer draws. */
@@ -76,6 +80,19 @@ export class ResourceEditor {
       before: this.#show(log.resources.get(id)),
       after: this.#show(next.get(id)),
     }));
+  }
+
+  /** See `setAccountPassword`. */
+  async setPassword({ account, password, by }: PasswordChange): Promise<ResourceCommit> {
+    const { mirror, passwords } = this.#deps;
+    if (password.length < passwordLengthMin) {
+      throw new ClusterError('invalid-options', `give a password of at least ${passwordLengthMin} characters`);
+    }
+    const hash = await passwords.hash(password);
+    const stored = (await mirror.current()).log.resources.get(`account/${account}`);
+    if (stored === undefined) throw new ClusterError('not-found', `there is no resource account/${account}`);
+    const source = { file: `password (${by})`, text: withPasswordHash(sourceOf(stored), hash), files: stored.files };
+    return this.#commit(await this.#check([source], [stored]));
   }
 
   async get(filter?: string): Promise<readonly ResourceInfo[]> {
@@ -149,7 +166,15 @@ export class ResourceEditor {
   }
 
   async #prepare(given: readonly ResourceSource[]): Promise<Edit> {
-    const [sources, used] = await this.#withSecrets(given);
+    const { mirror, passwords } = this.#deps;
+    const [restored, used] = await this.#withSecrets(given);
+    const sources: ResourceSource[] = [];
+    for (const source of restored) sources.push(await hashPasswords(source, mirror.log.resources, passwords));
+    return this.#check(sources, used);
+  }
+
+  /** `used` are the stored resources from which the sources have taken something. */
+  async #check(sources: readonly ResourceSource[], used: readonly StoredResource[]): Promise<Edit> {
     const { drafts, faults } = await readSources(sources, this.#deps.digest, createYield(this.#deps.clock));
     // A document that is stored already was checked before its commit, but perhaps not for placeholders.
     const known = this.#deps.mirror.log.resources;

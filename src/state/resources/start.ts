@@ -10,6 +10,7 @@ import { kindOf } from './stored-resource.js';
 import type { ResourceKind } from '../../host/resource-kind.js';
 import type { Resources } from './api.js';
 import type { HostNode } from '../../host/host-node.js';
+import { passwordsOf } from '../../host/node-passwords.js';
 import { checkRunning } from '../../host/running-node.js';
 import type { RunningResources } from './node-resources.js';
 import { collectReports, reportHere, type ReportSources } from './node-reports.js';
@@ -43,7 +44,15 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
   const random = parts.random.fork('resources');
   const unique = (): string => digest(`${node.name} ${node.epoch} ${random.below(2 ** 30)}`).slice(0, 12);
   const findFields = (kind: string): Field | undefined => documents.get(kind)?.fields;
-  const editor = new ResourceEditor({ ...checker, registry, mirror, digest, unique, findFields });
+  const editor = new ResourceEditor({
+    ...checker,
+    registry,
+    mirror,
+    digest,
+    unique,
+    findFields,
+    passwords: passwordsOf(node),
+  });
   const refresh = (): void => void runner.refresh();
   const setKind = (name: string, kind: ResourceKind | undefined): void => {
     if (kind === undefined) kinds.delete(name);
@@ -63,6 +72,7 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
   parts.onStop('resources', async () => void (await Promise.all([runner.stop(), mirror.stop()])));
   return {
     commands: { ...createCommands(node, editor), define },
+    setPassword: (change) => editor.setPassword(change),
     watch: (name, watcher) => watchers.add(name, watcher),
     start: () => mirror.start().then(() => runner.refresh()),
   };

@@ -3,6 +3,8 @@ import { badCredentials, type BrokerAuthenticate, nextLogin } from '../access.js
 import type { Login } from '../access/admitted.js';
 import { emptyBytes } from '../../../core/bytes.js';
 import type { Access } from '../../../cluster/access/api.js';
+import type { Passwords } from '../../../cluster/access/passwords.js';
+import { passwordsOf } from '../../../host/node-passwords.js';
 import { createJetLinksLogin } from './jetlinks-login.js';
 import { createHttpLogin } from './http-login.js';
 import type { ResolvedLogin } from './login-options.js';
@@ -29,16 +31,22 @@ export async function openLogin(login: ResolvedLogin, deps: LoginDeps): Promise<
   if (login.kind === 'certificate') return byCertificate;
   followLabels(deps.node);
   onStop(parts.access.revocations.listen(revoke));
-  return byAccount(parts.access);
+  return byAccount(parts.access, passwordsOf(deps.node));
 }
 
-function byAccount(access: Access): Login {
+function byAccount(access: Access, passwords: Passwords): Login {
   return ({ user = '', password = emptyBytes }) => {
     const key = access.keyOf(user);
-    if (key === undefined) return nextLogin;
+    const stored = access.passwordOf?.(user);
+    if (key === undefined && stored === undefined) return nextLogin;
+    // A change during the check revokes this principal.
+    const admitted = { kind: 'admitted', principal: access.principalOf(user) } as const;
     // A key that was given as a text is kept as its hash.
-    const isRight = isSameSecret(sha256(password), key) || isSameSecret(password, key);
-    return isRight ? { kind: 'admitted', principal: access.principalOf(user) } : badCredentials;
+    if (key !== undefined && (isSameSecret(sha256(password), key) || isSameSecret(password, key))) return admitted;
+    if (stored === undefined) return badCredentials;
+    return passwords
+      .check(stored, password)
+      .then((isRight) => (isRight && access.passwordOf?.(user) === stored ? admitted : badCredentials));
   };
 }
 

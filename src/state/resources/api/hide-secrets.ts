@@ -94,7 +94,7 @@ export function* scalarsOf(
 export type Range = readonly [start: number, end: number];
 
 /** Where a value stands. A block ends with a line break, which is not part of it. */
-export function rangeOf({ range }: Scalar, text: string): Range {
+export function rangeOf({ range }: Pick<Scalar, 'range'>, text: string): Range {
   const [start = 0, end = 0] = range ?? [];
   return [start, text[end - 1] === '\n' ? end - 1 : end];
 }

@@ -1,0 +1,15 @@
+import { scrypt, type ScryptOptions, scryptSync } from 'node:crypto';
+import type { Scrypt, ScryptCost } from '../../core/secrets.js';
+
+/** scrypt on the thread pool of Node. */
+export const nodeScrypt: Scrypt = (password, salt, cost) =>
+  new Promise((resolve, reject) => {
+    scrypt(password, salt, 32, toOptions(cost), (error, hash) => (error === null ? resolve(hash) : reject(error)));
+  });
+
+/** The same on this thread, for a simulated clock, which does not wait for other threads. */
+export const blockingScrypt: Scrypt = async (password, salt, cost) => scryptSync(password, salt, 32, toOptions(cost));
+
+function toOptions({ ln, r, p }: ScryptCost): ScryptOptions {
+  return { N: 2 ** ln, r, p, maxmem: 256 * r * 2 ** ln };
+}

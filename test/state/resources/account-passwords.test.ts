@@ -1,0 +1,44 @@
+import assert from 'node:assert/strict';
+import { textToBytes } from '../../../src/core/text.js';
+import { passwordsOf } from '../../../src/host/node-passwords.js';
+import { setAccountPassword } from '../../../src/state/resources/api/account-password.js';
+import { Plant } from './plant.js';
+
+function opens(plant: Plant, name: string, password: string): Promise<boolean> {
+  const node = plant.node('a');
+  return passwordsOf(node).check(node.parts.access.passwordOf?.(name) ?? 'none', textToBytes(password));
+}
+
+describe('the password of an account resource', () => {
+  it('is stored only as a hash, and the same password changes nothing', async () => {
+    const plant = await Plant.of({ a: {} });
+    const text = 'kind: account\nname: ben\npassword: S3 of $${ben} # his own\nview: [devices]';
+    await plant.apply(text);
+    const files = { 'eva.txt': { base64: btoa('S3 of eva\n') } };
+    const eva = '{ kind: account, name: eva, password: !file eva.txt }';
+    await plant.done(plant.resources.apply([{ file: 'eva.yaml', text: eva, files }]));
+    const stored = JSON.stringify(await plant.settle(plant.node('a').registry.list('/resources')));
+    assert.match(stored, /\$scrypt\$ln=15/);
+    assert.doesNotMatch(stored, /S3 of|UzMgb2Yg/);
+    assert.deepEqual([await opens(plant, 'ben', 'S3 of ${ben}'), await opens(plant, 'eva', 'S3 of eva')], [true, true]);
+    assert.deepEqual((await plant.commit(text)).changes, []);
+    const [shown] = await plant.settle(plant.resources.get('account/ben'));
+    assert.match(shown?.text ?? '', /password: !hidden secret # his own/);
+    assert.deepEqual((await plant.commit(shown?.text ?? '')).changes, []);
+    await assert.rejects(plant.commit('{ kind: account, name: x, password: short }'), /password.*8/);
+    await assert.rejects(plant.commit('{ kind: account, name: x }'), /"password" or "key"/);
+  });
+
+  it('can be set alone, and then takes the place of a key that was the password', async () => {
+    const plant = await Plant.of({ a: {} });
+    await plant.apply('kind: account\nname: ben\nkey: |\n  a long old password\nview: [devices]');
+    const set = (account: string, password: string) =>
+      setAccountPassword(plant.node('a'), { account, password, by: 'ben' });
+    await plant.done(set('ben', 'a ${new} one'));
+    const { access } = plant.node('a').parts;
+    assert.deepEqual([access.keyOf('ben'), access.rightsOf('ben').view], [undefined, ['devices']]);
+    assert.equal(await opens(plant, 'ben', 'a ${new} one'), true);
+    await assert.rejects(plant.settle(set('ben', 'short')), { code: 'invalid-options' });
+    await assert.rejects(plant.settle(set('eva', 'long enough')), { code: 'not-found' });
+  });
+});
