@@ -68,3 +68,6 @@ export interface WireVersions {
   readonly min: number;
   readonly max: number;
 }
+
+/** Time that a change must last before stored data ends for it. A file is rewritten, and a revision applied or taken back, in less. */
+export const settleMs = 30_000;

@@ -19,7 +19,7 @@ export interface LoginTry {
   readonly account: string;
   /** What tells apart the clients of one account, such as a client id. */
   readonly client?: string | undefined;
-  /** With it, the same wrong secret counts once a minute. Only a short hash of a wrong one is kept. */
+  /** With it, the same wrong secret counts once. Only a short hash of a wrong one is kept. */
   readonly secret?: Uint8Array | undefined;
 }
 
@@ -72,7 +72,8 @@ export class GuessLimit {
   readonly #pairs = new MinuteCounts();
   readonly #addresses = new MinuteCounts();
   readonly #accounts = new MinuteCounts();
-  readonly #wrongSecrets = new MinuteCounts();
+  /** With the time of their last entry in the audit log. They do not expire, or twenty devices with old secrets would close their address each minute. */
+  readonly #wrongSecrets = new BoundedMap<string, number>(countersMax);
   readonly #clients = new BoundedMap<string, RateLimit>(countersMax);
   /** Pairs and clients that have logged in. */
   readonly #known = new BoundedMap<string, true>(knownMax);
@@ -106,11 +107,13 @@ export class GuessLimit {
       return;
     }
     this.#count(login.way, 'wrong');
-    if (this.#isRepeated(login, keys)) return;
     const now = this.#parts.clock.now();
+    const secretKey = login.secret && this.#secretKey(login, keys);
+    const auditedAt = secretKey === undefined ? undefined : this.#wrongSecrets.get(secretKey);
+    if (auditedAt !== undefined && now < auditedAt + minuteMs) return;
     this.#audit(login, 'unauthorized');
-    if (login.secret !== undefined) this.#wrongSecrets.add(this.#secretKey(login, keys), now);
-    if (isSignedToken(login)) return;
+    if (secretKey !== undefined) this.#wrongSecrets.set(secretKey, now);
+    if (auditedAt !== undefined || isSignedToken(login)) return;
     this.#pairs.add(pair, now);
     this.#addresses.add(address, now);
     if (account !== undefined) this.#accounts.add(account, now);
@@ -152,10 +155,9 @@ export class GuessLimit {
     return ofAccount < accountMax && wrong < (isAttacked ? pairMax.attacked : pairMax.usual);
   }
 
-  /** A secret that was wrong a moment ago is no new guess. It is still checked, because the operator may have made it right. */
+  /** A secret that was wrong before is no new guess. It is still checked, because the operator may have made it right. */
   #isRepeated(login: LoginTry, keys: Keys): boolean {
-    const now = this.#parts.clock.now();
-    return login.secret !== undefined && this.#wrongSecrets.get(this.#secretKey(login, keys), now) > 0;
+    return login.secret !== undefined && this.#wrongSecrets.has(this.#secretKey(login, keys));
   }
 
   #secretKey({ account, secret = new Uint8Array() }: LoginTry, { pair }: Keys): string {

@@ -27,7 +27,7 @@ export class LiveAccess implements Access {
 
   /** Adds or replaces an account. `source` answers for it. */
   set(account: string, source: FixedAccess): void {
-    const revocation = findRevocation(account, this.#sourceOf(account), source);
+    const revocation = findRevocation(account, this.#sourceOf(account), source, () => this.principalOf(account));
     this.#added.set(account, source);
     this.#names.add(account);
     if (revocation !== undefined) this.#onChange(account, revocation);
@@ -88,15 +88,20 @@ export class LiveAccess implements Access {
 
 const noLabels: Labels = {};
 
-/** `undefined` if nothing has changed. A node that starts gets every account as a new one, so that must not end sessions. */
-function findRevocation(account: string, before: FixedAccess, after: FixedAccess): Revocation | undefined {
+/** `undefined` if nothing has changed. No change ends all sessions: a node may learn of it long after the clients have got the new key. */
+function findRevocation(
+  account: string,
+  before: FixedAccess,
+  after: FixedAccess,
+  findRights: () => Principal,
+): Revocation | undefined {
   const why = 'its account has changed';
   if (!before.accounts.has(account)) return { why, keepsSessions: true };
   const describeLogin = (source: FixedAccess): string =>
     `${source.keyOf(account)?.join()} ${source.passwordOf?.(account)} ${source.prefixOf?.(account)}`;
   const [earlier, later] = [before.rightsOf(account), after.rightsOf(account)];
   if (describeLogin(before) !== describeLogin(after) || !hasAllRights(later, earlier)) {
-    return { why, keepsSessions: false };
+    return { why, keepsSessions: true, endsWills: true, findRights };
   }
   return hasAllRights(earlier, later) ? undefined : { why, keepsSessions: true };
 }

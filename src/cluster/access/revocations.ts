@@ -1,12 +1,23 @@
 import type { CancelToken } from '../../core/cancel.js';
 import { BoundedMap } from '../../core/collections/bounded-map.js';
 import { Listeners, type Unlisten } from '../../core/listeners.js';
+import type { Action, Subjects } from './grants.js';
 
 /** Why the principals of a name have ended. */
 export interface Revocation {
   readonly why: string;
-  /** No right was taken away. Connections end, so that they get the new rights, but stored sessions stay. */
+  /** The user goes on, or may come back. Connections end, but stored sessions stay, because they hold acknowledged messages. */
   readonly keepsSessions: boolean;
+  /** Sessions that stay lose their delayed wills, which somebody without the right may have left. */
+  readonly endsWills?: boolean;
+  /** A right was taken away. Gives the rights at the time of the call: a session ends if they still refuse it a while later. */
+  readonly findRights?: () => SessionRights;
+}
+
+/** What stored sessions ask a principal. */
+export interface SessionRights {
+  readonly revoked: Pick<CancelToken, 'cancelled'>;
+  allows<A extends Action>(action: A, subject: Subjects[A]): boolean;
 }
 
 /** Says that a principal has ended. */

@@ -64,6 +64,7 @@ export class Broker implements PacketOwner {
   readonly #sysTopics: SysTopics;
   readonly #clients = new Set<ConnectedClient>();
   readonly #isDenied: SessionTest = (session) => this.#deps.gate.denyList.denies(session);
+  readonly #isBanned: SessionTest = (session) => this.#deps.gate.denyList.bans(session);
   #stopping: Promise<void> | undefined;
   #clearLate: (() => void) | undefined;
 
@@ -77,9 +78,7 @@ export class Broker implements PacketOwner {
     const { cluster, retained, busRoutes } = this.#parts;
     this.admin = new BrokerAdmin(cluster, retained);
     this.#context = this.#createContext(log);
-    deps.gate.revocations.listen((user, { keepsSessions }) => {
-      if (!keepsSessions) cluster.revoked.add(user);
-    });
+    deps.gate.revocations.listen((user, revocation) => cluster.revoked.onRevoked(user, revocation));
     this.#sysTopics = new SysTopics({
       clock,
       counters: this.counters,
@@ -102,15 +101,21 @@ export class Broker implements PacketOwner {
     return this.#clients;
   }
 
-  /** Ends the clients and sessions that are on the deny list now. */
+  /** Ends the clients and wills that are on the deny list now, and the sessions of those that it bans. */
   enforceDenyList(): void {
-    this.revoke((client) => this.#deps.gate.denyList.denies(client), denied, this.#isDenied);
+    this.endStored('will', this.#isDenied);
+    this.endStored('session', this.#isBanned);
+    this.revoke((client) => this.#deps.gate.denyList.denies(client), denied);
   }
 
-  /** Disconnects some clients of this node without their wills, and ends the sessions of its slots that `hasLost` finds. */
-  revoke(isMeant: (client: ClientFacts) => boolean, revocation: Revocation, hasLost: SessionTest): void {
-    this.#parts.cluster.revoked.add(hasLost);
+  /** Disconnects some clients of this node without their wills. */
+  revoke(isMeant: (client: ClientFacts) => boolean, revocation: Revocation): void {
     for (const client of [...this.#clients].filter(isMeant)) client.revoke(revocation);
+  }
+
+  /** Ends the sessions, or only the delayed wills, that `hasLost` finds in the slots of this node. */
+  endStored(what: 'session' | 'will', hasLost: SessionTest): void {
+    this.#parts.cluster.revoked.add(what, hasLost);
   }
 
   /**

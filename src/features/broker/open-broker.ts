@@ -1,6 +1,6 @@
 import { Revocations } from '../../cluster/access/revocations.js';
 import type { Login } from './access/admitted.js';
-import { type AclFile, aclFileToRights, findLostRights, readAclFile } from './access/acl-file.js';
+import { type AclFile, aclFileToRights, findLostFilters, findLostWills, readAclFile } from './access/acl-file.js';
 import { ClientGate, type ClientGateDeps } from './access/client-gate.js';
 import { Broker } from './broker.js';
 import type { BrokerCounters } from './broker-counters.js';
@@ -49,7 +49,7 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   onStop(() => files.stop());
   // The files and the list are read before the broker is made.
   let made: Broker | undefined;
-  const gate = await openGate(plan, files, (...change) => made?.revoke(...change));
+  const gate = await openGate(plan, files, () => made);
   const denials = new SharedDenyList(node, gate.denyList, () => made?.enforceDenyList());
   onStop(await denials.start());
   let isAlone = node.members().length <= 1;
@@ -96,7 +96,11 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   return { gate, denials, files, listeners };
 }
 
-async function openGate(plan: BrokerPlan, files: WatchedFiles, onAcl: Broker['revoke']): Promise<ClientGate> {
+async function openGate(
+  plan: BrokerPlan,
+  files: WatchedFiles,
+  findBroker: () => Broker | undefined,
+): Promise<ClientGate> {
   const { node, settings, counters, onStop } = plan;
   const { parts } = node;
   const { aclFile, authMethods } = settings.options;
@@ -104,7 +108,7 @@ async function openGate(plan: BrokerPlan, files: WatchedFiles, onAcl: Broker['re
   const revoke: Revocations['revoke'] = (user, revocation) => revocations.revoke(user, revocation);
   const logins: Login[] = [];
   for (const login of settings.logins) logins.push(await openLogin(login, { node, parts, files, revoke, onStop }));
-  const defaultRights = aclFile === undefined ? undefined : await openAclFile(aclFile, files, onAcl);
+  const defaultRights = aclFile === undefined ? undefined : await openAclFile(aclFile, files, findBroker);
   const { connectsPerMinuteMax } = settings.options;
   return new ClientGate({
     guesses: guessesOf(node),
@@ -123,17 +127,22 @@ async function openGate(plan: BrokerPlan, files: WatchedFiles, onAcl: Broker['re
 async function openAclFile(
   path: string,
   files: WatchedFiles,
-  revoke: Broker['revoke'],
+  findBroker: () => Broker | undefined,
 ): Promise<ClientGateDeps['defaultRights']> {
   let file = readAclFile('');
-  await files.watch([path], (text) => {
+  const read = (text: string): void => {
     const before = file;
     file = readAclFile(text);
-    revoke(
-      ({ user }) => rulesToText(before, user) !== rulesToText(file, user),
-      { why: 'its rights have changed', keepsSessions: true },
-      findLostRights(before, file),
-    );
+    findBroker()?.endStored('will', findLostWills(before, file));
+    findBroker()?.revoke(({ user }) => rulesToText(before, user) !== rulesToText(file, user), {
+      why: 'its rights have changed',
+      keepsSessions: true,
+    });
+  };
+  let settled = file;
+  await files.watch([path], read, () => {
+    findBroker()?.endStored('session', findLostFilters(settled, file));
+    settled = file;
   });
   const current = (): AclFile => file;
   return (names) => aclFileToRights(current, names);

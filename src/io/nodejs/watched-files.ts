@@ -1,6 +1,7 @@
 import { readFile, stat } from 'node:fs/promises';
 import { after, type CancelTimer, type Clock } from '../../core/clock.js';
 import { ClusterError, errorText, withoutCode } from '../../core/errors.js';
+import { settleMs } from '../../core/limits.js';
 import type { Logger } from '../../core/logger.js';
 import { decodeTextFile } from '../../config/text-file.js';
 
@@ -20,20 +21,25 @@ export class WatchedFiles {
     this.#logger = logger;
   }
 
-  /** Calls `read` with the texts of files, now and after each change. The result gives its last good value. Rejects with `invalid-options`. */
-  async watch<T>(paths: readonly string[], read: (...texts: string[]) => T): Promise<() => T> {
+  /**
+   * Calls `read` with the texts of files, now and after each change. The result gives its last good value. Rejects with `invalid-options`.
+   * `onSettled` follows when nobody writes them any more: after the first reading, after `reload`, and when a change has lasted for a while.
+   */
+  async watch<T>(paths: readonly string[], read: (...texts: string[]) => T, onSettled?: () => void): Promise<() => T> {
     const stamp = await stampOf(paths);
     let value = await readFiles(paths, read);
+    onSettled?.();
     const reload = async (): Promise<void> => {
       value = await readFiles(paths, read);
     };
-    if (paths.length > 0 && this.#watches.push({ paths, reload, loaded: stamp, seen: stamp }) === 1) this.#plan();
+    const watch: Watch = { paths, reload, onSettled, loaded: stamp, seen: stamp, settlesAt: Infinity };
+    if (paths.length > 0 && this.#watches.push(watch) === 1) this.#plan();
     return () => value;
   }
 
   /** Reads all files now. Rejects with `invalid-options`; what could not be read keeps its value. */
   async reload(): Promise<void> {
-    await Promise.all(this.#watches.map(({ reload }) => reload()));
+    await Promise.all(this.#watches.map(({ reload, onSettled }) => reload().then(onSettled)));
   }
 
   stop(): void {
@@ -51,11 +57,17 @@ export class WatchedFiles {
   async #check(watch: Watch): Promise<void> {
     const before = watch.seen;
     watch.seen = await stampOf(watch.paths);
+    if (watch.seen !== before) watch.settlesAt = Infinity;
+    else if (this.#clock.now() >= watch.settlesAt) {
+      watch.settlesAt = Infinity;
+      watch.onSettled?.();
+    }
     // A file that still changes may be written only in part.
     if (watch.seen !== before || watch.seen === watch.loaded) return;
     watch.loaded = watch.seen;
     try {
       await watch.reload();
+      watch.settlesAt = this.#clock.now() + settleMs;
       this.#logger.info('changed files were read again', { files: watch.paths.join(', ') });
     } catch (error) {
       this.#logger.error('a changed file cannot be used, so its earlier content still counts', { error });
@@ -66,6 +78,8 @@ export class WatchedFiles {
 interface Watch {
   readonly paths: readonly string[];
   readonly reload: () => Promise<void>;
+  readonly onSettled: (() => void) | undefined;
+  settlesAt: number;
   loaded: string;
   seen: string;
 }

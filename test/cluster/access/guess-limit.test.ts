@@ -65,6 +65,16 @@ describe('the limit for wrong secrets', () => {
     }
   });
 
+  it('lets a fleet in at one address, where many devices keep trying old tokens of their own', async () => {
+    const { clock, logIn, guess } = create();
+    const tokens = { way: 'devices', account: '' } as const;
+    for (let minute = 0; minute < 3; minute += 1) {
+      guess(50, () => tokens);
+      await clock.runAsync(60_000);
+    }
+    assert.deepEqual([guess(50, () => tokens), logIn('right', tokens)], [50, 'in']);
+  });
+
   it('lets known clients in while a visitor at their address guesses their password', () => {
     const { logIn, guess } = create();
     logIn('right', { client: 'boiler' });

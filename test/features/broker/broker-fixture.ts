@@ -31,6 +31,7 @@ export class BrokerFixture {
   readonly simulator: Simulator = new Simulator({ seed: 1 });
   readonly bus: EventBus = createLocalBus({ clock: this.simulator, random: this.simulator.random });
   readonly broker: Broker;
+  readonly gate: ClientGate;
   readonly #network = new MemoryNetwork({ clock: this.simulator, lingerMs: 300 });
   readonly #server: MqttServer;
 
@@ -38,6 +39,13 @@ export class BrokerFixture {
     const { simulator, bus } = this;
     const shared = { clock: simulator, random: simulator.random, logger: silentLogger };
     const counters = createBrokerCounters();
+    this.gate = new ClientGate({
+      ...shared,
+      ...withoutUndefined(limits),
+      counters,
+      authMethods,
+      logins: authenticate === undefined ? [] : [authenticate],
+    });
     this.broker = new Broker({
       ...shared,
       bus,
@@ -48,13 +56,7 @@ export class BrokerFixture {
       counters,
       concerns: new Concerns(simulator),
       otherNodes: { lacksSeeds: () => false, watchLost: () => () => undefined },
-      gate: new ClientGate({
-        ...shared,
-        ...withoutUndefined(limits),
-        counters,
-        authMethods,
-        logins: authenticate === undefined ? [] : [authenticate],
-      }),
+      gate: this.gate,
       devices,
       isAlone: () => true,
     });

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { hashSync } from 'bcryptjs';
 import type { Role } from '../../../src/cluster/access/options.js';
 import { checkSourceTopics } from '../../../src/features/edge/source-topics.js';
 import { RecordWriter } from '../../../src/io/storage/machine/record-writer.js';
@@ -124,6 +125,20 @@ describe('the rules for every principal', function suite() {
     assert.equal(await got, 'a x');
   });
 
+  it('keep a stored session when the password file gives its user another hash', async () => {
+    await site.setInPasswordFile('bea', true);
+    const options = { username: 'bea', clientId: 'bea', ...stored };
+    const first = await site.connect(options);
+    await first.subscribeAsync('boiler/bea/x', { qos: 1 });
+    const disconnected = nextDisconnect(first);
+    site.file('passwords', `bea:${hashSync(key, 4)}`);
+    await site.broker.reload();
+    await disconnected;
+    const got = nextMessage(await site.connect(options));
+    site.node.bus.publish('/mqtt/boiler/bea/x', 'x', { headers: { 'mqtt-qos': '1' } });
+    assert.equal(await got, 'boiler/bea/x x');
+  });
+
   it('end only the sessions that have used a lost line of the ACL file', async () => {
     await site.setInPasswordFile('ann', true);
     const setAcl = async (more: string): Promise<void> => {
@@ -133,7 +148,7 @@ describe('the rules for every principal', function suite() {
     await setAcl('pattern lost/#');
     for (const clientId of ['kept', 'lost']) {
       const client = await site.connect({ username: 'ann', clientId, ...stored });
-      await client.subscribeAsync(`${clientId}/#`, { qos: 1 });
+      await client.subscribeAsync([`${clientId}/#`, '#'], { qos: 1 });
       await client.endAsync();
     }
     const isTaken = async (clientId: string): Promise<boolean> =>

@@ -1,7 +1,6 @@
 import type { BrokerRights } from '../access.js';
 import { lineError, readLines } from './file-lines.js';
 import { type ClientNames, fillRule, findLevels, rulesToRights, type TopicRule } from './topic-rules.js';
-import { levelsCover, levelsOverlap } from '../../../io/mqtt/machine/topic-filter.js';
 import type { SessionTest } from '../cluster/revoked-sessions.js';
 
 /** An ACL file in the format of mosquitto. */
@@ -45,27 +44,29 @@ export function aclFileToRights(file: () => AclFile, names: ClientNames): Requir
   });
 }
 
-/** Finds the sessions whose will or subscriptions use a topic that a change of the file has taken away. The others keep their messages. */
-export function findLostRights(before: AclFile, after: AclFile): SessionTest {
+/** Finds the sessions with a will that a change of the file refuses. */
+export function findLostWills(before: AclFile, after: AclFile): SessionTest {
   return (session) => {
-    const [earlier, later] = [rulesOf(before, session), rulesOf(after, session)];
-    const [could, can] = [rulesToRights(() => earlier), rulesToRights(() => later)];
     const will = session.willTopic();
-    if (will !== undefined && could.mayPublish(will) && !can.mayPublish(will)) return true;
-    const lost = [
-      ...earlier.filter((rule) => rule.allows && isReading(rule) && !hasCover(later, rule)),
-      ...later.filter((rule) => !rule.allows && !hasCover(earlier, rule)),
-    ];
-    return session.filters().some((filter) => lost.some(({ levels }) => levelsOverlap(levels, filter.split('/'))));
+    return will !== undefined && isLost(before, after, session, (rights) => rights.mayPublish(will));
   };
 }
 
-function isReading({ action }: TopicRule): boolean {
-  return action !== 'publish';
+/** Finds the sessions with a subscription that a change of the file refuses. One that has lost only some of its topics stays, and is not given those. */
+export function findLostFilters(before: AclFile, after: AclFile): SessionTest {
+  return (session) =>
+    session
+      .filters()
+      .some(({ filter, group }) => isLost(before, after, session, (rights) => rights.maySubscribe(filter, group)));
 }
 
-function hasCover(rules: readonly TopicRule[], { allows, levels }: TopicRule): boolean {
-  return rules.some((rule) => rule.allows === allows && isReading(rule) && levelsCover(rule.levels, levels));
+function isLost(
+  before: AclFile,
+  after: AclFile,
+  names: ClientNames,
+  ask: (rights: Required<BrokerRights>) => boolean,
+): boolean {
+  return !ask(rulesToRights(() => rulesOf(after, names))) && ask(rulesToRights(() => rulesOf(before, names)));
 }
 
 function rulesOf({ users, patterns }: AclFile, names: ClientNames): readonly TopicRule[] {

@@ -30,8 +30,8 @@ export interface DeniedClient extends ClientNames {
   readonly remote: string;
 }
 
-/** The end of a client that is put on the list. */
-export const denied: Revocation = { why: 'it is on the deny list', keepsSessions: false };
+/** The end of a client that is put on the list. Its slot ends the session if the list bans it. */
+export const denied: Revocation = { why: 'it is on the deny list', keepsSessions: true };
 
 /** The clients that may not connect. Lists that got the same records are equal, in whatever order the records came. */
 export class DenyList {
@@ -65,14 +65,15 @@ export class DenyList {
   }
 
   denies(client: DeniedClient): boolean {
-    if (this.#records.size === 0) return false;
-    const { clientId, user, remote } = client;
-    if (this.has({ by: 'client', value: clientId })) return true;
-    if (user !== undefined && this.has({ by: 'user', value: user })) return true;
-    const ip = findRemoteIp(remote);
-    if (this.#isActive(this.#records.get(`address ${ip}/0`))) return true;
-    for (const [key, test] of this.#tests) if (test(client, ip) && this.#isActive(this.#records.get(key))) return true;
-    return false;
+    return this.#records.size > 0 && this.#matches(client, (record) => this.#isActive(record));
+  }
+
+  /** Says whether an entry without an end names the client or its user. An address says nothing about a session: a whole fleet can have one. */
+  bans(client: DeniedClient): boolean {
+    return this.#matches(
+      client,
+      (record) => record !== undefined && record.untilMs === undefined && record.by !== 'address',
+    );
   }
 
   /** Makes the record of a change on this node. Throws `invalid-options` or `overloaded`. */
@@ -112,6 +113,17 @@ export class DenyList {
       this.#records.delete(key);
       this.#toggle(record);
     }
+  }
+
+  #matches(client: DeniedClient, counts: (record: DenyRecord | undefined) => boolean): boolean {
+    const { clientId, user, remote } = client;
+    const has = (key: string): boolean => counts(this.#records.get(key));
+    if (has(denyKey({ by: 'client', value: clientId }))) return true;
+    if (user !== undefined && has(denyKey({ by: 'user', value: user }))) return true;
+    const ip = findRemoteIp(remote);
+    if (has(`address ${ip}/0`)) return true;
+    for (const [key, test] of this.#tests) if (test(client, ip) && has(key)) return true;
+    return false;
   }
 
   /** Adds a record to the digest, or takes it out again. */

@@ -1,4 +1,7 @@
+import type { Subjects } from '../../../cluster/access/grants.js';
+import type { Revocation, SessionRights } from '../../../cluster/access/revocations.js';
 import type { Clock } from '../../../core/clock.js';
+import { settleMs } from '../../../core/limits.js';
 import type { SlotClients } from '../machine/slot/slot-clients.js';
 import type { SlotClient } from '../machine/slot/slot-queues.js';
 import { bytesToMessage } from '../machine/slot/stored-message.js';
@@ -8,7 +11,7 @@ export interface SessionFacts {
   readonly clientId: string;
   readonly user: string | undefined;
   readonly remote: string;
-  readonly filters: () => readonly string[];
+  readonly filters: () => readonly Subjects['mqtt-subscribe'][];
   readonly willTopic: () => string | undefined;
 }
 
@@ -21,9 +24,9 @@ export type SessionTest = (session: SessionFacts) => boolean;
  */
 export class RevokedSessions {
   readonly #clock: Pick<Clock, 'wallMs'>;
-  /** Each with the wall time of its revocation; the oldest comes first. */
-  readonly #users = new Map<string, number>();
-  readonly #tests = new Map<SessionTest, number>();
+  readonly #marks = { session: new Marks(), will: new Marks() };
+  /** The users that have lost a right, with the wall time of their check; the earliest comes first. */
+  readonly #doubted = new Map<string, { readonly atMs: number; readonly findRights: () => SessionRights }>();
   #version = 0;
   /** When the connections of the revocations so far have had their time. */
   #dueMs = Number.POSITIVE_INFINITY;
@@ -33,7 +36,7 @@ export class RevokedSessions {
   }
 
   get isEmpty(): boolean {
-    return this.#users.size + this.#tests.size === 0;
+    return this.#marks.session.isEmpty && this.#marks.will.isEmpty;
   }
 
   /** Changes when the slots must be checked again. */
@@ -41,12 +44,19 @@ export class RevokedSessions {
     return this.#version;
   }
 
-  /** Revokes the sessions of a verified user, or those that a test finds. */
-  add(whose: string | SessionTest): void {
+  /** Takes the revocation of a verified user. */
+  onRevoked(user: string, { keepsSessions, endsWills, findRights }: Revocation): void {
+    if (!keepsSessions) this.add('session', user);
+    else if (endsWills === true) this.add('will', user);
+    if (findRights === undefined) return;
+    this.#doubted.delete(user);
+    this.#doubted.set(user, { atMs: this.#clock.wallMs() + settleMs, findRights });
+  }
+
+  /** Ends the sessions, or only the delayed wills, of a verified user, or those that a test finds. */
+  add(what: 'session' | 'will', whose: string | SessionTest): void {
     const nowMs = this.#clock.wallMs();
-    const all: Map<string | SessionTest, number> = typeof whose === 'string' ? this.#users : this.#tests;
-    all.delete(whose);
-    all.set(whose, nowMs);
+    this.#marks[what].add(whose, nowMs);
     this.#version += 1;
     this.#dueMs = nowMs + connectionMs;
   }
@@ -57,29 +67,74 @@ export class RevokedSessions {
       this.#dueMs = Number.POSITIVE_INFINITY;
       this.#version += 1;
     }
-    forgetBefore(this.#users, nowMs - keepMs);
-    forgetBefore(this.#tests, nowMs - keepMs);
+    if (this.#doubted.size > 0) this.#checkDoubted(nowMs);
+    this.#marks.session.forgetBefore(nowMs - keepMs);
+    this.#marks.will.forgetBefore(nowMs - keepMs);
   }
 
-  /** Ends all revoked sessions of a slot. */
+  /** Ends all revoked sessions and wills of a slot. */
   sweep(clients: SlotClients): void {
     if (this.isEmpty) return;
     const settledMs = this.#clock.wallMs() - connectionMs;
     for (const client of clients.all.values()) {
-      if (this.#findRevokedAt(client) <= (client.record.state === 'connected' ? settledMs : Number.MAX_VALUE)) {
-        clients.revoke(client);
-      }
+      const isConnected = client.record.state === 'connected';
+      if (this.#marks.session.findAt(client) <= (isConnected ? settledMs : Number.MAX_VALUE)) clients.revoke(client);
+      else if (!isConnected) this.#checkWill(clients, client);
     }
   }
 
   /** Ends the session of one client id if it is revoked, before it can be resumed or publish its will. */
   check(clients: SlotClients, clientId: string): void {
     const client = clients.all.get(clientId);
-    if (client !== undefined && Number.isFinite(this.#findRevokedAt(client))) clients.revoke(client);
+    if (client === undefined) return;
+    if (Number.isFinite(this.#marks.session.findAt(client))) clients.revoke(client);
+    else this.#checkWill(clients, client);
+  }
+
+  #checkWill(clients: SlotClients, client: SlotClient): void {
+    if (client.record.will !== undefined && Number.isFinite(this.#marks.will.findAt(client))) clients.dropWill(client);
+  }
+
+  /** One test for all, because a role can have thousands of accounts. */
+  #checkDoubted(nowMs: number): void {
+    const due = new Map<string | undefined, SessionRights>();
+    for (const [user, { atMs, findRights }] of this.#doubted) {
+      if (atMs > nowMs) break;
+      this.#doubted.delete(user);
+      due.set(user, findRights());
+    }
+    if (due.size > 0) this.add('session', (session) => isRefused(session, due.get(session.user)));
+  }
+}
+
+function isRefused({ clientId, filters }: SessionFacts, rights: SessionRights | undefined): boolean {
+  // A later change has a check of its own.
+  if (rights === undefined || rights.revoked.cancelled) return false;
+  return !rights.allows('mqtt-session', clientId) || filters().some((wish) => !rights.allows('mqtt-subscribe', wish));
+}
+
+/** Users and tests, each with the wall time of its revocation; the oldest comes first. */
+class Marks {
+  readonly #users = new Map<string, number>();
+  readonly #tests = new Map<SessionTest, number>();
+
+  get isEmpty(): boolean {
+    return this.#users.size + this.#tests.size === 0;
+  }
+
+  add(whose: string | SessionTest, nowMs: number): void {
+    const all: Map<string | SessionTest, number> = typeof whose === 'string' ? this.#users : this.#tests;
+    all.delete(whose);
+    all.set(whose, nowMs);
+  }
+
+  forgetBefore(oldestMs: number): void {
+    forgetBefore(this.#users, oldestMs);
+    forgetBefore(this.#tests, oldestMs);
   }
 
   /** `Infinity` if it is not revoked. A connection that began later has passed the new login. */
-  #findRevokedAt({ clientId, record, session }: SlotClient): number {
+  findAt({ clientId, record, session }: SlotClient): number {
     const { account, connection, will } = record;
     const userMs = (account === undefined ? undefined : this.#users.get(account)) ?? 0;
     if (connection.at < userMs) return userMs;
@@ -88,7 +143,7 @@ export class RevokedSessions {
         clientId,
         user: connection.user,
         remote: connection.remote,
-        filters: () => Array.from(session?.subscriptions.values() ?? [], ({ filter }) => filter),
+        filters: () => [...(session?.subscriptions.values() ?? [])],
         willTopic: () => will && bytesToMessage(will.message, 0)?.topic,
       };
       if (connection.at < atMs && test(facts)) return atMs;

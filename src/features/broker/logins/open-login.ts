@@ -57,12 +57,21 @@ const byCertificate: BrokerAuthenticate = ({ certificate }) => {
 
 async function openPasswordFile(path: string, { files, revoke }: LoginDeps): Promise<BrokerAuthenticate> {
   let hashes: ReadonlyMap<string, string> = new Map();
-  await files.watch([path], (text) => {
+  const changed = new Set<string>();
+  const why = 'its account has changed';
+  const read = (text: string): void => {
     const before = hashes;
     hashes = readPasswordFile(text);
     for (const [user, hash] of before) {
-      if (hashes.get(user) !== hash) revoke(user, { why: 'its account has changed', keepsSessions: false });
+      if (hashes.get(user) === hash) continue;
+      changed.add(user);
+      // A tool that writes the file anew gives the same password another hash.
+      revoke(user, { why, keepsSessions: true, endsWills: true });
     }
+  };
+  await files.watch([path], read, () => {
+    for (const user of changed) if (!hashes.has(user)) revoke(user, { why, keepsSessions: false });
+    changed.clear();
   });
   return async ({ user = '', password = emptyBytes }) => {
     const hash = hashes.get(user);

@@ -105,9 +105,13 @@ export class SlotClients {
 
   /** Ends the connection and the session, and publishes no will. */
   revoke(client: SlotClient): void {
-    this.#update(client, { will: undefined });
+    this.dropWill(client);
     this.disconnect(client, 'kicked');
     this.end(client);
+  }
+
+  dropWill(client: SlotClient): void {
+    this.#update(client, { will: undefined });
   }
 
   /** Compares the connections of a node with the records. Returns those whose client id is unknown. */

@@ -1,0 +1,55 @@
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
+import type { Clock } from '../../../src/core/clock.js';
+import { silentLogger } from '../../../src/core/logger.js';
+import { WatchedFiles } from '../../../src/io/nodejs/watched-files.js';
+import { Simulator } from '../../../src/testing/simulator.js';
+
+describe('a watched file', () => {
+  let folder: string;
+  before(() => (folder = mkdtempSync(join(tmpdir(), 'watched-'))));
+  after(() => rmSync(folder, { recursive: true }));
+
+  it('is read while it is rewritten slowly, but settles only with the text that stays', async () => {
+    const simulator = new Simulator({ seed: 1 });
+    const planned: number[] = [];
+    const clock: Clock = {
+      now: () => simulator.now(),
+      wallMs: () => simulator.wallMs(),
+      afterTurn: (run) => simulator.afterTurn(run),
+      setTimer: (at, run) => {
+        planned.push(at);
+        return simulator.setTimer(at, run);
+      },
+    };
+    const wait = async (seconds: number): Promise<void> => {
+      for (let left = seconds; left > 0; left -= 1) {
+        planned.length = 0;
+        await simulator.runAsync(1000);
+        // The next check is planned when the disk has answered.
+        while (planned.length === 0) await setImmediate();
+      }
+    };
+    const path = join(folder, 'users');
+    const files = new WatchedFiles({ clock, logger: silentLogger });
+    const seen: string[] = [];
+    writeFileSync(path, 'ann bea');
+    await files.watch(
+      [path],
+      (text) => seen.push(text),
+      () => seen.push('settled'),
+    );
+    for (const text of ['', 'ann']) {
+      writeFileSync(path, text);
+      await wait(20);
+    }
+    assert.deepEqual(seen.splice(0), ['ann bea', 'settled', '', 'ann']);
+    await wait(50);
+    await files.reload();
+    files.stop();
+    assert.deepEqual(seen, ['settled', 'ann', 'settled']);
+  });
+});
