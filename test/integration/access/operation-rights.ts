@@ -81,5 +81,5 @@ export const addressesByRight: Readonly<Record<string, readonly string[]>> = {
   ],
   'view alarms': ['GET /api/alarms'],
   'manage alarms': ['POST /api/alarms/acknowledge', 'POST /api/alarms/clear'],
-  'manage cluster': ['POST /api/drain', 'POST /api/bench'],
+  'manage cluster': ['POST /api/drain', 'POST /api/lose', 'POST /api/bench'],
 };
