@@ -38,7 +38,12 @@ export class LogDisk implements WriterEffects {
   leave(segment: WriterSegment): void {
     this.#unnamed.delete(segment);
     // Nothing of it is needed any more; a fault of closing changes nothing.
-    this.#log.segments.close(segment.name).catch((cause: unknown) => this.#report('closing a log file failed', cause));
+    const { segments } = this.#log;
+    const closed = segments
+      .close(segment.name)
+      .catch((cause: unknown) => this.#report('closing a log file failed', cause));
+    // Each attempt on a failing disk makes a draft, and those would fill the disk.
+    if (segment.replaces) segments.removeDraft(segment.name, closed);
   }
 
   advanced(): void {

@@ -165,6 +165,11 @@ export class SegmentFiles {
     for (const { name } of replaced) this.#remove(name);
   }
 
+  /** Deletes a draft that will never get its name, as soon as it is closed. */
+  removeDraft(name: string, closed: Promise<void>): void {
+    this.#removing = this.#removing.then(() => this.#removeAfter(closed, `${name}${draftEnding}`));
+  }
+
   /** Deletes the oldest files as long as all their records come before `first`. */
   removeBefore(first: number): void {
     while ((this.#segments[1]?.first ?? Number.POSITIVE_INFINITY) <= first) {
