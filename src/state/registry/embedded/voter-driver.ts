@@ -49,8 +49,8 @@ export class VoterDriver {
   #grownBytes = 0;
   #openCheckpoints = 0;
   #marked = { commit: 0, voters: 0, at: -Infinity };
-  /** The last stored entry, and since when a committed entry behind it has waited for the disk. */
-  #behind = { stored: 0, since: 0 };
+  /** The last stored entry, and how long a committed entry behind it has waited for the disk at the last tick. */
+  #behind = { stored: 0, waitedMs: 0, at: 0 };
   #voters: readonly Voter[] = [];
   #cancelTimer: CancelTimer | undefined;
   #isFlushDue = false;
@@ -255,9 +255,11 @@ export class VoterDriver {
   /** The others commit without the disk of the leader, but then one more slow disk stops the registry. */
   #handOverIfHanging(now: MonotonicMs): void {
     const { stored, commit, role, isTransferring } = this.machine;
-    if (stored >= commit || stored !== this.#behind.stored || role !== 'leader' || isTransferring) {
-      this.#behind = { stored, since: now };
-    } else if (now - this.#behind.since >= hangingMs && this.machine.transfer(now)) {
+    const isWaiting = stored < commit && stored === this.#behind.stored && role === 'leader' && !isTransferring;
+    // A blocked process could not hear the answer of its disk, so that time counts as one tick.
+    const waitedMs = isWaiting ? this.#behind.waitedMs + Math.min(now - this.#behind.at, heartbeatMs) : 0;
+    this.#behind = { stored, waitedMs, at: now };
+    if (waitedMs >= hangingMs && this.machine.transfer(now)) {
       this.#deps.logger.warn('the disk of this node hangs, so another voter leads the registry: check the disk');
     }
   }

@@ -89,6 +89,20 @@ describe('registry/embedded: known bugs', function knownBugs() {
     await fill(3);
   });
 
+  it('keeps a leader that was blocked while its disk was a little behind', async () => {
+    const { lab, fill, leader } = await startLab(3, 1, 2 ** 30);
+    const { machine } = must(lab.leader, 'a leader');
+    lab.network.machine(leader).disk.faults.delayMaxMs = 100;
+    do {
+      await lab.simulator.runAsync(1000);
+      await fill(1);
+    } while (machine.stored >= machine.commit);
+    // The others stand still too, so that they elect nobody.
+    for (const name of lab.firstVoters) lab.network.machine(name).loop.stall(2500, 'immediate');
+    await lab.simulator.runAsync(5000);
+    assert.equal(lab.leader?.status.node, leader);
+  });
+
   for (const seed of [1, 2, 3]) {
     it(`elects a leader although each call to the disks takes up to two seconds (seed ${seed})`, async () => {
       const lab = new RegistryLab(seed, 3);
