@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
+import { silentLogger } from '../../src/core/logger.js';
+import { sleep } from '../../src/core/time/waiting.js';
 import { concernsOf } from '../../src/host/concerns.js';
 import { SimFile } from '../../src/io/storage/sim/sim-file.js';
-import type { SimCluster } from '../../src/testing/sim-cluster.js';
+import { SimCluster } from '../../src/testing/sim-cluster.js';
 import { CountedMetrics } from '../testing/counted-metrics.js';
 import { absences, isRemoved, Outage, profiles, startNodes, timeToWork, timeUntil, useAll } from './outages.js';
 
@@ -118,6 +120,50 @@ describe('the time without a success', () => {
     }
     assert.equal(downs(), before);
     assert.deepEqual([...calls.failures, ...events.failures], []);
+  });
+
+  it('relays no link and blames no disk while all nodes are blocked again and again @slow', async () => {
+    const metrics = new CountedMetrics();
+    const warnings: string[] = [];
+    const logger = { ...silentLogger, warn: (text: string) => void warnings.push(text) };
+    const { cluster } = await startNodes(2, three, () => ({ metrics, logger }));
+    const { calls, events } = useAll(cluster, 'a', 'b');
+    const random = cluster.simulator.random.fork('blocks');
+    const block = async (name: string): Promise<void> => {
+      for (let count = 0; count < 60; count += 1) {
+        const blockMs = 1000 + random.below(2000);
+        cluster.network.machine(name).loop.pause(blockMs);
+        await sleep(cluster.simulator, blockMs + 50 + random.below(4000));
+      }
+    };
+    await cluster.settle(Promise.all(three.map(block)), 500_000);
+    assert.equal(metrics.values.get('scalebus_link_events_total{"event":"down"}'), undefined);
+    assert.deepEqual(
+      warnings.filter((text) => !text.includes('session')),
+      [],
+    );
+    assert.deepEqual([...calls.failures, ...events.failures], []);
+  });
+
+  it('is under 5 s for a cut link in a fixed list of nodes, and a dead node is not shown as relayed @slow', async () => {
+    const cluster = new SimCluster(1, three);
+    const nodes = three.map((name) => ({ name, address: `${name}:7700` }));
+    await cluster.settle(Promise.all(three.map((name) => cluster.start(name, { nodes, seeds: undefined }))));
+    const check = await sendNumbers(cluster, 'a', 'b');
+    const cutLink = async (): Promise<void> => {
+      cluster.network.faults.cut('a', 'b');
+      await cluster.pass(4500);
+      check();
+      await cluster.pass(30_000);
+      assert.equal(relayedLinks(cluster).length, 2);
+    };
+    await cutLink();
+    cluster.network.faults.heal();
+    await cluster.until(() => relayedLinks(cluster).length === 0, 8000);
+    await cutLink();
+    check();
+    cluster.kill('b', 'reset');
+    await cluster.until(() => relayedLinks(cluster).length === 0, 15_000);
   });
 
   it('is under 5 s again when the relay is killed @slow', async () => {

@@ -134,7 +134,15 @@ export class LinkWatch {
     way.quietLooks = isHeard ? 0 : way.quietLooks + 1;
     way.directLooks -= 1;
     if (way.quietLooks === pingLooks) link?.engine.keepAlive();
-    if (way.via !== undefined) way.clear ??= this.#listener?.(name, way.via);
+    this.#tellListener(name, way);
+  }
+
+  #tellListener(name: string, way: Way): void {
+    if (way.link === undefined) {
+      // The member may be dead, and one of a fixed list is watched for ever.
+      way.clear?.();
+      way.clear = undefined;
+    } else if (way.via !== undefined) way.clear ??= this.#listener?.(name, way.via);
   }
 
   #decide(name: string, way: Way): void {
@@ -192,7 +200,9 @@ export class LinkWatch {
     let isWelcomed = false;
     // The other side replaces its link when it gets the proof. Up to that write, a sign of life on the old link ends the attempt.
     const mayWrite = (): boolean => isWelcomed || (isUnchanged() && (old?.receivedBytes ?? 0) === receivedBytes);
-    const deps = via === undefined ? direct : dialThrough(direct, via, name, mayWrite);
+    // A member that was only blocked answers on both ways at once, and the relayed answer may be the first.
+    const holdMs = old === undefined ? 0 : direct.hello.options.watchMs / 2;
+    const deps = via === undefined ? direct : dialThrough(direct, via, name, { holdMs, mayWrite });
     const dial = new Dial(deps, { purpose: 'link', insists: true, wanted: name }, (outcome) => {
       way.attempt = undefined;
       if (outcome.kind !== 'welcome') return;

@@ -11,7 +11,7 @@ import type { Connection } from '../../io/transport/connections.js';
 import type { IncomingStream, Link, StreamSink } from './api.js';
 import { type DialDeps, toAddress } from './dial.js';
 import { refuse } from './link-hub.js';
-import { StreamConnection, windowItems } from './stream-connection.js';
+import { type DialGuard, StreamConnection, windowItems } from './stream-connection.js';
 
 /** Name of the capability in hello: the node relays, and understands that a link is relayed. */
 export const relayCapability = 'relay';
@@ -22,11 +22,10 @@ const dialTimeoutMs = 1500;
 /** With more bytes waiting for one end, the relay stops reading from the other. */
 const waitingBytesMax = 0x4_0000;
 
-/** Returns `deps` for dials to the member `target` through the peer of the link `via`. `mayWrite` can give a dial up before its next bytes. */
-export function dialThrough(deps: DialDeps, via: Link, target: string, mayWrite?: () => boolean): DialDeps {
+/** Returns `deps` for dials to the member `target` through the peer of the link `via`. */
+export function dialThrough(deps: DialDeps, via: Link, target: string, guard?: DialGuard): DialDeps {
   const dial: DialDeps['connections']['dial'] = async (to, options) => {
-    const connection = new StreamConnection(deps.clock, `${target} through ${via.peer.name}`);
-    connection.mayWrite = mayWrite;
+    const connection = new StreamConnection(deps.clock, `${target} through ${via.peer.name}`, guard);
     const request = { metadata: emptyBytes, data: textToBytes(target), credit: windowItems };
     const stream = via.open({ kind: 'relay', interaction: 'channel', ...request }, connection);
     if (typeof stream === 'string') throw new ClusterError('unavailable', `the link to ${via.peer.name} is ${stream}`);

@@ -1,5 +1,5 @@
 import { emptyBytes } from '../../core/bytes.js';
-import type { Clock } from '../../core/clock.js';
+import { after, type Clock } from '../../core/clock.js';
 import type { PayloadView } from '../../core/payload-view.js';
 import { ByteQueue } from '../../io/transport/byte-queue.js';
 import type { Connection, ConnectionEnd, ConnectionHandlers } from '../../io/transport/connections.js';
@@ -9,13 +9,20 @@ const itemBytesMax = 0x4000;
 /** Items that the other side may send ahead. So each direction holds at most 1 MiB. */
 export const windowItems = 64;
 
+/** Lets a dial be given up as long as the other side has not got its next bytes. */
+export interface DialGuard {
+  /** The first answer is held back for this long. */
+  readonly holdMs: number;
+  /** Asked before each write. False destroys the connection instead. */
+  mayWrite(): boolean;
+}
+
 /** A connection whose bytes travel as the items of a channel. A reader that pauses gives no more credit, which slows the writer down. */
 export class StreamConnection implements Connection, StreamSink {
   readonly remote: string;
   readonly certificate = undefined;
-  /** Asked before each write. False destroys the connection instead. */
-  mayWrite: (() => boolean) | undefined;
   readonly #clock: Clock;
+  readonly #guard: DialGuard | undefined;
   readonly #outgoing = new ByteQueue();
   readonly #arrived: Uint8Array[] = [];
   #stream: Stream | undefined;
@@ -24,8 +31,11 @@ export class StreamConnection implements Connection, StreamSink {
   #end: ConnectionEnd | undefined;
   #takenItems = 0;
   #isPaused = false;
+  #hold: 'due' | 'running' | 'over';
 
-  constructor(clock: Clock, remote: string) {
+  constructor(clock: Clock, remote: string, guard?: DialGuard) {
+    this.#guard = guard;
+    this.#hold = guard === undefined ? 'over' : 'due';
     this.#clock = clock;
     this.remote = remote;
   }
@@ -41,7 +51,7 @@ export class StreamConnection implements Connection, StreamSink {
 
   write(bytes: Uint8Array): void {
     if (this.#state !== 'open') return;
-    if (this.mayWrite?.() === false) {
+    if (this.#guard?.mayWrite() === false) {
       this.destroy();
       return;
     }
@@ -83,6 +93,7 @@ export class StreamConnection implements Connection, StreamSink {
     if (bytes.length > itemBytesMax) this.destroy();
     if (this.#state === 'closed') return;
     this.#arrived.push(new Uint8Array(bytes));
+    if (this.#hold === 'due') this.#holdBack();
     this.#deliver();
   }
 
@@ -105,6 +116,14 @@ export class StreamConnection implements Connection, StreamSink {
     this.destroy();
   }
 
+  #holdBack(): void {
+    this.#hold = 'running';
+    this.#clock.setTimer(after(this.#clock.now(), this.#guard?.holdMs ?? 0), () => {
+      this.#hold = 'over';
+      this.#deliver();
+    });
+  }
+
   #send(): void {
     const stream = this.#stream;
     if (stream === undefined) return;
@@ -121,7 +140,7 @@ export class StreamConnection implements Connection, StreamSink {
   #deliver(): void {
     const handlers = this.#handlers;
     if (handlers === undefined) return;
-    while (!this.#isPaused) {
+    while (!this.#isPaused && this.#hold !== 'running') {
       const bytes = this.#arrived.shift();
       if (bytes === undefined) break;
       this.#takenItems += 1;
