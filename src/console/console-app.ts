@@ -31,12 +31,15 @@ import { readBody, readJson, readQuery } from './read-input.js';
 import type { ConsoleRequestParts } from './operations.js';
 import type { ClusterSample } from './cluster-sample.js';
 import type { SchemaRounds } from './clients/schema-rounds.js';
+import { heapCosts } from '../cluster/access/machine/quotas.js';
+import { throwRefusal, type Usage } from '../cluster/access/usage.js';
 
 /** What the console is made from. */
 export interface ConsoleParts extends GuardParts {
   readonly node: ConsoleNode;
   readonly logger: Logger;
   readonly metrics: Metrics;
+  readonly usage: Usage;
   /** The answer to `/metrics`. */
   readonly readMetrics: () => Promise<Uint8Array>;
   readonly schemas: SchemaRounds;
@@ -118,6 +121,7 @@ export class ConsoleApp {
       if (allowed === '') return refusal(404, `there is no ${path}; /api/openapi.json lists all addresses`);
       return { ...refusal(405, `${path} takes ${allowed}`), headers: { allow: allowed } };
     }
+    if (method === 'POST') throwRefusal(this.#parts.usage.takeMessage(caller.principal, request.body.length));
     const answer = await this.#run(found, request, caller);
     return 'run' in answer ? this.#whileAdmitted(answer, request, caller) : answer;
   }
@@ -168,7 +172,11 @@ export class ConsoleApp {
     ) {
       throw new ClusterError('overloaded', `${caller.name} has ${viewersOfUserMax} live answers open: close one`);
     }
-    const { clock } = this.#parts;
+    const { clock, usage } = this.#parts;
+    // An operator must be able to watch a node whose heap is full, so only the quota refuses.
+    if (caller.principal.quotas.connectionsMax !== undefined) {
+      throwRefusal(usage.findRefusal(caller.principal, 'connections'));
+    }
     return {
       run: async (send, gone) => {
         const end = new CancelSource();
@@ -183,12 +191,15 @@ export class ConsoleApp {
         const unlisten = caller.onRevoked(check);
         gone.listen((reason) => end.cancel(reason));
         this.#viewers.add(caller);
+        const holding = usage.open(caller.principal);
+        holding.add('connections', 1, heapCosts.connection);
         try {
           await run(send, end);
         } catch (error) {
           fail(error);
         }
         this.#viewers.delete(caller);
+        holding.close();
         cancel();
         unlisten();
       },

@@ -28,6 +28,7 @@ import { proxiesToRanges } from '../io/transport/proxies-field.js';
 import { ConsolePort, requestMs } from './access/console-port.js';
 import { followLabels } from '../features/devices/api/follow-labels.js';
 import { guessesOf } from '../host/node-guesses.js';
+import { usageOf } from '../host/node-usage.js';
 
 /** A console that can answer requests. */
 export interface OpenConsole {
@@ -72,6 +73,7 @@ export async function openConsole(node: ClusterNode, options: ConsoleSettings): 
     logins,
     audit,
     guesses: guessesOf(node),
+    usage: usageOf(node),
     authenticate,
     needsLogin: () => needsLogin,
     cookies: new SessionCookies({ node, secrets, logins, sessions }),
@@ -92,6 +94,7 @@ export async function openConsole(node: ClusterNode, options: ConsoleSettings): 
     metrics,
     audit,
     guard: app.guard,
+    usage: usageOf(node),
     port,
     origins,
     socketsMax,

@@ -6,6 +6,7 @@ import { findDataFault } from '../core/data.js';
 import { ClusterError, errorText, withoutCode } from '../core/errors.js';
 import { bytesToText } from '../core/text.js';
 import type { ConsoleRequest } from './http-message.js';
+import { isJsonTooDense, tooDenseText } from '../core/json-size.js';
 
 /** Reads what follows the question mark. Empty and unknown parameters do not count. Throws `invalid-options`. */
 export function readQuery<S extends Shape>(shape: S, { query }: Pick<ConsoleRequest, 'query'>): ResolvedShape<S> {
@@ -63,8 +64,10 @@ export function readJson({ body }: Pick<ConsoleRequest, 'body'>): unknown {
 
 function parseJson(body: Uint8Array): unknown {
   if (body.length === 0) return undefined;
+  const text = bytesToText(body);
+  if (isJsonTooDense(text)) throw new ClusterError('too-large', `the body is refused: ${tooDenseText}`, { ran: false });
   try {
-    return JSON.parse(bytesToText(body));
+    return JSON.parse(text);
   } catch (error) {
     throw new ClusterError('invalid-value', 'the body is not valid JSON', { cause: error });
   }

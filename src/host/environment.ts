@@ -12,6 +12,7 @@ import type { ProcessFacts } from '../core/process-facts.js';
 import type { Cipher, Scrypt, Secrets } from '../core/secrets.js';
 import type { FolderPause } from '../io/storage/snapshot-files.js';
 import type { NodeStorage } from '../io/storage/api.js';
+import type { HeapReading } from '../cluster/access/heap-guard.js';
 
 /** Everything that a node takes from its machine. `createNode()` passes the real one, the simulator a simulated one. */
 export interface NodeEnvironment {
@@ -47,6 +48,8 @@ export interface NodeEnvironment {
   readonly processFacts?: ProcessFacts;
   /** Memory and CPU time of this process, for the console. */
   readonly processUsage?: () => ProcessUsage;
+  /** Reads the heap of this process. Without it a node refuses nothing for its heap. */
+  readonly readHeap?: () => HeapReading;
   /** Finds the address by which others reach this machine. Used when a node listens on every address and has no `advertise`. */
   readonly publicHost: (seeds: readonly string[]) => string | Promise<string>;
 }

@@ -23,6 +23,7 @@ import { ProcessMetrics } from '../io/metrics/process-metrics.js';
 import { findPublicHost, hostSources } from '../io/nodejs/public-host.js';
 import { deviceReading } from '../io/transport/transport-defaults.js';
 import { createLinkConnections } from '../io/tls/link-connections.js';
+import { readHeap } from '../io/nodejs/read-heap.js';
 
 /** The environment of this process: real sockets, time and random numbers. */
 export function createNodeEnvironment(given: NodeOptions, options: ResolvedNodeOptions): NodeEnvironment {
@@ -55,6 +56,7 @@ export function createNodeEnvironment(given: NodeOptions, options: ResolvedNodeO
       sendFailedText: 'a datagram for a device cannot be sent: check the network and the firewall',
     }),
     hostTags: readHostTags(),
+    readHeap,
     processUsage: () => {
       const { user, system } = process.cpuUsage();
       return { memoryBytes: process.memoryUsage.rss(), cpuMs: (user + system) / 1000, upMs: process.uptime() * 1000 };

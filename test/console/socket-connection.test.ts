@@ -8,6 +8,7 @@ import { silentLogger } from '../../src/core/logger.js';
 import { ClusterError, createLocalBus } from '../../src/index.js';
 import type { Access } from '../../src/cluster/access/api.js';
 import { Simulator } from '../../src/testing/simulator.js';
+import { Usage } from '../../src/cluster/access/usage.js';
 
 function open() {
   const clock = new Simulator({ seed: 1 });
@@ -36,6 +37,7 @@ function open() {
     } as unknown as ConsoleNode,
     clock,
     logger: silentLogger,
+    usage: new Usage({ clock }),
     audit: { record: () => undefined },
     dropped: { add: () => undefined },
     guard: { findCaller, checkSource: () => undefined },

@@ -2,6 +2,7 @@ import type { Unlisten } from '../../core/listeners.js';
 import type { Principal } from './principal.js';
 import type { Revocations } from './revocations.js';
 import type { Labels } from './scope.js';
+import type { Quotas } from './machine/quotas.js';
 
 /** What an account may do. Topics are patterns; services and streams are names, and `*` stands for every one. */
 export interface Rights {
@@ -29,6 +30,8 @@ export interface Rights {
   readonly edge?: boolean | undefined;
   /** The devices that it may speak for. If it does not say, its topics decide. */
   readonly speak?: readonly string[] | undefined;
+  /** How much it may use. */
+  readonly quotas?: Quotas | undefined;
 }
 
 /** Says who may do what. Everything that lets in others than members asks it. */

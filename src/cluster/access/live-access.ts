@@ -70,7 +70,13 @@ export class LiveAccess implements Access {
     const labelsOf = (device: string): Labels => this.labels.get(device) ?? noLabels;
     const devices = rights.devices.length === 0 ? undefined : createDeviceSet(rights.devices, labelsOf);
     const scope = { prefix: this.prefixOf(name), devices };
-    const principal = new Principal({ name, grants: rightsToGrants(rights, labelsOf), scope, revoked });
+    const principal = new Principal({
+      name,
+      grants: rightsToGrants(rights, labelsOf),
+      scope,
+      quotas: rights.quotas,
+      revoked,
+    });
     this.#principals.set(name, principal);
     return principal;
   }
@@ -103,5 +109,6 @@ function findRevocation(
   if (describeLogin(before) !== describeLogin(after) || !hasAllRights(later, earlier)) {
     return { why, keepsSessions: true, endsWills: true, findRights };
   }
-  return hasAllRights(earlier, later) ? undefined : { why, keepsSessions: true };
+  const hasSameQuotas = JSON.stringify(earlier.quotas) === JSON.stringify(later.quotas);
+  return hasSameQuotas && hasAllRights(earlier, later) ? undefined : { why, keepsSessions: true };
 }

@@ -7,6 +7,7 @@ import { optionError } from '../../core/option-checks.js';
 import { AccountAccess, type KnownAccount } from './account-access.js';
 import { adminAreas, type FixedAccess, type Rights } from './api.js';
 import { keyField, type KeySources, resolveKey } from './node-key.js';
+import { mergeQuotas, quotaFields } from './quota-fields.js';
 
 const names = list(text({ least: 0 }), { expected: "a list of texts, such as ['*']" });
 const areas = converted(names, (given) => {
@@ -41,6 +42,8 @@ export const roleFields = fields({
   edge: boolean(),
   /** Devices that it may speak for over MQTT, written like `devices`. @defaultValue those whose topics it may publish on */
   speak: names,
+  /** How much an account may use on each node. Its own values count before those of its roles. */
+  quotas: quotaFields,
 });
 
 /** The length of the shortest password of an account. */
@@ -124,9 +127,10 @@ function findRoles(option: string, { roles: given = [] }: Account, roles: Roles)
 }
 
 function mergeRights(given: readonly Role[]): Rights {
-  const all = (right: Exclude<keyof Rights, 'edge'>): readonly string[] => [
+  const all = (right: Exclude<keyof Rights, 'edge' | 'quotas'>): readonly string[] => [
     ...new Set(given.flatMap((one) => one[right] ?? [])),
   ];
+  const quotas = mergeQuotas(given.map((one) => one.quotas && read(quotaFields, one.quotas, { of: 'quotas' })));
   return {
     publish: all('publish'),
     subscribe: all('subscribe'),
@@ -141,5 +145,6 @@ function mergeRights(given: readonly Role[]): Rights {
     // The account comes first, so its own word counts before that of a role.
     edge: given.find(({ edge }) => edge !== undefined)?.edge,
     speak: given.some(({ speak }) => speak !== undefined) ? all('speak') : undefined,
+    ...(quotas && { quotas }),
   };
 }

@@ -5,9 +5,10 @@ import { type Action, always, type Grants, type NamedDevice, type Subjects } fro
 import { neverRevoked, type RevokedSignal } from './revocations.js';
 import { findOwnFilter, findOwnMqttTopic, hasTopic, type Scope } from './scope.js';
 import { isReportTopic, isSystemMqttTopic, isSystemService, isSystemTopic } from './system-names.js';
+import type { Quotas } from './machine/quotas.js';
 
-/** How much a principal may use. A missing quota leaves the limit of its listener. */
-export interface Quotas {
+/** The quotas of a principal, and the rates that a login can give in place of those of its listener. */
+interface OwnQuotas extends Quotas {
   /** For each MQTT connection. */
   readonly packetsPerSecondMax?: number | undefined;
   /** For each MQTT connection. */
@@ -20,7 +21,7 @@ export interface PrincipalFacts {
   readonly name: string;
   readonly grants: Grants;
   readonly scope?: Scope;
-  readonly quotas?: Quotas;
+  readonly quotas?: OwnQuotas | undefined;
   readonly revoked?: RevokedSignal;
 }
 
@@ -31,13 +32,16 @@ export type Right = { [A in Action]: Subjects[A] extends string ? A : never }[Ac
 export class Principal {
   readonly name: string;
   readonly scope: Scope;
-  readonly quotas: Quotas;
+  /** The key by which its use is counted. */
+  readonly owner: string;
+  readonly quotas: OwnQuotas;
   /** From then on it may do nothing. A way in MUST end the connections of the principal. */
   readonly revoked: RevokedSignal;
   readonly #grants: Grants;
 
   constructor({ name, grants, scope = none, quotas = none, revoked = neverRevoked }: PrincipalFacts) {
     this.name = name;
+    this.owner = name;
     this.scope = scope;
     this.quotas = quotas;
     this.revoked = revoked;

@@ -3,6 +3,7 @@ import type { PayloadView } from '../../core/payload-view.js';
 import type { Codec, LaneCodec, LaneDecoder, LaneEncoder } from '../../io/codec/api.js';
 import { type Link, streamErrorCodes, type StreamFault, type StreamSink } from '../link/api.js';
 import { flagDefinitions } from './call-metadata.js';
+import { accountValueHeapMax } from '../../core/limits.js';
 
 /**
  * Finds the codec for the values of calls on each link. With a lane codec a value may refer to definitions that were sent before. On a link
@@ -69,7 +70,7 @@ export class LinkCodec implements Codec, StreamSink {
     this.#link = link;
     this.#lane = lane;
     this.#encoder = encoder;
-    this.#decoder = lane.createDecoder();
+    this.#decoder = lane.createDecoder(link.peer.account === undefined ? undefined : accountValueHeapMax);
   }
 
   encode(value: unknown): Uint8Array {

@@ -11,6 +11,8 @@ import { errorToBody } from '../../host/operations/live.js';
 import type { ConsoleRequest } from '../http-message.js';
 import { SocketFrame } from './socket-frame.js';
 import { type SessionParts, SocketSession } from './socket-session.js';
+import { heapCosts } from '../../cluster/access/machine/quotas.js';
+import type { Holding, Usage } from '../../cluster/access/usage.js';
 
 /** What a connection uses of its WebSocket. */
 export interface ClientSocket {
@@ -25,6 +27,7 @@ export interface ClientSocket {
 export interface ConnectionParts extends Pick<SessionParts, 'node' | 'audit' | 'dropped'> {
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly usage: Usage;
   readonly guard: Pick<RequestGuard, 'findCaller' | 'checkSource'>;
 }
 
@@ -45,6 +48,7 @@ export class SocketConnection {
   #request: ConsoleRequest;
   #phase: 'new' | 'greeted' | 'ended' = 'new';
   #caller: Caller | undefined;
+  #holding: Holding | undefined;
   #session: SocketSession | undefined;
   #cancelTick: CancelTimer;
   #unlisten: Unlisten | undefined;
@@ -87,6 +91,7 @@ export class SocketConnection {
     this.#cancelTick();
     this.#unlisten?.();
     this.#session?.close();
+    this.#holding?.close();
   }
 
   /** Tells the client why, and closes. */
@@ -123,8 +128,14 @@ export class SocketConnection {
   }
 
   #admit(first: Caller, id: number): void {
+    const { usage } = this.#parts;
+    const refusal = usage.findRefusal(first.principal, 'connections');
+    if (refusal !== undefined) return this.end(new ClusterError('overloaded', refusal.why));
+    this.#holding = usage.open(first.principal);
+    this.#holding.add('connections', 1, heapCosts.connection);
     this.#session = new SocketSession({
       ...this.#parts,
+      holding: this.#holding,
       from: this.#request.from,
       caller: () => this.#caller ?? first,
       send: (message) => this.#send(message),

@@ -1,14 +1,19 @@
 import { ClusterError, readField } from '../../core/errors.js';
 import { checkInteger, findTextsFault, secretOptionError } from '../../core/option-checks.js';
+import { isJsonTooDense, tooDenseText } from '../../core/json-size.js';
+import { textToBytes } from '../../core/text.js';
 
 /** A message of a WebSocket client: a JSON object with `type` and `id`. Its methods throw `invalid-options` for a wrong field. */
 export class SocketFrame {
   readonly type: string;
   readonly id: number;
   readonly #fields: unknown;
+  readonly #text: string;
 
-  /** Throws `protocol`: without an id there is nobody to answer. */
+  /** Throws `protocol` or `too-large`: without an id there is nobody to answer. */
   constructor(text: string) {
+    if (isJsonTooDense(text)) throw new ClusterError('too-large', `a message is refused: ${tooDenseText}`);
+    this.#text = text;
     const why = 'send a JSON object with a text "type" and a whole number "id"';
     try {
       this.#fields = JSON.parse(text);
@@ -19,6 +24,11 @@ export class SocketFrame {
     if (typeof type !== 'string' || !Number.isSafeInteger(id)) throw new ClusterError('protocol', why);
     this.type = type;
     this.id = Number(id);
+  }
+
+  /** Its size on the wire. It takes time to find. */
+  countBytes(): number {
+    return textToBytes(this.#text).length;
   }
 
   value(name: string): unknown {

@@ -12,6 +12,8 @@ import { errorToBody } from '../../host/operations/live.js';
 import { allowCall, type AllowedCall } from './service-calls.js';
 import type { SocketFrame } from './socket-frame.js';
 import { withoutSystemHeaders } from '../../cluster/access/system-names.js';
+import { findFilterCost } from '../../cluster/access/machine/quotas.js';
+import { type Holding, throwRefusal } from '../../cluster/access/usage.js';
 
 /** What a session is made from. */
 export interface SessionParts {
@@ -19,6 +21,8 @@ export interface SessionParts {
   readonly audit: Pick<AuditLog, 'record'>;
   readonly dropped: Counter;
   readonly from: string;
+  /** What the connection costs its user. */
+  readonly holding: Holding;
   /** The user, as the last check of the login has found it. */
   readonly caller: () => Caller;
   readonly send: (message: object) => void;
@@ -108,6 +112,9 @@ export class SocketSession {
     const { type } = frame;
     if (this.#operations.size > operationsMax) throw tooMany(`${operationsMax} open subscriptions and calls`);
     if (type === 'subscribe') return this.#subscribe(frame, operation);
+    const { usage } = this.#parts.holding;
+    const { principal } = this.#parts.caller();
+    throwRefusal(usage.takeMessage(principal, principal.quotas.messageBytesMax === undefined ? 0 : frame.countBytes()));
     if (type === 'call') return this.#allow(frame, operation).once();
     if (type === 'stream') return this.#stream(frame, operation);
     if (type !== 'publish' && type !== 'request') {
@@ -157,19 +164,26 @@ export class SocketSession {
     const { id } = frame;
     const caller = this.#parts.caller();
     const patterns = frame.texts('topic');
+    const { holding } = this.#parts;
     let count = 0;
+    let bytes = 0;
     for (const pattern of patterns) {
-      count += parsePattern(pattern).length;
+      const expanded = parsePattern(pattern);
+      count += expanded.length;
+      for (const { text } of expanded) bytes += findFilterCost(text);
       if (this.#patterns + count > patternsMax) throw tooMany(`${patternsMax} patterns`);
       caller.principal.requirePattern(pattern);
     }
+    throwRefusal(holding.usage.findRefusal(caller.principal, 'filters', count));
     const subscription = this.#parts.node.bus.subscribe(patterns, (event) => this.#deliver(id, event), {
       onGap: () => this.#miss(id, undefined),
       onDropped: (dropped) => this.#miss(id, dropped),
     });
     this.#patterns += count;
+    holding.add('filters', count, bytes);
     end.listen(() => {
       this.#patterns -= count;
+      holding.add('filters', -count, -bytes);
       subscription.stop();
     });
     // One slow node must not cost the events of the others.

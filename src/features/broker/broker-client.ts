@@ -17,10 +17,11 @@ import { AuthExchange } from './auth-exchange.js';
 import type { BrokerContext, ConnectedClient } from './broker-context.js';
 import { type ClientTerms, expiryToMs } from './client-terms.js';
 import { type ClientPartDeps, IncomingMessages } from './incoming-messages.js';
-import { SubscriptionRequests } from './subscription-requests.js';
+import { findPacketFiltersMax, SubscriptionRequests } from './subscription-requests.js';
 import type { SessionClient, SessionEntry } from './session-entry.js';
 import { DeviceView } from './devices/device-view.js';
 import { denied } from './access/deny-list.js';
+import type { Holding } from '../../cluster/access/usage.js';
 
 /** What an admitted client needs. */
 export interface BrokerClientDeps {
@@ -32,6 +33,7 @@ export interface BrokerClientDeps {
   /** When its login expires, as wall time. */
   readonly untilMs: number | undefined;
   readonly clientId: string;
+  readonly holding: Holding;
 }
 
 /** One connected client: carries out its packets, and sends it what its session has for it. */
@@ -73,6 +75,10 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     }
   }
 
+  get holding(): Holding {
+    return this.#deps.holding;
+  }
+
   get scheme(): string {
     return this.#deps.connection.scheme;
   }
@@ -111,19 +117,26 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     const answer = this.#carryOut(bytes);
     const type = (bytes[0] ?? 0) >> 4;
     // The types 4 to 7 are acknowledgements: a client does not choose how many of them it sends.
-    if (this.#rate === undefined || answer === 'stop' || (type >= 4 && type <= 7)) return answer;
-    const { clock, counters } = this.#deps.context;
-    const now = clock.now();
-    this.#rate.packets.spend(1, now);
-    this.#rate.bytes.spend(bytes.length, now);
-    const waitMs = Math.max(this.#rate.packets.waitMs(now), this.#rate.bytes.waitMs(now));
+    if (answer === 'stop' || (type >= 4 && type <= 7)) return answer;
+    const { usage, payer } = this.#deps.holding;
+    const waitMs = Math.max(type === 3 ? usage.spendMessage(payer) : 0, this.#spend(bytes.length));
     if (waitMs === 0) return answer;
+    const { clock, counters } = this.#deps.context;
     counters.throttled += 1;
     this.#cancelPause = clock.setTimer(after(clock.now(), waitMs), () => {
       this.#cancelPause = undefined;
       this.#proceed();
     });
     return 'wait';
+  }
+
+  /** Counts a packet for the rates of this connection. Returns how many milliseconds it must wait. */
+  #spend(bytes: number): number {
+    if (this.#rate === undefined) return 0;
+    const now = this.#deps.context.clock.now();
+    this.#rate.packets.spend(1, now);
+    this.#rate.bytes.spend(bytes, now);
+    return Math.max(this.#rate.packets.waitMs(now), this.#rate.bytes.waitMs(now));
   }
 
   /** The parts are made by their first packet, because many clients only publish, only subscribe, or wait. */
@@ -137,6 +150,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
       session: entry.session,
       terms,
       principal,
+      holding: this.holding,
       mayRead: this.#device === undefined && principal.readsAllMqtt ? undefined : (topic) => this.mayRead(topic),
       device: this.#device,
       proceed: () => this.#proceed(),
@@ -172,8 +186,8 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   }
 
   #carryOut(bytes: Uint8Array): 'more' | 'wait' | 'stop' {
-    const { terms } = this.#deps;
-    const packet = readPacket(bytes, terms.level);
+    const { terms, context } = this.#deps;
+    const packet = readPacket(bytes, terms.level, false, 10 * findPacketFiltersMax(context.limits));
     if (typeof packet === 'string') {
       const code = packet === 'malformed' ? codes.malformed : codes.protocolError;
       return this.#violate(code, `a packet of type ${(bytes[0] ?? 0) >> 4} is ${packet}`);

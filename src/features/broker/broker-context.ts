@@ -9,6 +9,7 @@ import type { ResolvedBrokerLimits } from './options.js';
 import type { OnOpened, SessionWish } from './broker-sessions.js';
 import type { SessionClient, SessionEntry } from './session-entry.js';
 import type { Revocation } from '../../cluster/access/revocations.js';
+import type { UserQuotas } from './user-quotas.js';
 
 /** What the client of a connection gets from its broker. */
 export interface BrokerContext {
@@ -20,6 +21,7 @@ export interface BrokerContext {
   readonly packetBytesMax: number;
   /** Says who a client is and what it may do. */
   readonly gate: ClientGate;
+  readonly users: UserQuotas;
   /** The device gateway on the same listeners, if there is one. */
   readonly devices?: BrokerDevices | undefined;
   /** A client id for a client without one. */

@@ -27,6 +27,8 @@ import { stopBroker } from './stop-broker.js';
 import { denied } from './access/deny-list.js';
 import type { SessionTest } from './cluster/revoked-sessions.js';
 import type { Revocation } from '../../cluster/access/revocations.js';
+import { Usage } from '../../cluster/access/usage.js';
+import { UserQuotas } from './user-quotas.js';
 
 /** What a broker needs. */
 export interface BrokerDeps {
@@ -47,6 +49,8 @@ export interface BrokerDeps {
   /** A node has one under the switch. */
   readonly keeper?: Keeper | undefined;
   readonly gate: ClientGate;
+  /** Without it only the option `quotas` limits users. */
+  readonly users?: UserQuotas;
   /** The device gateway on the same listeners, if there is one. */
   readonly devices?: BrokerDevices | undefined;
   /** Whether no other node is in the cluster. */
@@ -74,10 +78,13 @@ export class Broker implements PacketOwner {
     const { clock, limits, logger } = deps;
     const log = new LimitedLog(logger, clock);
     this.#keeping = toSessionKeeping(limits, deps.copies);
-    this.#parts = startBrokerParts({ ...deps, log, keeping: this.#keeping, counters: this.counters });
+    const users =
+      deps.users ??
+      new UserQuotas(new Usage({ clock }), { usual: limits.quotas, verifiesUsers: deps.gate.verifiesUsers });
+    this.#parts = startBrokerParts({ ...deps, log, users, keeping: this.#keeping, counters: this.counters });
     const { cluster, retained, busRoutes } = this.#parts;
     this.admin = new BrokerAdmin(cluster, retained);
-    this.#context = this.#createContext(log);
+    this.#context = this.#createContext(log, users);
     deps.gate.revocations.listen((user, revocation) => cluster.revoked.onRevoked(user, revocation));
     this.#sysTopics = new SysTopics({
       clock,
@@ -153,7 +160,7 @@ export class Broker implements PacketOwner {
     void ready.then(this.#clearLate);
   }
 
-  #createContext(log: LimitedLog): BrokerContext {
+  #createContext(log: LimitedLog, users: UserQuotas): BrokerContext {
     const { clock, limits, packetBytesMax, random } = this.#deps;
     const { cluster, sessions, retained } = this.#parts;
     return {
@@ -163,6 +170,7 @@ export class Broker implements PacketOwner {
       counters: this.counters,
       packetBytesMax,
       gate: this.#deps.gate,
+      users,
       devices: this.#deps.devices,
       drawClientId: () => `auto-${cluster.nextId()}-${random.below(0x1_0000_0000).toString(36)}`,
       openSession: (client, wish, onOpened) => this.#openSession(client, wish, onOpened),

@@ -11,6 +11,7 @@ import { BrokerClient } from './broker-client.js';
 import type { BrokerContext } from './broker-context.js';
 import { connackProperties, findConnectFault, findTerms } from './client-terms.js';
 import { isPassing } from './gateway/mqtt-reasons.js';
+import type { Holding } from '../../cluster/access/usage.js';
 
 /** A connection from its CONNECT to its CONNACK. Afterwards it passes everything on to the client. */
 export class ClientHandshake implements PacketHandlers {
@@ -20,6 +21,7 @@ export class ClientHandshake implements PacketHandlers {
   #exchange: AuthExchange | undefined;
   #client: BrokerClient | undefined;
   #abandon: (() => void) | undefined;
+  #endCount: (() => void) | undefined;
 
   constructor(context: BrokerContext, connection: PacketConnection) {
     this.#context = context;
@@ -57,6 +59,8 @@ export class ClientHandshake implements PacketHandlers {
   onClosed(): void {
     if (this.#client === undefined) this.#abandon?.();
     else this.#client.onClosed();
+    this.#endCount?.();
+    this.#endCount = undefined;
   }
 
   #judge(connect: ConnectPacket): void {
@@ -147,7 +151,9 @@ export class ClientHandshake implements PacketHandlers {
       this.#refuse(connect, codes.tooLarge, 'it accepts no packet as large as its CONNACK');
       return;
     }
-    const client = new BrokerClient({ context, connection, connect, terms, principal, untilMs, clientId });
+    const holding = this.#count(connect);
+    if (holding === undefined) return;
+    const client = new BrokerClient({ context, connection, connect, terms, principal, untilMs, clientId, holding });
     const { user, will, cleanStart: isClean } = connect;
     const { expiryMs, receiveMax } = terms;
     const sessionId = hasSession ? clientId : context.drawClientId();
@@ -167,6 +173,20 @@ export class ClientHandshake implements PacketHandlers {
       connection.proceed();
       return true;
     });
+  }
+
+  /** Counts the connection for its user, or refuses it. */
+  #count(connect: ConnectPacket): Holding | undefined {
+    const { users } = this.#context;
+    const payer = users.payerOf(connect.user);
+    const counted =
+      users.usage.findSizeRefusal(payer, connect.will?.payload.length ?? 0) ?? users.connect(payer, this.#clientId);
+    if ('why' in counted) {
+      this.#refuse(connect, codes.quota, counted.why);
+      return undefined;
+    }
+    this.#endCount = () => counted.end();
+    return counted.holding;
   }
 
   #refuse(client: RefusedClient, code: number, why: string): void {

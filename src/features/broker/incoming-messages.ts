@@ -16,6 +16,7 @@ import type { SessionEntry } from './session-entry.js';
 import type { DeviceView } from './devices/device-view.js';
 import type { MessageOutcome } from '../devices/api/device.js';
 import { findReasonText } from '../../io/mqtt/machine/reason-texts.js';
+import type { Holding } from '../../cluster/access/usage.js';
 
 /** What the parts of a client share. */
 export interface ClientPartDeps {
@@ -24,6 +25,7 @@ export interface ClientPartDeps {
   readonly entry: SessionEntry;
   readonly terms: ClientTerms;
   readonly principal: Principal;
+  readonly holding: Holding;
   /** `undefined` if the client gets every message of its subscriptions. */
   readonly mayRead: ((topic: string) => boolean) | undefined;
   readonly device: DeviceView | undefined;
@@ -175,7 +177,13 @@ export class IncomingMessages {
     if (!this.#deps.principal.allows('mqtt-publish', topic)) return codes.notAuthorized;
     const { responseTopic } = packet.properties;
     if (responseTopic !== undefined && findTopicFault(responseTopic) !== undefined) return codes.topicInvalid;
-    return isPayloadAsSaid(packet) ? undefined : codes.payloadInvalid;
+    if (!isPayloadAsSaid(packet)) return codes.payloadInvalid;
+    const { usage, payer } = this.#deps.holding;
+    const { length } = packet.payload;
+    if (usage.findSizeRefusal(payer, length) !== undefined) return codes.quota;
+    return packet.retain && this.#deps.context.users.retain(payer, topic, length) !== undefined
+      ? codes.quota
+      : undefined;
   }
 
   #refuse({ qos, packetId }: PublishPacket, code: number, topic: string): 'more' | 'wait' {

@@ -21,6 +21,8 @@ import { WatchedFiles } from '../../io/nodejs/watched-files.js';
 import { placementOf } from '../../state/placement/feature.js';
 import { keeperOf } from '../../state/takers/api/keeper-of.js';
 import { guessesOf } from '../../host/node-guesses.js';
+import { usageOf } from '../../host/node-usage.js';
+import { UserQuotas } from './user-quotas.js';
 
 /** What a broker is made from. */
 export interface BrokerPlan {
@@ -57,6 +59,12 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
     isAlone = node.members().length <= 1;
   });
   onStop(() => members.unsubscribe());
+  const users = new UserQuotas(usageOf(node), {
+    access: parts.access,
+    usual: settings.options.quotas,
+    verifiesUsers: gate.verifiesUsers,
+  });
+  onStop(() => users.stop());
   const broker = new Broker({
     bus: node.bus,
     placement: await placementOf(node),
@@ -72,7 +80,8 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
     copies: copiesOf(node),
     keeper: keeperOf(node),
     gate,
-    devices: await openDevices(plan),
+    users,
+    devices: await openDevices(plan, users),
     isAlone: () => isAlone,
   });
   made = broker;
@@ -152,7 +161,10 @@ function rulesToText({ users, patterns }: AclFile, user: string | undefined): st
   return JSON.stringify([users.get(user), patterns]);
 }
 
-async function openDevices({ node, settings, onStop }: BrokerPlan): Promise<BrokerDevices | undefined> {
+async function openDevices(
+  { node, settings, onStop }: BrokerPlan,
+  users: UserQuotas,
+): Promise<BrokerDevices | undefined> {
   const { devices: given = false } = settings.options;
   if (given === false) return undefined;
   const options: Omit<NodeGatewayOptions, 'component'> = given === true ? {} : given;
@@ -182,7 +194,7 @@ async function openDevices({ node, settings, onStop }: BrokerPlan): Promise<Brok
     // The broker has disconnected its clients by then.
     stop: () => Promise.resolve(),
   };
-  const gateway = await openGateway(node, { ...options, component });
+  const gateway = await openGateway(node, { ...options, component }, (user) => users.payerOf(user));
   await gateway.start();
   onStop(() => gateway.stop());
   return devices;

@@ -21,6 +21,7 @@ import type { Authenticate } from '../devices/api/device.js';
 import { gatewayFields, moduleFields } from '../devices/api/gateway-options.js';
 import type { BrokerAuthenticate, BrokerAuthMethod } from './access.js';
 import { loginField } from './logins/login-options.js';
+import { quotaFields } from '../../cluster/access/quota-fields.js';
 
 /** Limits of a broker. Limits of a session count for each client. */
 export const brokerLimits = fields({
@@ -56,6 +57,8 @@ export const brokerLimits = fields({
   packetsPerSecondMax: count({ usual: 0, least: 0 }),
   /** Bytes that a client may send in a second. A faster client is read more slowly. 0 means no limit. */
   bytesPerSecondMax: size({ usual: 0, least: 0 }),
+  /** How much each user may use on a node, whichever login admits it. An account with quotas has those instead. */
+  quotas: quotaFields,
   /** Connections of one client id from one host in a minute. Further ones wait up to 3 s; 0 turns this off. */
   connectsPerMinuteMax: count({ usual: 30, least: 0 }),
   /** Time between two updates of the topics below `$SYS`; 0 publishes none. */

@@ -13,9 +13,13 @@ import type { ClientEvents } from './client-events.js';
 import type { BrokerCluster } from './cluster/broker-cluster.js';
 import type { Outcome } from './cluster/outcome.js';
 import { answerToCode } from './cluster/slot-outbox.js';
+import { findFilterCost } from '../../cluster/access/machine/quotas.js';
+import type { Holding } from '../../cluster/access/usage.js';
 
 /** The client of a session. */
 export interface SessionClient {
+  /** What its connection costs its user. */
+  readonly holding: Holding;
   /** Whether the client may get the messages of a topic. */
   mayRead(topic: string): boolean;
   close(code: number, why: string): void;
@@ -64,7 +68,9 @@ export class SessionEntry implements OfConnection {
     this.clientId = opening.clientId;
     this.connection = opening.connection.id;
     this.isPresent = opened.isPresent;
-    this.session = opened.isStored ? this.#createRemote() : new Session(this.clientId, deps.keeper, deps.limits);
+    this.session = opened.isStored
+      ? this.#createRemote()
+      : new Session(this.clientId, deps.keeper, deps.limits, client.holding);
     this.session.expiryMs = opening.expiryMs;
     for (const subscription of opened.subscriptions) {
       void this.#add({ ...subscription, mayRead: (topic) => client.mayRead(topic) });
@@ -193,12 +199,15 @@ export class SessionEntry implements OfConnection {
     const isNew = !session.subscriptions.has(subscription.text);
     session.subscriptions.set(subscription.text, subscription);
     if (isNew && !this.isStored) this.#deps.counters.subscriptions += 1;
+    // The slot counts the filters of a stored session.
+    if (isNew) this.#client.holding.add('filters', this.isStored ? 0 : 1, findFilterCost(subscription.text));
     return subscription.group === undefined ? this.#deps.busRoutes.subscribe(session, subscription, isNew) : undefined;
   }
 
   #remove({ text, filter, group }: Subscription): void {
     this.session.subscriptions.delete(text);
     if (!this.isStored) this.#deps.counters.subscriptions -= 1;
+    this.#client.holding.add('filters', this.isStored ? 0 : -1, -findFilterCost(text));
     if (group === undefined) this.#deps.busRoutes.unsubscribe(this.session, filter);
   }
 
@@ -210,7 +219,8 @@ export class SessionEntry implements OfConnection {
   async #confirm(asked: Promise<Answer>): Promise<void> {
     const answer = await asked;
     if (answer.kind !== 'done') return;
-    if (answer.code >= 0x80) this.#client.close(codes.busy, 'its session could not be stored');
+    if (answer.code === codes.quota) this.#client.close(codes.quota, 'the node of its session has no room for more');
+    else if (answer.code >= 0x80) this.#client.close(codes.busy, 'its session could not be stored');
     else if (answer.route !== undefined) await this.#deps.cluster.spread(answer.route);
   }
 

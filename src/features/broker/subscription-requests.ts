@@ -7,6 +7,11 @@ import { withReason } from './client-terms.js';
 import type { ClientPartDeps } from './incoming-messages.js';
 import { RetainedSender } from './retained-sender.js';
 
+/** The filters of one SUBSCRIBE that are carried out, whether they differ or not. */
+export function findPacketFiltersMax({ subscriptionsMax }: { readonly subscriptionsMax: number }): number {
+  return Math.max(subscriptionsMax, 1000);
+}
+
 /** Carries out SUBSCRIBE and UNSUBSCRIBE of one client, and sends it the retained messages in pieces. */
 export class SubscriptionRequests {
   /** A request has no answer yet, so the next packet must wait. */
@@ -24,8 +29,14 @@ export class SubscriptionRequests {
     const news: { readonly subscription: Subscription; readonly wanted: SubscribeFilter; readonly isNew: boolean }[] =
       [];
     const granted: number[] = [];
+    const filtersMax = findPacketFiltersMax(this.#deps.context.limits);
+    // The slot counts the new filters of a stored session only later.
+    let uncounted = 0;
     for (const wanted of filters) {
-      const subscription = this.#toSubscription(wanted, properties.subscriptionIds?.[0]);
+      const subscription =
+        granted.length < filtersMax
+          ? this.#toSubscription(wanted, properties.subscriptionIds?.[0], uncounted)
+          : codes.quota;
       if (subscription === 'protocol-error') {
         return violate(codes.protocolError, 'No Local is not allowed for a shared subscription');
       }
@@ -35,6 +46,7 @@ export class SubscriptionRequests {
         continue;
       }
       const isNew = !this.#deps.session.subscriptions.has(subscription.text);
+      if (isNew && entry.isStored) uncounted += 1;
       const wait = entry.subscribe(subscription);
       if (wait !== undefined) waits.push(wait);
       news.push({ subscription, wanted, isNew });
@@ -86,7 +98,11 @@ export class SubscriptionRequests {
   }
 
   /** A subscription, or the reason code of a refusal. */
-  #toSubscription(wanted: SubscribeFilter, id: number | undefined): Subscription | number | 'protocol-error' {
+  #toSubscription(
+    wanted: SubscribeFilter,
+    id: number | undefined,
+    uncounted: number,
+  ): Subscription | number | 'protocol-error' {
     const { session, context, principal, mayRead } = this.#deps;
     const parsed = parseFilter(wanted.filter);
     if (parsed === undefined) return codes.filterInvalid;
@@ -99,6 +115,7 @@ export class SubscriptionRequests {
     }
     const isKnown = session.subscriptions.has(wanted.filter);
     if (!isKnown && session.subscriptions.size >= context.limits.subscriptionsMax) return codes.quota;
+    if (!isKnown && this.#deps.holding.findRefusal('filters', uncounted + 1) !== undefined) return codes.quota;
     // A bridge would send its own messages in a circle, and it must pass retained messages on as such.
     const { qos, noLocal, retainAsPublished } =
       this.#deps.terms.isBridge && group === undefined ? { ...wanted, noLocal: true, retainAsPublished: true } : wanted;

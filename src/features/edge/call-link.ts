@@ -6,12 +6,15 @@ import { MadeCalls } from './made-calls.js';
 import { ServedCalls } from './served-calls.js';
 import type { Principal } from '../../cluster/access/principal.js';
 import { isSystemService } from '../../cluster/access/system-names.js';
+import type { EdgeQuotas } from './edge-quotas.js';
 
 /** What a call link needs. */
 export interface CallLinkParts {
   readonly rpc: RpcApi;
   /** At a hub: the edge. An edge trusts its hub. */
   readonly principal: Principal | undefined;
+  /** At a hub. */
+  readonly quotas?: EdgeQuotas | undefined;
   /** Makes a service of the other side a service of this cluster, until the returned function is called. */
   readonly register: (service: ServiceDescription, calls: MadeCalls) => Unlisten;
   readonly send: (message: CallMessage) => void;
@@ -40,6 +43,7 @@ export class CallLink {
     this.#served = new ServedCalls({
       rpc,
       send,
+      quotas: parts.quotas,
       isForEdge: principal !== undefined,
       isAllowed: (service) => this.#crosses('call', service),
     });

@@ -14,6 +14,7 @@ import type { EdgeCall, MadeCalls } from './made-calls.js';
 import type { MethodDescription, MethodKind, ServiceDescription } from '../../cluster/rpc/api.js';
 import { cancelOf } from '../../cluster/rpc/cancel-of.js';
 import type { Principal } from '../../cluster/access/principal.js';
+import type { EdgeQuotas } from './edge-quotas.js';
 
 /** One side of the calls between an edge and its hub. */
 export interface EdgeCallsParts {
@@ -25,6 +26,8 @@ export interface EdgeCallsParts {
   readonly peer: string;
   /** At a hub: the edge. */
   readonly principal?: Principal;
+  /** At a hub. */
+  readonly quotas?: EdgeQuotas;
   /** At a hub: what ends the channel of each edge. A new one replaces the old one, whose connection may be dead without a sign. */
   readonly running?: Map<string, () => void>;
 }
@@ -32,7 +35,7 @@ export interface EdgeCallsParts {
 /** Carries calls over a channel, from its beginning to its end. Yields the messages for the other side. */
 export async function* carryCalls(
   messages: AsyncIterable<CallMessage>,
-  { rpc, logger, edge, peer, principal, running }: EdgeCallsParts,
+  { rpc, logger, edge, peer, principal, quotas, running }: EdgeCallsParts,
 ): AsyncGenerator<CallMessage, undefined> {
   const queue = new PushQueue<CallMessage>();
   const register = (service: ServiceDescription, calls: MadeCalls): Unlisten => {
@@ -43,7 +46,7 @@ export async function* carryCalls(
       return () => undefined;
     }
   };
-  const link = new CallLink({ rpc, principal, register, send: (message) => queue.push(message) });
+  const link = new CallLink({ rpc, principal, quotas, register, send: (message) => queue.push(message) });
   const end = (): void => {
     link.stop();
     queue.end();

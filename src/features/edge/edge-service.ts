@@ -19,6 +19,8 @@ import { createGroupFinder } from './topic-groups.js';
 import { checkSourceTopics } from './source-topics.js';
 import type { Principal } from '../../cluster/access/principal.js';
 import type { StreamSource } from '../../state/streams/api.js';
+import { createEdgeQuotas, type EdgeQuotas } from './edge-quotas.js';
+import { usageOf } from '../../host/node-usage.js';
 
 /** Streams that one edge may offer. */
 const offeredMax = 10_000;
@@ -42,13 +44,9 @@ export function edgeHandlers(
   const concerns = concernsOf(host);
   const groupsOf = createGroupFinder(bus, clock);
   const admit = (context: CallContext): Principal => admitEdge(access, context);
-  const checkFollow = (stream: string, context: CallContext): void => requireFollow(admit(context), stream);
-  const check = (target: string, context: CallContext): readonly StreamSource[] => {
-    const { name } = admit(context);
-    const sources = (streams.definitionOf(target)?.sources ?? []).filter(({ edge }) => edge === '*' || edge === name);
-    if (sources.length > 0) return sources;
-    throw new ClusterError('unauthorized', `stream ${target} does not collect from edge ${name}`);
-  };
+  const quotasOf = (context: CallContext): EdgeQuotas => createEdgeQuotas(usageOf(host), admit(context));
+  const check = (target: string, context: CallContext): readonly StreamSource[] =>
+    requireSources(streams, target, admit(context));
   const running = new Map<string, () => void>();
   const takeStates = takeEdgeStates(host);
   return {
@@ -57,10 +55,22 @@ export function edgeHandlers(
       return planFor({ streams, paths, logger, concerns, compressor }, offered, context);
     },
     live: (messages, context) =>
-      serveLive(messages, { bus, logger, metrics, groupsOf, edge: admit(context).name }, access),
+      serveLive(
+        messages,
+        { bus, logger, metrics, groupsOf, edge: admit(context).name, quotas: quotasOf(context) },
+        access,
+      ),
     calls: (messages, context) => {
       const { caller: edge } = context;
-      return carryCalls(messages, { rpc, logger, edge, peer: edge, principal: admit(context), running });
+      return carryCalls(messages, {
+        rpc,
+        logger,
+        edge,
+        peer: edge,
+        principal: admit(context),
+        quotas: quotasOf(context),
+        running,
+      });
     },
     devices: (states, context) => takeStates(states, admit(context)),
     position: ({ stream, log }, context) => {
@@ -80,6 +90,18 @@ export function edgeHandlers(
       };
       return storeParts(messages, { open, compressor });
     },
+    ...followHandlers(access, streams, paths),
+  };
+}
+
+/** The methods by which an edge copies streams of its hub. */
+function followHandlers(
+  access: Access,
+  streams: NodeStreams,
+  paths: SourcePaths,
+): Pick<ServiceHandlers<EdgeMethods>, 'find' | 'follow' | 'followed' | 'feeding'> {
+  const checkFollow = (stream: string, context: CallContext): void => requireFollow(admitEdge(access, context), stream);
+  return {
     find: ({ stream }, context) => {
       checkFollow(stream, context);
       return findLog(streams, stream);
@@ -106,6 +128,12 @@ function admitEdge(access: Access, { caller }: CallContext): Principal {
   const principal = access.principalOf(caller);
   if (principal.allows('edge', caller)) return principal;
   throw new ClusterError('unauthorized', `account ${caller} may not act as an edge: give it edge: true`);
+}
+
+function requireSources(streams: NodeStreams, target: string, { name }: Principal): readonly StreamSource[] {
+  const sources = (streams.definitionOf(target)?.sources ?? []).filter(({ edge }) => edge === '*' || edge === name);
+  if (sources.length > 0) return sources;
+  throw new ClusterError('unauthorized', `stream ${target} does not collect from edge ${name}`);
 }
 
 function requireFollow(edge: Principal, stream: string): void {

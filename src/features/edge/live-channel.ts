@@ -8,7 +8,7 @@ import { PushQueue } from '../../core/collections/push-queue.js';
 const waitingMax = 10_000;
 
 /** What each side of a live link takes from its node. */
-type LiveParts = Pick<LiveLinkParts, 'bus' | 'logger' | 'edge' | 'metrics' | 'groupsOf'>;
+type LiveParts = Pick<LiveLinkParts, 'bus' | 'logger' | 'edge' | 'metrics' | 'groupsOf' | 'quotas'>;
 
 /** The edge's side of a live link, from its start to its end. */
 export async function runLive(
@@ -39,6 +39,7 @@ export async function* serveLive(
   access: Access,
 ): AsyncGenerator<LiveMessage | LiveStart, undefined> {
   const { publish, subscribe, answer, request } = access.rightsOf(parts.edge);
+  const disconnect = parts.quotas?.connect();
   const queue = new PushQueue<LiveMessage>();
   const link = new LiveLink({
     ...parts,
@@ -61,6 +62,7 @@ export async function* serveLive(
     yield* queue;
   } finally {
     link.stop();
+    disconnect?.();
   }
   return undefined;
 }

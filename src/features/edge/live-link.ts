@@ -7,6 +7,7 @@ import type { Counter, Metrics } from '../../io/metrics/api.js';
 import { errorToRefusal, type Refusal, refusalToError } from './refusal.js';
 import type { Principal } from '../../cluster/access/principal.js';
 import { withoutSystemHeaders } from '../../cluster/access/system-names.js';
+import type { EdgeQuotas } from './edge-quotas.js';
 
 /** What one side of a live link sends to the other. */
 export type LiveMessage =
@@ -53,6 +54,8 @@ export interface LiveLinkParts {
   readonly patterns: LivePatterns;
   /** At a hub: the edge. Its prefix stands before the topics of its events, and of the requests that it answers. An edge trusts its hub. */
   readonly principal?: Principal;
+  /** At a hub. */
+  readonly quotas?: EdgeQuotas;
   readonly groupsOf: (topic: string) => TopicGroups;
   readonly metrics: Metrics;
   readonly send: (message: LiveMessage) => void;
@@ -150,6 +153,7 @@ export class LiveLink {
     try {
       const own = normalizeTopic(topic);
       principal?.require('publish', own);
+      this.#parts.quotas?.takeMessage(value);
       bus.publish(this.#prefix + own, value, { headers: this.#withVia(headers), exceptGroups: groups });
     } catch (error) {
       this.#dropped.add(1);
@@ -164,6 +168,7 @@ export class LiveLink {
     const { bus, send, principal } = this.#parts;
     try {
       principal?.require('request', normalizeTopic(event.topic));
+      this.#parts.quotas?.takeMessage(event.value);
       const options = {
         timeoutMs: Math.min(timeoutMs, requestMs),
         headers: this.#withVia(event.headers),

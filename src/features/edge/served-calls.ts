@@ -4,6 +4,7 @@ import type { RpcApi } from '../../cluster/rpc/api.js';
 import type { CallMessage, CallRequest } from './call-message.js';
 import { errorToRefusal } from './refusal.js';
 import { withoutSystemHeaders } from '../../cluster/access/system-names.js';
+import type { EdgeQuotas } from './edge-quotas.js';
 
 /** Calls that are served for one link at the same time. More are refused as `overloaded`. */
 const servedMax = 1000;
@@ -15,6 +16,8 @@ export interface ServedCallsParts {
   readonly isAllowed: (service: string) => boolean;
   /** At a hub: the caller is an edge, which cannot set the headers of the system. */
   readonly isForEdge: boolean;
+  /** At a hub. */
+  readonly quotas?: EdgeQuotas | undefined;
   readonly send: (message: CallMessage) => void;
 }
 
@@ -40,6 +43,7 @@ export class ServedCalls {
     const running = { cancel: new CancelSource(), credit, wake: () => undefined };
     try {
       this.#check(request);
+      this.#parts.quotas?.takeMessage(request.input);
       this.#running.set(id, running);
       await this.#run(request, running);
     } catch (error) {

@@ -26,8 +26,8 @@ export interface LaneCodec extends Codec {
   readonly capabilities: readonly string[];
   /** Creates the encoder for all peers with these capabilities. It MUST NOT use a form that needs another one. */
   createEncoder(capabilities: ReadonlySet<string>): LaneEncoder;
-  /** Creates the decoder for one peer, from its start to its stop. */
-  createDecoder(): LaneDecoder;
+  /** Creates the decoder for one peer, from its start to its stop. It refuses a value whose objects would take more than `heapBytesMax`. */
+  createDecoder(heapBytesMax?: number): LaneDecoder;
 }
 
 /** The sending side of a `LaneCodec`. */

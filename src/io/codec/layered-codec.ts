@@ -16,7 +16,7 @@ export function layerCodec(base: LaneCodec, chosen: Codec): LaneCodec {
     decode: (bytes) => (bytes[0] === layeredByte ? decodeIn(chosen, bytes.subarray(1)) : base.decode(bytes)),
     createEncoder: (capabilities) =>
       capabilities.has(capability) ? new LayeredEncoder(chosen) : base.createEncoder(capabilities),
-    createDecoder: () => new LayeredDecoder(chosen, base.createDecoder()),
+    createDecoder: (heapBytesMax) => new LayeredDecoder(chosen, base.createDecoder(heapBytesMax)),
   };
 }
 

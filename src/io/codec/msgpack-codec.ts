@@ -76,8 +76,8 @@ class MsgpackCodec implements LaneCodec, MsgpackForms {
     return new SharedEncoder(this, this.#hasShapes && capabilities.has(shapesCapability));
   }
 
-  createDecoder(): LaneDecoder {
-    return new SharedDecoder(this, this.#isGenerating);
+  createDecoder(heapBytesMax?: number): LaneDecoder {
+    return new SharedDecoder(this, this.#isGenerating, heapBytesMax);
   }
 
   #unpack(packr: Packr, mode: ScanMode, range: ByteRange): unknown {

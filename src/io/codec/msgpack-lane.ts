@@ -14,7 +14,14 @@ import {
   sharedByte,
   unpack,
 } from './msgpack-forms.js';
-import { MsgpackScanner, type ScanMode, sharedRecordsMax } from './msgpack-scan.js';
+import {
+  heapPerByteMax,
+  inlineMode,
+  MsgpackScanner,
+  plainMode,
+  type ScanMode,
+  sharedRecordsMax,
+} from './msgpack-scan.js';
 import { notRead, RecordReader } from './record-reader.js';
 import { RecordWriter } from './record-writer.js';
 import { isRaw, looksRaw, RawReader, writeRaw } from './raw-values.js';
@@ -174,6 +181,9 @@ export class SharedDecoder implements LaneDecoder {
   readonly #tail: TailReader;
   readonly #raw = new RawReader();
   readonly #records: RecordReader;
+  readonly #heapBytesMax: number;
+  /** What the parts of the present value may still take; `undefined` if it is too short to matter. */
+  #heapBytesLeft: number | undefined;
   readonly #packr = new Packr({
     ...common,
     structures: this.#structures,
@@ -182,11 +192,15 @@ export class SharedDecoder implements LaneDecoder {
     mapsAsObjects: false,
   });
 
-  constructor(codec: MsgpackForms, isGenerating: boolean) {
+  constructor(codec: MsgpackForms, isGenerating: boolean, heapBytesMax = Infinity) {
+    this.#heapBytesMax = heapBytesMax;
     this.#codec = codec;
     this.#isGenerating = isGenerating;
     this.#records = new RecordReader(isGenerating);
-    this.#tail = new TailReader((bytes, start, end) => codec.decodeRange(bytes, start, end));
+    this.#tail = new TailReader((bytes, start, end) => {
+      this.#weigh(bytes, start, end);
+      return codec.decodeRange(bytes, start, end);
+    });
   }
 
   get definitionCount(): number {
@@ -201,13 +215,27 @@ export class SharedDecoder implements LaneDecoder {
 
   decode(bytes: Uint8Array, start: number, end: number): unknown {
     const form = start < end ? bytes[start] : undefined;
+    this.#heapBytesLeft = (end - start) * heapPerByteMax > this.#heapBytesMax ? this.#heapBytesMax : undefined;
     if (form === compiledByte) return this.#decodeShape(bytes, start, end);
+    this.#weigh(bytes, start, end);
     if (form !== sharedByte) return this.#decodeAlone(bytes, start, end, form);
     const value = this.#records.read(bytes, start + 1, end);
     if (value !== notRead) return value;
     const fault = this.#scanner.scan(bytes, start + 1, end, this.#mode);
     if (fault !== undefined) throw malformed(this.#codec.name, fault);
     return unpack(this.#packr, { bytes, start: start + 1, end });
+  }
+
+  #weigh(bytes: Uint8Array, start: number, end: number): void {
+    if (this.#heapBytesLeft === undefined) return;
+    const form = bytes[start];
+    const mode = form === sharedByte ? this.#mode : form === plainByte ? plainMode : inlineMode;
+    const weight = this.#scanner.weigh({ bytes, start: start + 1, end }, mode, this.#heapBytesLeft);
+    if (typeof weight === 'string') throw malformed(this.#codec.name, weight);
+    this.#heapBytesLeft -= weight;
+    if (this.#heapBytesLeft >= 0) return;
+    const text = `the parts of a value would take more than ${this.#heapBytesMax} bytes of memory; send it in parts`;
+    throw new ClusterError('invalid-value', text);
   }
 
   #decodeAlone(bytes: Uint8Array, start: number, end: number, form: number | undefined): unknown {

@@ -13,9 +13,24 @@ export class MsgpackScanner {
   #depth = 0;
   #local: Map<number, number> | undefined;
   #mode: ScanMode = plainMode;
+  #heapBytes = 0;
+  #heapBytesMax = noLimit;
+
+  /** Estimates the heap that the objects of a value would take, without its texts and bytes. It stops soon after `most`. A text says what else is wrong. */
+  weigh(
+    { bytes, start, end }: { bytes: Uint8Array; start: number; end: number },
+    mode: ScanMode,
+    most: number,
+  ): number | string {
+    this.#heapBytesMax = most;
+    const fault = this.scan(bytes, start, end, mode);
+    this.#heapBytesMax = noLimit;
+    return fault === undefined || this.#heapBytes > most ? this.#heapBytes : fault;
+  }
 
   /** Returns what is wrong, or `undefined`. */
   scan(bytes: Uint8Array, start: number, end: number, mode: ScanMode): string | undefined {
+    this.#heapBytes = 0;
     this.#bytes = bytes;
     this.#at = start;
     this.#end = end;
@@ -49,7 +64,7 @@ export class MsgpackScanner {
     if (token < 0x80) return this.#mode.records ? this.#record(token & 0x3f) : undefined;
     if (token < 0x90) return this.#map(token - 0x80);
     if (token < 0xa0) return this.#enter(token - 0x90);
-    if (token < 0xc0) return this.#skip(token - 0xa0);
+    if (token < 0xc0) return this.#leaf(token - 0xa0, textCost);
     return this.#marked(token);
   }
 
@@ -61,7 +76,17 @@ export class MsgpackScanner {
     if (token >= 0xc7 && token <= 0xc9) return this.#extension(length);
     if (token === 0xdc || token === 0xdd) return this.#enter(length);
     if (token === 0xde || token === 0xdf) return this.#map(length);
-    return this.#skip(length);
+    return this.#leaf(length, token <= 0xc6 ? builtInCost : textCost);
+  }
+
+  #leaf(length: number, cost: number): string | undefined {
+    return this.#charge(cost) ?? this.#skip(length);
+  }
+
+  #charge(bytes: number): string | undefined {
+    if (this.#heapBytesMax === noLimit) return undefined;
+    this.#heapBytes += bytes;
+    return this.#heapBytes > this.#heapBytesMax ? 'it has too many parts' : undefined;
   }
 
   #length(bytes: number): number {
@@ -81,13 +106,14 @@ export class MsgpackScanner {
     if (this.#depth >= dataDepthMax) return `it is nested deeper than ${dataDepthMax}`;
     this.#depth += 1;
     this.#open[this.#depth] = count;
-    return undefined;
+    return this.#charge(objectCost + count * itemCost);
   }
 
   #map(count: number): string | undefined {
     // The keys of plain maps become property names. With records, a map becomes a `Map`, whose keys may be anything.
-    if (this.#mode.records) return this.#enter(count * 2);
-    return count === 0 ? undefined : this.#object(count);
+    if (this.#mode.records) return this.#charge(builtInCost + count * fieldCost) ?? this.#enter(count * 2);
+    const fault = this.#charge(objectCost + count * (count > fastFieldsMax ? builtInCost : fieldCost));
+    return count === 0 || fault !== undefined ? fault : this.#object(count);
   }
 
   /** Checks keys and values in turn; each value by a nested walk. */
@@ -141,6 +167,8 @@ export class MsgpackScanner {
 
   #extension(length: number): string | undefined {
     const type = this.#bytes[this.#at++] ?? 0;
+    const fault = this.#charge(type === 0 ? 0 : builtInCost);
+    if (fault !== undefined) return fault;
     if (type === 0x72 && length === 1) return this.#define();
     if (type === 0x73 && length === 1) {
       // A Set: a filler byte, then an array.
@@ -160,7 +188,7 @@ export class MsgpackScanner {
     if (count < 0) return 'a record without keys';
     if (count > this.#end - this.#at) return truncated;
     for (let index = 0; index < count; index += 1) {
-      const fault = this.#key();
+      const fault = this.#charge(builtInCost) ?? this.#key();
       if (fault !== undefined) return fault;
     }
     this.#local ??= new Map();
@@ -186,6 +214,13 @@ export const inlineMode: ScanMode = { records: true, shared: undefined };
 /** Records that a lane may define. One byte names 64: half for the lane, half for definitions in place. */
 export const sharedRecordsMax = 32;
 
+/** No byte of a value is estimated at more bytes of the heap. */
+export const heapPerByteMax = 320;
+
+const noLimit = -1;
+/** Rough bytes of the heap. A field of a very large object costs as much as a Map, a date or a typed array. */
+const [itemCost, textCost, fieldCost, objectCost, builtInCost] = [16, 24, 48, 56, 200];
+const fastFieldsMax = 128;
 const truncated = 'it ends too early';
 const bigintBytesMax = 1024;
 const noBytes = new Uint8Array(0);

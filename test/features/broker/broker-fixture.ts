@@ -17,6 +17,9 @@ import { ClientGate } from '../../../src/features/broker/access/client-gate.js';
 import { createBrokerCounters } from '../../../src/features/broker/broker-counters.js';
 import { read } from '../../../src/config/read.js';
 import { withoutUndefined } from '../../../src/core/option-checks.js';
+import type { HeapReading } from '../../../src/cluster/access/heap-guard.js';
+import { Usage } from '../../../src/cluster/access/usage.js';
+import { UserQuotas } from '../../../src/features/broker/user-quotas.js';
 
 /** What a test can choose. */
 export interface BrokerFixtureOptions extends BrokerLimits {
@@ -24,6 +27,7 @@ export interface BrokerFixtureOptions extends BrokerLimits {
   readonly authMethods?: Readonly<Record<string, BrokerAuthMethod>>;
   readonly devices?: BrokerDevices;
   readonly packetBytesMax?: number;
+  readonly readHeap?: () => HeapReading;
 }
 
 /** A broker on a simulated network and clock, with the bus of one node. */
@@ -35,7 +39,14 @@ export class BrokerFixture {
   readonly #network = new MemoryNetwork({ clock: this.simulator, lingerMs: 300 });
   readonly #server: MqttServer;
 
-  constructor({ authenticate, authMethods, devices, packetBytesMax = 100_000, ...limits }: BrokerFixtureOptions = {}) {
+  constructor({
+    authenticate,
+    authMethods,
+    devices,
+    packetBytesMax = 100_000,
+    readHeap,
+    ...limits
+  }: BrokerFixtureOptions = {}) {
     const { simulator, bus } = this;
     const shared = { clock: simulator, random: simulator.random, logger: silentLogger };
     const counters = createBrokerCounters();
@@ -57,6 +68,7 @@ export class BrokerFixture {
       concerns: new Concerns(simulator),
       otherNodes: { lacksSeeds: () => false, watchLost: () => () => undefined },
       gate: this.gate,
+      ...(readHeap && { users: new UserQuotas(new Usage({ clock: simulator, readHeap }), { verifiesUsers: true }) }),
       devices,
       isAlone: () => true,
     });

@@ -10,7 +10,7 @@ import type { ClusterNode } from '../../../src/index.js';
 import { key } from '../console/console-fixture.js';
 import { eventually } from '../process-fixture.js';
 import { serve, type Site } from './site.js';
-import { defineWay, tryEach, tryInOrder, type Way } from './way.js';
+import { defineWay, paddings, quotas, tryEach, tryInOrder, trySizes, type Way } from './way.js';
 
 /** One account for the console, the browser and the edge. */
 const rights = {
@@ -24,6 +24,7 @@ const rights = {
   view: ['cluster'],
   manage: ['devices'],
   devices: ['boiler/*'],
+  quotas,
 } satisfies Role;
 
 const names = ['own', 'other'] as const;
@@ -65,6 +66,8 @@ export const consoleWay: Way = defineWay({
     ],
   },
   scope: ({ name, may }) => tryEach(deviceTopicsOf(name), (topic) => may('publish', { topic })),
+  quota: ({ client }) =>
+    tryEach(paddings, async (value) => (await client.status('publish', { topic: '/own/x', value })) !== 413),
   revoke: async ({ name, client }, site) => {
     const live = await client.send('live?topic=/own/quiet');
     await site.putAccount(name, { ...rights, key: 'another key, long enough' });
@@ -92,6 +95,12 @@ export const browserWay: Way = defineWay({
     call: ({ client }) => tryEach(names, (one) => isAllowed(client.call(one, 'who'))),
   },
   scope: ({ name, got }, { node }) => tryInOrder(deviceTopicsOf(name), (topic) => node.bus.publish(topic, 1), got),
+  quota: ({ name, client }, site) =>
+    trySizes(site, `/own/${name}`, (text) =>
+      client
+        .publish(`/own/${name}`, text)
+        .catch((error: unknown) => assert.equal(readField(error, 'code'), 'too-large')),
+    ),
   revoke: async ({ name, client }, site) => {
     await site.deleteAccount(name);
     // Shorter than the time between two regular checks of the login.
@@ -177,6 +186,7 @@ export const edgeWay: Way = defineWay({
       }),
   },
   scope: ({ name, edge }, site) => tryInOrder(deviceTopicsOf(name), send(edge.bus), site.published),
+  quota: ({ name, edge }, site) => trySizes(site, `/own/${name}`, (text) => edge.bus.publish(`/own/${name}`, text)),
   revoke: async ({ name, edge }, site) => {
     await tryServices(edge, '');
     await site.deleteAccount(name);

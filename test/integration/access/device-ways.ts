@@ -13,12 +13,12 @@ import { key } from '../console/console-fixture.js';
 import { eventually } from '../process-fixture.js';
 import { codeOf } from '../real-brokers.js';
 import type { Site } from './site.js';
-import { defineWay, tryInOrder, type Way } from './way.js';
+import { defineWay, quotas, tryInOrder, trySizes, type Way } from './way.js';
 
 /** A client that has logged in as `boiler/NAME`. */
 interface Device {
-  /** Reports for `boiler/ID`. */
-  readonly report: (id: string) => unknown;
+  /** Reports for `boiler/ID`, with a text as the property `pad`. */
+  readonly report: (id: string, pad?: string) => unknown;
   /** The node has closed its connection, or refuses its requests. */
   readonly isLockedOut: () => boolean | Promise<boolean>;
 }
@@ -31,6 +31,7 @@ function createWay(logIn: (site: Site, user: string) => Promise<Device>): Way {
     },
     rights: { speak: trySpeak },
     scope: 'a login is one device',
+    quota: ({ name, report }, site) => trySizes(site, `/device/boiler/${name}/message/**`, (pad) => report(name, pad)),
     revoke: async (device, site) => {
       await trySpeak(device, site);
       await site.node.devices.put(`boiler/${device.name}`, { secrets: { password: 'another' } });
@@ -49,19 +50,20 @@ function trySpeak({ name, report }: Device & { readonly name: string }, site: Si
 }
 
 async function listen(site: Site, scheme: string, options: DeviceListenerOptions): Promise<number> {
-  const listener = await startListener(site.node, { listen: `${scheme}://127.0.0.1:0`, ...options });
+  const listener = await startListener(site.node, { listen: `${scheme}://127.0.0.1:0`, quotas, ...options });
   site.onEnd(() => listener.stop());
   return Number(listener.address.split(':').at(-1));
 }
 
-/** `ID SECRET` logs in, and `ID` reports. */
+/** `ID SECRET` logs in, and `ID` or `ID=PAD` reports. */
 const protocol = defineDeviceProtocol({
   product: 'boiler',
   needsLogin: true,
   frame: { delimiter: '\n' },
   decode: (_frame, { text }) => {
     const [device = '', secret] = text.trim().split(/ (.*)/);
-    return secret === undefined ? { device, properties: {} } : { device, login: { secret } };
+    const [id = '', pad = ''] = device.split('=');
+    return secret === undefined ? { device: id, properties: { pad } } : { device, login: { secret } };
   },
 });
 
@@ -73,12 +75,13 @@ export const gatewayWay: Way = createWay(async (site, username) => {
   const { node } = site;
   const gateway = createMqttGateway(node, {
     listen: '127.0.0.1:0',
+    quotas,
     authenticate: (attempt) => node.devices.authenticate(attempt),
   });
   await gateway.start();
   const client = await site.connect({ username }, `mqtt://${gateway.address}`);
   return {
-    report: (id) => codeOf(client.publishAsync(`boiler/${id}/report`, '{}', { qos: 1 })),
+    report: (id, pad) => codeOf(client.publishAsync(`boiler/${id}/report`, JSON.stringify({ pad }), { qos: 1 })),
     isLockedOut: () => !client.connected,
   };
 });
@@ -91,7 +94,7 @@ export const listenerWays: Readonly<Record<string, Way | string>> = {
     const socket = connect(await listen(site, 'tcp', { protocol }), '127.0.0.1').resume();
     site.onEnd(() => socket.destroy());
     socket.write(loginOf(user));
-    return { report: (id) => socket.write(`${id}\n`), isLockedOut: () => socket.closed };
+    return { report: (id, pad = '') => socket.write(`${id}=${pad}\n`), isLockedOut: () => socket.closed };
   }),
   udp: createWay(async (site, user) => {
     const port = await listen(site, 'udp', { protocol });
@@ -101,7 +104,7 @@ export const listenerWays: Readonly<Record<string, Way | string>> = {
     const reports = (): number => site.published.filter((topic) => topic.startsWith(`/device/${user}/message`)).length;
     send(loginOf(user));
     return {
-      report: send,
+      report: (id, pad = '') => send(`${id}=${pad}`),
       // Nothing answers a datagram, so a second device shows that the report before its own has been handled.
       isLockedOut: async () => {
         const [before, witness] = [reports(), site.nextName()];
@@ -121,38 +124,42 @@ export const listenerWays: Readonly<Record<string, Way | string>> = {
     site.onEnd(() => socket.terminate());
     await once(socket, 'open');
     return {
-      report: (id) => socket.send(`boiler/${id}/report {}`),
+      report: (id, pad) => socket.send(`boiler/${id}/report ${JSON.stringify({ pad })}`),
       isLockedOut: () => socket.readyState === socket.CLOSED,
     };
   }),
   http: createWay(async (site, user) => {
     const port = await listen(site, 'http', { authenticate: 'directory' });
-    const post = async (device: string): Promise<number> => {
+    const post = async (device: string, pad?: string): Promise<number> => {
       const answer = await fetch(`http://127.0.0.1:${port}/${device}/report`, {
         method: 'POST',
         headers: headersOf(user),
-        body: '{}',
+        body: JSON.stringify({ pad }),
       });
       await answer.text();
       return answer.status;
     };
-    return { report: (id) => post(`boiler/${id}`), isLockedOut: async () => (await post(user)) === 401 };
+    return { report: (id, pad) => post(`boiler/${id}`, pad), isLockedOut: async () => (await post(user)) === 401 };
   }),
   coap: createWay(async (site, user) => {
     const port = await listen(site, 'coap', { authenticate: 'directory' });
     const socket = createSocket('udp4');
     site.onEnd(() => socket.close());
     let messageId = 0;
-    const post = (device: string): Promise<string> => {
+    const post = (device: string, pad?: string): Promise<string> => {
       const options = [
         ...`${device}/report`.split('/').map((text) => ({ name: 'Uri-Path', value: Buffer.from(text) })),
         ...[`user=${user}`, `password=${key}`].map((text) => ({ name: 'Uri-Query', value: Buffer.from(text) })),
       ];
       messageId += 1;
-      socket.send(generate({ code: 'POST', messageId, options, payload: Buffer.from('{}') }), port, '127.0.0.1');
+      socket.send(
+        generate({ code: 'POST', messageId, options, payload: Buffer.from(JSON.stringify({ pad })) }),
+        port,
+        '127.0.0.1',
+      );
       return new Promise((resolve) => socket.once('message', (bytes) => resolve(parse(bytes).code)));
     };
-    return { report: (id) => post(`boiler/${id}`), isLockedOut: async () => (await post(user)) === '4.01' };
+    return { report: (id, pad) => post(`boiler/${id}`, pad), isLockedOut: async () => (await post(user)) === '4.01' };
   }),
   'tcp-client': dials,
   modbus: dials,

@@ -7,7 +7,7 @@ import { key } from '../console/console-fixture.js';
 import { eventually } from '../process-fixture.js';
 import { codeOf, nextDisconnect } from '../real-brokers.js';
 import { acl, jwtSecret, pem, type Site } from './site.js';
-import { defineWay, type Row, tryEach, tryInOrder, type Way } from './way.js';
+import { defineWay, paddings, type Row, tryEach, tryInOrder, type Way } from './way.js';
 import { productsOf } from '../../../src/features/devices/api/node-products.js';
 
 /** A user that may use the topics below `base`, and none below `boiler/other`. */
@@ -72,6 +72,8 @@ function createRow(create: CreateUser): Row<Visitor> {
       },
     },
     scope: 'only accounts have one',
+    quota: ({ client, base }) =>
+      tryEach(paddings, async (text) => (await codeOf(client.publishAsync(`${base}/x`, text, { qos: 1 }))) !== 0x97),
     revoke,
   };
 }
@@ -129,6 +131,11 @@ export const mqttWays: Readonly<Record<string, Way>> = {
           await connectAs(site, rights, { clientId, clean: false, properties: { sessionExpiryInterval: 100 } });
           return (await codeOf(site.connect({ username: 'admin', clientId }))) === 0x85;
         }),
+    },
+    quota: async (_visitor, site) => {
+      const username = site.nextName();
+      await site.putAccount(username, { ...everything, quotas: { connectionsMax: 1 } });
+      return tryEach([1, 2], async () => (await codeOf(site.connect({ username }))) !== 0x97);
     },
     scope: async (_visitor, site) => {
       const inHall = await connectAs(site, { ...everything, prefix: '/hall2' });

@@ -74,6 +74,7 @@ export class Site {
     const broker = createMqttBroker(node, {
       listen: ['mqtt://127.0.0.1:0', 'ws://127.0.0.1:0/mqtt', this.#secureListener()],
       slots: 4,
+      quotas: { messageBytesMax: 500 },
       devices: true,
       aclFile: this.file('acl', 'topic boiler/anybody/#\nuser admin\ntopic #\npattern boiler/%u/#'),
       logins: await this.#createLogins(),

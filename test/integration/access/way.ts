@@ -12,8 +12,8 @@ export interface Row<Visitor> {
   readonly rights: { readonly [A in Action]?: Probe<Visitor> };
   /** Both tries have the right, but the second one is outside of the scope. */
   readonly scope: Probe<Visitor> | string;
-  /** The first try is within the quota, the second one above it. A row without it has no quota. */
-  readonly quota?: Probe<Visitor>;
+  /** The first try is within the quota, the second one above it. */
+  readonly quota: Probe<Visitor>;
   /** Revokes the login, and resolves when everything of it has ended. */
   revoke(visitor: Visitor, site: Site): Promise<void>;
 }
@@ -33,6 +33,19 @@ export function defineWay<Visitor>(row: Row<Visitor>): Way {
     probes.set(column, async (site) => probe(await row.enter(site, site.nextName()), site));
   }
   return { probes, revoke: async (site) => row.revoke(await row.enter(site, site.nextName()), site) };
+}
+
+/** The quota of every row. */
+export const quotas = { messageBytesMax: 500 };
+
+/** A text within that quota, and one above it. */
+export const paddings = ['x', 'x'.repeat(600)] as const;
+
+/** Sends both paddings, and says which of them arrives in an event on a pattern. */
+export function trySizes(site: Site, pattern: string, send: (padding: string) => unknown): Promise<boolean[]> {
+  const arrived: string[] = [];
+  site.node.bus.subscribe(pattern, ({ value }) => void arrived.push(/x+/.exec(JSON.stringify(value))?.[0] ?? ''));
+  return tryInOrder(paddings, send, arrived);
 }
 
 /** Tries each subject, one after the other. */

@@ -38,6 +38,7 @@ import { SlotOutbox } from './slot-outbox.js';
 
 /** What a broker needs of its node to take part in a cluster. */
 export interface BrokerClusterDeps {
+  readonly users: SlotHost['users'];
   readonly clock: Clock;
   readonly random: Random;
   readonly log: LimitedLog;
@@ -212,8 +213,9 @@ export class BrokerCluster {
   }
 
   #createHost(): SlotHost {
-    const { limits, counters } = this.#deps;
+    const { limits, counters, users } = this.#deps;
     return {
+      users,
       limits,
       counters,
       subscribers: new FilterTree(),

@@ -2,6 +2,8 @@ import type { MonotonicMs } from '../../../core/clock.js';
 import type { Delivery } from './delivery.js';
 import { HeldChanges } from './held-changes.js';
 import type { Qos } from '../../../io/mqtt/machine/packets.js';
+import { heapCosts } from '../../../cluster/access/machine/quotas.js';
+import type { Holding } from '../../../cluster/access/usage.js';
 
 /** A subscription of a session. */
 export interface Subscription {
@@ -98,6 +100,7 @@ export class Session {
   readonly subscriptions: Map<string, Subscription> = new Map();
   readonly #keeper: SessionKeeper;
   readonly #limits: SessionLimits;
+  readonly #holding: Holding | undefined;
   /** Sent and not yet acknowledged, in the order in which they were sent. */
   readonly #sent = new Map<number, Delivery>();
   /** Not yet sent. */
@@ -113,7 +116,8 @@ export class Session {
   #unacknowledged = 0;
   #link: SessionLink | undefined;
 
-  constructor(clientId: string, keeper: SessionKeeper, limits: SessionLimits) {
+  constructor(clientId: string, keeper: SessionKeeper, limits: SessionLimits, holding?: Holding) {
+    this.#holding = holding;
     this.clientId = clientId;
     this.#keeper = keeper;
     this.#limits = limits;
@@ -287,7 +291,7 @@ export class Session {
     for (const delivery of deliveries) {
       if (delivery.packetId === 0) {
         this.#queue.push(delivery);
-        this.#queueBytes += delivery.message.payload.length;
+        this.#countQueued(delivery, 1);
       } else {
         this.#sent.set(delivery.packetId, delivery);
         this.#lastId = delivery.packetId;
@@ -302,7 +306,7 @@ export class Session {
     this.#queueAt = 0;
     this.#queue = [];
     for (const delivery of waiting) (isMeant(delivery) ? taken : this.#queue).push(delivery);
-    for (const { message } of taken) this.#queueBytes -= message.payload.length;
+    for (const delivery of taken) this.#countQueued(delivery, -1);
     return taken;
   }
 
@@ -378,8 +382,12 @@ export class Session {
       }
       this.#drop(oldest, 'queue-full');
     }
+    if (this.#holding?.findRefusal('queued', size) !== undefined) {
+      this.#keeper.onDropped(this, delivery, 'queue-full');
+      return;
+    }
     this.#queue.push(delivery);
-    this.#queueBytes += size;
+    this.#countQueued(delivery, 1);
     // Messages at QoS 0 do not pass a stored session, and a shared message may go to another member.
     if (delivery.message.retain && delivery.stored === undefined && delivery.shared === undefined) {
       this.#held ??= new HeldChanges((replaced) => this.#keeper.onDropped(this, replaced, 'not-reading'));
@@ -392,10 +400,15 @@ export class Session {
     const next = this.#queue[this.#queueAt];
     if (next === undefined) return undefined;
     this.#queueAt += 1;
-    this.#queueBytes -= next.message.payload.length;
+    this.#countQueued(next, -1);
     // The used part is cut off now and then, so that each message is moved once on average.
     if (this.#queueAt === this.#queue.length || this.#queueAt > 64) this.#trim();
     return next;
+  }
+
+  #countQueued({ message }: Delivery, sign: 1 | -1): void {
+    this.#queueBytes += sign * message.payload.length;
+    this.#holding?.add('queued', sign * message.payload.length, sign * heapCosts.message);
   }
 
   #trim(): void {

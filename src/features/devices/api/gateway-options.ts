@@ -1,6 +1,7 @@
 import type { Given } from '../../../config/field.js';
 import { choice, count, data, duration, fields, withMethods } from '../../../config/kinds.js';
 import type { DeviceProtocol } from './device.js';
+import { quotaFields } from '../../../cluster/access/quota-fields.js';
 
 /** How a gateway behaves. */
 export const gatewayLimits = fields({
@@ -18,6 +19,8 @@ export const gatewayLimits = fields({
   commandsPerDeviceMax: count({ usual: 32 }),
   /** Commands that can wait for all devices of this gateway together. */
   commandsMax: count({ usual: 10_000 }),
+  /** How much each login may use on a node. Clients without a login share one count. In a broker, its own `quotas` count instead. */
+  quotas: quotaFields,
 });
 
 /** How a gateway behaves. */

@@ -21,6 +21,8 @@ import { read } from '../../../config/read.js';
 import { gatewayFields } from './gateway-options.js';
 import { guessesOf } from '../../../host/node-guesses.js';
 import { textToBytes } from '../../../core/text.js';
+import type { Payer } from '../../../cluster/access/machine/quotas.js';
+import { usageOf } from '../../../host/node-usage.js';
 
 /** Makes a network component from what a node offers. It is called once, when the gateway starts. */
 export type CreateComponent = (parts: NodeParts) => NetworkComponent | Promise<NetworkComponent>;
@@ -134,8 +136,12 @@ interface OpenGateway {
   stop(): Promise<void>;
 }
 
-/** Only nodes with a gateway load its modules. */
-export async function openGateway(node: HostNode, options: NodeGatewayOptions): Promise<OpenGateway> {
+/** Only nodes with a gateway load its modules. A broker gives `payerOf`. */
+export async function openGateway(
+  node: HostNode,
+  options: NodeGatewayOptions,
+  payerOf?: (user: string) => Payer,
+): Promise<OpenGateway> {
   const [{ DeviceGateway: Gateway }, { JsonProtocol }, { SessionTable }] = await Promise.all([
     import('../gateway/device-gateway.js'),
     import('../gateway/json-protocol.js'),
@@ -174,6 +180,8 @@ export async function openGateway(node: HostNode, options: NodeGatewayOptions): 
       login,
       revocations: deviceRevocationsOf(node),
       products: productsOf(node),
+      usage: usageOf(node),
+      payerOf,
     },
     rest,
   );

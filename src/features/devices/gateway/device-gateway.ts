@@ -33,6 +33,9 @@ import { OnlineDevices } from './online-devices.js';
 import { read } from '../../../config/read.js';
 import { gatewayLimits, type GatewayOptions } from '../api/gateway-options.js';
 import { Revocations } from '../../../cluster/access/revocations.js';
+import { noQuotas, type Payer } from '../../../cluster/access/machine/quotas.js';
+import { Usage } from '../../../cluster/access/usage.js';
+import { ClientShares } from './client-shares.js';
 
 /** What a gateway needs. */
 export interface GatewayDeps {
@@ -53,6 +56,10 @@ export interface GatewayDeps {
   readonly login?: CheckLogin;
   /** By `product/id`. Without it a login lasts as long as its connection. */
   readonly revocations?: Revocations;
+  /** Without it the gateway counts by itself. */
+  readonly usage?: Usage;
+  /** A broker says who pays for the devices of a user. It counts connections and messages itself. */
+  readonly payerOf?: ((user: string) => Payer) | undefined;
 }
 
 /**
@@ -104,7 +111,12 @@ export class DeviceGateway implements Startable {
       },
       { level: options.acknowledge, timeoutMs: options.acknowledgeTimeoutMs },
     );
+    const { quotas = noQuotas } = options;
+    const { usage = new Usage({ clock }), payerOf = (user) => ({ owner: `device login ${user}`.trim(), quotas }) } =
+      deps;
+    const shares = new ClientShares({ usage, sessions, payerOf, countsClients: deps.payerOf === undefined });
     this.#devices = new OnlineDevices({
+      shares,
       host,
       sessions,
       counters,
@@ -112,6 +124,7 @@ export class DeviceGateway implements Startable {
       onGone: (session) => this.#commands.abandon(session),
     });
     this.#inboxes = {
+      shares,
       protocol,
       // A timer alone can fire in the same turn, and `afterTurn` alone runs the work of all clients in one callback.
       pause: () => new Promise((resolve) => clock.afterTurn(() => void clock.setTimer(clock.now(), resolve))),
@@ -173,6 +186,7 @@ export class DeviceGateway implements Startable {
       onUnsubscribe: () => undefined,
       onClosed: (end) => inbox.close(() => this.#devices.remove(client, inbox.isRevoked ? 'kicked' : end)),
     });
+    inbox.start();
   }
 
   #onSubscribe(client: DeviceClient, inbox: DeviceInbox, filter: string): SubscribeOutcome {

@@ -25,6 +25,7 @@ import { type OnlineDevices, orderKeyOf } from './online-devices.js';
 import { ClientRights } from './client-rights.js';
 import type { Revocations } from '../../../cluster/access/revocations.js';
 import { BoundedMap } from '../../../core/collections/bounded-map.js';
+import type { ClientShares } from './client-shares.js';
 
 /** Checks a client's claim to be a device, within a limited time. Resolves with the reason of a refusal, or `undefined`. */
 export type CheckLogin = (login: DeviceLogin, client: DeviceClient) => Promise<string | undefined>;
@@ -43,6 +44,7 @@ export interface InboxDeps {
   readonly commands: DeviceCommands;
   readonly publisher: DevicePublisher;
   readonly counters: GatewayCounters;
+  readonly shares: ClientShares;
   readonly login: CheckLogin | undefined;
   readonly revocations: Revocations;
   /** Counts and reports a message that was not accepted; returns `outcome`. */
@@ -77,6 +79,18 @@ export class DeviceInbox {
     this.#deps = deps;
     this.#client = client;
     this.#rights = new ClientRights(client, deps.revocations, () => deps.devices.revoke(client));
+  }
+
+  /** Counts the client for its user, unless it must log in first. */
+  start(): void {
+    const { shares, needsLogin, isShared } = this.#deps;
+    if (needsLogin && !isShared) return;
+    if (shares.enter(this.#client, this.#client.user ?? '') !== undefined) this.#closeAsOverloaded();
+  }
+
+  #closeAsOverloaded(): void {
+    this.#isClosed = true;
+    this.#client.close('overloaded');
   }
 
   /** Messages wait, as they do while the directory is asked. */
@@ -182,6 +196,10 @@ export class DeviceInbox {
   }
 
   #read(message: TransportMessage): Outcome {
+    const refusal = this.#deps.shares.takeMessage(this.#client, message.payload.length);
+    if (refusal !== undefined) {
+      return this.#refuse(message, refusal.limit === 'messageBytesMax' ? 'payload-invalid' : 'overloaded', refusal.why);
+    }
     const decoded = this.#deps.protocol.decode(message, this.#client);
     if (this.#deps.needsLogin && this.#identity === undefined && !this.#deps.isShared) {
       const [first] = [decoded].flat();
@@ -361,6 +379,12 @@ export class DeviceInbox {
       ? await this.#deps.login?.(login, this.#client).catch(errorText)
       : 'the client may not speak for it';
     if (why === undefined) {
+      const { shares, isShared } = this.#deps;
+      const full = isShared || this.#isClosed ? undefined : shares.enter(this.#client, orderKeyOf(device));
+      if (full !== undefined) {
+        this.#closeAsOverloaded();
+        return this.#refuse(message, 'overloaded', full.why);
+      }
       this.#identity = device;
       this.#deps.devices.onLogin(this.#client, device);
       this.#isProven = login.secret !== undefined || login.verify !== undefined;

@@ -9,6 +9,7 @@ import type {
   DeviceRef,
   TransportMessage,
 } from '../api/device.js';
+import { isJsonTooDense, tooDenseText } from '../../../core/json-size.js';
 
 /**
  * The protocol of devices that send JSON on topics, for example on those of MQTT. The topic names the device, so the client id has no meaning:
@@ -108,7 +109,9 @@ const noErrors: ReadonlySet<unknown> = new Set([undefined, null, false, '', 0]);
 function readJson(payload: Uint8Array): { readonly value: unknown } | DeviceFault {
   if (isTooDeep(payload)) return payloadFault(`nested deeper than ${depthMax}`);
   try {
-    const value: unknown = JSON.parse(bytesToText(payload));
+    const text = bytesToText(payload);
+    if (isJsonTooDense(text)) return payloadFault(tooDenseText);
+    const value: unknown = JSON.parse(text);
     return { value };
   } catch {
     // The error of JSON.parse quotes the payload, which does not belong into logs.

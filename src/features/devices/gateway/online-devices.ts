@@ -13,10 +13,12 @@ import type {
 import type { AttachedDevice, PortCommand } from '../api.js';
 import type { GatewayHost } from '../directory/gateway-host.js';
 import type { GatewayCounters } from './gateway-counters.js';
+import type { ClientShares } from './client-shares.js';
 
 /** What the online devices of a gateway need. */
 export interface OnlineDevicesDeps {
   readonly host: GatewayHost;
+  readonly shares: ClientShares;
   readonly sessions: Sessions;
   readonly counters: GatewayCounters;
   readonly command: (session: DeviceSession, command: PortCommand) => Promise<unknown>;
@@ -80,6 +82,7 @@ export class OnlineDevices {
   remove(client: DeviceClient, end: ClientEnd | 'kicked'): void {
     for (const session of this.#deps.sessions.of(client)) this.#close(session, end);
     this.#clients.delete(client);
+    this.#deps.shares.leave(client);
   }
 
   /** The login of a client has ended. */
@@ -90,9 +93,13 @@ export class OnlineDevices {
 
   /** Gives a device to a client. Returns `undefined` if there is no room, or the client has gone. */
   open(origin: DeviceOrigin, client: DeviceClient): DeviceSession | undefined {
-    const session = this.#clients.has(client) ? this.#deps.sessions.open(origin.device, client) : undefined;
+    const { sessions, shares } = this.#deps;
+    // A device that comes back before its old connection has ended needs no more room.
+    const hasRoom = sessions.find(origin.device) !== undefined || shares.hasRoomForDevice(client);
+    const session = hasRoom && this.#clients.has(client) ? sessions.open(origin.device, client) : undefined;
     if (session === undefined || this.#states.has(session)) return session;
     this.#deps.counters.online += 1;
+    shares.countDevice(client, 1);
     this.#attach(session, origin);
     return session;
   }
@@ -117,7 +124,9 @@ export class OnlineDevices {
   }
 
   #onSession(event: SessionEvent): void {
-    if (event.kind !== 'replaced' || !this.#states.delete(event.previous)) return;
+    if (event.kind !== 'replaced') return;
+    this.#deps.shares.countDevice(event.previous.client, -1);
+    if (!this.#states.delete(event.previous)) return;
     this.#deps.onGone(event.previous);
     this.#disconnect(event.previous.client, 'taken-over');
   }
@@ -150,6 +159,7 @@ export class OnlineDevices {
     const { sessions, counters, onGone } = this.#deps;
     const state = this.#states.get(session);
     if (!sessions.close(session)) return;
+    this.#deps.shares.countDevice(session.client, -1);
     this.#states.delete(session);
     onGone(session);
     counters[reason === 'moved' ? 'moved' : 'offline'] += 1;

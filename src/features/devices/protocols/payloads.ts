@@ -2,6 +2,7 @@ import { isBytes, isDate } from '../../../core/data.js';
 import { findJsonFault } from '../../../core/json-data.js';
 import { bytesToText, textToBytes } from '../../../core/text.js';
 import type { DeviceFault } from '../api/device.js';
+import { isJsonTooDense } from '../../../core/json-size.js';
 
 /** Longest product, device or event name. Bus topics are limited in length. */
 export const nameLengthMax = 128;
@@ -16,10 +17,10 @@ export function payloadFault(why: string): DeviceFault {
   return { fault: 'payload-invalid', why };
 }
 
-/** The value of JSON text. `undefined` if it is no JSON, or nested too deeply for the code that reads it later. */
+/** The value of JSON text. `undefined` if it is no JSON, has too many objects, or is nested too deeply for the code that reads it later. */
 export function findJson(text: string): unknown {
   // Many devices send words, and an exception is slow.
-  if (!/^\s*(?:[-\d"[{]|true|false|null)/.test(text)) return undefined;
+  if (!/^\s*(?:[-\d"[{]|true|false|null)/.test(text) || isJsonTooDense(text)) return undefined;
   try {
     const value: unknown = JSON.parse(text);
     return isDeeper(value, 32) ? undefined : value;

@@ -18,9 +18,14 @@ export type PacketFault = 'malformed' | 'protocol-error';
 
 /**
  * Reads one whole packet of an admitted client, with its header. Everything is checked that the standard asks a server to check in the packet
- * itself. Texts are copied; payloads share memory with `bytes`. See `openBody` for `lenient`.
+ * itself. Texts are copied; payloads share memory with `bytes`. See `openBody` for `lenient`. More than `filtersMax` filters are a protocol error.
  */
-export function readPacket(bytes: Uint8Array, level: MqttLevel, lenient = false): ClientPacket | PacketFault {
+export function readPacket(
+  bytes: Uint8Array,
+  level: MqttLevel,
+  lenient = false,
+  filtersMax = 10_000,
+): ClientPacket | PacketFault {
   const head = bytes[0] ?? 0;
   const reader = openBody(bytes, lenient);
   if (!isIntact(reader)) return 'malformed';
@@ -29,15 +34,22 @@ export function readPacket(bytes: Uint8Array, level: MqttLevel, lenient = false)
   // All other packets have fixed flags (2.1.3). MQTT 3.1 sets DUP when it repeats one.
   if ((head & (level === 3 ? 0x07 : 0x0f)) !== (fixedFlags[type] ?? 0)) return 'malformed';
   const acknowledge = acknowledgeKinds[type - 4];
-  return acknowledge === undefined ? readRequest(reader, type, level) : readAcknowledgement(reader, acknowledge, level);
+  return acknowledge === undefined
+    ? readRequest(reader, type, level, filtersMax)
+    : readAcknowledgement(reader, acknowledge, level);
 }
 
 /** PUBREL, SUBSCRIBE and UNSUBSCRIBE; all others have 0. */
 const fixedFlags: Readonly<Record<number, number>> = { 6: 2, 8: 2, 10: 2 };
 
-function readRequest(reader: ByteReader, type: number, level: MqttLevel): ClientPacket | PacketFault {
-  if (type === 8) return readSubscribe(reader, level);
-  if (type === 10) return readUnsubscribe(reader, level);
+function readRequest(
+  reader: ByteReader,
+  type: number,
+  level: MqttLevel,
+  filtersMax: number,
+): ClientPacket | PacketFault {
+  if (type === 8) return readSubscribe(reader, level, filtersMax);
+  if (type === 10) return readUnsubscribe(reader, level, filtersMax);
   if (type === 12) return isComplete(reader) ? { kind: 'pingreq' } : 'malformed';
   if (type === 14) return readReason(reader, 'disconnect', level);
   if (type === 15 && level === 5) return readReason(reader, 'auth', level);
@@ -93,12 +105,13 @@ function readOptional(reader: ByteReader, place: PropertyPlace): Properties | Pa
   return reader.remaining === 0 ? noProperties : readProperties(reader, place);
 }
 
-function readSubscribe(reader: ByteReader, level: MqttLevel): ClientPacket | PacketFault {
+function readSubscribe(reader: ByteReader, level: MqttLevel, filtersMax: number): ClientPacket | PacketFault {
   const packetId = reader.u16();
   const properties = level === 5 ? readProperties(reader, 'subscribe') : noProperties;
   if (typeof properties === 'string') return properties;
   const filters: SubscribeFilter[] = [];
   while (isIntact(reader) && reader.remaining > 0) {
+    if (filters.length >= filtersMax) return 'protocol-error';
     const filter = readText(reader);
     const options = reader.u8();
     const fault = findOptionsFault(options, level);
@@ -122,12 +135,15 @@ function findOptionsFault(options: number, level: MqttLevel): PacketFault | unde
   return (options & 0x30) === 0x30 ? 'protocol-error' : undefined;
 }
 
-function readUnsubscribe(reader: ByteReader, level: MqttLevel): ClientPacket | PacketFault {
+function readUnsubscribe(reader: ByteReader, level: MqttLevel, filtersMax: number): ClientPacket | PacketFault {
   const packetId = reader.u16();
   const properties = level === 5 ? readProperties(reader, 'unsubscribe') : noProperties;
   if (typeof properties === 'string') return properties;
   const filters: string[] = [];
-  while (isIntact(reader) && reader.remaining > 0) filters.push(readText(reader));
+  while (isIntact(reader) && reader.remaining > 0) {
+    if (filters.length >= filtersMax) return 'protocol-error';
+    filters.push(readText(reader));
+  }
   if (!isIntact(reader)) return 'malformed';
   if (packetId === 0 || filters.length === 0) return 'protocol-error';
   return { kind: 'unsubscribe', packetId, filters };

@@ -114,12 +114,27 @@ export class BrokerSlot {
     if (command.kind === 'release') {
       return session.closeIncoming(command.packetId) ? codes.success : codes.packetIdUnknown;
     }
-    if (command.kind === 'subscribe') {
-      clients.subscriptions.add(client, session, command.subscription);
-      this.gaps.onSubscribed(client.clientId, command.subscription.text);
-      if (client.record.isStored) this.newSubscribers.onSubscribe(client.clientId, journal.now);
-    } else if (command.kind === 'unsubscribe') clients.subscriptions.delete(client, command.text);
+    if (command.kind === 'subscribe') return this.#subscribe(client, session, command);
+    if (command.kind === 'unsubscribe') clients.subscriptions.delete(client, command.text);
     else acknowledge(session, command, journal);
+    return codes.success;
+  }
+
+  #subscribe(
+    client: SlotClient,
+    session: Session,
+    { subscription }: Extract<ClientCommand, { kind: 'subscribe' }>,
+  ): number {
+    const { clients, journal } = this;
+    const isNew = client.record.isStored && !session.subscriptions.has(subscription.text);
+    if (isNew && client.holding?.findRefusal('filters') !== undefined) {
+      // The connection ends here, so that a repetition of this command is refused too.
+      clients.close(client);
+      return codes.quota;
+    }
+    clients.subscriptions.add(client, session, subscription);
+    this.gaps.onSubscribed(client.clientId, subscription.text);
+    if (client.record.isStored) this.newSubscribers.onSubscribe(client.clientId, journal.now);
     return codes.success;
   }
 

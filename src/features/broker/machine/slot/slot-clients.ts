@@ -8,6 +8,8 @@ import { findEndedClient, type SlotJournal } from './slot-journal.js';
 import { findClientOf, isOtherAccount, type SlotClient, SlotQueues } from './slot-queues.js';
 import { SlotSubscriptions } from './slot-subscriptions.js';
 import { bytesToMessage, messageToBytes, withUserProperty } from './stored-message.js';
+import { heapCosts, type Payer, type Quotas } from '../../../../cluster/access/machine/quotas.js';
+import type { SlotUsage } from './slot-host.js';
 
 /** The client ids of one slot: which connection each has, when its will is published, and when its session ends. */
 export class SlotClients {
@@ -55,6 +57,7 @@ export class SlotClients {
     for (const client of this.all.values()) {
       for (const text of client.session?.subscriptions.keys() ?? []) this.subscriptions.forget(client, text);
       this.#count(client, -1);
+      client.holding?.close();
     }
   }
 
@@ -65,7 +68,7 @@ export class SlotClients {
   }
 
   sessionOf(client: SlotClient): Session {
-    return (client.session ??= new Session(client.clientId, this.queues, this.#journal.host.limits));
+    return (client.session ??= new Session(client.clientId, this.queues, this.#journal.host.limits, client.holding));
   }
 
   open(command: OpenCommand, isRepeated: boolean): Answer {
@@ -99,6 +102,7 @@ export class SlotClients {
     if (this.all.get(client.clientId) !== client) return;
     this.#clear(client);
     this.#count(client, -1);
+    client.holding?.close();
     this.all.delete(client.clientId);
     this.#journal.write(keyMarks.client + client.clientId, undefined);
   }
@@ -165,16 +169,17 @@ export class SlotClients {
     for (const { message, shared = '' } of session.takeShared(isMeant)) this.share(shared, message, session.clientId);
   }
 
-  #findRefusal({ clientId, account, start }: OpenCommand): number | undefined {
-    const { counters, limits } = this.#journal.host;
+  #findRefusal({ clientId, account, start, expiryMs }: OpenCommand): number | undefined {
+    const { counters, limits, users } = this.#journal.host;
     const known = this.all.get(clientId);
     if (known !== undefined) this.#expire(known);
     const record = this.all.get(clientId)?.record;
     if (start === 'again') return record === undefined ? undefined : codes.takenOver;
     if (record === undefined || !hasSession(record)) {
-      return counters.sessions >= limits.sessionsMax ? codes.quota : undefined;
-    }
-    return isOtherAccount(record.account, account) ? codes.clientIdInvalid : undefined;
+      if (counters.sessions >= limits.sessionsMax) return codes.quota;
+    } else if (isOtherAccount(record.account, account)) return codes.clientIdInvalid;
+    if (expiryMs === 0 || record?.isStored === true) return undefined;
+    return users?.usage.findRefusal(users.payerOf(account), 'sessions') === undefined ? undefined : codes.quota;
   }
 
   #open({ clientId, connection, account, start, expiryMs, will }: OpenCommand): void {
@@ -243,7 +248,10 @@ export class SlotClients {
   }
 
   #add(clientId: string, record: ClientRecord): SlotClient {
-    const client: SlotClient = { clientId, record, session: undefined };
+    const { users } = this.#journal.host;
+    const holding = users?.usage.open(new SessionPayer(users, record.account), record.isStored ? 'stored' : 'memory');
+    holding?.add('sessions', record.isStored ? 1 : 0, heapCosts.session);
+    const client: SlotClient = { clientId, record, session: undefined, holding };
     if (record.isStored) this.sessionOf(client);
     this.all.set(clientId, client);
     this.#count(client, 1);
@@ -274,6 +282,23 @@ export class SlotClients {
     if (state !== 'connected') counters.sessionsAway += sign;
     else if (sign === -1) this.#byNode.get(connection.node)?.delete(client);
     else this.#byNode.set(connection.node, (this.#byNode.get(connection.node) ?? new Set<SlotClient>()).add(client));
+  }
+}
+
+/** A session outlives the changes of its account, so it asks for the quotas each time. */
+class SessionPayer implements Payer {
+  readonly owner: string;
+  readonly #users: SlotUsage;
+  readonly #account: string | undefined;
+
+  constructor(users: SlotUsage, account: string | undefined) {
+    this.owner = users.payerOf(account).owner;
+    this.#users = users;
+    this.#account = account;
+  }
+
+  get quotas(): Quotas {
+    return this.#users.payerOf(this.#account).quotas;
   }
 }
 

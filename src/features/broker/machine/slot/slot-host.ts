@@ -3,6 +3,8 @@ import type { Message } from '../../../../io/mqtt/machine/message.js';
 import type { DropReason, Session, SessionLimits, Subscription } from '../session.js';
 import type { SharedMember } from './commands.js';
 import type { Serial } from './records.js';
+import type { Payer } from '../../../../cluster/access/machine/quotas.js';
+import type { Usage } from '../../../../cluster/access/usage.js';
 
 /** A subscription of a stored session. */
 export interface StoredSubscriber {
@@ -32,8 +34,16 @@ export interface SlotCounters {
   unreadable: number;
 }
 
+/** Counts what the users hold in the slots of one node. */
+export interface SlotUsage {
+  readonly usage: Usage;
+  payerOf(user: string | undefined): Payer;
+}
+
 /** What the slots of one node share. */
 export interface SlotHost {
+  /** Without it nothing is counted. */
+  readonly users?: SlotUsage | undefined;
   readonly limits: SlotLimits;
   readonly counters: SlotCounters;
   /** One tree for all slots, so that a message is matched once. */

@@ -12,6 +12,7 @@ import {
 } from './records.js';
 import type { SlotJournal } from './slot-journal.js';
 import { bytesToMessage } from './stored-message.js';
+import type { Holding } from '../../../../cluster/access/usage.js';
 
 /** A client id in a slot. */
 export interface SlotClient {
@@ -19,6 +20,8 @@ export interface SlotClient {
   record: ClientRecord;
   /** The stored session. A clean session has one here only for its shared subscriptions. */
   session: Session | undefined;
+  /** What it costs its user. */
+  readonly holding: Holding | undefined;
 }
 
 /** The client that a loaded record belongs to; `undefined` if a merge has left the record behind. */

@@ -5,6 +5,8 @@ import { decode, encode } from './layout.js';
 import { keyMarks, recordLayouts } from './records.js';
 import type { SlotJournal } from './slot-journal.js';
 import { bytesToMessage } from './stored-message.js';
+import { heapCosts, noQuotas } from '../../../../cluster/access/machine/quotas.js';
+import type { Holding } from '../../../../cluster/access/usage.js';
 
 /**
  * The retained messages of one slot (MQTT 5, 3.3.1.3), sorted by topic. A reader continues after the last topic that it has seen, so the slot keeps
@@ -15,9 +17,11 @@ export class SlotRetained {
   readonly #records: { readonly key: string; readonly value: Uint8Array }[] = [];
   /** False if no message has an expiry: then a sweep has nothing to do. */
   #mayExpire = true;
+  readonly #holding: Holding | undefined;
 
   constructor(journal: SlotJournal) {
     this.#journal = journal;
+    this.#holding = journal.host.users?.usage.open(retainedPayer, 'stored');
   }
 
   load(records: readonly (readonly [string, Uint8Array])[]): void {
@@ -30,6 +34,7 @@ export class SlotRetained {
 
   unload(): void {
     for (const { value } of this.#records) this.#count(value, -1);
+    this.#holding?.close();
   }
 
   /** Replaces the message of a topic; an empty payload removes it. Returns a reason code. A repeated command changes nothing. */
@@ -101,6 +106,7 @@ export class SlotRetained {
   #hasSpace(value: Uint8Array, earlier: Uint8Array | undefined): boolean {
     const { counters, limits } = this.#journal.host;
     if (earlier === undefined && counters.retained >= limits.retainedMax) return false;
+    if (earlier === undefined && this.#holding?.findRefusal('retained') !== undefined) return false;
     const growth = value.length - (earlier?.length ?? 0);
     return growth <= 0 || counters.retainedBytes + growth <= limits.retainedBytesMax;
   }
@@ -115,6 +121,7 @@ export class SlotRetained {
   #count(value: Uint8Array, sign: 1 | -1): void {
     const { counters } = this.#journal.host;
     counters.retained += sign;
+    this.#holding?.add('retained', 0, sign * heapCosts.message);
     counters.retainedBytes += sign * value.length;
   }
 
@@ -136,5 +143,7 @@ export function filterToPrefix(filter: string): string {
   return keyMarks.retained + filter.replace(/(?:\+|\/?#).*/s, '');
 }
 
+/** A stored message does not name its user, so all of them are one owner for the heap. */
+const retainedPayer = { owner: 'publishers of retained messages', quotas: noQuotas };
 const pageBytes = 32_768;
 const pageTopicsMax = 1000;

@@ -6,6 +6,7 @@ import { keyMarks, type PlainSubscription, recordLayouts } from './records.js';
 import type { StoredSubscriber } from './slot-host.js';
 import type { SlotJournal } from './slot-journal.js';
 import type { SlotClient } from './slot-queues.js';
+import { findFilterCost } from '../../../../cluster/access/machine/quotas.js';
 
 /** The subscriptions in a slot, and the route that follows from them. */
 export class SlotSubscriptions {
@@ -79,6 +80,7 @@ export class SlotSubscriptions {
     const subscription = { ...plain, mayRead: undefined };
     session.subscriptions.set(plain.text, subscription);
     if (client.record.isStored) host.counters.subscriptions += 1;
+    client.holding?.add('filters', client.record.isStored ? 1 : 0, findFilterCost(plain.text));
     if (plain.group !== undefined) {
       this.members.set(subscription, client);
       this.renewRoute();
@@ -93,12 +95,13 @@ export class SlotSubscriptions {
   }
 
   /** Like `delete`, in memory only. */
-  forget({ session, record }: SlotClient, text: string): void {
+  forget({ session, record, holding }: SlotClient, text: string): void {
     const { host } = this.#journal;
     const subscription = session?.subscriptions.get(text);
     if (subscription === undefined) return;
     session?.subscriptions.delete(text);
     if (record.isStored) host.counters.subscriptions -= 1;
+    holding?.add('filters', record.isStored ? -1 : 0, -findFilterCost(text));
     if (this.members.delete(subscription)) this.renewRoute();
     const subscriber = this.#subscribers.get(subscription);
     if (subscriber === undefined) return;

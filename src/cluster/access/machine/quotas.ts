@@ -1,0 +1,43 @@
+/** How much an owner may use on one node. A missing quota is no limit. */
+export interface Quotas {
+  readonly connectionsMax?: number | undefined;
+  readonly sessionsMax?: number | undefined;
+  readonly filtersMax?: number | undefined;
+  readonly devicesMax?: number | undefined;
+  readonly queuedBytesMax?: number | undefined;
+  readonly retainedBytesMax?: number | undefined;
+  readonly messageBytesMax?: number | undefined;
+  readonly messagesPerSecondMax?: number | undefined;
+}
+
+/** Who pays for something. Principals with the same `owner` share their counts. */
+export interface Payer {
+  readonly owner: string;
+  readonly quotas: Quotas;
+}
+
+/** No limit at all. */
+export const noQuotas: Quotas = Object.freeze({});
+
+/** What an owner can hold, with the quota that limits it. */
+export const quotaNames = {
+  connections: 'connectionsMax',
+  sessions: 'sessionsMax',
+  filters: 'filtersMax',
+  devices: 'devicesMax',
+  queued: 'queuedBytesMax',
+  retained: 'retainedBytesMax',
+} as const satisfies Record<string, keyof Quotas>;
+
+/** One of `quotaNames`. */
+export type Held = keyof typeof quotaNames;
+
+/** Rough bytes of the heap that one thing takes. Payloads lie outside of the heap. */
+export const heapCosts = { connection: 2048, session: 1024, device: 4096, message: 400 } as const;
+
+/** Rough bytes of the heap for a filter or pattern. Each level can be a node of a tree. */
+export function findFilterCost(filter: string): number {
+  let levels = 1;
+  for (let at = filter.indexOf('/'); at >= 0; at = filter.indexOf('/', at + 1)) levels += 1;
+  return levels * 240 + filter.length * 3;
+}

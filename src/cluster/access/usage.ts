@@ -1,0 +1,235 @@
+import type { Clock } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import { RateLimit } from '../../core/time/rate-limit.js';
+import { findHeapLevel, type HeapLevel, type HeapReading, isLargeOwner } from './heap-guard.js';
+import { type Held, type Payer, quotaNames, type Quotas } from './machine/quotas.js';
+
+/** Why an owner gets no more: a quota, or the heap of the node. */
+export interface UsageRefusal {
+  readonly owner: string;
+  readonly limit: keyof Quotas | 'heap';
+  readonly why: string;
+}
+
+/** What the counts of a node need. */
+export interface UsageDeps {
+  readonly clock: Pick<Clock, 'now'>;
+  /** Without it only quotas refuse. */
+  readonly readHeap?: (() => HeapReading) | undefined;
+  readonly onRefusal?: (refusal: UsageRefusal) => void;
+}
+
+/** The counts of one owner. */
+interface Tally extends Record<Held, number> {
+  holdings: number;
+  bytes: number;
+  /** Bytes that it has left in the cluster, such as records of devices. They fade, because nobody reports their end. */
+  leftBytes: number;
+  rate: RateLimit | undefined;
+  perSecond: number;
+}
+
+const readPeriodMs = 100;
+const sweepPeriodMs = 60_000;
+const fadeShare = 0.9;
+const leftBytesMin = 65_536;
+
+/** What each owner uses on this node. It decides by the quotas and by the heap. See docs/decisions/0052-quotas.md. */
+export class Usage {
+  readonly #deps: UsageDeps;
+  readonly #tallies = new Map<string, Tally>();
+  readonly #held = { all: 0, stored: 0 };
+  #heap: HeapReading | undefined;
+  #readAtMs = -Infinity;
+  #sweptAtMs = -Infinity;
+  /** `undefined` until it is needed after a reading. */
+  #largestBytes: number | undefined;
+
+  constructor(deps: UsageDeps) {
+    this.#deps = deps;
+  }
+
+  #readLevel(): HeapLevel {
+    const { clock, readHeap } = this.#deps;
+    if (readHeap === undefined) return 'normal';
+    if (this.#heap === undefined || clock.now() - this.#readAtMs >= readPeriodMs) {
+      this.#readAtMs = clock.now();
+      this.#heap = readHeap();
+      this.#largestBytes = undefined;
+    }
+    return findHeapLevel(this.#heap, this.#held);
+  }
+
+  /** Begins to count for a connection or a session. The holding MUST be closed. */
+  open(payer: Payer, place: 'memory' | 'stored' = 'memory'): Holding {
+    const tally = this.#tallyOf(payer.owner);
+    tally.holdings += 1;
+    return new Holding(this, payer, tally, { held: this.#held, isStored: place === 'stored' });
+  }
+
+  /** Says why the owner may not hold `amount` more, and reports it. */
+  findRefusal(payer: Payer, kind: Held, amount = 1): UsageRefusal | undefined {
+    const limit = quotaNames[kind];
+    const most = payer.quotas[limit];
+    if (most !== undefined && (this.#tallies.get(payer.owner)?.[kind] ?? 0) + amount > most) {
+      return this.#refuseByQuota(payer, limit);
+    }
+    const { owner } = payer;
+    // A refused message is lost, so that never happens to a small owner.
+    if (!(kind === 'queued' ? this.#isLarge(owner) : this.isShortOfHeap(owner))) return undefined;
+    const why = `the node is near its heap limit, and takes nothing new from ${nameOf(owner)}`;
+    return this.#report({ owner, limit: 'heap', why });
+  }
+
+  /** Says whether the heap has no room for more of an owner now. */
+  isShortOfHeap(owner: string): boolean {
+    return this.#readLevel() === 'full' || this.#isLarge(owner);
+  }
+
+  /** Only while the heap is short. */
+  #isLarge(owner: string): boolean {
+    if (this.#readLevel() === 'normal' || this.#heap === undefined) return false;
+    const tally = this.#tallies.get(owner);
+    if (tally === undefined) return false;
+    if (this.#largestBytes === undefined) {
+      this.#sweep();
+      this.#largestBytes = 0;
+      for (const one of this.#tallies.values()) this.#largestBytes = Math.max(this.#largestBytes, weigh(one));
+    }
+    return isLargeOwner(weigh(tally), this.#largestBytes, this.#heap);
+  }
+
+  findSizeRefusal(payer: Payer, bytes: number): UsageRefusal | undefined {
+    return bytes > (payer.quotas.messageBytesMax ?? bytes) ? this.#refuseByQuota(payer, 'messageBytesMax') : undefined;
+  }
+
+  /** Counts a message, unless it is too large or above the rate. */
+  takeMessage(payer: Payer, bytes: number): UsageRefusal | undefined {
+    const refusal = this.findSizeRefusal(payer, bytes);
+    if (refusal !== undefined || this.#rateOf(payer)?.take(this.#deps.clock.now()) !== false) return refusal;
+    return this.#refuseByQuota(payer, 'messagesPerSecondMax');
+  }
+
+  /** Counts a message of a client that can be slowed down. Returns how many milliseconds it must wait. */
+  spendMessage(payer: Payer): number {
+    const rate = this.#rateOf(payer);
+    if (rate === undefined) return 0;
+    const now = this.#deps.clock.now();
+    rate.spend(1, now);
+    return rate.waitMs(now);
+  }
+
+  #rateOf({ owner, quotas: { messagesPerSecondMax: perSecond } }: Payer): RateLimit | undefined {
+    if (perSecond === undefined) return undefined;
+    const tally = this.#tallyOf(owner);
+    if (tally.perSecond !== perSecond) tally.rate = new RateLimit(perSecond);
+    tally.perSecond = perSecond;
+    return tally.rate;
+  }
+
+  #tallyOf(owner: string): Tally {
+    const known = this.#tallies.get(owner);
+    if (known !== undefined) return known;
+    this.#sweep();
+    const tally = { holdings: 0, bytes: 0, leftBytes: 0, rate: undefined, perSecond: 0, ...noCounts };
+    this.#tallies.set(owner, tally);
+    return tally;
+  }
+
+  /** Forgets the owners that hold nothing and owe nothing of their rate. */
+  #sweep(): void {
+    const now = this.#deps.clock.now();
+    if (now - this.#sweptAtMs < sweepPeriodMs) return;
+    this.#sweptAtMs = now;
+    for (const [owner, tally] of this.#tallies) {
+      tally.leftBytes = Math.floor(tally.leftBytes * fadeShare);
+      const owes = tally.rate !== undefined && tally.rate.available(now) < tally.perSecond;
+      if (tally.holdings === 0 && tally.leftBytes < leftBytesMin && !owes) this.#tallies.delete(owner);
+    }
+  }
+
+  #refuseByQuota({ owner, quotas }: Payer, limit: keyof Quotas): UsageRefusal {
+    return this.#report({ owner, limit, why: `the quota ${limit} of ${nameOf(owner)} is ${quotas[limit]}` });
+  }
+
+  #report(refusal: UsageRefusal): UsageRefusal {
+    this.#deps.onRefusal?.(refusal);
+    return refusal;
+  }
+}
+
+/** The sums of a node that a holding adds to. */
+interface HoldingPlace {
+  readonly held: { all: number; stored: number };
+  readonly isStored: boolean;
+}
+
+/** What one connection or session adds to the counts of its owner. */
+export class Holding {
+  readonly usage: Usage;
+  readonly payer: Payer;
+  readonly #place: HoldingPlace;
+  readonly #own: Record<Held, number> = { ...noCounts };
+  #tally: Tally | undefined;
+  #bytes = 0;
+
+  constructor(usage: Usage, payer: Payer, tally: Tally, place: HoldingPlace) {
+    this.usage = usage;
+    this.payer = payer;
+    this.#tally = tally;
+    this.#place = place;
+  }
+
+  /** See `Usage.findRefusal`. */
+  findRefusal(kind: Held, amount = 1): UsageRefusal | undefined {
+    return this.usage.findRefusal(this.payer, kind, amount);
+  }
+
+  /** Counts an amount and its estimated bytes of the heap. Negative numbers give them back. After `close` it does nothing. */
+  add(kind: Held, amount: number, bytes: number): void {
+    if (this.#tally === undefined) return;
+    this.#own[kind] += amount;
+    this.#tally[kind] += amount;
+    this.#addBytes(this.#tally, bytes);
+  }
+
+  /** Counts bytes that outlive this holding. They only help to find the largest owner. */
+  leave(bytes: number): void {
+    if (this.#tally !== undefined) this.#tally.leftBytes += bytes;
+  }
+
+  /** Gives everything back. Idempotent. */
+  close(): void {
+    const tally = this.#tally;
+    if (tally === undefined) return;
+    this.#tally = undefined;
+    tally.holdings -= 1;
+    for (const kind of kinds) tally[kind] -= this.#own[kind];
+    this.#addBytes(tally, -this.#bytes);
+  }
+
+  #addBytes(tally: Tally, bytes: number): void {
+    const { held, isStored } = this.#place;
+    this.#bytes += bytes;
+    tally.bytes += bytes;
+    held.all += bytes;
+    if (isStored) held.stored += bytes;
+  }
+}
+
+/** Throws `too-large` or `overloaded` for a refusal. */
+export function throwRefusal(refusal: UsageRefusal | undefined): void {
+  if (refusal === undefined) return;
+  throw new ClusterError(refusal.limit === 'messageBytesMax' ? 'too-large' : 'overloaded', refusal.why, { ran: false });
+}
+
+const kinds: readonly Held[] = ['connections', 'sessions', 'filters', 'devices', 'queued', 'retained'];
+const noCounts: Record<Held, number> = { connections: 0, sessions: 0, filters: 0, devices: 0, queued: 0, retained: 0 };
+
+function weigh({ bytes, leftBytes }: Tally): number {
+  return bytes + leftBytes;
+}
+
+function nameOf(owner: string): string {
+  return owner === '' ? 'clients without a name' : owner.slice(0, 100);
+}

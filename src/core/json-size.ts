@@ -1,0 +1,21 @@
+/**
+ * Says whether JSON would take far more memory than its text, before it is parsed. An object or a list costs about 64 bytes, but can be written
+ * with three. A text may have 65,536 of them, and one more for every 8 characters.
+ */
+export function isJsonTooDense(text: string): boolean {
+  let left = 65_536 + text.length / 8;
+  if (text.length <= left) return false;
+  let isInText = false;
+  for (let at = 0; at < text.length; at += 1) {
+    const code = text.charCodeAt(at);
+    if (code === quote) isInText = !isInText;
+    else if (isInText) at += code === backslash ? 1 : 0;
+    else if ((code === openList || code === openObject) && (left -= 1) < 0) return true;
+  }
+  return false;
+}
+
+/** What an error says about such a text. */
+export const tooDenseText = 'it has too many objects and lists for its size; send it in parts';
+
+const [quote, backslash, openList, openObject] = [0x22, 0x5c, 0x5b, 0x7b];

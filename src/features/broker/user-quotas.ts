@@ -1,0 +1,82 @@
+import type { FixedAccess } from '../../cluster/access/api.js';
+import { heapCosts, noQuotas, type Payer, type Quotas } from '../../cluster/access/machine/quotas.js';
+import type { Holding, Usage, UsageRefusal } from '../../cluster/access/usage.js';
+import type { SlotUsage } from './machine/slot/slot-host.js';
+
+/** Where the quotas of a broker's users come from. */
+export interface QuotaSources {
+  /** Those of an account count in place of `usual`. */
+  readonly access?: Pick<FixedAccess, 'rightsOf'>;
+  readonly usual?: Quotas | undefined;
+  /** If not, a name proves nothing, and all clients are one owner. */
+  readonly verifiesUsers: boolean;
+}
+
+/** The quotas of a broker's users. They go by the name, because a stored session has nothing else. */
+export class UserQuotas implements SlotUsage {
+  readonly usage: Usage;
+  readonly #sources: QuotaSources;
+  /** By owner and client id, for owners with `connectionsMax`. */
+  readonly #connected = new Map<string, number>();
+  /** By topic, for owners with `retainedBytesMax`. */
+  readonly #retained = new Map<string, { readonly holding: Holding; readonly bytes: number }>();
+
+  constructor(usage: Usage, sources: QuotaSources) {
+    this.usage = usage;
+    this.#sources = sources;
+  }
+
+  /** With the quotas of this moment. */
+  payerOf(user: string | undefined): Payer {
+    const { access, usual = noQuotas, verifiesUsers } = this.#sources;
+    const owner = verifiesUsers ? (user ?? '') : '';
+    return { owner, quotas: access?.rightsOf(owner).quotas ?? usual };
+  }
+
+  /** Counts a connection until `end` is called, once. One that replaces the connection with its client id passes the quota, because the old one may be dead. */
+  connect(payer: Payer, clientId: string): { readonly holding: Holding; end(): void } | UsageRefusal {
+    const key = payer.quotas.connectionsMax === undefined ? undefined : `${payer.owner}\0${clientId}`;
+    const replaces = key !== undefined && this.#connected.get(key) === 1;
+    const refusal = replaces ? undefined : this.usage.findRefusal(payer, 'connections');
+    if (refusal !== undefined) return refusal;
+    const holding = this.usage.open(payer);
+    holding.add('connections', 1, heapCosts.connection);
+    this.#countConnected(key, 1);
+    return {
+      holding,
+      end: () => {
+        holding.close();
+        this.#countConnected(key, -1);
+      },
+    };
+  }
+
+  /** Counts a retained message in place of the last one of its topic, unless that is above the quota. */
+  retain(payer: Payer, topic: string, payloadBytes: number): UsageRefusal | undefined {
+    const isCounted = payloadBytes > 0 && payer.quotas.retainedBytesMax !== undefined;
+    const bytes = topic.length + payloadBytes;
+    const earlier = this.#retained.get(topic);
+    const growth = bytes - (earlier?.holding.payer.owner === payer.owner ? earlier.bytes : 0);
+    const refusal = isCounted && growth > 0 ? this.usage.findRefusal(payer, 'retained', growth) : undefined;
+    if (refusal !== undefined) return refusal;
+    earlier?.holding.close();
+    this.#retained.delete(topic);
+    if (!isCounted) return undefined;
+    const holding = this.usage.open(payer);
+    holding.add('retained', bytes, heapCosts.message);
+    this.#retained.set(topic, { holding, bytes });
+    return undefined;
+  }
+
+  stop(): void {
+    for (const { holding } of this.#retained.values()) holding.close();
+    this.#retained.clear();
+  }
+
+  #countConnected(key: string | undefined, change: 1 | -1): void {
+    if (key === undefined) return;
+    const count = (this.#connected.get(key) ?? 0) + change;
+    if (count === 0) this.#connected.delete(key);
+    else this.#connected.set(key, count);
+  }
+}

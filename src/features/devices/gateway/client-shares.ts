@@ -1,0 +1,60 @@
+import { heapCosts, type Payer } from '../../../cluster/access/machine/quotas.js';
+import type { Holding, Usage, UsageRefusal } from '../../../cluster/access/usage.js';
+import type { DeviceClient, Sessions } from '../api/device.js';
+
+/** What the counts of a gateway need. */
+export interface ClientSharesDeps {
+  readonly usage: Usage;
+  readonly sessions: Sessions;
+  readonly payerOf: (user: string) => Payer;
+  /** False in a broker, which counts connections and messages itself. */
+  readonly countsClients: boolean;
+}
+
+/** What each client of a gateway adds to the counts of its login. */
+export class ClientShares {
+  readonly #deps: ClientSharesDeps;
+  readonly #holdings = new WeakMap<DeviceClient, Holding>();
+
+  constructor(deps: ClientSharesDeps) {
+    this.#deps = deps;
+  }
+
+  /** Counts a client with the devices that it has already, from now on for this user. After a refusal it MUST be closed. */
+  enter(client: DeviceClient, user: string): UsageRefusal | undefined {
+    const { usage, sessions, payerOf, countsClients } = this.#deps;
+    this.leave(client);
+    const holding = usage.open(payerOf(user));
+    this.#holdings.set(client, holding);
+    const devices = sessions.of(client).length;
+    holding.add('devices', devices, devices * heapCosts.device);
+    // A client that has no connection cannot hang up, so it would keep its successor out.
+    if (!countsClients || client.isPooled === true || client.onlineForMs !== undefined) return undefined;
+    const [product = '', id = ''] = user.split('/');
+    // The old connection of a device may be dead, so one more may come to take the device over.
+    const refusal = holding.findRefusal('connections', sessions.find({ product, id }) === undefined ? 1 : 0);
+    if (refusal === undefined) holding.add('connections', 1, heapCosts.connection);
+    return refusal;
+  }
+
+  leave(client: DeviceClient): void {
+    this.#holdings.get(client)?.close();
+  }
+
+  /** Counts a message, unless it is too large or above the rate. */
+  takeMessage(client: DeviceClient, bytes: number): UsageRefusal | undefined {
+    const holding = this.#deps.countsClients ? this.#holdings.get(client) : undefined;
+    return holding?.usage.takeMessage(holding.payer, bytes);
+  }
+
+  hasRoomForDevice(client: DeviceClient): boolean {
+    return this.#holdings.get(client)?.findRefusal('devices') === undefined;
+  }
+
+  /** A device has come or gone. Its record in the directory stays. */
+  countDevice(client: DeviceClient, sign: 1 | -1): void {
+    const holding = this.#holdings.get(client);
+    holding?.add('devices', sign, sign * heapCosts.device);
+    if (sign === -1) holding?.leave(heapCosts.device);
+  }
+}

@@ -1,0 +1,25 @@
+import { heapCosts, type Payer } from '../../cluster/access/machine/quotas.js';
+import { throwRefusal, type Usage } from '../../cluster/access/usage.js';
+import { createMsgpackCodec } from '../../io/codec/msgpack-codec.js';
+
+/** The quotas of one edge at its hub. Its streams have none, because their records must arrive. */
+export interface EdgeQuotas {
+  /** Counts a live link until the returned function is called. Throws `overloaded`. */
+  readonly connect: () => () => void;
+  /** Counts an event, a request or a call. Throws `too-large` or `overloaded`. */
+  readonly takeMessage: (value: unknown) => void;
+}
+
+/** The size of a message is that of its value as MessagePack, whatever the link has sent. */
+export function createEdgeQuotas(usage: Usage, payer: Payer): EdgeQuotas {
+  const codec = payer.quotas.messageBytesMax === undefined ? undefined : createMsgpackCodec();
+  return {
+    connect: () => {
+      throwRefusal(usage.findRefusal(payer, 'connections'));
+      const holding = usage.open(payer);
+      holding.add('connections', 1, heapCosts.connection);
+      return () => holding.close();
+    },
+    takeMessage: (value) => throwRefusal(usage.takeMessage(payer, codec?.encode(value).length ?? 0)),
+  };
+}

@@ -1,0 +1,33 @@
+import { Usage, type UsageRefusal } from '../cluster/access/usage.js';
+import { after } from '../core/clock.js';
+import { LimitedLog } from '../core/limited-log.js';
+import { concernsOf } from './concerns.js';
+import { perNode } from './host-of.js';
+
+const recheckMs = 1000;
+const remedy = 'give that owner quotas, end its sessions, or raise --max-old-space-size';
+
+/** The one count of what principals use on a node. It reports refusals, and keeps a concern open while the heap is the reason. */
+export const usageOf = perNode('usage', (host): Usage => {
+  const { clock, logger, metrics, readHeap } = host.environment;
+  const log = new LimitedLog(logger, clock);
+  let hasConcern = false;
+  const raise = ({ owner, why }: UsageRefusal): void => {
+    hasConcern = true;
+    const clear = concernsOf(host).raise({ kind: 'stopped', subject: 'heap', message: why, remedy });
+    const check = (): void => {
+      hasConcern = usage.isShortOfHeap(owner);
+      if (hasConcern && !host.stopAsked.cancelled) clock.setTimer(after(clock.now(), recheckMs), check);
+      else clear();
+    };
+    check();
+  };
+  const onRefusal = (refusal: UsageRefusal): void => {
+    const { limit, why } = refusal;
+    metrics.counter('scalebus_quota_refusals_total', 'Work that a quota or the heap guard refused', { limit }).add();
+    log.warn('a client has reached a limit', { reason: why });
+    if (limit === 'heap' && !hasConcern) raise(refusal);
+  };
+  const usage = new Usage({ clock, readHeap, onRefusal });
+  return usage;
+});

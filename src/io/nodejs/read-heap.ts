@@ -1,0 +1,30 @@
+import { constants, PerformanceObserver } from 'node:perf_hooks';
+import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
+import { readField } from '../../core/errors.js';
+
+let limitBytes: number | undefined;
+let survivedBytes = 0;
+
+/** Reads the old part of this process's heap. Its present size includes garbage, so the size after the last full collection bounds it. */
+export function readHeap(): { readonly liveBytes: number; readonly limitBytes: number } {
+  if (limitBytes === undefined) {
+    limitBytes = findLimitBytes();
+    new PerformanceObserver((list) => {
+      const kinds = list.getEntries().map((entry) => readField(readField(entry, 'detail'), 'kind'));
+      if (kinds.includes(constants.NODE_PERFORMANCE_GC_MAJOR)) survivedBytes = readOldBytes();
+    }).observe({ entryTypes: ['gc'] });
+  }
+  return { liveBytes: Math.min(survivedBytes, readOldBytes()), limitBytes };
+}
+
+function readOldBytes(): number {
+  const spaces = getHeapSpaceStatistics().filter((space) => !space.space_name.startsWith('new_'));
+  return spaces.reduce((sum, space) => sum + space.space_used_size, 0);
+}
+
+/** The limit that V8 reports includes the young objects, which matters in a small heap. */
+function findLimitBytes(): number {
+  const flags = [process.env['NODE_OPTIONS'], ...process.execArgv].join(' ');
+  const megabytes = Number([...flags.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1] ?? 0);
+  return Math.min(getHeapStatistics().heap_size_limit, megabytes > 0 ? megabytes * 2 ** 20 : Infinity);
+}

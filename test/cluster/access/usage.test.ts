@@ -1,0 +1,82 @@
+import assert from 'node:assert/strict';
+import { LiveAccess } from '../../../src/cluster/access/live-access.js';
+import { AccountAccess, noRights } from '../../../src/cluster/access/account-access.js';
+import { mergeQuotas } from '../../../src/cluster/access/quota-fields.js';
+import type { Payer, Quotas } from '../../../src/cluster/access/machine/quotas.js';
+import { Usage } from '../../../src/cluster/access/usage.js';
+import { Simulator } from '../../../src/testing/simulator.js';
+
+const payer = (owner: string, quotas: Quotas = {}): Payer => ({ owner, quotas });
+
+describe('the usage of a node', () => {
+  it('refuses the largest owner first, then all, and recovers with the heap', async () => {
+    const clock = new Simulator({ seed: 1 });
+    let liveBytes = 0;
+    const usage = new Usage({ clock, readHeap: () => ({ liveBytes, limitBytes: 1000 }) });
+    usage.open(payer('large')).add('filters', 1, 200);
+    usage.open(payer('small')).add('filters', 1, 30);
+    const refusedAt = async (bytes: number, kind: 'filters' | 'queued' = 'filters'): Promise<string[]> => {
+      liveBytes = bytes;
+      await clock.runAsync(100);
+      return ['large', 'small', 'new'].filter((owner) => usage.findRefusal(payer(owner), kind)?.limit === 'heap');
+    };
+    assert.deepEqual(await refusedAt(690), []);
+    assert.deepEqual(await refusedAt(700), ['large']);
+    assert.deepEqual(await refusedAt(850), ['large', 'small', 'new']);
+    assert.deepEqual(await refusedAt(850, 'queued'), ['large']);
+    assert.deepEqual(await refusedAt(400), []);
+  });
+
+  it('counts what is stored twice, for the copies that the node may have to load', () => {
+    const isRefused = (place: 'memory' | 'stored'): boolean => {
+      const readHeap = () => ({ liveBytes: 0, limitBytes: 1000 });
+      const holding = new Usage({ clock: new Simulator({ seed: 1 }), readHeap }).open(payer('ann'), place);
+      holding.add('sessions', 1, 400);
+      return holding.findRefusal('sessions') !== undefined;
+    };
+    assert.deepEqual([isRefused('memory'), isRefused('stored')], [false, true]);
+  });
+
+  it('gives back all of a holding once, and ignores what comes later', () => {
+    const usage = new Usage({ clock: new Simulator({ seed: 1 }) });
+    const ann = payer('ann', { devicesMax: 2 });
+    const [one, two] = [usage.open(ann), usage.open(ann)];
+    for (const holding of [one, two]) holding.add('devices', 1, 0);
+    assert.equal(two.findRefusal('devices')?.why, 'the quota devicesMax of ann is 2');
+    one.close();
+    one.close();
+    one.add('devices', -1, 0);
+    assert.deepEqual(
+      [1, 2].map((more) => two.findRefusal('devices', more)?.limit),
+      [undefined, 'devicesMax'],
+    );
+  });
+
+  it('has one rate for an owner, which a message that is too large does not use', async () => {
+    const clock = new Simulator({ seed: 1 });
+    const usage = new Usage({ clock });
+    const ann = payer('ann', { messagesPerSecondMax: 1, messageBytesMax: 5 });
+    const limits = [6, 5, 5].map((bytes) => usage.takeMessage(ann, bytes)?.limit);
+    assert.deepEqual(limits, ['messageBytesMax', undefined, 'messagesPerSecondMax']);
+    await clock.runAsync(1000);
+    assert.equal(usage.takeMessage(ann, 5), undefined);
+  });
+});
+
+describe('the quotas of an account', () => {
+  it('are its own before those of its roles', () => {
+    const merged = mergeQuotas([{ filtersMax: 1, devicesMax: undefined }, undefined, { filtersMax: 2, devicesMax: 3 }]);
+    assert.deepEqual(merged, { filtersMax: 1, devicesMax: 3 });
+    assert.equal(mergeQuotas([undefined, {}]), undefined);
+  });
+
+  it('count after a change, which keeps its stored sessions', () => {
+    const toAccess = (quotas: Quotas): AccountAccess =>
+      new AccountAccess(new Map([['ann', { key: new Uint8Array(32), rights: { ...noRights, quotas } }]]));
+    const access = new LiveAccess(toAccess({ filtersMax: 1 }));
+    const kept: boolean[] = [];
+    access.principalOf('ann').revoked.listen(({ keepsSessions }) => void kept.push(keepsSessions));
+    access.set('ann', toAccess({ filtersMax: 2 }));
+    assert.deepEqual([kept, access.principalOf('ann').quotas], [[true], { filtersMax: 2 }]);
+  });
+});

@@ -1,0 +1,151 @@
+import assert from 'node:assert/strict';
+import type { IConnectPacket, ISubscribePacket } from 'mqtt-packet';
+import { BrokerFixture, type BrokerFixtureOptions, leave, message, subscribed } from './broker-fixture.js';
+import type { RawClient } from './gateway/mqtt-fixture.js';
+
+const stored = { clean: false, properties: { sessionExpiryInterval: 60 } };
+const ann = { username: 'ann' };
+const bob = { username: 'bob' };
+
+function start(options: BrokerFixtureOptions): Promise<BrokerFixture> {
+  return new BrokerFixture({ authenticate: () => ({ kind: 'admitted' }), ...options }).start();
+}
+
+/** The reason code of CONNACK. */
+async function knock(fixture: BrokerFixture, clientId: string, packet: Partial<IConnectPacket>): Promise<unknown> {
+  const [connack] = (await fixture.greet(clientId, packet)).packets;
+  return connack?.cmd === 'connack' ? connack.reasonCode : connack;
+}
+
+function toSubscribe(topics: readonly string[]): ISubscribePacket {
+  return { cmd: 'subscribe', messageId: 1, subscriptions: topics.map((topic) => ({ topic, qos: 1 })) };
+}
+
+/** The codes of SUBACK. */
+async function subscribe(client: RawClient, topics: readonly string[]): Promise<readonly unknown[]> {
+  client.send(toSubscribe(topics));
+  await client.turn();
+  const [suback] = client.packets.splice(0);
+  assert.ok(suback?.cmd === 'suback');
+  return suback.granted;
+}
+
+/** False if PUBACK names a quota. */
+async function publish(client: RawClient, topic: string, payload: string, retain = false): Promise<boolean> {
+  client.send(message(topic, payload, 1, retain));
+  await client.turn();
+  const [puback] = client.packets.splice(0);
+  assert.ok(puback?.cmd === 'puback');
+  return puback.reasonCode !== 0x97;
+}
+
+describe('the quotas of a broker', () => {
+  it('limit the connections of each user, but let a client replace its own', async () => {
+    const fixture = await start({ quotas: { connectionsMax: 1 } });
+    await fixture.connect('one', ann);
+    assert.equal(await knock(fixture, 'two', ann), 0x97);
+    assert.equal(await knock(fixture, 'three', bob), 0);
+    await leave(await fixture.connect('one', ann));
+    assert.equal(await knock(fixture, 'two', ann), 0);
+  });
+
+  it('count all clients as one owner if no login proves their names', async () => {
+    const fixture = await new BrokerFixture({ quotas: { connectionsMax: 1 } }).start();
+    await fixture.connect('one', ann);
+    assert.equal(await knock(fixture, 'two', bob), 0x97);
+  });
+
+  it('limit stored sessions, and let each be resumed or ended', async () => {
+    const fixture = await start({ quotas: { sessionsMax: 1 } });
+    await leave(await fixture.connect('one', { ...ann, ...stored }));
+    assert.equal(await knock(fixture, 'two', { ...ann, ...stored }), 0x97);
+    assert.equal(await knock(fixture, 'clean', ann), 0);
+    assert.equal(await knock(fixture, 'one', { ...ann, ...stored }), 0);
+    assert.equal(await knock(fixture, 'one', ann), 0);
+    assert.equal(await knock(fixture, 'two', { ...ann, ...stored }), 0);
+  });
+
+  it('limit the filters of all sessions together', async () => {
+    const fixture = await start({ quotas: { filtersMax: 3 } });
+    const clean = await fixture.connect('clean', ann);
+    assert.deepEqual(await subscribe(clean, ['a']), [1]);
+    const kept = await fixture.connect('kept', { ...ann, ...stored });
+    assert.deepEqual(await subscribe(kept, ['b', 'c', 'b', 'd']), [1, 1, 1, 0x97]);
+    await leave(kept);
+    assert.deepEqual(await subscribe(clean, ['e']), [0x97]);
+    await leave(clean);
+    assert.deepEqual(await subscribe(await fixture.connect('next', ann), ['e', 'f']), [1, 0x97]);
+  });
+
+  it('limit the bytes in the queues of all sessions together', async () => {
+    const fixture = await start({ quotas: { queuedBytesMax: 10 } });
+    for (const id of ['a', 'b']) {
+      await leave(await subscribed(fixture, id, { topic: id, qos: 1 }, { ...ann, ...stored }));
+    }
+    const sender = await fixture.connect('sender', bob);
+    await publish(sender, 'a', 'eight ..');
+    await publish(sender, 'b', 'dropped');
+    assert.deepEqual((await fixture.connect('a', { ...ann, ...stored })).take(), ['publish a q1 eight ..']);
+    await publish(sender, 'b', 'kept');
+    assert.deepEqual((await fixture.connect('b', { ...ann, ...stored })).take(), ['publish b q1 kept']);
+  });
+
+  it('limit retained bytes, and give back what is replaced or removed', async () => {
+    const fixture = await start({ quotas: { retainedBytesMax: 10 } });
+    const client = await fixture.connect('one', ann);
+    assert.equal(await publish(client, 'a', '12345', true), true);
+    assert.equal(await publish(client, 'a', '1234567', true), true);
+    assert.equal(await publish(client, 'b', '12345', true), false);
+    await publish(await fixture.connect('two', bob), 'a', '', true);
+    assert.equal(await publish(client, 'b', '12345', true), true);
+  });
+
+  it('slow down all connections of a user together, and lose nothing', async () => {
+    const fixture = await start({ quotas: { messagesPerSecondMax: 10 } });
+    const clients = [await fixture.connect('one', ann), await fixture.connect('two', ann)];
+    for (const client of clients) for (let sent = 0; sent < 10; sent += 1) client.send(message('a', 'x', 0));
+    await fixture.simulator.runAsync(50);
+    const { counters } = fixture.broker;
+    assert.ok(counters.messagesIn <= 13, `${counters.messagesIn} messages`);
+    await fixture.simulator.runAsync(2000);
+    assert.equal(counters.messagesIn, 20);
+  });
+});
+
+describe('a broker without quotas', () => {
+  it('carries out 1,000 filters of a packet, however often one is repeated', async () => {
+    const client = await (await start({})).connect('one');
+    const granted = await subscribe(
+      client,
+      Array.from({ length: 1200 }, () => 'a'),
+    );
+    assert.deepEqual([granted.lastIndexOf(1), granted.at(-1)], [999, 0x97]);
+    client.send(toSubscribe(Array.from({ length: 10_001 }, () => 'a')));
+    await client.turn();
+    assert.deepEqual(
+      client.packets.map(({ cmd }) => cmd),
+      ['disconnect'],
+    );
+  });
+
+  it('refuses the user whose stored sessions fill the heap, until they have ended', async () => {
+    const fixture = await start({ readHeap: () => ({ liveBytes: 0, limitBytes: 1_000_000 }) });
+    const filtersOf = (id: string): string[] =>
+      Array.from({ length: 10 }, (_, at) => `${id}-${at}/${'a/'.repeat(28)}+`);
+    for (let number = 0; number < 20; number += 1) {
+      const client = await fixture.greet(`s${number}`, { ...ann, ...stored });
+      const [connack] = client.packets;
+      if (connack?.cmd === 'connack' && connack.reasonCode === 0) {
+        await client.say(toSubscribe(filtersOf(`s${number}`)));
+      }
+      await leave(client);
+    }
+    const { subscriptions, filtersRefused } = fixture.broker.counters;
+    assert.ok(subscriptions >= 30 && subscriptions <= 50, `${subscriptions} filters`);
+    assert.ok(filtersRefused > 0);
+    assert.deepEqual(await subscribe(await fixture.connect('other', { ...bob, ...stored }), ['a']), [1]);
+    await fixture.simulator.runAsync(70_000);
+    const granted = await subscribe(await fixture.connect('later', { ...ann, ...stored }), filtersOf('later'));
+    assert.deepEqual(new Set(granted), new Set([1]));
+  });
+});
