@@ -1,0 +1,83 @@
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import * as today from '../../src/index.js';
+import { eventually } from '../integration/process-fixture.js';
+import { buildRelease, needRelease } from './old-release.js';
+
+const key = 'the secret of hall 1';
+const hall = {
+  key,
+  prefix: '/hall',
+  publish: ['/device/**'],
+  subscribe: ['/news/*'],
+  request: ['/price'],
+  answer: ['/stop'],
+  call: ['prices'],
+  follow: ['config'],
+};
+
+for (const newer of ['hub', 'edge'] as const) {
+  describe(`an edge link with the release 23bcc59, where the ${newer} is newer`, function suite() {
+    this.timeout(240_000);
+    const nodes: today.ClusterNode[] = [];
+    let folder: string;
+    before(function prepare() {
+      folder = mkdtempSync(join(tmpdir(), 'edge-links-'));
+      needRelease(this, '23bcc59');
+    });
+    after(async () => {
+      for (const node of nodes.toReversed()) await node.stop();
+      rmSync(folder, { recursive: true });
+    });
+
+    it('carries what the account allows, in both directions', async () => {
+      const old: typeof today = await import(pathToFileURL(join(buildRelease('23bcc59'), 'dist/index.js')).href);
+      const [ofHub, ofEdge] = newer === 'hub' ? [today, old] : [old, today];
+      const start = async (from: typeof today, name: string, more: today.NodeOptions): Promise<today.ClusterNode> => {
+        const node = from.createNode({
+          name,
+          label: name,
+          port: 0,
+          seeds: [],
+          logger: false,
+          data: join(folder, name),
+          ...more,
+        });
+        nodes.push(node);
+        await node.start();
+        return node;
+      };
+      const hub = await start(ofHub, 'center', { key: 'the key of the cluster', accounts: { hall } });
+      const prices = ofHub.defineService('prices', { version: '1.0.0', methods: { get: ofHub.call<null, number>() } });
+      hub.rpc.register(prices, { get: () => 7 });
+      hub.bus.respond('/price', () => 8);
+      await (await hub.streams.define('config', {})).append(1);
+      const all = await hub.streams.define('all', { sources: [{ edge: '*', stream: 'kept', topics: ['/kept/a'] }] });
+      const edge = await start(ofEdge, 'hall', { edge: { hub: [hub.address], key } });
+      edge.bus.respond('/stop', () => 9);
+      const seen = new Set<string>();
+      hub.bus.subscribe('/hall/device/**', ({ topic }) => void seen.add(topic));
+      edge.bus.subscribe('/news/*', ({ topic }) => void seen.add(topic));
+      await eventually('events and services cross', () => {
+        edge.bus.publish('/device/a/b', 1);
+        hub.bus.publish('/news/a', 1);
+        return seen.has('/hall/device/a/b') && seen.has('/news/a') && edge.rpc.instances('prices').length > 0;
+      });
+      assert.equal(await edge.rpc.invoke('prices', 'get', null), 7);
+      assert.equal((await edge.bus.request('/price', 1)).value, 8);
+      assert.equal((await hub.bus.request('/hall/stop', 1)).value, 9);
+      await edge.streams.define('kept', { topics: ['/kept/*'] });
+      for (const topic of ['/kept/b', '/kept/a']) await edge.bus.publishConfirmed(topic, 1, { level: 'handled' });
+      const copy = await edge.streams.define('config', { sources: [{ edge: 'hub', stream: 'config' }] });
+      for (const stream of [all, copy]) {
+        await eventually('a record crosses', async () => (await stream.info()).next === 2);
+      }
+      const topics: string[] = [];
+      for await (const { topic } of all.read()) if (topics.push(topic) === 1) break;
+      assert.deepEqual(topics, ['/hall/kept/a']);
+    });
+  });
+}
