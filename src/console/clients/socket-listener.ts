@@ -10,6 +10,7 @@ import { toRequest } from '../http-listener.js';
 import { type ConsoleRequest, type PlainAnswer, readHeader } from '../http-message.js';
 import { type ConnectionParts, SocketConnection } from './socket-connection.js';
 import { type Stranger, StrangerLimit } from '../../io/transport/stranger-limit.js';
+import { refuseTinyFragments } from '../../io/transport/tiny-fragments.js';
 import type { ConsolePort } from '../access/console-port.js';
 
 /** What the listener is made from. */
@@ -35,6 +36,8 @@ export class SocketListener {
     noServer: true,
     clientTracking: false,
     maxPayload: 1024 * 1024,
+    // Fragments that follow a message are read a turn later, when `refuseTinyFragments` does not look.
+    maxFragments: 1024,
     allowSynchronousEvents: false,
   });
 
@@ -57,7 +60,10 @@ export class SocketListener {
       socket.once('close', () => stranger.leave());
       // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- ws only gives these bytes back to the socket
       const rest = head as Parameters<WebSocketServer['handleUpgrade']>[2];
-      this.#server.handleUpgrade(message, socket, rest, (client) => this.#accept(client, request, stranger));
+      this.#server.handleUpgrade(message, socket, rest, (client) => {
+        refuseTinyFragments(client, socket);
+        this.#accept(client, request, stranger);
+      });
       return;
     }
     const refused = found ?? refusal(503, 'too many WebSocket clients');

@@ -2,6 +2,7 @@ import { createServer, type IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { createWebSocketStream, type WebSocket, WebSocketServer } from 'ws';
 import type { Arrival, Layer, LayerExit } from './layered-listener.js';
+import { refuseTinyFragments } from './tiny-fragments.js';
 
 /** Which WebSocket clients are accepted. */
 export interface WebSocketLayerOptions {
@@ -40,6 +41,7 @@ export function createWebSocketLayer(options: WebSocketLayerOptions): Layer {
     const fault = findFault(request, options);
     if (fault !== undefined) return refuse(stream, '403 Forbidden', fault);
     upgrades.handleUpgrade(request, stream, head, (socket) => {
+      refuseTinyFragments(socket, stream);
       const found = waiting.get(stream);
       waiting.delete(stream);
       found?.exit.pass({ ...found.arrival, stream: toStream(socket) });

@@ -11,6 +11,7 @@ import type { ConnectionService } from '../clients/socket-component.js';
 import { ConnectionStream } from './connection-stream.js';
 import { HttpFront, readCredentials, turnAway } from './http-front.js';
 import type { Stranger } from '../../../../io/transport/stranger-limit.js';
+import { refuseTinyFragments } from '../../../../io/transport/tiny-fragments.js';
 
 /** Serves devices by WebSocket. One message is one frame; a device gets text if it sends text. */
 export class WebSocketService implements ConnectionService {
@@ -64,6 +65,7 @@ export class WebSocketService implements ConnectionService {
     this.#upgrades.options.maxPayload = context.settings.messageBytesMax;
     this.#upgrades.handleUpgrade(request, stream, head, (socket) => {
       stream.deadline.stop();
+      refuseTinyFragments(socket, stream);
       const client = this.#createClient(socket, stream, credentials);
       this.#clients.add(client);
       client.allows = admission.allows;
