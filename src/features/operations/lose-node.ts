@@ -7,6 +7,7 @@ import { wiresOf } from '../../host/operations/wire.js';
 import { placement } from '../../state/placement/feature.js';
 import { lostNodePath, lostNodesPath, watchLostNodes } from '../../state/registry/api/lost-nodes.js';
 import { registry } from '../../state/registry/feature.js';
+import { findStrictStreams } from '../../state/streams/api/strict-holders.js';
 import { streams } from '../../state/streams/feature.js';
 import { type LossReport, type LossRequest, operationsContract } from './operations-contract.js';
 import { describeRole } from './weak-points.js';
@@ -19,8 +20,12 @@ export async function loseNode(host: FeatureHost, { node, yes }: LossRequest): P
   const { answers, missing } = await askEach(host.rpc, wiresOf(operationsContract).waitsFor, node, {});
   const keys = host.api(registry);
   const emptied = await findGivenUpSlots(keys, new Set([node, ...(await keys.children(lostNodesPath))]));
+  // A strict stream also waits for a copy, and after a restart of all nodes none of them may remember its home.
+  const stopped = (await findStrictStreams(keys, node))
+    .filter((name) => host.find(streams)?.directory.find(name)?.present !== true)
+    .map((name) => describeRecords(name, node));
   const givesUp = [
-    ...new Set(answers.flatMap(({ answer }) => answer).toSorted()),
+    ...new Set([...answers.flatMap(({ answer }) => answer), ...stopped].toSorted()),
     ...emptied.map(({ role, slots }) => `${slots.length} slots of ${describeRole(role)}, which have no other holder`),
   ];
   const unasked = missing.map((one) => one.node);
@@ -36,7 +41,7 @@ export function findWaiting(host: FeatureHost, node: string): readonly string[] 
   const directory = host.find(streams)?.directory;
   const ofStreams = [...(directory?.names() ?? [])].flatMap((name) => {
     const place = directory?.find(name);
-    return place?.present === false && place.home === node ? `the records of stream ${name} that only ${node} has` : [];
+    return place?.present === false && place.home === node ? describeRecords(name, node) : [];
   });
   const ofRoles = (host.find(placement)?.placement.info() ?? []).flatMap(({ role, waiting }) =>
     waiting.nodes.includes(node) ? `the changes of ${describeRole(role)} that only ${node} has` : [],
@@ -62,6 +67,10 @@ export function withdrawOwnLoss(host: FeatureHost): void {
     logger.warn('this node was declared lost and is back; what the cluster gave up does not return');
     keys.delete(lostNodePath(host.name)).catch(failed);
   }
+}
+
+function describeRecords(stream: string, node: string): string {
+  return `the records of stream ${stream} that only ${node} has`;
 }
 
 function refuseMember(host: FeatureHost, node: string): void {

@@ -56,6 +56,17 @@ describe('a node that is declared lost', () => {
     assert.equal((await cluster.settle(plain.append(1))).sequence, 1);
   });
 
+  it('is named for a strict stream that waits, also if it only had the copy', async () => {
+    const { cluster, lose } = await prepare();
+    const stream = await cluster.settle(cluster.node('a').streams.define('strict', { strict: true }));
+    await cluster.settle(stream.append(1));
+    for (const name of ['a', 'b']) cluster.kill(name, 'reset');
+    await cluster.pass(10_000);
+    const { givesUp } = await lose('b', false);
+    assert.ok(givesUp.includes('the records of stream strict that only b has'), givesUp.join());
+    assert.deepEqual((await lose('c', false)).givesUp, []);
+  });
+
   it('must be away, and counts again when its name returns', async () => {
     const { cluster, lose } = await prepare();
     const { registry } = cluster.node('v');

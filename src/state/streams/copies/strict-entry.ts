@@ -1,5 +1,6 @@
 import { ClusterError } from '../../../core/errors.js';
 import { lostNodePath } from '../../registry/api/lost-nodes.js';
+import { strictStreamsPath } from '../api/strict-holders.js';
 import { reachedTerms, type Term, type TermHistory } from '../machine/term-history.js';
 import type { CopyParts } from './copy-context.js';
 import type { SequenceRange } from './damage.js';
@@ -256,7 +257,7 @@ async function findLost(registry: CopyParts['registry'], nodes: readonly string[
 }
 
 function pathOf(stream: string): string {
-  return `/streams/${stream}`;
+  return `${strictStreamsPath}/${stream}`;
 }
 
 /** True if another holder should take over. If it is only as good, the wait ends, because that one may not reach the registry. */

@@ -1,0 +1,26 @@
+import { readField } from '../../../core/errors.js';
+import type { Registry } from '../../registry/api.js';
+
+/** Each strict stream has a key below this one, which lists its holders. */
+export const strictStreamsPath = '/streams';
+
+/** The strict streams that list this node as their home or as a holder of every confirmed record. Rejects like `Registry.list`. */
+export async function findStrictStreams(registry: Pick<Registry, 'list'>, node: string): Promise<readonly string[]> {
+  const { entries } = await registry.list(strictStreamsPath);
+  return entries
+    .filter(({ value }) => listsNode(value, node))
+    .map(({ path }) => path.slice(strictStreamsPath.length + 1));
+}
+
+function listsNode(text: string, node: string): boolean {
+  let entry: unknown;
+  try {
+    entry = JSON.parse(text);
+  } catch {
+    // A program may keep keys of its own here.
+    return false;
+  }
+  const nodes = readField(entry, 'nodes');
+  const names: readonly unknown[] = typeof nodes === 'object' && nodes !== null ? Object.values(nodes) : [];
+  return readField(entry, 'home') === node || names.includes(node);
+}
