@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import mqtt from 'mqtt';
+import { generate } from 'mqtt-packet';
 import { bytesToText } from '../../src/core/text.js';
 import { auditOf } from '../../src/host/node-audit.js';
 import {
@@ -89,5 +90,32 @@ describe('wrong secrets', () => {
     assert.match(String(await once(socket, 'data')), /^HTTP\S+ 401/);
     socket.destroy();
     assert.equal(auditOf(node).read('anna', 1)[0]?.from, '192.0.2.7');
+  });
+
+  it('count for the client that a load balancer names to the MQTT gateway', async () => {
+    const options = { listen: '127.0.0.1:0', proxyProtocol: ['127.0.0.1'] };
+    assert.throws(() => createMqttGateway(node, options), { code: 'insecure-address' });
+    const gateway = createMqttGateway(node, { ...options, authenticate });
+    await gateway.start();
+    const socket = connect(Number(gateway.address.split(':')[1]), '127.0.0.1');
+    socket.write('PROXY TCP4 192.0.2.7 192.0.2.1 4711 1883\r\n');
+    socket.write(generate({ cmd: 'connect', clientId: 'b1', username: 'anna', password: Buffer.from('guess') }));
+    await once(socket, 'data');
+    socket.destroy();
+    assert.equal(auditOf(node).read('anna', 1)[0]?.from, '192.0.2.7');
+  });
+
+  it('count for the device that a trusted proxy names, and for no other', async () => {
+    const headers = { authorization: `Basic ${btoa('anna:guess')}`, 'x-forwarded-for': '192.0.2.9, 2001:db8::7' };
+    for (const proxy of ['192.0.2.1', '127.0.0.1']) {
+      const options = { listen: 'http://127.0.0.1:0', authenticate, trustedProxies: [proxy] };
+      const { address } = await startListener(node, options);
+      assert.equal((await fetch(`http://${address}/room/r1/command`, { headers })).status, 401);
+    }
+    const refused = auditOf(node).read('anna', 10);
+    assert.deepEqual(
+      refused.map(({ from }) => from),
+      ['2001:db8::7', '127.0.0.1'],
+    );
   });
 });

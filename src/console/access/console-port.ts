@@ -1,7 +1,7 @@
 import type { IncomingMessage, Server } from 'node:http';
 import type { Socket } from 'node:net';
-import { isLoopbackHost } from '../../core/address.js';
-import { findIp, type IpRange, isInRange, remoteToHost } from '../../core/ip-range.js';
+import type { IpRange } from '../../core/ip-range.js';
+import { findForwardedHost } from '../../io/transport/forwarded-for.js';
 import { type Stranger, StrangerLimit, type StrangerParts } from '../../io/transport/stranger-limit.js';
 
 /** Time of a client to send a whole request. */
@@ -49,19 +49,9 @@ export class ConsolePort {
     this.#places.delete(below(socket));
   }
 
-  /** The address of the client. Each proxy adds the address that it sees at the end, so only the end of the header can be believed. */
+  /** The address of the client, which a trusted proxy may name. */
   findClient({ socket, headers }: IncomingMessage): string {
-    const peer = hostOf(socket);
-    if (this.#proxies.length === 0) return peer;
-    const hops = String(headers['x-forwarded-for'] ?? '').split(',');
-    let client = peer;
-    while (this.#proxies.some((range) => isInRange(findIp(client), range))) {
-      const hop = remoteToHost(hops.pop()?.trim() ?? '').replace(/^::ffff:/, '');
-      // The loopback address of another machine must not get the rights of this one.
-      if (findIp(hop) === undefined || (isLoopbackHost(hop) && !isLoopbackHost(peer))) break;
-      client = hop;
-    }
-    return client;
+    return findForwardedHost(hostOf(socket), headers['x-forwarded-for'], this.#proxies);
   }
 
   #enter(socket: Socket): void {

@@ -6,9 +6,14 @@ import { type CreateComponent, GatewayOnNode, type NodeGateway } from '../device
 import { checkRunning } from '../../host/running-node.js';
 import type { Resolved } from '../../config/field.js';
 import { read } from '../../config/read.js';
-import { mqttGatewayFields, type MqttGatewayOptions } from './options.js';
+import { mqttGatewayFields, type mqttGatewayLimits, type MqttGatewayOptions } from './options.js';
 import { guessesOf } from '../../host/node-guesses.js';
 import { limitGuesses } from '../devices/api/limit-guesses.js';
+import { findRemoteIp, isInRange } from '../../core/ip-range.js';
+import type { HostParts } from '../../host/host-parts.js';
+import type { Connections } from '../../io/transport/connections.js';
+import { proxiesToRanges } from '../../io/transport/proxies-field.js';
+import { createProxyLayer } from '../../io/transport/proxy-layer.js';
 
 /** The MQTT devices of one node. */
 export type MqttGateway = NodeGateway;
@@ -16,8 +21,11 @@ export type MqttGateway = NodeGateway;
 /** Connects MQTT devices to a running node. Throws `invalid-options`, `insecure-address`, `not-started` or `stopped`. */
 export function createMqttGateway(node: HostNode, options: MqttGatewayOptions = {}): MqttGateway {
   checkRunning(node);
-  const { listen, ...rest } = readMqttGateway(options);
-  const component: CreateComponent = async ({ clock, random, logger, metrics, deviceConnections: connections }) => {
+  const { listen, proxyProtocol, ...rest } = readMqttGateway(options);
+  const component: CreateComponent = async (parts) => {
+    const { clock, random, logger, metrics } = parts;
+    const connections =
+      proxyProtocol === undefined ? parts.deviceConnections : await behindProxies(parts, proxyProtocol, rest);
     // The MQTT parser is loaded only by nodes with MQTT devices.
     const { MqttServer } = await import('./gateway/mqtt-server.js');
     const limited = rest.authenticate && { authenticate: limitGuesses(guessesOf(node), 'mqtt', rest.authenticate) };
@@ -29,6 +37,18 @@ export function createMqttGateway(node: HostNode, options: MqttGatewayOptions = 
   return new GatewayOnNode(node, { ...rest, component }, listen);
 }
 
+async function behindProxies(
+  { clock, logger, metrics }: HostParts,
+  proxies: readonly string[],
+  { connectTimeoutMs, connectingMax }: Resolved<typeof mqttGatewayLimits>,
+): Promise<Pick<Connections, 'listen'>> {
+  const { LayeredListener } = await import('../../io/transport/layered-listener.js');
+  const ranges = proxiesToRanges(proxies);
+  const layers = [createProxyLayer((remote) => ranges.some((range) => isInRange(findRemoteIp(remote), range)))];
+  const handshakes = { layers, handshakeMs: connectTimeoutMs, handshakesMax: 5 * connectingMax };
+  return new LayeredListener({ clock, logger, metrics, port: 'mqtt', ...handshakes });
+}
+
 /** Checks the options of a gateway, and opens nothing. Throws `invalid-options` or `insecure-address`. */
 export function readMqttGateway(
   given: MqttGatewayOptions,
@@ -37,6 +57,10 @@ export function readMqttGateway(
   const options = { ...checked, listen: toMqttAddress(checked.listen) };
   // Checked here as well, so that the caller gets the error at once and not from `start`.
   resolveMqttOptions(options);
+  if (options.proxyProtocol !== undefined && options.authenticate === undefined && !options.insecure) {
+    const why = 'with proxyProtocol other machines reach the gateway; give authenticate, or insecure: true';
+    throw new ClusterError('insecure-address', why);
+  }
   return options;
 }
 

@@ -22,6 +22,7 @@ import { gatewayFields, moduleFields } from '../devices/api/gateway-options.js';
 import type { BrokerAuthenticate, BrokerAuthMethod } from './access.js';
 import { loginField } from './logins/login-options.js';
 import { quotaFields } from '../../cluster/access/quota-fields.js';
+import { proxiesField } from '../../io/transport/proxies-field.js';
 
 /** Limits of a broker. Limits of a session count for each client. */
 export const brokerLimits = fields({
@@ -191,6 +192,8 @@ export const mqttGatewayFields = fields({
   authenticate: callback<Authenticate>(),
   /** Allows a listener without `authenticate` on addresses that other machines can reach. */
   insecure: boolean({ usual: false }),
+  /** Addresses or ranges of load balancers. Only they may connect, and each connection begins with a PROXY header. @defaultValue none */
+  proxyProtocol: proxiesField,
   ...mqttGatewayLimits.shape,
   ...gatewayFields.shape,
 });

@@ -194,7 +194,7 @@ function checkLogins({ options, protocol, scheme, transport: { kind } }: Listene
 export function needsSecrets({ options, address }: ListenerPlan): boolean {
   const { tls = {}, listen, authenticate, insecure } = options;
   const checksClients = authenticate !== undefined || (tls.ca !== undefined && tls.mutual !== false);
-  const isExposed = options.proxyProtocol !== undefined || !isLoopbackHost(address.host);
+  const isExposed = (options.proxyProtocol ?? options.trustedProxies) !== undefined || !isLoopbackHost(address.host);
   return listen !== undefined && !checksClients && insecure !== true && isExposed;
 }
 

@@ -11,6 +11,7 @@ import { devicesOf } from '../api/directory.js';
 import { gatewayLimits } from '../api/gateway-options.js';
 import { guessesOf } from '../../../host/node-guesses.js';
 import { limitGuesses } from '../api/limit-guesses.js';
+import { proxiesToRanges } from '../../../io/transport/proxies-field.js';
 
 /** A listener on one socket. */
 export interface OpenDeviceListener {
@@ -93,6 +94,7 @@ function toSettings(node: HostNode, { options, protocol, transport }: ListenerPl
     paused,
     withholdsAcks: copiesOf(node) !== undefined,
     needsLogin: protocol.needsLogin === true,
+    proxies: proxiesToRanges(options.trustedProxies ?? []),
     hasTopics: protocol.filters !== undefined,
     authenticate: check && limitGuesses(guessesOf(node), 'devices', check),
   };

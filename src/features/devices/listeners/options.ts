@@ -63,6 +63,12 @@ const connected = {
   proxyProtocol: proxiesField,
 };
 
+const forwarded = {
+  ...connected,
+  /** HTTP and WebSocket: addresses or ranges of proxies. Their header `X-Forwarded-For` names the device, for limits, the hook and the audit log. @defaultValue none */
+  trustedProxies: proxiesField,
+};
+
 const client = {
   /** A URL with `tcp`, `tls`, `modbus`, `modbuss`, `mqtt` or `mqtts`. */
   connect: text(),
@@ -90,10 +96,10 @@ export const modbusFields = fields({
 export const transportShapes = {
   tcp: { ...connected, ...framed },
   udp: server,
-  http: connected,
+  http: forwarded,
   coap: server,
   ws: {
-    ...connected,
+    ...forwarded,
     /** WebSocket: origins of web pages that may connect. @defaultValue none */
     origins: list(text(), { expected: "a list of texts, such as ['https://example.com']" }),
   },

@@ -1,4 +1,5 @@
 import type { Clock } from '../../../../core/clock.js';
+import type { IpRange } from '../../../../core/ip-range.js';
 import { errorText } from '../../../../core/errors.js';
 import { LimitedLog } from '../../../../core/limited-log.js';
 import { Listeners } from '../../../../core/listeners.js';
@@ -18,6 +19,8 @@ export interface ComponentSettings extends Resolved<typeof listenerLimits> {
   /** An acknowledgement must mean that the message is kept, also one that carries an error. @defaultValue false */
   readonly withholdsAcks?: boolean;
   readonly authenticate: Authenticate | undefined;
+  /** They may name the client in `X-Forwarded-For`. */
+  readonly proxies?: readonly IpRange[];
   /** The protocol has a login. */
   readonly needsLogin?: boolean;
 }

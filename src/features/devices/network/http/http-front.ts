@@ -1,4 +1,7 @@
 import { createServer, type IncomingMessage, type Server, STATUS_CODES } from 'node:http';
+import { addressToText } from '../../../../core/address.js';
+import { type IpRange, remoteToHost } from '../../../../core/ip-range.js';
+import { findForwardedHost } from '../../../../io/transport/forwarded-for.js';
 import type { Connection } from '../../../../io/transport/connections.js';
 import type { ComponentContext } from '../clients/component-context.js';
 import type { Credentials } from '../clients/request-clients.js';
@@ -49,7 +52,13 @@ export function findQuery({ url = '' }: IncomingMessage): URLSearchParams | unde
 }
 
 /** From the header `Authorization`, or from the query, because browsers cannot give headers to a WebSocket. */
-export function readCredentials(request: IncomingMessage, { remote, certificate }: Connection): Credentials {
+export function readCredentials(
+  request: IncomingMessage,
+  connection: Connection,
+  proxies: readonly IpRange[] = [],
+): Credentials {
+  const { certificate } = connection;
+  const remote = proxies.length === 0 ? connection.remote : findRemote(request, connection.remote, proxies);
   const [scheme = '', token] = request.headers.authorization?.split(/ +/) ?? [];
   if (scheme.toLowerCase() === 'basic') {
     const [user, ...rest] = Buffer.from(token ?? '', 'base64')
@@ -64,4 +73,11 @@ export function readCredentials(request: IncomingMessage, { remote, certificate 
     user: query?.get('user') ?? undefined,
     password: token ?? query?.get('password') ?? undefined,
   };
+}
+
+function findRemote({ headers }: IncomingMessage, remote: string, proxies: readonly IpRange[]): string {
+  const peer = remoteToHost(remote);
+  const host = findForwardedHost(peer, headers['x-forwarded-for'], proxies);
+  // The header has no port, but clients at one address must still be told apart.
+  return host === peer ? remote : addressToText({ host, port: Number(remote.slice(remote.lastIndexOf(':') + 1)) });
 }

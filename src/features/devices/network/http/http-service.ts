@@ -80,7 +80,7 @@ export class HttpService implements ConnectionService {
     }
     const topic = findTopic(url);
     if (topic === undefined) return refuse(response, 'topic-invalid', 'the path has a wrong escape');
-    const found = this.#clients.find(readCredentials(request, stream.connection));
+    const found = this.#clients.find(readCredentials(request, stream.connection, this.#context.settings.proxies));
     const client = found instanceof Promise ? await found : found;
     if (typeof client === 'string') return refuse(response, client);
     stream.stranger.leave();

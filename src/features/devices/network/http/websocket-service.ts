@@ -53,7 +53,7 @@ export class WebSocketService implements ConnectionService {
 
   async #upgrade(request: IncomingMessage, stream: ConnectionStream, head: Buffer): Promise<void> {
     const context = this.#context;
-    const credentials = readCredentials(request, stream.connection);
+    const credentials = readCredentials(request, stream.connection, context.settings.proxies);
     const { origin, host } = request.headers;
     if (context.settings.paused) return turnAway(stream, 503);
     if (origin !== undefined && !this.#allowsOrigin(origin, host)) {
