@@ -15,6 +15,14 @@ function relayedLinks(cluster: SimCluster): readonly string[] {
   return subjects.filter((subject) => subject.startsWith('link '));
 }
 
+/** Three nodes with a fixed list instead of gossip. */
+async function startListed(): Promise<SimCluster> {
+  const cluster = new SimCluster(1, three);
+  const nodes = three.map((name) => ({ name, address: `${name}:7700` }));
+  await cluster.settle(Promise.all(three.map((name) => cluster.start(name, { nodes, seeds: undefined }))));
+  return cluster;
+}
+
 /** Publishes a number every 100 ms. Returns a function that checks that all but the newest have arrived, once and in order. */
 async function sendNumbers(cluster: SimCluster, from: string, to: string): Promise<() => void> {
   const got: unknown[] = [];
@@ -146,9 +154,7 @@ describe('the time without a success', () => {
   });
 
   it('is under 5 s for a cut link in a fixed list of nodes, and a dead node is not shown as relayed @slow', async () => {
-    const cluster = new SimCluster(1, three);
-    const nodes = three.map((name) => ({ name, address: `${name}:7700` }));
-    await cluster.settle(Promise.all(three.map((name) => cluster.start(name, { nodes, seeds: undefined }))));
+    const cluster = await startListed();
     const check = await sendNumbers(cluster, 'a', 'b');
     const cutLink = async (): Promise<void> => {
       cluster.network.faults.cut('a', 'b');
@@ -164,6 +170,26 @@ describe('the time without a success', () => {
     check();
     cluster.kill('b', 'reset');
     await cluster.until(() => relayedLinks(cluster).length === 0, 15_000);
+  });
+
+  it('ends within 25 s for a silent node of a fixed list, which counts again after the heal @slow', async () => {
+    const cluster = await startListed();
+    const epochOf = (): number | undefined =>
+      cluster
+        .node('a')
+        .members()
+        .find(({ name }) => name === 'b')?.epoch;
+    const epoch = epochOf();
+    cluster.network.faults.isolate('b');
+    await cluster.until(() => epochOf() !== epoch, 25_000);
+    await cluster.pass(30_000);
+    cluster.network.faults.heal();
+    const isWhole = (name: string): boolean =>
+      cluster
+        .node(name)
+        .members()
+        .filter(({ status }) => status === 'alive').length === 3;
+    await cluster.until(() => three.every(isWhole), 15_000);
   });
 
   it('is under 5 s again when the relay is killed @slow', async () => {

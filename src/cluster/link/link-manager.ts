@@ -331,7 +331,9 @@ export class LinkManager implements Links {
     this.#drain.check();
     const { peer } = link;
     if (peer.role !== 'peer' || peer.name === '') return;
-    if (reason === 'reset') this.#report(peer, 'reset');
+    // A fixed list of nodes has no other way to learn that a machine has lost its power or its network.
+    const isLost = reason === 'silent' && this.#hub.findLink(peer.name) === undefined;
+    if (reason === 'reset' || isLost) this.#report(peer, 'reset');
     else if (reason === 'closed' || reason === 'left') this.#report(peer, 'closed');
     if (this.#hub.findLink(peer.name) === undefined) this.#review();
   }
