@@ -24,8 +24,8 @@ export interface BusBypass {
     options: ConfirmOptions,
     choose: ChooseBypassed,
   ): Receipt | Promise<ConfirmReport>;
-  /** The node whose member of a group would get an event now. */
-  findMember(group: string, topic: string, key: string | undefined): string | undefined;
+  /** The node whose member of a group would get an event now. `except` names other nodes that are not chosen. */
+  findMember(group: string, topic: string, key: string | undefined, except?: ReadonlySet<string>): string | undefined;
   /** The event as the hook `onDeliver` gives it to a subscription. Throws what the hook throws. */
   viewOf(event: BusEvent, subscription: string): BusEvent | undefined;
 }

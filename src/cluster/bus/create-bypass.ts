@@ -32,7 +32,7 @@ export function createBypass(deps: BypassDeps): BusBypass {
       core.onPublished?.(topic);
       return sent;
     },
-    findMember: (group, topic, key) => publisher.findMember(group, topic, key),
+    findMember: (...choice) => publisher.findMember(...choice),
     viewOf: (event, id) => (onDeliver === undefined ? event : assertAtOnce('onDeliver', onDeliver(event, id))),
   };
 }

@@ -132,10 +132,10 @@ export class Publisher {
   }
 
   /** See `BusBypass.findMember`. */
-  findMember(group: string, topic: string, key: string | undefined): string | undefined {
+  findMember(group: string, topic: string, key: string | undefined, except?: ReadonlySet<string>): string | undefined {
     const here = this.#delivery.find(topic).match.own.groups.find(({ name }) => name === group);
     const there = this.#outlet?.find(topic).groups.find(({ name }) => name === group);
-    return (here ?? there) && this.#chooseNode(here, there, { key: key ?? topic, except: undefined });
+    return (here ?? there) && this.#chooseNode(here, there, { key: key ?? topic, except });
   }
 
   /** The groups of a topic, and who would be chosen. */

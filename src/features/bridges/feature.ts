@@ -31,7 +31,7 @@ function createApi(host: FeatureHost): Bridges {
       const running = await load();
       await running.run(await running.read({ name, fields }, false));
     },
-    stop: async (name) => (await load()).end(name, false),
+    stop: async (name) => (await load()).end(name, 'ended'),
     send: async (name, topic, value, options = {}) => (await load()).send(name, { topic, value, options }),
     list: async (page) => (await load()).peers.list(page),
     info: async (name) => (await load()).peers.info(name),

@@ -1,4 +1,4 @@
-import { ClusterError, errorText } from '../../core/errors.js';
+import { ClusterError, errorText, withoutCode } from '../../core/errors.js';
 import { hashText } from '../../core/hash.js';
 import { Pending } from '../../core/pending.js';
 import { within } from '../../core/time/waiting.js';
@@ -65,6 +65,11 @@ export class Intake {
   /** Reports do not wait for the bridge of this node any more. */
   async withdraw(): Promise<void> {
     await this.#claim?.withdraw();
+  }
+
+  /** Like `withdraw`, for a bridge that other nodes are about to start. */
+  handOver(): void {
+    this.#claim?.handOver();
   }
 
   async send(topic: string, value: unknown, options: BridgeSendOptions): Promise<void> {
@@ -164,7 +169,10 @@ export class Intake {
       return mayRepeat ? stored : this.#acknowledge(id, stored);
     } catch (error) {
       this.#miss(1, `${topic}: ${errorText(error)}`);
-      return Promise.reject(ClusterError.from(error, 'invalid-value'));
+      const fault = ClusterError.from(error, 'invalid-value');
+      // A condition that fails for a report would fail for each repetition too.
+      const isFinal = keptId !== undefined && fault.code === 'handler-failed';
+      return Promise.reject(isFinal ? new ClusterError('invalid-value', withoutCode(fault.message)) : fault);
     }
   }
 

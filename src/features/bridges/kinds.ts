@@ -2,6 +2,7 @@ import type { RuleFunctions } from '../../expression/api.js';
 import type { BridgeFile, BridgeSource } from './file/read-bridge.js';
 import { ClusterError } from '../../core/errors.js';
 import { selectsNodes } from '../../state/resources/api/open-document.js';
+import { copiesOf } from '../../host/copies.js';
 import type { DocumentKind, ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
 import type { FeatureHost, KindContext } from '../../host/feature.js';
 import { loadBridges } from './load-bridges.js';
@@ -9,11 +10,15 @@ import { findSpelling } from '../../config/similar-names.js';
 import { NodeClock } from '../../io/nodejs/node-clock.js';
 import { bridgeResource } from './options.js';
 
+const oneCopyText =
+  'nodes: its queue has one copy, so reports wait while that node is away, and are lost with its disk; remove this field';
+
 /** The kind `bridge`. Deleting the document keeps the queue. */
 export function createKinds(host: FeatureHost, { exists }: KindContext): Record<string, ResourceKind> {
   const load = (): ReturnType<typeof loadBridges> => loadBridges(host);
   const read = async (document: ResourceDocument): Promise<BridgeFile> => {
     const running = await load();
+    if (copiesOf(host) !== undefined && selectsNodes(document)) document.warn?.(oneCopyText);
     return readDocument(document, (source) => running.read(source, true));
   };
   const run = async (document: ResourceDocument): Promise<void> => (await load()).run(await read(document));
@@ -27,8 +32,9 @@ export function createKinds(host: FeatureHost, { exists }: KindContext): Record<
       return {
         update: run,
         stop: async (reason) => {
-          if (reason === 'removed') await (await load()).end(document.name, !exists(`bridge/${document.name}`));
-          else if (reason === 'replaced') await (await load()).stop(document.name);
+          const { name } = document;
+          if (reason === 'removed') await (await load()).end(name, exists(`bridge/${name}`) ? 'moved' : 'deleted');
+          else if (reason === 'replaced') await (await load()).stop(name);
         },
       };
     },

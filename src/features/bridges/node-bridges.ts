@@ -90,11 +90,11 @@ export class NodeBridges {
     }
   }
 
-  /** Stops a bridge that will not run here again, or with `isDeleted` on no node. Reports do not wait for it any more. */
-  async end(name: string, isDeleted: boolean): Promise<void> {
-    const unlisted = isDeleted
-      ? this.#shared.takers?.remove('bridge', name)
-      : this.#running.get(name)?.bridge.intake.withdraw();
+  /** Stops a bridge that will not run here again. Reports do not wait for it any more, unless it has `moved` to other nodes. */
+  async end(name: string, reason: 'ended' | 'moved' | 'deleted'): Promise<void> {
+    const intake = this.#running.get(name)?.bridge.intake;
+    if (reason === 'moved') intake?.handOver();
+    const unlisted = reason === 'deleted' ? this.#shared.takers?.remove('bridge', name) : intake?.withdraw();
     await Promise.all([unlisted, this.stop(name)]);
   }
 

@@ -11,25 +11,31 @@ const outputsKey = Symbol('kept outputs');
 
 /** What the outputs of a rule need. */
 export interface KeptOutputsDeps {
-  readonly takers: Pick<Takers, 'keepOutput'>;
+  readonly takers: Pick<Takers, 'keepOutput' | 'mayBeListed'>;
   readonly clock: Clock;
   readonly cancel: CancelToken;
   /** Gets an output that can never be stored. */
   readonly refused: (error: ClusterError) => void;
 }
 
-/** The taker is away, and has not taken the output. */
-const awayCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+/** The taker is away or full. */
+const passingCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'unavailable',
   'not-executed',
   'no-responders',
   'link-lost',
   'overloaded',
   'stopped',
+  'disk-full',
+  'disk-failed',
 ]);
-/** A bridge goes on by itself after these. A stream does not, and stores an id once. */
-const streamCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['deadline-exceeded', 'disk-full', 'disk-failed']);
 const retryMs = 500;
+
+/** The stream or bridge of a step. */
+export interface StepTarget {
+  readonly kind: 'stream' | 'bridge';
+  readonly name: string;
+}
 
 /** What the actions for one message send to streams, bridges and rules. No step waits for it, so a stream that is away delays no alarm. */
 export class KeptOutputs {
@@ -63,9 +69,9 @@ export class KeptOutputs {
   }
 
   /** Returns the first attempt, whose failure the step reports. Further ones follow while the stream or bridge is away. */
-  send<Result>(kind: 'stream' | 'bridge', attempt: () => Promise<Result>): Promise<Result> {
+  send<Result>(target: StepTarget, attempt: () => Promise<Result>): Promise<Result> {
     const first = attempt();
-    this.#waits.push(this.#repeat(kind, first, attempt));
+    this.#waits.push(this.#repeat(target, first, attempt));
     return first;
   }
 
@@ -74,15 +80,21 @@ export class KeptOutputs {
     return (await Promise.all(this.#waits)).every(Boolean);
   }
 
-  async #repeat(kind: 'stream' | 'bridge', first: Promise<unknown>, attempt: () => Promise<unknown>): Promise<boolean> {
+  async #repeat(target: StepTarget, first: Promise<unknown>, attempt: () => Promise<unknown>): Promise<boolean> {
     const { clock, cancel } = this.#deps;
     for (let running = first; ; running = attempt()) {
       const [result] = await Promise.allSettled([running]);
       if (result.status === 'fulfilled') return true;
-      const { code } = ClusterError.from(result.reason, 'internal');
-      if (!awayCodes.has(code) && !(kind === 'stream' && streamCodes.has(code))) return true;
+      if (!this.#passes(target, ClusterError.from(result.reason, 'internal'))) return true;
       if (!cancel.cancelled) await sleep(clock, retryMs);
       if (cancel.cancelled) return false;
     }
+  }
+
+  #passes({ kind, name }: StepTarget, { code }: ClusterError): boolean {
+    // A bridge is not found while all its nodes are away.
+    if (code === 'not-found') return this.#deps.takers.mayBeListed(kind, name);
+    // A bridge goes on by itself after its deadline. A stream does not, and stores an id once.
+    return passingCodes.has(code) || (kind === 'stream' && code === 'deadline-exceeded');
   }
 }

@@ -17,9 +17,7 @@ const hopsMax = 16;
 export function countHop(message: RuleMessage, topic: string): Readonly<Record<string, string>> {
   const { headers, id } = message;
   if (id === undefined && isEmpty(headers)) return firstHop;
-  // A device can send a header of this name with any text.
-  const before = Number(headers[hopsHeader] ?? 0);
-  const hops = (Number.isSafeInteger(before) && before > 0 ? before : 0) + 1;
+  const hops = readHops(headers) + 1;
   if (hops > hopsMax) {
     throw new ClusterError('call-depth', `an event for ${topic} came through ${hopsMax} rules; they feed each other`);
   }
@@ -29,6 +27,20 @@ export function countHop(message: RuleMessage, topic: string): Readonly<Record<s
   next[hopsHeader] = String(hops);
   if (id !== undefined) next[idHeader] = id;
   return next;
+}
+
+/**
+ * How full a rule may be to take an event that waits for its acknowledgement, from 1 to 2. Each rule that the event has passed gives it more room.
+ * Otherwise full rules that feed each other would wait for ever.
+ */
+export function findFillMax(headers: RuleMessage['headers']): number {
+  return 1 + Math.min(readHops(headers), hopsMax) / hopsMax;
+}
+
+/** A device can send a header of this name with any text. */
+function readHops(headers: RuleMessage['headers']): number {
+  const hops = Number(headers[hopsHeader] ?? 0);
+  return Number.isSafeInteger(hops) && hops > 0 ? hops : 0;
 }
 
 const firstHop = Object.freeze({ [hopsHeader]: '1' });

@@ -34,7 +34,7 @@ export class RuleTaker {
 
   /** Resolves when no node acknowledges without this version of the rule. */
   async use({ name, from, role }: CompiledRule): Promise<void> {
-    if (from.length === 0) return this.stop('removed');
+    if (from.length === 0) return this.stop('ended');
     const filter = createSubscriptionFilter(from);
     const take = (kept: KeptEvent): Promise<void> | undefined => {
       // Its sender has not heard of this version yet.
@@ -55,7 +55,8 @@ export class RuleTaker {
     this.#claim = undefined;
     if (claim === undefined) return;
     if (reason === 'deleted') await this.#takers.remove('rule', this.#name);
-    else if (reason === 'removed' || reason === 'ended') await claim.withdraw();
+    else if (reason === 'ended') await claim.withdraw();
+    else if (reason === 'removed') claim.handOver();
     else claim.release();
   }
 

@@ -8,6 +8,7 @@ import { singleKey } from './machine/rule-plan.js';
 import type { BusEvent, BusSubscription, SubscribeOptions } from '../../cluster/bus/api.js';
 import type { RunActions } from './flow/flow-runner.js';
 import { KeptOutputs } from './kept-outputs.js';
+import { findFillMax } from './rule-hops.js';
 import { RuleMonitor } from './rule-monitor.js';
 import { buildForEvents, buildForOutputs } from './rule-program.js';
 import type { CompiledRule } from './rule-reader.js';
@@ -50,7 +51,7 @@ export class RunningRule {
     const { takers, clock } = deps;
     if (takers === undefined) return;
     const refused = (error: ClusterError): void => this.monitor.outputFailed(error);
-    this.#taker = new RuleTaker(takers, rule.name, (event, id) => this.#onKept(event, id));
+    this.#taker = new RuleTaker(takers, rule.name, (event, id) => this.#onEvent(event, id));
     this.#createOutputs = () => new KeptOutputs({ takers, clock, cancel: this.#cancel, refused });
   }
 
@@ -230,13 +231,12 @@ export class RunningRule {
     }
   }
 
-  /** The bus does not limit these events, so their sender waits while the rule is busy. */
-  #onKept(event: BusEvent, id: string): void | Promise<void> {
+  /** The bus does not limit events with an id, so their sender waits while the rule is busy. */
+  #checkRoom({ headers }: RuleEvent): void {
     const { concurrencyMax, queueMax } = this.#options;
-    if (this.keyed === undefined && (this.#running.size >= concurrencyMax || this.#keepingCount >= queueMax)) {
+    if (this.#running.size >= concurrencyMax || this.#keepingCount >= queueMax * findFillMax(headers)) {
       throw new ClusterError('overloaded', 'too many events wait for the actions of the rule');
     }
-    return this.#onEvent(event, id);
   }
 
   /** Slow steps do not delay the acknowledgement: it waits for what the actions send at once. */
@@ -263,6 +263,7 @@ export class RunningRule {
     } catch (error) {
       return monitor.failed(error, event ?? given);
     }
+    if (id !== undefined) this.#checkRoom(event);
     monitor.counters.matched += 1;
     const outputs = id === undefined ? undefined : this.#createOutputs?.();
     if (outputs !== undefined) return this.#runKept({ ...event, id: `${this.rule.name}/${id}` }, outputs);

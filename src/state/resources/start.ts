@@ -19,6 +19,8 @@ import { variablesTag } from './api/resource-changes.js';
 import { readResourceFiles } from './api/resource-files.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { registry as registryFeature } from '../registry/feature.js';
+import { keeperOf } from '../takers/api/keeper-of.js';
+import { unlistDeleted } from './unlist-deleted.js';
 import { list, text } from '../../config/kinds.js';
 import { read } from '../../config/read.js';
 import type { Field } from '../../config/field.js';
@@ -65,6 +67,8 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
   };
   const watchers = new ConfigWatchers(setKind);
   mirror.changes.add(refresh);
+  const takers = keeperOf(node);
+  if (takers !== undefined) unlistDeleted(mirror, takers);
   startup.listen(refresh);
   runner.changes.add(() => showMetrics(node, runner));
   serve({ node, runner, mirror }, editor, checker);

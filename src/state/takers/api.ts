@@ -37,8 +37,10 @@ export interface Takers extends Keeper {
   claim(taker: TakerClaim): Claim;
   /** The taker exists on no node any more. Resolves when the registry has that, or after a few seconds; the removal then goes on. */
   remove(kind: TakerKind, name: string): Promise<void>;
-  /** Like `remove`, but it does nothing for a taker that this node has not heard of, and so needs no registry then. */
+  /** Like `remove`, but it does nothing for a taker that runs here, or that this node has not heard of. So it needs no registry then. */
   removeListed(kind: TakerKind, name: string): Promise<void>;
+  /** False if it is certain that there is no such taker. */
+  mayBeListed(kind: TakerKind, name: string): boolean;
   /** Says how this node appends to any stream. */
   serveStreams(append: (stream: string, event: KeptEvent) => Promise<unknown>): void;
   /** Like `keep`, for an event that nobody sends again: it waits for the takers without a limit. Throws like `publish`. */
@@ -84,6 +86,8 @@ export interface Claim {
   known(): Promise<void>;
   /** The taker stops here, and still counts: it moves, or its node stops. */
   release(): void;
+  /** A bridge or rule goes on at other nodes. It counts for some more seconds, in which they start it. */
+  handOver(): void;
   /** A bridge or rule will not run on this node again. Resolves like `Takers.remove`. */
   withdraw(): Promise<void>;
 }

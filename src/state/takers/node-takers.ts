@@ -149,7 +149,12 @@ export class NodeTakers implements Takers {
   }
 
   async removeListed(kind: TakerKind, name: string): Promise<void> {
-    if (this.#list.newest.has(takerId({ kind, name }))) await this.remove(kind, name);
+    const id = takerId({ kind, name });
+    if (this.#list.newest.has(id) && this.#own.find(id) === undefined) await this.remove(kind, name);
+  }
+
+  mayBeListed(kind: TakerKind, name: string): boolean {
+    return !this.#list.isFresh || this.#list.newest.has(takerId({ kind, name }));
   }
 
   serveStreams(append: (stream: string, event: KeptEvent) => Promise<unknown>): void {
@@ -222,14 +227,21 @@ export class NodeTakers implements Takers {
     const taker = this.#list.newest.get(id);
     if (taker === undefined) return Promise.resolve();
     if (taker.group === undefined) return this.#append?.(taker.name, event);
-    const { name: self, clusterParts } = this.#host;
     const own = this.#own.find(id);
-    const node = own?.isLocalFirst === true ? self : clusterParts.bus.bypass.findMember(taker.group, event.topic, key);
-    // A member without an entry runs without the switch, and takes no events in this way.
-    if (node === undefined || node === self || !this.#list.entries.has(entryToPath({ ...taker, node }))) {
-      return own === undefined ? undefined : this.#takeHere(id, event);
+    const node = own?.isLocalFirst === true ? undefined : this.#findOther(taker, taker.group, event.topic, key);
+    if (node !== undefined) return this.#client?.take({ taker: id, event }, { node, timeoutMs: takeMs });
+    return own === undefined ? undefined : this.#takeHere(id, event);
+  }
+
+  /** The node that the group chooses, if it is another one. A member without an entry runs without the switch, and takes no events in this way. */
+  #findOther(taker: TakerEntry, group: string, topic: string, key: string | undefined): string | undefined {
+    const { name: self, clusterParts } = this.#host;
+    for (let except: ReadonlySet<string> | undefined; ;) {
+      const node = clusterParts.bus.bypass.findMember(group, topic, key, except);
+      if (node === undefined || node === self) return undefined;
+      if (this.#list.entries.has(entryToPath({ ...taker, node }))) return node;
+      except = new Set(except).add(node);
     }
-    return this.#client?.take({ taker: id, event }, { node, timeoutMs: takeMs });
   }
 
   async #takeHere(id: string, event: KeptEvent): Promise<void> {

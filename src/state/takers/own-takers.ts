@@ -22,6 +22,8 @@ export interface OwnTakersDeps {
 
 /** A program may have dropped a bridge or rule between two starts. The node waits this long for its claim. */
 export const unclaimedMaxMs = 60_000;
+/** The time that other nodes have to start a bridge or rule that has moved to them. */
+const handOverMs = 10_000;
 const waitMaxMs = leaseMs + 2000;
 const writesMax = 32;
 
@@ -33,6 +35,12 @@ interface Own {
   isNew: boolean;
 }
 
+interface Ending {
+  readonly isEverywhere: boolean;
+  /** The entries stay until then. */
+  readonly dueMs: number;
+}
+
 /** Keeps the entries of this node's takers in the registry. What the registry does not take now is written by a later `sync`. */
 export class OwnTakers {
   /** Nodes that an operator has declared lost. Their entries are deleted. */
@@ -40,7 +48,7 @@ export class OwnTakers {
   readonly #deps: OwnTakersDeps;
   readonly #own = new Map<string, Own>();
   /** By the id of the taker: the entries to delete. */
-  readonly #ending = new Map<string, { readonly isEverywhere: boolean }>();
+  readonly #ending = new Map<string, Ending>();
   #unclaimedSinceMs = new Map<string, number>();
   /** Resolved by the next round that succeeds. */
   readonly #waiting: Pending[] = [];
@@ -65,6 +73,9 @@ export class OwnTakers {
     return {
       known: () => this.#await(synced),
       release,
+      handOver: () => {
+        if (release()) this.#ending.set(id, { isEverywhere: false, dueMs: this.#deps.clock.now() + handOverMs });
+      },
       withdraw: async () => (release() ? this.end(id, false) : undefined),
     };
   }
@@ -72,7 +83,7 @@ export class OwnTakers {
   /** Deletes the entry of this node, or all entries of a taker. */
   end(id: string, isEverywhere: boolean): Promise<void> {
     this.#own.delete(id);
-    this.#ending.set(id, { isEverywhere });
+    this.#ending.set(id, { isEverywhere, dueMs: 0 });
     return this.#await(this.#request());
   }
 
@@ -118,8 +129,9 @@ export class OwnTakers {
 
   /** Returns true if it has listed something new. */
   async #round(): Promise<boolean> {
-    const { list, registry, newSalt } = this.#deps;
-    const [claims, ending] = [[...this.#own.values()], [...this.#ending]];
+    const { list, registry, newSalt, clock } = this.#deps;
+    const claims = [...this.#own.values()];
+    const ending = [...this.#ending].filter(([, { dueMs }]) => dueMs <= clock.now());
     await list.read();
     const writes = this.#findWrites();
     const root = { type: 'put', path: takersRoot, value: list.salt ?? newSalt() } as const;
@@ -153,10 +165,11 @@ export class OwnTakers {
     const taker = takerId(entry);
     if (!this.#ending.has(taker) && clock.now() - (this.#unclaimedSinceMs.get(path) ?? Infinity) >= unclaimedMaxMs) {
       logger.warn('this node has not started a bridge or rule again, so reports wait for it no more', { taker });
-      this.#ending.set(taker, { isEverywhere: false });
+      this.#ending.set(taker, { isEverywhere: false, dueMs: 0 });
     }
     const end = this.#ending.get(taker);
-    return (end !== undefined && (end.isEverywhere || entry.node === self)) || this.lostNodes.has(entry.node ?? '');
+    const isEnded = end !== undefined && end.dueMs <= clock.now() && (end.isEverywhere || entry.node === self);
+    return isEnded || this.lostNodes.has(entry.node ?? '');
   }
 
   #isMissing(id: string, { entry, path, isNew }: Own): boolean {

@@ -7,6 +7,7 @@ import type { RuleEvent } from '../machine/rule-effects.js';
 import { type RulePlan, singleKey } from '../machine/rule-plan.js';
 import type { CallResult, OwnedCall, PlacementRole } from '../../../state/placement/api.js';
 import type { Alarm, AlarmRequest, RuleKeyInfo } from '../api/rule-state.js';
+import { findFillMax } from '../rule-hops.js';
 import { EventForwarder, type ForwardedEvent, forwardMsMax, readEvents } from './event-forwarder.js';
 import { OwnedSlot } from './owned-slot.js';
 import { createLocalRole, isStateKey, latestMark, readList, type RuleRole, seenMark, writeList } from './rule-role.js';
@@ -225,13 +226,17 @@ export class KeyedRule {
   }
 
   /** An event keeps the time at which the first node took it, also if it has waited for a new owner. */
-  #takeForwarded(slot: OwnedSlot, clockId: number, events: Uint8Array): void {
+  #takeForwarded(slot: OwnedSlot, clockId: number, bytes: Uint8Array): void {
     const { codec, cluster } = this.#deps;
     const nowMs = this.state.time.now();
     const aheadMs = cluster?.aheadOf(clockId) ?? 0;
-    for (const { key, takenMs, event } of this.#dropRepeated(slot, readEvents(codec, events), nowMs)) {
+    const events = readEvents(codec, bytes);
+    const kept = events.filter(({ id }) => id !== undefined);
+    // Their senders repeat these events, so a full rule refuses them and drops none.
+    if (kept.length > 0) this.state.checkRoom(Math.max(...kept.map(({ event }) => findFillMax(event.headers))));
+    for (const { key, takenMs, event, id } of this.#dropRepeated(slot, events, nowMs)) {
       const ageMs = nowMs - takenMs - aheadMs;
-      this.state.take(slot, key, event, ageMs < 0 || ageMs > forwardMsMax ? nowMs : nowMs - ageMs);
+      this.state.take(slot, key, event, ageMs < 0 || ageMs > forwardMsMax ? nowMs : nowMs - ageMs, id !== undefined);
     }
   }
 

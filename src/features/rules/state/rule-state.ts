@@ -62,15 +62,19 @@ export class RuleState {
     return slot;
   }
 
-  /** Takes an event that reached the rule at `takenMs`. */
-  take(slot: OwnedSlot, key: string, event: RuleEvent, takenMs: number): void {
+  /** Throws `overloaded` if the outputs that wait fill this part of their limit. */
+  checkRoom(fillMax: number): void {
+    if (this.outbox.fill < fillMax) return;
+    throw new ClusterError('overloaded', `${this.outbox.size} outputs wait for the actions of the rule`);
+  }
+
+  /** Takes an event that reached the rule at `takenMs`. `hasRoom` says that the caller has used `checkRoom`. */
+  take(slot: OwnedSlot, key: string, event: RuleEvent, takenMs: number, hasRoom = false): void {
     const { store } = this;
     const { monitor } = this.#deps;
     let state: KeyState | undefined;
     try {
-      if (this.outbox.fill >= 1) {
-        throw new ClusterError('overloaded', `${this.outbox.size} outputs wait for the actions of the rule`);
-      }
+      if (!hasRoom) this.checkRoom(1);
       state = store.open(slot, key, takenMs);
       const outcome = store.machine.take(state, event, Math.max(takenMs, Math.min(state.usedMs, takenMs + 60_000)));
       monitor.ended(outcome, outcome === 'out' ? (this.#lastOutput ?? event) : event);

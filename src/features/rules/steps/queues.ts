@@ -1,6 +1,7 @@
-import type { RuleStep, RuleValue } from '../api.js';
+import type { RuleMessage, RuleNode, RuleStep, RuleValue } from '../api.js';
+import type { RuleOutput } from '../api/rule-services.js';
 import type { FileField } from '../fields/file-field.js';
-import { KeptOutputs } from '../kept-outputs.js';
+import { KeptOutputs, type StepTarget } from '../kept-outputs.js';
 import { actionFields } from '../options.js';
 import { createAction, servicesOf, toOutput } from './step-parts.js';
 
@@ -9,11 +10,11 @@ export const stream: RuleStep<Target> = {
   read: (field: FileField) => toTarget(field.read(actionFields.stream)),
   compile: ({ name, topic }, context) => {
     const services = servicesOf(context);
-    return createAction('stream', (message) => {
-      const output = toOutput(context, message, topic(message));
-      const append = (): Promise<number> => services.append(name, output);
-      return KeptOutputs.find(message)?.send('stream', append) ?? append();
-    });
+    return createSender(
+      { kind: 'stream', name },
+      (message) => toOutput(context, message, topic(message)),
+      (output) => services.append(name, output),
+    );
   },
 };
 
@@ -22,13 +23,33 @@ export const bridge: RuleStep<Target> = {
   read: (field: FileField) => toTarget(field.read(actionFields.bridge)),
   compile: ({ name, topic }, context) => {
     const services = servicesOf(context);
-    return createAction('bridge', (message) => {
-      const output = toOutput(context, message, topic(message));
-      const forward = (): Promise<void> => services.forward(name, output);
-      return KeptOutputs.find(message)?.send('bridge', forward) ?? forward();
-    });
+    return createSender(
+      { kind: 'bridge', name },
+      (message) => toOutput(context, message, topic(message)),
+      (output) => services.forward(name, output),
+    );
   },
 };
+
+function createSender(
+  target: StepTarget,
+  outputOf: (message: RuleMessage) => RuleOutput,
+  send: (output: RuleOutput) => Promise<unknown>,
+): RuleNode {
+  // The attempts that have not failed. Both `retry` and the kept outputs repeat a step, and only one of them may succeed.
+  const attempts = new WeakMap<RuleMessage, Promise<unknown>>();
+  return createAction(target.kind, (message) => {
+    const output = outputOf(message);
+    const outputs = KeptOutputs.find(message);
+    if (outputs === undefined) return send(output);
+    return outputs.send(target, () => {
+      const attempt = attempts.get(message) ?? send(output);
+      attempts.set(message, attempt);
+      attempt.catch(() => attempts.delete(message));
+      return attempt;
+    });
+  });
+}
 
 interface Target {
   readonly name: string;
