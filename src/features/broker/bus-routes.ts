@@ -75,8 +75,8 @@ export class BusRoutes {
     return messageToOptions(message, this.#deps.clock.now()) === undefined ? codes.quota : undefined;
   }
 
-  /** Publishes a message. A message that may be published again has an id. The outcome of such a message waits for the other nodes also at QoS 0, so that nothing overtakes a will. */
-  publish(message: Message, id: string | undefined): Outcome {
+  /** Publishes a message. A message that may be published again has an id. The outcome of such a message waits for the other nodes also at QoS 0, so that nothing overtakes a will. `waitMs` is its time for takers that are away. */
+  publish(message: Message, id: string | undefined, waitMs?: number): Outcome {
     const busTopic = findBusTopic(message.topic);
     const options = messageToOptions(message, this.#deps.clock.now());
     if (busTopic === undefined) return codes.topicInvalid;
@@ -88,7 +88,7 @@ export class BusRoutes {
       const { keeper, confirm } = this.#deps;
       if (keeper !== undefined && message.qos > 0 && (confirm === 'handled' || keeper.isNeeded(busTopic))) {
         const withId = id === undefined ? options : { ...withMessageId(options, id, message.publisher), id };
-        return this.#keep(keeper.keep(busTopic, message.payload, { ...withId, level: confirm }));
+        return this.#keep(keeper.keep(busTopic, message.payload, { ...withId, level: confirm, waitMs }));
       }
       if (id === undefined) return this.#send(busTopic, message, options, message.qos > 0);
       return this.#send(busTopic, message, withMessageId(options, id, message.publisher), true);

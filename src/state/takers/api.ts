@@ -18,8 +18,10 @@ export interface KeepOptions extends PublishOptions {
   readonly id?: string;
   /** What other subscribers must confirm. Only with `handled` does their failure change the outcome. @defaultValue nothing */
   readonly level?: ConfirmLevel;
-  /** How long to wait for the takers. @defaultValue 20000 */
+  /** How long to wait for `handled`. @defaultValue 20000 */
   readonly timeoutMs?: number;
+  /** How long to wait for the takers. @defaultValue `timeoutMs` */
+  readonly waitMs?: number | undefined;
 }
 
 /**

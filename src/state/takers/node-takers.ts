@@ -112,14 +112,15 @@ export class NodeTakers implements Takers {
     );
   }
 
-  keep(topic: string, value: unknown, { id, timeoutMs = keepMs, ...given }: KeepOptions = {}): Promise<KeepOutcome> {
+  keep(topic: string, value: unknown, keepOptions: KeepOptions = {}): Promise<KeepOutcome> {
+    const { id, timeoutMs = keepMs, waitMs = timeoutMs, ...given } = keepOptions;
     if (!this.#list.isFresh) {
       const text =
         'this node does not know which streams, bridges and rules take the event: the registry does not answer';
       return Promise.resolve({ kind: 'retry', error: new ClusterError('unavailable', text) });
     }
     const options = given.level === 'handled' ? { ...given, timeoutMs } : given;
-    const untilMs = this.#host.environment.clock.now() + timeoutMs;
+    const untilMs = this.#host.environment.clock.now() + waitMs;
     const keeping = new Keeping();
     try {
       this.#publish({ topic, value, options, id, untilMs }, keeping);

@@ -90,7 +90,7 @@ export class MessageRoutes {
   /** The client has its acknowledgement already, so the broker sends the message again. */
   #repeat(message: Message, job: Serial): Outcome {
     const { resends, busRoutes } = this.#deps;
-    return resends.repeat(message, () => busRoutes.publish(message, serialToText(job)));
+    return resends.repeat(message, () => busRoutes.publish(message, serialToText(job), jobWaitMs));
   }
 
   #toSlots(message: Message, job: Serial | undefined): Outcome {
@@ -147,4 +147,6 @@ export class MessageRoutes {
   }
 }
 
+/** A job that gave up its place in the line of a taker would be overtaken by later ones. */
+const jobWaitMs = 3_600_000;
 const none: readonly never[] = [];

@@ -6,6 +6,8 @@ import { assert } from '../../../core/assert.js';
 import { MqttServer } from '../gateway/mqtt-server.js';
 import { serveBroker } from '../broker-service.js';
 import { otherNodesOf } from '../cluster/other-nodes.js';
+import type { BrokerDevices } from '../devices/device-view.js';
+import type { ClusterNode } from '../../../node/cluster-node.js';
 import { concernsOf } from '../../../host/concerns.js';
 import { copiesOf } from '../../../host/copies.js';
 import type { NodeOptions } from '../../../node/options/node-options.js';
@@ -17,6 +19,8 @@ import { read } from '../../../config/read.js';
 /** Whole nodes on simulated machines, each with an MQTT broker on port 1883. */
 export class SimBrokers {
   readonly cluster: SimCluster;
+  /** Opens the device gateway of a broker. Set it before the first node starts. */
+  openDevices: ((node: ClusterNode) => Promise<BrokerDevices>) | undefined;
   readonly #names: readonly string[];
   readonly #limits: BrokerLimits;
   readonly #options: NodeOptions;
@@ -106,6 +110,7 @@ export class SimBrokers {
       copies: copiesOf(node),
       keeper: keeperOf(node),
       gate,
+      devices: await this.openDevices?.(node),
       isAlone,
     });
     const server = new MqttServer(

@@ -20,7 +20,7 @@ export interface SimClientOptions extends Partial<IConnectPacket> {
   readonly onAdmitted?: (client: SimMqttClient) => void;
 }
 
-/** An MQTT 5 client that keeps its side of the session, as the standard demands. Another library reads and writes its packets. */
+/** An MQTT client, of version 5 unless its options name another. It keeps its side of the session, as the standard demands. Another library reads and writes its packets. */
 export class SimMqttClient {
   readonly clientId: string;
   /** What its program has got. */
@@ -37,6 +37,7 @@ export class SimMqttClient {
   acknowledges = true;
   readonly #cluster: SimCluster;
   readonly #options: SimClientOptions;
+  readonly #version: { readonly protocolVersion: 3 | 4 | 5 };
   readonly #outgoing = new Map<number, Packet>();
   readonly #incoming = new Set<number>();
   #connection: Connection | undefined;
@@ -48,6 +49,7 @@ export class SimMqttClient {
   constructor(cluster: SimCluster, options: SimClientOptions) {
     this.#cluster = cluster;
     this.#options = options;
+    this.#version = { protocolVersion: options.protocolVersion ?? 5 };
     this.clientId = options.clientId;
   }
 
@@ -104,7 +106,7 @@ export class SimMqttClient {
 
   #greet(connection: Connection): void {
     const { clean = false, properties } = this.#options;
-    const reader = parser({ protocolVersion: 5 });
+    const reader = parser({ ...this.#version });
     reader.on('packet', (packet) => this.#connection === connection && this.#onPacket(packet));
     connection.listen({
       // The parser takes any bytes, and keeps them.
@@ -116,7 +118,7 @@ export class SimMqttClient {
     this.#isAdmitted = false;
     this.#send({
       cmd: 'connect',
-      protocolVersion: 5,
+      ...this.#version,
       ...this.#options,
       clean,
       properties: { sessionExpiryInterval: clean ? 0 : 86_400, ...properties },
@@ -140,9 +142,9 @@ export class SimMqttClient {
     }
   }
 
-  #onConnack({ reasonCode, sessionPresent }: IConnackPacket): void {
+  #onConnack({ reasonCode, returnCode, sessionPresent }: IConnackPacket): void {
     const { filters = [] } = this.#options;
-    if (reasonCode !== 0) return;
+    if ((reasonCode ?? returnCode) !== 0) return;
     this.#isAdmitted = true;
     if (!sessionPresent) {
       this.newSessionCount += 1;
@@ -178,6 +180,6 @@ export class SimMqttClient {
   }
 
   #send(packet: Packet): void {
-    this.#connection?.write(generate(packet, { protocolVersion: 5 }));
+    this.#connection?.write(generate(packet, this.#version));
   }
 }

@@ -38,11 +38,12 @@ export class SimFleet {
   }
 
   /** The steps of `createGateway`, which loads its modules in real time and so cannot run in a simulation. */
-  async open(node: ClusterNode): Promise<void> {
+  async open(node: ClusterNode, isShared = false): Promise<void> {
     const { host } = await loadDevices(node);
     const { clock, random, logger } = node.parts;
     const component: NetworkComponent = {
       kind: 'simulated',
+      isShared,
       local: { host: node.name, port: 1 },
       start: async (accept) => void this.#accepts.set(node.name, accept),
       stop: () => Promise.resolve(),
@@ -65,8 +66,13 @@ export class SimFleet {
   /** Connects `product/id`. It has sent nothing yet. */
   connect(node: string, name: string): SimDevice {
     const device = new SimDevice(this, this.cluster.node(node), name);
-    must(this.#accepts.get(node), `a gateway on ${node}`)(device);
+    this.accept(node, device);
     return device;
+  }
+
+  /** Gives a client to the gateway of a node. */
+  accept(node: string, client: DeviceClient): void {
+    must(this.#accepts.get(node), `a gateway on ${node}`)(client);
   }
 }
 

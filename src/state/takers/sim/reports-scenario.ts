@@ -3,6 +3,7 @@ import { pickRandom } from '../../../core/random.js';
 import { type Arrival, SimTarget } from '../../../features/bridges/sim/sim-target.js';
 import { SimBrokers } from '../../../features/broker/sim/sim-brokers.js';
 import { SimMqttClient } from '../../../features/broker/sim/sim-mqtt-client.js';
+import { SimFleet } from '../../../features/devices/sim/sim-fleet.js';
 import { nodeRunners, startRunner } from '../../../features/rules/cluster/node-runners.js';
 import { textToRules } from '../../../features/rules/sim/sim-rules.js';
 import { withCopies } from '../../../testing/sim-cluster.js';
@@ -13,15 +14,16 @@ import { findReportFaults, type TakenReports } from './reports-checker.js';
 export const reportsScenario: SimScenario = {
   name: 'reports',
   summary:
-    'reports through the broker while each node in turn is killed, paused, cut off or stopped: each acknowledged one is recorded, bridged and has one alarm',
+    'reports by MQTT 3.1.1 and 5, on raw topics and through the device gateway, while each node in turn is killed, paused, cut off or stopped: each acknowledged one is recorded, bridged and has one alarm',
   run: (seed) => new ReportsRun(seed).run(),
 };
 
 const names = ['a', 'b', 'c'];
 const faultKinds = ['reset', 'pause', 'cut', 'silent', 'stop'] as const;
+const topics = ['/mqtt/plant/**', '/device/meter/*/message/**'];
 const rules = `
 name: hot
-from: /mqtt/plant/{device}
+from: ['/mqtt/plant/{device}', '/device/meter/{device}/message/**']
 each: device
 alarm: { raise: 'true' }
 ---
@@ -32,8 +34,10 @@ to: /ticket/{device}
 
 interface Report {
   readonly name: string;
+  readonly payload: string;
   readonly client: SimMqttClient;
-  readonly qos: 1 | 2;
+  /** Only a raw message at QoS 2 has an id. */
+  readonly mayRepeat: boolean;
   sendsMax: number;
 }
 
@@ -48,6 +52,15 @@ class ReportsRun {
   constructor(seed: number) {
     this.#seed = seed;
     this.#brokers = new SimBrokers(seed, names, { slots: 4 }, withCopies(names));
+    const fleet = new SimFleet(this.#brokers.cluster);
+    this.#brokers.openDevices = async (node) => {
+      await fleet.open(node, true);
+      return {
+        accept: (client) => fleet.accept(node.name, client),
+        findCommandsIn: () => undefined,
+        reportUnwanted: () => undefined,
+      };
+    };
   }
 
   async run(): Promise<SimOutcome> {
@@ -55,7 +68,7 @@ class ReportsRun {
     await cluster.settle(new SimTarget(cluster, 'cloud', this.#arrivals).listen());
     await this.#start(names);
     const { streams } = cluster.node('a');
-    await cluster.settle(streams.define('reports', { topics: ['/mqtt/plant/**'] }));
+    await cluster.settle(streams.define('reports', { topics }));
     await cluster.settle(cluster.node('b').streams.define('alarms', { topics: ['/alarm/**', '/ticket/**'] }));
     const clients = this.#startClients();
     await cluster.pass(3000);
@@ -63,8 +76,8 @@ class ReportsRun {
     this.#isSending = false;
     await cluster.pass(5000);
     const faults = clients.some(({ openCount }) => openCount > 0) ? ['reports still wait after the last repair'] : [];
-    const sent = this.#reports.map(({ name, client, sendsMax }) => {
-      return { name, sendsMax, isAcknowledged: client.acknowledged.has(name) };
+    const sent = this.#reports.map(({ name, payload, client, sendsMax }) => {
+      return { name, sendsMax, isAcknowledged: client.acknowledged.has(payload) };
     });
     const taken = await cluster.settle(this.#readTaken());
     const acknowledged = sent.filter(({ isAcknowledged }) => isAcknowledged).length;
@@ -81,7 +94,7 @@ class ReportsRun {
       const node = cluster.node(name);
       const ruleCluster = { ...(await nodeRunners(node).host.cluster()), slots: 4 };
       await startRunner(node, textToRules(rules, node.parts.clock), {}, { cluster: async () => ruleCluster });
-      await node.bridges.start('up', { server: 'tcp://cloud', connectTimeout: '1s', forwards: ['/mqtt/plant/**'] });
+      await node.bridges.start('up', { server: 'tcp://cloud', connectTimeout: '1s', forwards: topics });
     });
     await cluster.settle(Promise.all(starts));
   }
@@ -89,9 +102,10 @@ class ReportsRun {
   #startClients(): readonly SimMqttClient[] {
     const { cluster } = this.#brokers;
     const random = cluster.simulator.random.fork('devices');
-    const clients = names.map((name) => {
+    const clients = names.map((name, index) => {
       const client = new SimMqttClient(cluster, {
         clientId: `on-${name}`,
+        protocolVersion: (this.#seed + index) % 2 === 0 ? 4 : 5,
         onAdmitted: (own) => this.#countResends(own),
       });
       client.connect(name);
@@ -107,23 +121,24 @@ class ReportsRun {
           one.quietTicks = 0;
           client.connect(pickRandom(random, names));
         } else if (this.#isSending && client.state === 'connected' && client.openCount < 8) {
-          const report = {
-            name: `d${this.#reports.length}`,
-            client,
-            qos: pickRandom(random, [1, 2] as const),
-            sendsMax: 1,
-          };
-          this.#reports.push(report);
-          client.publish(`plant/${report.name}`, report.name, report.qos);
+          this.#send(client, pickRandom(random, [1, 2] as const), random.below(2) === 0);
         }
       }
     });
     return clients.map(({ client }) => client);
   }
 
+  #send(client: SimMqttClient, qos: 1 | 2, isRaw: boolean): void {
+    const name = `d${this.#reports.length}`;
+    const payload = JSON.stringify({ name });
+    this.#reports.push({ name, payload, client, mayRepeat: qos === 1 || !isRaw, sendsMax: 1 });
+    client.publish(isRaw ? `plant/${name}` : `meter/${name}/report`, payload, qos);
+  }
+
   #countResends(client: SimMqttClient): void {
     for (const report of this.#reports) {
-      if (report.client === client && report.qos === 1 && !client.acknowledged.has(report.name)) report.sendsMax += 1;
+      if (report.client === client && report.mayRepeat && !client.acknowledged.has(report.payload))
+        report.sendsMax += 1;
     }
   }
 
@@ -156,19 +171,24 @@ class ReportsRun {
   }
 
   async #readTaken(): Promise<TakenReports> {
-    const read = async (stream: string, topics: string): Promise<string[]> => {
+    const read = async (stream: string, pattern: string): Promise<string[]> => {
       const found: string[] = [];
       const opened = await this.#brokers.cluster.node('a').streams.open(stream);
-      for await (const { topic } of opened.read({ topics: [topics], untilNow: true, onGap: () => undefined })) {
-        found.push(topic.slice(topic.lastIndexOf('/') + 1));
+      for await (const { topic } of opened.read({ topics: [pattern], untilNow: true, onGap: () => undefined })) {
+        found.push(findName(topic));
       }
       return found;
     };
     return {
-      records: await read('reports', '/mqtt/**'),
+      records: await read('reports', '/**'),
       alarms: await read('alarms', '/alarm/**'),
       tickets: await read('alarms', '/ticket/**'),
-      bridged: [...new Map(this.#arrivals.map(({ id, text }) => [`${id} ${text}`, text])).values()],
+      bridged: [...new Map(this.#arrivals.map(({ id, text }) => [`${id} ${text}`, findName(text)])).values()],
     };
   }
+}
+
+/** The name of the report in a topic or a payload. */
+function findName(text: string): string {
+  return /\bd\d+\b/.exec(text)?.[0] ?? text;
 }

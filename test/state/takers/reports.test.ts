@@ -1,0 +1,84 @@
+import assert from 'node:assert/strict';
+import { must } from '../../../src/core/assert.js';
+import { SimBrokers } from '../../../src/features/broker/sim/sim-brokers.js';
+import { SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
+import { SimFleet } from '../../../src/features/devices/sim/sim-fleet.js';
+import { clusterAlarms } from '../../../src/features/rules/cluster/cluster-alarms.js';
+import { nodeRunners, startRunner } from '../../../src/features/rules/cluster/node-runners.js';
+import { textToRules } from '../../../src/features/rules/sim/sim-rules.js';
+import type { NodeOptions } from '../../../src/node/options/node-options.js';
+import { keeperOf } from '../../../src/state/takers/api/keeper-of.js';
+import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
+
+const names = ['a', 'b', 'c'];
+
+describe('acknowledged reports', function () {
+  this.timeout(180_000);
+
+  it('keep their order at QoS 2 while a stream refuses them for long @slow', async () => {
+    const brokers = new SimBrokers(1, names, { slots: 2 }, withCopies(names));
+    const { cluster } = await brokers.startAll();
+    const { streams, bus } = cluster.node('a');
+    const topics = ['/mqtt/in/**'];
+    const stream = await cluster.settle(streams.define('s', { topics, whenFull: 'refuse', retention: { events: 1 } }));
+    let heardCount = 0;
+    bus.subscribe(topics, () => void (heardCount += 1));
+    const client = new SimMqttClient(cluster, { clientId: 'one' });
+    client.connect('b');
+    await cluster.until(() => client.state === 'connected');
+    for (const name of ['0', '1', '2']) {
+      client.publish(`in/${name}`, name, 2);
+      await cluster.pass(name === '0' ? 500 : 11_000);
+    }
+    await cluster.settle(streams.update('s', { topics, retention: { events: 10 } }));
+    await cluster.until(() => client.acknowledged.size === 3);
+    const read = async (): Promise<string[]> => {
+      const found = [];
+      for await (const { topic } of stream.read({ untilNow: true, onGap: () => undefined })) found.push(topic.at(-1));
+      return found.map(String);
+    };
+    assert.deepEqual([await cluster.settle(read()), heardCount], [['0', '1', '2'], 3]);
+  });
+
+  it('find the alarms and devices from before the switch, which is turned on node by node @slow', async () => {
+    const cluster = new SimCluster(1, names);
+    const fleet = new SimFleet(cluster);
+    const rule = "{ name: hot, from: '/in/{device}', each: device, alarm: { raise: value } }";
+    const start = async (name: string, options: NodeOptions): Promise<void> => {
+      await fleet.start(name, options);
+      const node = cluster.node(name);
+      const ruleCluster = { ...(await nodeRunners(node).host.cluster()), slots: 4 };
+      const started = await startRunner(
+        node,
+        textToRules(rule, node.parts.clock),
+        {},
+        { cluster: async () => ruleCluster },
+      );
+      node.parts.onStop('rule', () => started.stop());
+    };
+    const { copies: _copies, ...plain } = withCopies(names);
+    await cluster.settle(Promise.all(names.map((name) => start(name, plain))));
+    await cluster.pass(4000);
+    const ids = ['0', '1', '2', '3', '4', '5'];
+    for (const id of ids) {
+      await cluster.settle(cluster.node('a').devices.register(`meter/${id}`, { labels: { id } }));
+      cluster.node('a').bus.publish(`/in/${id}`, true);
+    }
+    await cluster.pass(1000);
+    const keys = [...ids];
+    for (const name of names) {
+      await cluster.settle(cluster.stop(name));
+      await cluster.settle(start(name, withCopies(names)));
+      await cluster.pass(5000);
+      const node = cluster.node(name);
+      assert.equal((await cluster.settle(must(keeperOf(node), 'a keeper').keep(`/in/${name}`, true))).kind, 'kept');
+      keys.push(name);
+      const { alarms } = await cluster.settle(clusterAlarms(node).list({}));
+      assert.deepEqual(
+        alarms.map(({ key }) => key),
+        keys,
+      );
+      for (const id of ids) assert.deepEqual((await cluster.settle(node.devices.get(`meter/${id}`)))?.labels, { id });
+    }
+  });
+});
