@@ -18,7 +18,6 @@ export function createKinds(host: FeatureHost, { exists }: KindContext): Record<
   const load = (): ReturnType<typeof loadBridges> => loadBridges(host);
   const read = async (document: ResourceDocument): Promise<BridgeFile> => {
     const running = await load();
-    if (copiesOf(host) !== undefined && selectsNodes(document)) document.warn?.(oneCopyText);
     return readDocument(document, (source) => running.read(source, true));
   };
   const run = async (document: ResourceDocument): Promise<void> => (await load()).run(await read(document));
@@ -27,10 +26,15 @@ export function createKinds(host: FeatureHost, { exists }: KindContext): Record<
     stage: 'storage',
     check: async (document) => void (await read(document)),
     start: async (document) => {
+      let newest = document;
       await run(document);
       // The node stops its bridges itself, after all that may publish.
       return {
-        update: run,
+        update: async (next) => {
+          await run(next);
+          newest = next;
+        },
+        note: () => (copiesOf(host) !== undefined && selectsNodes(newest) ? oneCopyText : undefined),
         stop: async (reason) => {
           const { name } = document;
           if (reason === 'removed') await (await load()).end(name, exists(`bridge/${name}`) ? 'moved' : 'deleted');

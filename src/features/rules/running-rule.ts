@@ -263,8 +263,12 @@ export class RunningRule {
     } catch (error) {
       return monitor.failed(error, event ?? given);
     }
+    return this.#act(event, id);
+  }
+
+  #act(event: RuleEvent, id: string | undefined): void | Promise<void> {
     if (id !== undefined) this.#checkRoom(event);
-    monitor.counters.matched += 1;
+    this.monitor.counters.matched += 1;
     const outputs = id === undefined ? undefined : this.#createOutputs?.();
     if (outputs !== undefined) return this.#runKept({ ...event, id: `${this.rule.name}/${id}` }, outputs);
     const wait = this.#run(event);

@@ -232,6 +232,8 @@ export class NodeStreams implements Streams {
   async remove(name: string): Promise<void> {
     if (!(await this.#removeOrphan(name))) {
       await this.#forgetRemoved(name);
+      // Nodes without the switch may have removed it, and reports still wait for it then.
+      if (this.#parts.directory.find(name) === undefined) await this.#parts.takers?.removeListed('stream', name);
       await this.hostOf(name).remove(name);
     }
     this.#parts.directory.forget(name);

@@ -32,6 +32,9 @@ export function isFinal({ code }: ClusterError): boolean {
 }
 
 const retryMs = 100;
+/** A taker that takes nothing gets at most this many repetitions each millisecond, but all of them within `pauseMaxMs`. */
+const stuckPerMs = 5;
+const pauseMaxMs = 5000;
 /** Longer than a takeover. */
 const concernAfterMs = 10_000;
 /** Further events with a deadline get `overloaded`. Their rules limit those without one. */
@@ -47,6 +50,7 @@ export class TakerLine {
   #lastError: ClusterError | undefined;
   /** Since when events wait, and none has succeeded. */
   #stuckSinceMs: number | undefined;
+  #resendAtMs = 0;
   #clearConcern: (() => void) | undefined;
 
   constructor(deps: TakerLineDeps) {
@@ -87,6 +91,7 @@ export class TakerLine {
 
   #succeed(delivery: Delivery): void {
     this.#stuckSinceMs = undefined;
+    this.#resendAtMs = 0;
     this.#lastError = undefined;
     this.#clearConcern?.();
     this.#clearConcern = undefined;
@@ -124,15 +129,18 @@ export class TakerLine {
       this.#clearConcern = concerns.raise({ kind: 'stopped', subject: id, message, remedy });
     }
     let late: ClusterError | undefined;
-    let isSending = true;
+    let isSending = nowMs >= this.#resendAtMs;
+    let sentCount = 0;
     for (const delivery of this.#open) {
       if (nowMs >= delivery.untilMs) {
         late ??= new ClusterError('deadline-exceeded', `${id} has not taken the event in time: ${why}`);
         this.#finish(delivery, late);
       } else if (isSending && this.#unsent.delete(delivery)) {
         isSending = this.#send(delivery);
-        if (!isSending) this.#unsent.add(delivery);
+        if (isSending) sentCount += 1;
+        else this.#unsent.add(delivery);
       }
     }
+    if (sentCount > 0) this.#resendAtMs = nowMs + Math.min(pauseMaxMs, sentCount / stuckPerMs);
   }
 }

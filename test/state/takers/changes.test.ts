@@ -76,7 +76,16 @@ describe('takers that change or fail', function () {
     assert.equal((await cluster.settle(waiting)).kind, 'kept');
   });
 
-  it('passes over a member of a rule that runs without the switch', async () => {
+  it('forgets a listed stream that does not exist, when it is removed once more', async () => {
+    const claim = takersOf('a').claim({ kind: 'stream', name: 'gone', patterns: ['/in/**'] });
+    await cluster.settle(claim.known());
+    claim.release();
+    assert.equal((await keep('b', 1, 300)).kind, 'retry');
+    await assert.rejects(cluster.settle(cluster.node('b').streams.remove('gone')), { code: 'not-found' });
+    assert.equal((await keep('b', 1, 300)).kind, 'kept');
+  });
+
+  it('passes over a member of a rule that runs without the switch @slow', async () => {
     await cluster.settle(cluster.stop('a'));
     const { copies: _copies, ...plain } = withCopies(names);
     await cluster.settle(cluster.start('a', plain));

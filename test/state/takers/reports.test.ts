@@ -61,7 +61,7 @@ describe('acknowledged reports', function () {
     await cluster.pass(4000);
     const ids = ['0', '1', '2', '3', '4', '5'];
     for (const id of ids) {
-      await cluster.settle(cluster.node('a').devices.register(`meter/${id}`, { labels: { id } }));
+      await cluster.settle(cluster.node('a').devices.put(`meter/${id}`, { labels: { id } }));
       cluster.node('a').bus.publish(`/in/${id}`, true);
     }
     await cluster.pass(1000);
@@ -78,7 +78,7 @@ describe('acknowledged reports', function () {
         alarms.map(({ key }) => key),
         keys,
       );
-      for (const id of ids) assert.deepEqual((await cluster.settle(node.devices.get(`meter/${id}`)))?.labels, { id });
+      for (const id of ids) assert.deepEqual((await cluster.settle(node.devices.get(`meter/${id}`))).labels, { id });
     }
   });
 });

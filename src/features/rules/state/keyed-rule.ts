@@ -79,10 +79,11 @@ export class KeyedRule {
     const { placed } = this.#role;
     const index = placed.slotOf(checkKey(key));
     const slot = state.slot(index);
+    const taken = { key, event, takenMs: state.time.now(), id };
     if (id !== undefined || slot === undefined || this.#forwarder.isBusy(index) || !placed.isServing(index)) {
-      return this.#forwarder.add(index, { key, event, takenMs: state.time.now(), id });
+      return this.#forwarder.add(index, taken);
     }
-    state.take(slot, key, event, state.time.now());
+    state.take(slot, taken);
     state.writeIfMany();
     return undefined;
   }
@@ -236,7 +237,7 @@ export class KeyedRule {
     if (kept.length > 0) this.state.checkRoom(Math.max(...kept.map(({ event }) => findFillMax(event.headers))));
     for (const { key, takenMs, event, id } of this.#dropRepeated(slot, events, nowMs)) {
       const ageMs = nowMs - takenMs - aheadMs;
-      this.state.take(slot, key, event, ageMs < 0 || ageMs > forwardMsMax ? nowMs : nowMs - ageMs, id !== undefined);
+      this.state.take(slot, { key, event, id, takenMs: ageMs < 0 || ageMs > forwardMsMax ? nowMs : nowMs - ageMs });
     }
   }
 

@@ -1,9 +1,10 @@
 import type { Clock } from '../../../core/clock.js';
 import { ClusterError, readField } from '../../../core/errors.js';
 import type { KeyState } from '../machine/key-state.js';
-import type { KeyOutput, RuleEffects, RuleEvent } from '../machine/rule-effects.js';
+import type { KeyOutput, RuleEffects } from '../machine/rule-effects.js';
 import { RuleMachine } from '../machine/rule-machine.js';
 import { type RulePlan, singleKey } from '../machine/rule-plan.js';
+import type { ForwardedEvent } from './event-forwarder.js';
 import { KeyStore, type KeyStoreDeps } from './key-store.js';
 import { Outbox, type OutboxDeps } from './outbox.js';
 import type { OwnedSlot } from './owned-slot.js';
@@ -68,13 +69,13 @@ export class RuleState {
     throw new ClusterError('overloaded', `${this.outbox.size} outputs wait for the actions of the rule`);
   }
 
-  /** Takes an event that reached the rule at `takenMs`. `hasRoom` says that the caller has used `checkRoom`. */
-  take(slot: OwnedSlot, key: string, event: RuleEvent, takenMs: number, hasRoom = false): void {
+  /** Takes an event that reached the rule at `takenMs`. For one with an id, the caller MUST have used `checkRoom`. */
+  take(slot: OwnedSlot, { key, event, takenMs, id }: ForwardedEvent): void {
     const { store } = this;
     const { monitor } = this.#deps;
     let state: KeyState | undefined;
     try {
-      if (!hasRoom) this.checkRoom(1);
+      if (id === undefined) this.checkRoom(1);
       state = store.open(slot, key, takenMs);
       const outcome = store.machine.take(state, event, Math.max(takenMs, Math.min(state.usedMs, takenMs + 60_000)));
       monitor.ended(outcome, outcome === 'out' ? (this.#lastOutput ?? event) : event);

@@ -137,8 +137,8 @@ class ReportsRun {
 
   #countResends(client: SimMqttClient): void {
     for (const report of this.#reports) {
-      if (report.client === client && report.mayRepeat && !client.acknowledged.has(report.payload))
-        report.sendsMax += 1;
+      const isSentAgain = report.client === client && !client.acknowledged.has(report.payload);
+      if (isSentAgain && report.mayRepeat) report.sendsMax += 1;
     }
   }
 
