@@ -1,13 +1,22 @@
 import { ClusterError } from '../../core/errors.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
 import { createSerializer } from '../../core/time/serializer.js';
+import type { Copies } from '../../host/copies.js';
 import type { Log } from '../../io/storage/log.js';
 import type { StateTable } from '../../io/storage/state-store.js';
 import type { AppendReceipt, ConsumerInfo, StreamDefinition, StreamInfo } from './api.js';
 import { checkSameDefinition, logName, textOf, toLogOptions } from './definition.js';
 import type { CopiedStorage, LocalStreamsParts, StreamsWithCopies } from './stream-context.js';
 import { type BuryIn, HostedStream } from './hosted-stream.js';
-import { checkChangeable, isInherited, isKeptAlike, resolveKeeping, withoutKeeping } from './keeping.js';
+import {
+  checkChangeable,
+  inherit,
+  isBelow,
+  isInherited,
+  isKeptAlike,
+  resolveKeeping,
+  withoutKeeping,
+} from './keeping.js';
 import { LostDefinitions } from './lost-definitions.js';
 import { LogSource } from './reading/log-source.js';
 import type { StartPoint } from './reading/start-point.js';
@@ -189,7 +198,7 @@ export class LocalStreams implements StreamHost {
     this.#write(name, row);
     const stream = await this.#open(name, row);
     await this.#parts.store.stored();
-    if (isLater) await this.redefine(name, definition);
+    if (isLater) await this.#inTurn(() => this.#change(name, definition));
     await stream.ready();
   }
 
@@ -200,9 +209,14 @@ export class LocalStreams implements StreamHost {
     });
   }
 
-  /** Like `update`, for a definition that is complete. */
-  redefine(name: string, definition: StreamDefinition): Promise<void> {
-    return this.#inTurn(() => this.#change(name, definition));
+  /** Gives a stream of this home the copies of the nodes' option. Resolves with false if it does not lack them. */
+  raiseCopies(name: string, usual: Copies): Promise<boolean> {
+    return this.#inTurn(async () => {
+      const known = this.definitionOf(name);
+      if (known === undefined || !isBelow(known, usual)) return false;
+      await this.#change(name, inherit(known, usual));
+      return true;
+    });
   }
 
   async #change(name: string, definition: StreamDefinition): Promise<void> {

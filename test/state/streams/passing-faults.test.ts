@@ -188,6 +188,18 @@ describe('streams with faults that pass', () => {
     assert.equal((await cluster.settle(other.append(1))).sequence, 1);
   });
 
+  it('tells the operator of a program that cannot join its consumer, until it can', async () => {
+    const orders = await begin(['a', 'b']);
+    await cluster.settle(orders.append(1));
+    const free = await fill('a');
+    const handled: unknown[] = [];
+    (await open('b')).consumer('billing').handle(({ value }) => void handled.push(value));
+    await cluster.pass(2000);
+    assert.deepEqual(concerns('b'), ['stopped: a program with consumer billing of stream orders']);
+    await free();
+    assert.deepEqual([handled, concerns('b')], [[1], []]);
+  });
+
   it('tells the program and the operator of a consumer that has ended for good', async () => {
     const orders = await begin(['a', 'b']);
     const codes: string[] = [];

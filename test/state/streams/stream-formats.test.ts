@@ -86,4 +86,20 @@ describe('a stream with copies that an earlier release wrote', () => {
       disk.remove();
     }
   });
+
+  it('goes on with its records and consumers after it got three holders', async () => {
+    const disk = makeFolder();
+    cpSync('test/fixtures/stream-copies-format-2', disk.path, { recursive: true });
+    const node = createNode({ name: 'writer', port: 0, seeds: [], data: disk.path, logger: false });
+    try {
+      await node.start();
+      const orders = await node.streams.open('orders');
+      assert.deepEqual(await orders.append('pump', { id: 'second' }), { sequence: 2, repeated: true, copies: 1 });
+      const { definition, next, consumers = [] } = await orders.info();
+      assert.deepEqual([definition, next, consumers[0]?.position], [{ copies: 3 }, 4, 2]);
+    } finally {
+      await node.stop();
+      disk.remove();
+    }
+  });
 });

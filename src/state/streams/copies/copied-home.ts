@@ -94,7 +94,7 @@ export class CopiedHome {
     if (this.#parts.clock.now() - this.#mergedAt > mergerIdleMs) this.#useMerger(undefined);
     if (this.#trouble.isBlocked && !this.#isTryingCopy) void this.#tryCopy();
     if (this.#parts.clock.now() - this.#entryCheckedAt > entryCheckMs) void this.#checkEntry();
-    if (this.#parts.clock.now() - this.#markedAt > markMs) void this.#markConfirmed();
+    if (this.#parts.clock.now() - this.#markedAt > markMs) this.#markConfirmed();
     if (this.#hosted === undefined) return;
     if (!this.mustHandOver) this.#betterCopy = undefined;
     this.copies.tick();
@@ -122,7 +122,7 @@ export class CopiedHome {
   }
 
   stop(error: ClusterError): void {
-    void this.#markConfirmed();
+    this.#markConfirmed();
     this.confirmations.end();
     this.#parts.local.unhost(this.#held.row.stream, error);
     this.copies.close();
@@ -178,18 +178,13 @@ export class CopiedHome {
     if (this.copy !== undefined) await this.copies.checkEntry();
   }
 
-  /** See `HeldRow.confirmed`. Never rejects. */
-  async #markConfirmed(): Promise<void> {
+  #markConfirmed(): void {
     this.#markedAt = this.#parts.clock.now();
     const { next, isEnded } = this.confirmations;
-    const { stream, terms, confirmed } = this.#held.row;
+    const { terms, confirmed } = this.#held.row;
     const term = findTerm(terms, next - 1)?.id;
     if (isEnded || term === undefined || (term === confirmed?.term && next === confirmed.next)) return;
-    try {
-      await this.#held.save({ confirmed: { term, next } });
-    } catch (error) {
-      this.#parts.logger.debug('a home could not note how far its stream is confirmed', { stream, error });
-    }
+    void this.#held.markConfirmed({ term, next });
   }
 
   #useMerger(merger: StreamMerger | undefined): void {

@@ -5,14 +5,16 @@ import type { DataNode } from '../stream-directory.js';
 import type { CopyParts } from './copy-context.js';
 import type { HeldStream } from './held-stream.js';
 
+type ChoiceParts = Pick<CopyParts, 'self' | 'hostOf' | 'dataNodes'>;
+
 /** Chooses the nodes for the copies of a stream. Each holder gets a host of its own if there are that many. */
 export class CopyChoice {
-  readonly #held: HeldStream;
-  readonly #parts: CopyParts;
+  readonly #held: Pick<HeldStream, 'row'>;
+  readonly #parts: ChoiceParts;
   /** Why nodes could not keep a copy, the oldest failure first. They are asked again after all others. */
   readonly #failed = new Map<string, ErrorCode>();
 
-  constructor(held: HeldStream, parts: CopyParts) {
+  constructor(held: Pick<HeldStream, 'row'>, parts: ChoiceParts) {
     this.#held = held;
     this.#parts = parts;
   }

@@ -1,4 +1,4 @@
-import type { Term, TermHistory } from '../machine/term-history.js';
+import type { ConfirmedMark, Term, TermHistory } from '../machine/term-history.js';
 import type { LogBatch } from '../../../io/storage/log.js';
 import type { StateChange } from '../../../io/storage/state-store.js';
 import type { StreamDefinition } from '../api.js';
@@ -86,6 +86,8 @@ export interface CopyUpdate {
   readonly changes: readonly StateChange[];
   /** Set in the first update, and when a term has begun. */
   readonly terms: readonly Term[] | undefined;
+  /** See `HeldRow.confirmed`. Set when it is new. Earlier releases leave it out. */
+  readonly confirmed?: ConfirmedMark | undefined;
 }
 
 /** Records that the other half of a partition has written. */

@@ -1,5 +1,5 @@
 import type { NodeId } from '../../../core/ids.js';
-import type { Term } from '../machine/term-history.js';
+import type { ConfirmedMark, Term } from '../machine/term-history.js';
 import type { LogReader } from '../../../io/storage/log.js';
 import type { StateChange } from '../../../io/storage/state-store.js';
 import { type ConfirmedState, readStreamState } from './confirmed-state.js';
@@ -19,6 +19,7 @@ export class CopySender {
   readonly #changes = new Map<string, StateChange>();
   #reader: LogReader | undefined;
   #terms: readonly Term[] | undefined;
+  #confirmed: ConfirmedMark | undefined;
   #first = 0;
 
   constructor(node: NodeId, held: HeldStream, state: ConfirmedState, parts: CopyParts) {
@@ -32,7 +33,7 @@ export class CopySender {
 
   get isBehind(): boolean {
     const { log, row } = this.#held;
-    if (this.#terms !== row.terms) return true;
+    if (this.#terms !== row.terms || this.#confirmed !== row.confirmed) return true;
     return this.next < log.end || this.revision < this.#state.revision || this.#first < log.first;
   }
 
@@ -61,7 +62,7 @@ export class CopySender {
       stored = this.#held.row.terms;
       await this.#parts.store.stored();
     }
-    const { stream, terms } = this.#held.row;
+    const { stream, terms, confirmed } = this.#held.row;
     const { revision } = this.#state;
     const { first } = log;
     const changes = [...this.#changes.values()];
@@ -74,10 +75,12 @@ export class CopySender {
       batches,
       changes: this.#terms === undefined ? readStreamState(this.#parts.store, stream) : changes,
       terms: terms === this.#terms ? undefined : terms,
+      confirmed: confirmed === this.#confirmed ? undefined : confirmed,
     });
     this.next = batches.at(-1)?.next ?? this.next;
     this.revision = revision;
     this.#terms = terms;
+    this.#confirmed = confirmed;
     this.#first = first;
   }
 

@@ -1,5 +1,4 @@
 import { ClusterError } from '../../../core/errors.js';
-import { isInherited } from '../keeping.js';
 import { addTerm, copiesOfTerm, type Term } from '../machine/term-history.js';
 import type { DataNode } from '../stream-directory.js';
 import type { Confirmations } from './confirmations.js';
@@ -167,11 +166,9 @@ export class CopySet {
   }
 
   #mayGoOnAlone(): boolean {
-    const { definition, isGrowing } = this.#home.held.row;
-    if (this.#hasJoiner) return false;
-    // It had one disk until now, and the registry lists no other.
-    if (isGrowing === true && (this.#home.strict === undefined || isInherited(definition))) return true;
-    return this.#home.strict === undefined && (this.#wanted === 0 || this.#choice.isHopeless);
+    if (this.#hasJoiner || this.#home.strict !== undefined) return false;
+    // A stream that grows has had one disk until now.
+    return this.#home.held.row.isGrowing === true || this.#wanted === 0 || this.#choice.isHopeless;
   }
 
   get #hasJoiner(): boolean {

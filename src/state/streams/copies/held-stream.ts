@@ -25,7 +25,7 @@ export interface HeldRow extends StreamFacts {
   readonly terms: readonly Term[];
   /** Set from the first repair on. */
   readonly repairs?: readonly Repair[];
-  /** A home notes it from time to time. A successor that lacks such records has lost them, for example through a restore. */
+  /** A home notes it from time to time, and its copies too. A successor that lacks such records has lost them, for example through a restore. */
   readonly confirmed?: ConfirmedMark;
   /** The stream had one holder, and its first copy is not complete yet. */
   readonly isGrowing?: true | undefined;
@@ -60,6 +60,8 @@ export class HeldStream {
   released = 0;
   /** An opening has found the end of the log incomplete, and no home has completed it since. */
   hasLostEnd = false;
+  /** See `Succession.isProven`. */
+  isProven = false;
   readonly #parts: CopyParts;
   #row: HeldRow;
   #log: Log | undefined;
@@ -128,6 +130,16 @@ export class HeldStream {
     await this.open();
   }
 
+  /** Like `reopen`, but rejects if the files have lost records while they were open. Another holder may still have those. */
+  async reopenWhole(): Promise<void> {
+    const { end } = this.log;
+    await this.reopen();
+    if (this.log.next >= end) return;
+    this.hasLostEnd = true;
+    this.isProven = false;
+    throw new ClusterError('unavailable', `the files of stream ${this.#row.stream} have lost records: check the disk`);
+  }
+
   /** Stores a change of the row, together with other changes. */
   async save(change: Partial<HeldRow>, others: readonly StateChange[] = []): Promise<void> {
     const row = { ...this.#row, ...change };
@@ -135,6 +147,18 @@ export class HeldStream {
     store.write([...others, { table: heldTable, key: row.stream, value: textToBytes(JSON.stringify(row)) }]);
     this.#row = row;
     await store.stored();
+  }
+
+  /** See `HeldRow.confirmed`. Never rejects. */
+  async markConfirmed(confirmed: ConfirmedMark): Promise<void> {
+    try {
+      await this.save({ confirmed });
+    } catch (error) {
+      this.#parts.logger.debug('a holder could not note how far its stream is confirmed', {
+        stream: this.#row.stream,
+        error,
+      });
+    }
   }
 
   /** See `Log.cutEnd`. */

@@ -1,6 +1,6 @@
 import { after, type CancelTimer } from '../../../core/clock.js';
 import type { Unlisten } from '../../../core/listeners.js';
-import { findCommonCopies, inherit, isBelow } from '../keeping.js';
+import { findCommonCopies } from '../keeping.js';
 import type { CopyParts } from './copy-context.js';
 
 /** The pause lets a program on a node that has just started give its own value first. It is also the pause after a failure. */
@@ -35,32 +35,28 @@ export class InheritedCopies {
   }
 
   async #look(streams: readonly string[]): Promise<void> {
-    let isDone = true;
-    for (const stream of streams) isDone = (await this.#raise(stream)) && isDone;
+    for (const stream of new Set([...streams, ...this.#concerns.keys()])) await this.#raise(stream);
     this.#cancelTimer = undefined;
-    if (!isDone || this.#parts.local.names().some((stream) => !streams.includes(stream))) this.#lookLater();
+    const hasNew = this.#parts.local.names().some((stream) => !streams.includes(stream));
+    if (hasNew || this.#concerns.size > 0) this.#lookLater();
   }
 
-  /** Resolves with false if it must be tried again. */
-  async #raise(stream: string): Promise<boolean> {
+  /** A failure stays a concern until a later try finds nothing to do. */
+  async #raise(stream: string): Promise<void> {
     const { local, dataNodes, ownCopies, concerns, logger } = this.#parts;
     const others = dataNodes().filter(({ isLeaving }) => !isLeaving);
     const usual = findCommonCopies([ownCopies, ...others.map(({ copies }) => copies)]);
-    const definition = local.definitionOf(stream);
-    if (this.#isStopped || others.length === 0 || usual === undefined) return true;
+    const isPossible = !this.#isStopped && others.length > 0 && usual !== undefined;
     try {
-      if (definition !== undefined && isBelow(definition, usual)) {
-        await local.redefine(stream, inherit(definition, usual));
+      if (isPossible && (await local.raiseCopies(stream, usual))) {
         logger.info('a stream gets the copies that the nodes ask for', { stream, copies: usual });
       }
       this.#concerns.get(stream)?.();
       this.#concerns.delete(stream);
-      return true;
     } catch (error) {
-      const message = `The stream cannot get its ${usual} copies: ${String(error)}`;
+      const message = `The stream cannot get the copies that the nodes ask for: ${String(error)}`;
       const remedy = 'Check the registry and the disk of this node. The change is tried again.';
       this.#concerns.set(stream, concerns.raise({ kind: 'at-risk', subject: `stream ${stream}`, message, remedy }));
-      return false;
     }
   }
 }

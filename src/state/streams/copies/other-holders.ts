@@ -60,14 +60,13 @@ export class OtherHolders {
   }
 }
 
-/** Asks every node with a data folder. Rejects while one of them does not answer and may have more. For a strict stream, the registry says which may. */
+/** Asks every node with a data folder. */
 export async function askOthers(row: HeldRow, own: Candidate, parts: CopyParts): Promise<OtherHolders> {
-  const { stream, id, definition } = row;
+  const { stream, id } = row;
   const nodes = parts.dataNodes().map(({ name }) => name);
   const results = await Promise.allSettled(nodes.map((node) => parts.peer(node).status({ stream, id })));
   const answers = nodes.map((node, index) => {
     const result = results[index];
-    if (result?.status === 'rejected' && definition.strict !== true) throw result.reason;
     return { node, status: result?.status === 'fulfilled' ? result.value : undefined };
   });
   return new OtherHolders(row, own, answers);

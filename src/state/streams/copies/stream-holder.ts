@@ -54,8 +54,6 @@ export class StreamHolder {
   #steps: Promise<unknown> = Promise.resolve();
   /** Until then this node does not take over while its partner is away. 0 while it has everything. */
   #waitsUntilMs: number;
-  /** See `Succession.isProven`. */
-  #isProven = false;
   /** When this node first saw that the stream has no home. */
   #vacantSinceMs: number | undefined;
   /** This node gave up being the home, and has stored nothing since. The copy must not wait for it. */
@@ -150,7 +148,9 @@ export class StreamHolder {
   /** Compares the role of this node with what the cluster says. Never rejects: the next look tries again. */
   async look(): Promise<void> {
     this.#home?.tick();
-    if (this.#isLooking || this.#isSettled()) return;
+    const isSettled = this.#isSettled();
+    if (isSettled) this.#vacantSinceMs = undefined;
+    if (isSettled || this.#isLooking) return;
     this.#isLooking = true;
     try {
       await this.#step(() => this.#settle());
@@ -181,7 +181,7 @@ export class StreamHolder {
       }
       if (textOf(facts.definition) !== textOf(this.row.definition) || (format ?? 1) > this.row.format) {
         await this.#held.save({ definition: facts.definition, format: format ?? this.row.format });
-        await this.#held.reopen();
+        await this.#held.reopenWhole();
       }
       this.#standby?.stop();
       this.#vacantSinceMs = undefined;
@@ -196,11 +196,12 @@ export class StreamHolder {
       const session = this.#session;
       if (session?.id !== update.session) throw this.#refusal();
       await this.#held.apply(update, session.isNew);
+      if (update.confirmed !== undefined) void this.#held.markConfirmed(update.confirmed);
       session.isNew = false;
       this.#hasDiskFailed = false;
       const last = this.row.terms.at(-1);
       const isComplete = copiesOfTerm(last).includes(this.#parts.self) && (last?.first ?? 0) <= this.#held.log.next;
-      this.#isProven ||= isComplete;
+      this.#held.isProven ||= isComplete;
       if (isComplete) this.#held.hasLostEnd = false;
       this.#waitsUntilMs = isComplete ? 0 : this.#parts.clock.now() + partnerWaitMs;
     });
@@ -323,14 +324,15 @@ export class StreamHolder {
     const { clock } = this.#parts;
     const sinceMs = (this.#vacantSinceMs ??= clock.now());
     const others = await askOthers(this.row, this.#candidate, this.#parts);
-    if (others.isRemoved) await this.#delete(true);
-    if (others.isRemoved || !this.#isNextHome(others)) return;
-    const isPatient = clock.now() < (this.#isProven ? sinceMs + patienceMs : sinceMs + partnerWaitMs);
+    if (others.isRemoved) return this.#delete(true);
+    const { isProven, history } = this.#held;
+    const isPatient = clock.now() < sinceMs + (isProven && this.#strict !== undefined ? patienceMs : partnerWaitMs);
+    if (!this.#isNextHome(others, isPatient)) return;
     try {
-      await this.#takeOver({ others, isOlder, isPatient, isProven: this.#isProven, history: this.#held.history });
+      await this.#takeOver({ others, isOlder, isPatient, isProven, history });
     } catch (error) {
       // The other copy must not wait for this one.
-      if (others.ids.length > 0 && this.#isProven && isDiskError(error)) this.#giveUp();
+      if (others.ids.length > 0 && isProven && isDiskError(error)) this.#giveUp();
       throw error;
     }
   }
@@ -357,24 +359,23 @@ export class StreamHolder {
     return { node: this.#parts.self, isDamaged: this.#held.isDamaged, ...this.#held.history };
   }
 
-  #isNextHome(others: OtherHolders): boolean {
+  #isNextHome(others: OtherHolders, isPatient: boolean): boolean {
     const mayWait = this.#parts.clock.now() < this.#waitsUntilMs;
     if (others.hasHome || (this.#hasDiskFailed && mayWait)) return false;
-    // A home that is only slow to answer must not be replaced again and again.
-    if (this.#strict !== undefined) return others.hasAllAnswers || this.#isProven;
-    // The terms that name the partner may be lost.
-    if (mayWait && this.#held.isDamaged && others.ids.length === 0) return false;
-    return others.better.length === 0 && (this.#waitsUntilMs === 0 || this.#mayGoOn(others, mayWait));
+    // A node that does not answer may have more, or be taking over. But one whose disk hangs stays a member and never answers.
+    if (isPatient && !others.hasAllAnswers) return false;
+    return this.#strict !== undefined || this.#isBest(others, mayWait);
   }
 
-  /** False while this node waits for the other nodes of its last term. */
-  #mayGoOn(others: OtherHolders, mayWait: boolean): boolean {
-    const { logger } = this.#parts;
-    const { away } = others;
-    if (away.length === 0) return true;
+  /** For a stream that is not strict. False while this node waits for the other nodes of its last term. */
+  #isBest({ ids, away, better }: OtherHolders, mayWait: boolean): boolean {
+    // The terms that name the partner may be lost.
+    if (mayWait && this.#held.isDamaged && ids.length === 0) return false;
+    if (better.length > 0) return false;
+    if (this.#waitsUntilMs === 0 || away.length === 0) return true;
     if (mayWait) return false;
     const text = 'a stream goes on without a node that may have more records; they are added when it is back';
-    logger.warn(text, { stream: this.row.stream, node: away.join(', ') });
+    this.#parts.logger.warn(text, { stream: this.row.stream, node: away.join(', ') });
     return true;
   }
 
@@ -387,13 +388,13 @@ export class StreamHolder {
     const entered = await strict?.takeOver(this.row, id, succession);
     if (strict !== undefined && entered === undefined) return;
     const number = entered?.number ?? (this.row.terms.at(-1)?.number ?? 0) + 1;
-    await held.reopen();
+    await this.#held.reopenWhole();
     const isDoubtful = entered?.isDoubtful ?? (succession !== undefined && this.#mayLackRecords(succession.others));
     const term = { id, number, first: held.log.next, home: self, ...(isDoubtful && { isDoubtful }) };
     await held.save({ terms: addTerm(this.row.terms, term, held.log.first), mended: this.#parts.store.damageId });
     held.hasLostEnd = false;
     this.#hasDiskFailed = false;
-    this.#isProven = true;
+    this.#held.isProven = true;
     this.#vacantSinceMs = undefined;
     this.#home = new CopiedHome(held, term, this.#strict, this.#parts);
     await this.#home.start(this.#standby);
@@ -402,7 +403,7 @@ export class StreamHolder {
 
   #mayLackRecords({ ids, missing }: OtherHolders): boolean {
     const isAlone = ids.length === 0 || missing.length > 0;
-    return isAlone && this.#waitsUntilMs !== 0 && (this.#held.isDamaged || this.#held.hasLostEnd);
+    return isAlone && (this.#held.hasLostEnd || (this.#held.isDamaged && this.#waitsUntilMs !== 0));
   }
 
   async #stepDown(): Promise<void> {
@@ -416,7 +417,7 @@ export class StreamHolder {
     this.#waitsUntilMs = this.#parts.clock.now() + partnerWaitMs;
     this.#isHanging = this.#hasDiskFailed;
     try {
-      await this.#held.reopen();
+      await this.#held.reopenWhole();
     } finally {
       this.#isHanging = false;
     }

@@ -1,7 +1,7 @@
 import { ClusterError } from '../../../core/errors.js';
 import { lostNodePath } from '../../registry/api/lost-nodes.js';
 import { strictStreamsPath } from '../api/strict-holders.js';
-import { reachedTerms, type Term, type TermHistory } from '../machine/term-history.js';
+import { holdersOfTerm, reachedTerms, type Term, type TermHistory } from '../machine/term-history.js';
 import type { CopyParts } from './copy-context.js';
 import type { SequenceRange } from './damage.js';
 import type { HeldRow } from './held-stream.js';
@@ -92,13 +92,14 @@ export class StrictEntry {
   async listAlone({ id, holder, terms }: HeldRow): Promise<void> {
     const { self } = this.#parts;
     const { entry, revision } = await this.#read();
-    const isOwn =
-      entry?.id === id && (entry.term === '' ? entry.home === self : terms.some((one) => one.id === entry.term));
-    if (entry !== undefined && !isOwn) {
+    // An entry without a term has given no receipt: its home has failed in the middle of such a change.
+    const isKnown = (term: Term): boolean =>
+      entry?.term === '' ? holdersOfTerm(term).includes(entry.home) : term.id === entry?.term;
+    if (entry !== undefined && (entry.id !== id || !terms.some(isKnown))) {
       throw new ClusterError('conflict', `the registry names node ${entry.home} as the home of stream ${this.#stream}`);
     }
     const list = toList([{ name: self, holder }]);
-    await this.#write({ format: 1, id, home: self, term: '', ...entry, ...list }, revision);
+    await this.#write({ format: 1, id, term: '', ...entry, home: self, ...list }, revision);
   }
 
   async isListed({ id, holder }: HeldRow): Promise<boolean> {

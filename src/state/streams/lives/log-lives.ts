@@ -1,3 +1,4 @@
+import type { Logger } from '../../../core/logger.js';
 import { bytesToText, textToBytes } from '../../../core/text.js';
 import type { Log } from '../../../io/storage/log.js';
 import type { StateStore } from '../../../io/storage/state-store.js';
@@ -17,9 +18,10 @@ interface StoredLives {
 
 type LivesState = Pick<StateStore, 'table' | 'stored'>;
 
-/** Makes ids of 32 random hexadecimal digits. */
-interface IdSource {
+interface LivesParts {
+  /** Makes ids of 32 random hexadecimal digits. */
   readonly newId: () => string;
+  readonly logger: Logger;
 }
 
 /** No consumer has this name. */
@@ -35,14 +37,14 @@ export class LogLives {
   readonly #stream: string;
   readonly #log: Log;
   readonly #state: LivesState;
-  readonly #parts: IdSource;
+  readonly #parts: LivesParts;
   /** The first sequence of this opening. */
   readonly first: number;
   #id: string | undefined;
   #stage: 'new' | 'written' | 'stored' = 'new';
 
   /** Make it before anything is appended to the log. */
-  constructor(stream: string, log: Log, state: LivesState, parts: IdSource) {
+  constructor(stream: string, log: Log, state: LivesState, parts: LivesParts) {
     this.#stream = stream;
     this.#log = log;
     this.#state = state;
@@ -72,7 +74,7 @@ export class LogLives {
   async stored(): Promise<void> {
     if (!this.isPending) return;
     await this.#state.stored();
-    this.#stage = 'stored';
+    this.#repeat();
   }
 
   /** All lives, oldest first. The last is that of this opening. Others without a record are left out: they had none, or the log has lost them. */
@@ -88,6 +90,19 @@ export class LogLives {
 
   get #table(): string {
     return `positions/${this.#stream}`;
+  }
+
+  /** Writes the row into a later batch of the state too. If damage took it, other streams would collect the records again. */
+  #repeat(): void {
+    if (!this.isPending) return;
+    this.#stage = 'stored';
+    const table = this.#state.table(this.#table);
+    const bytes = table.get(livesKey);
+    try {
+      if (bytes !== undefined) table.put(livesKey, Uint8Array.from(bytes));
+    } catch (error) {
+      this.#parts.logger.debug('the lives of a stream are stored only once', { stream: this.#stream, error });
+    }
   }
 
   #read(): readonly Life[] {

@@ -1,0 +1,72 @@
+import assert from 'node:assert/strict';
+import { CopyChoice } from '../../../src/state/streams/copies/copy-choice.js';
+import type { HolderStatus } from '../../../src/state/streams/copies/copy-peer.js';
+import type { HeldRow } from '../../../src/state/streams/copies/held-stream.js';
+import { OtherHolders } from '../../../src/state/streams/copies/other-holders.js';
+import { type Candidate, isBetterHome } from '../../../src/state/streams/machine/term-history.js';
+
+const terms = [{ id: 'term', number: 1, first: 1, home: 'a', copy: 'b' }];
+const row: HeldRow = {
+  format: 1,
+  stream: 'jobs',
+  id: 'id',
+  definition: { copies: 2 },
+  createdMs: 0,
+  holder: '',
+  terms,
+};
+
+function goesFirst(own: Candidate, all: readonly Candidate[]): boolean {
+  const others = all.filter((one) => one !== own);
+  // A node of an earlier release knows nothing of damage.
+  if (own.isDamaged === undefined) return !others.some((other) => isBetterHome(other, own, false));
+  const answers = others.map(({ node, ...rest }) => ({
+    node,
+    status: { kind: 'holder', ...rest } satisfies HolderStatus,
+  }));
+  return new OtherHolders(row, own, answers).better.length === 0;
+}
+
+describe('three holders with the same records', () => {
+  it('choose exactly one home, whichever of them are damaged or have an earlier release', () => {
+    const kinds = [{}, { isDamaged: false }, { isDamaged: true }];
+    for (let mix = 0; mix < 27; mix += 1) {
+      const all = ['a', 'b', 'c'].map((node, index) => ({
+        node,
+        terms,
+        next: 5,
+        ...kinds[Math.floor(mix / 3 ** index) % 3],
+      }));
+      assert.equal(all.filter((own) => goesFirst(own, all)).length, 1, JSON.stringify(all));
+    }
+  });
+});
+
+describe('the copies of a stream at node a1, whose host is a', () => {
+  function choose(nodes: readonly string[], active: readonly string[]): readonly string[] {
+    const dataNodes = () =>
+      nodes.map((name) => ({ name, epoch: 1, copies: undefined, isLeaving: false, isCurrent: true }));
+    const choice = new CopyChoice({ row }, { self: 'a1', dataNodes, hostOf: (name) => name[0] });
+    const names = [...active];
+    for (let node = choice.findNext(names, 2); node !== undefined; node = choice.findNext(names, 2)) {
+      names.push(node.name);
+    }
+    return choice
+      .spread(names.map((name) => ({ name })))
+      .slice(0, 2)
+      .map(({ name }) => name.charAt(0))
+      .toSorted();
+  }
+
+  it('get a host each', () => {
+    assert.deepEqual(choose(['a2', 'a3', 'a4', 'b1', 'b2', 'b3', 'c1'], []), ['b', 'c']);
+  });
+
+  it('share hosts if there are too few', () => {
+    assert.deepEqual(choose(['a2', 'a3', 'b1'], []), ['a', 'b']);
+  });
+
+  it('leave a shared host when another one comes', () => {
+    assert.deepEqual(choose(['a2', 'b1', 'c1'], ['a2', 'b1']), ['b', 'c']);
+  });
+});

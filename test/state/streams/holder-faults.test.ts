@@ -1,0 +1,179 @@
+import assert from 'node:assert/strict';
+import { must } from '../../../src/core/assert.js';
+import { concernsOf } from '../../../src/host/concerns.js';
+import { soundDisk } from '../../../src/io/storage/sim/sim-disk.js';
+import { SimFile } from '../../../src/io/storage/sim/sim-file.js';
+import type { StreamSettings } from '../../../src/state/streams/api.js';
+import { HolderCluster } from './holder-cluster.js';
+
+const names = ['a', 'b', 'c'];
+const strictThree = { copies: 3, strict: true } as const;
+let nodes: HolderCluster;
+
+async function begin(settings: StreamSettings): Promise<void> {
+  nodes = new HolderCluster(names);
+  await nodes.start(...names);
+  await nodes.define('a', settings);
+  await nodes.append('a', 'one');
+}
+
+/** The newest file of a log on the disk of a node, and the last place at which it has a text. */
+function findText(node: string, log: string, text: string): { path: string; bytes: Uint8Array; at: number } {
+  const files = [...nodes.cluster.disk(node).backUp()];
+  const [path, content] = must(
+    files.findLast(([one]) => one.includes(log) && one.endsWith('.segment')),
+    'a file',
+  );
+  const bytes = Buffer.from(must(content, 'its bytes'));
+  assert.ok(bytes.includes(text), text);
+  return { path, bytes, at: bytes.lastIndexOf(text) };
+}
+
+function damageLives(node: string): void {
+  const { path, at } = findText(node, 'state', '$lives');
+  const file = nodes.cluster.disk(node).names.file(path);
+  file.write(Uint8Array.of(0), at);
+  file.makeSafe(file.takeDirty());
+}
+
+async function appendsInTime(node: string, id: string): Promise<void> {
+  const { clock } = nodes.cluster.network.machine('registry');
+  const startMs = clock.now();
+  await nodes.append(node, id);
+  assert.ok(clock.now() - startMs < 14_000, `${clock.now() - startMs} ms`);
+}
+
+describe('the holders of a stream', () => {
+  afterEach(() => nodes.killAll());
+
+  for (const strict of [false, true]) {
+    for (const back of ['ab', 'bc']) {
+      it(`go on when all were killed and only ${back} return, with strict: ${strict}`, async () => {
+        await begin({ copies: 3, strict });
+        nodes.killAll();
+        await nodes.start(...names.filter((name) => back.includes(name)));
+        await appendsInTime('b', 'two');
+        assert.deepEqual(await nodes.read('b'), ['one', 'two']);
+      });
+    }
+
+    it(`do not wait for a node whose disk hangs while it begins its copy, with strict: ${strict}`, async () => {
+      nodes = new HolderCluster(names);
+      await nodes.start(...names);
+      nodes.cluster.disk('c').faults.delayMaxMs = 1e9;
+      await nodes.define('a', { copies: 3, strict });
+      await nodes.append('a', 'one');
+      for (const name of ['a', 'b']) nodes.cluster.kill(name, 'reset');
+      await nodes.start('a', 'b');
+      await appendsInTime('b', 'two');
+    });
+  }
+
+  it('do not let a copy take over whose file has lost its end while it ran', async () => {
+    await begin(strictThree);
+    await nodes.append('a', 'the last one');
+    const { path, bytes, at } = findText('b', 'jobs', 'the last one');
+    const shorter = new SimFile();
+    shorter.write(bytes.subarray(0, at), 0);
+    nodes.cluster.disk('b').names.set(path, shorter);
+    nodes.cluster.kill('a', 'reset');
+    await appendsInTime('c', 'three');
+    assert.deepEqual(await nodes.read('c'), ['one', 'the last one', 'three']);
+  });
+
+  it('keep the records of the third one when two were restored and have gone on', async () => {
+    await begin(strictThree);
+    const backups = ['a', 'b'].map((name) => [name, nodes.cluster.disk(name).backUp()] as const);
+    await nodes.append('a', 'two');
+    await nodes.cluster.pass(6000);
+    nodes.killAll();
+    for (const [name, backup] of backups) nodes.cluster.disk(name).restore(backup);
+    // The damage lets b go first, so the terms do not show that the home has lost something.
+    damageLives('a');
+    await nodes.start('a', 'b');
+    await nodes.append('a', 'three');
+    assert.equal((await nodes.info('a')).home, 'b');
+    await nodes.start('c');
+    await nodes.cluster.pass(2000);
+    assert.deepEqual(await nodes.read('c'), ['one', 'three', 'two']);
+  });
+
+  it('count damage only until the node has got the state from a home', async () => {
+    await begin({ copies: 3 });
+    await nodes.stop('b');
+    damageLives('b');
+    await nodes.start('b');
+    await nodes.cluster.pass(1000);
+    nodes.cluster.kill('a', 'reset');
+    await nodes.append('c', 'two');
+    assert.equal((await nodes.info('c')).home, 'b');
+  });
+
+  it('can become strict after a home has failed in the middle of that change', async () => {
+    await begin({ copies: 3 });
+    const { id } = await nodes.info('a');
+    const entry = { format: 1, id, home: 'a', term: '', holders: ['the holder at a'] };
+    await nodes.cluster.settle(nodes.cluster.node('a').registry.put('/streams/jobs', JSON.stringify(entry)));
+    nodes.cluster.kill('a', 'reset');
+    await nodes.append('b', 'two');
+    await nodes.define('b', strictThree);
+    assert.deepEqual(await nodes.append('c', 'three'), { sequence: 3, repeated: false, copies: 2 });
+  });
+
+  it('give no receipt with one disk while the option of the nodes adds the first copy', async () => {
+    await begin({});
+    await nodes.stop(...names);
+    nodes.options = { copies: 3 };
+    await nodes.start(...names);
+    for (const name of ['b', 'c']) nodes.cluster.disk(name).faults.delayMaxMs = 400;
+    await nodes.cluster.until(() => nodes.holders().length > 1);
+    assert.notEqual((await nodes.append('a', 'two')).copies, 1);
+  });
+
+  it('end the concern about missing copies when the stream is removed', async () => {
+    await begin({});
+    await nodes.stop(...names);
+    nodes.options = { copies: 3 };
+    await nodes.start(...names);
+    nodes.registry.cutOff('a');
+    const subjects = (): readonly string[] =>
+      concernsOf(nodes.cluster.node('a'))
+        .list()
+        .map(({ subject }) => subject);
+    await nodes.cluster.until(() => subjects().includes('stream jobs'));
+    nodes.registry.reconnect('a');
+    await nodes.cluster.settle(nodes.cluster.node('a').streams.remove('jobs'));
+    await nodes.cluster.pass(5000);
+    assert.deepEqual(subjects(), []);
+  });
+
+  it('let another stream collect each record once after damage to the row with the lives', async () => {
+    await begin({});
+    await nodes.cluster.settle(nodes.cluster.node('c').streams.define('all', { sources: [{ stream: 'jobs' }] }));
+    await nodes.cluster.pass(2000);
+    await nodes.stop('a');
+    damageLives('a');
+    await nodes.start('a');
+    await nodes.append('a', 'two');
+    await nodes.cluster.pass(5000);
+    assert.deepEqual(await nodes.read('c', 'all'), ['one', 'two']);
+  });
+
+  it('are not replaced by a definition while the home opens its files', async () => {
+    nodes = new HolderCluster(names);
+    await nodes.start('a');
+    await nodes.define('a', {});
+    await nodes.append('a', 'one');
+    await nodes.stop('a');
+    await nodes.start('b');
+    const { faults } = nodes.cluster.disk('a');
+    faults.delayMaxMs = 200;
+    const starting = nodes.cluster.start('a', { data: 'data', registry: nodes.registry });
+    const { rpc, streams } = nodes.cluster.node('b');
+    await nodes.cluster.until(() => rpc.instances('scalebus.streams').some(({ node }) => node === 'a'));
+    await nodes.cluster.settle(streams.define('jobs'));
+    assert.deepEqual(nodes.holders().includes('b'), false);
+    Object.assign(faults, soundDisk());
+    await nodes.cluster.settle(starting);
+  });
+});
