@@ -14,6 +14,7 @@ import { LogStore } from './log-store.js';
 import { readWindow } from './read-window.js';
 import { LengthMark, readLengthMark } from './state/length-mark.js';
 import { LogStateStore, stateFileBytes } from './state/log-state-store.js';
+import { StateCheck } from './state/state-check.js';
 import { type FolderPause, SnapshotFiles } from './snapshot-files.js';
 import { StorageMetrics } from './storage-metrics.js';
 import { SyncGate } from './sync-gate.js';
@@ -70,8 +71,11 @@ export async function openDataFolder(parts: DataFolderParts): Promise<DataFolder
       gate: new SyncGate(),
       newId: () => bytesToHex(parts.secrets.randomBytes(16), 0, 16),
     });
-    const { state, mark } = await openState(logs, { ...parts, files });
-    const close = (): Promise<void> => mark.stop().then(() => closeFolder(logs, state, unlock));
+    const { state, mark, check } = await openState(logs, { ...parts, files });
+    const close = (): Promise<void> => {
+      check.stop();
+      return mark.stop().then(() => closeFolder(logs, state, unlock));
+    };
     return { logs, state, loss: state.loss, pause: () => files.pause(), close };
   } catch (error) {
     await unlock();
@@ -82,7 +86,7 @@ export async function openDataFolder(parts: DataFolderParts): Promise<DataFolder
 async function openState(
   logs: LogStore,
   { files, clock, logger }: DataFolderParts,
-): Promise<{ readonly state: LogStateStore; readonly mark: LengthMark }> {
+): Promise<{ readonly state: LogStateStore; readonly mark: LengthMark; readonly check: StateCheck }> {
   try {
     const log = await logs.open('$state', { damage: 'cut', fileBytes: stateFileBytes });
     const reached = await readLengthMark(files);
@@ -92,7 +96,7 @@ async function openState(
       logger.error('the stored state of this node is damaged: check the disk', { damage: state.loss });
       await mark.mark();
     }
-    return { state, mark };
+    return { state, mark, check: new StateCheck({ clock, logger, log, state }) };
   } catch (error) {
     await logs.close();
     throw error;

@@ -179,6 +179,11 @@ export class SegmentLog implements Log, ReadableLog {
     this.retain(false);
   }
 
+  /** Later records go to a new file, so that `trim` can delete all present files. */
+  endFile(): void {
+    this.#writer.endSegment();
+  }
+
   clean(from: number, isNeeded: RecordChoice): Promise<CleanedRecords | undefined> {
     if (this.#closing !== undefined) return Promise.reject(stoppedError(this.name));
     assert(this.#cleaning === undefined, 'one call of clean() at a time');

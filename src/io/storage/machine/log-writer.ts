@@ -62,6 +62,8 @@ export class LogWriter {
   #open: PendingBatch | undefined;
   #openBytes = 1024;
   #segment: WriterSegment | undefined;
+  /** This segment counts as full. */
+  #ended: WriterSegment | undefined;
   #syncWanted = 0;
   #syncWaited = false;
   #life: number;
@@ -172,6 +174,11 @@ export class LogWriter {
     this.#next = sequence + batch.count;
     this.#write(out);
     return sequence;
+  }
+
+  /** The next write begins a new segment, unless the present one has no records. */
+  endSegment(): void {
+    if (this.#segment !== undefined && this.#segment.first < this.#writtenNext) this.#ended = this.#segment;
   }
 
   /** The turn is over: writes what came in it. */
@@ -311,12 +318,16 @@ export class LogWriter {
   /** The next segment waits until a draft has its name: otherwise a crash could leave the end of a log without its middle. */
   #mustWaitForSync(): boolean {
     const segment = this.#segment;
-    return segment !== undefined && segment.replaces && segment.at >= this.#options.segmentBytes;
+    return segment !== undefined && segment.replaces && this.#isFull(segment);
+  }
+
+  #isFull(segment: WriterSegment): boolean {
+    return segment.at >= this.#options.segmentBytes || segment === this.#ended;
   }
 
   #segmentFor(batch: PendingBatch, out: WriterEffects): WriterSegment {
     const current = this.#segment;
-    if (current !== undefined && current.at < this.#options.segmentBytes) return current;
+    if (current !== undefined && !this.#isFull(current)) return current;
     const header = { id: this.#options.id, first: batch.first, life: this.#life, createdMs: this.#timeMs };
     const segment = WriterSegment.create(header, this.#checksum);
     this.#segment = segment;

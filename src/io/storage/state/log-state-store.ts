@@ -99,6 +99,23 @@ export class LogStateStore implements StateStore, TableOwner {
     return this.#log.ready();
   }
 
+  /** True if these records were missing already when the store was opened. */
+  hasLost(range: SequenceRange): boolean {
+    return isNoted(this.#note, range);
+  }
+
+  /** Writes all values from memory to new files, and deletes the old files. No damage in them matters afterwards. */
+  async rewrite(): Promise<void> {
+    await this.stored();
+    this.#log.endFile();
+    const { next } = this.#log;
+    // This changes nothing, but begins the new file also in a store without values.
+    this.change(noteTable, '', undefined);
+    await this.#moveBefore(next, 'free');
+    await this.stored();
+    this.#log.trim(next);
+  }
+
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#cleaning;
@@ -224,14 +241,36 @@ export class LogStateStore implements StateStore, TableOwner {
     this.#prepare();
     eachRecord(batches, (sequence, bytes) => {
       readChanges(bytes, (table, key) => {
-        if (this.#tables.get(table)?.values.get(key)?.sequence !== sequence) return;
-        this.#writer.reset();
-        writeChange(this.#writer, table, key, this.#tables.get(table)?.get(key));
-        this.#move(table, key, this.#append('reserve'));
+        if (this.#tables.get(table)?.values.get(key)?.sequence === sequence) this.#writeAgain(table, key, 'reserve');
       });
     });
+    // A damaged record does not say which keys it had.
+    if (batches.some(({ kind }) => kind === 'gap')) await this.#moveBefore(position, 'reserve');
     await this.#log.stored();
     this.#log.trim(position);
+  }
+
+  /** Writes each value again whose record is older than `next`. It walks through all keys. */
+  async #moveBefore(next: number, space: 'free' | 'reserve'): Promise<void> {
+    let bytes = 0;
+    for (const [table, { values }] of this.#tables) {
+      for (const [key, { sequence, length }] of values) {
+        if (sequence >= next) continue;
+        this.#prepare();
+        this.#writeAgain(table, key, space);
+        bytes += recordBytes(table, key, length);
+        if (bytes < readBytes) continue;
+        bytes = 0;
+        await this.stored();
+        await this.ready();
+      }
+    }
+  }
+
+  #writeAgain(table: string, key: string, space: 'free' | 'reserve'): void {
+    this.#writer.reset();
+    writeChange(this.#writer, table, key, this.#tables.get(table)?.get(key));
+    this.#move(table, key, this.#append(space));
   }
 }
 

@@ -1,0 +1,85 @@
+import { after, type CancelTimer, type Clock } from '../../../core/clock.js';
+import { ClusterError } from '../../../core/errors.js';
+import type { Logger } from '../../../core/logger.js';
+import type { Log } from '../log.js';
+import type { LogStateStore } from './log-state-store.js';
+
+/** What the check works with. */
+export interface StateCheckParts {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly log: Log;
+  readonly state: LogStateStore;
+}
+
+/** A node that has just started has read the whole log. */
+const restMs = 3_600_000;
+const retryMs = 60_000;
+/** With these a node reads at most 1 MiB in a second. */
+const stepMs = 250;
+const stepBytes = 256 * 1024;
+
+/** Reads the state log slowly, so that damage is repaired while the values are still in memory. Otherwise only the next start would read it. */
+export class StateCheck {
+  readonly #parts: StateCheckParts;
+  /** What is left of the running check. */
+  #left: { first: number; readonly next: number } | undefined;
+  /** Stays true until a repair has succeeded. */
+  #isDamaged = false;
+  #cancelTimer: CancelTimer | undefined;
+
+  constructor(parts: StateCheckParts) {
+    this.#parts = parts;
+    this.#stepLater(restMs);
+  }
+
+  /** A step that is under way ends with the store. */
+  stop(): void {
+    this.#cancelTimer?.();
+    this.#cancelTimer = undefined;
+  }
+
+  #stepLater(waitMs: number): void {
+    const { clock } = this.#parts;
+    this.#cancelTimer = clock.setTimer(after(clock.now(), waitMs), () => {
+      void this.#step().then((nextMs) => this.#cancelTimer && this.#stepLater(nextMs));
+    });
+  }
+
+  /** Resolves with the time until the next step. Never rejects. */
+  async #step(): Promise<number> {
+    const { log, state, logger } = this.#parts;
+    try {
+      const left = (this.#left ??= { first: log.first, next: log.end });
+      this.#isDamaged ||= await this.#findDamage(left);
+      if (this.#isDamaged) {
+        await state.rewrite();
+        logger.warn('the stored state of this node was damaged, and is written again from memory: check the disk');
+      } else if (left.first < left.next) return stepMs;
+      this.#isDamaged = false;
+      this.#left = undefined;
+      return restMs;
+    } catch (cause) {
+      const level = this.#cancelTimer === undefined ? 'debug' : 'error';
+      logger[level]('the stored state of this node could not be checked or repaired: check the disk', { cause });
+      return retryMs;
+    }
+  }
+
+  async #findDamage(left: { first: number; readonly next: number }): Promise<boolean> {
+    const { log, state } = this.#parts;
+    if (left.first >= left.next) return false;
+    const reader = log.read(left.first);
+    try {
+      const batches = await reader.next(stepBytes);
+      left.first = reader.position;
+      return batches.some((batch) => batch.kind === 'gap' && batch.reason === 'damaged' && !state.hasLost(batch));
+    } catch (error) {
+      // A block that the disk cannot read.
+      if (error instanceof ClusterError && error.code === 'disk-failed') return true;
+      throw error;
+    } finally {
+      reader.close();
+    }
+  }
+}
