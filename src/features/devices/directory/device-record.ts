@@ -1,8 +1,10 @@
 import { BytePool } from '../../../core/byte-pool.js';
+import { sameBytes } from '../../../core/bytes.js';
 import { ClusterError } from '../../../core/errors.js';
 import { hashText } from '../../../core/hash.js';
 import { type Claim, mergeClaims } from '../machine/presence.js';
 import type { Codec } from '../../../io/codec/api.js';
+import type { RecordSide } from '../../../state/placement/api.js';
 import type { DeviceCommandOutcome, DeviceEntry, DeviceState } from '../api.js';
 import { type Activity, mergeActivity, noActivity } from './activity.js';
 
@@ -149,13 +151,26 @@ export class DirectoryWire {
     return activity === undefined ? noActivity : this.decode(activity);
   }
 
-  /** Joins the records of two halves of a cluster. */
-  merge(one: DeviceRecord, other: DeviceRecord): DeviceRecord {
-    const { entry, entryRevision } = (other.entryRevision ?? 0) > (one.entryRevision ?? 0) ? other : one;
+  /** Joins the records of the sides of a partition. The later entry stays, but that of a partial side never replaces that of a whole one. */
+  merge(name: string, sides: readonly RecordSide[], dropped?: () => void): Uint8Array {
+    const all = sides.map(({ value, isPartial = false }) => ({ record: this.readRecord(value), isPartial }));
+    const [kept, ...others] = all
+      .filter(({ record }) => (record.entryRevision ?? record.entry) !== undefined)
+      .toSorted(
+        (left, right) =>
+          Number(left.isPartial) - Number(right.isPartial) ||
+          (right.record.entryRevision ?? 0) - (left.record.entryRevision ?? 0),
+      )
+      .map(({ record }) => record);
+    const { entry, entryRevision } = kept ?? noRecord;
+    if (others.some((other) => !sameBytes(this.encode([other.entry]), this.encode([entry])))) dropped?.();
+    const joined = all.map(({ record }) => record).reduce((one, other) => this.#join(one, other));
+    return this.writeRecord(name, { ...joined, entry, entryRevision });
+  }
+
+  #join(one: DeviceRecord, other: DeviceRecord): DeviceRecord {
     return {
       revision: Math.max(one.revision, other.revision) + 1,
-      entry,
-      entryRevision,
       claim: mergeClaims(one.claim, other.claim),
       ...mergeCommands(one, other),
       activity: this.encode(mergeActivity(this.activityOf(other), this.activityOf(one))),

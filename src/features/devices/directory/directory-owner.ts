@@ -65,11 +65,7 @@ export class DirectoryOwner implements Owners {
       strict: deps.isStrict,
       delaysStartup: false,
       handle: (call) => this.#handle(call),
-      merge: (name, sides) =>
-        wire.writeRecord(
-          name,
-          sides.map(({ value }) => wire.readRecord(value)).reduce((one, other) => wire.merge(one, other)),
-        ),
+      merge: (name, sides, dropped) => wire.merge(name, sides, dropped),
       loaded: (slot) => {
         if (isJoined) this.#sweeper.onLoaded(slot);
       },

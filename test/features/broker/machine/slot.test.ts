@@ -8,6 +8,7 @@ import type { BrokerSlot } from '../../../../src/features/broker/machine/slot/br
 import { cover, coveringFiltersMax } from '../../../../src/features/broker/machine/slot/covering-filters.js';
 import { decode, encode } from '../../../../src/features/broker/machine/slot/layout.js';
 import { requestLayout } from '../../../../src/features/broker/machine/slot/peer-wire.js';
+import { mergeRecords, recordLayouts } from '../../../../src/features/broker/machine/slot/records.js';
 import { changesToWrites } from '../../../../src/features/broker/machine/slot/slot-journal.js';
 import { filterToPrefix } from '../../../../src/features/broker/machine/slot/slot-retained.js';
 import { bytesToMessage } from '../../../../src/features/broker/machine/slot/stored-message.js';
@@ -148,6 +149,18 @@ describe('a slot of the MQTT broker', () => {
     slot.setTime(startMs + 1000);
     slot.sweep();
     assert.equal(slot.retained.set(messageOf('b', 'x'), false), 0);
+  });
+
+  it('keeps the later of two retained messages in a merge, and reports another payload', () => {
+    const [early, same, late] = ['x', 'y', 'y'].map((payload, at) => ({
+      value: encode(recordLayouts.retained, { at, message: messageOf('t', payload) }),
+      writer: 'a',
+    }));
+    assert.ok(early && same && late);
+    let dropped = 0;
+    const count = (): number => (dropped += 1);
+    assert.deepEqual([mergeRecords('rt', [same, late], count), dropped], [late.value, 0]);
+    assert.deepEqual([mergeRecords('rt', [early, { ...late, isPartial: true }], count), dropped], [late.value, 1]);
   });
 
   it('finds exactly the retained messages that match a filter', () => {

@@ -190,6 +190,24 @@ describe('the device directory', () => {
     );
   });
 
+  it('merges entries: a whole side stays, then the later one, and a dropped one is reported', () => {
+    const wire = new DirectoryWire(createMsgpackCodec({ codeGeneration: false }), createViewingCodec());
+    const side = (site: string | undefined, revision: number, isPartial = false) => {
+      const record =
+        site === undefined ? { revision } : { revision, entry: { labels: { site } }, entryRevision: revision };
+      return { value: wire.writeRecord('p/d', record), writer: 'a', isPartial };
+    };
+    const merge = (...sides: ReturnType<typeof side>[]): readonly unknown[] => {
+      let isDropped = false;
+      const { entry } = wire.readRecord(wire.merge('p/d', sides, () => (isDropped = true)));
+      return [entry?.labels?.['site'], isDropped];
+    };
+    assert.deepEqual(merge(side('whole', 1), side('partial', 2, true)), ['whole', true]);
+    assert.deepEqual(merge(side('early', 1), side('late', 2)), ['late', true]);
+    assert.deepEqual(merge(side(undefined, 3), side('partial', 2, true)), ['partial', false]);
+    assert.deepEqual(merge(side('same', 1), side('same', 2)), ['same', false]);
+  });
+
   it('opens a record of format 1', () => {
     const { record: hex } = JSON.parse(readFileSync('test/features/devices/directory/format-1.json', 'utf8')) as {
       record: string;

@@ -1,3 +1,4 @@
+import { sameBytes } from '../../../../core/bytes.js';
 import type { RecordSide } from '../../../../state/placement/api.js';
 import type { DeliveryWishes } from '../delivery.js';
 import type { Qos } from '../../../../io/mqtt/machine/packets.js';
@@ -18,7 +19,7 @@ import {
   view,
   whole,
 } from './layout.js';
-import { qosLayout } from './stored-message.js';
+import { bytesToMessage, qosLayout } from './stored-message.js';
 
 /** The first character of each key in a slot. Times in records are wall times. */
 export const keyMarks = {
@@ -230,8 +231,10 @@ export const recordLayouts: FieldLayouts<{
 };
 
 /** Both sides of a partition changed a record. Queues need no rule: each message has a record of its own, under its id. */
-export function mergeRecords(key: string, sides: readonly RecordSide[]): Uint8Array | undefined {
+export function mergeRecords(key: string, sides: readonly RecordSide[], dropped?: () => void): Uint8Array | undefined {
   const values = sides.map(({ value }) => value).toSorted((left, right) => rank(key, right) - rank(key, left));
+  // A retained message builds on no earlier one. So the later one stays also if its side is partial, as it would in one broker.
+  if (key.startsWith(keyMarks.retained) && !haveSamePayload(values)) dropped?.();
   return (key.startsWith(keyMarks.client) ? findLostClient(values) : undefined) ?? values[0];
 }
 
@@ -246,6 +249,14 @@ function findLostClient(values: readonly Uint8Array[]): Uint8Array | undefined {
   // A stored session must not expire by this. It lasts as long as the one on the other side, which is still there.
   if (lost === undefined || (kept.isStored && (!lost.isStored || kept.expiryMs < lost.expiryMs))) return undefined;
   return encode(recordLayouts.client, { ...kept, state: 'lost', leftAt: Math.max(lost.leftAt, kept.connection.at) });
+}
+
+function haveSamePayload(values: readonly Uint8Array[]): boolean {
+  const [kept, ...others] = values.map((value) => {
+    const record = decode(recordLayouts.retained, value);
+    return (record && bytesToMessage(record.message, 0)?.payload) ?? value;
+  });
+  return kept === undefined || others.every((payload) => sameBytes(payload, kept));
 }
 
 function rank(key: string, value: Uint8Array): number {
