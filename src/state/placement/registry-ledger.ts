@@ -222,16 +222,29 @@ export class RegistryLedger implements StrictLedger {
       path: this.#slotPath(slot),
       value: claimToText(claim),
     }));
+    let isRepeated = false;
     while (batch.every(({ claim }) => claim.session === this.session)) {
       try {
         const result = await registry.commit({ conditions, writes });
-        return result.committed ? result.revision : undefined;
+        if (result.committed) return result.revision;
+        return isRepeated ? await this.#findCommitted(batch) : undefined;
       } catch (error) {
+        isRepeated = true;
         this.#report(error);
         await sleep(clock, retryMs);
       }
     }
     return undefined;
+  }
+
+  /**
+   * The revision of an attempt that counted although its answer did not come. Without it a slow registry would cost each slot its owner, and get
+   * more writes for that. One key tells it, because a commit counts as a whole.
+   */
+  async #findCommitted([first]: readonly ClaimWrite[]): Promise<number | undefined> {
+    if (first === undefined) return undefined;
+    const entry = await this.#deps.registry.get(this.#slotPath(first.slot));
+    return entry?.value === claimToText(first.claim) && entry.revision > first.ifRevision ? entry.revision : undefined;
   }
 
   #report(error: unknown): void {

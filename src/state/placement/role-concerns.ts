@@ -24,7 +24,8 @@ export class RoleConcerns {
       kind: 'lost',
       subject: this.#subject,
       message: `Separated nodes changed the same records, and the changes of one side were dropped. Records: ${this.#dropped}.`,
-      remedy: 'Check these records. To prevent it, give objects a `merge` function, or make the keys strict.',
+      remedy:
+        'Check these records. To prevent it, give objects a `merge` function, or make the keys strict, as the node option `copies` does.',
     });
   }
 
@@ -72,7 +73,7 @@ export class RoleConcerns {
       kind: 'lost',
       subject: this.#subject,
       message:
-        'This node changed records while it was apart from nodes on which they are strict. These changes may be dropped.',
+        'This node served keys while it was apart from nodes on which they are strict. What it changed in that time may be dropped.',
       remedy: 'Check these records, and give all nodes the same `strict` and `copies`.',
     });
   }

@@ -78,6 +78,8 @@ export class RoleHome implements PlacedRole {
   readonly #standing: RoleStanding;
   /** What stays in the data folder of a node that leaves. When it returns, it needs only what changed. */
   readonly #leftOnDisk = new Map<number, SlotContents>();
+  /** This node has changed records as an owner in the present mode. It may lose the slots before it learns that it is overruled. */
+  #hasChanges = false;
   #flushedAt = 0;
   #leaving: { readonly left: Promise<void>; readonly untilMs: MonotonicMs } | undefined;
   #whenLeft: (() => void) | undefined;
@@ -337,10 +339,8 @@ export class RoleHome implements PlacedRole {
     const mode = this.#mode;
     const isChanged = mode.tick(this.#leaving === undefined && this.#phases.areAllHere, now);
     if (isChanged) {
-      const hasChanges = context.slots.some(
-        ({ ownership, contents }) => ownership !== undefined && contents.number > 0,
-      );
-      if (hasChanges && context.ledger === undefined && mode.isOverruled) this.#concerns.overruled();
+      if (this.#hasChanges && context.ledger === undefined && mode.isOverruled) this.#concerns.overruled();
+      this.#hasChanges = false;
       context.ledger = mode.ledger;
       view.setStrict(this.isStrict, table);
       this.#machine.modeChanged(now);
@@ -386,6 +386,7 @@ export class RoleHome implements PlacedRole {
       drain: (slot) => this.#calls.drain(slot),
       resume: (slot) => this.#calls.resume(slot),
       changed: (slot, key) => {
+        this.#hasChanges ||= slot.ownership !== undefined;
         this.#store?.changed(slot, key);
       },
       replaced: (slot, old) => {

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
+import { ClusterError } from '../../../src/core/errors.js';
 import { textToBytes } from '../../../src/core/text.js';
 import { concernsOf } from '../../../src/host/concerns.js';
+import { hostOf } from '../../../src/host/host-of.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import type { PlacementRole } from '../../../src/state/placement/api.js';
 import { findGivenUpSlots } from '../../../src/state/placement/api/given-up-slots.js';
@@ -105,6 +107,68 @@ for (const strict of [false, true]) {
   });
 }
 
+for (const strict of [false, true]) {
+  describe(`${strict ? 'strict' : 'default'} keys on hosts with several nodes`, function hosts() {
+    this.timeout(60_000);
+
+    /** A simulated machine has one node, so the nodes are told that the first letter of a name is its host. */
+    async function beginOnHosts(names: readonly string[]): Promise<void> {
+      nodes = new PlacedNodes(1, names, { slots: 4, strict });
+      registry = new MemoryRegistry(nodes.cluster.simulator);
+      for (const name of names) {
+        await nodes.start(name, { data: 'data', copies: 3, registry: { backend: registry }, joins: false });
+      }
+      await nodes.cluster.pass(2000);
+      for (const name of names) {
+        const { membership } = hostOf(nodes.cluster.node(name)).clusterParts;
+        const find = membership.findMember.bind(membership);
+        membership.findMember = (other) => {
+          const member = find(other);
+          return member && { ...member, address: `${other.charAt(0)}:7700` };
+        };
+        nodes.join(name);
+      }
+      await nodes.cluster.pass(7000);
+      await nodes.calm();
+    }
+
+    it('have three holders if there is only one host', async () => {
+      await beginOnHosts(['a', 'a2', 'a3']);
+      assert.equal(await copiesOfWrite(ranked()[0]), 3);
+    });
+
+    it('are not confirmed by one host while there is another one', async () => {
+      await beginOnHosts(['a', 'a2', 'a3', 'b']);
+      const key = ['k', 'l', 'm', 'n', 'o'].find((one) => !nodes.role('b').owns(one)) ?? '';
+      let isConfirmed = false;
+      nodes.cluster.network.machine('b').loop.stall(3500, 'timer');
+      await nodes.cluster.pass(10);
+      const call = nodes.send('a', key, 'one', patient).then(() => (isConfirmed = true));
+      await nodes.cluster.pass(3000);
+      assert.equal(isConfirmed, false);
+      await nodes.cluster.settle(call);
+    });
+  });
+}
+
+describe('strict keys with a registry whose answers are lost', () => {
+  it('keep their owner, because a repeated claim finds that it has counted', async () => {
+    await begin(three, { strict: true, copies: 3, slots: 1 });
+    const [owner, , third] = ranked();
+    const token = nodes.role(owner).tokenOf(0);
+    const keys = nodes.cluster.node(owner).registry;
+    const commit = keys.commit.bind(keys);
+    keys.commit = async (...given) => {
+      keys.commit = commit;
+      await commit(...given);
+      throw new ClusterError('deadline-exceeded', 'the answer is lost');
+    };
+    nodes.kill(third);
+    assert.equal(await nodes.call(owner, 'k', 'two', patient), 'one two');
+    assert.equal(nodes.role(owner).tokenOf(0), token);
+  }).timeout(60_000);
+});
+
 describe('a strict owner that is cut off but keeps its session', () => {
   it('stops before the next owner begins', async () => {
     await begin(three, { strict: true }, { copies: 3 });
@@ -149,6 +213,34 @@ describe('a change of `strict`', function change() {
     nodes.cluster.network.faults.heal();
     assert.equal(await nodes.call('a', 'k', 'two', patient), 'one two');
     assert.deepEqual(modes(), [true, true, true]);
+  });
+
+  it('keeps the strict half after a long partition, and reports the changes of the other one @slow', async () => {
+    await begin(three, {});
+    const [lone, second, third] = ranked();
+    nodes.definition = { slots: 4, strict: true };
+    for (const name of [second, third]) {
+      await nodes.stop(name);
+      await start(name);
+      await nodes.cluster.pass(7000);
+    }
+    nodes.cluster.network.faults.isolate(lone);
+    registry.cutOff(lone);
+    await nodes.cluster.pass(60_000);
+    assert.deepEqual(modes(), [false, false, false]);
+    await nodes.call(lone, 'k', 'lone', patient);
+    await nodes.call(second, 'k', 'two', patient);
+    await nodes.cluster.until(() => nodes.role(second).isStrict && nodes.role(third).isStrict, 300_000);
+    await nodes.call(second, 'k', 'three', patient);
+    await nodes.call(lone, 'k', 'late', patient);
+    nodes.cluster.network.faults.heal();
+    registry.reconnect(lone);
+    await nodes.cluster.until(() => nodes.role(lone).isStrict);
+    await nodes.cluster.pass(7000);
+    await nodes.calm();
+    assert.equal(await nodes.call(lone, 'k', 'four', patient), 'one two three four');
+    const concerns = concernsOf(nodes.cluster.node(lone)).list();
+    assert.ok(concerns.some(({ kind, subject }) => kind === 'lost' && subject === 'keys of words'));
   });
 
   it('begins no key empty after a restart of all nodes', async () => {

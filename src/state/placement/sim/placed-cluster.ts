@@ -29,6 +29,7 @@ export const sessionMs = 2000;
 
 const machines = ['a', 'b', 'c', 'd', 'e'];
 const slots = 4;
+const allSlots = Array.from({ length: slots }, (_, slot) => slot);
 
 /** Whole nodes with one role, and a checker that watches them. */
 export class PlacedCluster {
@@ -43,7 +44,6 @@ export class PlacedCluster {
   /** While true, a call that fails is a fault. */
   isGentle = false;
   readonly #wasStrict: boolean;
-  #wasPlain = false;
 
   constructor(seed: number, kind: ClusterKind) {
     this.sim = new SimCluster(seed, machines);
@@ -81,7 +81,7 @@ export class PlacedCluster {
   async start(name: string, seeds: readonly string[] = this.names): Promise<void> {
     const { isStrict, copies, isStored, isThrottled } = this.kind;
     const hasRegistry = isStrict || this.#wasStrict || this.counts['redefined'] !== undefined;
-    this.#wasPlain ||= !isStrict;
+    if (!isStrict) this.checker.wasPlain(allSlots);
     const starting = this.sim.start(name, {
       seeds: [...new Set([name, ...seeds])].map((host) => `${host}:7700`),
       ...(isStored ? { data: 'data' } : {}),
@@ -98,7 +98,7 @@ export class PlacedCluster {
       handle: (call) => this.#handle(name, role, call),
       merge: (key, sides) => {
         this.count('merges');
-        if (!this.#wasPlain) this.checker.fail(`the strict key ${key} was merged`);
+        this.checker.merged(key, role.slotOf(key), { isStrict: role.isStrict, wantsStrict: this.kind.isStrict });
         return textToBytes([...new Set(sides.flatMap(({ value }) => bytesToList(value)))].join());
       },
     });
@@ -135,6 +135,7 @@ export class PlacedCluster {
       throw new Error(`the cluster is not calm: ${JSON.stringify(infos)}`);
     }
     this.checker.isSplit = false;
+    if (this.kind.isStrict) for (const slot of allSlots) this.checker.becameStrict(slot);
   }
 
   /** Waits until each slot has an owner and complete copies, whatever the nodes have defined. */
@@ -178,7 +179,8 @@ export class PlacedCluster {
     if (order === 'read') return { answer: old };
     if (order === 'delete') return { answer: old, change: { value: undefined } };
     const value = textToBytes([...bytesToList(old), order].join());
-    return { answer: value, change: { value } };
+    if (!role.isStrict || !this.kind.isStrict) return { answer: value, change: { value } };
+    return { answer: value, change: { value }, confirmed: () => this.checker.becameStrict(slot) };
   }
 }
 

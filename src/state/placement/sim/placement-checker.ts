@@ -8,6 +8,8 @@ export class PlacementChecker {
   readonly #deleted = new Set<string>();
   readonly #refused = new Set<number>();
   readonly #tokens = new Map<number, { readonly token: number; readonly node: string }>();
+  /** Slots of a strict role that may still have records from before it was strict. */
+  #changing = new Set<number>();
   readonly #now: () => number;
 
   constructor(now: () => number) {
@@ -60,6 +62,22 @@ export class PlacementChecker {
       this.fail(`${node} has token ${token} of slot ${slot} after ${last.node} had ${last.token}`);
     }
     this.#tokens.set(slot, { token, node });
+  }
+
+  /** The role is not strict. When it becomes strict, each of these slots may merge until it has confirmed a change. */
+  wasPlain(slots: readonly number[]): void {
+    this.#changing = new Set(slots);
+  }
+
+  /** The change to strict is over for this slot. */
+  becameStrict(slot: number): void {
+    this.#changing.delete(slot);
+  }
+
+  /** A node merged a record. `isStrict` is its mode, and `wantsStrict` is the newest definition. */
+  merged(key: string, slot: number, mode: { readonly isStrict: boolean; readonly wantsStrict: boolean }): void {
+    const isAllowed = mode.wantsStrict ? this.#changing.has(slot) : !mode.isStrict;
+    if (!isAllowed) this.fail(`the strict key ${key} was merged`);
   }
 
   fail(text: string): void {

@@ -33,6 +33,26 @@ describe('state/placement/sim/placement-checker', () => {
       checker.begin('k')([1]);
     }),
   );
+  itAccepts('the merge of the change to strict', () =>
+    judge((checker) => {
+      checker.wasPlain([0, 1]);
+      checker.becameStrict(1);
+      checker.merged('k', 0, { isStrict: true, wantsStrict: true });
+    }),
+  );
+  itRefuses('a merge after the change to strict', /strict key k was merged/, () =>
+    judge((checker) => {
+      checker.wasPlain([0, 1]);
+      checker.becameStrict(0);
+      checker.merged('k', 0, { isStrict: true, wantsStrict: true });
+    }),
+  );
+  itRefuses('a merge before the role has ceased to be strict', /strict key k was merged/, () =>
+    judge((checker) => {
+      checker.wasPlain([0]);
+      checker.merged('k', 0, { isStrict: true, wantsStrict: false });
+    }),
+  );
   itRefuses('two owners', /served by a and b/, () => judge((checker) => checker.served(0, ['a', 'b'])));
   itRefuses('a token that goes back', /token 1 of slot 0/, () =>
     judge((checker) => {
