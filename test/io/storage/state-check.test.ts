@@ -34,9 +34,10 @@ describe('a state log that is damaged while its node runs', () => {
 
   /** Writes a change, and flips a bit in it. */
   async function spoil(key: string, value: Uint8Array | undefined): Promise<void> {
-    await write(key, value);
     const file = must(firstFile(), 'the first file');
-    file.flipBit(8 * (file.size - 2));
+    const start = file.size;
+    await write(key, value);
+    file.flipBit(4 * (start + file.size));
   }
 
   async function assertWholeAfterPowerFailure(): Promise<void> {
