@@ -6,6 +6,17 @@ import { writeSuback, writeUnsuback } from '../../io/mqtt/machine/write-packet.j
 import { withReason } from './client-terms.js';
 import type { ClientPartDeps } from './incoming-messages.js';
 import { RetainedSender } from './retained-sender.js';
+import { sleep } from '../../core/time/waiting.js';
+
+/** A SUBSCRIBE, with the results for its first filters. */
+interface OpenRequest {
+  readonly packet: SubscribePacket;
+  readonly granted: number[];
+  readonly news: { readonly subscription: Subscription; readonly wanted: SubscribeFilter; readonly isNew: boolean }[];
+}
+
+/** A filter of 30 levels takes about 0.1 ms. */
+const pieceFiltersMax = 200;
 
 /** The filters of one SUBSCRIBE that are carried out, whether they differ or not. */
 export function findPacketFiltersMax({ subscriptionsMax }: { readonly subscriptionsMax: number }): number {
@@ -23,16 +34,37 @@ export class SubscriptionRequests {
     this.#deps = deps;
   }
 
-  subscribe({ packetId, filters, properties }: SubscribePacket): 'more' | 'wait' | 'stop' {
-    const { terms, violate, send, entry } = this.#deps;
+  subscribe(packet: SubscribePacket): 'more' | 'wait' | 'stop' {
+    const request: OpenRequest = { packet, granted: [], news: [] };
+    const waits = this.#takePiece(request);
+    if (waits === 'stop') return waits;
+    if (request.granted.length === packet.filters.length) return this.#finish(waits, () => this.#answer(request));
+    void this.#takeRest(request, waits);
+    return 'wait';
+  }
+
+  /** Other clients are served between the pieces of a long request. */
+  async #takeRest(request: OpenRequest, first: readonly Promise<unknown>[]): Promise<void> {
+    const { clock } = this.#deps.context;
+    this.isWaiting = true;
+    let waits: readonly Promise<unknown>[] | 'stop' = first;
+    while (request.granted.length < request.packet.filters.length) {
+      await Promise.all([...waits, sleep(clock, 1)]);
+      waits = this.#deps.isOpen() ? this.#takePiece(request) : 'stop';
+      if (waits === 'stop') return;
+    }
+    await this.#finishLater(waits, () => this.#answer(request));
+  }
+
+  /** Carries out the next filters. Returns what must end before the answer. */
+  #takePiece({ packet: { filters, properties }, granted, news }: OpenRequest): readonly Promise<unknown>[] | 'stop' {
+    const { violate, entry, context, session, device } = this.#deps;
     const waits: Promise<unknown>[] = [];
-    const news: { readonly subscription: Subscription; readonly wanted: SubscribeFilter; readonly isNew: boolean }[] =
-      [];
-    const granted: number[] = [];
-    const filtersMax = findPacketFiltersMax(this.#deps.context.limits);
+    const filtersMax = findPacketFiltersMax(context.limits);
+    const end = granted.length < filtersMax ? Math.min(granted.length + pieceFiltersMax, filtersMax) : filters.length;
     // The slot counts the new filters of a stored session only later.
     let uncounted = 0;
-    for (const wanted of filters) {
+    for (const wanted of filters.slice(granted.length, end)) {
       const subscription =
         granted.length < filtersMax
           ? this.#toSubscription(wanted, properties.subscriptionIds?.[0], uncounted)
@@ -41,23 +73,26 @@ export class SubscriptionRequests {
         return violate(codes.protocolError, 'No Local is not allowed for a shared subscription');
       }
       if (typeof subscription === 'number') {
-        this.#deps.context.counters.filtersRefused += 1;
+        context.counters.filtersRefused += 1;
         granted.push(subscription);
         continue;
       }
-      const isNew = !this.#deps.session.subscriptions.has(subscription.text);
+      const isNew = !session.subscriptions.has(subscription.text);
       if (isNew && entry.isStored) uncounted += 1;
       const wait = entry.subscribe(subscription);
       if (wait !== undefined) waits.push(wait);
       news.push({ subscription, wanted, isNew });
       granted.push(subscription.qos);
-      this.#deps.device?.onSubscribe(subscription.text, subscription.qos);
+      device?.onSubscribe(subscription.text, subscription.qos);
     }
-    return this.#finish(waits, () => {
-      send(withReason(terms, granted, (reason) => writeSuback(terms.level, packetId, granted, reason)));
-      for (const one of news) this.#sendRetained(one.subscription, one.wanted.retainHandling, one.isNew);
-      entry.announce();
-    });
+    return waits;
+  }
+
+  #answer({ packet: { packetId }, granted, news }: OpenRequest): void {
+    const { terms, send, entry } = this.#deps;
+    send(withReason(terms, granted, (reason) => writeSuback(terms.level, packetId, granted, reason)));
+    for (const one of news) this.#sendRetained(one.subscription, one.wanted.retainHandling, one.isNew);
+    entry.announce();
   }
 
   unsubscribe({ packetId, filters }: UnsubscribePacket): 'more' | 'wait' {

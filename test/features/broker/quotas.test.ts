@@ -24,7 +24,7 @@ function toSubscribe(topics: readonly string[]): ISubscribePacket {
 /** The codes of SUBACK. */
 async function subscribe(client: RawClient, topics: readonly string[]): Promise<readonly unknown[]> {
   client.send(toSubscribe(topics));
-  await client.turn();
+  for (let turn = 0; turn < 20 && client.packets.length === 0; turn += 1) await client.turn();
   const [suback] = client.packets.splice(0);
   assert.ok(suback?.cmd === 'suback');
   return suback.granted;
@@ -125,6 +125,22 @@ describe('a broker without quotas', () => {
     assert.deepEqual(
       client.packets.map(({ cmd }) => cmd),
       ['disconnect'],
+    );
+  });
+
+  it('carries out a long SUBSCRIBE in pieces', async () => {
+    const fixture = await start({});
+    const client = await fixture.connect('one');
+    const steps = new Set<number>();
+    client.send(toSubscribe(Array.from({ length: 500 }, (_, at) => `a/${at}`)));
+    for (let step = 0; step < 100; step += 1) {
+      await fixture.simulator.runAsync(0.25);
+      steps.add(fixture.broker.counters.subscriptions);
+    }
+    assert.deepEqual([...steps].filter(Boolean), [200, 400, 500]);
+    assert.deepEqual(
+      client.packets.map(({ cmd }) => cmd),
+      ['suback'],
     );
   });
 
