@@ -6,6 +6,7 @@ import { logOut, messageOf, useApi } from './data/api.js';
 import { useCluster, type ViewProps } from './data/cluster.js';
 import { linkTo, viewName } from './data/place.js';
 import { Notice, Text } from './ui/basics.js';
+import { ChangePassword } from './ui/change-password.js';
 import { useWork } from './ui/forms.js';
 import { type View, views } from './view-list.js';
 import { switchTheme } from './ui/theme.js';
@@ -140,6 +141,7 @@ function Navigation({
         </p>
         <div class="row">
           <button onClick={switchTheme}>Light / dark</button>
+          {session.isAccount && <ChangePassword />}
           {session.needsLogin && <button onClick={() => start(() => logOut())}>Log out</button>}
         </div>
         <Notice text={error} />

@@ -16,7 +16,7 @@ import { type CommandContext, createWork } from './command-work.js';
 import { ownCommands } from './own-commands.js';
 
 const commonFlags = {
-  node: flag('--node <HOST:PORT>', `node to connect to (or SCALEBUS_NODE); default port ${defaultPort}`),
+  node: flag('--node <HOST:PORT>', `node, or URL of its console (or SCALEBUS_NODE); default port ${defaultPort}`),
   key: flag('--key <KEY>', 'secret of the cluster; SCALEBUS_KEY is safer'),
   timeoutMs: flag('--timeout <TIME>', 'time to wait for the node and its answers', duration({ usual: '10s' })),
   json,

@@ -11,6 +11,7 @@ import { textToValue } from '../host/commands/text-to-value.js';
 import type { BuiltInService, Wire } from '../host/operations/wire.js';
 import { holdProcess, NodeClock } from '../io/nodejs/node-clock.js';
 import type { GuestOptions } from '../node/guests/connect-guest.js';
+import { findLogin } from './login/saved-login.js';
 import { findGuestSecurity } from './node-config.js';
 
 /** What the command line is made from. Tests pass their own. */
@@ -37,6 +38,8 @@ export function createWork({ terminal, connect }: CommandContext, flags: CommonF
     typed,
     timeoutMs,
     key,
+    node: flags.node,
+    usesLogin: () => findLogin(terminal.env, flags.node, key) !== undefined,
     print: (value, lines) => {
       for (const line of json ? [toJson(value)] : [lines].flat()) terminal.line(line);
     },
@@ -44,8 +47,11 @@ export function createWork({ terminal, connect }: CommandContext, flags: CommonF
     toValue: (text) => textToValue(text, (warning) => terminal.note(warning)),
     variable: (name) => readVariable(terminal.env, name),
     connect: async (run) => {
-      const secret = keyOf(key, flags.key === undefined ? 'SCALEBUS_KEY' : '--key');
-      const guest = await connect({ ...addressesOf(flags.node), ...findGuestSecurity(terminal.env), ...secret });
+      const login = findLogin(terminal.env, flags.node, key);
+      const keyName = flags.key === undefined ? 'SCALEBUS_KEY' : '--key';
+      const guest = await (login === undefined
+        ? connect({ ...addressesOf(flags.node), ...findGuestSecurity(terminal.env), ...keyOf(key, keyName) })
+        : (await import('./login/console-guest.js')).connectConsole(login, terminal, timeoutMs));
       // An interrupt closes the link, which ends a call that still waits.
       const leave = (): void => void guest.stop();
       terminal.signal.addEventListener('abort', leave, { once: true });

@@ -7,6 +7,8 @@ import type { Entry } from '../host/operations/operation.js';
 import { createRegistryCommands } from '../state/registry/commands/registry-commands.js';
 import { fileCommands } from './file-commands.js';
 import { loadExtensions } from './load-extensions.js';
+import { accountCommands } from './login/account-commands.js';
+import { loginCommands } from './login/login-commands.js';
 import { withRegistry } from './open-registry.js';
 import { showTop } from './top-command.js';
 
@@ -34,6 +36,8 @@ export const ownCommands: readonly Entry[] = [
     },
   }),
   ...fileCommands,
+  ...loginCommands,
+  ...accountCommands,
   ...createRegistryCommands(withRegistry),
   createTryCommand(async (modules, products) => {
     const { steps, functions } = await loadExtensions(modules);

@@ -38,6 +38,8 @@ export function createProcessTerminal(): Terminal {
       update.clear();
       update(escapeForTerminal(lines.join('\n')));
     },
+    readSecret: async (prompt, kind) =>
+      (await import('./login/read-secret.js')).readSecret(prompt, kind === 'new', stop),
     signal: abort.signal,
     env: process.env,
     clock: new NodeClock(),

@@ -41,6 +41,7 @@ export const answerSchemas: Readonly<Record<string, object>> = {
   "/api/objects/{type}": {"$ref":"#/components/schemas/ObjectInfo"},
   "/api/objects/{type}/{method}": {},
   "/api/overview": {"$ref":"#/components/schemas/ClusterSampleData"},
+  "/api/password": {"type":"null"},
   "/api/products": {"type":"array","items":{"$ref":"#/components/schemas/ProductModel"}},
   "/api/products/check": {"type":"array","items":{"$ref":"#/components/schemas/ProductModel"}},
   "/api/profiles": {"type":"object","additionalProperties":{"type":"string"}},
@@ -53,6 +54,7 @@ export const answerSchemas: Readonly<Record<string, object>> = {
   "/api/registry/voters": {"type":"array","items":{"$ref":"#/components/schemas/VoterRow"}},
   "/api/registry/voters/add": {"type":"array","items":{"$ref":"#/components/schemas/VoterRow"}},
   "/api/registry/voters/remove": {"type":"array","items":{"$ref":"#/components/schemas/VoterRow"}},
+  "/api/relay": {},
   "/api/request": {"type":"object","properties":{"captures":{"type":"object","additionalProperties":{"type":"string"}},"headers":{"type":"object","additionalProperties":{"type":"string"}},"source":{"type":"string"},"topic":{"type":"string"},"value":{}},"required":["captures","headers","source","topic"]},
   "/api/request-all": {"type":"object","properties":{"captures":{"type":"object","additionalProperties":{"type":"string"}},"headers":{"type":"object","additionalProperties":{"type":"string"}},"source":{"type":"string"},"topic":{"type":"string"},"value":{}},"required":["captures","headers","source","topic"]},
   "/api/resources": {"type":"object","properties":{"hasMore":{"type":"boolean"},"rows":{"type":"array","items":{"$ref":"#/components/schemas/ResourceInfo"}}},"required":["hasMore","rows"]},
@@ -82,6 +84,9 @@ export const answerSchemas: Readonly<Record<string, object>> = {
   "/api/streams/{stream}/events": {"type":"object","properties":{"hasMore":{"type":"boolean"},"rows":{"type":"array","items":{"$ref":"#/components/schemas/StreamItem"}}},"required":["hasMore","rows"]},
   "/api/streams/{stream}/remove": {"type":"null"},
   "/api/streams/{stream}/reset": {"type":"null"},
+  "/api/tokens": {"type":"array","items":{"$ref":"#/components/schemas/TokenInfo"}},
+  "/api/tokens/create": {"type":"object","properties":{"createdMs":{"type":"number"},"expiresMs":{"type":"number"},"id":{"type":"string"},"label":{"type":"string"},"rights":{"type":"object","properties":{"call":{"type":"array","items":{"type":"string"}},"follow":{"type":"array","items":{"type":"string"}},"manage":{"type":"array","items":{"type":"string"}},"publish":{"type":"array","items":{"type":"string"}},"request":{"type":"array","items":{"type":"string"}},"subscribe":{"type":"array","items":{"type":"string"}},"view":{"type":"array","items":{"type":"string"}}},"required":[]},"token":{"type":"string"},"user":{"type":"string"}},"required":["createdMs","expiresMs","id","label","token","user"]},
+  "/api/tokens/revoke": {"type":"null"},
 };
 
 /** The schemas that answers refer to. */
@@ -162,6 +167,7 @@ export const namedSchemas: Readonly<Record<string, object>> = {
   "StreamItem": {"anyOf":[{"type":"object","properties":{"event":{"type":"object","properties":{"captures":{"type":"object","additionalProperties":{"type":"string"}},"edge":{"type":"string"},"headers":{"type":"object","additionalProperties":{"type":"string"}},"id":{"type":"string"},"key":{"type":"string"},"sequence":{"type":"number"},"source":{"type":"string"},"timeMs":{"type":"number"},"topic":{"type":"string"},"value":{}},"required":["captures","headers","sequence","source","timeMs","topic"]}},"required":["event"]},{"type":"object","properties":{"gap":{"$ref":"#/components/schemas/StreamGap"}},"required":["gap"]}]},
   "SubscriptionInfo": {"type":"object","properties":{"dropped":{"type":"number"},"failed":{"type":"number"},"handled":{"type":"number"},"id":{"type":"string"},"patterns":{"type":"array","items":{"type":"string"}},"queued":{"type":"number"},"received":{"type":"number"},"timing":{"$ref":"#/components/schemas/SubscriptionTiming"}},"required":["dropped","failed","handled","id","patterns","queued","received"]},
   "SubscriptionTiming": {"type":"object","properties":{"handlerMsMax":{"type":"number"},"handlerMsMean":{"type":"number"},"lagMsMax":{"type":"number"},"lagMsMean":{"type":"number"},"samples":{"type":"number"}},"required":["handlerMsMax","handlerMsMean","lagMsMax","lagMsMean","samples"]},
+  "TokenInfo": {"type":"object","properties":{"createdMs":{"type":"number"},"expiresMs":{"type":"number"},"id":{"type":"string"},"label":{"type":"string"},"rights":{"type":"object","properties":{"call":{"type":"array","items":{"type":"string"}},"follow":{"type":"array","items":{"type":"string"}},"manage":{"type":"array","items":{"type":"string"}},"publish":{"type":"array","items":{"type":"string"}},"request":{"type":"array","items":{"type":"string"}},"subscribe":{"type":"array","items":{"type":"string"}},"view":{"type":"array","items":{"type":"string"}}},"required":[]},"user":{"type":"string"}},"required":["createdMs","expiresMs","id","label","user"]},
   "TrialResult": {"type":"object","properties":{"activity":{"type":"array","items":{"$ref":"#/components/schemas/RuleActivity"}},"faults":{"type":"array","items":{"$ref":"#/components/schemas/RuleFault"}},"isCut":{"type":"boolean"},"rules":{"type":"array","items":{"type":"object","properties":{"counters":{"type":"object","additionalProperties":{"type":"number"}},"hint":{"type":"string"},"name":{"type":"string"}},"required":["counters","name"]}}},"required":["activity","faults","isCut","rules"]},
   "TypeInfo": {"type":"object","properties":{"copies":{"type":"number"},"incomplete":{"type":"number"},"loaded":{"type":"number"},"moving":{"type":"number"},"owned":{"type":"number"},"partial":{"type":"number"},"records":{"type":"number"},"role":{"type":"string"},"slots":{"type":"number"},"type":{"type":"string"}},"required":["copies","incomplete","loaded","moving","owned","partial","records","role","slots","type"]},
   "UpstreamInfo": {"type":"object","properties":{"oldestMs":{"type":"number"},"position":{"type":"number"},"stopped":{"type":"string"},"target":{"type":"string"},"unknownSinceMs":{"type":"number"},"waiting":{"type":"number"},"waitingBytes":{"type":"number"}},"required":["oldestMs","position","waiting","waitingBytes"]},

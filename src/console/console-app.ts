@@ -9,7 +9,9 @@ import { duration } from '../config/kinds.js';
 import { ask } from '../host/operations/ask-nodes.js';
 import { findSubject } from '../host/operations/audit-rule.js';
 import { Live, toMessage } from '../host/operations/live.js';
+import type { Operation } from '../host/operations/operation.js';
 import type { OperationRequest } from '../host/operations/operation-request.js';
+import { changePassword, type PasswordParts } from './access/change-password.js';
 import { Caller } from './access/caller.js';
 import { type GuardParts, RequestGuard } from './access/request-guard.js';
 import { sessionAnswers } from './access/session-answers.js';
@@ -28,7 +30,7 @@ import {
 import { pageAnswer, type PageFile } from './page-answer.js';
 import { findRoute, type FoundRoute, type Route } from './route.js';
 import { readBody, readJson, readQuery } from './read-input.js';
-import type { ConsoleRequestParts } from './operations.js';
+import type { OwnRequest } from './own-request.js';
 import type { ClusterSample } from './cluster-sample.js';
 import type { SchemaRounds } from './clients/schema-rounds.js';
 import { heapCosts } from '../cluster/access/machine/quotas.js';
@@ -46,6 +48,9 @@ export interface ConsoleParts extends GuardParts {
   readonly sample: ClusterSample;
   readonly api: OperationRequest['api'];
   readonly routes: readonly Route[];
+  readonly setPassword: PasswordParts['setPassword'];
+  /** Also those without an address. */
+  readonly operations: readonly Operation[];
   /** The files of the page by name. */
   readonly page: () => Promise<ReadonlyMap<string, PageFile>>;
 }
@@ -148,8 +153,8 @@ export class ConsoleApp {
     }
   }
 
-  #createRequest(request: ConsoleRequest, caller: Caller): OperationRequest & ConsoleRequestParts {
-    const { node, clock, api, sample, schemas } = this.#parts;
+  #createRequest(request: ConsoleRequest, caller: Caller): OwnRequest {
+    const { node, clock, api, sample, schemas, tokens, operations, audit } = this.#parts;
     const options = (): InvokeOptions => ({ cancel: request.gone, ...readQuery(everyQuery, request) });
     return {
       node,
@@ -157,6 +162,11 @@ export class ConsoleApp {
       api,
       sample,
       schemas,
+      tokens,
+      operations,
+      changePassword: (old, password) =>
+        changePassword({ ...this.#parts, guard: this.guard }, caller, { old, password, from: request.from }),
+      record: (change, kind) => audit.record({ user: caller.name, from: request.from, ...change }, kind),
       caller,
       options,
       ask: (wire, input, usual) => ask(node.rpc, wire, input, { ...usual, ...options() }),

@@ -1,11 +1,9 @@
-import { createHash } from 'node:crypto';
 import { createServer as createHttpServer, type IncomingMessage, type Server } from 'node:http';
 import { createServer as createHttpsServer } from 'node:https';
 import { gunzipSync } from 'node:zlib';
-import { Logins } from './access/logins.js';
-import { SessionCookies } from './access/session-cookies.js';
 import { SocketListener, WebSocketOnlyMessage } from './clients/socket-listener.js';
 import { ConsoleApp } from './console-app.js';
+import { openLogins } from './open-logins.js';
 import { HttpListener } from './http-listener.js';
 import type { PageFile } from './page-answer.js';
 import { operations } from './operations.js';
@@ -15,13 +13,11 @@ import { base64ToBytes } from '../core/base64.js';
 import { ClusterError } from '../core/errors.js';
 import { WatchedFiles } from '../io/nodejs/watched-files.js';
 import type { ClusterNode } from '../node/cluster-node.js';
-import { NodeSecrets } from '../io/nodejs/node-secrets.js';
 import { type ConsoleSettings, hasLogin } from './console-options.js';
 import { readGroupMetrics } from '../node/processes/group-metrics.js';
 import { serveConsole } from './console-service.js';
 import { readPackedPage } from './packed-page.js';
 import { hostOf } from '../host/host-of.js';
-import { passwordsOf } from '../host/node-passwords.js';
 import { auditOf } from '../host/node-audit.js';
 import { watchCertificates } from '../io/tls/certificates.js';
 import { proxiesToRanges } from '../io/transport/proxies-field.js';
@@ -46,37 +42,28 @@ let page: Promise<ReadonlyMap<string, PageFile>> | undefined;
 
 /** Creates the parts of a console and connects them. */
 export async function openConsole(node: ClusterNode, options: ConsoleSettings): Promise<OpenConsole> {
-  const routes = toRoutes([...operations, ...(await loadOperations())]);
+  const entries = [...operations, ...(await loadOperations())];
+  const routes = toRoutes(entries);
   const { clock, logger, metrics, access } = node.parts;
-  const { users = {}, login, authenticate } = options;
-  const { sessions, sample, schemas } = serveConsole(node);
+  const { sample, schemas } = serveConsole(node);
   const audit = auditOf(node);
   followLabels(node);
-  const secrets = new NodeSecrets();
-  const logins = new Logins({
-    users: login === undefined ? users : {},
-    login,
-    accounts: options.accounts === false ? undefined : access,
-    secrets,
-    passwords: passwordsOf(node),
-    sha256: (bytes) => createHash('sha256').update(bytes).digest(),
-  });
+  const logins = openLogins(node, options);
   // It never turns false: deleting the last account must not open the console.
   let needsLogin = hasLogin(options, access);
   const unlisten = access.listen((account) => void (needsLogin ||= hasLogin(options, access, [account])));
   const app = new ConsoleApp({
+    ...logins,
+    operations: entries.filter((entry) => entry.kind === 'operation'),
     node,
     clock,
     logger,
     metrics,
     access,
-    logins,
     audit,
     guesses: guessesOf(node),
     usage: usageOf(node),
-    authenticate,
     needsLogin: () => needsLogin,
-    cookies: new SessionCookies({ node, secrets, logins, sessions }),
     routes,
     sample,
     api: (feature) => hostOf(node).api({ name: feature.name }),
@@ -111,6 +98,7 @@ export async function openConsole(node: ClusterNode, options: ConsoleSettings): 
     },
     stop: () => {
       unlisten();
+      logins.tokens.stop();
       files.stop();
       listener.stop();
       sockets.stop();

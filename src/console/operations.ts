@@ -1,27 +1,16 @@
 import type { BusEvent } from '../cluster/bus/api.js';
 import { boolean, duration, fields } from '../config/kinds.js';
 import { ClusterError } from '../core/errors.js';
+import { waitMaxMs } from '../core/limits.js';
 import { names, optional, required, whole } from '../host/operations/inputs.js';
 import { Live, liveItems } from '../host/operations/live.js';
 import { defineOperation } from '../host/operations/operation.js';
-import type { OperationRequest } from '../host/operations/operation-request.js';
-import type { Caller } from './access/caller.js';
 import { describeEvents } from './clients/async-api.js';
-import type { SchemaRounds } from './clients/schema-rounds.js';
 import { allowCall } from './clients/service-calls.js';
-import type { ClusterSample } from './cluster-sample.js';
-import type { ConsoleNode } from './console-node.js';
+import type { OwnRequest } from './own-request.js';
+import { relayCall } from './relay-call.js';
+import { tokenOperations } from './access/token-operations.js';
 import { LiveFeed } from './live-feed.js';
-
-/** What the console knows beyond the request of an operation. */
-export interface ConsoleRequestParts {
-  readonly node: ConsoleNode;
-  readonly caller: Caller;
-  readonly sample: ClusterSample;
-  readonly schemas: SchemaRounds;
-}
-
-type OwnRequest = OperationRequest & ConsoleRequestParts;
 
 /** The addresses that need what only a console has. */
 export const operations = [
@@ -80,5 +69,29 @@ export const operations = [
     http: 'GET /api/asyncapi.json',
     right: 'every-login',
     answer: async (_input, { schemas, caller }: OwnRequest) => describeEvents(await schemas.read(), caller),
+  }),
+  ...tokenOperations,
+  defineOperation({
+    summary: 'change the password of your own account, which ends its sessions and tokens',
+    input: fields({ old: required('the password until now'), password: required('the new one') }),
+    http: 'POST /api/password',
+    right: 'every-login',
+    answer: ({ old, password }, { changePassword }: OwnRequest) => changePassword(old, password),
+    commands: ['password'],
+  }),
+  defineOperation({
+    summary: 'carry one call of the command line, with the right of its operation; programs use the other addresses',
+    input: fields({
+      service: required('the service'),
+      method: required('the method'),
+      input: required('its input as MessagePack, in Base64'),
+      node: optional('the node that is called; any unless given'),
+      timeoutMs: optional('time until it fails', duration({ least: 0, most: waitMaxMs })),
+      isStream: optional('the answer is server-sent events', boolean()),
+    }),
+    http: 'POST /api/relay',
+    right: 'every-login',
+    audit: false,
+    answer: (call, request: OwnRequest): unknown => relayCall(call, request),
   }),
 ];

@@ -8,18 +8,18 @@ import { defineCommand, type Work } from '../host/commands/command.js';
 import { eventToLine, receiptToLine } from '../host/commands/event-line.js';
 import type { NodeStats } from '../host/commands/guest-node.js';
 import { askEach, follow } from '../host/operations/ask-nodes.js';
-import { aboveZero, flag, optional, pairs, required, toggle, unchecked } from '../host/operations/inputs.js';
+import { aboveZero, flag, names, optional, pairs, required, toggle, unchecked } from '../host/operations/inputs.js';
 import { itemEvents, liveItems } from '../host/operations/live.js';
-import { defineOperation } from '../host/operations/operation.js';
+import { defineOperation, needsKey } from '../host/operations/operation.js';
 import { countRows, limit } from '../host/operations/paging.js';
 import { defineWire, wiresOf } from '../host/operations/wire.js';
 import { explanationToLines } from './commands/explain-lines.js';
 import { membersToLines } from './commands/members-table.js';
 import { recordEvents } from './commands/record-events.js';
-import { servedContract } from './guests/guest-contract.js';
+import { type GuestMessage, servedContract } from './guests/guest-contract.js';
 import type { NodeSummary, SummaryQuery } from './summary/api.js';
 import { explainReceivers } from './summary/explain-receivers.js';
-import { withoutSystemHeaders } from '../cluster/access/system-names.js';
+import { isSystemService, withoutSystemHeaders } from '../cluster/access/system-names.js';
 import type { RightHolder } from '../host/operations/operation-request.js';
 
 /** What `stats` answers when it is asked for a summary. */
@@ -45,6 +45,39 @@ const share = number({ least: Number.MIN_VALUE, most: 1, usual: 1, expected: 'a 
 
 /** What people and tools can ask about members, services and the bus. */
 export const operations = [
+  defineOperation({
+    summary: 'tell a command which node it is connected to',
+    wire: nodeWires.host,
+    right: 'every-login',
+    relay: async (input, { call: send }) => {
+      const { name, epoch, status, self } = await send(input);
+      return { name, epoch, status, self, address: '' };
+    },
+  }),
+  defineOperation({
+    summary: 'tell a command where a service runs',
+    input: fields({ service: optional('the service') }),
+    wire: nodeWires.instances,
+    // Every command must find its built-in service.
+    right: ({ service = '' }, caller) => (isSystemService(service) ? undefined : caller.require('view', 'cluster')),
+  }),
+  defineOperation({
+    summary: 'give a command the events of some patterns',
+    input: fields({ patterns: required('patterns of topics', names) }),
+    wire: nodeWires.subscribe,
+    right: ({ patterns }, { principal }) => patterns.forEach((pattern) => principal.requirePattern(pattern)),
+    relay: (interest, { items, caller }) => {
+      if (interest.group !== undefined) throw needsKey('a group takes events from its other members, so it');
+      return onlyReceived(items(interest), caller);
+    },
+  }),
+  defineOperation({
+    summary: 'give a command a share of the events of a pattern',
+    input: fields({ pattern: required('a pattern of topics'), sample: optional('the share', share) }),
+    wire: nodeWires.tap,
+    right: ({ pattern }, { principal }) => principal.requirePattern(pattern),
+    relay: (tap, { items, caller }) => onlyReceived(items(tap), caller),
+  }),
   defineCommand({
     usage: 'sub <pattern...>',
     summary: 'print events',
@@ -82,6 +115,8 @@ export const operations = [
       headers: optional('texts that travel with it', unchecked<Readonly<Record<string, string>>>()),
       key: optional('events of one key stay in order'),
     }),
+    wire: nodeWires.publish,
+    relay: (message, { call: send }) => send(fromClient(message)),
     http: 'POST /api/publish',
     audit: ['topic'],
     right: (input, caller) => caller.require('publish', normalizeTopic(input.topic)),
@@ -104,6 +139,8 @@ export const operations = [
   defineOperation({
     summary: 'send a request, and give the first answer',
     input: request,
+    wire: nodeWires.request,
+    relay: (message, { call: send }) => send(fromClient(message)),
     http: 'POST /api/request',
     audit: ['topic'],
     right: mayRequest,
@@ -114,6 +151,8 @@ export const operations = [
   defineOperation({
     summary: 'send a request, and give every answer',
     input: request,
+    wire: nodeWires.requestMany,
+    relay: (message, { items }) => items(fromClient(message)),
     http: 'POST /api/request-all',
     events: itemEvents,
     audit: ['topic'],
@@ -151,6 +190,7 @@ export const operations = [
     ...view,
     summary: 'list the members of the cluster, as one node sees them',
     input: atNode,
+    wire: nodeWires.members,
     http: 'GET /api/members',
     answer: (input, { node, ask }) => ask(nodeWires.members, undefined, { node: input.node ?? node.name }),
     commands: ['members'],
@@ -187,6 +227,7 @@ export const operations = [
     ...view,
     summary: 'show where one node would send an event on a topic',
     input: aboutTopic,
+    wire: nodeWires.explain,
     http: 'GET /api/explain',
     answer: (input, { node, ask }) => ask(nodeWires.explain, input, { node: input.node ?? node.name }),
     commands: ['explain'],
@@ -210,6 +251,7 @@ export const operations = [
     ...view,
     summary: 'show the totals of one node, and its links, subscriptions and topics',
     input: atNode,
+    wire: nodeWires.stats,
     http: 'GET /api/stats',
     answer: (input, { node, ask }) => ask(nodeWires.stats, { rowsMax: 100 }, { node: input.node ?? node.name }),
     commands: ['top'],
@@ -253,4 +295,12 @@ function instanceToLine({ service, node, id }: ServiceInstance): string {
 
 function mayRequest(input: { readonly topic: string }, caller: RightHolder): void {
   caller.require('request', normalizeTopic(input.topic));
+}
+
+function fromClient({ headers, ...message }: GuestMessage): GuestMessage {
+  return { ...message, ...(headers && { headers: withoutSystemHeaders(headers, 'client') }) };
+}
+
+async function* onlyReceived(events: AsyncIterable<BusEvent>, caller: RightHolder): AsyncIterable<BusEvent> {
+  for await (const one of events) if (caller.principal.allows('receive', one)) yield one;
 }

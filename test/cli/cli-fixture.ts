@@ -16,6 +16,13 @@ export class KeptTerminal implements Terminal {
   readonly clock: Simulator = new Simulator({ seed: 1 });
   readonly env: Record<string, string> = {};
 
+  /** What a person would type at the prompts. */
+  readonly secrets: string[] = [];
+
+  readSecret(): Promise<string> {
+    return Promise.resolve(this.secrets.shift() ?? '');
+  }
+
   get signal(): AbortSignal {
     return this.abort.signal;
   }

@@ -42,7 +42,7 @@ describe('command line', () => {
     [['sub'], /missing required argument 'pattern'/],
     [['members', '--colour'], /unknown option '--colour'/],
     [['members', '--node'], /argument missing/],
-    [['members', '--node', 'http://x'], /--node is "http:\/\/x"; expected HOST:PORT/],
+    [['members', '--node', 'tcp://x'], /--node is "tcp:\/\/x"; expected HOST:PORT/],
     [['sub', '/a', '--count', '0'], /--count is "0"; expected a whole number above 0/],
     [['call', 's', 'm', '--timeout', 'soon'], /--timeout is "soon"/],
     [['tap', '/a', '--sample', '2'], /--sample is "2"; expected a number above 0, up to 1/],

@@ -1,6 +1,7 @@
 import { type Access, type AdminArea, adminAreas } from '../../cluster/access/api.js';
-import { always, type Grants } from '../../cluster/access/grants.js';
+import { type Action, always, type Grants, type Subjects } from '../../cluster/access/grants.js';
 import { Principal, type Right } from '../../cluster/access/principal.js';
+import type { RevokedSignal } from '../../cluster/access/revocations.js';
 import type { Unlisten } from '../../core/listeners.js';
 
 /** Who uses the console, as a login function says. */
@@ -15,14 +16,26 @@ export interface ConsoleUser {
 const readerGrants: Grants = { view: always, subscribe: always, receive: always, follow: always };
 const changerGrants: Grants = { ...readerGrants, manage: always, publish: always, request: always, call: always };
 
+/** The API token by which a user has logged in. */
+export interface UsedToken {
+  readonly id: string;
+  /** `undefined`: it has all rights of its maker. */
+  readonly grants: Grants | undefined;
+  readonly revoked: RevokedSignal;
+  hasExpired(): boolean;
+}
+
 /** The sender of a request. It asks the accounts for its principal each time, so a changed role counts at once. */
 export class Caller {
   readonly name: string;
   readonly account: string | undefined;
+  readonly token: UsedToken | undefined;
   readonly #mayChange: boolean;
   readonly #findPrincipal: () => Principal;
+  #narrowed: readonly [maker: Principal, own: Principal] | undefined;
 
-  constructor({ name, account, mayChange }: ConsoleUser, access: Access) {
+  constructor({ name, account, mayChange }: ConsoleUser, access: Access, token?: UsedToken) {
+    this.token = token;
     this.name = name;
     this.account = account;
     this.#mayChange = mayChange === true;
@@ -31,7 +44,10 @@ export class Caller {
   }
 
   get principal(): Principal {
-    return this.#findPrincipal();
+    const [maker, { token }] = [this.#findPrincipal(), this];
+    if (token === undefined) return maker;
+    if (this.#narrowed?.[0] !== maker) this.#narrowed = [maker, narrowPrincipal(maker, token)];
+    return this.#narrowed[1];
   }
 
   /** The devices to which the area `devices` is limited; `undefined` for all. */
@@ -53,13 +69,17 @@ export class Caller {
   onRevoked(check: () => void): Unlisten {
     let unlisten: Unlisten;
     const listen = (): void => {
-      unlisten = this.principal.revoked.listen(() => {
+      unlisten = this.#findPrincipal().revoked.listen(() => {
         listen();
         check();
       });
     };
     listen();
-    return () => unlisten();
+    const unlistenToken = this.token?.revoked.listen(check);
+    return () => {
+      unlisten();
+      unlistenToken?.();
+    };
   }
 
   /** Says whether a new check of the login has found the same user with the same source of rights. */
@@ -70,4 +90,22 @@ export class Caller {
   areas(right: 'view' | 'manage'): readonly AdminArea[] {
     return adminAreas.filter((area) => this.allows(right, area));
   }
+}
+
+/** The actions of a console. */
+const tokenActions = ['view', 'manage', 'publish', 'subscribe', 'request', 'call', 'follow'] as const;
+
+/** A token may do only what its own rights and its maker both allow. */
+function narrowPrincipal(maker: Principal, token: UsedToken): Principal {
+  const both = <A extends Action>(action: A): ((subject: Subjects[A]) => boolean) | undefined => {
+    const own: ((subject: Subjects[A]) => boolean) | undefined = (token.grants ?? changerGrants)[action];
+    if (own === undefined || !maker.hasAny(action)) return undefined;
+    return (subject) => !token.hasExpired() && own(subject) && maker.allows(action, subject);
+  };
+  const grants = {
+    ...Object.fromEntries(tokenActions.map((action) => [action, both(action)])),
+    receive: both('receive'),
+  };
+  const { name, scope, quotas } = maker;
+  return new Principal({ name, scope, quotas, grants, revoked: token.revoked });
 }

@@ -88,6 +88,11 @@ export class Logins {
     return password !== undefined && passwords.check(password, given);
   }
 
+  /** A user whose password is known here, so that the console learns when it changes. */
+  findKnown(name: string): KnownUser | undefined {
+    return this.#find(name);
+  }
+
   #find(name: string): StoredUser | undefined {
     const { users, accounts, sha256 } = this.#sources;
     const own = Object.hasOwn(users, name) ? users[name] : undefined;

@@ -1,12 +1,14 @@
 import { isLoopbackHost } from '../../core/address.js';
 import type { Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
-import { bytesToText } from '../../core/text.js';
+import { bytesToText, textToBytes } from '../../core/text.js';
 import { within } from '../../core/time/waiting.js';
 import type { Access } from '../../cluster/access/api.js';
 import { refusal } from '../error-answer.js';
 import { type ConsoleRequest, type PlainAnswer, readHeader } from '../http-message.js';
 import type { AuditLog } from '../../host/audit-log.js';
+import { type ApiTokens, isApiToken } from './api-tokens.js';
+import type { Logger } from '../../core/logger.js';
 import { Caller, type ConsoleUser } from './caller.js';
 import { isUser, type KnownUser, type Logins } from './logins.js';
 import type { SessionCookies } from './session-cookies.js';
@@ -24,6 +26,8 @@ export interface GuardParts {
   readonly access: Access;
   readonly logins: Logins;
   readonly cookies: SessionCookies;
+  readonly tokens: ApiTokens;
+  readonly logger: Logger;
   readonly audit: AuditLog;
   readonly guesses: GuessLimit;
   readonly authenticate: ConsoleAuthenticate | undefined;
@@ -38,6 +42,7 @@ const hookMs = 10_000;
 /** Decides who may send a request. */
 export class RequestGuard {
   readonly #parts: GuardParts;
+  #hasWarned = false;
 
   constructor(parts: GuardParts) {
     this.#parts = parts;
@@ -58,7 +63,7 @@ export class RequestGuard {
   /** Finds the caller of a request that has passed `checkSource`. */
   async findCaller(request: ConsoleRequest): Promise<Caller | undefined> {
     const user = await this.#findUser(request);
-    return user === undefined ? undefined : new Caller(user, this.#parts.access);
+    return user === undefined || user instanceof Caller ? user : new Caller(user, this.#parts.access);
   }
 
   /** Rejects with `overloaded` after too many wrong passwords. */
@@ -76,16 +81,42 @@ export class RequestGuard {
     );
   }
 
-  async #findUser(request: ConsoleRequest): Promise<ConsoleUser | undefined> {
+  async #findUser(request: ConsoleRequest): Promise<ConsoleUser | Caller | undefined> {
     const { needsLogin, authenticate, cookies } = this.#parts;
     if (!needsLogin()) return localUser;
     const { headers, from } = request;
     const found = authenticate && (await this.#inTime(Promise.resolve({ headers, from }).then(authenticate)));
     if (isUser(found)) return found;
+    const token = readBearer(request);
+    if (token !== undefined && isApiToken(token)) return this.#checkToken(token, request);
     const given = readCredentials(request);
     return given === undefined
       ? cookies.find(request)
       : (await this.checkPassword(given.name, given.password, from))?.user;
+  }
+
+  #checkToken(token: string, request: ConsoleRequest): Promise<Caller | undefined> {
+    const { guesses, tokens } = this.#parts;
+    this.#warnOfClearText(request);
+    return guesses.guard(
+      { way: 'console', remote: request.from, account: tokens.nameOf(token), secret: textToBytes(token) },
+      () => this.#inTime(tokens.check(token)),
+      {
+        isRight: (caller) => caller !== undefined,
+        held: () => {
+          throw new ClusterError('overloaded', 'too many wrong tokens: wait a minute');
+        },
+      },
+    );
+  }
+
+  #warnOfClearText(request: ConsoleRequest): void {
+    const { from, isSecure } = request;
+    if (this.#hasWarned || isSecure || isLoopbackHost(from) || readHeader(request, 'x-forwarded-proto') === 'https') {
+      return;
+    }
+    this.#hasWarned = true;
+    this.#parts.logger.warn('a token has come over the network without TLS: give the console a certificate', { from });
   }
 
   #inTime<T>(work: Promise<T>): Promise<T> {
@@ -99,10 +130,11 @@ export class RequestGuard {
 }
 
 function askForLogin(request: ConsoleRequest): PlainAnswer {
-  const answer = refusal(
-    401,
-    readCredentials(request) === undefined ? 'a user and a password are needed' : 'wrong user or password',
-  );
+  const missing =
+    readBearer(request) === undefined
+      ? 'a user and a password are needed'
+      : 'the token is wrong, has expired or was revoked';
+  const answer = refusal(401, readCredentials(request) === undefined ? missing : 'wrong user or password');
   // The page has its own form. With `Basic` the browser would show another one.
   const scheme = readHeader(request, 'x-requested-with') === undefined ? 'Basic' : 'Cookie';
   return { ...answer, headers: { 'www-authenticate': `${scheme} realm="scalebus", charset="UTF-8"` } };
@@ -130,6 +162,10 @@ function checkLocal(request: ConsoleRequest): PlainAnswer | undefined {
   const host = readHeader(request, 'host')?.replace(/:\d+$/, '') ?? '';
   if (isLoopbackHost(host.replace(/^\[(.*)\]$/, '$1'))) return undefined;
   return refusal(403, `the console has no login, so it answers only under localhost and 127.0.0.1, not under ${host}`);
+}
+
+function readBearer(request: ConsoleRequest): string | undefined {
+  return /^bearer +(\S+)$/i.exec(readHeader(request, 'authorization') ?? '')?.[1];
 }
 
 function readCredentials(request: ConsoleRequest): { readonly name: string; readonly password: string } | undefined {

@@ -17,6 +17,8 @@ export interface SessionInfo {
   readonly manage: readonly AdminArea[];
   readonly maySubscribe: boolean;
   readonly mayPublish: boolean;
+  /** The user is an account, and so can change its password. */
+  readonly isAccount: boolean;
   /** The built-in services that some node runs, without `scalebus.`. */
   readonly modules: readonly string[];
 }
@@ -48,6 +50,7 @@ async function describe({ node, guard, needsLogin }: SessionParts, request: Cons
     manage: caller.areas('manage'),
     maySubscribe: caller.principal.hasAny('subscribe'),
     mayPublish: caller.principal.hasAny('publish'),
+    isAccount: caller.account === caller.name,
     modules: [...services].flatMap((name) => /^scalebus\.(.*)/.exec(name)?.[1] ?? []),
   } satisfies SessionInfo);
 }

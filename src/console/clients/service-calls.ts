@@ -43,6 +43,7 @@ export function allowCall({ rpc }: ConsoleNode, caller: Caller, call: ServiceCal
 }
 
 function toBytes(input: unknown): Uint8Array {
+  if (input instanceof Uint8Array) return input;
   const text = readField(input, 'base64');
   if (typeof text === 'string' && text.length % 4 === 0 && /^[A-Za-z\d+/]*={0,2}$/.test(text)) {
     return base64ToBytes(text);

@@ -164,6 +164,7 @@ export const operations = [
     summary: 'list the retained messages',
     input: fields({ filter: optional('an MQTT filter; # unless given'), ...page }),
     wire: retained,
+    relay: (query, { items, caller }) => hidePayloads(items(query), caller),
     http: 'GET /api/retained',
     answer: ({ filter = '#', after, limit }, request) => {
       const messages = follow(request.node.rpc, retained, toQuery(filter, after), listOptions(request));

@@ -4,9 +4,9 @@ import { ClusterError, readField } from '../../core/errors.js';
 import { withoutUndefined } from '../../core/option-checks.js';
 import { toJson } from '../../core/plain-json.js';
 import { readSecretPairs } from '../../host/commands/read-pairs.js';
-import { ask, follow, requireService } from '../../host/operations/ask-nodes.js';
-import { errorToBody, itemEvents, type Live, liveItems } from '../../host/operations/live.js';
-import type { Asker, OperationRequest } from '../../host/operations/operation-request.js';
+import { ask } from '../../host/operations/ask-nodes.js';
+import { errorToBody, itemEvents } from '../../host/operations/live.js';
+import type { OperationRequest } from '../../host/operations/operation-request.js';
 import { choice, data, duration, fields } from '../../config/kinds.js';
 import { defineCommand, defineGroup } from '../../host/commands/command.js';
 import {
@@ -42,10 +42,8 @@ import type {
 import type { ProductModel } from './api/product.js';
 import { infoToLines, outcomeToText, statusToLine } from './commands/device-lines.js';
 import { protocolOperations } from './commands/protocol-commands.js';
+import { callInScope, followInScope, inScope, type Scoped, toFilter } from './caller-scope.js';
 import { escapeControls } from '../../core/log-text.js';
-
-/** A caller that acts for a user limits the call to the user's devices, as in the right `devices`. */
-type Scoped<Input> = Input & { readonly scope?: readonly string[] | undefined };
 
 /** A call about one device. */
 export type AboutDevice<More = unknown> = Scoped<{ readonly device: string } & More>;
@@ -82,11 +80,18 @@ const put = defineWire(
 const view = { right: ['view', 'devices'] } as const;
 const manage = { right: ['manage', 'devices'] } as const;
 const device = required('product/id');
-const viewOne = { ...view, input: fields({ device }), send: inScope<{ device: string }>, commands: ['device info'] };
+const viewOne = {
+  ...view,
+  relay: callInScope,
+  input: fields({ device }),
+  send: inScope<{ device: string }>,
+  commands: ['device info'],
+};
 const changeOne = {
   ...manage,
   input: fields({ device }),
   send: inScope<{ device: string }>,
+  relay: callInScope,
   audit: ['device'],
 } as const;
 const product = flag('--product <NAME>', 'only devices of this product');
@@ -119,6 +124,7 @@ export const operations = [
     }),
     wire: list,
     send: toFilter,
+    relay: callInScope,
     http: 'GET /api/devices',
     commands: ['device ls'],
   }),
@@ -128,6 +134,7 @@ export const operations = [
     input: fields(filter),
     wire: defineWire(service, 'count', call<Scoped<DeviceFilter> | undefined, Record<DeviceState, number>>(idempotent)),
     send: toFilter,
+    relay: callInScope,
     http: 'GET /api/devices/count',
   }),
   defineCommand({
@@ -153,9 +160,10 @@ export const operations = [
     summary: 'give the states of devices, and then each change',
     input: fields(filter),
     wire: watch,
+    relay: (input, { items, caller }) => items(inScope(input, caller)),
     http: 'GET /api/devices/live',
     events: itemEvents,
-    answer: (input, request) => followInScope(request, watch, toFilter(input, request.caller)),
+    answer: (input, request) => followInScope(request, 'view', watch, toFilter(input, request.caller)),
     commands: ['device watch'],
   }),
   defineCommand({
@@ -200,12 +208,11 @@ export const operations = [
       bridge: flag('--bridge <NAME>', 'read the database of this bridge'),
     }),
     wire: history,
+    relay: readHistory,
     http: 'GET /api/devices/history',
     answer: async (input, request): Promise<{ points: readonly DevicePoint[]; hint?: string }> => {
-      if (input.stream !== undefined) request.caller.require('follow', input.stream);
-      if (input.bridge !== undefined) request.caller.require('view', 'bridges');
       try {
-        return { points: await request.ask(history, inScope(input, request.caller)) };
+        return { points: await readHistory(input, request) };
       } catch (error) {
         const { code, message } = errorToBody(error);
         if (code !== 'not-found') throw error;
@@ -224,6 +231,7 @@ export const operations = [
     summary: 'send a command to a device',
     input: fields({ device, ...commandFields }),
     wire: command,
+    relay: callInScope,
     http: 'POST /api/devices/command',
     audit: ['device', 'name'],
     recorded: { isFrequent: true },
@@ -237,13 +245,14 @@ export const operations = [
     summary: 'send a command to all devices that match, until the client goes away',
     input: fields({ ...filter, product: required('a product, or * for all'), ...commandFields }),
     wire: commandAll,
+    relay: (input, { items, caller }) => items(inScope(input, caller)),
     http: 'POST /api/devices/command-all',
     events: itemEvents,
     audit: ['product', 'parent', 'label', 'filter', 'name'],
     answer: (input, request) => {
       const { product: given, parent, labels: wanted, ...rest } = toFilter(input, request.caller);
       const chosen = withoutUndefined({ product: given === '*' ? undefined : given, parent, labels: wanted });
-      return followInScope(request, commandAll, { ...rest, filter: chosen });
+      return followInScope(request, 'manage', commandAll, { ...rest, filter: chosen });
     },
     commands: ['device command'],
   }),
@@ -292,14 +301,8 @@ export const operations = [
     http: 'POST /api/devices/put',
     audit: ['device'],
     recorded: { isFrequent: true },
-    answer: async (input, request) => {
-      // Commands travel through the parent, so it must be one of the caller's devices too.
-      const parent = readField(input.entry, 'parent');
-      if (request.caller.deviceScope !== undefined && typeof parent === 'string' && parent !== '') {
-        await request.ask(get, inScope({ device: parent }, request.caller));
-      }
-      return request.ask(put, inScope(input, request.caller));
-    },
+    answer: putInScope,
+    relay: putInScope,
     cli: {
       usage: 'device put <device>',
       flags: fields({
@@ -380,38 +383,19 @@ export const operations = [
 /** The service of every node that has a gateway or uses `node.devices`. */
 export const devicesContract = contractOf(service, operations);
 
-function inScope<Input>(input: Input, { deviceScope }: Asker): Scoped<Input> {
-  return { ...input, scope: deviceScope };
+function readHistory(input: WireInput<typeof history>, request: OperationRequest): Promise<readonly DevicePoint[]> {
+  if (input.stream !== undefined) request.caller.require('follow', input.stream);
+  if (input.bridge !== undefined) request.caller.require('view', 'bridges');
+  return request.ask(history, inScope(input, request.caller));
 }
 
-function toFilter<Input extends { readonly label?: readonly string[] }>(
-  { label, ...rest }: Input,
-  asker: Asker,
-): Scoped<Omit<Input, 'label'> & Pick<DeviceFilter, 'labels'>> {
-  const given = label?.map((pair) => pair.split(/=(.*)/s, 2));
-  if (given?.some(({ length }) => length < 2) === true) {
-    throw new ClusterError('invalid-options', 'give a label as name=value');
+async function putInScope(input: WireInput<typeof put>, request: OperationRequest): Promise<WireOutput<typeof put>> {
+  // Commands travel through the parent, so it must be one of the caller's devices too.
+  const parent = readField(input.entry, 'parent');
+  if (request.caller.deviceScope !== undefined && typeof parent === 'string' && parent !== '') {
+    await request.ask(get, inScope({ device: parent }, request.caller));
   }
-  return inScope({ ...rest, ...(given === undefined ? {} : { labels: Object.fromEntries(given) }) }, asker);
-}
-
-/** Ends when the caller loses the right, or gets other devices. */
-function followInScope<W extends typeof watch | typeof commandAll>(
-  { node, clock, caller }: OperationRequest,
-  wire: W,
-  input: WireInput<W>,
-): Live<WireOutput<W>> {
-  requireService(node.rpc, service);
-  const scope = String(caller.deviceScope);
-  return liveItems(clock, async function* readItems(cancel) {
-    for await (const item of follow(node.rpc, wire, input, { cancel })) {
-      caller.require(wire === watch ? 'view' : 'manage', 'devices');
-      if (String(caller.deviceScope) !== scope) {
-        throw new ClusterError('unauthorized', 'the right devices has changed: ask again');
-      }
-      yield item;
-    }
-  });
+  return request.ask(put, inScope(input, request.caller));
 }
 
 function unknownDevice(name: string): ClusterError {

@@ -106,11 +106,13 @@ export const operations = [
     wire: wires.sendLoad,
     http: 'POST /api/bench',
     audit: ['kind', 'node', 'at', 'to'],
-    answer: ({ node = '', ...load }, request) => {
-      checkWord('kind', load.kind, new Set(['events', 'calls']));
-      requireNode(request, load.to);
-      return request.ask(wires.sendLoad, load, at(request, node || request.node.name, 2 * load.durationMs));
-    },
+    answer: ({ node = '', ...load }, request) =>
+      request.ask(
+        wires.sendLoad,
+        checkLoad(load, request),
+        at(request, node || request.node.name, 2 * load.durationMs),
+      ),
+    relay: (load, request) => request.call(checkLoad(load, request)),
     commands: ['bench'],
     differs: 'not MQTT, which needs an address',
   }),
@@ -181,6 +183,12 @@ function changeVoters(
   voter: string,
 ): Promise<readonly VoterRow[]> {
   return ask(node.rpc, wire, voter, { node: node.name, timeoutMs: votersMs });
+}
+
+function checkLoad(load: LoadRequest, request: OperationRequest): LoadRequest {
+  checkWord('kind', load.kind, new Set(['events', 'calls']));
+  requireNode(request, load.to);
+  return load;
 }
 
 function at(request: OperationRequest, name: string, workMs: number): { node: string; timeoutMs: number } {

@@ -71,6 +71,7 @@ export const operations = [
     wire: list,
     http: 'GET /api/rules',
     answer: async (input, request) => showAllowed(await request.ask(list, input), request),
+    relay: async (input, request) => showAllowed(await request.call(input), request),
     commands: ['rule ls'],
   }),
   defineCommand({
@@ -94,6 +95,7 @@ export const operations = [
     wire: info,
     http: 'GET /api/rules/info',
     answer: async (input, request) => showAllowed(await request.ask(info, input), request),
+    relay: async (input, request) => showAllowed(await request.call(input), request),
     cli: {
       usage: 'rule info <name> [key]',
       show: (work, found, { name, key }) => {
@@ -132,6 +134,10 @@ export const operations = [
     http: 'GET /api/rules/live',
     events: 'The events `activity`, `left-out` and `failed`',
     answer: followRule,
+    relay: (input, { items, caller }) => {
+      caller.require('manage', 'rules');
+      return items(input);
+    },
     commands: ['rule tap'],
     differs: 'needs the right `manage`',
   }),
@@ -201,6 +207,7 @@ export const operations = [
     http: 'GET /api/alarms',
     right: ['view', 'alarms'],
     answer: (query, request) => listInScope(query, request.caller, (one) => request.ask(listAlarms, one)),
+    relay: (query, { caller, call: listPage }) => listInScope(query, caller, listPage),
     commands: ['alarm ls'],
   }),
   defineCommand({
@@ -221,6 +228,7 @@ export const operations = [
     summary: 'mark an alarm as seen, which ends its repetitions',
     wire: acknowledge,
     answer: (input, request) => changeInScope(acknowledge, input, request),
+    relay: (input, request) => changeInScope(acknowledge, input, request),
     http: 'POST /api/alarms/acknowledge',
     cli: { usage: 'alarm ack <rule> <key>', flags: alarmFlags, send: withUser, lines: alarmToLine },
   }),
@@ -229,6 +237,7 @@ export const operations = [
     summary: 'end an alarm by hand',
     wire: clear,
     answer: (input, request) => changeInScope(clear, input, request),
+    relay: (input, request) => changeInScope(clear, input, request),
     http: 'POST /api/alarms/clear',
     cli: { usage: 'alarm clear <rule> <key>', flags: alarmFlags, send: withUser, lines: alarmToLine },
   }),

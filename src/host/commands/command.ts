@@ -27,6 +27,10 @@ export interface NodeWork extends Work {
   readonly timeoutMs: number;
   /** The key of the cluster. */
   readonly key: string | undefined;
+  /** What `--node` says. */
+  readonly node: string | undefined;
+  /** Says whether the command goes to a console with a token, and not to the cluster port. */
+  readonly usesLogin: () => boolean;
   /** Connects to the node while `run` runs. */
   readonly connect: (run: (work: GuestWork) => Promise<void>) => Promise<void>;
 }

@@ -43,3 +43,11 @@ export interface OperationRequest {
   /** The body as a value, for an operation with `takesAnyBody`. */
   readonly body: () => unknown;
 }
+
+/** The call of a command with a login, whose caller has the right of the operation. */
+export interface RelayRequest<Input, Output> extends OperationRequest {
+  /** Calls the method where the command wants it. */
+  readonly call: (input: Input) => Promise<Output>;
+  /** The same for a method with many items. */
+  readonly items: (input: Input) => AsyncIterable<Output>;
+}

@@ -7,7 +7,7 @@ import { ClusterError } from '../../core/errors.js';
 import type { ArgumentsOf, Command, CommandGroup, GuestWork, Lines, NoFields } from '../commands/command.js';
 import type { AuditRule, SubjectField } from './audit-rule.js';
 import type { Live } from './live.js';
-import type { Asker, OperationRequest, RightHolder } from './operation-request.js';
+import type { Asker, OperationRequest, RelayRequest, RightHolder } from './operation-request.js';
 import type { Wire, WireInput, WireOutput } from './wire.js';
 
 /** A method and a path. A part in braces is an input. */
@@ -77,6 +77,8 @@ export interface Operation extends Facts {
   admit(input: object, caller: RightHolder): void;
   send(input: object, asker: Asker): unknown;
   answer(input: object, request: OperationRequest): unknown;
+  /** `undefined` if the right is all that a command with a login needs to call the method. */
+  relay?(input: unknown, request: RelayRequest<unknown, unknown>): unknown;
 }
 
 type FieldName<S extends Shape, W> = (keyof S | (W extends Wire ? keyof WireInput<W> : never) | 'at') & string;
@@ -95,6 +97,11 @@ interface Declaration<Http, S extends Shape, W, Answer, Cli> extends Facts {
   send?(input: ResolvedShape<S>, asker: Asker): InputOf<W>;
   /** Answers over HTTP, where it takes more than one call of the method. */
   answer?(input: ResolvedShape<S>, request: OperationRequest): Answer | Promise<Answer>;
+  /** Calls the method for a command with a login, where the caller limits input or output. It MUST keep to the same limits as `answer`. */
+  relay?(
+    input: NoInfer<InputOf<W>>,
+    request: NoInfer<RelayRequest<InputOf<W>, OutputOf<W>>>,
+  ): NoInfer<Promise<OutputOf<W>> | AsyncIterable<unknown>>;
   /** The inputs that the audit log shows. Every POST is recorded, unless this is `false` because it only tries something. */
   readonly audit?: false | readonly SubjectField<NoInfer<FieldName<S, W>>>[];
   /** For the audit log; `action` is the address unless given. */
@@ -173,6 +180,12 @@ function admit(right: DeclaredRight<undefined, object>, input: object, caller: R
   if (typeof right === 'function') right(input, caller);
   else if (typeof right === 'object') caller.require(...right);
   else if (right !== 'every-login') {
-    throw new ClusterError('unauthorized', 'only nodes and guests may ask this', { ran: false });
+    throw needsKey('this');
   }
+}
+
+/** The error for something that no right allows. */
+export function needsKey(what: string): ClusterError {
+  const text = `${what} needs the key of the cluster, not a login: give --node HOST:PORT and SCALEBUS_KEY`;
+  return new ClusterError('unauthorized', text, { ran: false });
 }

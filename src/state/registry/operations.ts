@@ -32,7 +32,7 @@ export const operations = [
     http: 'GET /api/registry',
     answer: async ({ path = '/', after = '', stale = false, limit }, { api }) => {
       const { revision, entries } = await api(registry).list(path, { stale });
-      const shown = entries.filter((entry) => entry.path > after && !isResource(entry.path));
+      const shown = entries.filter((entry) => entry.path > after && !isSecret(entry.path));
       return { revision, ...(await takeRows(shown, limit)) };
     },
     commands: ['registry ls', 'registry get'],
@@ -95,7 +95,7 @@ async function* watchKeys(
       if (event.type === 'snapshot') {
         throw new ClusterError('compacted', 'changes are missing: read /api/registry again');
       }
-      const changes = event.changes.filter(({ path }) => !isResource(path));
+      const changes = event.changes.filter(({ path }) => !isSecret(path));
       if (changes.length > 0) yield { ...event, changes };
     }
   } finally {
@@ -103,12 +103,15 @@ async function* watchKeys(
   }
 }
 
-/** These keys hold the passwords of accounts and bridges. */
-function isResource(path: string): boolean {
-  return path === '/resources' || path.startsWith('/resources/');
+/** These keys hold the passwords of accounts and bridges, and the API tokens. */
+function isSecret(path: string): boolean {
+  return /^\/(?:resources|scalebus\/tokens)(?:\/|$)/.test(path);
 }
 
 function checkPath(path: string): string {
-  if (!isResource(path)) return path;
-  throw new ClusterError('unauthorized', 'the keys below /resources change only through /api/resources/apply');
+  if (!isSecret(path)) return path;
+  throw new ClusterError(
+    'unauthorized',
+    'the keys below /resources change only through /api/resources/apply, and those below /scalebus/tokens through /api/tokens',
+  );
 }

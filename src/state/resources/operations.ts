@@ -55,6 +55,7 @@ export const operations = [
     http: 'POST /api/resources/apply',
     answer: (input, request) => commit(request, apply, toSources(input, request.caller)),
     cli: { usage: 'apply', flags: fields({ files, wait }), send: readFiles, show: showCommit },
+    commands: ['account add'],
     differs: 'only text: no attached files, and so no code',
   }),
   defineOperation({

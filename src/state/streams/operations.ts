@@ -16,6 +16,8 @@ import {
   unchecked,
   whole,
 } from '../../host/operations/inputs.js';
+import type { RightHolder } from '../../host/operations/operation-request.js';
+import { withoutSystemHeaders } from '../../cluster/access/system-names.js';
 import { defineOperation } from '../../host/operations/operation.js';
 import { countRows, limit, takeRows } from '../../host/operations/paging.js';
 import { wiresOf } from '../../host/operations/wire.js';
@@ -86,6 +88,9 @@ export const operations = [
       last: optional('the newest records', boolean()),
       limit,
     }),
+    wire: access.read,
+    relay: ({ stream: name, from, topics, untilNow }, { items }) =>
+      items({ stream: name, ...withoutUndefined({ from, topics, untilNow }) }),
     http: 'GET /api/streams/{stream}/events',
     right: (input, caller) => caller.require('follow', input.stream),
     answer: async (input, { node, ask, options }) => {
@@ -146,8 +151,12 @@ export const operations = [
     audit: ['topic'],
     recorded: { isFrequent: true },
     answer: (input, { ask, caller }) => {
-      if (input.topic !== undefined && input.topic !== '') caller.require('publish', normalizeTopic(input.topic));
+      requireTopic(input.topic, caller);
       return ask(access.append, input);
+    },
+    relay: ({ headers, ...input }, { call, caller }) => {
+      requireTopic(input.topic, caller);
+      return call({ ...input, ...(headers && { headers: withoutSystemHeaders(headers, 'client') }) });
     },
     cli: {
       usage: 'stream append <stream> [value]',
@@ -215,6 +224,10 @@ export const operations = [
     },
   }),
 ];
+
+function requireTopic(name: string | undefined, caller: RightHolder): void {
+  if (name !== undefined && name !== '') caller.require('publish', normalizeTopic(name));
+}
 
 function findStart(given: string): Start | undefined {
   if (given === 'start' || given === 'new') return given;

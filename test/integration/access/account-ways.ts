@@ -7,13 +7,13 @@ import { readField } from '../../../src/core/errors.js';
 import { silentLogger } from '../../../src/core/logger.js';
 import type { BusApi } from '../../../src/cluster/bus/api.js';
 import type { ClusterNode } from '../../../src/index.js';
-import { key } from '../console/console-fixture.js';
+import { type Client, key } from '../console/console-fixture.js';
 import { eventually } from '../process-fixture.js';
 import { serve, type Site } from './site.js';
-import { defineWay, paddings, quotas, tryEach, tryInOrder, trySizes, type Way } from './way.js';
+import { defineWay, paddings, quotas, type Row, tryEach, tryInOrder, trySizes, type Way } from './way.js';
 
 /** One account for the console, the browser and the edge. */
-const rights = {
+export const rights = {
   publish: ['/own/**', '/device/**'],
   subscribe: ['/own/**', '/device/**'],
   request: ['/ask/own'],
@@ -46,13 +46,20 @@ function isAnswered(status: number): boolean {
   return status === 200;
 }
 
-/** The row of the HTTP addresses. */
-export const consoleWay: Way = defineWay({
-  enter: async (site, name) => {
-    await site.putAccount(name, rights);
-    const client = site.console.as(name);
-    return { name, client, may: async (path: string, body?: unknown) => isAnswered(await client.status(path, body)) };
-  },
+/** Somebody who uses the HTTP addresses. */
+export interface HttpVisitor {
+  readonly name: string;
+  readonly client: Client;
+  readonly may: (path: string, body?: unknown) => Promise<boolean>;
+}
+
+/** Makes a visitor of a client. */
+export function toVisitor(name: string, client: Client): HttpVisitor {
+  return { name, client, may: async (path, body) => isAnswered(await client.status(path, body)) };
+}
+
+/** The cells of every login at the HTTP addresses. */
+export const httpCells: Pick<Row<HttpVisitor>, 'rights' | 'scope' | 'quota'> = {
   rights: {
     publish: ({ name, may }) => tryEach(topicsOf(name), (topic) => may('publish', { topic })),
     subscribe: ({ name, may }) => tryEach(topicsOf(name), (topic) => may(`live?topic=${topic}`)),
@@ -68,6 +75,15 @@ export const consoleWay: Way = defineWay({
   scope: ({ name, may }) => tryEach(deviceTopicsOf(name), (topic) => may('publish', { topic })),
   quota: ({ client }) =>
     tryEach(paddings, async (value) => (await client.status('publish', { topic: '/own/x', value })) !== 413),
+};
+
+/** The row of the HTTP addresses. */
+export const consoleWay: Way = defineWay({
+  ...httpCells,
+  enter: async (site, name) => {
+    await site.putAccount(name, rights);
+    return toVisitor(name, site.console.as(name));
+  },
   revoke: async ({ name, client }, site) => {
     const live = await client.send('live?topic=/own/quiet');
     await site.putAccount(name, { ...rights, key: 'another key, long enough' });

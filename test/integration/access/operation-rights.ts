@@ -13,6 +13,11 @@ export const addressesByRight: Readonly<Record<string, readonly string[]>> = {
     'GET /api/live',
     'POST /api/services/{service}/{method}',
     'GET /api/asyncapi.json',
+    'GET /api/tokens',
+    'POST /api/tokens/create',
+    'POST /api/tokens/revoke',
+    'POST /api/password',
+    'POST /api/relay',
     'POST /api/publish',
     'POST /api/request',
     'POST /api/request-all',
@@ -82,4 +87,18 @@ export const addressesByRight: Readonly<Record<string, readonly string[]>> = {
   'view alarms': ['GET /api/alarms'],
   'manage alarms': ['POST /api/alarms/acknowledge', 'POST /api/alarms/clear'],
   'manage cluster': ['POST /api/drain', 'POST /api/lose', 'POST /api/bench'],
+};
+
+/** The methods that a command with a login reaches with the right alone, or not at all. If the address of one limits its caller further, it needs `relay`. */
+export const methodsWithoutRelay: Readonly<Record<string, string>> = {
+  node: 'explain instances members stats',
+  'stream-access': 'define info list remove reset',
+  resources: 'apply check delete diff get history report rollback status',
+  objects: 'call info types',
+  devices: 'products result',
+  mqtt: 'clients endSession kick removeRetained',
+  'mqtt-deny': 'allow deny list merge read',
+  bridges: 'info list pause replay resume',
+  rules: 'check pause try',
+  operations: 'addVoter beginBackup drain lose removeVoter',
 };

@@ -9,7 +9,8 @@ import { loadOperations } from '../../../src/node/all-operations.js';
 import { browserWay, consoleWay, edgeWay } from './account-ways.js';
 import { gatewayWay, listenerWays } from './device-ways.js';
 import { mqttWays } from './mqtt-ways.js';
-import { addressesByRight } from './operation-rights.js';
+import { addressesByRight, methodsWithoutRelay } from './operation-rights.js';
+import { commandWay, tokenWay } from './token-ways.js';
 import { Site } from './site.js';
 import type { Way } from './way.js';
 import { Caller } from '../../../src/console/access/caller.js';
@@ -20,6 +21,8 @@ const withPrefix = <T>(prefix: string, rows: Readonly<Record<string, T>>): Recor
 /** Every way in. A text says why nobody logs in there. The columns are in way.ts. */
 const table: Readonly<Record<string, Way | string>> = {
   console: consoleWay,
+  'API token': tokenWay,
+  'command with a login': commandWay,
   browser: browserWay,
   edge: edgeWay,
   ...withPrefix('broker login', mqttWays),
@@ -86,6 +89,18 @@ describe('the ways in', function suite() {
       const routes = toRoutes([...ownOperations, ...(await loadOperations())]);
       const declared = routes.map(({ operation: { http, right } }) => `${http}: ${right?.join(' ') ?? 'by input'}`);
       const listed = Object.entries(addressesByRight).flatMap(([right, all]) => all.map((http) => `${http}: ${right}`));
+      assert.deepEqual(declared.toSorted(), listed.toSorted());
+    });
+
+    it('say whether a command with a login needs more than the right', async () => {
+      const declared = (await loadOperations()).flatMap((one) =>
+        one.kind === 'operation' && one.wire !== undefined && !('relay' in one)
+          ? `${one.wire.service.name}/${one.wire.name}`
+          : [],
+      );
+      const listed = Object.entries(methodsWithoutRelay).flatMap(([service, methods]) =>
+        methods.split(' ').map((method) => `scalebus.${service}/${method}`),
+      );
       assert.deepEqual(declared.toSorted(), listed.toSorted());
     });
 

@@ -32,7 +32,12 @@ export function clientToLines(client: ShownClient): readonly string[] {
 }
 
 /** A retained message with the start of its payload. */
-export function retainedToLine({ topic, qos, payload }: ShownRetained): string {
+export function retainedToLine({
+  topic,
+  qos,
+  payload,
+}: Omit<ShownRetained, 'payload'> & Partial<ShownRetained>): string {
+  if (payload === undefined) return `${escapeControls(topic)}  QoS ${qos}  (the payload needs the right subscribe)`;
   const start = `${escapeControls(bytesToText(payload.subarray(0, shownBytesMax)))}${payload.length > shownBytesMax ? '…' : ''}`;
   return `${escapeControls(topic)}  QoS ${qos}  ${payload.length} B  ${start}`;
 }

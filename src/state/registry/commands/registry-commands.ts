@@ -10,7 +10,7 @@ import {
   type Work,
 } from '../../../host/commands/command.js';
 import { anyText, flag, toggle, whole } from '../../../host/operations/inputs.js';
-import type { Entry } from '../../../host/operations/operation.js';
+import { type Entry, needsKey } from '../../../host/operations/operation.js';
 import { NodeClock } from '../../../io/nodejs/node-clock.js';
 import type { Registry, RegistryEvent } from '../api.js';
 import type { RegistryEntry } from '../api/registry-backend.js';
@@ -55,6 +55,7 @@ export function createRegistryCommands(withRegistry: WithRegistry): readonly Ent
     const runAt = (place: RegistryPlace): Promise<void> =>
       withRegistry(work, { ...place, key: work.key, timeoutMs: work.timeoutMs, sessionMs }, run);
     if (path !== undefined) return runAt({ file: path });
+    if (work.usesLogin()) throw needsKey('this command talks to the voters themselves, so it');
     return work.connect((connected) => {
       const place = { address: connected.guest.host.address };
       return change === undefined ? runAt(place) : reportChange(connected, change, () => runAt(place));

@@ -1,0 +1,41 @@
+import { fields, list } from '../../config/kinds.js';
+import { ClusterError } from '../../core/errors.js';
+import { defineCommand, defineGroup, defineNodeCommand } from '../../host/commands/command.js';
+import { anyText, flag } from '../../host/operations/inputs.js';
+import type { Entry } from '../../host/operations/operation.js';
+import { apply, diff } from '../../state/resources/api/resource-changes.js';
+import { askConsole, rightFlags } from './login-commands.js';
+
+/** The commands that set passwords. */
+export const accountCommands: readonly Entry[] = [
+  defineGroup('account', 'make logins for the console and for MQTT'),
+  defineCommand({
+    usage: 'account add <name>',
+    summary: 'make an account; its password comes from a prompt or standard input',
+    flags: fields({
+      roles: flag('--role <NAME>', 'a role that it has; can be repeated', list(anyText)),
+      ...rightFlags,
+      devices: flag('--device <SELECTOR>', 'limit it to these devices, such as boiler/*', list(anyText)),
+    }),
+    run: async ({ terminal, ask, print }, input) => {
+      const typed = await terminal.readSecret(`Password of ${input.name}`, 'new');
+      // In a document, `${` would name a variable.
+      const document = { kind: 'account', ...input, password: typed.replaceAll('${', () => '$${') };
+      const sources = [{ file: `account ${input.name}`, text: JSON.stringify(document) }];
+      if ((await ask(diff, sources))[0]?.action !== 'created') {
+        throw new ClusterError('conflict', `the account ${input.name} exists: change it with scalebus get and apply`);
+      }
+      const done = await ask(apply, sources);
+      print(done, `account/${input.name} created`);
+    },
+  }),
+  defineNodeCommand({
+    usage: 'password',
+    summary: 'change your own password; the old and the new one come from prompts or standard input',
+    run: async (work) => {
+      const old = await work.terminal.readSecret('Old password');
+      await askConsole(work, 'password', { old, password: await work.terminal.readSecret('New password', 'new') });
+      work.terminal.note('the password is changed, and your tokens have ended; use scalebus login');
+    },
+  }),
+];

@@ -1,0 +1,117 @@
+import { type IncomingMessage, request as httpRequest } from 'node:http';
+import { request as httpsRequest } from 'node:https';
+import { createInterface } from 'node:readline';
+import { text } from 'node:stream/consumers';
+import { readVariable } from '../../config/settings.js';
+import { isLoopbackHost } from '../../core/address.js';
+import { ClusterError, errorText, isErrorCode, readField } from '../../core/errors.js';
+import { waitMaxMs } from '../../core/limits.js';
+import type { Terminal } from '../../host/commands/terminal.js';
+import type { Login } from './saved-login.js';
+
+/** The console waits as long as the command, and its error says more than ours. */
+const graceMs = 1000;
+
+/** Sends the requests of one command to a console. It follows no redirect, so a secret goes to no other server. */
+export class ConsoleClient {
+  readonly #url: string;
+  readonly #headers: Readonly<Record<string, string>>;
+  readonly #end = new AbortController();
+  readonly #interrupt: AbortSignal;
+
+  /** `authorization` is that header. Throws `insecure-address` if it would cross a network in clear. */
+  constructor(url: string, authorization: string | undefined, { env, signal }: Pick<Terminal, 'env' | 'signal'>) {
+    checkEncrypted(url, env);
+    this.#url = url;
+    this.#interrupt = signal;
+    this.#headers = { 'content-type': 'application/json', ...(authorization !== undefined && { authorization }) };
+  }
+
+  /** GET, or POST with a body, to an address below `api/`. The console is trusted to answer by the type of its operation. */
+  ask<Answer>(path: string, body: object | undefined, timeoutMs: number): Promise<Answer>;
+  async ask(path: string, body: object | undefined, timeoutMs: number): Promise<unknown> {
+    const late = AbortSignal.timeout(Math.min(Math.ceil(timeoutMs) + graceMs, waitMaxMs));
+    try {
+      return await this.#readJson(await this.#send(path, body, late));
+    } catch (cause) {
+      if (!late.aborted) throw ClusterError.from(cause, 'link-lost');
+      throw new ClusterError('deadline-exceeded', `${this.#url} has not answered in ${timeoutMs} ms`, { cause });
+    }
+  }
+
+  /** The items of an address with server-sent events, until the signal aborts. */
+  async *items(path: string, body: object | undefined, signal?: AbortSignal): AsyncIterable<unknown> {
+    let response: IncomingMessage | undefined;
+    try {
+      response = await this.#send(path, body, signal);
+      if (response.statusCode !== 200) await this.#readJson(response);
+      let name = '';
+      for await (const line of createInterface({ input: response })) {
+        if (line.startsWith('event: ')) name = line.slice('event: '.length);
+        if (!line.startsWith('data: ')) continue;
+        const data: unknown = JSON.parse(line.slice('data: '.length));
+        if (name === 'end') return;
+        if (name === 'failed') throw toError(data);
+        yield data;
+      }
+      throw new ClusterError('link-lost', `${this.#url} has ended the answer`);
+    } catch (error) {
+      if (signal?.aborted !== true) throw ClusterError.from(error, 'link-lost');
+    } finally {
+      response?.destroy();
+    }
+  }
+
+  /** Ends all requests that still wait. */
+  stop(): void {
+    this.#end.abort();
+  }
+
+  #send(path: string, body: object | undefined, own: AbortSignal | undefined): Promise<IncomingMessage> {
+    const send = this.#url.startsWith('https:') ? httpsRequest : httpRequest;
+    const signal = AbortSignal.any([this.#end.signal, this.#interrupt, ...(own === undefined ? [] : [own])]);
+    const options = { method: body === undefined ? 'GET' : 'POST', headers: this.#headers, signal };
+    return new Promise((resolve, reject) => {
+      send(`${this.#url}api/${path}`, options, resolve)
+        .on('error', (cause) => {
+          reject(
+            new ClusterError('unavailable', `no console answers at ${this.#url} (${errorText(cause)})`, { cause }),
+          );
+        })
+        .end(body && JSON.stringify(body));
+    });
+  }
+
+  async #readJson(response: IncomingMessage): Promise<unknown> {
+    const { statusCode: status, headers } = response;
+    const body = await text(response);
+    if (headers['content-type']?.includes('json') !== true) {
+      throw new ClusterError('unavailable', `${this.#url} is no console: it answers with status ${status}`);
+    }
+    const value: unknown = JSON.parse(body);
+    if (status === 200) return value;
+    const isLogin = this.#headers['authorization']?.startsWith('Basic') === true;
+    throw toError(readField(value, 'error'), status === 401 && !isLogin ? '; use scalebus login' : '');
+  }
+}
+
+/** Throws `insecure-address` unless secrets may be sent to the URL. */
+export function checkEncrypted(url: string, env: Terminal['env']): void {
+  const { protocol, hostname } = new URL(url);
+  if (protocol === 'https:' || isLoopbackHost(hostname.replace(/^\[(.*)\]$/, '$1'))) return;
+  if (readVariable(env, 'SCALEBUS_PLAIN_HTTP') === 'true') return;
+  const remedy = 'use https, or set SCALEBUS_PLAIN_HTTP=true if the network is safe';
+  throw new ClusterError('insecure-address', `others could read passwords and tokens on the way to ${url}: ${remedy}`);
+}
+
+/** Only the end of a login has no code. */
+function toError(body: unknown, advice = ''): ClusterError {
+  const code = readField(body, 'code') ?? 'unauthorized';
+  const known = typeof code === 'string' && isErrorCode(code) ? code : 'remote';
+  return new ClusterError(known, String(readField(body, 'message')) + advice, { details: readField(body, 'details') });
+}
+
+/** A client that sends the token of a login. */
+export function openClient({ url, token }: Login, terminal: Pick<Terminal, 'env' | 'signal'>): ConsoleClient {
+  return new ConsoleClient(url, token === undefined ? undefined : `Bearer ${token}`, terminal);
+}

@@ -1,0 +1,64 @@
+import { base64ToBytes } from '../../core/base64.js';
+import { readField } from '../../core/errors.js';
+import { toJson } from '../../core/plain-json.js';
+import type { GuestCallOptions, GuestNode } from '../../host/commands/guest-node.js';
+import type { Terminal } from '../../host/commands/terminal.js';
+import { createMsgpackCodec } from '../../io/codec/msgpack-codec.js';
+import { guestContract } from '../../node/guests/guest-contract.js';
+import { openClient } from './console-client.js';
+import type { Login } from './saved-login.js';
+
+/** A guest whose calls go through a console, which checks the right of each. */
+export function connectConsole(login: Login, terminal: Terminal, usualMs: number): Promise<GuestNode>;
+export async function connectConsole(login: Login, terminal: Terminal, usualMs: number): Promise<object> {
+  const client = openClient(login, terminal);
+  const codec = createMsgpackCodec({ codeGeneration: false, compiledShapes: false });
+  const decode = (answer: unknown): unknown => codec.decode(base64ToBytes(String(readField(answer, 'base64'))));
+  const toCall = (service: string, method: string, input: unknown): object => ({
+    service,
+    method,
+    input: readField(JSON.parse(toJson(codec.encode(input))), 'base64'),
+  });
+  const invoke = async (
+    service: string,
+    method: string,
+    input: unknown,
+    options: GuestCallOptions = {},
+  ): Promise<unknown> => {
+    const { node, timeoutMs = usualMs } = options;
+    return decode(await client.ask('relay', { ...toCall(service, method, input), node, timeoutMs }, timeoutMs));
+  };
+  async function* follow(call: object, signal?: AbortSignal): AsyncIterable<unknown> {
+    for await (const item of client.items('relay', { ...call, isStream: true }, signal)) yield decode(item);
+  }
+  const own = guestContract.name;
+  // Behind a load balancer the next request may reach another node, so the calls name this one.
+  const { node } = (await client.ask<{ readonly node: string } | null>('session', undefined, usualMs)) ?? {};
+  const askHost = (method: string, input?: unknown, waitMs = usualMs): Promise<unknown> =>
+    invoke(own, method, input, { ...(node !== undefined && { node }), timeoutMs: waitMs });
+  const followHost = (method: string, input: unknown, signal?: AbortSignal): AsyncIterable<unknown> =>
+    follow({ ...toCall(own, method, input), node }, signal);
+  return {
+    host: await askHost('host'),
+    members: () => askHost('members'),
+    instances: (service) => askHost('instances', { service }),
+    explain: (topic) => askHost('explain', { topic }),
+    stats: () => askHost('stats'),
+    publish: (topic, value, options) => askHost('publish', { topic, value, ...options }),
+    request: (topic, value, options) =>
+      askHost('request', { topic, value, ...options }, (options?.timeoutMs ?? usualMs) + 500),
+    requestMany: (topic, value, options) => followHost('requestMany', { topic, value, ...options }),
+    subscribe: (patterns, { group, signal } = {}) => followHost('subscribe', { patterns, group }, signal),
+    tap: (pattern, { sample = 1, signal } = {}) => followHost('tap', { pattern, sample }, signal),
+    invoke,
+    invokeStream: (service, method, input, options) => follow({ ...toCall(service, method, input), ...options }),
+    stop: async () => client.stop(),
+  } satisfies Untyped<GuestNode>;
+}
+
+/** Like a guest on the cluster port, this one trusts the node to answer by the types of its methods. */
+type Untyped<Guest> = {
+  readonly [Name in keyof Guest]: Guest[Name] extends (...input: infer Input) => unknown
+    ? (...input: Input) => unknown
+    : unknown;
+};

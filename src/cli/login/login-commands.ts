@@ -1,0 +1,119 @@
+import { rmSync } from 'node:fs';
+import { duration, fields, having, list } from '../../config/kinds.js';
+import type { TokenInfo } from '../../console/access/api-tokens.js';
+import { timeToText } from '../../core/date-text.js';
+import { ClusterError, readField } from '../../core/errors.js';
+import { textToBytes } from '../../core/text.js';
+import {
+  defineGroup,
+  defineLocalCommand,
+  defineNodeCommand,
+  type NodeWork,
+  type Work,
+} from '../../host/commands/command.js';
+import { anyText, flag, json } from '../../host/operations/inputs.js';
+import type { Entry } from '../../host/operations/operation.js';
+import { checkEncrypted, ConsoleClient, openClient } from './console-client.js';
+import { findLogin, loginPath, readLogin, saveLogin, toConsoleUrl, usualConsole } from './saved-login.js';
+
+type NewToken = TokenInfo & { readonly token: string };
+
+const answerMs = 15_000;
+const many = list(anyText);
+
+/** The flags that give rights. */
+export const rightFlags = {
+  view: flag('--view <AREA>', 'area that it may look at, or *; can be repeated, like the other rights', many),
+  manage: flag('--manage <AREA>', 'area that it may change, or *', many),
+  publish: flag('--publish <PATTERN>', 'topics that it may publish on', many),
+  subscribe: flag('--subscribe <PATTERN>', 'topics that it may read', many),
+  request: flag('--request <PATTERN>', 'topics that it may send requests to', many),
+  call: flag('--call <SERVICE>', 'service that it may call, or *', many),
+  follow: flag('--follow <STREAM>', 'stream that it may read, or *', many),
+};
+
+/** The commands by which people and scripts work without the key of the cluster. */
+export const loginCommands: readonly Entry[] = [
+  defineLocalCommand({
+    usage: 'login [url]',
+    summary: 'log in at a console, so that commands need no key; the password comes from a prompt or standard input',
+    flags: fields({
+      user: flag('--user <NAME>', 'the account', having(anyText, { required: true })),
+      lifeMs: flag('--expires <TIME>', 'time until the login ends', duration({ usual: '12h' })),
+      json,
+    }),
+    run: (work, { url = usualConsole, user, lifeMs }) => logIn(work, toConsoleUrl(url), user, lifeMs),
+  }),
+  defineLocalCommand({ usage: 'logout', summary: 'revoke the token of the login, and delete its file', run: logOut }),
+  defineGroup('token', 'make and revoke API tokens for scripts'),
+  defineNodeCommand({
+    usage: 'token create <label>',
+    summary: 'print a new token; without a right as a flag, it has all of yours',
+    flags: fields({
+      lifeMs: flag('--expires <TIME>', 'time until it ends', duration({ usual: '30d' })),
+      ...rightFlags,
+    }),
+    run: async (work, { label, lifeMs, ...rights }) => {
+      const wish = { label, lifeMs, ...(Object.keys(rights).length > 0 && { rights }) };
+      const made = await askConsole<NewToken>(work, 'tokens/create', wish);
+      work.print(made, made.token);
+      work.hint(`token ${made.id} ends at ${timeToText(made.expiresMs)}; it is not shown again`);
+    },
+  }),
+  defineNodeCommand({
+    usage: 'token ls',
+    summary: 'list the tokens',
+    run: async (work) => {
+      for (const one of await askConsole<readonly TokenInfo[]>(work, 'tokens')) work.print(one, tokenToLine(one));
+    },
+  }),
+  defineNodeCommand({
+    usage: 'token revoke <id>',
+    summary: 'end a token, and all that it has open',
+    run: async (work, { id }) => {
+      await askConsole(work, 'tokens/revoke', { id: idOf(id) });
+      work.print({ revoked: idOf(id) }, `revoked ${idOf(id)}`);
+    },
+  }),
+];
+
+/** Asks the console of the login. Throws `invalid-options` if there is none. */
+export function askConsole<Answer>(work: NodeWork, path: string, body?: object): Promise<Answer> {
+  const login = findLogin(work.terminal.env, work.node, undefined);
+  if (login !== undefined) return openClient(login, work.terminal).ask(path, body, work.timeoutMs);
+  throw new ClusterError('invalid-options', 'this belongs to a user, so the key is not enough: use scalebus login');
+}
+
+async function logIn({ terminal, print }: Work, url: string, user: string, lifeMs: number): Promise<void> {
+  const path = loginPath(terminal.env);
+  checkEncrypted(url, terminal.env);
+  const password = await terminal.readSecret(`Password of ${user}`);
+  const basic = `Basic ${btoa(String.fromCharCode(...textToBytes(`${user}:${password}`)))}`;
+  const client = new ConsoleClient(url, basic, terminal);
+  const { token, ...info } = await client.ask<NewToken>('tokens/create', { label: 'login', lifeMs }, answerMs);
+  saveLogin(path, { url, token });
+  print({ url, ...info }, `logged in at ${url} as ${user}, until ${timeToText(info.expiresMs)}`);
+}
+
+/** The file stays if the console cannot be reached, because the token is still valid. */
+async function logOut({ terminal }: Work): Promise<void> {
+  const login = readLogin(terminal.env);
+  if (login === undefined) return terminal.note('nobody is logged in');
+  try {
+    await openClient(login, terminal).ask('tokens/revoke', { id: idOf(login.token) }, answerMs);
+  } catch (error) {
+    // Such a token has ended already.
+    if (readField(error, 'code') !== 'unauthorized') throw error;
+  }
+  rmSync(loginPath(terminal.env));
+  return terminal.note(`logged out of ${login.url}`);
+}
+
+function idOf(tokenOrId: string): string {
+  return tokenOrId.split('_')[1] ?? tokenOrId;
+}
+
+function tokenToLine({ id, user, label, expiresMs, rights }: TokenInfo): string {
+  const own = rights && Object.entries(rights).map(([right, names]) => `${right} ${String(names)}`);
+  return `${id}  ${user}  ${label}  until ${timeToText(expiresMs)}  ${own?.join('; ') ?? 'all rights of the user'}`;
+}

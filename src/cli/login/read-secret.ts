@@ -1,0 +1,34 @@
+import { createInterface } from 'node:readline';
+import { text } from 'node:stream/consumers';
+import { ClusterError } from '../../core/errors.js';
+
+let piped: Promise<string[]> | undefined;
+
+/** See `Terminal.readSecret`. The terminal sends no signal while it hides the keys, so Ctrl-C calls `interrupt`. */
+export async function readSecret(prompt: string, isNew: boolean, interrupt: () => void): Promise<string> {
+  if (!process.stdin.isTTY) {
+    piped ??= text(process.stdin).then((all) => all.split(/\r?\n/));
+    return (await piped).shift() ?? '';
+  }
+  const secret = await askHidden(prompt, interrupt);
+  if (!isNew || secret === (await askHidden('The same again', interrupt))) return secret;
+  throw new ClusterError('invalid-options', 'the two passwords differ');
+}
+
+async function askHidden(prompt: string, interrupt: () => void): Promise<string> {
+  // Without an output, it shows nothing that is typed.
+  const lines = createInterface({ input: process.stdin, terminal: true, historySize: 0 });
+  process.stderr.write(`${prompt}: `);
+  try {
+    return await new Promise((resolve, reject) => {
+      lines.once('line', resolve).once('close', () => reject(new ClusterError('cancelled', 'no password was given')));
+      lines.once('SIGINT', () => {
+        interrupt();
+        lines.close();
+      });
+    });
+  } finally {
+    lines.close();
+    process.stderr.write('\n');
+  }
+}

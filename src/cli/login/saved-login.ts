@@ -1,0 +1,82 @@
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import type { Variables } from '../../config/field.js';
+import { readVariable } from '../../config/settings.js';
+import { ClusterError, readField } from '../../core/errors.js';
+
+/** A console, and the token for it. */
+export interface Login {
+  /** Ends with a slash. */
+  readonly url: string;
+  /** A console without a login needs none. */
+  readonly token: string | undefined;
+}
+
+/** Where a console listens unless it is told otherwise. */
+export const usualConsole = 'http://127.0.0.1:7780/';
+
+/** The login that a command uses. `undefined`: it goes to the cluster port. A saved token is sent only to the console that made it. */
+export function findLogin(env: Variables, node: string | undefined, key: string | undefined): Login | undefined {
+  const token = readVariable(env, 'SCALEBUS_TOKEN');
+  if (node !== undefined && /^https?:\/\//.test(node)) {
+    const url = toConsoleUrl(node);
+    const saved = token === undefined ? readLogin(env) : undefined;
+    return saved?.url === url ? saved : { url, token };
+  }
+  if (key !== undefined) return undefined;
+  if (token === undefined) return node === undefined ? readLogin(env) : undefined;
+  if (node === undefined) return { url: usualConsole, token };
+  throw new ClusterError(
+    'invalid-options',
+    'with SCALEBUS_TOKEN, give the URL of a console as --node or SCALEBUS_NODE',
+  );
+}
+
+/** Throws `invalid-options`. The error does not show the text, which may hold a password. */
+export function toConsoleUrl(text: string): string {
+  const url = URL.canParse(text) ? new URL(text) : undefined;
+  if (url === undefined || !/^https?:$/.test(url.protocol) || url.username + url.password + url.search !== '') {
+    throw new ClusterError('invalid-options', 'give the URL of a console without a user, such as https://HOST:7780');
+  }
+  return url.origin + url.pathname.replace(/\/?$/, '/');
+}
+
+/** What `scalebus login` has saved. */
+export function readLogin(env: Variables): (Login & { readonly token: string }) | undefined {
+  const path = findPath(env);
+  if (path === undefined || !existsSync(path)) return undefined;
+  const saved = parseLogin(readFileSync(path, 'utf8'));
+  const [url, token] = [readField(saved, 'url'), readField(saved, 'token')];
+  if (typeof url === 'string' && typeof token === 'string') return { url, token };
+  throw new ClusterError('invalid-options', `${path} is damaged: delete it, and use scalebus login`);
+}
+
+/** The file of the login. Throws `invalid-options` if the user has no home folder. */
+export function loginPath(env: Variables): string {
+  const path = findPath(env);
+  if (path !== undefined) return path;
+  throw new ClusterError('invalid-options', 'there is no folder for the login: set HOME or XDG_CONFIG_HOME');
+}
+
+/** Writes a file that only its owner can read. */
+export function saveLogin(path: string, login: Login): void {
+  mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
+  // A file that exists would keep its mode.
+  rmSync(path, { force: true });
+  writeFileSync(path, `${JSON.stringify(login)}\n`, { mode: 0o600, flag: 'wx' });
+}
+
+function findPath(env: Variables): string | undefined {
+  const home = readVariable(env, 'HOME') ?? readVariable(env, 'USERPROFILE');
+  const folder = readVariable(env, 'XDG_CONFIG_HOME') ?? (home === undefined ? undefined : join(home, '.config'));
+  return folder === undefined ? undefined : join(folder, 'scalebus', 'login.json');
+}
+
+function parseLogin(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    // The error of the parser would show a part of the token. The caller names the file.
+    return undefined;
+  }
+}

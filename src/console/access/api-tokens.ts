@@ -1,0 +1,216 @@
+import { noRights } from '../../cluster/access/account-access.js';
+import { rightsToGrants } from '../../cluster/access/account-grants.js';
+import type { Access } from '../../cluster/access/api.js';
+import type { Grants } from '../../cluster/access/grants.js';
+import { Revocations } from '../../cluster/access/revocations.js';
+import { base64ToBytes } from '../../core/base64.js';
+import type { Clock } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import type { Logger } from '../../core/logger.js';
+import type { Secrets } from '../../core/secrets.js';
+import type { Registry, RegistryEvent } from '../../state/registry/api.js';
+import { Caller } from './caller.js';
+import type { Logins } from './logins.js';
+import { findStoredToken, type StoredToken } from './stored-token.js';
+
+/** What tokens are made from. */
+export interface TokenParts {
+  readonly registry: Registry & { whenPresent(run: () => void): unknown };
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly access: Access;
+  readonly logins: Logins;
+  readonly secrets: Secrets;
+}
+
+/** A token without its secret. */
+export interface TokenInfo extends Omit<StoredToken, 'hash'> {
+  readonly id: string;
+}
+
+/** What a user asks for. */
+export interface TokenWish extends Pick<StoredToken, 'label' | 'rights'> {
+  readonly lifeMs: number;
+}
+
+const folder = '/scalebus/tokens';
+const tokenPattern = /^sbt_([\da-f]{12})_[\da-f]{64}$/;
+const tokensOfUserMax = 100;
+
+/** Says whether a text has the form of our tokens. Others may belong to a provider. */
+export function isApiToken(text: string): boolean {
+  return text.startsWith('sbt_');
+}
+
+/** The API tokens of the cluster. The registry has their hashes, and this console follows it from the first token that it sees. */
+export class ApiTokens {
+  readonly #parts: TokenParts;
+  readonly #known = new Map<string, StoredToken>();
+  readonly #revocations = new Revocations();
+  #hasRegistry = false;
+  #following: Promise<void> | undefined;
+  #watch: { unsubscribe(): void } | undefined;
+
+  constructor(parts: TokenParts) {
+    this.#parts = parts;
+    parts.registry.whenPresent(() => void (this.#hasRegistry = true));
+  }
+
+  /** The name under which wrong tries count. Unknown ids share one, so that new ids give no new tries. */
+  nameOf(token: string): string {
+    const [, id = ''] = tokenPattern.exec(token) ?? [];
+    return this.#known.has(id) ? `token ${id}` : 'unknown token';
+  }
+
+  /** The caller of a token that is right, and whose maker still has the same password. */
+  async check(token: string): Promise<Caller | undefined> {
+    const { clock, access, logins } = this.#parts;
+    const [, id] = tokenPattern.exec(token) ?? [];
+    if (id === undefined || !this.#hasRegistry) return undefined;
+    const revoked = this.#revocations.signalOf(id);
+    await (this.#following ??= this.#follow());
+    // A token that is only a moment old may still be on its way to this node.
+    const stored = this.#known.get(id) ?? (await this.#read(id));
+    if (stored === undefined) return undefined;
+    const hasExpired = (): boolean => clock.wallMs() >= stored.expiresMs;
+    const user = logins.resume(
+      { user: { name: stored.user }, proof: base64ToBytes(stored.hash) },
+      toProven(token, stored),
+    );
+    if (user === undefined || hasExpired() || revoked.cancelled) return undefined;
+    return new Caller(user, access, { id, grants: toGrants(stored), revoked, hasExpired });
+  }
+
+  /** Rejects with `unauthorized`, `not-found` without a registry, or `overloaded`. */
+  async create(caller: Caller, { label, rights, lifeMs }: TokenWish): Promise<TokenInfo & { readonly token: string }> {
+    const { registry, clock, access, logins, secrets } = this.#parts;
+    requireWholeLogin(caller);
+    const maker = logins.findKnown(caller.name);
+    // The console could not learn that such a user has lost a right.
+    if (maker === undefined || !caller.isSame(new Caller(maker.user, access))) {
+      throw new ClusterError('unauthorized', 'only accounts and users of the console can have tokens: log in as one');
+    }
+    const createdMs = clock.wallMs();
+    const facts = { user: caller.name, label, ...(rights && { rights }), createdMs, expiresMs: createdMs + lifeMs };
+    // It throws for a malformed pattern.
+    toGrants(facts);
+    await this.#makeRoom(caller.name);
+    const [id, secret] = [toHex(secrets.randomBytes(6)), toHex(secrets.randomBytes(32))];
+    const token = `sbt_${id}_${secret}`;
+    const { proof = [] } = logins.toSession(maker, toProven(token, facts));
+    const hash = btoa(String.fromCharCode(...proof));
+    await registry.put(`${folder}/${id}`, JSON.stringify({ ...facts, hash }), { ifRevision: 0 });
+    return { id, ...facts, token };
+  }
+
+  /** The tokens of the caller. An administrator of accounts gets those of all users. */
+  async list(caller: Caller): Promise<readonly TokenInfo[]> {
+    const nowMs = this.#parts.clock.wallMs();
+    return (await this.#readAll()).filter((one) => one.expiresMs > nowMs && mayHandle(caller, one));
+  }
+
+  /** Rejects with `not-found`, also for the token of somebody else. */
+  async revoke(caller: Caller, id: string): Promise<void> {
+    if (!(await this.#readAll()).some((one) => one.id === id && mayHandle(caller, one))) {
+      throw new ClusterError('not-found', `${caller.name} has no such token; see scalebus token ls`);
+    }
+    await this.#parts.registry.delete(`${folder}/${id}`);
+    this.#forget(id);
+  }
+
+  stop(): void {
+    this.#watch?.unsubscribe();
+  }
+
+  async #makeRoom(user: string): Promise<void> {
+    const { registry, clock } = this.#parts;
+    const all = await this.#readAll();
+    const expired = all.filter(({ expiresMs }) => expiresMs <= clock.wallMs());
+    const writes = expired.slice(0, 100).map(({ id }) => ({ type: 'delete', path: `${folder}/${id}` }) as const);
+    if (writes.length > 0) await registry.commit({ conditions: [], writes });
+    if (all.filter((one) => one.user === user && !expired.includes(one)).length < tokensOfUserMax) return;
+    throw new ClusterError('overloaded', `${user} has ${tokensOfUserMax} tokens: revoke one`);
+  }
+
+  async #read(id: string): Promise<StoredToken | undefined> {
+    const entry = await this.#parts.registry.get(`${folder}/${id}`);
+    return entry && findStoredToken(entry.value);
+  }
+
+  async #readAll(): Promise<readonly TokenInfo[]> {
+    if (!this.#hasRegistry) {
+      throw new ClusterError('not-found', 'tokens need a registry: start one node with --registry --data DIR');
+    }
+    return (await this.#parts.registry.list(folder)).entries.flatMap(({ path, value }) => {
+      const stored = findStoredToken(value);
+      if (stored === undefined) return [];
+      const { hash: _hash, ...facts } = stored;
+      return [{ id: toId(path), ...facts }];
+    });
+  }
+
+  /** Resolves with the first snapshot. */
+  #follow(): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.#watch = this.#parts.registry.watch(folder).subscribe({
+        next: (event) => {
+          this.#take(event);
+          resolve();
+        },
+        // Nothing would tell of a revocation any more. The next request begins again.
+        error: (error: unknown) => {
+          this.#parts.logger.debug('the console no longer follows the tokens', { error });
+          this.#following = undefined;
+          for (const id of this.#known.keys()) this.#forget(id);
+          reject(ClusterError.from(error, 'unavailable'));
+        },
+      });
+    });
+  }
+
+  #take(event: RegistryEvent): void {
+    if (event.type === 'snapshot') {
+      const present = new Set(event.entries.map(({ path }) => toId(path)));
+      for (const id of this.#known.keys()) if (!present.has(id)) this.#forget(id);
+    }
+    for (const change of event.type === 'snapshot' ? event.entries : event.changes) {
+      const stored = 'value' in change ? findStoredToken(change.value) : undefined;
+      if (stored === undefined) this.#forget(toId(change.path));
+      else this.#known.set(toId(change.path), stored);
+    }
+  }
+
+  #forget(id: string): void {
+    this.#known.delete(id);
+    this.#revocations.revoke(id, { why: 'its token was revoked', keepsSessions: false });
+  }
+}
+
+/** Throws `unauthorized` for a token with rights of its own, which must not get those of its maker. */
+export function requireWholeLogin({ token }: Caller): void {
+  if (token?.grants === undefined) return;
+  throw new ClusterError('unauthorized', 'a token with limited rights cannot do this: use scalebus login');
+}
+
+function mayHandle(caller: Caller, { id, user }: TokenInfo): boolean {
+  if (caller.token?.id === id || caller.allows('manage', 'resources')) return true;
+  return user === caller.name && caller.token?.grants === undefined;
+}
+
+/** The hash covers these fields, so that a right to write into the registry cannot widen a token. */
+function toProven(token: string, { user, rights, expiresMs }: Omit<StoredToken, 'hash'>): string {
+  const lists = rights && Object.entries(rights).toSorted(([left], [right]) => (left < right ? -1 : 1));
+  return JSON.stringify([token, user, expiresMs, lists]);
+}
+
+function toGrants({ rights }: Pick<StoredToken, 'rights'>): Grants | undefined {
+  return rights && rightsToGrants({ ...noRights, ...rights }, () => ({}));
+}
+
+function toId(path: string): string {
+  return path.slice(folder.length + 1);
+}
+
+function toHex(bytes: Uint8Array): string {
+  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('');
+}

@@ -1,0 +1,29 @@
+import { isPasswordHash } from '../../cluster/access/passwords.js';
+import { ClusterError } from '../../core/errors.js';
+import { requireWholeLogin } from './api-tokens.js';
+import type { Caller } from './caller.js';
+import type { RequestGuard } from './request-guard.js';
+
+/** What a change of a password needs. */
+export interface PasswordParts {
+  readonly guard: RequestGuard;
+  readonly setPassword: (account: string, password: string) => Promise<unknown>;
+}
+
+/** Changes the caller's own password. The old one is asked again, so that an open page or a token is not enough to take an account. */
+export async function changePassword(
+  { guard, setPassword }: PasswordParts,
+  caller: Caller,
+  { old, password, from }: Readonly<Record<'old' | 'password' | 'from', string>>,
+): Promise<void> {
+  const { name, account } = caller;
+  requireWholeLogin(caller);
+  if (account !== name) {
+    throw new ClusterError('unauthorized', `${name} is no account, so its password is set elsewhere`);
+  }
+  // It would be stored as it is, with the costs that it names.
+  if (isPasswordHash(password)) throw new ClusterError('invalid-options', 'give a password, not its hash');
+  const known = await guard.checkPassword(name, old, from);
+  if (known?.user.account !== name) throw new ClusterError('unauthorized', 'the old password is wrong');
+  await setPassword(name, password);
+}

@@ -1,0 +1,33 @@
+import { roleFields } from '../../cluster/access/options.js';
+import type { Resolved } from '../../config/field.js';
+import { count, fields, having, text } from '../../config/kinds.js';
+import { read } from '../../config/read.js';
+
+const { view, manage, publish, subscribe, request, call, follow } = roleFields.shape;
+
+/** The rights that a token can be limited to. */
+export const tokenRights = fields({ view, manage, publish, subscribe, request, call, follow });
+
+const time = having(count({ least: 0 }), { required: true });
+const storedFields = fields({
+  user: text({ required: true }),
+  label: text({ required: true }),
+  rights: tokenRights,
+  createdMs: time,
+  expiresMs: time,
+  /** A keyed hash of the token and of the fields that give rights, in Base64. */
+  hash: text({ required: true, pattern: /^[A-Za-z\d+/]{43}=$/ }),
+});
+
+/** What the registry has of a token. */
+export type StoredToken = Resolved<typeof storedFields>;
+
+/** `undefined` for a value that is no token of this release. Such a key admits nobody. */
+export function findStoredToken(value: string): StoredToken | undefined {
+  try {
+    return read(storedFields, JSON.parse(value));
+  } catch {
+    // A later release may have added a limit that this one cannot keep to.
+    return undefined;
+  }
+}

@@ -1,0 +1,39 @@
+import { createHash } from 'node:crypto';
+import { passwordsOf } from '../host/node-passwords.js';
+import { NodeSecrets } from '../io/nodejs/node-secrets.js';
+import { registry } from '../state/registry/feature.js';
+import { setAccountPassword } from '../state/resources/api/account-password.js';
+import { ApiTokens } from './access/api-tokens.js';
+import { Logins } from './access/logins.js';
+import { SessionCookies } from './access/session-cookies.js';
+import { hostOf } from '../host/host-of.js';
+import type { ClusterNode } from '../node/cluster-node.js';
+import type { ConsoleParts } from './console-app.js';
+import type { ConsoleSettings } from './console-options.js';
+import { serveConsole } from './console-service.js';
+
+/** Creates the parts of a console that know its users. */
+export function openLogins(
+  node: ClusterNode,
+  options: ConsoleSettings,
+): Pick<ConsoleParts, 'logins' | 'cookies' | 'tokens' | 'authenticate' | 'setPassword'> {
+  const { clock, logger, access } = node.parts;
+  const { users = {}, login, authenticate } = options;
+  const { sessions } = serveConsole(node);
+  const secrets = new NodeSecrets();
+  const logins = new Logins({
+    users: login === undefined ? users : {},
+    login,
+    accounts: options.accounts === false ? undefined : access,
+    secrets,
+    passwords: passwordsOf(node),
+    sha256: (bytes) => createHash('sha256').update(bytes).digest(),
+  });
+  return {
+    logins,
+    authenticate,
+    cookies: new SessionCookies({ node, secrets, logins, sessions }),
+    tokens: new ApiTokens({ registry: hostOf(node).api(registry), clock, logger, access, logins, secrets }),
+    setPassword: (account, password) => setAccountPassword(node, { account, password, by: account }),
+  };
+}

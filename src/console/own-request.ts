@@ -1,0 +1,24 @@
+import type { Operation } from '../host/operations/operation.js';
+import type { OperationRequest } from '../host/operations/operation-request.js';
+import type { ApiTokens } from './access/api-tokens.js';
+import type { Caller } from './access/caller.js';
+import type { SchemaRounds } from './clients/schema-rounds.js';
+import type { ClusterSample } from './cluster-sample.js';
+import type { ConsoleNode } from './console-node.js';
+
+/** The request of an operation, with what only a console knows. */
+export interface OwnRequest extends OperationRequest {
+  readonly node: ConsoleNode;
+  readonly caller: Caller;
+  readonly sample: ClusterSample;
+  readonly schemas: SchemaRounds;
+  readonly tokens: ApiTokens;
+  readonly operations: readonly Operation[];
+  /** Gives the caller a new password. Rejects with `unauthorized` unless the old one is right. */
+  readonly changePassword: (old: string, password: string) => Promise<void>;
+  /** Writes into the audit log, with the name and address of the caller. */
+  readonly record: (
+    change: Readonly<Record<'action' | 'subject' | 'result', string>>,
+    kind: 'administration' | 'other',
+  ) => void;
+}

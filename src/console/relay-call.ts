@@ -1,0 +1,148 @@
+import { isSystemService } from '../cluster/access/system-names.js';
+import type { InvokeOptions } from '../cluster/rpc/api.js';
+import { formOf } from '../config/field.js';
+import { read } from '../config/read.js';
+import { assert } from '../core/assert.js';
+import { base64ToBytes } from '../core/base64.js';
+import { ClusterError, readField } from '../core/errors.js';
+import { withoutUndefined } from '../core/option-checks.js';
+import { ask, follow } from '../host/operations/ask-nodes.js';
+import { type AuditRule, findAction, findSubject } from '../host/operations/audit-rule.js';
+import { type Live, liveItems } from '../host/operations/live.js';
+import { needsKey, type Operation } from '../host/operations/operation.js';
+import { createMsgpackCodec } from '../io/codec/msgpack-codec.js';
+import { allowCall } from './clients/service-calls.js';
+import type { OwnRequest } from './own-request.js';
+
+/** One call of a command that has a login in place of the cluster key. */
+export interface RelayedCall {
+  readonly service: string;
+  readonly method: string;
+  /** MessagePack in Base64, because JSON would change bytes, dates and large numbers. */
+  readonly input: string;
+  readonly node?: string;
+  readonly timeoutMs?: number;
+  readonly isStream?: boolean;
+}
+
+/** A call as it will run. */
+interface Plan {
+  readonly audit: AuditRule | undefined;
+  /** Checks the rights first. Gives a promise, or the items of a stream. */
+  readonly run: (options: InvokeOptions) => unknown;
+}
+
+const codec = createMsgpackCodec({ codeGeneration: false, compiledShapes: false });
+
+/** Runs the call if the operation of its method admits the caller. See docs/decisions/0054-people-and-scripts.md. */
+export async function relayCall(call: RelayedCall, request: OwnRequest): Promise<Uint8Array | Live<Uint8Array>> {
+  const input = decodeInput(call.input);
+  const { audit, run } = isSystemService(call.service)
+    ? planOperation(call, input, request)
+    : planCall(call, input, request);
+  const place = withoutUndefined({ node: call.node, timeoutMs: call.timeoutMs });
+  const record = (result: string, answer?: unknown): void => {
+    if (audit === undefined) return;
+    const change = { action: findAction(audit, input), subject: findSubject(audit, input, answer, call.node), result };
+    const isCommon = audit.isFrequent === true || result === 'unauthorized' || call.service === 'scalebus.node';
+    request.record(change, isCommon ? 'other' : 'administration');
+  };
+  if (call.isStream === true) {
+    return liveItems(request.clock, (cancel) => readItems(() => run({ ...place, cancel }), request, record));
+  }
+  try {
+    // A change is not cancelled with its request, so that the audit log gets the result.
+    const answer = await run({ ...(audit === undefined && request.options()), ...place });
+    record('done', answer);
+    return codec.encode(answer);
+  } catch (error) {
+    record(ClusterError.from(error, 'internal').code);
+    throw error;
+  }
+}
+
+function decodeInput(text: string): unknown {
+  try {
+    return codec.decode(base64ToBytes(text));
+  } catch (cause) {
+    throw new ClusterError('invalid-value', 'input is not MessagePack in Base64', { cause, ran: false });
+  }
+}
+
+function planOperation(call: RelayedCall, input: unknown, request: OwnRequest): Plan {
+  const operation = request.operations.find(
+    ({ wire }) => wire?.service.name === call.service && wire.name === call.method,
+  );
+  const wire = operation?.wire;
+  if (operation === undefined || wire === undefined) throw needsKey(`${call.service}/${call.method}`.slice(0, 200));
+  const { node, caller } = request;
+  return {
+    audit: operation.audit,
+    run: (options) => {
+      operation.admit(operation.right === undefined ? readNamed(operation, input) : {}, caller);
+      checkKind(call, wire.method.kind === 'stream');
+      const send = (given: unknown): Promise<unknown> => ask(node.rpc, wire, given, options);
+      const items = (given: unknown): AsyncIterable<unknown> => follow(node.rpc, wire, given, options);
+      if (operation.relay !== undefined) return operation.relay(input, { ...request, call: send, items });
+      return call.isStream === true ? items(input) : send(input);
+    },
+  };
+}
+
+/** A right that depends on the input reads names from it, so these are checked as for the address. */
+function readNamed({ input: shape }: Operation, input: unknown): object {
+  const named = Object.entries(shape).filter(
+    ([name, field]) =>
+      field.traits.required === true || (formOf(field).kind === 'text' && readField(input, name) !== undefined),
+  );
+  return Object.fromEntries(
+    named.map(([name, field]) => [name, read(field, readField(input, name), { path: [name] })]),
+  );
+}
+
+function planCall(call: RelayedCall, input: unknown, { node, caller }: OwnRequest): Plan {
+  const { service, method } = call;
+  return {
+    // Braces in an action would be filled from the input.
+    audit: { action: `services/${service}/${method}`.replaceAll('{', '('), subject: ['at'], isFrequent: true },
+    run: ({ cancel, ...options }) => {
+      const allowed = allowCall(node, caller, { service, method, input, options });
+      return call.isStream === true && cancel !== undefined ? allowed.items(cancel) : allowed.once();
+    },
+  };
+}
+
+function checkKind({ method, isStream = false }: RelayedCall, isDeclared: boolean): void {
+  if (isStream === isDeclared) return;
+  throw new ClusterError('invalid-options', `${method} is ${isDeclared ? 'a' : 'no'} stream`, { ran: false });
+}
+
+/** Ends when the rights of the caller change, because its scope went into the input. */
+async function* readItems(
+  open: () => unknown,
+  { caller }: OwnRequest,
+  record: (result: string) => void,
+): AsyncIterable<Uint8Array> {
+  const { principal } = caller;
+  let result = 'cancelled';
+  try {
+    const items = open();
+    assert(isIterable(items), 'the relay of a stream gives items');
+    for await (const item of items) {
+      if (caller.principal !== principal || principal.revoked.cancelled || caller.token?.hasExpired() === true) {
+        throw new ClusterError('unauthorized', 'the login or its rights have changed: ask again');
+      }
+      yield codec.encode(item);
+    }
+    result = 'done';
+  } catch (error) {
+    result = ClusterError.from(error, 'internal').code;
+    throw error;
+  } finally {
+    record(result);
+  }
+}
+
+function isIterable(value: unknown): value is AsyncIterable<unknown> {
+  return typeof value === 'object' && value !== null && Symbol.asyncIterator in value;
+}

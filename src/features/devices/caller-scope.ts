@@ -1,0 +1,51 @@
+import { ClusterError } from '../../core/errors.js';
+import { follow, requireService } from '../../host/operations/ask-nodes.js';
+import { type Live, liveItems } from '../../host/operations/live.js';
+import type { Asker, OperationRequest, RelayRequest } from '../../host/operations/operation-request.js';
+import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.js';
+import type { DeviceFilter } from './api.js';
+
+/** A caller that acts for a user limits the call to the user's devices, as in the right `devices`. */
+export type Scoped<Input> = Input & { readonly scope?: readonly string[] | undefined };
+
+/** The input with the devices of the caller. A scope that the input brings does not count. */
+export function inScope<Input>(input: Input, { deviceScope }: Asker): Scoped<Input> {
+  return { ...input, scope: deviceScope };
+}
+
+/** The `relay` of a method that takes a scope. */
+export function callInScope<Input, Output>(input: Input, request: RelayRequest<Input, Output>): Promise<Output> {
+  return request.call(inScope(input, request.caller));
+}
+
+/** Reads labels given as `name=value`, and adds the scope. */
+export function toFilter<Input extends { readonly label?: readonly string[] }>(
+  { label, ...rest }: Input,
+  asker: Asker,
+): Scoped<Omit<Input, 'label'> & Pick<DeviceFilter, 'labels'>> {
+  const given = label?.map((pair) => pair.split(/=(.*)/s, 2));
+  if (given?.some(({ length }) => length < 2) === true) {
+    throw new ClusterError('invalid-options', 'give a label as name=value');
+  }
+  return inScope({ ...rest, ...(given === undefined ? {} : { labels: Object.fromEntries(given) }) }, asker);
+}
+
+/** Ends when the caller loses the right, or gets other devices. */
+export function followInScope<W extends Wire>(
+  { node, clock, caller }: OperationRequest,
+  right: 'view' | 'manage',
+  wire: W,
+  input: WireInput<W>,
+): Live<WireOutput<W>> {
+  requireService(node.rpc, wire.service);
+  const scope = String(caller.deviceScope);
+  return liveItems(clock, async function* readItems(cancel) {
+    for await (const item of follow(node.rpc, wire, input, { cancel })) {
+      caller.require(right, 'devices');
+      if (String(caller.deviceScope) !== scope) {
+        throw new ClusterError('unauthorized', 'the right devices has changed: ask again');
+      }
+      yield item;
+    }
+  });
+}

@@ -1,0 +1,169 @@
+import assert from 'node:assert/strict';
+import { existsSync, readFileSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { createProgram } from '../../../src/cli/commands.js';
+import { type ClusterNode, createMqttBroker } from '../../../src/index.js';
+import mqtt from 'mqtt';
+import { KeptTerminal } from '../../cli/cli-fixture.js';
+import { eventually } from '../process-fixture.js';
+import { Client, Consoles, key } from './console-fixture.js';
+
+const clusterKey = 'the key that only nodes have';
+const password = 'a ${long} password';
+
+describe('logins of people and scripts', function suite() {
+  this.timeout(120_000);
+  const consoles = new Consoles();
+  let node: ClusterNode;
+  let client: Client;
+  let home: string;
+
+  async function run(line: string, env: object = {}, secrets: string[] = []) {
+    const terminal = new KeptTerminal();
+    Object.assign(terminal.env, { HOME: home, ...env });
+    terminal.secrets.push(...secrets);
+    const code = await createProgram(terminal).run(line.split(' ').map((word) => word.replaceAll("'", '')));
+    return { code, out: terminal.lines.join('\n'), notes: terminal.notes.join('\n') };
+  }
+  const withToken = (token: string): object => ({ SCALEBUS_TOKEN: token, SCALEBUS_NODE: client.url });
+  const bearer = (token: string, url = client.url): Client => new Client(url, { authorization: `Bearer ${token}` });
+  const create = (user: string, more: object = {}): Promise<{ id: string; token: string }> =>
+    client.as(user).json('tokens/create', { label: 'test', ...more });
+
+  const accounts = {
+    root: { key, manage: ['*'], publish: ['/**'], subscribe: ['/**'] },
+    viewer: { key, view: ['cluster', 'clients', 'rules'] },
+  };
+  before(async () => {
+    home = consoles.folder();
+    const options = { key: clusterKey, registry: true, data: consoles.folder(), accounts };
+    ({ node, client } = await consoles.start(options, { accounts: true }));
+    await eventually('the node is ready', async () => (await fetch(`${client.url}readyz`)).ok);
+  });
+  after(() => consoles.stop());
+
+  it('runs the commands of the guide', async () => {
+    const [, block = ''] = /```sh login\n(.*?)\n```/s.exec(readFileSync('docs/guide/cli.md', 'utf8')) ?? [];
+    const [first = '', ...others] = block
+      .replaceAll('npx scalebus ', '')
+      .replace('http://127.0.0.1:7780', client.url)
+      .split('\n');
+    const added = await run(first, { SCALEBUS_KEY: clusterKey, SCALEBUS_NODE: node.address }, [password]);
+    assert.equal(added.out, 'account/anna created', added.notes);
+    await eventually('the account counts', () => node.parts.access.accounts.has('anna'));
+    const file = join(home, '.config/scalebus/login.json');
+    for (const line of others) {
+      const { code, notes } = await run(line, {}, [password, 'the next password']);
+      assert.equal(code, 0, `${line}: ${notes}`);
+      if (line === 'members') assert.equal(statSync(file).mode & 0o777, 0o600);
+    }
+    assert.equal(existsSync(file), false);
+    await eventually(
+      'the new password counts',
+      async () => (await client.as('anna', 'the next password').status('members')) === 200,
+    );
+    assert.equal(await client.as('anna', password).status('members'), 401);
+    const broker = createMqttBroker(node, { listen: 'mqtt://127.0.0.1:0', slots: 4, logins: [{ kind: 'accounts' }] });
+    await broker.start();
+    const device = await mqtt.connectAsync(
+      broker.urls[0] ?? '',
+      { username: 'sensor7', password, protocolVersion: 5 },
+      false,
+    );
+    await device.publishAsync('hall/door', 'open', { qos: 1, retain: true });
+    await device.endAsync();
+    assert.match((await run('retained ls', withToken((await create('root')).token))).out, /hall\/door.*open/);
+    assert.match(
+      (await run('retained ls', withToken((await create('viewer')).token))).out,
+      /needs the right subscribe/,
+    );
+  });
+
+  it('replaces no account, and asks for the old password', async () => {
+    const env = withToken((await create('root')).token);
+    assert.equal((await run('account add ben', env, [key])).code, 0);
+    assert.match((await run('account add ben', env, ['another password'])).notes, /exists/);
+    await eventually('the account counts', () => node.parts.access.accounts.has('ben'));
+    assert.equal(await client.as('ben').status('password', { old: 'a wrong one', password }), 403);
+    const { token } = await create('ben');
+    assert.equal(await bearer(token).status('tokens'), 200);
+    await bearer(token).text('password', { old: key, password });
+    await eventually('the token ends', async () => (await bearer(token).status('tokens')) === 401);
+  });
+
+  it('records the change of a command under the name of its user, also a refused one', async () => {
+    assert.equal((await run('stream define kept', withToken((await create('root')).token))).code, 0);
+    assert.equal((await run('stream remove kept', withToken((await create('viewer')).token))).code, 5);
+    const { rows } = await client.as('root').json<{ rows: Record<string, string>[] }>('audit?search=streams/kept');
+    assert.deepEqual(rows.map(({ user, action, result }) => `${user} ${action} ${result}`).toSorted(), [
+      'root streams/kept/define done',
+      'viewer streams/kept/remove unauthorized',
+    ]);
+  });
+
+  it('says which commands need the key', async () => {
+    const env = withToken((await create('root')).token);
+    for (const line of [
+      `backup ${join(home, 'backup')}`,
+      'registry ls',
+      'sub /a --group g',
+      'call scalebus.node invoke',
+    ]) {
+      assert.match((await run(line, env)).notes, /needs the key of the cluster/, line);
+    }
+  });
+
+  it('sends no token in clear to another machine', async () => {
+    // A name that the rules of DNS never resolve.
+    const { code, notes } = await run('members --node http://console.invalid', { SCALEBUS_TOKEN: 'sbt_1' });
+    assert.deepEqual([code, /use https/.test(notes)], [2, true]);
+  });
+
+  it('stores only a hash, which covers the rights', async () => {
+    const { id, token } = await create('root', { rights: { view: ['cluster'] } });
+    const path = `/scalebus/tokens/${id}`;
+    const value = (await node.registry.get(path))?.value ?? '';
+    assert.ok(value.includes('cluster') && !value.includes(token.slice(-32)));
+    assert.doesNotMatch(await client.as('root').text('registry'), /scalebus\/tokens/);
+    assert.equal(await client.as('root').status('registry/put', { path, value }), 403);
+    assert.equal(await bearer(token).status('members'), 200);
+    await node.registry.put(path, value.replace('cluster', '*'));
+    await eventually('the token is refused', async () => (await bearer(token).status('members')) === 401);
+  });
+
+  it('keeps the tokens of others, and new tokens, from a user or token without the right', async () => {
+    const limited = await create('root', { rights: { view: ['cluster'] } });
+    assert.equal(await bearer(limited.token).status('tokens/create', { label: 'wider' }), 403);
+    assert.equal((await bearer(limited.token).json<unknown[]>('tokens')).length, 1);
+    assert.doesNotMatch(await client.as('viewer').text('tokens'), /root/);
+    assert.equal(await client.as('viewer').status('tokens/revoke', { id: limited.id }), 404);
+    await client.as('root').text('tokens/revoke', { id: (await create('viewer')).id });
+  });
+
+  it('refuses a token that has expired', async () => {
+    const { token } = await create('root', { lifeMs: 1 });
+    await eventually('it has expired', async () => (await bearer(token).status('members')) === 401);
+  });
+
+  it('counts a token and its revocation on another node', async () => {
+    const other = await consoles.start({ key: clusterKey, accounts }, { accounts: true });
+    const { id, token } = await create('root');
+    const there = bearer(token, other.client.url);
+    await eventually('the token counts', async () => (await there.status('members')) === 200);
+    const live = await there.send('live?topic=/quiet');
+    await client.as('root').text('tokens/revoke', { id });
+    assert.match(await live.text(), /the login has ended/);
+  });
+
+  it('limits and records wrong tokens, and still takes a right one', async () => {
+    const { token } = await create('root');
+    assert.equal(await bearer(token).status('members'), 200);
+    const statuses = new Set<number>();
+    for (let count = 0; count < 250 && !statuses.has(429); count += 1) {
+      statuses.add(await bearer(`sbt_${String(count).padStart(12, '0')}_${'0'.repeat(64)}`).status('members'));
+    }
+    assert.deepEqual([...statuses], [401, 429]);
+    assert.equal(await bearer(token).status('members'), 200);
+    assert.match(await bearer(token).text('audit?search=unknown'), /unknown token/);
+  });
+});

@@ -1,0 +1,32 @@
+import type { VNode } from 'preact';
+import { post } from '../data/api.js';
+import { Action, type FormValues } from './forms.js';
+
+/** The button by which a user changes their own password. */
+export function ChangePassword(): VNode {
+  return (
+    <Action
+      label="Password"
+      question="A new password ends all your sessions and tokens. Then log in again."
+      run={change}
+    >
+      <Secret name="old" label="Old password" kind="current-password" />
+      <Secret name="password" label="New password" kind="new-password" />
+      <Secret name="again" label="The same again" kind="new-password" />
+    </Action>
+  );
+}
+
+function Secret({ name, label, kind }: { name: string; label: string; kind: string }): VNode {
+  return (
+    <label class="field">
+      {label}
+      <input name={name} type="password" autocomplete={kind} required />
+    </label>
+  );
+}
+
+async function change({ old = '', password = '', again }: FormValues): Promise<void> {
+  if (password !== again) throw new Error('The two new passwords differ.');
+  await post('password', { old, password });
+}
