@@ -69,6 +69,19 @@ describe('the holders of a stream', () => {
     });
   }
 
+  it('go on after a restart without the longest log if its disk is full', async () => {
+    await begin(strictThree);
+    const stream = await nodes.cluster.settle(nodes.cluster.node('a').streams.open('jobs'));
+    for (const name of ['b', 'c']) nodes.cluster.kill(name, 'silent');
+    void Promise.allSettled([stream.append('without a receipt')]);
+    await nodes.cluster.pass(100);
+    nodes.killAll();
+    nodes.cluster.disk('a').faults.totalBytes = 1;
+    await nodes.start(...names);
+    await appendsInTime('b', 'two');
+    assert.deepEqual(await nodes.read('b'), ['one', 'two']);
+  });
+
   it('do not let a copy take over whose file has lost its end while it ran', async () => {
     await begin(strictThree);
     await nodes.append('a', 'the last one');
@@ -167,12 +180,12 @@ describe('the holders of a stream', () => {
     await nodes.stop('a');
     await nodes.start('b');
     const { faults } = nodes.cluster.disk('a');
-    faults.delayMaxMs = 200;
+    faults.delayMaxMs = 400;
     const starting = nodes.cluster.start('a', { data: 'data', registry: nodes.registry });
     const { rpc, streams } = nodes.cluster.node('b');
     await nodes.cluster.until(() => rpc.instances('scalebus.streams').some(({ node }) => node === 'a'));
-    await nodes.cluster.settle(streams.define('jobs'));
-    assert.deepEqual(nodes.holders().includes('b'), false);
+    const jobs = await nodes.cluster.settle(streams.define('jobs'));
+    assert.equal((await nodes.cluster.settle(jobs.info())).home, 'a');
     Object.assign(faults, soundDisk());
     await nodes.cluster.settle(starting);
   });
