@@ -11,12 +11,14 @@ import type { Feature, RunningFeature } from '../host/feature.js';
 import { placement } from '../state/placement/feature.js';
 import { registry } from '../state/registry/feature.js';
 import { resources } from '../state/resources/feature.js';
+import { secrets } from '../state/secrets/feature.js';
 import { streams } from '../state/streams/feature.js';
 import { takers } from '../state/takers/feature.js';
 import type { ResolvedNodeOptions } from './options/node-options.js';
 
 /** All features of a node. Each may import only those before it. */
 export const features: readonly Feature<RunningFeature, unknown, ResolvedNodeOptions>[] = [
+  secrets,
   registry,
   takers,
   placement,

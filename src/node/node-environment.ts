@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto';
+import { readFileSync } from 'node:fs';
 import { arch, availableParallelism, hostname, platform, totalmem } from 'node:os';
 import { AwakeLoop } from '../io/transport/awake-loop.js';
 import { TcpConnections } from '../io/transport/tcp-connections.js';
@@ -114,6 +115,7 @@ export function createOptionSources(): OptionSources {
     defaultName: (data) =>
       (data === undefined ? undefined : readFolderName(data)) ??
       `node-${Array.from(secrets.randomBytes(4), (byte) => byte.toString(16).padStart(2, '0')).join('')}`,
+    readText: (file) => readFileSync(file, 'utf8'),
     hash: (bytes) => new Uint8Array(createHash('sha256').update(bytes).digest()),
   };
 }

@@ -9,6 +9,7 @@ import { NodeDevices } from './directory/node-devices.js';
 import { Pacer } from './directory/pacer.js';
 import { CounterMetrics } from '../../io/metrics/counter-metrics.js';
 import { copiesOf } from '../../host/copies.js';
+import { dataKeysOf } from '../../host/node-data-keys.js';
 import { checkRunning } from '../../host/running-node.js';
 import { devicesContract } from './operations.js';
 import { devicesHandlers } from './devices-service.js';
@@ -30,6 +31,7 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
   const count = (event: string): void => {
     events[event] = (events[event] ?? 0) + 1;
   };
+  const dataKeys = dataKeysOf(node);
   const members = new Map<string, number>();
   const devices = new NodeDevices(
     {
@@ -42,6 +44,8 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
       self: node,
       products: productsOf(node),
       pacer: new Pacer(clock),
+      dataKeys,
+      onPlainSecret: () => node.storage && dataKeys.notePlain(),
     },
     {
       placement,

@@ -117,6 +117,8 @@ export interface Log {
   hold(from: number): LogHold;
   /** Deletes records before this one, as far as no hold needs them. Files go when all their records are deleted. */
   trim(before: number): void;
+  /** Optional. Call it when all records are stored. Later ones go to a new file, so that `trim` can remove all present records from the disk. */
+  endFile?(): void;
   /**
    * Optional. Deletes single records for which `isNeeded` returns false, and frees their space. Takes one file, or a few small ones, from `from` on, in short
    * steps, and resolves with where to go on; with `undefined` when the rest is still being written, held or not synced. Readers do not see these records any

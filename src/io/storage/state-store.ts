@@ -31,6 +31,8 @@ export interface StateStore {
   stored(durability?: 'written' | 'synced'): Promise<void>;
   /** Resolves when `write` has space again after `overloaded`; at once when it has. */
   ready(): Promise<void>;
+  /** Optional. Writes all values again, and removes those that were replaced or deleted from the disk. Rejects like `stored`. */
+  rewrite?(): Promise<void>;
   /** Stores everything; then every method throws `stopped`. */
   close(): Promise<void>;
 }

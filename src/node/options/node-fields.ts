@@ -36,6 +36,7 @@ import type { Metrics } from '../../io/metrics/api.js';
 import { loggerField } from '../../io/nodejs/choose-logger.js';
 import type { NodeStorage } from '../../io/storage/api.js';
 import { registryField } from '../../state/registry/options.js';
+import { dataKeyFields } from './data-key-options.js';
 import { resourceFields } from './resource-options.js';
 import { telemetryFields } from '../telemetry/telemetry-options.js';
 import { tagsField } from './node-tags.js';
@@ -224,6 +225,7 @@ export const nodeFields = fields({
     variable: 'SCALEBUS_DATA',
     about: 'folder for what must survive a restart',
   }),
+  ...dataKeyFields.shape,
   /**
    * Your own storage in place of `data`. It must pass `checkLogs` and `checkStateStore` of `scalebus/testing`. The program closes it after
    * `stop()`. @defaultValue files in the folder `data`

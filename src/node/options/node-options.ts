@@ -1,5 +1,5 @@
 import { LiveAccess } from '../../cluster/access/live-access.js';
-import { type KeySources, resolveKey } from '../../cluster/access/node-key.js';
+import { resolveKey } from '../../cluster/access/node-key.js';
 import { resolveAccess } from '../../cluster/access/options.js';
 import { local, type Profile } from '../../cluster/membership/node-profiles.js';
 import type { RpcOptions } from '../../cluster/rpc/rpc-options.js';
@@ -9,6 +9,7 @@ import { isLoopbackHost } from '../../core/address.js';
 import { ClusterError } from '../../core/errors.js';
 import { type ResolvedEdgeOptions, resolveEdge } from '../../features/edge/options.js';
 import { type ResolvedRegistryOptions, resolveRegistry } from '../../state/registry/options.js';
+import { type DataKeySources, resolveDataKeys } from './data-key-options.js';
 import { type linkTlsFields, nodeFields, toMicroseconds } from './node-fields.js';
 
 /** Options of `createNode`. All are optional: two processes on one machine find each other without any. */
@@ -36,6 +37,8 @@ export interface ResolvedNodeOptions extends Omit<
   readonly awakeMaxUs: number;
   readonly key?: Uint8Array;
   readonly acceptedKeys: readonly Uint8Array[];
+  /** The first one encrypts. */
+  readonly dataKeys: readonly Uint8Array[];
   readonly access: LiveAccess;
   readonly edge: ResolvedEdgeOptions | undefined;
   readonly registry: ResolvedRegistryOptions;
@@ -43,7 +46,7 @@ export interface ResolvedNodeOptions extends Omit<
 }
 
 /** What the check of options takes from the machine. */
-export interface OptionSources extends KeySources {
+export interface OptionSources extends DataKeySources {
   /** The name of a node without a given one: the one that its data folder remembers, or a new one. */
   readonly defaultName: (data: string | undefined) => string;
 }
@@ -76,6 +79,7 @@ export function resolveNodeOptions(asked: NodeOptions, sources: OptionSources): 
     ports: port === undefined ? profile.ports : [port],
     ...(key === undefined ? {} : { key: resolveKey(key, sources) }),
     acceptedKeys: acceptedKeys.map((accepted) => resolveKey(accepted, sources)),
+    dataKeys: resolveDataKeys(given, sources),
     access: new LiveAccess(resolveAccess(accounts, roles, sources)),
     edge: edge && resolveEdge(edge, name, sources),
     registry: resolveRegistry(options.registry),

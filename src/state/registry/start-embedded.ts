@@ -13,6 +13,7 @@ import type { SharedTable } from '../../cluster/table/api.js';
 import { CounterMetrics, type CounterReading } from '../../io/metrics/counter-metrics.js';
 import type { RegistryHostOptions, Voters } from './node-registry.js';
 import { concernsOf } from '../../host/concerns.js';
+import { dataKeysOf } from '../../host/node-data-keys.js';
 import type { FeatureHost } from '../../host/feature.js';
 
 /** The embedded registry on a running node. */
@@ -55,6 +56,7 @@ export async function startEmbedded(host: FeatureHost<RegistryHostOptions>): Pro
     (status) => rows.announce(status),
   );
   await server.start();
+  dataKeysOf(host).erasers.add(() => server.eraseHistory());
   const metrics = new CounterMetrics(environment, () => readMetrics(server));
   const voters = (): readonly string[] => server.status.voters;
   const connect = ({ timeoutMs }: { readonly timeoutMs: number }): EmbeddedBackend =>

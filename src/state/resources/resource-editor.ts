@@ -30,6 +30,7 @@ import { type KnownText, restoreHidden } from './restore-hidden.js';
 import { hashPasswords, type PasswordChange, withPasswordHash } from './hash-passwords.js';
 import { passwordLengthMin } from '../../cluster/access/options.js';
 import type { Passwords } from '../../cluster/access/passwords.js';
+import type { DataKeys } from '../../host/data-keys.js';
 import type { Field } from '../../config/field.js';
 
 /** What changing resources needs. */
@@ -38,6 +39,7 @@ export interface EditorDeps extends CheckerDeps {
   readonly mirror: ResourceMirror;
   readonly digest: Digest;
   readonly passwords: Passwords;
+  readonly dataKeys: DataKeys;
   /** The declaration of a built-in kind. */
   readonly findFields: (kind: string) => Field | undefined;
   /** Letters and digits that no other writer draws. */
@@ -77,8 +79,8 @@ export class ResourceEditor {
     return compare(log.resources, next).map(({ id, action }) => ({
       id,
       action,
-      before: this.#show(log.resources.get(id)),
-      after: this.#show(next.get(id)),
+      before: this.show(log.resources.get(id)),
+      after: this.show(next.get(id)),
     }));
   }
 
@@ -103,7 +105,7 @@ export class ResourceEditor {
         id: resource.id,
         revision: resource.revision,
         nodes: resource.nodes,
-        text: this.#show(resource),
+        text: this.show(resource),
       }));
   }
 
@@ -142,7 +144,35 @@ export class ResourceEditor {
     });
   }
 
-  #show(resource: StoredResource | undefined): string {
+  /** Writes the history again with this key, as a commit without changes, and deletes the old keys. Resolves with whether it has written. */
+  convert(key: string): Promise<boolean> {
+    const { mirror, registry, clock, unique, dataKeys } = this.#deps;
+    return this.#inTurn(async () => {
+      const { log, headRevision } = await mirror.current();
+      if (!log.isSealedWith(key)) {
+        const commit = {
+          revision: log.revision + 1,
+          atMs: clock.wallMs(),
+          note: 'encrypt',
+          changes: [],
+          resources: [],
+        };
+        return this.#write(log.append(commit, unique(), { keys: dataKeys, key, isForAll: true }), headRevision);
+      }
+      const unused = mirror.findUnused();
+      const hasUnused = unused.length > 0;
+      while (unused.length > 0) {
+        await registry.commit({
+          conditions: [{ path: headPath, revision: headRevision }],
+          writes: takeDeletions(unused),
+        });
+      }
+      return hasUnused;
+    });
+  }
+
+  /** The YAML for people. */
+  show(resource: StoredResource | undefined): string {
     if (resource === undefined) return '';
     const text = this.#shown.get(resource) ?? showResource(resource, this.#deps.findFields(kindOf(resource.id)));
     this.#shown.set(resource, text);
@@ -160,7 +190,7 @@ export class ResourceEditor {
       const resource = log.resources.get(id);
       if (resource === undefined) return undefined;
       used.push(resource);
-      return { stored: sourceOf(resource), shown: this.#show(resource) };
+      return { stored: sourceOf(resource), shown: this.show(resource) };
     };
     return [given.map((one) => (needsSecrets(one) ? { ...one, text: restoreHidden(one.text, find) } : one)), used];
   }
@@ -214,7 +244,7 @@ export class ResourceEditor {
   }
 
   async #commitAlone(edit: Edit): Promise<ResourceCommit> {
-    const { mirror, clock, unique } = this.#deps;
+    const { mirror, clock, unique, dataKeys } = this.#deps;
     for (let tries = 0; tries < triesMax; tries += 1) {
       const { log, headRevision } = await mirror.current();
       const { note, next } = edit(log);
@@ -223,7 +253,9 @@ export class ResourceEditor {
       const revision = log.revision + 1;
       const resources: StoredResource[] = [];
       for (const resource of changes.flatMap(({ id }) => next.get(id) ?? [])) resources.push({ ...resource, revision });
-      const writes = log.append({ revision, atMs: clock.wallMs(), note, changes, resources }, unique());
+      const key = dataKeys.choice?.keyToWrite();
+      const sealing = key === undefined ? undefined : { keys: dataKeys, key };
+      const writes = log.append({ revision, atMs: clock.wallMs(), note, changes, resources }, unique(), sealing);
       if (await this.#write(writes, headRevision)) return { revision, changes };
     }
     throw new ClusterError('conflict', 'other nodes change the resources all the time: try again');
@@ -237,15 +269,16 @@ export class ResourceEditor {
       const puts = index === parts.length - 1 ? [part, [headPath, head] as const] : [part];
       const { committed } = await registry.commit({
         conditions: [{ path: headPath, revision }],
-        writes: [
-          ...puts.map(([path, value]) => ({ type: 'put', path, value }) as const),
-          ...unused.splice(0, deletionsMax).map((path) => ({ type: 'delete', path }) as const),
-        ],
+        writes: [...puts.map(([path, value]) => ({ type: 'put', path, value }) as const), ...takeDeletions(unused)],
       });
       if (!committed) return false;
     }
     return true;
   }
+}
+
+function takeDeletions(paths: string[]): { readonly type: 'delete'; readonly path: string }[] {
+  return paths.splice(0, deletionsMax).map((path) => ({ type: 'delete', path }));
 }
 
 function needsSecrets({ text }: ResourceSource): boolean {

@@ -1,4 +1,6 @@
+import { must } from '../../core/assert.js';
 import { ClusterError } from '../../core/errors.js';
+import type { DataKeys } from '../../host/data-keys.js';
 import type { ResourceChange } from './api.js';
 import type { ResourceSet, StoredResource } from './stored-resource.js';
 
@@ -21,6 +23,8 @@ export interface LogCommit {
 interface CommitName {
   readonly id: string;
   readonly parts: number;
+  /** The id of the data key, if the JSON is encrypted. */
+  readonly key?: string | undefined;
 }
 
 interface NamedCommit extends CommitName {
@@ -33,7 +37,15 @@ export interface LogWrites {
   readonly head: string;
 }
 
-const format = 1;
+/** How new commits are encrypted. With `isForAll`, the stored ones that have another key or none are written again. */
+export interface Sealing {
+  readonly keys: Pick<DataKeys, 'seal'>;
+  readonly key: string;
+  readonly isForAll?: boolean;
+}
+
+/** A head has the format 2 only if a commit is encrypted. Older nodes then keep what they run, and write nothing. */
+const format = 2;
 /** At most 300 KB in UTF-8, which every back end takes at its default settings. */
 const partLength = 100_000;
 /** When the history has more parts, all but about half of them are merged into the first commit. */
@@ -65,7 +77,7 @@ export class ResourceLog {
   }
 
   /** The log that these keys hold. Only new commits are parsed. Throws `incompatible` or `damaged`. */
-  read(keys: ReadonlyMap<string, string>): ResourceLog {
+  read(keys: ReadonlyMap<string, string>, dataKeys?: Pick<DataKeys, 'open'>): ResourceLog {
     const text = keys.get(headPath);
     if (text === undefined) return new ResourceLog();
     const known = new Map(this.#named.map((named) => [named.id, named]));
@@ -77,7 +89,7 @@ export class ResourceLog {
           `the resources have format ${head.format}: update scalebus on this node`,
         );
       }
-      return new ResourceLog(head.commits.map((name) => known.get(name.id) ?? readCommit(name, keys)));
+      return new ResourceLog(head.commits.map((name) => known.get(name.id) ?? readCommit(name, keys, dataKeys)));
     } catch (cause) {
       if (cause instanceof ClusterError) throw cause;
       const todo = `restore them, or delete ${headPath} and apply all files again`;
@@ -85,23 +97,34 @@ export class ResourceLog {
     }
   }
 
+  /** Says whether every commit is encrypted with this key. */
+  isSealedWith(key: string): boolean {
+    return this.#named.every((named) => named.key === key);
+  }
+
   /** The keys that append a commit. `unique` keeps them apart from those of another writer. */
-  append(commit: LogCommit, unique: string): LogWrites {
+  append(commit: LogCommit, unique: string, sealing?: Sealing): LogWrites {
     const parts: [string, string][] = [];
     const store = (id: string, stored: LogCommit): CommitName => {
-      const texts = cut(JSON.stringify(stored));
+      const json = JSON.stringify(stored);
+      const texts = cut(sealing?.keys.seal(sealing.key, json, placeOf(id)) ?? json);
       for (const [index, text] of texts.entries()) parts.push([partPath(id, index), text]);
-      return { id, parts: texts.length };
+      return { id, parts: texts.length, key: sealing?.key };
     };
     const id = `${commit.revision}-${unique}`;
     const merged = this.#countMerged();
-    const commits = this.#named.slice(merged).map((named): CommitName => ({ id: named.id, parts: named.parts }));
+    const commits = this.#named
+      .slice(merged)
+      .map(({ commit: stored, ...name }, index): CommitName =>
+        sealing?.isForAll === true && name.key !== sealing.key ? store(`${id}-${index}`, stored) : name,
+      );
     const last = this.commits[merged - 1];
     if (last !== undefined) {
       commits.unshift(store(`${id}-base`, { ...last, resources: [...this.at(last.revision).values()] }));
     }
     commits.push(store(id, commit));
-    return { parts, head: JSON.stringify({ format, commits }) };
+    const isPlain = commits.every(({ key }) => key === undefined);
+    return { parts, head: JSON.stringify({ format: isPlain ? 1 : format, commits }) };
   }
 
   /** The keys that no head will name again: those of merged commits, and of writers that lost or died. */
@@ -127,14 +150,27 @@ function partPath(id: string, index: number): string {
   return `${resourceRoot}/commits/${id}.${index}`;
 }
 
-function readCommit({ id, parts }: CommitName, keys: ReadonlyMap<string, string>): NamedCommit {
+function placeOf(id: string): string {
+  return `commit ${id} of the resources`;
+}
+
+function readCommit(
+  { id, parts, key }: CommitName,
+  keys: ReadonlyMap<string, string>,
+  dataKeys?: Pick<DataKeys, 'open'>,
+): NamedCommit {
   let text = '';
   for (let index = 0; index < parts; index += 1) {
     const part = keys.get(partPath(id, index));
     if (part === undefined) throw new RangeError(`${partPath(id, index)} is missing`);
     text += part;
   }
-  return { id, parts, commit: JSON.parse(text) };
+  return {
+    id,
+    parts,
+    key,
+    commit: JSON.parse(key === undefined ? text : must(dataKeys, 'data keys').open(text, placeOf(id))),
+  };
 }
 
 function cut(text: string): readonly string[] {

@@ -5,6 +5,7 @@ import type { Logger } from '../../core/logger.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
 import { waitUntil } from '../../core/time/waiting.js';
 import type { Registry, RegistryEvent } from '../registry/api.js';
+import type { DataKeys } from '../../host/data-keys.js';
 import type { StateStore } from '../../io/storage/state-store.js';
 import { headPath, ResourceLog, resourceRoot } from './resource-log.js';
 
@@ -13,6 +14,7 @@ export interface MirrorDeps {
   readonly registry: Registry;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly dataKeys: DataKeys;
   /** Keeps the copy for a start without the registry. */
   readonly store: StateStore | undefined;
 }
@@ -87,6 +89,13 @@ export class ResourceMirror {
     return { log: this.#log, headRevision: this.#headRevision };
   }
 
+  /** Says whether the registry and the copy have only commits with this key. Throws why the log may be old. */
+  async isSealedWith(key: string): Promise<boolean> {
+    await this.#saving;
+    if (this.#fault !== undefined) throw this.#fault;
+    return this.#seen >= 0 && this.#log.isSealedWith(key) && this.findUnused().length === 0;
+  }
+
   /** See `ResourceLog.findUnused`. */
   findUnused(): string[] {
     return this.#fault === undefined ? this.#log.findUnused(this.#keys.keys()) : [];
@@ -125,7 +134,9 @@ export class ResourceMirror {
       if (change.path === headPath) this.#headRevision = 'value' in change ? change.revision : 0;
     }
     this.#seen = event.revision;
-    if (!isSnapshot && this.#fault === undefined && !changes.some(({ path }) => path === headPath)) return;
+    // A deleted part may have secrets as plain text, so it leaves the copy at once.
+    const matters = changes.some((change) => change.path === headPath || !('value' in change));
+    if (!isSnapshot && this.#fault === undefined && !matters) return;
     this.#read();
     if (this.#fault === undefined) this.#save(new Map(this.#keys), true);
   }
@@ -148,7 +159,7 @@ export class ResourceMirror {
 
   #read(): void {
     try {
-      const log = this.#log.read(this.#keys);
+      const log = this.#log.read(this.#keys, this.#deps.dataKeys);
       if (log.revision < this.#log.revision) {
         this.#deps.logger.warn('the registry has older resources than before, and this node follows it', {
           revision: log.revision,

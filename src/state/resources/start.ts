@@ -6,10 +6,12 @@ import { type CheckerDeps, checkHere } from './resource-checker.js';
 import { ResourceEditor } from './resource-editor.js';
 import { ResourceMirror } from './resource-mirror.js';
 import { ResourceRunner } from './resource-runner.js';
+import { createSecretSearch } from './secret-search.js';
 import { kindOf } from './stored-resource.js';
 import type { ResourceKind } from '../../host/resource-kind.js';
 import type { Resources } from './api.js';
 import type { HostNode } from '../../host/host-node.js';
+import { dataKeysOf } from '../../host/node-data-keys.js';
 import { passwordsOf } from '../../host/node-passwords.js';
 import { checkRunning } from '../../host/running-node.js';
 import type { RunningResources } from './node-resources.js';
@@ -41,7 +43,8 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
   const { clock, logger, storage } = parts;
   const registry = node.api(registryFeature);
   const checker = createChecker(node, kinds);
-  const mirror = new ResourceMirror({ registry, clock, logger, store: storage?.state });
+  const dataKeys = dataKeysOf(node);
+  const mirror = new ResourceMirror({ registry, clock, logger, dataKeys, store: storage?.state });
   const runner = new ResourceRunner({ ...checker, startup, target: () => mirror.log });
   const random = parts.random.fork('resources');
   const unique = (): string => digest(`${node.name} ${node.epoch} ${random.below(2 ** 30)}`).slice(0, 12);
@@ -53,6 +56,7 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
     digest,
     unique,
     findFields,
+    dataKeys,
     passwords: passwordsOf(node),
   });
   const refresh = (): void => void runner.refresh();
@@ -69,6 +73,13 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
   mirror.changes.add(refresh);
   const takers = keeperOf(node);
   if (takers !== undefined) unlistDeleted(mirror, takers);
+  dataKeys.holders.add({ isConverted: (key) => mirror.isSealedWith(key), convert: (key) => editor.convert(key) });
+  const search = createSecretSearch({ keys: dataKeys, clock, show: (resource) => editor.show(resource) });
+  mirror.changes.add(() => {
+    search(mirror.log.resources).catch((error: unknown) =>
+      logger.debug('a resource was not searched for secrets', { error }),
+    );
+  });
   startup.listen(refresh);
   runner.changes.add(() => showMetrics(node, runner));
   serve({ node, runner, mirror }, editor, checker);

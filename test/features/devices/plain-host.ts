@@ -1,3 +1,7 @@
+import { Concerns } from '../../../src/host/concerns.js';
+import { DataKeys } from '../../../src/host/data-keys.js';
+import { NodeCipher } from '../../../src/io/nodejs/node-cipher.js';
+import { NodeSecrets } from '../../../src/io/nodejs/node-secrets.js';
 import type { Clock } from '../../../src/core/clock.js';
 import { silentLogger } from '../../../src/core/logger.js';
 import { SeededRandom } from '../../../src/core/random.js';
@@ -15,6 +19,17 @@ export function createPlainHost(bus: BusApi, clock: Clock, name: string): Gatewa
       random: new SeededRandom(1),
       pacer: new Pacer(clock),
       count: () => undefined,
+      dataKeys: new DataKeys(
+        {
+          nodeName: 'a',
+          secrets: new NodeSecrets(),
+          cipher: new NodeCipher(),
+          logger: silentLogger,
+          concerns: new Concerns(clock),
+        },
+        [],
+      ),
+      onPlainSecret: () => undefined,
     },
     { slots: [0], slotOf: () => 0, call: () => new Promise<never>(() => {}) },
   );

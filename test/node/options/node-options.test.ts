@@ -181,6 +181,7 @@ describe('profiles', () => {
 function resolve(given: NodeOptions) {
   // A hash that can be recognised: the length of what was hashed.
   return resolveNodeOptions(given, {
+    readText: () => '',
     defaultName: () => 'node-drawn',
     hash: (bytes) => Uint8Array.of(bytes.length),
   });

@@ -58,8 +58,10 @@ function toServer(address: ServerAddress, own: Login, common: Login, secrets: Se
     tls: (await readTls(own.tls ?? common.tls)) ?? (isTlsScheme ? { rejectUnauthorized: true } : undefined),
   });
   const path = address.path.replace(/\?.*/, '');
-  const tokens = scheme.startsWith('http') ? path.split('/').filter(({ length }) => length >= 20) : [];
-  const label = tokens.reduce((text, token) => text.replace(secrets.keep(token), '***'), url.replace(/\?.*/, ''));
+  // The path of a webhook is its secret, however short it is. A server may quote all of it, or its token alone.
+  const hidesPath = scheme.startsWith('http') && path.length > 1;
+  if (hidesPath) for (const part of [path, ...path.split('/').filter(({ length }) => length >= 20)]) secrets.keep(part);
+  const label = hidesPath ? url.replace(/^([^/]*\/\/[^/]*)\/.*$/s, '$1/***') : url.replace(/\?.*/, '');
   return { url, scheme, label, open };
 }
 

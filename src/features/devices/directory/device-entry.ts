@@ -11,6 +11,7 @@ import {
 import { utf8Length } from '../../../core/text.js';
 import type { DeviceEntry } from '../api.js';
 import { toName } from './device-name.js';
+import { sealedMark } from './sealed-secrets.js';
 
 const fields: ReadonlySet<string> = new Set(['parent', 'labels', 'settings', 'secrets', 'disabled']);
 const entryBytesMax = 16_384;
@@ -24,6 +25,9 @@ export function checkEntry(name: string, entry: DeviceEntry): void {
   }
   checkTexts('labels', labels);
   checkTexts('secrets', secrets);
+  if (Object.keys(secrets ?? {}).some((one) => one.includes(sealedMark))) {
+    throw new ClusterError('invalid-options', 'option secrets: give names without the character U+0000');
+  }
   checkObject('settings', 'give an object', settings);
   checkFlag('disabled', disabled);
   const fault = findJsonFault(settings, () => false);
@@ -47,7 +51,9 @@ export function changeEntry(present: DeviceEntry | undefined, change: DeviceEntr
     disabled: (change.disabled ?? present?.disabled) === true ? true : undefined,
   });
   const text = JSON.stringify(entry);
-  if (utf8Length(text) > entryBytesMax) {
+  // Encrypted secrets are longer than they were given. A device at the limit can still be disabled.
+  const counted = JSON.stringify(entry, (name, value: unknown) => (name.startsWith(sealedMark) ? undefined : value));
+  if (utf8Length(counted) > entryBytesMax) {
     throw new ClusterError('too-large', `the entry of a device has at most ${entryBytesMax} bytes`);
   }
   return present !== undefined && JSON.stringify(present) === text ? present : entry;

@@ -2,6 +2,7 @@ import { withoutUndefined } from '../../../core/option-checks.js';
 import type { DeviceFilter, DeviceInfo, DeviceQuery, DeviceStatus } from '../api.js';
 import { nameToRef } from './device-name.js';
 import type { DeviceRecord } from './device-record.js';
+import { secretNamesOf } from './sealed-secrets.js';
 import { selects } from '../../../cluster/access/scope.js';
 
 /** The state of a device as watchers get it from the owner, with what their filters need. */
@@ -40,7 +41,7 @@ export function toInfo(device: string, record: DeviceRecord): DeviceInfo {
   const { secrets, ...entry } = record.entry ?? {};
   const kept = (record.kept ?? []).map(({ id, name, untilMs }) => ({ id, name, untilMs }));
   const more = withoutUndefined({
-    secretNames: secrets && Object.keys(secrets),
+    secretNames: secrets && secretNamesOf(secrets),
     kept: kept.length > 0 ? kept : undefined,
   });
   return { ...toStatus(device, record), registered: record.entry !== undefined, ...entry, ...more };

@@ -5,6 +5,7 @@ import { findName, refToName } from './device-name.js';
 import type { Owners } from './directory-calls.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
 import type { HeldDevices } from './held-devices.js';
+import { openEntry } from './sealed-secrets.js';
 
 /** A device that wants to come online. With `verify` it has to prove a secret. */
 export interface Applicant {
@@ -46,11 +47,29 @@ export class DeviceLogins {
   async #findRefusal(name: string, applicant: Applicant): Promise<Refusal | undefined> {
     const { ifUnknown } = this.#policyFor(applicant);
     const { record, isPartial } = await this.#owners.call(name, 'get', undefined);
-    if (record.entry !== undefined) return this.#checkEntry(record.entry, applicant, ifUnknown !== 'refuse');
+    if (record.entry !== undefined) {
+      const entry = applicant.verify === undefined ? record.entry : this.#open(name, record.entry);
+      // Not like a record that is out of reach, which a product may accept.
+      if (entry === undefined) return ['unavailable', 'this node cannot decrypt its secrets'];
+      return this.#checkEntry(entry, applicant, ifUnknown !== 'refuse');
+    }
     if (isPartial && record.entryRevision === undefined) return this.#withoutRecord(applicant);
     if (ifUnknown === 'refuse') return ['not-authorized', 'it is not in the directory'];
     if (ifUnknown === 'register') await this.#owners.call(name, 'put', { entry: {}, bySelf: true });
     return undefined;
+  }
+
+  #open(name: string, stored: DeviceEntry): DeviceEntry | undefined {
+    const { dataKeys, onPlainSecret, logger } = this.#context;
+    try {
+      const entry = openEntry(dataKeys, name, stored);
+      if (entry === stored && stored.secrets !== undefined) onPlainSecret();
+      return entry;
+    } catch (error) {
+      // The keys report a missing key themselves, and the log of the device gets the refusal.
+      logger.debug('the secrets of a device cannot be decrypted', { device: name, error });
+      return undefined;
+    }
   }
 
   #checkEntry(

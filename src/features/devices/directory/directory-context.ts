@@ -3,6 +3,7 @@ import type { NodeId } from '../../../core/ids.js';
 import type { Logger } from '../../../core/logger.js';
 import type { Random } from '../../../core/random.js';
 import type { BusApi } from '../../../cluster/bus/api.js';
+import type { DataKeys } from '../../../host/data-keys.js';
 import type { Products } from '../api/node-products.js';
 import type { Pacer } from './pacer.js';
 
@@ -14,6 +15,9 @@ export interface DirectoryContext {
   readonly logger: Logger;
   readonly products: Pick<Products, 'find'>;
   readonly pacer: Pacer;
+  readonly dataKeys: DataKeys;
+  /** This node has stored or read a secret that is not encrypted. */
+  readonly onPlainSecret: () => void;
   /** This node. Its epoch can change. */
   readonly self: NodeId;
   /** The epoch of each member, by name. */

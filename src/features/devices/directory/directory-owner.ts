@@ -10,6 +10,8 @@ import type { Holders } from './holders.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
 import { KeptCommands } from './kept-commands.js';
 import { OwnedRecords, type RecordUpdate } from './owned-records.js';
+import { OwnedSecrets } from './owned-secrets.js';
+import { openEntry } from './sealed-secrets.js';
 import { RecordSweeper } from './record-sweeper.js';
 import { SlotQueries } from './slot-queries.js';
 
@@ -37,6 +39,7 @@ export class DirectoryOwner implements Owners {
   readonly #records: OwnedRecords;
   readonly #queries: SlotQueries;
   readonly #kept: KeptCommands;
+  readonly #secrets: OwnedSecrets;
   readonly #sweeper: RecordSweeper;
   /** A key in each slot, to call its owner. */
   readonly #slotKeys = new Map<number, string>();
@@ -67,11 +70,15 @@ export class DirectoryOwner implements Owners {
       handle: (call) => this.#handle(call),
       merge: (name, sides, dropped) => wire.merge(name, sides, dropped),
       loaded: (slot) => {
-        if (isJoined) this.#sweeper.onLoaded(slot);
+        if (!isJoined) return;
+        this.#sweeper.onLoaded(slot);
+        this.#secrets.onLoaded(slot);
       },
     });
     isJoined = true;
     this.#records = new OwnedRecords(context, role, wire);
+    this.#secrets = new OwnedSecrets(context, this.#records);
+    context.dataKeys.holders.add(this.#secrets);
     this.#queries = new SlotQueries(this.#records, context.pacer);
     this.#kept = new KeptCommands(context, this.#records, new CommandSender(context, holders));
     this.#sweeper = new RecordSweeper(context, this.#records, (name) => this.#kept.wake(name));
@@ -102,6 +109,7 @@ export class DirectoryOwner implements Owners {
   stop(): void {
     this.#sweeper.stop();
     this.#kept.stop();
+    this.#context.dataKeys.holders.delete(this.#secrets);
   }
 
   async #handle(call: OwnedCall): Promise<CallResult> {
@@ -124,11 +132,17 @@ export class DirectoryOwner implements Owners {
 
   async #put(name: string, { entry: change, bySelf }: OwnerCalls['put'][0]): Promise<OwnerCalls['put'][1]> {
     const before = this.#records.read(name);
-    const entry = changeEntry(before.entry, change);
-    if (entry === before.entry || (bySelf && before.entry !== undefined)) return 'unchanged';
-    await this.#records.write([{ name, before, after: { ...before, entry } }]);
+    if (bySelf && before.entry !== undefined) return 'unchanged';
+    // Any other change leaves the secrets as they are stored, so it needs no key.
+    const isAboutSecrets = Object.keys(change.secrets ?? {}).length > 0;
+    const present =
+      isAboutSecrets && before.entry ? openEntry(this.#context.dataKeys, name, before.entry) : before.entry;
+    const entry = changeEntry(present, change);
+    if (entry === present) return 'unchanged';
+    const stored = isAboutSecrets ? this.#secrets.seal(name, entry) : entry;
+    await this.#records.write([{ name, before, after: { ...before, entry: stored } }]);
     if (entry.disabled === true) await this.#revoke(name, before, 'kicked');
-    else if (!isEmpty(before) && endsLogins(before.entry, entry)) {
+    else if (!isEmpty(before) && endsLogins(present, entry)) {
       const told = await this.#deps.holders.revoke(name, 'has a new secret');
       // A node of an earlier release can only disconnect the device.
       if (!told.includes(before.claim?.node ?? '')) this.#evict(name, before.claim, 'kicked');

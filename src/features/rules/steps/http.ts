@@ -78,6 +78,8 @@ export async function sendRequest(
   const secrets = new UsedSecrets(services);
   for (const [name, text] of target.headers) headers[name] = await secrets.resolve(text.piecesOf(message));
   const url = await secrets.resolve(target.url(message));
+  // The path of a webhook is its secret, also where no variable gives it.
+  secrets.keep(url.replace(/^\w+:\/\/[^/?]*/, ''));
   const secure = await target.tls(message, new UsedSecrets(services));
   const answer = await services.fetch({ method, url, headers, body, timeoutMs, ...secure }, context.cancel);
   const { status } = answer;

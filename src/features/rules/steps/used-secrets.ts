@@ -17,6 +17,11 @@ export class UsedSecrets {
     return text;
   }
 
+  /** Adds a text that stands in the document itself. */
+  keep(secret: string): void {
+    if (secret.length > 1) this.#parts.push(secret);
+  }
+
   /** Replaces each secret, and each longer word of one. */
   hide(text: string): string {
     return this.#parts.reduce((rest, part) => rest.replaceAll(part, '***'), text);

@@ -198,6 +198,12 @@ export class RegistryServer {
     return this.#opening;
   }
 
+  /** See `VoterDriver.eraseHistory`. A node that is no voter has nothing to erase. */
+  async eraseHistory(): Promise<void> {
+    if (this.#fault !== undefined) throw this.#fault.reason;
+    await this.#voter?.eraseHistory();
+  }
+
   async #openVoter(): Promise<VoterDriver> {
     this.#voter = new VoterDriver(this.#deps, await openVoter(this.#deps), {
       changed: () => this.#changed(),

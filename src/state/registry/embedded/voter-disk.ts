@@ -8,8 +8,8 @@ import { checkpointRecords, type VoterData } from './voter-records.js';
 export interface VoterDisk {
   /** Resolves when the records survive a power failure. */
   append(records: readonly LogRecord[]): Promise<void>;
-  /** The same, and it frees the space of all earlier records. */
-  checkpoint(data: VoterData): Promise<void>;
+  /** The same, and it frees the space of all earlier records. With `erases` they leave the disk at once, and not with their file. */
+  checkpoint(data: VoterData, erases?: boolean): Promise<void>;
   /** Notes outside of the log how long the log is. */
   mark(voters: number): Promise<void>;
   close(): Promise<void>;
@@ -64,8 +64,8 @@ export class LogDisk implements VoterDisk {
     await this.#store(records);
   }
 
-  async checkpoint(data: VoterData): Promise<void> {
-    const [first] = await this.#store(checkpointRecords(data));
+  async checkpoint(data: VoterData, erases = false): Promise<void> {
+    const [first] = await this.#store(checkpointRecords(data), erases);
     this.#log.trim(first);
   }
 
@@ -83,8 +83,8 @@ export class LogDisk implements VoterDisk {
   }
 
   /** Resolves with the sequence of the first record. The next records are appended while these are synced. */
-  #store(records: readonly LogRecord[]): Promise<[number, ...unknown[]]> {
-    const appended = this.#appended.then(() => this.#appendAll(records));
+  #store(records: readonly LogRecord[], beginsFile = false): Promise<[number, ...unknown[]]> {
+    const appended = this.#appended.then(() => this.#appendAll(records, beginsFile));
     const stored = Promise.all([appended, appended.then(() => this.#log.stored()), this.#stored]);
     this.#appended = appended;
     // Without the values, so that the chain holds no memory.
@@ -92,7 +92,11 @@ export class LogDisk implements VoterDisk {
     return this.#stored.then(() => stored);
   }
 
-  async #appendAll(records: readonly LogRecord[]): Promise<number> {
+  async #appendAll(records: readonly LogRecord[], beginsFile: boolean): Promise<number> {
+    if (beginsFile) {
+      await this.#log.stored();
+      this.#log.endFile?.();
+    }
     const first = this.#log.next;
     for (const record of records) {
       while (!this.#tryAppend(record)) await this.#log.ready();

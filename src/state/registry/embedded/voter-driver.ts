@@ -154,6 +154,12 @@ export class VoterDriver {
     return (leader ?? self) === self ? 'candidate' : 'follower';
   }
 
+  /** Replaces the log by a snapshot, so that the disk has no value that was overwritten or deleted. */
+  async eraseHistory(): Promise<void> {
+    if (this.#isStopped) throw new ClusterError('unavailable', 'this voter of the registry has stopped');
+    if (this.machine.commit > 0) await this.#compact(true);
+  }
+
   #effects(): RaftEffects {
     const { clock } = this.#deps;
     const written = (): void => this.machine.written(clock.now());
@@ -167,7 +173,7 @@ export class VoterDriver {
       },
       install: (snapshot) => {
         this.state = ReplicatedState.fromSnapshot(snapshot.data);
-        this.#checkpoint(snapshot, [], written);
+        void this.#checkpoint({ snapshot, entries: [] }, false, written);
       },
       send: (to, message) => {
         const voter = this.machine.log.voters.find(({ id }) => id === to);
@@ -230,7 +236,7 @@ export class VoterDriver {
       this.#listener.changed();
     }
     // A larger state gets fewer snapshots, so their cost for each write stays the same.
-    if (this.#grownBytes > Math.max(snapshotBytes, state.store.bytes)) this.#compact();
+    if (this.#grownBytes > Math.max(snapshotBytes, state.store.bytes)) void this.#compact();
   }
 
   #setTimer(): void {
@@ -277,27 +283,34 @@ export class VoterDriver {
       .catch((error: unknown) => logger.debug('the length of the log of the registry was not noted', { error }));
   }
 
-  #compact(): void {
+  #compact(erases = false): Promise<void> {
     const { commit: index, log } = this.machine;
     const term = must(log.termAt(index), 'the term of a committed entry');
     const snapshot = { index, term, voters: log.votersAt(index), data: this.state.toSnapshot() };
     const entries = Array.from({ length: log.last - index }, (_, place) => log.entryAt(index + 1 + place));
-    this.#checkpoint(snapshot, entries);
+    const storing = this.#checkpoint({ snapshot, entries }, erases);
     // A quarter stays for voters that are a little behind.
-    this.machine.compact(snapshot, Math.floor((index - log.start) / 4));
+    this.machine.compact(snapshot, erases ? 0 : Math.floor((index - log.start) / 4));
+    return storing;
   }
 
-  #checkpoint(snapshot: RaftSnapshot, entries: RaftEntry[], step?: () => void): void {
+  /** A failure stops this voter, so the caller need not look at the result. */
+  #checkpoint(
+    { snapshot, entries }: { snapshot: RaftSnapshot; entries: RaftEntry[] },
+    erases: boolean,
+    step?: () => void,
+  ): Promise<void> {
     this.#grownBytes = 0;
     this.#openCheckpoints += 1;
     if (this.#openCheckpoints === openCheckpointsMax) {
       this.#deps.logger.warn('this node does not vote in the registry until its disk has caught up: check the disk');
     }
-    const storing = this.#disk.checkpoint({ ...this.#own, snapshot, entries, commit: snapshot.index });
+    const storing = this.#disk.checkpoint({ ...this.#own, snapshot, entries, commit: snapshot.index }, erases);
     this.#whenStored(storing, () => {
       this.#openCheckpoints -= 1;
       step?.();
     });
+    return storing;
   }
 
   #endService(): void {

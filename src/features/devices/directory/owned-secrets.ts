@@ -1,0 +1,100 @@
+import type { DataKeys, SecretHolder } from '../../../host/data-keys.js';
+import type { DeviceEntry } from '../api.js';
+import { readHead } from './device-record.js';
+import type { DirectoryContext } from './directory-context.js';
+import type { OwnedRecords } from './owned-records.js';
+import { forEachAtOnce } from './pacer.js';
+import { isSealedWith, openEntry, sealEntry } from './sealed-secrets.js';
+
+/** Records in one write. An entry has up to 16 KiB. */
+const recordsPerWrite = 50;
+
+/** Keeps the secrets in the device records of this node under its data key. */
+export class OwnedSecrets implements SecretHolder {
+  readonly #context: DirectoryContext;
+  readonly #keys: DataKeys;
+  readonly #records: OwnedRecords;
+  /** Slots that need no look. The data key of a node never changes while it runs. */
+  readonly #converted = new Set<number>();
+
+  constructor(context: DirectoryContext, records: OwnedRecords) {
+    this.#context = context;
+    this.#keys = context.dataKeys;
+    this.#records = records;
+  }
+
+  /** An open entry as it is stored. */
+  seal(name: string, entry: DeviceEntry): DeviceEntry {
+    if (entry.secrets === undefined) return entry;
+    const key = this.#keys.choice?.keyToWrite();
+    if (key !== this.#keys.ids[0]) this.onLoaded(this.#records.role.slotOf(name));
+    if (key !== undefined) return sealEntry(this.#keys, key, name, entry);
+    this.#context.onPlainSecret();
+    return entry;
+  }
+
+  /** The slot may have records that need a conversion. */
+  onLoaded(slot: number): void {
+    this.#converted.delete(slot);
+  }
+
+  async isConverted(key: string): Promise<boolean> {
+    for (const slot of this.#openSlots()) {
+      // Before the walk, so that a change during the walk takes it back.
+      this.#converted.add(slot);
+      let isDone = false;
+      try {
+        isDone = (await this.#findOld(slot, key)).length === 0;
+      } finally {
+        if (!isDone) this.#converted.delete(slot);
+      }
+      if (!isDone) return false;
+    }
+    return this.#openSlots().length === 0;
+  }
+
+  async convert(key: string): Promise<boolean> {
+    let hasWritten = false;
+    // A record that cannot be read must not keep the others as plain text.
+    const faults: unknown[] = [];
+    await forEachAtOnce(this.#openSlots(), 32, async (slot) => {
+      const names = await this.#findOld(slot, key);
+      while (names.length > 0) {
+        const some = names.splice(-recordsPerWrite);
+        await this.#context.pacer.take(some.length);
+        const changes = some.flatMap((name) => this.#toChange(name, key, faults));
+        if (changes.length === 0) continue;
+        hasWritten = true;
+        await this.#records.role.writeSlot(slot, changes);
+      }
+    });
+    if (faults.length > 0) throw faults[0];
+    return hasWritten;
+  }
+
+  #openSlots(): number[] {
+    return [...this.#records.role.owned()].filter((slot) => !this.#converted.has(slot));
+  }
+
+  async #findOld(slot: number, key: string): Promise<string[]> {
+    const names: string[] = [];
+    await this.#context.pacer.take(0.5);
+    await this.#records.walk(slot, (name, bytes) => {
+      if (readHead(bytes).hasEntry && !isSealedWith(key, this.#records.wire.readRecord(bytes).entry)) names.push(name);
+    });
+    return names;
+  }
+
+  /** The revisions stay: watchers hear nothing, and a real change in another half of the cluster wins a merge. */
+  #toChange(name: string, key: string, faults: unknown[]): { key: string; value: Uint8Array }[] {
+    const record = this.#records.read(name);
+    if (record.entry === undefined) return [];
+    try {
+      const entry = sealEntry(this.#keys, key, name, openEntry(this.#keys, name, record.entry));
+      return [{ key: name, value: this.#records.wire.writeRecord(name, { ...record, entry }) }];
+    } catch (error) {
+      faults[0] ??= error;
+      return [];
+    }
+  }
+}

@@ -1,0 +1,43 @@
+import { type DataKeys, keyOfSealed } from '../../../host/data-keys.js';
+import type { DeviceEntry } from '../api.js';
+
+/** It stands before the name of an encrypted secret. So an older node keeps the value, and never takes it for the password. */
+export const sealedMark = '\0';
+
+/** The names of the secrets of a stored entry. */
+export function secretNamesOf(secrets: Readonly<Record<string, string>>): readonly string[] {
+  return [...new Set(Object.keys(secrets).map((name) => name.replace(sealedMark, '')))];
+}
+
+/** The entry with its secrets as plain text. Throws like `DataKeys.open`. */
+export function openEntry(keys: DataKeys, device: string, entry: DeviceEntry): DeviceEntry {
+  const stored = Object.entries(entry.secrets ?? {});
+  const plain = stored.filter(([name]) => !name.startsWith(sealedMark));
+  if (plain.length === stored.length) return entry;
+  const opened = stored
+    .filter(([name]) => name.startsWith(sealedMark))
+    .map(([name, value]) => [name.slice(1), keys.open(value, placeOf(device, name.slice(1)))]);
+  // A plain value beside an encrypted one is newer: an older node has written it.
+  return { ...entry, secrets: Object.fromEntries([...opened, ...plain]) };
+}
+
+/** An open entry with its secrets encrypted. */
+export function sealEntry(keys: DataKeys, key: string, device: string, entry: DeviceEntry): DeviceEntry {
+  if (entry.secrets === undefined) return entry;
+  const sealed = Object.entries(entry.secrets).map(([name, value]) => [
+    sealedMark + name,
+    keys.seal(key, value, placeOf(device, name)),
+  ]);
+  return { ...entry, secrets: Object.fromEntries(sealed) };
+}
+
+/** Says whether each secret of a stored entry is encrypted with this key. */
+export function isSealedWith(key: string, entry: DeviceEntry | undefined): boolean {
+  return Object.entries(entry?.secrets ?? {}).every(
+    ([name, value]) => name.startsWith(sealedMark) && keyOfSealed(value) === key,
+  );
+}
+
+function placeOf(device: string, name: string): string {
+  return `secret ${JSON.stringify(name)} of device ${device}`;
+}

@@ -1,0 +1,104 @@
+import { base64ToBytes, bytesToBase64 } from '../core/base64.js';
+import { ClusterError } from '../core/errors.js';
+import type { Logger } from '../core/logger.js';
+import type { Cipher, Secrets } from '../core/secrets.js';
+import { bytesToText, textToBytes } from '../core/text.js';
+import type { Concerns } from './concerns.js';
+
+/** What the keys need from their node. */
+export interface DataKeysDeps {
+  readonly nodeName: string;
+  readonly secrets: Secrets;
+  readonly cipher: Cipher;
+  readonly logger: Logger;
+  readonly concerns: Pick<Concerns, 'raise'>;
+}
+
+/** A feature that stores secrets. */
+export interface SecretHolder {
+  /** Says whether all that it is in charge of is encrypted with this key. */
+  isConverted(key: string): Promise<boolean>;
+  /** Encrypts the rest with this key. Resolves with whether it has written anything. */
+  convert(key: string): Promise<boolean>;
+}
+
+/** What the cluster decides about the keys of a node. */
+export interface KeyChoice {
+  /** The id of the key for new values; `undefined` while a member could not read them. */
+  keyToWrite(): string | undefined;
+  /** A value with this key exists, so nothing may be plain text from now on. */
+  onUsed(key: string): void;
+}
+
+/** The keys that encrypt stored secrets. A key is named by an id, which shows nothing of it. See docs/decisions/0053-secrets-at-rest.md. */
+export class DataKeys {
+  /** The first one is the option `dataKey`. */
+  readonly ids: readonly string[];
+  readonly holders: Set<SecretHolder> = new Set();
+  /** Each removes values that were replaced from a log of this node. */
+  readonly erasers: Set<() => Promise<void>> = new Set();
+  /** A node without a key has none. */
+  choice: KeyChoice | undefined;
+  readonly #deps: DataKeysDeps;
+  readonly #keys = new Map<string, Uint8Array>();
+  readonly #reported = new Set<string>();
+  #hasWarned = false;
+
+  constructor(deps: DataKeysDeps, given: readonly Uint8Array[]) {
+    this.#deps = deps;
+    for (const key of given) {
+      const derive = (use: string): Uint8Array => deps.secrets.hmac(key, textToBytes(`scalebus data key 1 ${use}`));
+      const id = Array.from(derive('id').subarray(0, 4), (byte) => byte.toString(16).padStart(2, '0')).join('');
+      this.#keys.set(id, derive('cipher'));
+    }
+    this.ids = [...this.#keys.keys()];
+  }
+
+  /** Whether `notePlain` would still warn. */
+  get wouldWarn(): boolean {
+    return this.ids.length === 0 && !this.#hasWarned;
+  }
+
+  /** This node holds a secret as plain text. Without a key it warns, once. */
+  notePlain(): void {
+    if (!this.wouldWarn) return;
+    this.#hasWarned = true;
+    this.#deps.logger.warn('secrets are stored as plain text: give all nodes the same dataKey (SCALEBUS_DATA_KEY)');
+  }
+
+  /** Encrypts with one of `ids`. The result can be opened only with the same `place`. */
+  seal(key: string, text: string, place: string): string {
+    const sealed = this.#deps.cipher.seal(this.#find(key), textToBytes(text), textToBytes(place));
+    this.choice?.onUsed(key);
+    return `${key}:${bytesToBase64(sealed)}`;
+  }
+
+  /** Throws `incompatible` if this node lacks the key, and `damaged` if the value was changed. */
+  open(sealed: string, place: string): string {
+    const key = keyOfSealed(sealed);
+    const plain = this.#deps.cipher.open(this.#find(key), base64ToBytes(sealed.slice(9)), textToBytes(place));
+    if (plain === undefined) throw new ClusterError('damaged', `the encrypted value of ${place} is damaged`);
+    this.choice?.onUsed(key);
+    return bytesToText(plain);
+  }
+
+  #find(id: string): Uint8Array {
+    const key = this.#keys.get(id);
+    if (key !== undefined) return key;
+    const { nodeName, logger, concerns } = this.#deps;
+    const has = this.ids.length === 0 ? 'has no data key' : `has only ${this.ids.join(', ')}`;
+    const message = `secrets are encrypted with the data key ${id}, and node ${nodeName} ${has}`;
+    const remedy = 'start it with that key as dataKey (SCALEBUS_DATA_KEY), or among earlierDataKeys';
+    if (!this.#reported.has(id)) {
+      this.#reported.add(id);
+      logger.error(`${message}: ${remedy}`);
+      concerns.raise({ kind: 'stopped', subject: `secrets with the key ${id} on node ${nodeName}`, message, remedy });
+    }
+    throw new ClusterError('incompatible', `${message}: ${remedy}`);
+  }
+}
+
+/** The id of the key that has encrypted a value. */
+export function keyOfSealed(sealed: string): string {
+  return sealed.slice(0, 8);
+}

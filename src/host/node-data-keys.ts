@@ -1,0 +1,13 @@
+import { readField } from '../core/errors.js';
+import { concernsOf } from './concerns.js';
+import { DataKeys } from './data-keys.js';
+import type { HostNode } from './host-node.js';
+import { perNode } from './host-of.js';
+
+/** The keys with which a node encrypts the secrets that it stores. */
+export const dataKeysOf: (node: Pick<HostNode, 'parts'>) => DataKeys = perNode('data keys', (host) => {
+  const { secrets, cipher, logger } = host.environment;
+  const given = readField(host.options, 'dataKeys');
+  const keys = Array.isArray(given) ? given.filter((key) => key instanceof Uint8Array) : [];
+  return new DataKeys({ nodeName: host.name, secrets, cipher, logger, concerns: concernsOf(host) }, keys);
+});

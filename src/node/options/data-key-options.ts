@@ -1,0 +1,72 @@
+import { isAbsolute, relative, sep } from 'node:path';
+import type { KeySources } from '../../cluster/access/node-key.js';
+import type { Resolved } from '../../config/field.js';
+import { fields, list, path, secret } from '../../config/kinds.js';
+import { ClusterError, errorText } from '../../core/errors.js';
+import { textToBytes } from '../../core/text.js';
+
+/** A thief of a backup can test guesses at full speed. */
+const lengthMin = 32;
+const earlierMax = 8;
+
+/** The options for the encryption of stored secrets. */
+export const dataKeyFields = fields({
+  /**
+   * Encrypts the secrets in data folders, the registry and backups: at least 32 random characters, the same on all nodes. Keep a copy, because
+   * no backup can be restored without it. @defaultValue none: secrets are stored as plain text, and the node warns
+   */
+  dataKey: secret({ least: lengthMin, variable: 'SCALEBUS_DATA_KEY' }),
+  /** Up to eight keys that only decrypt, while the data key changes or for an old backup. */
+  earlierDataKeys: list(secret({ least: lengthMin }), {
+    most: earlierMax,
+    expected: 'a list of at most 8 keys',
+    variable: 'SCALEBUS_EARLIER_DATA_KEYS',
+  }),
+  /** A file outside the data folder, in place of `dataKey` and `earlierDataKeys`: the data key in its first line, and an earlier key in each further one. */
+  dataKeyFile: path({
+    expected: 'the path of a file',
+    flag: '--data-key-file <FILE>',
+    variable: 'SCALEBUS_DATA_KEY_FILE',
+    about: 'key that encrypts stored secrets; further lines are earlier keys',
+  }),
+});
+
+/** What reading the keys takes from the machine. */
+export interface DataKeySources extends KeySources {
+  readonly readText: (file: string) => string;
+}
+
+type GivenKeys = Resolved<typeof dataKeyFields> & { readonly data?: string | undefined };
+
+/** All data keys, the one that encrypts first. Throws `invalid-options`, and never shows a key. */
+export function resolveDataKeys(given: GivenKeys, sources: DataKeySources): readonly Uint8Array[] {
+  const { dataKey, earlierDataKeys = [], dataKeyFile, data } = given;
+  if (dataKey !== undefined && dataKeyFile !== undefined) throw invalid('give only one of dataKey and dataKeyFile');
+  if (dataKey === undefined && earlierDataKeys.length > 0) throw invalid('earlierDataKeys needs the option dataKey');
+  const keys =
+    dataKeyFile === undefined ? [dataKey ?? [], earlierDataKeys].flat() : readKeys(dataKeyFile, data, sources);
+  // A key is the same in a variable and in a file, which usually ends with a line break.
+  return keys.map((key) => sources.hash(textToBytes(key.trim())));
+}
+
+function readKeys(file: string, data: string | undefined, { readText }: DataKeySources): readonly string[] {
+  const way = data === undefined ? '..' : relative(data, file);
+  if (way.split(sep)[0] !== '..' && !isAbsolute(way)) {
+    throw invalid('option dataKeyFile: keep the file outside the data folder, or each copy of the folder has the key');
+  }
+  let text: string;
+  try {
+    text = readText(file);
+  } catch (cause) {
+    throw new ClusterError('invalid-options', `option dataKeyFile: ${errorText(cause)}`, { cause });
+  }
+  const keys = text.split('\n').flatMap((line) => (line.trim() === '' ? [] : line.trim()));
+  if (keys.length > 0 && keys.length <= 1 + earlierMax && keys.every(({ length }) => length >= lengthMin)) return keys;
+  throw invalid(
+    `option dataKeyFile: give 1 to ${1 + earlierMax} lines, each a key of at least ${lengthMin} characters`,
+  );
+}
+
+function invalid(message: string): ClusterError {
+  return new ClusterError('invalid-options', message);
+}

@@ -1,0 +1,132 @@
+import type { CancelTimer } from '../../core/clock.js';
+import { errorText, withoutCode } from '../../core/errors.js';
+import { bytesToText, textToBytes } from '../../core/text.js';
+import { every } from '../../core/time/every.js';
+import { concernsOf } from '../../host/concerns.js';
+import type { DataKeys } from '../../host/data-keys.js';
+import type { FeatureHost } from '../../host/feature.js';
+import { type KeyAgreement, secretsTable } from './key-agreement.js';
+
+/** What the conversion works with. `key` is the id of this node's data key. */
+export interface ConverterParts {
+  readonly keys: DataKeys;
+  readonly agreement: KeyAgreement;
+  readonly key: string;
+}
+
+/** Why the work is not complete, and what the operator can do. */
+type Obstacle = readonly [message: string, remedy: string];
+
+const roundMs = 2000;
+/** All members must have had the same key for this time. A node that has just started may not have met the others yet. */
+const settleMs = 30_000;
+const wait = 'wait, and keep the earlier data keys until this is gone on all nodes';
+
+/** Encrypts what is plain or has an earlier key, and then erases the old values from the logs of this node. */
+export class SecretConverter {
+  readonly #host: FeatureHost;
+  readonly #parts: ConverterParts;
+  readonly #cancel: CancelTimer;
+  /** For each member, the conversion after which this node has erased. */
+  readonly #erasedAfter = new Map<string, string>();
+  /** The key under which the logs were erased last. */
+  #erased: string | undefined;
+  #agreedAt: number | undefined;
+  #conversions = 0;
+  /** All had converted in the last round too, so the copies on this node have had time to follow. */
+  #wasConverted = false;
+  #isRunning = false;
+  #clearConcern: (() => void) | undefined;
+
+  constructor(host: FeatureHost, parts: ConverterParts) {
+    this.#host = host;
+    this.#parts = parts;
+    const erased = host.storage?.state.table(secretsTable).get('erased');
+    this.#erased = erased && bytesToText(erased);
+    this.#cancel = every(host.parts.clock, roundMs, () => void this.#run());
+    this.#report(['this node has not looked at its secrets yet', wait]);
+  }
+
+  stop(): void {
+    this.#cancel();
+  }
+
+  async #run(): Promise<void> {
+    // A start that has failed runs no step of a stop.
+    if (this.#host.state === 'stopped') this.stop();
+    if (this.#isRunning || this.#host.state !== 'running') return;
+    this.#isRunning = true;
+    try {
+      this.#report(await this.#advance());
+    } catch (error) {
+      this.#report([`their encryption failed: ${withoutCode(errorText(error))}`, 'mend the cause; it is tried again']);
+    }
+    this.#isRunning = false;
+  }
+
+  async #advance(): Promise<Obstacle | undefined> {
+    const { agreement, key } = this.#parts;
+    const wasConverted = this.#wasConverted;
+    this.#wasConverted = false;
+    agreement.store();
+    const others = agreement.findOthers();
+    if (others.length > 0) {
+      this.#agreedAt = undefined;
+      agreement.setConverted(undefined);
+      const remedy = 'update these nodes and give them the same dataKey; a node that has gone counts for an hour';
+      return [`some are not encrypted with the data key ${key}, which is not that of ${others.join(', ')}`, remedy];
+    }
+    const now = this.#host.parts.clock.now();
+    this.#agreedAt ??= now;
+    const isSettled = now - this.#agreedAt >= settleMs;
+    if (!(await this.#convert(isSettled))) return [`they are being encrypted with the data key ${key}`, wait];
+    const marks = agreement.readConverted();
+    const late = [...marks].flatMap(([name, mark]) => (mark === undefined ? name : []));
+    if (late.length > 0) return [`they are being encrypted with the data key ${key} by ${late.join(', ')}`, wait];
+    this.#wasConverted = true;
+    const news = [...marks].filter(([name, mark]) => mark !== '' && mark !== this.#erasedAfter.get(name));
+    if (this.#erased === key && news.length === 0) return undefined;
+    if (!isSettled || !wasConverted) return ['their old values have not been erased from the disk yet', wait];
+    await this.#erase();
+    for (const [name, mark = ''] of news) this.#erasedAfter.set(name, mark);
+    return undefined;
+  }
+
+  /** Resolves with whether the share of this node is converted. */
+  async #convert(mayWrite: boolean): Promise<boolean> {
+    const { keys, agreement, key } = this.#parts;
+    let isConverted = true;
+    for (const holder of keys.holders) {
+      if (await holder.isConverted(key)) continue;
+      isConverted = false;
+      agreement.setConverted(undefined);
+      if (mayWrite && (await holder.convert(key))) this.#conversions += 1;
+    }
+    if (isConverted) agreement.setConverted(this.#conversions === 0 ? '' : `${this.#host.epoch} ${this.#conversions}`);
+    return isConverted;
+  }
+
+  async #erase(): Promise<void> {
+    const { keys, key } = this.#parts;
+    const state = this.#host.storage?.state;
+    // So a crash in between does not end the work.
+    state?.table(secretsTable).put('erased', textToBytes(''));
+    for (const erase of keys.erasers) await erase();
+    await state?.rewrite?.();
+    state?.table(secretsTable).put('erased', textToBytes(key));
+    this.#erased = key;
+    this.#host.parts.logger.info('all secrets are encrypted with the data key, and their old values are erased', {
+      key,
+    });
+  }
+
+  #report(obstacle: Obstacle | undefined): void {
+    const help = '1 when all secrets are encrypted with the data key of this node, and it has erased their old values';
+    const { metrics } = this.#host.parts;
+    metrics.gauge('scalebus_secrets_encrypted', help, { key: this.#parts.key }).set(obstacle === undefined ? 1 : 0);
+    if (obstacle === undefined) return this.#clearConcern?.();
+    const [message, remedy] = obstacle;
+    const subject = `secrets of node ${this.#host.name}`;
+    this.#clearConcern = concernsOf(this.#host).raise({ kind: 'at-risk', subject, message, remedy });
+  }
+}

@@ -1,0 +1,50 @@
+import assert from 'node:assert/strict';
+import { createCipheriv, createHash, createHmac } from 'node:crypto';
+import { silentLogger } from '../../../src/core/logger.js';
+import { DataKeys } from '../../../src/host/data-keys.js';
+import { NodeCipher } from '../../../src/io/nodejs/node-cipher.js';
+import { NodeSecrets } from '../../../src/io/nodejs/node-secrets.js';
+import { createOptionSources } from '../../../src/node/node-environment.js';
+import { type NodeOptions, resolveNodeOptions } from '../../../src/node/options/node-options.js';
+
+const [key, earlier] = ['SECRET key, which has 32 characters', 'SECRET earlier key with 32 characters'];
+
+function keysOf(options: NodeOptions, file = ''): readonly Uint8Array[] {
+  return resolveNodeOptions({ name: 'a', ...options }, { ...createOptionSources(), readText: () => file }).dataKeys;
+}
+
+describe('the options for the data key', () => {
+  it('give the same keys as texts and from a file', () => {
+    const fromFile = keysOf({ data: '/srv/data', dataKeyFile: '/srv/data.key' }, `${key}\r\n${earlier}\n\n`);
+    assert.equal(fromFile.length, 2);
+    assert.deepEqual(fromFile, keysOf({ dataKey: key, earlierDataKeys: [earlier] }));
+  });
+
+  it('refuse a weak or misplaced key, and do not show it', () => {
+    const wrong = (options: NodeOptions, why: RegExp, file = key): void =>
+      assert.throws(
+        () => keysOf(options, file),
+        ({ message }: Error) => why.test(message) && !message.includes('SECRET'),
+      );
+    wrong({ dataKey: 'SECRET' }, /dataKey.*32/);
+    wrong({ dataKeyFile: 'key' }, /at least 32/, 'SECRET');
+    wrong({ dataKeyFile: 'key' }, /at least 32/, '');
+    wrong({ data: '/srv/data', dataKeyFile: '/srv/data/..key' }, /outside the data folder/);
+    wrong({ dataKey: key, dataKeyFile: 'key' }, /only one/);
+    wrong({ earlierDataKeys: [earlier] }, /needs the option dataKey/);
+  });
+
+  it('open a value that is written as the page of formats says, and only at its place', () => {
+    const derive = (use: string): Buffer =>
+      createHmac('sha256', createHash('sha256').update(key).digest()).update(`scalebus data key 1 ${use}`).digest();
+    const nonce = Buffer.alloc(12, 7);
+    const cipher = createCipheriv('aes-256-gcm', derive('cipher'), nonce).setAAD(Buffer.from('here'));
+    const bytes = Buffer.concat([nonce, cipher.update('grün'), cipher.final(), cipher.getAuthTag()]);
+    const sealed = `${derive('id').toString('hex', 0, 4)}:${bytes.toString('base64')}`;
+    const parts = { secrets: new NodeSecrets(), cipher: new NodeCipher(), logger: silentLogger };
+    const concerns = { raise: () => () => undefined };
+    const keys = new DataKeys({ ...parts, nodeName: 'a', concerns }, keysOf({ dataKey: key }));
+    assert.equal(keys.open(sealed, 'here'), 'grün');
+    assert.throws(() => keys.open(sealed, 'there'), { code: 'damaged' });
+  });
+});

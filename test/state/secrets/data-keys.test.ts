@@ -1,0 +1,175 @@
+import assert from 'node:assert/strict';
+import { silentLogger } from '../../../src/core/logger.js';
+import { textToBytes } from '../../../src/core/text.js';
+import { concernsOf } from '../../../src/host/concerns.js';
+import { dataKeysOf } from '../../../src/host/node-data-keys.js';
+import type { NodeOptions } from '../../../src/node/options/node-options.js';
+import { absenceMs } from '../../../src/state/secrets/key-agreement.js';
+import { SimCluster } from '../../../src/testing/sim-cluster.js';
+
+const [first, second] = ['the first key, which has 32 characters', 'the second key, which has 32 characters'];
+const accountOf = (key: string): string => `kind: account\nname: hall\nkey: ${key} of the account`;
+
+/** Nodes with disks. The node `a` is the voter of the registry. */
+class Vault extends SimCluster {
+  readonly lines: string[] = [];
+
+  static async of(nodes: Readonly<Record<string, NodeOptions>>): Promise<Vault> {
+    const vault = new Vault(1, ['a', 'b']);
+    for (const [name, options] of Object.entries(nodes)) await vault.restart(name, options);
+    return vault;
+  }
+
+  async restart(name: string, options: NodeOptions): Promise<void> {
+    if (this.running.includes(name)) await this.settle(this.stop(name));
+    await this.settle(this.begin(name, options));
+    await this.pass(3000);
+  }
+
+  async begin(name: string, options: NodeOptions): Promise<void> {
+    const note = (message: string): void => void this.lines.push(`${name}: ${message}`);
+    const logger = { ...silentLogger, warn: note, error: note };
+    const node = await this.start(name, { data: 'data', logger, registry: name === 'a', ...options });
+    await node.devices.count();
+  }
+
+  async plant(secret: string): Promise<void> {
+    const { resources, devices } = this.node('a');
+    await this.settle(resources.apply([{ file: 'hall.yaml', text: accountOf(secret) }]));
+    for (let id = 0; id < 8; id += 1) {
+      await this.settle(devices.put(`boiler/b${id}`, { secrets: { password: secret } }));
+    }
+    await this.pass(1000);
+  }
+
+  /** What each node answers to the login of a device. */
+  async logIn(password: string): Promise<string[]> {
+    const attempt = {
+      user: 'boiler/b1',
+      password: textToBytes(password),
+      clientId: 'b1',
+      certificate: undefined,
+      remote: '10.0.0.1:1',
+    };
+    const answers = await this.settle(
+      Promise.all(this.running.map(async (one) => this.node(one).devices.authenticate(attempt))),
+    );
+    return answers.map((answer) => (answer.kind === 'refused' ? answer.reason : answer.kind));
+  }
+
+  /** The logs that have a text in one of their files. */
+  find(text: string): string[] {
+    const found = ['a', 'b'].flatMap((name) =>
+      [...this.disk(name).backUp()].flatMap(([path, bytes]) =>
+        bytes !== undefined && Buffer.from(bytes).includes(text) ? `${name} ${path.split('/').at(-2)}` : [],
+      ),
+    );
+    return [...new Set(found)].toSorted();
+  }
+
+  concerns(): string[] {
+    const all = this.running.flatMap((name) => concernsOf(this.node(name)).list());
+    return all.filter(({ subject }) => subject.startsWith('secrets')).map(({ message }) => message);
+  }
+
+  async complete(): Promise<void> {
+    await this.until(() => this.concerns().length === 0, 60_000);
+    await this.pass(1000);
+  }
+}
+
+describe('the data key @slow', () => {
+  it('converts plain secrets when the last node has it, and erases them from all logs', async () => {
+    const vault = await Vault.of({ a: {}, b: {} });
+    await vault.plant('PLANTED-0');
+    await vault.plant('PLANTED-1');
+    assert.equal(vault.lines.filter((line) => line.includes('stored as plain text')).length, 2);
+    await vault.restart('a', { dataKey: first });
+    await vault.pass(40_000);
+    await vault.plant('PLANTED-2');
+    assert.match(vault.concerns().join(), /is not that of b$/);
+    assert.deepEqual(await vault.logIn('PLANTED-2'), ['admitted', 'admitted']);
+    assert.deepEqual(vault.find('PLANTED'), ['a %24state', 'a registry-0', 'b %24state']);
+    const history = await vault.settle(vault.node('a').resources.history());
+
+    await vault.restart('b', { dataKey: first });
+    await vault.complete();
+    assert.deepEqual(vault.find('PLANTED'), []);
+    vault.failPower('a', 'b');
+    await vault.settle(Promise.all(['a', 'b'].map((name) => vault.begin(name, { dataKey: first }))));
+    await vault.pass(3000);
+    assert.deepEqual(vault.find('PLANTED'), []);
+    assert.deepEqual(await vault.logIn('PLANTED-2'), ['admitted', 'admitted']);
+    assert.deepEqual(await vault.logIn('PLANTED-1'), ['bad-credentials', 'bad-credentials']);
+    const { resources, devices } = vault.node('b');
+    assert.deepEqual(await vault.settle(resources.history()), history);
+    await vault.settle(resources.rollback());
+    assert.deepEqual(await vault.settle(resources.diff([{ file: 'x', text: accountOf('PLANTED-1') }])), []);
+    assert.equal(await vault.settle(devices.put('boiler/b1', { secrets: { password: 'PLANTED-2' } })), 'unchanged');
+    assert.deepEqual((await vault.settle(devices.get('boiler/b1'))).secretNames, ['password']);
+  });
+
+  it('changes node by node, and then nothing on the disks needs the earlier key', async () => {
+    const vault = await Vault.of({ a: { dataKey: first }, b: { dataKey: first } });
+    await vault.plant('PLANTED-1');
+    assert.deepEqual(vault.find('PLANTED'), []);
+    const oldValue = `${dataKeysOf(vault.node('a')).ids[0]}:`;
+    assert.notDeepEqual(vault.find(oldValue), []);
+    await vault.restart('a', { dataKey: second, earlierDataKeys: [first] });
+    await vault.plant('PLANTED-2');
+    assert.deepEqual(await vault.logIn('PLANTED-2'), ['admitted', 'admitted']);
+    await vault.restart('b', { dataKey: second, earlierDataKeys: [first] });
+    await vault.complete();
+    assert.deepEqual([vault.find(oldValue), vault.find('PLANTED')], [[], []]);
+    for (const name of ['a', 'b']) await vault.restart(name, { dataKey: second });
+    assert.deepEqual(await vault.logIn('PLANTED-2'), ['admitted', 'admitted']);
+    assert.notEqual(vault.node('b').parts.access.keyOf('hall'), undefined);
+    assert.deepEqual(
+      vault.lines.filter((line) => line.includes('data key')),
+      [],
+    );
+  });
+
+  for (const [what, options] of [
+    ['missing', {}],
+    ['wrong', { dataKey: second }],
+  ] as const) {
+    it(`is named by a node on which it is ${what}, and that node changes nothing`, async () => {
+      const vault = await Vault.of({ a: { dataKey: first } });
+      await vault.plant('PLANTED-1');
+      await vault.restart('a', options);
+      const { resources, devices } = vault.node('a');
+      const refusal = { code: 'incompatible', message: /encrypted with the data key \w{8}, and node a has/ };
+      await assert.rejects(vault.settle(resources.apply([{ file: 'x', text: accountOf('PLANTED-2') }])), refusal);
+      await assert.rejects(vault.settle(resources.delete(['account/hall'])), refusal);
+      await assert.rejects(vault.settle(devices.put('boiler/b1', { secrets: { password: 'PLANTED-2' } })), refusal);
+      assert.equal(await vault.settle(devices.put('boiler/b1', { labels: { site: 'north' } })), 'changed');
+      assert.deepEqual(await vault.logIn('PLANTED-1'), ['unavailable']);
+      await vault.pass(40_000);
+      assert.match(vault.concerns()[0] ?? '', refusal.message);
+      assert.equal(vault.lines.filter((line) => line.includes('SCALEBUS_DATA_KEY')).length, 1);
+      await vault.restart('a', { dataKey: first });
+      assert.deepEqual(await vault.logIn('PLANTED-1'), ['admitted']);
+      assert.notEqual(vault.node('a').parts.access.keyOf('hall'), undefined);
+    });
+  }
+
+  it('is still used after a member without it has joined', async () => {
+    const vault = await Vault.of({ a: { dataKey: first } });
+    await vault.plant('PLANTED-1');
+    await vault.restart('b', {});
+    await vault.settle(vault.node('a').resources.apply([{ file: 'x', text: accountOf('PLANTED-2') }]));
+    assert.deepEqual(vault.find('PLANTED'), []);
+  });
+
+  it('waits an hour for a member without it that has gone', async () => {
+    const vault = await Vault.of({ a: {}, b: {} });
+    await vault.plant('PLANTED-1');
+    await vault.restart('a', { dataKey: first });
+    await vault.settle(vault.stop('b'));
+    await vault.pass(absenceMs - 10_000);
+    assert.match(vault.concerns().join(), /is not that of b$/);
+    await vault.complete();
+    assert.deepEqual(vault.find('PLANTED'), ['b %24state']);
+  });
+});
