@@ -20,7 +20,7 @@ describe('a document without a node', () => {
   const code = 'protocol: !file own.js, authenticate: !file own.js';
   for (const [kind, right, wrong, message] of [
     ['stream', 'retention: { age: 30d }', 'strict: true, copies: 1', /copies: give 2/],
-    ['account', 'key: { env: ACCOUNT_THAT_IS_NOT_SET }', 'password: a', /password: there is no such field/],
+    ['account', 'key: { env: ACCOUNT_THAT_IS_NOT_SET }', 'pasword: a', /pasword: there is no such field/],
     ['role', 'publish: [/a]', 'view: [nothing]', /view: give \*/],
     ['config', 'value: 1', 'max: 1', /below the field "value"/],
     ['mqtt-broker', `listen: '0.0.0.0:1883', slots: 64, ${code}`, "listen: '0.0.0.0:1883'", /other machines/],
