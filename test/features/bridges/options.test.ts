@@ -35,7 +35,7 @@ describe('the fields of a bridge', () => {
     const hook = await read('server: http://t0/hooks/${BRIDGE_OF_TEST}');
     assert.equal((await open(hook)).path, `/hooks/${secret}`);
     assert.equal((await open(await read('server: http://t0/?p=${BRIDGE_OF_TEST}'))).path, '/?p=p%40ss%2Fw%3Ard');
-    assert.equal(hook.servers[0]?.label, 'http://t0/hooks/${BRIDGE_OF_TEST}');
+    assert.equal(hook.servers[0]?.label, 'http://t0/***');
   });
 
   it('refuse an empty variable in a placeholder, and take it from { env }', async () => {

@@ -116,7 +116,7 @@ describe('commands for resources', function () {
     const plant = await Plant.of({ a: {} });
     await plant.apply('{ kind: role, name: r }');
     for (const [head, code] of [
-      ['{"format":2}', 'incompatible'],
+      ['{"format":3}', 'incompatible'],
       ['{', 'damaged'],
     ] as const) {
       await plant.settle(plant.node('a').registry.put(headPath, head));
