@@ -20,6 +20,7 @@ function App(): VNode {
 
 function Login(): VNode {
   const { isBusy, error, start } = useWork();
+  const { data: hasProvider } = useApi(address('oidc'), 60_000);
   return (
     <main class="login">
       <form
@@ -42,6 +43,7 @@ function Login(): VNode {
         <button class="primary" aria-disabled={isBusy}>
           Log in
         </button>
+        {hasProvider === true && <a href="api/oidc-login">Log in with single sign-on</a>}
       </form>
     </main>
   );

@@ -78,6 +78,7 @@ export const permits: readonly Permit[] = [
   // Simulated MQTT clients do not share their packet code with the broker.
   { name: /^mqtt-packet$/, files: /\/sim\// },
   { name: /^(jose|bcryptjs)$/, files: /^features\/broker\/logins\// },
+  { name: /^(jose|openid-client)$/, files: /^console\/access\/oidc-provider\.ts$/ },
   { name: /^(mysql2\/promise|pg)$/, files: /^(io|features\/bridges\/ends)\/sql\//, dynamic: true },
   { name: /^pg-connection-string$/, files: /^io\/sql\/(database-url|sql-drivers)\.ts$/ },
   {

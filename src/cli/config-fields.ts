@@ -20,6 +20,7 @@ import {
 import { findFileName } from '../config/read-leaf.js';
 import { toFileShape } from '../config/settings.js';
 import { textToBytes } from '../core/text.js';
+import { oidcFields } from '../console/access/oidc-options.js';
 import { mqttBrokerFields } from '../features/broker/options.js';
 import { nodeFields } from '../node/options/node-fields.js';
 import { registryFields, writtenVoters } from '../state/registry/options.js';
@@ -72,6 +73,8 @@ export const commandFields = fields({
     variable: 'SCALEBUS_HTTP_TRUSTED_PROXIES',
     about: 'a proxy whose X-Forwarded-For names the client',
   }),
+  /** Lets the users of an OpenID Connect provider log in at the console. */
+  httpOidc: oidcFields,
   /** The certificate for HTTPS. It is read again when it changes. */
   httpCert: pem({
     flag: '--http-cert <FILE>',

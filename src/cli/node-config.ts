@@ -208,5 +208,13 @@ function toConsoleOptions(command: Resolved<typeof commandFields>): ConsoleOptio
   if (http === undefined) return undefined;
   const tls = cert === undefined || key === undefined ? undefined : { cert, key };
   const users = Object.keys(httpUsers).length === 0 ? undefined : httpUsers;
-  return withoutUndefined({ listen: http, users, accounts, origins, trustedProxies: command.httpTrustedProxies, tls });
+  return withoutUndefined({
+    listen: http,
+    users,
+    accounts,
+    origins,
+    trustedProxies: command.httpTrustedProxies,
+    oidc: command.httpOidc,
+    tls,
+  });
 }

@@ -5,6 +5,7 @@ import { serverTls } from '../io/tls/tls-fields.js';
 import type { FixedAccess } from '../cluster/access/api.js';
 import type { ConsoleAccount, ConsoleLogin } from './access/logins.js';
 import type { ConsoleAuthenticate } from './access/request-guard.js';
+import { oidcFields } from './access/oidc-options.js';
 import { proxiesField } from '../io/transport/proxies-field.js';
 
 const expected = 'a password as a text';
@@ -49,6 +50,8 @@ export const consoleFields = fields({
   login: callback<ConsoleLogin>(),
   /** Finds the user of a request by its headers. With `undefined` the console asks for a password. */
   authenticate: callback<ConsoleAuthenticate>(),
+  /** Lets the users of an OpenID Connect provider log in, with the roles that their claims map to. */
+  oidc: oidcFields,
   /** Other sites whose pages may use `scalebus/browser`, such as `https://app.example.com`. @defaultValue none */
   origins: list(origin, {
     expected: "a list of sites without a path or a final slash, such as ['https://app.example.com']",
@@ -73,7 +76,7 @@ export function hasLogin(
   access: FixedAccess,
   names: Iterable<string> = access.accounts,
 ): boolean {
-  if ((options.users ?? options.login ?? options.authenticate) !== undefined) return true;
+  if ((options.users ?? options.login ?? options.authenticate ?? options.oidc) !== undefined) return true;
   return (
     options.accounts ??
     [...names].map((name) => access.rightsOf(name)).some(({ view, manage }) => view.length + manage.length > 0)

@@ -5,6 +5,7 @@ import { registry } from '../state/registry/feature.js';
 import { setAccountPassword } from '../state/resources/api/account-password.js';
 import { ApiTokens } from './access/api-tokens.js';
 import { Logins } from './access/logins.js';
+import { OidcLogin } from './access/oidc-login.js';
 import { SessionCookies } from './access/session-cookies.js';
 import { hostOf } from '../host/host-of.js';
 import type { ClusterNode } from '../node/cluster-node.js';
@@ -16,7 +17,7 @@ import { serveConsole } from './console-service.js';
 export function openLogins(
   node: ClusterNode,
   options: ConsoleSettings,
-): Pick<ConsoleParts, 'logins' | 'cookies' | 'tokens' | 'authenticate' | 'setPassword'> {
+): Pick<ConsoleParts, 'logins' | 'cookies' | 'tokens' | 'oidc' | 'authenticate' | 'setPassword'> {
   const { clock, logger, access } = node.parts;
   const { users = {}, login, authenticate } = options;
   const { sessions } = serveConsole(node);
@@ -29,10 +30,12 @@ export function openLogins(
     passwords: passwordsOf(node),
     sha256: (bytes) => createHash('sha256').update(bytes).digest(),
   });
+  const oidc = options.oidc && new OidcLogin(options.oidc, { clock, access, secrets });
   return {
+    oidc,
     logins,
     authenticate,
-    cookies: new SessionCookies({ node, secrets, logins, sessions }),
+    cookies: new SessionCookies({ node, secrets, logins, sessions, oidc }),
     tokens: new ApiTokens({ registry: hostOf(node).api(registry), clock, logger, access, logins, secrets }),
     setPassword: (account, password) => setAccountPassword(node, { account, password, by: account }),
   };

@@ -15,7 +15,10 @@ type Declared<Method extends string> = {
 };
 
 /** The addresses below `api/` that are read, with their types. Those of the session need no login, and so are no operations. */
-export type Reads = Declared<'GET'> & { session: { input: unknown; answer: SessionInfo | null } };
+export type Reads = Declared<'GET'> & {
+  session: { input: unknown; answer: SessionInfo | null };
+  oidc: { input: unknown; answer: boolean };
+};
 
 /** The addresses below `api/` that change something, with their types. */
 export type Changes = Declared<'POST'> & {

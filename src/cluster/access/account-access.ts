@@ -29,8 +29,10 @@ const topicRights = ['publish', 'subscribe', 'request', 'answer'] as const;
 export class AccountAccess implements FixedAccess {
   readonly accounts: ReadonlySet<string>;
   readonly #accounts: ReadonlyMap<string, KnownAccount>;
+  readonly #roles: ReadonlyMap<string, Rights>;
 
-  constructor(accounts: ReadonlyMap<string, KnownAccount>) {
+  constructor(accounts: ReadonlyMap<string, KnownAccount>, roles: ReadonlyMap<string, Rights> = new Map()) {
+    this.#roles = roles;
     this.#accounts = accounts;
     this.accounts = new Set(accounts.keys());
     for (const { rights } of accounts.values()) {
@@ -48,6 +50,10 @@ export class AccountAccess implements FixedAccess {
 
   rightsOf(account: string): Rights {
     return this.#accounts.get(account)?.rights ?? noRights;
+  }
+
+  rightsOfRole(role: string): Rights | undefined {
+    return this.#roles.get(role);
   }
 
   prefixOf(account: string): string | undefined {

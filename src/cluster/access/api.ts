@@ -42,6 +42,8 @@ export interface Access extends FixedAccess {
   readonly labels: Map<string, Labels>;
   /** An account as it is now. Each change revokes it. An unknown account may do nothing. */
   principalOf(account: string): Principal;
+  /** Somebody without an account who has these roles as they are now. Each change of a role revokes it. An unknown role gives no right. */
+  principalOfRoles(name: string, roles: readonly string[]): Principal;
   /** Reports each account that is added, changed or removed. */
   listen(listener: (account: string) => void): Unlisten;
 }
@@ -58,6 +60,8 @@ export interface FixedAccess {
   rightsOf(account: string): Rights;
   /** Optional. What this cluster puts before the topics of an edge, such as `/hall1`; `undefined` if they keep their names. */
   prefixOf?(account: string): string | undefined;
+  /** Optional. The rights of a role; `undefined` for an unknown one. */
+  rightsOfRole?(role: string): Rights | undefined;
 }
 
 /** What the rights `view` and `manage` can name. */

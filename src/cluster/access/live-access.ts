@@ -1,8 +1,9 @@
 import { Listeners, type Unlisten } from '../../core/listeners.js';
 import { hasAllRights, rightsToGrants } from './account-grants.js';
 import type { Access, FixedAccess, Rights } from './api.js';
+import { mergeRights, type Role } from './options.js';
 import { Principal } from './principal.js';
-import { type Revocation, Revocations } from './revocations.js';
+import { type Revocation, Revocations, type RevokedSignal } from './revocations.js';
 import { createDeviceSet, type Labels } from './scope.js';
 
 /** The accounts of the options, and those that come and go while the node runs. */
@@ -14,6 +15,8 @@ export class LiveAccess implements Access {
   readonly #names: Set<string>;
   readonly #added = new Map<string, FixedAccess>();
   readonly #principals = new Map<string, Principal>();
+  readonly #roles = new Map<string, Role>();
+  readonly #roleChanges = new Revocations();
   readonly #listeners = new Listeners<string>();
 
   constructor(fixed: FixedAccess) {
@@ -37,6 +40,18 @@ export class LiveAccess implements Access {
     if (!this.#added.delete(account)) return;
     this.#names.delete(account);
     this.#onChange(account, { why: 'its account was deleted', keepsSessions: false });
+  }
+
+  /** Adds, replaces or removes a role, for `principalOfRoles`. */
+  setRole(name: string, role: Role | undefined): void {
+    if (role === undefined) this.#roles.delete(name);
+    else this.#roles.set(name, role);
+    this.#roleChanges.revoke(anyRole, { why: 'a role has changed', keepsSessions: true });
+  }
+
+  principalOfRoles(name: string, roles: readonly string[]): Principal {
+    const rights = mergeRights(roles.flatMap((role) => this.fixed.rightsOfRole?.(role) ?? this.#roles.get(role) ?? []));
+    return this.#toPrincipal(name, rights, undefined, this.#roleChanges.signalOf(anyRole));
   }
 
   keyOf(account: string): Uint8Array | undefined {
@@ -66,19 +81,22 @@ export class LiveAccess implements Access {
   #createPrincipal(name: string): Principal {
     const revoked = this.revocations.signalOf(name);
     if (!this.#names.has(name)) return new Principal({ name, grants: {}, revoked });
-    const rights = this.rightsOf(name);
+    const principal = this.#toPrincipal(name, this.rightsOf(name), this.prefixOf(name), revoked);
+    this.#principals.set(name, principal);
+    return principal;
+  }
+
+  #toPrincipal(name: string, rights: Rights, prefix: string | undefined, revoked: RevokedSignal): Principal {
     const labelsOf = (device: string): Labels => this.labels.get(device) ?? noLabels;
     const devices = rights.devices.length === 0 ? undefined : createDeviceSet(rights.devices, labelsOf);
-    const scope = { prefix: this.prefixOf(name), devices };
-    const principal = new Principal({
+    const scope = { prefix, devices };
+    return new Principal({
       name,
       grants: rightsToGrants(rights, labelsOf),
       scope,
       quotas: rights.quotas,
       revoked,
     });
-    this.#principals.set(name, principal);
-    return principal;
   }
 
   #onChange(account: string, revocation: Revocation): void {
@@ -92,6 +110,7 @@ export class LiveAccess implements Access {
   }
 }
 
+const anyRole = '*';
 const noLabels: Labels = {};
 
 /** `undefined` if nothing has changed. No change ends all sessions: a node may learn of it long after the clients have got the new key. */

@@ -105,7 +105,8 @@ export function resolveAccess(accounts: Accounts = {}, roles: Roles = {}, source
     }
     known.set(name, { key: key === undefined ? key : resolveKey(key, sources), password, rights, prefix });
   }
-  return new AccountAccess(known);
+  const ofRoles = Object.entries(checked.roles ?? {}).map(([name, role]) => [name, mergeRights([role])] as const);
+  return new AccountAccess(known, new Map(ofRoles));
 }
 
 /** Sources of streams call the hub of an edge by this name. */
@@ -126,7 +127,8 @@ function findRoles(option: string, { roles: given = [] }: Account, roles: Roles)
   });
 }
 
-function mergeRights(given: readonly Role[]): Rights {
+/** The rights of somebody who has all these roles. */
+export function mergeRights(given: readonly Role[]): Rights {
   const all = (right: Exclude<keyof Rights, 'edge' | 'quotas'>): readonly string[] => [
     ...new Set(given.flatMap((one) => one[right] ?? [])),
   ];

@@ -78,7 +78,7 @@ export class ApiTokens {
       toProven(token, stored),
     );
     if (user === undefined || hasExpired() || revoked.cancelled) return undefined;
-    return new Caller(user, access, { id, grants: toGrants(stored), revoked, hasExpired });
+    return new Caller(user, access, { token: { id, grants: toGrants(stored), revoked, hasExpired } });
   }
 
   /** Rejects with `unauthorized`, `not-found` without a registry, or `overloaded`. */

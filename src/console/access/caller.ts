@@ -25,22 +25,36 @@ export interface UsedToken {
   hasExpired(): boolean;
 }
 
+/** What a login knows beyond its user. */
+export interface LoginFacts {
+  readonly token?: UsedToken;
+  readonly roles?: readonly string[];
+}
+
 /** The sender of a request. It asks the accounts for its principal each time, so a changed role counts at once. */
 export class Caller {
   readonly name: string;
   readonly account: string | undefined;
   readonly token: UsedToken | undefined;
   readonly #mayChange: boolean;
+  readonly #roles: readonly string[] | undefined;
   readonly #findPrincipal: () => Principal;
   #narrowed: readonly [maker: Principal, own: Principal] | undefined;
 
-  constructor({ name, account, mayChange }: ConsoleUser, access: Access, token?: UsedToken) {
+  /** With `roles`, the user has only their rights. */
+  constructor({ name, account, mayChange }: ConsoleUser, access: Access, { token, roles }: LoginFacts = {}) {
     this.token = token;
+    this.#roles = roles;
     this.name = name;
     this.account = account;
     this.#mayChange = mayChange === true;
-    const own = new Principal({ name, grants: this.#mayChange ? changerGrants : readerGrants });
-    this.#findPrincipal = account === undefined ? () => own : () => access.principalOf(account);
+    const create = (): Principal =>
+      roles === undefined
+        ? new Principal({ name, grants: this.#mayChange ? changerGrants : readerGrants })
+        : access.principalOfRoles(name, roles);
+    let own = create();
+    const findOwn = (): Principal => (own.revoked.cancelled ? (own = create()) : own);
+    this.#findPrincipal = account === undefined ? findOwn : () => access.principalOf(account);
   }
 
   get principal(): Principal {
@@ -84,7 +98,12 @@ export class Caller {
 
   /** Says whether a new check of the login has found the same user with the same source of rights. */
   isSame(other: Caller | undefined): boolean {
-    return other?.name === this.name && other.account === this.account && other.#mayChange === this.#mayChange;
+    return (
+      other?.name === this.name &&
+      other.account === this.account &&
+      other.#mayChange === this.#mayChange &&
+      other.#roles?.join() === this.#roles?.join()
+    );
   }
 
   areas(right: 'view' | 'manage'): readonly AdminArea[] {

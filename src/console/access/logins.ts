@@ -45,6 +45,8 @@ interface StoredUser extends Required<KnownUser> {
 export interface SessionUser {
   readonly user: ConsoleUser;
   readonly proof?: Uint8Array;
+  /** For a user of an OIDC provider: the values of its claim that have roles. */
+  readonly groups?: readonly string[];
 }
 
 /** Checks passwords against the users of the console, the accounts of the cluster, and the login function, in this order. */

@@ -11,6 +11,7 @@ import { type ApiTokens, isApiToken } from './api-tokens.js';
 import type { Logger } from '../../core/logger.js';
 import { Caller, type ConsoleUser } from './caller.js';
 import { isUser, type KnownUser, type Logins } from './logins.js';
+import type { OidcLogin } from './oidc-login.js';
 import type { SessionCookies } from './session-cookies.js';
 import type { GuessLimit } from '../../cluster/access/guess-limit.js';
 
@@ -27,6 +28,7 @@ export interface GuardParts {
   readonly logins: Logins;
   readonly cookies: SessionCookies;
   readonly tokens: ApiTokens;
+  readonly oidc: OidcLogin | undefined;
   readonly logger: Logger;
   readonly audit: AuditLog;
   readonly guesses: GuessLimit;
@@ -82,13 +84,13 @@ export class RequestGuard {
   }
 
   async #findUser(request: ConsoleRequest): Promise<ConsoleUser | Caller | undefined> {
-    const { needsLogin, authenticate, cookies } = this.#parts;
+    const { needsLogin, authenticate, cookies, oidc } = this.#parts;
     if (!needsLogin()) return localUser;
     const { headers, from } = request;
     const found = authenticate && (await this.#inTime(Promise.resolve({ headers, from }).then(authenticate)));
     if (isUser(found)) return found;
     const token = readBearer(request);
-    if (token !== undefined && isApiToken(token)) return this.#checkToken(token, request);
+    if (token !== undefined && (isApiToken(token) || oidc !== undefined)) return this.#checkToken(token, request);
     const given = readCredentials(request);
     return given === undefined
       ? cookies.find(request)
@@ -96,11 +98,12 @@ export class RequestGuard {
   }
 
   #checkToken(token: string, request: ConsoleRequest): Promise<Caller | undefined> {
-    const { guesses, tokens } = this.#parts;
+    const { guesses, tokens, oidc } = this.#parts;
+    const source = isApiToken(token) ? tokens : (oidc ?? tokens);
     this.#warnOfClearText(request);
     return guesses.guard(
-      { way: 'console', remote: request.from, account: tokens.nameOf(token), secret: textToBytes(token) },
-      () => this.#inTime(tokens.check(token)),
+      { way: 'console', remote: request.from, account: source.nameOf(token), secret: textToBytes(token) },
+      () => this.#inTime(source.check(token)),
       {
         isRight: (caller) => caller !== undefined,
         held: () => {

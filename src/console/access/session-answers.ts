@@ -5,6 +5,7 @@ import { jsonAnswer, refusal } from '../error-answer.js';
 import type { ConsoleRequest, PlainAnswer } from '../http-message.js';
 import { required } from '../../host/operations/inputs.js';
 import { readBody } from '../read-input.js';
+import { beginOidc, endOidc } from './oidc-answers.js';
 import type { GuardParts, RequestGuard } from './request-guard.js';
 
 /** What the page needs to know first. A client that has not logged in gets `null`. */
@@ -35,6 +36,9 @@ export const sessionAnswers: ReadonlyMap<string, SessionAnswer> = new Map([
   ['GET /api/session', describe],
   ['POST /api/login', logIn],
   ['POST /api/logout', logOut],
+  ['GET /api/oidc', async ({ oidc }) => jsonAnswer(oidc !== undefined)],
+  ['GET /api/oidc-login', beginOidc],
+  ['GET /api/oidc-callback', endOidc],
 ]);
 
 async function describe({ node, guard, needsLogin }: SessionParts, request: ConsoleRequest): Promise<PlainAnswer> {
@@ -55,12 +59,15 @@ async function describe({ node, guard, needsLogin }: SessionParts, request: Cons
   } satisfies SessionInfo);
 }
 
-async function logIn({ guard, cookies, audit }: SessionParts, request: ConsoleRequest): Promise<PlainAnswer> {
+async function logIn({ guard, cookies, audit, logins }: SessionParts, request: ConsoleRequest): Promise<PlainAnswer> {
   const { name, password } = readBody({ name: required('the user'), password: required('the password') }, request);
   const known = await guard.checkPassword(name, password, request.from);
   if (known === undefined) return refusal(403, 'wrong user or password');
   audit.record({ user: known.user.name, from: request.from, action: 'login', subject: '', result: 'done' });
-  return { ...jsonAnswer(undefined), headers: { 'set-cookie': cookies.open(request, known) } };
+  return {
+    ...jsonAnswer(undefined),
+    headers: { 'set-cookie': cookies.open(request, (token) => logins.toSession(known, token)) },
+  };
 }
 
 async function logOut({ cookies, audit }: SessionParts, request: ConsoleRequest): Promise<PlainAnswer> {

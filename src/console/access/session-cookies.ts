@@ -4,8 +4,9 @@ import { ask, nodesOf } from '../../host/operations/ask-nodes.js';
 import { wiresOf } from '../../host/operations/wire.js';
 import type { ConsoleNode } from '../console-node.js';
 import { type ConsoleRequest, readHeader } from '../http-message.js';
-import type { ConsoleUser } from './caller.js';
-import type { KnownUser, Logins, SessionUser } from './logins.js';
+import type { Caller, ConsoleUser } from './caller.js';
+import type { Logins, SessionUser } from './logins.js';
+import type { OidcLogin } from './oidc-login.js';
 import { sessionMs, type SessionTable } from './session-table.js';
 
 /** The service by which consoles share sessions. */
@@ -24,6 +25,7 @@ export interface CookieParts {
   readonly secrets: Secrets;
   readonly logins: Logins;
   readonly sessions: SessionTable;
+  readonly oidc: OidcLogin | undefined;
 }
 
 /** A cookie names the node that keeps its session. So each node behind one address can check it, and a logout counts on all. */
@@ -35,15 +37,15 @@ export class SessionCookies {
   }
 
   /** Returns the header `set-cookie`. */
-  open(request: ConsoleRequest, known: KnownUser): string {
-    const { node, secrets, logins, sessions } = this.#parts;
+  open(request: ConsoleRequest, toSession: (token: string) => SessionUser): string {
+    const { node, secrets, sessions } = this.#parts;
     const token = Array.from(secrets.randomBytes(32), (byte) => byte.toString(16).padStart(2, '0')).join('');
-    sessions.open(token, logins.toSession(known, token));
+    sessions.open(token, toSession(token));
     return toCookie(request, `${token}.${node.name}`, sessionMs / 1000);
   }
 
-  async find(request: ConsoleRequest): Promise<ConsoleUser | undefined> {
-    const { node, logins, sessions } = this.#parts;
+  async find(request: ConsoleRequest): Promise<ConsoleUser | Caller | undefined> {
+    const { node, logins, sessions, oidc } = this.#parts;
     const cookie = this.#read(request);
     if (cookie === undefined) return undefined;
     const { token, home } = cookie;
@@ -51,7 +53,8 @@ export class SessionCookies {
       home === node.name
         ? [sessions.find(token)]
         : await ask(node.rpc, findSession, token, { node: home, timeoutMs: 3000 });
-    return found === undefined ? undefined : logins.resume(found, token);
+    if (found === undefined) return undefined;
+    return found.groups === undefined ? logins.resume(found, token) : oidc?.resume(found, token);
   }
 
   /** Returns the header `set-cookie`. */

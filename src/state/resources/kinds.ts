@@ -29,6 +29,7 @@ export function createKinds(host: FeatureHost<{ readonly access: LiveAccess }>):
   const setRole = (name: string, rights: Role | undefined): void => {
     if (rights === undefined) roles.delete(name);
     else roles.set(name, rights);
+    access.setRole(name, rights);
     for (const [user, given] of accounts) {
       if (given.roles?.includes(name)) access.set(user, toAccess(user, given, roles));
     }

@@ -11,6 +11,7 @@ import { gatewayWay, listenerWays } from './device-ways.js';
 import { mqttWays } from './mqtt-ways.js';
 import { addressesByRight, methodsWithoutRelay } from './operation-rights.js';
 import { commandWay, tokenWay } from './token-ways.js';
+import { oidcWays } from './oidc-ways.js';
 import { Site } from './site.js';
 import type { Way } from './way.js';
 import { Caller } from '../../../src/console/access/caller.js';
@@ -23,6 +24,7 @@ const table: Readonly<Record<string, Way | string>> = {
   console: consoleWay,
   'API token': tokenWay,
   'command with a login': commandWay,
+  ...withPrefix('OIDC', oidcWays),
   browser: browserWay,
   edge: edgeWay,
   ...withPrefix('broker login', mqttWays),

@@ -1,0 +1,64 @@
+import { ClusterError, errorText } from '../../core/errors.js';
+import { refusal, textAnswer } from '../error-answer.js';
+import { type ConsoleRequest, type PlainAnswer, readHeader } from '../http-message.js';
+import type { GuardParts } from './request-guard.js';
+
+const noProvider = 'this console has no OIDC provider';
+/** Time that a person has at the provider. */
+const loginSeconds = 600;
+
+/** Sends a browser to the provider. Its cookie holds the values of the login, so a node keeps nothing for strangers, and any node can finish. */
+export async function beginOidc({ oidc }: GuardParts): Promise<PlainAnswer> {
+  if (oidc === undefined) return refusal(404, noProvider);
+  const { url, pending } = await (await oidc.provider()).begin();
+  const secure = oidc.settings.url.startsWith('https:') ? '; Secure' : '';
+  const value = `${pending.state}.${pending.nonce}.${pending.verifier}`;
+  // The browser comes back from another site, and would not send a strict cookie.
+  return redirect(url, `scalebus-oidc=${value}; Max-Age=${loginSeconds}; HttpOnly; SameSite=Lax${secure}`);
+}
+
+/** Takes a browser back from the provider, and opens its session. */
+export async function endOidc(parts: GuardParts, request: ConsoleRequest): Promise<PlainAnswer> {
+  const { oidc, guesses, cookies, audit, logger } = parts;
+  if (oidc === undefined) return refusal(404, noProvider);
+  const cookie = /(?:^|; *)scalebus-oidc=([\w-]+)\.([\w-]+)\.([\w-]+)/.exec(readHeader(request, 'cookie') ?? '');
+  if (cookie === null) {
+    return textAnswer('This login has not begun in this browser, or took too long. Begin again.', 403);
+  }
+  const [, state = '', nonce = '', verifier = ''] = cookie;
+  const provider = await oidc.provider();
+  const claims = await guesses.guard(
+    { way: 'console', remote: request.from, account: oidc.nameOf() },
+    () =>
+      provider.finish(request.query, { state, nonce, verifier }).catch((error: unknown) => {
+        logger.warn('a login at the OIDC provider has failed', { error: errorText(error), from: request.from });
+        return undefined;
+      }),
+    {
+      isRight: (found) => found !== undefined,
+      held: () => {
+        throw new ClusterError('overloaded', 'too many failed logins: wait a minute');
+      },
+    },
+  );
+  if (claims === undefined) return textAnswer('The login has failed. Begin again, or see the log of the node.', 403);
+  const user = oidc.findUser(claims);
+  const entry = {
+    user: user?.name ?? `${String(claims['sub'])} (oidc)`,
+    from: request.from,
+    action: 'login',
+    subject: '',
+  };
+  audit.record({ ...entry, result: user === undefined ? 'unauthorized' : 'done' });
+  if (user === undefined) return textAnswer('The provider knows you, but you have no role in this cluster.', 403);
+  // A proxy may have ended TLS, and a browser names no origin when it follows a redirect.
+  const isSecure = request.isSecure || oidc.settings.url.startsWith('https:');
+  return redirect(
+    '../',
+    cookies.open({ ...request, isSecure }, (token) => oidc.toSession(user, token)),
+  );
+}
+
+function redirect(location: string, cookie: string): PlainAnswer {
+  return { ...textAnswer('See the header location.', 303), headers: { location, 'set-cookie': cookie } };
+}

@@ -1,0 +1,106 @@
+import type { Access } from '../../cluster/access/api.js';
+import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
+import { ClusterError, readField } from '../../core/errors.js';
+import type { Secrets } from '../../core/secrets.js';
+import { textToBytes } from '../../core/text.js';
+import { Caller } from './caller.js';
+import type { SessionUser } from './logins.js';
+import type { OidcSettings } from './oidc-options.js';
+import type { Claims, OidcProvider } from './oidc-provider.js';
+
+/** A user of the provider who has a role here. */
+export interface OidcUser {
+  readonly name: string;
+  /** The values of the claim that have roles. */
+  readonly groups: readonly string[];
+}
+
+interface OidcParts {
+  readonly clock: Clock;
+  readonly access: Access;
+  readonly secrets: Secrets;
+}
+
+/** Strangers must not make the console ask a provider that is down with each request. */
+const retryMs = 5000;
+
+/** Turns the users of an OpenID Connect provider into callers. */
+export class OidcLogin {
+  readonly settings: OidcSettings;
+  readonly #parts: OidcParts;
+  #provider: Promise<OidcProvider> | undefined;
+  #retryAt: MonotonicMs | undefined;
+
+  /** Throws `invalid-options`. */
+  constructor(settings: OidcSettings, parts: OidcParts) {
+    if (settings.audience === settings.clientId) {
+      throw new ClusterError(
+        'invalid-options',
+        'option oidc: with clientId as audience, every ID token would open the API',
+      );
+    }
+    this.settings = settings;
+    this.#parts = parts;
+  }
+
+  /** Rejects with `unavailable`. */
+  provider(): Promise<OidcProvider> {
+    const { clock } = this.#parts;
+    if (this.#retryAt !== undefined && clock.now() >= this.#retryAt) this.#provider = this.#retryAt = undefined;
+    this.#provider ??= import('./oidc-provider.js')
+      .then(({ discoverProvider }) => discoverProvider(this.settings))
+      .catch((cause: unknown) => {
+        this.#retryAt = after(clock.now(), retryMs);
+        throw new ClusterError('unavailable', `the provider ${this.settings.issuer} cannot be used`, { cause });
+      });
+    return this.#provider;
+  }
+
+  /** The name under which wrong tries count. */
+  nameOf(): string {
+    return 'user of the provider';
+  }
+
+  /** The caller of an access token. */
+  async check(token: string): Promise<Caller | undefined> {
+    const { audience } = this.settings;
+    const claims = audience === undefined ? undefined : await (await this.provider()).verify(token, audience);
+    const user = claims && this.findUser(claims);
+    return user && this.#toCaller(user);
+  }
+
+  /** `undefined` if no claim gives a role. The mark keeps the name apart from the names of accounts. */
+  findUser(claims: Claims): OidcUser | undefined {
+    const { nameClaim, rolesClaim, roles } = this.settings;
+    const name = readClaim(claims, nameClaim);
+    const values = new Set<unknown>([readClaim(claims, rolesClaim)].flat());
+    const groups = Object.keys(roles).filter((group) => values.has(group));
+    return typeof name === 'string' && groups.length > 0 ? { name: `${name.slice(0, 200)} (oidc)`, groups } : undefined;
+  }
+
+  /** The proof makes consoles without this provider refuse the session, also those of older releases. */
+  toSession({ name, groups }: OidcUser, token: string): SessionUser {
+    return { user: { name }, groups, proof: this.#prove(token) };
+  }
+
+  /** The caller of a session, by the mapping of this console. */
+  resume({ user: { name }, groups = [], proof }: SessionUser, token: string): Caller | undefined {
+    const isOurs = proof !== undefined && this.#parts.secrets.isEqual(proof, this.#prove(token));
+    return isOurs ? this.#toCaller({ name, groups }) : undefined;
+  }
+
+  #prove(token: string): Uint8Array {
+    const { issuer, clientId, rolesClaim } = this.settings;
+    return this.#parts.secrets.hmac(textToBytes(JSON.stringify([issuer, clientId, rolesClaim])), textToBytes(token));
+  }
+
+  #toCaller({ name, groups }: OidcUser): Caller | undefined {
+    const roles = Object.entries(this.settings.roles).flatMap(([group, own]) => (groups.includes(group) ? own : []));
+    return roles.length === 0 ? undefined : new Caller({ name }, this.#parts.access, { roles });
+  }
+}
+
+/** The name of a claim may itself have dots, as a URL has. */
+function readClaim(claims: Claims, name: string): unknown {
+  return claims[name] ?? name.split('.').reduce<unknown>((value, step) => readField(value, step), claims);
+}

@@ -1,0 +1,69 @@
+import { createRemoteJWKSet, customFetch, errors, jwtVerify } from 'jose';
+import * as client from 'openid-client';
+import { ClusterError } from '../../core/errors.js';
+import { readCertificates } from '../../io/tls/certificates.js';
+import { createFetch } from './provider-fetch.js';
+import type { OidcSettings } from './oidc-options.js';
+
+/** What a provider says about a user. */
+export type Claims = Readonly<Record<string, unknown>>;
+
+/** The random values of one login, which its browser keeps until it comes back. */
+export type Pending = Readonly<Record<'state' | 'nonce' | 'verifier', string>>;
+
+/** The talk with one provider. */
+export interface OidcProvider {
+  /** Where the browser must go. */
+  begin(): Promise<{ readonly url: string; readonly pending: Pending }>;
+  /** The claims of the ID token for the answer that a browser brings. Rejects if anything does not fit. */
+  finish(query: URLSearchParams, pending: Pending): Promise<Claims>;
+  /** `undefined` for a token that is not valid here. Rejects if the keys of the provider cannot be read. */
+  verify(token: string, audience: string): Promise<Claims | undefined>;
+}
+
+const timeoutSeconds = 5;
+const clockToleranceSeconds = 30;
+
+/** Reads the configuration of the provider. Only a console that is asked to use one loads this file. */
+export async function discoverProvider(settings: OidcSettings): Promise<OidcProvider> {
+  const { issuer, clientId, clientSecret, scope } = settings;
+  const send = createFetch((await readCertificates(settings.ca === undefined ? {} : { ca: settings.ca })).ca);
+  const login = clientSecret === undefined ? client.None() : client.ClientSecretBasic(clientSecret);
+  const config = await client.discovery(new URL(issuer), clientId, undefined, login, {
+    timeout: timeoutSeconds,
+    execute: [client.enableNonRepudiationChecks],
+    [client.customFetch]: send,
+  });
+  const { issuer: named, jwks_uri: keysUrl } = config.serverMetadata();
+  if (keysUrl === undefined || !keysUrl.startsWith('https:')) {
+    throw new ClusterError('incompatible', `${issuer} names no keys that can be read over HTTPS`);
+  }
+  const keys = createRemoteJWKSet(new URL(keysUrl), { timeoutDuration: timeoutSeconds * 1000, [customFetch]: send });
+  const callback = `${settings.url.replace(/\/$/, '')}/api/oidc-callback`;
+  return {
+    begin: async () => {
+      const [state, nonce, verifier] = [client.randomState(), client.randomNonce(), client.randomPKCECodeVerifier()];
+      const challenge = await client.calculatePKCECodeChallenge(verifier);
+      const proofs = { state, nonce, code_challenge: challenge, code_challenge_method: 'S256' };
+      const { href } = client.buildAuthorizationUrl(config, { redirect_uri: callback, scope, ...proofs });
+      return { url: href, pending: { state, nonce, verifier } };
+    },
+    finish: async (query, { state, nonce, verifier }) => {
+      const checks = { expectedState: state, expectedNonce: nonce, pkceCodeVerifier: verifier, idTokenExpected: true };
+      const tokens = await client.authorizationCodeGrant(config, new URL(`${callback}?${query.toString()}`), checks);
+      return tokens.claims() ?? {};
+    },
+    verify: async (token, audience) => {
+      try {
+        const checks = { issuer: named, audience, requiredClaims: ['exp'], clockTolerance: clockToleranceSeconds };
+        return (await jwtVerify(token, keys, checks)).payload;
+      } catch (error) {
+        if (error instanceof errors.JOSEError && !outages.has(error.code)) return undefined;
+        throw error;
+      }
+    },
+  };
+}
+
+/** These say nothing about the token. */
+const outages: ReadonlySet<string> = new Set(['ERR_JOSE_GENERIC', 'ERR_JWKS_TIMEOUT', 'ERR_JWKS_INVALID']);

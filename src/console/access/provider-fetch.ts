@@ -1,0 +1,38 @@
+import type { IncomingMessage } from 'node:http';
+import { request } from 'node:https';
+import { ByteWriter } from '../../core/bytes.js';
+import { ClusterError } from '../../core/errors.js';
+
+/** What the libraries for OIDC give to `fetch`. */
+interface Asked {
+  readonly method?: string;
+  readonly headers?: Headers | Readonly<Record<string, string>>;
+  readonly body?: unknown;
+  readonly signal?: AbortSignal | undefined;
+}
+
+const answerBytesMax = 1024 * 1024;
+
+/** A `fetch` for forms over HTTPS that follows no redirect. That of Node cannot be told which authority to trust. */
+export function createFetch(ca: string | undefined): (url: string, asked: Asked) => Promise<Response> {
+  return async (url, { method, headers, body, signal }) => {
+    const answer = await new Promise<IncomingMessage>((resolve, reject) => {
+      request(url, { method, headers: Object.fromEntries(new Headers(headers)), ca, signal }, resolve)
+        .on('error', reject)
+        .end(body instanceof URLSearchParams ? body.toString() : undefined);
+    });
+    const bytes = new ByteWriter(1024);
+    for await (const part of answer) {
+      if (part instanceof Uint8Array) bytes.bytes(part);
+      if (bytes.length > answerBytesMax)
+        throw new ClusterError('too-large', `${url} sends more than ${answerBytesMax} bytes`);
+    }
+    const lines = Object.entries(answer.headersDistinct).flatMap(([name, values = []]) =>
+      values.map((value): [string, string] => [name, value]),
+    );
+    return new Response(bytes.length === 0 ? null : bytes.view().slice(), {
+      status: answer.statusCode ?? 502,
+      headers: lines,
+    });
+  };
+}
