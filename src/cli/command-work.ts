@@ -11,6 +11,7 @@ import { textToValue } from '../host/commands/text-to-value.js';
 import type { BuiltInService, Wire } from '../host/operations/wire.js';
 import { holdProcess, NodeClock } from '../io/nodejs/node-clock.js';
 import type { GuestOptions } from '../node/guests/connect-guest.js';
+import { openClient } from './login/console-client.js';
 import { findLogin } from './login/saved-login.js';
 import { findGuestSecurity } from './node-config.js';
 
@@ -38,7 +39,11 @@ export function createWork({ terminal, connect }: CommandContext, flags: CommonF
     typed,
     timeoutMs,
     key,
-    node: flags.node,
+    askConsole: (path, body) => {
+      const login = findLogin(terminal.env, flags.node, undefined);
+      if (login !== undefined) return openClient(login, terminal).ask(path, body, timeoutMs);
+      throw new ClusterError('invalid-options', 'this belongs to a user, so the key is not enough: use scalebus login');
+    },
     usesLogin: () => findLogin(terminal.env, flags.node, key) !== undefined,
     print: (value, lines) => {
       for (const line of json ? [toJson(value)] : [lines].flat()) terminal.line(line);

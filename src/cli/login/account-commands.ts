@@ -4,7 +4,7 @@ import { defineCommand, defineGroup, defineNodeCommand } from '../../host/comman
 import { anyText, flag } from '../../host/operations/inputs.js';
 import type { Entry } from '../../host/operations/operation.js';
 import { apply, diff } from '../../state/resources/api/resource-changes.js';
-import { askConsole, rightFlags } from './login-commands.js';
+import { rightFlags } from './login-commands.js';
 
 /** The commands that set passwords. */
 export const accountCommands: readonly Entry[] = [
@@ -34,7 +34,7 @@ export const accountCommands: readonly Entry[] = [
     summary: 'change your own password; the old and the new one come from prompts or standard input',
     run: async (work) => {
       const old = await work.terminal.readSecret('Old password');
-      await askConsole(work, 'password', { old, password: await work.terminal.readSecret('New password', 'new') });
+      await work.askConsole('password', { old, password: await work.terminal.readSecret('New password', 'new') });
       work.terminal.note('the password is changed, and your tokens have ended; use scalebus login');
     },
   }),

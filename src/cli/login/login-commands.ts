@@ -2,19 +2,13 @@ import { rmSync } from 'node:fs';
 import { duration, fields, having, list } from '../../config/kinds.js';
 import type { TokenInfo } from '../../console/access/api-tokens.js';
 import { timeToText } from '../../core/date-text.js';
-import { ClusterError, readField } from '../../core/errors.js';
+import { readField } from '../../core/errors.js';
 import { textToBytes } from '../../core/text.js';
-import {
-  defineGroup,
-  defineLocalCommand,
-  defineNodeCommand,
-  type NodeWork,
-  type Work,
-} from '../../host/commands/command.js';
+import { defineGroup, defineLocalCommand, defineNodeCommand, type Work } from '../../host/commands/command.js';
 import { anyText, flag, json } from '../../host/operations/inputs.js';
 import type { Entry } from '../../host/operations/operation.js';
 import { checkEncrypted, ConsoleClient, openClient } from './console-client.js';
-import { findLogin, loginPath, readLogin, saveLogin, toConsoleUrl, usualConsole } from './saved-login.js';
+import { loginPath, readLogin, saveLogin, toConsoleUrl, usualConsole } from './saved-login.js';
 
 type NewToken = TokenInfo & { readonly token: string };
 
@@ -55,7 +49,7 @@ export const loginCommands: readonly Entry[] = [
     }),
     run: async (work, { label, lifeMs, ...rights }) => {
       const wish = { label, lifeMs, ...(Object.keys(rights).length > 0 && { rights }) };
-      const made = await askConsole<NewToken>(work, 'tokens/create', wish);
+      const made = await work.askConsole<NewToken>('tokens/create', wish);
       work.print(made, made.token);
       work.hint(`token ${made.id} ends at ${timeToText(made.expiresMs)}; it is not shown again`);
     },
@@ -64,25 +58,18 @@ export const loginCommands: readonly Entry[] = [
     usage: 'token ls',
     summary: 'list the tokens',
     run: async (work) => {
-      for (const one of await askConsole<readonly TokenInfo[]>(work, 'tokens')) work.print(one, tokenToLine(one));
+      for (const one of await work.askConsole<readonly TokenInfo[]>('tokens')) work.print(one, tokenToLine(one));
     },
   }),
   defineNodeCommand({
     usage: 'token revoke <id>',
     summary: 'end a token, and all that it has open',
     run: async (work, { id }) => {
-      await askConsole(work, 'tokens/revoke', { id: idOf(id) });
+      await work.askConsole('tokens/revoke', { id: idOf(id) });
       work.print({ revoked: idOf(id) }, `revoked ${idOf(id)}`);
     },
   }),
 ];
-
-/** Asks the console of the login. Throws `invalid-options` if there is none. */
-export function askConsole<Answer>(work: NodeWork, path: string, body?: object): Promise<Answer> {
-  const login = findLogin(work.terminal.env, work.node, undefined);
-  if (login !== undefined) return openClient(login, work.terminal).ask(path, body, work.timeoutMs);
-  throw new ClusterError('invalid-options', 'this belongs to a user, so the key is not enough: use scalebus login');
-}
 
 async function logIn({ terminal, print }: Work, url: string, user: string, lifeMs: number): Promise<void> {
   const path = loginPath(terminal.env);

@@ -24,8 +24,9 @@ export function createFetch(ca: string | undefined): (url: string, asked: Asked)
     const bytes = new ByteWriter(1024);
     for await (const part of answer) {
       if (part instanceof Uint8Array) bytes.bytes(part);
-      if (bytes.length > answerBytesMax)
+      if (bytes.length > answerBytesMax) {
         throw new ClusterError('too-large', `${url} sends more than ${answerBytesMax} bytes`);
+      }
     }
     const lines = Object.entries(answer.headersDistinct).flatMap(([name, values = []]) =>
       values.map((value): [string, string] => [name, value]),

@@ -27,8 +27,8 @@ export interface NodeWork extends Work {
   readonly timeoutMs: number;
   /** The key of the cluster. */
   readonly key: string | undefined;
-  /** What `--node` says. */
-  readonly node: string | undefined;
+  /** GET, or POST with a body, to an address below `api/` of the console of the login. Throws `invalid-options` without a login. */
+  readonly askConsole: <Answer>(path: string, body?: object) => Promise<Answer>;
   /** Says whether the command goes to a console with a token, and not to the cluster port. */
   readonly usesLogin: () => boolean;
   /** Connects to the node while `run` runs. */

@@ -105,12 +105,25 @@ describe('logins of people and scripts', function suite() {
     const env = withToken((await create('root')).token);
     for (const line of [
       `backup ${join(home, 'backup')}`,
-      'registry ls',
+      'registry watch',
       'sub /a --group g',
       'call scalebus.node invoke',
     ]) {
       assert.match((await run(line, env)).notes, /needs the key of the cluster/, line);
     }
+  });
+
+  it('uses the keys and voters of the registry, with the right for it', async () => {
+    const env = withToken((await create('root')).token);
+    for (const line of ['put /plant/a 1 --if-revision 0', 'put /plant/b 2', 'delete /plant/b']) {
+      assert.equal((await run(`registry ${line}`, env)).code, 0, line);
+    }
+    assert.equal((await run('registry get /plant/a', env)).out, '1');
+    assert.equal((await run('registry get /plant', env)).code, 3);
+    assert.match((await run('registry ls /plant', env)).out, /^\/plant\/a = 1 .*$/);
+    assert.match((await run('registry voters status', env)).out, /leader/);
+    assert.match((await run('registry voters add 127.0.0.1:1', env)).notes, /no member/);
+    assert.match((await run('registry ls', withToken((await create('viewer')).token))).notes, /lacks the right view/);
   });
 
   it('sends no token in clear to another machine', async () => {

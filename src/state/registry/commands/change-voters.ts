@@ -1,10 +1,16 @@
 import { addressToText, findAddress } from '../../../core/address.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { Work } from '../../../host/commands/command.js';
-import type { Voters } from '../node-registry.js';
+import type { VoterStatus } from '../machine/answers.js';
+
+/** What these commands need of the voters. */
+export interface ShownVoters {
+  voters(): Promise<ReadonlyMap<string, Pick<VoterStatus, 'role' | 'node' | 'term' | 'index'> | Error>>;
+  changeVoters(change: 'add' | 'remove', address: string): Promise<void>;
+}
 
 /** `scalebus registry voters status`. Fails if no voter leads. */
-export async function showVoters({ print }: Work, voters: Voters): Promise<void> {
+export async function showVoters({ print }: Work, voters: ShownVoters): Promise<void> {
   let hasLeader = false;
   for (const [address, status] of await voters.voters()) {
     if (status instanceof Error) {
@@ -24,7 +30,12 @@ export async function showVoters({ print }: Work, voters: Voters): Promise<void>
 }
 
 /** `scalebus registry voters add` and `remove`. */
-export async function changeVoters(work: Work, voters: Voters, change: 'add' | 'remove', text: string): Promise<void> {
+export async function changeVoters(
+  work: Work,
+  voters: ShownVoters,
+  change: 'add' | 'remove',
+  text: string,
+): Promise<void> {
   const found = findAddress(text);
   if (found === undefined) {
     throw new ClusterError('invalid-options', `the voter is ${JSON.stringify(text)}; expected HOST:PORT`);

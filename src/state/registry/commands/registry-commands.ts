@@ -17,6 +17,7 @@ import type { RegistryEntry } from '../api/registry-backend.js';
 import { copyRegistry } from '../client/copy-registry.js';
 import type { Voters } from '../node-registry.js';
 import { changeVoters, showVoters } from './change-voters.js';
+import { openAtConsole, type RegistryBasics } from './open-at-console.js';
 import { runLocked } from './run-locked.js';
 import { escapeControls } from '../../../core/log-text.js';
 
@@ -61,22 +62,26 @@ export function createRegistryCommands(withRegistry: WithRegistry): readonly Ent
       return change === undefined ? runAt(place) : reportChange(connected, change, () => runAt(place));
     });
   };
+  const useBasics: Use<RegistryBasics> = async (work, flags, run, change) => {
+    const isAtConsole = (flags.file ?? work.variable('SCALEBUS_REGISTRY_CONFIG')) === undefined && work.usesLogin();
+    await (isAtConsole ? run(openAtConsole(work)) : use(work, flags, run, change));
+  };
   return [
     defineGroup('registry', 'use the registry: keys that all nodes agree on, and locks'),
-    ...keyCommands(use),
+    ...keyCommands(useBasics, use),
     ...lockAndCopyCommands(use, withRegistry),
-    ...voterCommands(use),
+    ...voterCommands(useBasics),
   ];
 }
 
-type Use = (
+type Use<Open = OpenRegistry> = (
   work: NodeWork,
   flags: Flags,
-  run: (open: OpenRegistry) => Promise<unknown>,
+  run: (open: Open) => Promise<unknown>,
   change?: Change,
 ) => Promise<void>;
 
-function keyCommands(use: Use): readonly Entry[] {
+function keyCommands(use: Use<RegistryBasics>, useWhole: Use): readonly Entry[] {
   return [
     defineNodeCommand({
       usage: 'registry ls [path]',
@@ -108,7 +113,7 @@ function keyCommands(use: Use): readonly Entry[] {
         ifRevision: flag('--if-revision <N>', `${aboutRevision}; 0: only if it does not exist`, whole),
       }),
       run: (work, { path, value, ...flags }) => {
-        const put = async ({ registry }: OpenRegistry): Promise<void> => {
+        const put = async ({ registry }: RegistryBasics): Promise<void> => {
           const revision = await registry.put(path, value, toOptions(flags));
           work.print({ path, revision }, `revision ${revision}`);
         };
@@ -130,7 +135,7 @@ function keyCommands(use: Use): readonly Entry[] {
         afterRevision: flag('--after <REVISION>', 'print only the changes after this revision', whole),
       }),
       run: (work, { path = '/', ...flags }) =>
-        use(work, flags, ({ registry }) => watchKeys(work, registry, path, toOptions(flags))),
+        useWhole(work, flags, ({ registry }) => watchKeys(work, registry, path, toOptions(flags))),
     }),
   ];
 }
@@ -177,7 +182,7 @@ function lockAndCopyCommands(use: Use, withRegistry: WithRegistry): readonly Ent
   ];
 }
 
-function voterCommands(use: Use): readonly Entry[] {
+function voterCommands(use: Use<RegistryBasics>): readonly Entry[] {
   const change = (what: 'add' | 'remove', summary: string): Entry =>
     defineNodeCommand({
       usage: `registry voters ${what} <address>`,

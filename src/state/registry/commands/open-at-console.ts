@@ -1,0 +1,49 @@
+import type { NodeWork } from '../../../host/commands/command.js';
+import type { MemberView } from '../../../host/commands/guest-node.js';
+import { eachPage, type Rows } from '../../../host/operations/paging.js';
+import type { Registry, RegistryReadOptions } from '../api.js';
+import type { RegistryEntry } from '../api/registry-backend.js';
+import type { VoterStatus } from '../machine/answers.js';
+import type { ShownVoters } from './change-voters.js';
+
+/** What the addresses of a console can do with the registry too. */
+export interface RegistryBasics extends ShownVoters {
+  readonly registry: Pick<Registry, 'get' | 'put' | 'delete'> & {
+    list(path: string, options: RegistryReadOptions): Promise<{ readonly entries: readonly RegistryEntry[] }>;
+  };
+}
+
+type VoterRow = { readonly address: string } & (VoterStatus | { readonly role: 'down'; readonly error: string });
+
+/** The registry as a command with a login gets it. The console checks the rights, and records the changes. */
+export function openAtConsole({ askConsole }: NodeWork): RegistryBasics {
+  const readPage = async (path: string, stale: boolean, after: string, limit: string) => {
+    const query = new URLSearchParams({ path, stale: String(stale), after, limit });
+    const { rows, hasMore } = await askConsole<Rows<RegistryEntry>>(`registry?${query.toString()}`);
+    return { rows, next: hasMore ? rows.at(-1)?.path : undefined };
+  };
+  return {
+    registry: {
+      list: async (path, { stale = false }) => {
+        const entries: RegistryEntry[] = [];
+        for await (const { rows } of eachPage((after) => readPage(path, stale, after, '500'))) entries.push(...rows);
+        return { entries };
+      },
+      get: async (path, { stale = false } = {}) =>
+        (await readPage(path, stale, '', '1')).rows.find((one) => one.path === path),
+      put: async (path, value, { ifRevision } = {}) =>
+        (await askConsole<{ readonly revision: number }>('registry/put', { path, value, ifRevision })).revision,
+      delete: (path, { ifRevision } = {}) => askConsole('registry/delete', { path, ifRevision }),
+    },
+    voters: async () => {
+      const rows = await askConsole<readonly VoterRow[]>('registry/voters');
+      return new Map(rows.map((row) => [row.address, row.role === 'down' ? new Error(row.error) : row]));
+    },
+    changeVoters: async (change, address) => {
+      if (change === 'remove') return askConsole('registry/voters/remove', { address });
+      // A console connects only to members, so it takes a name.
+      const member = (await askConsole<readonly MemberView[]>('members')).find((one) => one.address === address);
+      return askConsole('registry/voters/add', { node: member?.name ?? '' });
+    },
+  };
+}
