@@ -84,7 +84,7 @@ export const operations = [
     input: fields({
       service: required('the service'),
       method: required('the method'),
-      input: required('its input as MessagePack, in Base64'),
+      input: required('its input in the codec of the cluster, as Base64'),
       node: optional('the node that is called; any unless given'),
       timeoutMs: optional('time until it fails', duration({ least: 0, most: waitMaxMs })),
       isStream: optional('the answer is server-sent events', boolean()),

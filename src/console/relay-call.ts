@@ -18,7 +18,7 @@ import type { OwnRequest } from './own-request.js';
 export interface RelayedCall {
   readonly service: string;
   readonly method: string;
-  /** MessagePack in Base64, because JSON would change bytes, dates and large numbers. */
+  /** Encoded by the codec, as Base64, because JSON would change bytes, dates and large numbers. */
   readonly input: string;
   readonly node?: string;
   readonly timeoutMs?: number;
@@ -65,7 +65,7 @@ function decodeInput(text: string): unknown {
   try {
     return codec.decode(base64ToBytes(text));
   } catch (cause) {
-    throw new ClusterError('invalid-value', 'input is not MessagePack in Base64', { cause, ran: false });
+    throw new ClusterError('invalid-value', 'input is not a value of the codec in Base64', { cause, ran: false });
   }
 }
 

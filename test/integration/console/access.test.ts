@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { type AuditEntry, call, defineService } from '../../../src/index.js';
 import { eventually } from '../process-fixture.js';
-import { Client, Consoles, key } from './console-fixture.js';
+import { Client, Consoles, key, relayedMembers } from './console-fixture.js';
 
 interface Schema {
   readonly type?: string;
@@ -25,6 +25,13 @@ describe('accounts and roles in the console', function access() {
       .json<{ paths: Record<string, Record<string, Operation>> }>('openapi.json');
     assert.ok(Object.keys(paths).length > 50);
     const examples: Record<string, unknown> = { array: ['/a'], boolean: true };
+    // Every login may handle its own tokens, but this node has no registry to keep them.
+    const own: Record<string, readonly [body: object | undefined, status: number]> = {
+      '/api/tokens': [undefined, 404],
+      '/api/tokens/create': [{ label: 'a' }, 404],
+      '/api/tokens/revoke': [{ id: '0'.repeat(12) }, 404],
+      '/api/relay': [relayedMembers, 403],
+    };
     for (const [path, operations] of Object.entries(paths)) {
       // Documents list only what their reader may use.
       if (path.endsWith('.json')) continue;
@@ -34,14 +41,15 @@ describe('accounts and roles in the console', function access() {
           .map(({ name, schema }) => `${name}=${schema.type === 'integer' ? 1 : '/a'}`);
         const address = `${path.slice('/api/'.length).replaceAll(/[{}]/g, '')}?${query.join('&')}`;
         const schema = requestBody?.content['application/json']?.schema;
-        const body =
+        const usual =
           schema &&
           Object.fromEntries(
             (schema.required ?? []).map((name) => [name, examples[schema.properties[name]?.type ?? ''] ?? '/a']),
           );
+        const [body, status] = own[path] ?? [usual, 403];
         assert.deepEqual(
           [await client.status(address, body), await client.as('nobody').status(address, body)],
-          [401, 403],
+          [401, status],
           path,
         );
       }

@@ -3,7 +3,7 @@ import { Ajv2020 } from 'ajv/dist/2020.js';
 import mqtt from 'mqtt';
 import { call, type ClusterNode, createMqttBroker, defineService } from '../../../src/index.js';
 import { eventually } from '../process-fixture.js';
-import { type Client, Consoles } from './console-fixture.js';
+import { type Client, Consoles, key, relayedMembers } from './console-fixture.js';
 import { loadProducts } from '../../../src/features/devices/products/load-products.js';
 
 interface Operation {
@@ -151,6 +151,19 @@ describe('the OpenAPI document', function document() {
     await eventually('the node stops', () => other.state === 'stopped');
   }
 
+  /** From here on the console needs a login. */
+  async function checkLogins(): Promise<void> {
+    const text = JSON.stringify({ kind: 'account', name: 'anna', key, manage: ['*'] });
+    await node.resources.wait((await node.resources.apply([{ file: 'anna.yaml', text }])).revision);
+    client = client.as('anna');
+    await check('tokens/create', { label: 'script', rights: { view: ['cluster'] } }, /sbt_/);
+    await check('tokens', undefined, /script/);
+    const [{ id }] = await client.json<[{ id: string }]>('tokens');
+    await check('tokens/revoke', { id });
+    await check('relay', relayedMembers, /base64/);
+    await check('password', { old: key, password: 'another password' });
+  }
+
   it('describes a real answer of every address', async () => {
     ({ node, client } = await consoles.start({ registry: true, data: consoles.folder() }));
     const whole = JSON.parse(await client.text('openapi.json'), closeObjects) as {
@@ -159,7 +172,7 @@ describe('the OpenAPI document', function document() {
     };
     paths = whole.paths;
     ajv.addSchema({ components: whole.components }, 'api');
-    for (const step of [checkBus, checkResources, checkDevices, checkStreams, checkNodes]) await step();
+    for (const step of [checkBus, checkResources, checkDevices, checkStreams, checkNodes, checkLogins]) await step();
     assert.deepEqual(faults, []);
     assert.deepEqual([...asked].toSorted(), Object.keys(paths).toSorted());
   });

@@ -9,6 +9,7 @@ import {
   createNode,
   type NodeOptions,
 } from '../../../src/index.js';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 
 export const key = 'a key for all test accounts';
 
@@ -99,3 +100,10 @@ export class Consoles {
     for (const path of this.#folders.splice(0)) rmSync(path, { recursive: true });
   }
 }
+
+/** The body for `api/relay` that asks for the members. */
+export const relayedMembers = {
+  service: 'scalebus.node',
+  method: 'members',
+  input: btoa(String.fromCharCode(...createMsgpackCodec().encode(undefined))),
+};
