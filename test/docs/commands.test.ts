@@ -242,6 +242,9 @@ async function faultOfScalebus(args: readonly string[]): Promise<string | undefi
   if (/^(protocol|product|check|schema)$/.test(args[0] ?? '') && /^$|ENOENT|Cannot find module/.test(told)) {
     return undefined;
   }
+  // These go to a console. Their words are read by now, and this terminal has neither a login nor a folder for one.
+  const lacksLogin = /^nobody is logged in$|no folder for the login|so the key is not enough/.test(told);
+  if (/^(login|logout|password|token)$/.test(args[0] ?? '') && lacksLogin) return undefined;
   const readsFile = isNode || args[1] === 'try' || args[0] === 'registry';
   return told.includes(reached) || (readsFile && told.includes('ENOENT')) ? undefined : told;
 }

@@ -43,7 +43,7 @@ describe('logins of people and scripts', function suite() {
   after(() => consoles.stop());
 
   it('runs the commands of the guide', async () => {
-    const [, block = ''] = /```sh login\n(.*?)\n```/s.exec(readFileSync('docs/guide/cli.md', 'utf8')) ?? [];
+    const [, block = ''] = /## Log in\n.*?```sh\n(.*?)\n```/s.exec(readFileSync('docs/guide/cli.md', 'utf8')) ?? [];
     const [first = '', ...others] = block
       .replaceAll('npx scalebus ', '')
       .replace('http://127.0.0.1:7780', client.url)
