@@ -6,6 +6,7 @@ import { perNode } from './host-of.js';
 
 const recheckMs = 1000;
 const remedy = 'give that owner quotas, end its sessions, or raise --max-old-space-size';
+const lossRemedy = 'raise the limit that the log names, or let the subscribers fetch their messages';
 
 /** The one count of what principals use on a node. It reports refusals, and keeps a concern open while the heap is the reason. */
 export const usageOf = perNode('usage', (host): Usage => {
@@ -28,6 +29,12 @@ export const usageOf = perNode('usage', (host): Usage => {
     log.warn('a client has reached a limit', { reason: why });
     if (limit === 'heap' && !hasConcern) raise(refusal);
   };
-  const usage = new Usage({ clock, readHeap, onRefusal });
+  let lostCount = 0;
+  const onLoss = (why: string): void => {
+    lostCount += 1;
+    const message = `acknowledged messages were dropped, ${lostCount} so far; the last one because ${why}`;
+    concernsOf(host).raise({ kind: 'lost', subject: 'MQTT messages above a limit', message, remedy: lossRemedy });
+  };
+  const usage = new Usage({ clock, readHeap, onRefusal, onLoss });
   return usage;
 });

@@ -4,6 +4,8 @@ export interface HeapReading {
   readonly liveBytes: number;
   /** The size at which the process ends. */
   readonly limitBytes: number;
+  /** The last full collection was long ago, so `liveBytes` may be garbage by now. */
+  readonly isOld?: boolean;
 }
 
 /** What the owners of a node hold, in estimated bytes of the heap. */
@@ -11,21 +13,33 @@ export interface HeldBytes {
   readonly all: number;
   /** The part that is stored. It counts twice, because a node may have to load as much again from the copies of another one. */
   readonly stored: number;
+  /** What they have left behind, beside `all`. It may be gone, so it counts only as far as the heap shows it. */
+  readonly left: number;
 }
 
-/** `near`: the largest owners get nothing new. `full`: nobody does. */
-export type HeapLevel = 'normal' | 'near' | 'full';
+/** How much of their room the owners use; 1 is all of it. */
+export interface HeapShares {
+  readonly used: number;
+  /** With what is stored counted twice. */
+  readonly withCopies: number;
+}
 
-const nearShare = 0.7;
-const fullShare = 0.85;
+/** From here the largest owners get nothing new. */
+export const nearShare = 0.7;
+/** From here nobody does. */
+export const fullShare = 0.85;
 /** To refuse a smaller owner would not help the node. */
 const ownerShareMin = 0.02;
 
-/** The estimate counts too, because a reading is only as new as the last collection of garbage. */
-export function findHeapLevel({ liveBytes, limitBytes }: HeapReading, { all, stored }: HeldBytes): HeapLevel {
-  const used = Math.max(liveBytes, all);
-  if (used >= limitBytes * fullShare) return 'full';
-  return used + stored >= limitBytes * nearShare ? 'near' : 'normal';
+/** The room of the owners is what the rest of the process leaves. So the data of a program alone never refuses a client. */
+export function findHeapShares(
+  { liveBytes, limitBytes, isOld }: HeapReading,
+  { all, stored, left }: HeldBytes,
+): HeapShares {
+  const own = Math.max(all, Math.min(liveBytes, all + left));
+  const others = isOld === true ? 0 : Math.max(0, liveBytes - own);
+  const room = Math.max(limitBytes - others, limitBytes * ownerShareMin);
+  return { used: own / room, withCopies: (own + stored) / room };
 }
 
 /** Says whether an owner is one of the largest. */

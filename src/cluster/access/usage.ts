@@ -1,7 +1,8 @@
 import type { Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
+import { hashText } from '../../core/hash.js';
 import { RateLimit } from '../../core/time/rate-limit.js';
-import { findHeapLevel, type HeapLevel, type HeapReading, isLargeOwner } from './heap-guard.js';
+import { findHeapShares, fullShare, type HeapReading, type HeapShares, isLargeOwner, nearShare } from './heap-guard.js';
 import { type Held, type Payer, quotaNames, type Quotas } from './machine/quotas.js';
 
 /** Why an owner gets no more: a quota, or the heap of the node. */
@@ -17,12 +18,16 @@ export interface UsageDeps {
   /** Without it only quotas refuse. */
   readonly readHeap?: (() => HeapReading) | undefined;
   readonly onRefusal?: (refusal: UsageRefusal) => void;
+  /** A message was dropped although its publisher gets an acknowledgement. */
+  readonly onLoss?: ((why: string) => void) | undefined;
 }
 
 /** The counts of one owner. */
 interface Tally extends Record<Held, number> {
   holdings: number;
   bytes: number;
+  /** The part of `bytes` that queued messages take. */
+  queueBytes: number;
   /** Bytes that it has left in the cluster, such as records of devices. They fade, because nobody reports their end. */
   leftBytes: number;
   rate: RateLimit | undefined;
@@ -33,12 +38,16 @@ const readPeriodMs = 100;
 const sweepPeriodMs = 60_000;
 const fadeShare = 0.9;
 const leftBytesMin = 65_536;
+const leftMarksBytes = 1_048_576;
+const noShares: HeapShares = { used: 0, withCopies: 0 };
 
 /** What each owner uses on this node. It decides by the quotas and by the heap. See docs/decisions/0052-quotas.md. */
 export class Usage {
   readonly #deps: UsageDeps;
   readonly #tallies = new Map<string, Tally>();
-  readonly #held = { all: 0, stored: 0 };
+  readonly #held = { all: 0, stored: 0, left: 0 };
+  /** One bit for the hash of each thing that was left behind. */
+  #leftMarks: Uint8Array | undefined;
   #heap: HeapReading | undefined;
   #readAtMs = -Infinity;
   #sweptAtMs = -Infinity;
@@ -49,15 +58,16 @@ export class Usage {
     this.#deps = deps;
   }
 
-  #readLevel(): HeapLevel {
+  #readShares(): HeapShares {
     const { clock, readHeap } = this.#deps;
-    if (readHeap === undefined) return 'normal';
+    if (readHeap === undefined) return noShares;
     if (this.#heap === undefined || clock.now() - this.#readAtMs >= readPeriodMs) {
       this.#readAtMs = clock.now();
       this.#heap = readHeap();
       this.#largestBytes = undefined;
+      this.#sweep();
     }
-    return findHeapLevel(this.#heap, this.#held);
+    return findHeapShares(this.#heap, this.#held);
   }
 
   /** Begins to count for a connection or a session. The holding MUST be closed. */
@@ -74,25 +84,55 @@ export class Usage {
     if (most !== undefined && (this.#tallies.get(payer.owner)?.[kind] ?? 0) + amount > most) {
       return this.#refuseByQuota(payer, limit);
     }
-    const { owner } = payer;
-    // A refused message is lost, so that never happens to a small owner.
-    if (!(kind === 'queued' ? this.#isLarge(owner) : this.isShortOfHeap(owner))) return undefined;
+    return this.#isShortFor(payer.owner, kind) ? this.refuseByHeap(payer) : undefined;
+  }
+
+  /** Reports that the heap is the reason of a refusal. */
+  refuseByHeap({ owner }: Payer): UsageRefusal {
     const why = `the node is near its heap limit, and takes nothing new from ${nameOf(owner)}`;
     return this.#report({ owner, limit: 'heap', why });
   }
 
-  /** Says whether the heap has no room for more of an owner now. */
-  isShortOfHeap(owner: string): boolean {
-    return this.#readLevel() === 'full' || this.#isLarge(owner);
+  /** Reports a message that is dropped although its publisher gets an acknowledgement. */
+  reportLoss(why: string): void {
+    this.#deps.onLoss?.(why);
   }
 
-  /** Only while the heap is short. */
+  /** Says whether the heap has no room for more of an owner now. */
+  isShortOfHeap(owner: string): boolean {
+    return this.#isShortFor(owner, 'sessions');
+  }
+
+  /** Says whether the queues of an owner press on the heap. Its publishers are refused then, before any message must be dropped. */
+  hasHeavyQueues(owner: string, share: number = nearShare): boolean {
+    const queueBytes = this.#tallies.get(owner)?.queueBytes ?? 0;
+    if (queueBytes === 0 || this.#readShares().withCopies < share || this.#heap === undefined) return false;
+    return isLargeOwner(queueBytes, 0, this.#heap) && this.#isLarge(owner);
+  }
+
+  /** Says whether something is left behind for the first time, as far as its hash can tell. */
+  markLeft(key: string): boolean {
+    const marks = (this.#leftMarks ??= new Uint8Array(leftMarksBytes));
+    const hash = hashText(key);
+    const [at, bit] = [(hash >>> 3) % leftMarksBytes, 1 << (hash & 7)];
+    const earlier = marks[at] ?? 0;
+    marks[at] = earlier | bit;
+    return (earlier & bit) === 0;
+  }
+
+  #isShortFor(owner: string, kind: Held): boolean {
+    // A refused message is lost, so that comes last, and only where it helps.
+    if (kind === 'queued') return this.hasHeavyQueues(owner, fullShare);
+    const { used, withCopies } = this.#readShares();
+    // Only a client that connects can empty or end its stored session.
+    return used >= fullShare || ((kind === 'connections' ? used : withCopies) >= nearShare && this.#isLarge(owner));
+  }
+
   #isLarge(owner: string): boolean {
-    if (this.#readLevel() === 'normal' || this.#heap === undefined) return false;
+    if (this.#heap === undefined) return false;
     const tally = this.#tallies.get(owner);
     if (tally === undefined) return false;
     if (this.#largestBytes === undefined) {
-      this.#sweep();
       this.#largestBytes = 0;
       for (const one of this.#tallies.values()) this.#largestBytes = Math.max(this.#largestBytes, weigh(one));
     }
@@ -131,7 +171,7 @@ export class Usage {
     const known = this.#tallies.get(owner);
     if (known !== undefined) return known;
     this.#sweep();
-    const tally = { holdings: 0, bytes: 0, leftBytes: 0, rate: undefined, perSecond: 0, ...noCounts };
+    const tally = { holdings: 0, bytes: 0, queueBytes: 0, leftBytes: 0, rate: undefined, perSecond: 0, ...noCounts };
     this.#tallies.set(owner, tally);
     return tally;
   }
@@ -141,10 +181,12 @@ export class Usage {
     const now = this.#deps.clock.now();
     if (now - this.#sweptAtMs < sweepPeriodMs) return;
     this.#sweptAtMs = now;
+    this.#held.left = 0;
     for (const [owner, tally] of this.#tallies) {
       tally.leftBytes = Math.floor(tally.leftBytes * fadeShare);
       const owes = tally.rate !== undefined && tally.rate.available(now) < tally.perSecond;
       if (tally.holdings === 0 && tally.leftBytes < leftBytesMin && !owes) this.#tallies.delete(owner);
+      else this.#held.left += tally.leftBytes;
     }
   }
 
@@ -160,7 +202,7 @@ export class Usage {
 
 /** The sums of a node that a holding adds to. */
 interface HoldingPlace {
-  readonly held: { all: number; stored: number };
+  readonly held: { all: number; stored: number; left: number };
   readonly isStored: boolean;
 }
 
@@ -172,6 +214,7 @@ export class Holding {
   readonly #own: Record<Held, number> = { ...noCounts };
   #tally: Tally | undefined;
   #bytes = 0;
+  #queueBytes = 0;
 
   constructor(usage: Usage, payer: Payer, tally: Tally, place: HoldingPlace) {
     this.usage = usage;
@@ -191,11 +234,16 @@ export class Holding {
     this.#own[kind] += amount;
     this.#tally[kind] += amount;
     this.#addBytes(this.#tally, bytes);
+    if (kind !== 'queued') return;
+    this.#queueBytes += bytes;
+    this.#tally.queueBytes += bytes;
   }
 
-  /** Counts bytes that outlive this holding. They only help to find the largest owner. */
-  leave(bytes: number): void {
-    if (this.#tally !== undefined) this.#tally.leftBytes += bytes;
+  /** Counts bytes that outlive this holding, once for each key. */
+  leave(key: string, bytes: number): void {
+    if (this.#tally === undefined || !this.usage.markLeft(key)) return;
+    this.#tally.leftBytes += bytes;
+    this.#place.held.left += bytes;
   }
 
   /** Gives everything back. Idempotent. */
@@ -204,6 +252,7 @@ export class Holding {
     if (tally === undefined) return;
     this.#tally = undefined;
     tally.holdings -= 1;
+    tally.queueBytes -= this.#queueBytes;
     for (const kind of kinds) tally[kind] -= this.#own[kind];
     this.#addBytes(tally, -this.#bytes);
   }

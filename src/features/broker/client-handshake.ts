@@ -182,7 +182,8 @@ export class ClientHandshake implements PacketHandlers {
     const counted =
       users.usage.findSizeRefusal(payer, connect.will?.payload.length ?? 0) ?? users.connect(payer, this.#clientId);
     if ('why' in counted) {
-      this.#refuse(connect, codes.quota, counted.why);
+      // MQTT 3.1.1 cannot say that a refusal passes, and many clients would not come again.
+      this.#refuse(connect, counted.limit === 'heap' && connect.level < 5 ? codes.busy : codes.quota, counted.why);
       return undefined;
     }
     this.#endCount = () => counted.end();

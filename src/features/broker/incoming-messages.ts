@@ -178,12 +178,19 @@ export class IncomingMessages {
     const { responseTopic } = packet.properties;
     if (responseTopic !== undefined && findTopicFault(responseTopic) !== undefined) return codes.topicInvalid;
     if (!isPayloadAsSaid(packet)) return codes.payloadInvalid;
-    const { usage, payer } = this.#deps.holding;
-    const { length } = packet.payload;
+    return this.#findQuotaRefusal(packet, topic);
+  }
+
+  #findQuotaRefusal({ qos, retain, payload: { length } }: PublishPacket, topic: string): number | undefined {
+    const { holding, entry, terms, context } = this.#deps;
+    const { usage, payer } = holding;
     if (usage.findSizeRefusal(payer, length) !== undefined) return codes.quota;
-    return packet.retain && this.#deps.context.users.retain(payer, topic, length) !== undefined
-      ? codes.quota
-      : undefined;
+    // Only its own queues stop a login, or one subscriber could stop all publishers.
+    if (qos > 0 && usage.hasHeavyQueues(payer.owner) && entry.mayBeQueued(topic)) {
+      usage.refuseByHeap(payer);
+      return terms.level === 5 ? codes.quota : codes.busy;
+    }
+    return retain && context.users.retain(payer, topic, length) !== undefined ? codes.quota : undefined;
   }
 
   #refuse({ qos, packetId }: PublishPacket, code: number, topic: string): 'more' | 'wait' {
@@ -262,6 +269,9 @@ export class IncomingMessages {
     }
     // Only MQTT 5 has reasons.
     const known = terms.level === 5 ? code : 0;
+    if (code === codes.quota && known === 0) {
+      this.#deps.holding.usage.reportLoss(`${session.clientId} is above a limit, and MQTT 3.1.1 cannot refuse`);
+    }
     // After a refusal the client sends no PUBREL (4.3.3).
     if (qos === 2 && known >= 0x80 && session.closeIncoming(packetId)) this.#close();
     const kind = qos === 1 ? 'puback' : 'pubrec';

@@ -94,6 +94,12 @@ export class SessionEntry implements OfConnection {
       .then((answer) => this.#awaitTakers(answerToCode(answer)));
   }
 
+  /** Says whether a stored session may take a message of this topic. */
+  mayBeQueued(topic: string): boolean {
+    const { cluster, clock } = this.#deps;
+    return cluster.findSlots(topic, clock.now()).length > 0;
+  }
+
   /** PUBREL. The outcome is the reason code of PUBCOMP. */
   release(packetId: number): Outcome {
     const { clientId, connection } = this;

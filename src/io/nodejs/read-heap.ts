@@ -1,20 +1,29 @@
-import { constants, PerformanceObserver } from 'node:perf_hooks';
+import { constants, performance, PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
 import { readField } from '../../core/errors.js';
 
 let limitBytes: number | undefined;
 let survivedBytes = 0;
+let collectedAtMs = 0;
+/** A heap that grows near its limit is collected far more often. */
+const freshMs = 10_000;
 
 /** Reads the old part of this process's heap. Its present size includes garbage, so the size after the last full collection bounds it. */
-export function readHeap(): { readonly liveBytes: number; readonly limitBytes: number } {
+export function readHeap(): { readonly liveBytes: number; readonly limitBytes: number; readonly isOld: boolean } {
   if (limitBytes === undefined) {
     limitBytes = findLimitBytes();
     new PerformanceObserver((list) => {
       const kinds = list.getEntries().map((entry) => readField(readField(entry, 'detail'), 'kind'));
-      if (kinds.includes(constants.NODE_PERFORMANCE_GC_MAJOR)) survivedBytes = readOldBytes();
+      if (!kinds.includes(constants.NODE_PERFORMANCE_GC_MAJOR)) return;
+      survivedBytes = readOldBytes();
+      collectedAtMs = performance.now();
     }).observe({ entryTypes: ['gc'] });
   }
-  return { liveBytes: Math.min(survivedBytes, readOldBytes()), limitBytes };
+  return {
+    liveBytes: Math.min(survivedBytes, readOldBytes()),
+    limitBytes,
+    isOld: performance.now() - collectedAtMs > freshMs,
+  };
 }
 
 function readOldBytes(): number {

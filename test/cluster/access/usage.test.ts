@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { LiveAccess } from '../../../src/cluster/access/live-access.js';
 import { AccountAccess, noRights } from '../../../src/cluster/access/account-access.js';
 import { mergeQuotas } from '../../../src/cluster/access/quota-fields.js';
-import type { Payer, Quotas } from '../../../src/cluster/access/machine/quotas.js';
+import type { Held, Payer, Quotas } from '../../../src/cluster/access/machine/quotas.js';
 import { Usage } from '../../../src/cluster/access/usage.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 
@@ -11,20 +11,38 @@ const payer = (owner: string, quotas: Quotas = {}): Payer => ({ owner, quotas })
 describe('the usage of a node', () => {
   it('refuses the largest owner first, then all, and recovers with the heap', async () => {
     const clock = new Simulator({ seed: 1 });
-    let liveBytes = 0;
-    const usage = new Usage({ clock, readHeap: () => ({ liveBytes, limitBytes: 1000 }) });
+    let reading = { liveBytes: 0, limitBytes: 1000, isOld: false };
+    const usage = new Usage({ clock, readHeap: () => reading });
     usage.open(payer('large')).add('filters', 1, 200);
     usage.open(payer('small')).add('filters', 1, 30);
-    const refusedAt = async (bytes: number, kind: 'filters' | 'queued' = 'filters'): Promise<string[]> => {
-      liveBytes = bytes;
+    const refusedAt = async (liveBytes: number, kind: Held = 'filters', isOld = false): Promise<string[]> => {
+      reading = { ...reading, liveBytes, isOld };
       await clock.runAsync(100);
       return ['large', 'small', 'new'].filter((owner) => usage.findRefusal(payer(owner), kind)?.limit === 'heap');
     };
-    assert.deepEqual(await refusedAt(690), []);
-    assert.deepEqual(await refusedAt(700), ['large']);
-    assert.deepEqual(await refusedAt(850), ['large', 'small', 'new']);
-    assert.deepEqual(await refusedAt(850, 'queued'), ['large']);
+    assert.deepEqual(await refusedAt(890), []);
+    assert.deepEqual(await refusedAt(910), ['large']);
+    assert.deepEqual(await refusedAt(970), ['large', 'small', 'new']);
+    assert.deepEqual(await refusedAt(970, 'queued'), []);
+    assert.deepEqual(await refusedAt(970, 'filters', true), []);
     assert.deepEqual(await refusedAt(400), []);
+  });
+
+  it('refuses nothing for the memory of the program', () => {
+    const readHeap = () => ({ liveBytes: 900, limitBytes: 1000 });
+    const fleet = new Usage({ clock: new Simulator({ seed: 1 }), readHeap }).open(payer('fleet'), 'stored');
+    fleet.add('sessions', 1, 30);
+    for (const kind of ['connections', 'sessions', 'queued'] as const) assert.equal(fleet.findRefusal(kind), undefined);
+  });
+
+  it('counts the records that devices leave once each, as far as the heap shows them', async () => {
+    const clock = new Simulator({ seed: 1 });
+    const usage = new Usage({ clock, readHeap: () => ({ liveBytes: 750, limitBytes: 1000 }) });
+    const fleet = usage.open(payer('fleet'));
+    for (let round = 0; round < 100; round += 1) fleet.leave('boiler/1', 10);
+    assert.equal(fleet.findRefusal('devices'), undefined);
+    for (let id = 0; id < 100; id += 1) fleet.leave(`boiler/${id}`, 10);
+    assert.equal(fleet.findRefusal('devices')?.limit, 'heap');
   });
 
   it('counts what is stored twice, for the copies that the node may have to load', () => {

@@ -28,6 +28,8 @@ export interface BrokerFixtureOptions extends BrokerLimits {
   readonly devices?: BrokerDevices;
   readonly packetBytesMax?: number;
   readonly readHeap?: () => HeapReading;
+  /** Only with `readHeap`. */
+  readonly onLoss?: (why: string) => void;
 }
 
 /** A broker on a simulated network and clock, with the bus of one node. */
@@ -45,6 +47,7 @@ export class BrokerFixture {
     devices,
     packetBytesMax = 100_000,
     readHeap,
+    onLoss,
     ...limits
   }: BrokerFixtureOptions = {}) {
     const { simulator, bus } = this;
@@ -68,7 +71,12 @@ export class BrokerFixture {
       concerns: new Concerns(simulator),
       otherNodes: { lacksSeeds: () => false, watchLost: () => () => undefined },
       gate: this.gate,
-      ...(readHeap && { users: new UserQuotas(new Usage({ clock: simulator, readHeap }), { verifiesUsers: true }) }),
+      ...(readHeap && {
+        users: new UserQuotas(new Usage({ clock: simulator, readHeap, onLoss }), {
+          verifiesUsers: true,
+          usual: read(brokerLimits, limits).quotas,
+        }),
+      }),
       devices,
       isAlone: () => true,
     });

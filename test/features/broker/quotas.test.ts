@@ -165,3 +165,45 @@ describe('a broker without quotas', () => {
     assert.deepEqual(new Set(granted), new Set([1]));
   });
 });
+
+describe('a broker whose queues fill the heap', () => {
+  const readHeap = () => ({ liveBytes: 0, limitBytes: 100_000 });
+
+  /** Ann publishes to her own stored session until she is refused. */
+  async function fill(): Promise<{ fixture: BrokerFixture; losses: string[]; accepted: number; sender: RawClient }> {
+    const losses: string[] = [];
+    const fixture = await start({ readHeap, onLoss: (why) => losses.push(why) });
+    await leave(await subscribed(fixture, 'away', { topic: 'a', qos: 1 }, { ...ann, ...stored }));
+    const sender = await fixture.connect('sender', ann);
+    let accepted = 0;
+    while (accepted < 150 && (await publish(sender, 'a', 'x'))) accepted += 1;
+    return { fixture, losses, accepted, sender };
+  }
+
+  it('refuses the publishers of that login, keeps what it has acknowledged, and lets the client fetch it', async () => {
+    const { fixture, losses, accepted, sender } = await fill();
+    assert.ok(accepted > 50 && accepted < 150, `${accepted} messages`);
+    assert.equal(await publish(sender, 'not-queued', 'x'), true);
+    const old = await fixture.connect('old', { ...ann, protocolVersion: 4 });
+    assert.deepEqual(await old.say(message('a', 'x', 1)), []);
+    assert.deepEqual([fixture.broker.counters.droppedFull, losses], [0, []]);
+    assert.equal(await knock(fixture, 'away', { ...ann, ...stored }), 0);
+  });
+
+  it('does not stop another login, and reports what it drops', async () => {
+    const { fixture, losses } = await fill();
+    const other = await fixture.connect('other', bob);
+    for (let sent = 0; sent < 40; sent += 1) assert.equal(await publish(other, 'a', 'x'), true);
+    assert.ok(losses.length > 0 && losses.length < 40, `${losses.length} losses`);
+    assert.equal(fixture.broker.counters.droppedFull, losses.length);
+  });
+
+  it('reports a message of MQTT 3.1.1 that is acknowledged although it is above a quota', async () => {
+    const losses: string[] = [];
+    const fixture = await start({ readHeap, onLoss: (why) => losses.push(why), quotas: { messageBytesMax: 1 } });
+    assert.equal(await publish(await fixture.connect('new', ann), 'a', 'xx'), false);
+    assert.equal(losses.length, 0);
+    await publish(await fixture.connect('old', { ...ann, protocolVersion: 4 }), 'a', 'xx');
+    assert.equal(losses.length, 1);
+  });
+});

@@ -374,6 +374,8 @@ export class Session {
   #enqueue(delivery: Delivery): void {
     const { queueMax, queueBytesMax, whenFull } = this.#limits;
     const size = delivery.message.payload.length;
+    const countBefore = this.queuedCount;
+    const bytesBefore = this.#queueBytes;
     while (this.queuedCount >= queueMax || (this.#queueBytes + size > queueBytesMax && this.queuedCount > 0)) {
       const oldest = whenFull === 'drop-oldest' ? this.#shift() : undefined;
       if (oldest === undefined) {
@@ -382,7 +384,11 @@ export class Session {
       }
       this.#drop(oldest, 'queue-full');
     }
-    if (this.#holding?.findRefusal('queued', size) !== undefined) {
+    // A message that takes the place of a dropped one, and is no larger, needs no room.
+    const grows = this.queuedCount >= countBefore || this.#queueBytes + size > bytesBefore;
+    const refusal = grows ? this.#holding?.findRefusal('queued', size) : undefined;
+    if (refusal !== undefined) {
+      this.#holding?.usage.reportLoss(refusal.why);
       this.#keeper.onDropped(this, delivery, 'queue-full');
       return;
     }

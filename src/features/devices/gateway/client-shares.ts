@@ -1,6 +1,6 @@
 import { heapCosts, type Payer } from '../../../cluster/access/machine/quotas.js';
 import type { Holding, Usage, UsageRefusal } from '../../../cluster/access/usage.js';
-import type { DeviceClient, Sessions } from '../api/device.js';
+import type { DeviceClient, DeviceSession, Sessions } from '../api/device.js';
 
 /** What the counts of a gateway need. */
 export interface ClientSharesDeps {
@@ -52,9 +52,9 @@ export class ClientShares {
   }
 
   /** A device has come or gone. Its record in the directory stays. */
-  countDevice(client: DeviceClient, sign: 1 | -1): void {
+  countDevice({ client, device }: DeviceSession, sign: 1 | -1): void {
     const holding = this.#holdings.get(client);
     holding?.add('devices', sign, sign * heapCosts.device);
-    if (sign === -1) holding?.leave(heapCosts.device);
+    if (sign === -1) holding?.leave(`${device.product}/${device.id}`, heapCosts.device);
   }
 }

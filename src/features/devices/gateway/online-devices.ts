@@ -99,7 +99,7 @@ export class OnlineDevices {
     const session = hasRoom && this.#clients.has(client) ? sessions.open(origin.device, client) : undefined;
     if (session === undefined || this.#states.has(session)) return session;
     this.#deps.counters.online += 1;
-    shares.countDevice(client, 1);
+    shares.countDevice(session, 1);
     this.#attach(session, origin);
     return session;
   }
@@ -125,7 +125,7 @@ export class OnlineDevices {
 
   #onSession(event: SessionEvent): void {
     if (event.kind !== 'replaced') return;
-    this.#deps.shares.countDevice(event.previous.client, -1);
+    this.#deps.shares.countDevice(event.previous, -1);
     if (!this.#states.delete(event.previous)) return;
     this.#deps.onGone(event.previous);
     this.#disconnect(event.previous.client, 'taken-over');
@@ -159,7 +159,7 @@ export class OnlineDevices {
     const { sessions, counters, onGone } = this.#deps;
     const state = this.#states.get(session);
     if (!sessions.close(session)) return;
-    this.#deps.shares.countDevice(session.client, -1);
+    this.#deps.shares.countDevice(session, -1);
     this.#states.delete(session);
     onGone(session);
     counters[reason === 'moved' ? 'moved' : 'offline'] += 1;
