@@ -95,7 +95,11 @@ export async function startParts(
     const foreignCodecs = [jsonCodec, createPlainMsgpackCodec()];
     const tags = { ...environment.hostTags, ...options.tags };
     const opened = openTables(tables);
-    const rpc = new NodeRpc({ ...shared, tables, random: random.fork('rpc'), codec, foreignCodecs, tags }, options.rpc);
+    const readHeapLimit = (): number => environment.readHeap?.().limitBytes ?? 0;
+    const rpc = new NodeRpc(
+      { ...shared, tables, random: random.fork('rpc'), codec, foreignCodecs, tags, readHeapLimit },
+      options.rpc,
+    );
     const { exposeStacks } = options;
     const bus = createClusterBus(
       { ...shared, tables, random: random.fork('bus'), self: links.self, codec: busCodec, exposeStacks },

@@ -3,7 +3,7 @@ import type { PayloadView } from '../../core/payload-view.js';
 import type { Codec, LaneCodec, LaneDecoder, LaneEncoder } from '../../io/codec/api.js';
 import { type Link, streamErrorCodes, type StreamFault, type StreamSink } from '../link/api.js';
 import { flagDefinitions } from './call-metadata.js';
-import { accountValueHeapMax } from '../../core/limits.js';
+import { findAccountValueHeapMax } from '../../core/limits.js';
 
 /**
  * Finds the codec for the values of calls on each link. With a lane codec a value may refer to definitions that were sent before. On a link
@@ -16,11 +16,13 @@ export class LinkValues {
   readonly #lane: LaneCodec | undefined;
   readonly #full: LaneEncoder | undefined;
   readonly #basic: LaneEncoder | undefined;
+  readonly #readHeapLimit: (() => number) | undefined;
   readonly #byLink = new WeakMap<Link, LinkCodec>();
   #lastLink: Link | undefined;
   #last: Codec | undefined;
 
-  constructor(codec: Codec) {
+  constructor(codec: Codec, readHeapLimit?: () => number) {
+    this.#readHeapLimit = readHeapLimit;
     this.#codec = codec;
     this.#lane = isLaneCodec(codec) ? codec : undefined;
     this.#full = this.#lane?.createEncoder(new Set(this.#lane.capabilities));
@@ -46,7 +48,10 @@ export class LinkValues {
     const known = this.#byLink.get(link);
     if (known !== undefined) return known;
     const readsAll = lane.capabilities.every((capability) => link.peer.capabilities.has(capability));
-    const made = new LinkCodec(link, lane, (readsAll ? this.#full : this.#basic) ?? lane.createEncoder(new Set()));
+    const encoder = (readsAll ? this.#full : this.#basic) ?? lane.createEncoder(new Set());
+    const heapBytesMax =
+      link.peer.account === undefined ? undefined : findAccountValueHeapMax(this.#readHeapLimit?.() ?? 0);
+    const made = new LinkCodec(link, lane, encoder, heapBytesMax);
     this.#byLink.set(link, made);
     return made;
   }
@@ -65,12 +70,12 @@ export class LinkCodec implements Codec, StreamSink {
   #offered = 0;
   #failures = 0;
 
-  constructor(link: Link, lane: LaneCodec, encoder: LaneEncoder) {
+  constructor(link: Link, lane: LaneCodec, encoder: LaneEncoder, heapBytesMax?: number) {
     this.name = lane.name;
     this.#link = link;
     this.#lane = lane;
     this.#encoder = encoder;
-    this.#decoder = lane.createDecoder(link.peer.account === undefined ? undefined : accountValueHeapMax);
+    this.#decoder = lane.createDecoder(heapBytesMax);
   }
 
   encode(value: unknown): Uint8Array {

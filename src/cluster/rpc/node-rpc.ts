@@ -66,6 +66,8 @@ export interface NodeRpcDeps {
   readonly routes?: CallRoutes;
   /** Tags that every instance of this node has, beside its own. @defaultValue none */
   readonly tags?: Readonly<Record<string, string>>;
+  /** The bytes of the heap at which the process ends. Values from accounts may take a part of them. */
+  readonly readHeapLimit?: () => number;
   readonly metrics: Metrics;
   readonly logger: Logger;
 }
@@ -117,7 +119,7 @@ export class NodeRpc implements RpcManager, Startable {
         });
       },
     };
-    const values = new LinkValues(codec);
+    const values = new LinkValues(codec, deps.readHeapLimit);
     this.#server = new RpcServer(
       { links, codec, values, foreignCodecs: deps.foreignCodecs, shared: this.#serving, origin },
       this.#options,

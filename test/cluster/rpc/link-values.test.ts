@@ -120,6 +120,18 @@ describe('rpc/link values', function linkValues() {
     assert.deepEqual(other.decode(sender.toSelfContained(bytes)), reading(7));
   });
 
+  it('let a value of an account be larger in a larger heap', () => {
+    cluster = new MemoryRpc(simulator, simulator.random);
+    const codec = createMsgpackCodec();
+    const bytes = codec.encode(Array.from({ length: 600_000 }, () => []));
+    const { link } = fakeLink();
+    Object.assign(link.peer, { account: 'hall' });
+    const decodeIn = (heapBytes: number): unknown =>
+      new LinkValues(codec, () => heapBytes).codecFor(link, codec).decode(bytes);
+    assert.throws(() => decodeIn(2 ** 28), /send it in parts/);
+    assert.ok(Array.isArray(decodeIn(2 ** 32)));
+  });
+
   it('survive random definitions', () => {
     cluster = new MemoryRpc(simulator, simulator.random);
     const values = new LinkValues(createMsgpackCodec());
