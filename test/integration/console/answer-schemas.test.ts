@@ -83,7 +83,7 @@ describe('the OpenAPI document', function document() {
       await check(`alarms/${path}`, { rule: 'warm', key: 'a', note: 'seen' });
     }
     await check('rules/pause', { name: 'warm', paused: true });
-    await until('bridges', 'livez');
+    await until('bridges', '/***');
     for (const path of ['bridges', 'bridges/info?name=hook']) await check(path);
     for (const path of ['pause', 'resume', 'replay']) await check(`bridges/${path}`, { name: 'hook' });
     await check('resources/delete', { ids: ['rule/warm'] });
@@ -146,6 +146,7 @@ describe('the OpenAPI document', function document() {
       await check(path, undefined, /n1/);
     }
     await check('asyncapi.json');
+    await check('lose', { node: 'gone' }, /gone/);
     await check('registry/voters/remove', { address: other.address }, /^(?!.*"n1")/);
     await check('drain', { node: 'n1' });
     await eventually('the node stops', () => other.state === 'stopped');

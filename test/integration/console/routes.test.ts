@@ -244,8 +244,9 @@ describe('the addresses of the console', function routes() {
     });
     const text = `kind: rule\nname: a\nfrom: /a\nwhere: value > 1\nhttp: { url: "${client.url}livez?token=private" }`;
     await node.resources.wait((await node.resources.apply([{ file: 'a', text }])).revision);
-    assert.match(await client.as('anna').text('rules/info?name=a'), /private/);
-    assert.doesNotMatch(await client.as('ben').text('rules/info?name=a'), /private/);
+    assert.match(await client.as('anna').text('rules/info?name=a'), /name: a\\n.*url: !hidden secret/);
+    assert.doesNotMatch(await client.as('anna').text('rules/info?name=a'), /private/);
+    assert.doesNotMatch(await client.as('ben').text('rules/info?name=a'), /private|name: a|livez/);
     assert.equal(await client.as('ben').status('rules/live?name=a'), 403);
     const { body } = await client.as('anna').send('rules/live?name=a');
     const timer = setInterval(() => node.bus.publish('/a', 0), 20);

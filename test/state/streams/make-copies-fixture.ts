@@ -2,6 +2,7 @@
  * Writes the folder of a home whose stream got three holders: `npx tsx test/state/streams/make-copies-fixture.ts test/fixtures/stream-copies-format-2`.
  * Run it once for each new version of the format, into a new folder.
  */
+import { rmSync } from 'node:fs';
 import { createNode } from '../../../src/node/create-node.js';
 import { makeFolder } from '../../io/storage/real-folder.js';
 
@@ -25,3 +26,5 @@ for (const { node, disk } of others) {
 }
 await orders.append('valve', { id: 'third' });
 await writer.stop();
+// The file is optional, and no backup has it.
+rmSync(`${folder}/state-end`);

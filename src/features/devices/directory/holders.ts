@@ -11,7 +11,7 @@ export type LoginEnd = 'has a new secret' | 'is disabled' | 'was removed';
 
 /** Lets other nodes reach the devices of a node. */
 export const holderContract = defineService('scalebus.device-holder', {
-  version: '1.1.0',
+  version: '1.0.0',
   methods: {
     command: call<{ readonly name: string; readonly order: Order }, DeviceCommandOutcome | undefined>(),
     evict: call<Eviction, boolean>(),

@@ -114,7 +114,7 @@ describe('the HTTP end', () => {
   it('does not take any answer with the status 200 for a bulk answer', async () => {
     await rig.start(guideFile('http', 'elasticsearch', await serve(() => [200, '<html>'])).fields);
     await rig.report('b1', {});
-    await rig.fails(/must end with \/_bulk/);
+    await rig.fails(/must end with _bulk/);
   });
 
   it('writes lines in the precision of the address, and refuses what a line cannot hold', async () => {

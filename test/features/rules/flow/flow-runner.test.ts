@@ -98,7 +98,9 @@ describe('the steps of a rule', () => {
       await cluster.pass(500);
       const [outputs, began] = [new Array<string>(), cluster.simulator.now()];
       a.bus.subscribe('/o/*', ({ topic, value }) =>
-        outputs.push(`${Math.floor((cluster.simulator.now() - began) / 1000)} ${topic.slice(3)} ${toJson(value)}`),
+        outputs.push(
+          `${Math.floor(Math.round(cluster.simulator.now() - began) / 1000)} ${topic.slice(3)} ${toJson(value)}`,
+        ),
       );
       a.bus.publish('/in', [1, 2]);
       await cluster.pass(10_000);

@@ -63,7 +63,7 @@ export function createElasticsearchFormat({ forwards }: BridgePlan): HttpFormat 
       if (readField(answer, 'errors') === false) return [];
       const items = readField(answer, 'items');
       if (Array.isArray(items) && items.length === count) return items.map(readBulkItem);
-      throw new ClusterError('protocol', 'this is not the answer to a bulk request: the address must end with /_bulk');
+      throw new ClusterError('protocol', 'this is not the answer to a bulk request: the address must end with _bulk');
     },
   };
 }
