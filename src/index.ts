@@ -151,7 +151,7 @@ export { JsonLogger, type JsonLoggerOptions, type LogLevel } from './io/nodejs/j
 export type { NodeExtension } from './node/node-extension.js';
 export { type NodeRules, type RuleOptions, startRules } from './features/rules/node-rules.js';
 export type { StaticNode } from './cluster/membership/static-membership.js';
-export type { Account, Accounts, Role, Roles } from './cluster/access/options.js';
+export type { Account, Accounts, PasswordAccount, Role, Roles } from './cluster/access/options.js';
 export type { EdgeOptions } from './features/edge/options.js';
 export type { EngineName, NodeOptions, TlsOptions } from './node/options/node-options.js';
 export { defaultPort, lan, local, type Profile, wan } from './cluster/membership/node-profiles.js';

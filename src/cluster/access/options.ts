@@ -81,23 +81,39 @@ export const accessFields = fields({
 /** What an account may do. Without any right, an edge only sends streams that are collected here. */
 export interface Role extends Given<typeof roleFields> {}
 
-/** One account. It has its own rights and those of its roles. */
-export interface Account extends Given<typeof accountFields> {}
+/** An account as it is read, before it is known to have a key or a password. */
+export interface GivenAccount extends Given<typeof accountFields> {}
 
-/** The accounts of this cluster: the name of each with its key, or with its key and its rights. */
-export type Accounts = Readonly<Record<string, string | Uint8Array | Account>>;
+/** One account with a key. It has its own rights and those of its roles. */
+export interface Account extends GivenAccount {
+  /** A text of at least 16 characters, or 32 bytes. */
+  readonly key: string | Uint8Array;
+}
+
+/** An account for the console and MQTT that has a password, and needs no key. */
+export interface PasswordAccount extends GivenAccount {
+  /** At least 8 characters, or their scrypt hash. */
+  readonly password: string;
+}
+
+/** The accounts of this cluster: the name of each with its key, or with its key or password and its rights. */
+export type Accounts = Readonly<Record<string, string | Uint8Array | Account | PasswordAccount>>;
 
 /** Rights by the name of the role that has them. */
 export type Roles = Readonly<Record<string, Role>>;
 
 /** Checks the options `accounts` and `roles`, and says what each account may do. */
-export function resolveAccess(accounts: Accounts = {}, roles: Roles = {}, sources: KeySources): FixedAccess {
+export function resolveAccess(
+  accounts: Readonly<Record<string, string | Uint8Array | GivenAccount>> = {},
+  roles: Roles = {},
+  sources: KeySources,
+): FixedAccess {
   const checked = read(accessFields, { accounts, roles }, { of: 'createNode' });
   const known = new Map<string, KnownAccount>();
   for (const [name, given] of Object.entries(checked.accounts ?? {})) {
     if (!isNodeName(name)) throw optionError('accounts', 'give names of nodes as names', name);
     if (name === hubName) throw optionError('accounts', hubAdvice, name);
-    const account: Account = typeof given !== 'object' || given instanceof Uint8Array ? { key: given } : given;
+    const account: GivenAccount = typeof given !== 'object' || given instanceof Uint8Array ? { key: given } : given;
     const rights = mergeRights([account, ...findRoles(`accounts.${name}`, account, checked.roles ?? {})]);
     const { key, password, prefix } = account;
     if (key === undefined && password === undefined) {
@@ -115,7 +131,7 @@ export const hubName = 'hub';
 /** What an error says about an account with that name. */
 export const hubAdvice = 'give another name: hub means the hub of an edge';
 
-function findRoles(option: string, { roles: given = [] }: Account, roles: Roles): readonly Role[] {
+function findRoles(option: string, { roles: given = [] }: GivenAccount, roles: Roles): readonly Role[] {
   return given.map((name) => {
     const role = Object.hasOwn(roles, name) ? roles[name] : undefined;
     if (role !== undefined) return role;

@@ -3,7 +3,7 @@ import type { LiveAccess } from '../../cluster/access/live-access.js';
 import { ClusterError } from '../../core/errors.js';
 import type { FixedAccess } from '../../cluster/access/api.js';
 import type { DocumentKind, ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
-import { type Account, resolveAccess, type Role, roleFields } from '../../cluster/access/options.js';
+import { type GivenAccount, resolveAccess, type Role, roleFields } from '../../cluster/access/options.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { streams } from '../streams/feature.js';
 import type { Variables } from '../../config/field.js';
@@ -20,7 +20,7 @@ const keySources = { hash: (bytes: Uint8Array): Uint8Array => createHash('sha256
 export function createKinds(host: FeatureHost<{ readonly access: LiveAccess }>): Record<string, ResourceKind> {
   const { access } = host.options;
   const roles = new Map<string, Role>();
-  const accounts = new Map<string, Account>();
+  const accounts = new Map<string, GivenAccount>();
   const setAccount = (document: ResourceDocument): void => {
     const given = readAccount(document, process.env);
     access.set(document.name, toAccess(document.name, given, roles));
@@ -100,7 +100,7 @@ function checkRole(document: ResourceDocument): void {
   toAccess('trial', { ...readDocument(roleFields, document), key: new Uint8Array(32) }, new Map());
 }
 
-function readAccount(document: ResourceDocument, variables?: Variables): Account {
+function readAccount(document: ResourceDocument, variables?: Variables): GivenAccount {
   const { fields, texts, files } = document;
   // White space around the text of a file is not part of the key.
   const trimmed = files.has(String(texts['key'])) ? { ...fields, key: String(fields['key']).trim() } : fields;
@@ -108,7 +108,7 @@ function readAccount(document: ResourceDocument, variables?: Variables): Account
 }
 
 /** A role that does not select this node gives no rights here. */
-function toAccess(name: string, account: Account, roles: ReadonlyMap<string, Role>): FixedAccess {
+function toAccess(name: string, account: GivenAccount, roles: ReadonlyMap<string, Role>): FixedAccess {
   const own = Object.fromEntries((account.roles ?? []).map((role) => [role, roles.get(role) ?? {}]));
   return resolveAccess({ [name]: account }, own, keySources);
 }
