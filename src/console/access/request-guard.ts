@@ -125,6 +125,9 @@ export class RequestGuard {
   #inTime<T>(work: Promise<T>): Promise<T> {
     // The client is not known yet, so only the log gets the cause.
     const guarded = work.catch((cause: unknown) => {
+      if (cause instanceof ClusterError && cause.code === 'overloaded') {
+        throw new ClusterError('overloaded', 'too many logins wait for their check: try again', { cause });
+      }
       throw new ClusterError('internal', 'the login failed: see the log of the node', { cause });
     });
     const late = (): Error => new ClusterError('deadline-exceeded', `the login took more than ${hookMs} ms`);

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { type AuditEntry, call, defineService } from '../../../src/index.js';
+import { type AuditEntry, call, ClusterError, defineService } from '../../../src/index.js';
 import { eventually } from '../process-fixture.js';
 import { Client, Consoles, key, relayedMembers } from './console-fixture.js';
 
@@ -173,5 +173,15 @@ describe('accounts and roles in the console', function access() {
       await (await new Client(client.url, { 'x-token': 'broken' }).send('members')).text(),
       /the login failed/,
     );
+  });
+
+  it('tells a client to try again while too many logins wait for their check', async () => {
+    const login = (): never => {
+      throw new ClusterError('overloaded', 'a private detail');
+    };
+    const { client } = await consoles.start({}, { login });
+    const text = await (await client.as('anna').send('members')).text();
+    assert.match(text, /overloaded/);
+    assert.doesNotMatch(text, /private/);
   });
 });
