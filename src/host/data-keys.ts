@@ -39,6 +39,8 @@ export class DataKeys {
   readonly erasers: Set<() => Promise<void>> = new Set();
   /** A node without a key has none. */
   choice: KeyChoice | undefined;
+  /** The node has started with a data key for which it has not finished a conversion. */
+  isNew = false;
   readonly #deps: DataKeysDeps;
   readonly #keys = new Map<string, Uint8Array>();
   readonly #reported = new Set<string>();

@@ -6,7 +6,8 @@ import { resources } from '../../state/resources/feature.js';
 import { streams } from '../../state/streams/feature.js';
 import { takers } from '../../state/takers/feature.js';
 import type { Devices } from './api.js';
-import { devicesRef, loadDevices } from './api/directory.js';
+import { devicesOf, devicesRef, loadDevices } from './api/directory.js';
+import { convertIdleRecords } from './directory/idle-records.js';
 
 /** The devices of the cluster: their directory, products, protocols and listeners. */
 export const devices = defineFeature({
@@ -18,6 +19,7 @@ export const devices = defineFeature({
   documents: () => import('./kinds.js'),
   operations: () => import('./operations.js'),
   api: (host) => createApi(() => loadDevices(host)),
+  onRunning: (host) => convertIdleRecords(host, devicesOf(host)),
 });
 
 function createApi(load: () => Promise<Devices>): Devices {

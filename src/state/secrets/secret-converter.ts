@@ -43,6 +43,7 @@ export class SecretConverter {
     this.#parts = parts;
     const erased = host.storage?.state.table(secretsTable).get('erased');
     this.#erased = erased && bytesToText(erased);
+    parts.keys.isNew = this.#erased !== parts.key;
     this.#cancel = every(host.parts.clock, roundMs, () => void this.#run());
     this.#report(['this node has not looked at its secrets yet', wait]);
   }

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { silentLogger } from '../../../src/core/logger.js';
 import { textToBytes } from '../../../src/core/text.js';
+import { deviceRevocationsOf } from '../../../src/features/devices/api/directory.js';
+import { openEntry, sealEntry } from '../../../src/features/devices/directory/sealed-secrets.js';
 import { concernsOf } from '../../../src/host/concerns.js';
 import { dataKeysOf } from '../../../src/host/node-data-keys.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
@@ -128,6 +130,47 @@ describe('the data key @slow', () => {
       vault.lines.filter((line) => line.includes('data key')),
       [],
     );
+  });
+
+  it('changes for stored devices that no node has used since its start', async () => {
+    const vault = await Vault.of({ a: { dataKey: first }, b: { dataKey: first } });
+    await vault.plant('PLANTED-1');
+    vault.failPower('a', 'b');
+    const options = { data: 'data', dataKey: second, earlierDataKeys: [first] };
+    await vault.settle(
+      Promise.all(['a', 'b'].map((name) => vault.start(name, { ...options, registry: name === 'a' }))),
+    );
+    await vault.complete();
+    vault.failPower('a', 'b');
+    await vault.settle(Promise.all(['a', 'b'].map((name) => vault.begin(name, { dataKey: second }))));
+    assert.deepEqual(await vault.logIn('PLANTED-1'), ['admitted', 'admitted']);
+  });
+
+  it('revokes no device by its conversion, and opens a value only at its place', async () => {
+    const vault = await Vault.of({ a: {} });
+    await vault.plant('PLANTED-1');
+    await vault.restart('a', { dataKey: first });
+    const revoked: string[] = [];
+    deviceRevocationsOf(vault.node('a')).listen((name) => void revoked.push(name));
+    await vault.complete();
+    const { devices } = vault.node('a');
+    await vault.settle(devices.put('boiler/b0', { labels: { site: 'north' } }));
+    await vault.settle(devices.put('boiler/b1', { secrets: { password: 'PLANTED-1', token: 'a further one' } }));
+    await vault.settle(devices.put('boiler/b2', { secrets: { password: 'PLANTED-2' } }));
+    assert.deepEqual([revoked, vault.find('PLANTED')], [['boiler/b2'], []]);
+    const keys = dataKeysOf(vault.node('a'));
+    const sealed = sealEntry(keys, keys.ids[0] ?? '', 'boiler/b1', { secrets: { password: 'own' } });
+    assert.deepEqual(openEntry(keys, 'boiler/b1', sealed), { secrets: { password: 'own' } });
+    assert.throws(() => openEntry(keys, 'boiler/b2', sealed), { code: 'damaged' });
+  });
+
+  it('does not lift the limit for the size of a device', async () => {
+    const vault = await Vault.of({ a: { dataKey: first } });
+    const { devices } = vault.node('a');
+    const large = vault.settle(devices.put('boiler/b1', { settings: { '\0mode': 'x'.repeat(17_000) } }));
+    await assert.rejects(large, { code: 'too-large' });
+    await vault.settle(devices.put('boiler/b1', { secrets: { password: 'x'.repeat(16_000) } }));
+    assert.equal(await vault.settle(devices.put('boiler/b1', { disabled: true })), 'changed');
   });
 
   for (const [what, options] of [

@@ -43,7 +43,7 @@ export function checkTexts(option: string, texts: unknown = {}): void {
 /** Applies a change: each label, setting and secret on its own. An empty text removes one. Returns `present` itself if nothing changes. */
 export function changeEntry(present: DeviceEntry | undefined, change: DeviceEntry): DeviceEntry {
   const parent = change.parent ?? present?.parent;
-  const entry = withoutUndefined({
+  const entry: DeviceEntry = withoutUndefined({
     parent: parent === '' ? undefined : parent,
     labels: changeFields(present?.labels, change.labels),
     settings: changeFields(present?.settings, change.settings),
@@ -52,7 +52,8 @@ export function changeEntry(present: DeviceEntry | undefined, change: DeviceEntr
   });
   const text = JSON.stringify(entry);
   // Encrypted secrets are longer than they were given. A device at the limit can still be disabled.
-  const counted = JSON.stringify(entry, (name, value: unknown) => (name.startsWith(sealedMark) ? undefined : value));
+  const plain = Object.entries(entry.secrets ?? {}).filter(([name]) => !name.startsWith(sealedMark));
+  const counted = entry.secrets === undefined ? text : JSON.stringify({ ...entry, secrets: Object.fromEntries(plain) });
   if (utf8Length(counted) > entryBytesMax) {
     throw new ClusterError('too-large', `the entry of a device has at most ${entryBytesMax} bytes`);
   }

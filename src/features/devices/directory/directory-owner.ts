@@ -8,6 +8,7 @@ import { type DeviceRecord, type DirectoryWire, noRecord } from './device-record
 import type { DeviceNews, Eviction, OwnerCalls, Owners } from './directory-calls.js';
 import type { Holders } from './holders.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
+import { roleName } from './idle-records.js';
 import { KeptCommands } from './kept-commands.js';
 import { OwnedRecords, type RecordUpdate } from './owned-records.js';
 import { OwnedSecrets } from './owned-secrets.js';
@@ -28,8 +29,6 @@ export interface OwnerDeps {
 type Handlers = {
   readonly [Kind in keyof OwnerCalls]: (call: OwnedCall, input: OwnerCalls[Kind][0]) => Promise<OwnerCalls[Kind][1]>;
 };
-
-const roleName = 'devices';
 
 /** This node's share of the device records, and its way to the other shares. */
 export class DirectoryOwner implements Owners {

@@ -2,6 +2,7 @@
 import { ByteReader, ByteWriter } from '../../../core/bytes.js';
 import { ClusterError } from '../../../core/errors.js';
 import { nodeNameBytesMax } from '../../../core/limits.js';
+import { headTableOf } from '../api/stored-roles.js';
 import type { History } from '../machine/history.js';
 import { readHistory, readTerm, writeHistory, writeTerm } from '../machine/placement-wire.js';
 import type { StoredRecord } from '../machine/record-memory.js';
@@ -42,7 +43,7 @@ export class StoredFormat {
 
   constructor(role: string) {
     this.#role = role;
-    this.headTable = `placement/heads/${role}`;
+    this.headTable = headTableOf(role);
     this.sharedTable = `placement/shared/${role}`;
   }
 
