@@ -33,6 +33,8 @@ interface Plan {
 }
 
 const codec = createMsgpackCodec({ codeGeneration: false, compiledShapes: false });
+/** About what the JSON of the other addresses may take. */
+const inputHeapBytesMax = 16 * 1024 * 1024;
 
 /** Runs the call if the operation of its method admits the caller. See docs/decisions/0054-people-and-scripts.md. */
 export async function relayCall(call: RelayedCall, request: OwnRequest): Promise<Uint8Array | Live<Uint8Array>> {
@@ -63,9 +65,11 @@ export async function relayCall(call: RelayedCall, request: OwnRequest): Promise
 
 function decodeInput(text: string): unknown {
   try {
-    return codec.decode(base64ToBytes(text));
+    const bytes = base64ToBytes(text);
+    return codec.createDecoder(inputHeapBytesMax).decode(bytes, 0, bytes.length);
   } catch (cause) {
-    throw new ClusterError('invalid-value', 'input is not a value of the codec in Base64', { cause, ran: false });
+    const fault = 'input is not a value of the codec in Base64, or has too many parts';
+    throw new ClusterError('invalid-value', fault, { cause, ran: false });
   }
 }
 

@@ -24,7 +24,9 @@ export function findLogin(env: Variables, node: string | undefined, key: string 
     return saved?.url === url ? saved : { url, token };
   }
   if (key !== undefined) return undefined;
-  if (token === undefined) return node === undefined ? readLogin(env) : undefined;
+  // A certificate is a way into the cluster port, as the key is.
+  const isForPort = node !== undefined || readVariable(env, 'SCALEBUS_TLS_CERT') !== undefined;
+  if (token === undefined) return isForPort ? undefined : readLogin(env);
   if (node === undefined) return { url: usualConsole, token };
   throw new ClusterError(
     'invalid-options',

@@ -5,9 +5,12 @@ import type { Grants } from '../../cluster/access/grants.js';
 import { Revocations } from '../../cluster/access/revocations.js';
 import { base64ToBytes } from '../../core/base64.js';
 import type { Clock } from '../../core/clock.js';
+import { BoundedMap } from '../../core/collections/bounded-map.js';
 import { ClusterError } from '../../core/errors.js';
 import type { Logger } from '../../core/logger.js';
+import { withoutUndefined } from '../../core/option-checks.js';
 import type { Secrets } from '../../core/secrets.js';
+import { createSerializer } from '../../core/time/serializer.js';
 import type { Registry, RegistryEvent } from '../../state/registry/api.js';
 import { Caller } from './caller.js';
 import type { Logins } from './logins.js';
@@ -36,6 +39,8 @@ export interface TokenWish extends Pick<StoredToken, 'label' | 'rights'> {
 const folder = '/scalebus/tokens';
 const tokenPattern = /^sbt_([\da-f]{12})_[\da-f]{64}$/;
 const tokensOfUserMax = 100;
+/** Every account may have tokens, and none of them must fill the registry. */
+const rightsLengthMax = 4096;
 
 /** Says whether a text has the form of our tokens. Others may belong to a provider. */
 export function isApiToken(text: string): boolean {
@@ -46,6 +51,10 @@ export function isApiToken(text: string): boolean {
 export class ApiTokens {
   readonly #parts: TokenParts;
   readonly #known = new Map<string, StoredToken>();
+  /** A token is stored before anybody has it, so a stranger who repeats an id need not cost another read. */
+  readonly #missing = new BoundedMap<string, true>(20_000);
+  /** By user. Requests that come together would all find room. */
+  readonly #turns = new BoundedMap<string, ReturnType<typeof createSerializer>>(1000);
   readonly #revocations = new Revocations();
   #hasRegistry = false;
   #following: Promise<void> | undefined;
@@ -78,28 +87,48 @@ export class ApiTokens {
       toProven(token, stored),
     );
     if (user === undefined || hasExpired() || revoked.cancelled) return undefined;
-    return new Caller(user, access, { token: { id, grants: toGrants(stored), revoked, hasExpired } });
+    return new Caller(user, access, {
+      token: { id, parent: stored.parent, grants: toGrants(stored), revoked, hasExpired },
+    });
   }
 
-  /** Rejects with `unauthorized`, `not-found` without a registry, or `overloaded`. */
+  /** Rejects with `unauthorized`, `not-found` without a registry, `too-large` or `overloaded`. */
   async create(caller: Caller, { label, rights, lifeMs }: TokenWish): Promise<TokenInfo & { readonly token: string }> {
     const { registry, clock, access, logins, secrets } = this.#parts;
     requireWholeLogin(caller);
+    const parent = caller.token?.id;
+    // Otherwise a token could renew itself for ever.
+    if (caller.token?.parent !== undefined) {
+      throw new ClusterError('unauthorized', 'a token that another token has made makes none: use scalebus login');
+    }
+    if (JSON.stringify(rights ?? {}).length > rightsLengthMax) {
+      throw new ClusterError('too-large', `the rights of a token may have ${rightsLengthMax} characters`);
+    }
     const maker = logins.findKnown(caller.name);
     // The console could not learn that such a user has lost a right.
     if (maker === undefined || !caller.isSame(new Caller(maker.user, access))) {
       throw new ClusterError('unauthorized', 'only accounts and users of the console can have tokens: log in as one');
     }
     const createdMs = clock.wallMs();
-    const facts = { user: caller.name, label, ...(rights && { rights }), createdMs, expiresMs: createdMs + lifeMs };
+    const facts = {
+      user: caller.name,
+      label,
+      ...withoutUndefined({ rights, parent }),
+      createdMs,
+      expiresMs: createdMs + lifeMs,
+    };
     // It throws for a malformed pattern.
     toGrants(facts);
-    await this.#makeRoom(caller.name);
     const [id, secret] = [toHex(secrets.randomBytes(6)), toHex(secrets.randomBytes(32))];
     const token = `sbt_${id}_${secret}`;
     const { proof = [] } = logins.toSession(maker, toProven(token, facts));
     const hash = btoa(String.fromCharCode(...proof));
-    await registry.put(`${folder}/${id}`, JSON.stringify({ ...facts, hash }), { ifRevision: 0 });
+    const inTurn = this.#turns.get(caller.name) ?? createSerializer();
+    this.#turns.set(caller.name, inTurn);
+    await inTurn(async () => {
+      await this.#makeRoom(caller.name);
+      await registry.put(`${folder}/${id}`, JSON.stringify({ ...facts, hash }), { ifRevision: 0 });
+    });
     return { id, ...facts, token };
   }
 
@@ -133,7 +162,9 @@ export class ApiTokens {
   }
 
   async #read(id: string): Promise<StoredToken | undefined> {
+    if (this.#missing.has(id)) return undefined;
     const entry = await this.#parts.registry.get(`${folder}/${id}`);
+    if (entry === undefined) this.#missing.set(id, true);
     return entry && findStoredToken(entry.value);
   }
 
@@ -198,9 +229,9 @@ function mayHandle(caller: Caller, { id, user }: TokenInfo): boolean {
 }
 
 /** The hash covers these fields, so that a right to write into the registry cannot widen a token. */
-function toProven(token: string, { user, rights, expiresMs }: Omit<StoredToken, 'hash'>): string {
+function toProven(token: string, { user, rights, expiresMs, parent }: Omit<StoredToken, 'hash'>): string {
   const lists = rights && Object.entries(rights).toSorted(([left], [right]) => (left < right ? -1 : 1));
-  return JSON.stringify([token, user, expiresMs, lists]);
+  return JSON.stringify([token, user, expiresMs, lists, parent]);
 }
 
 function toGrants({ rights }: Pick<StoredToken, 'rights'>): Grants | undefined {

@@ -21,6 +21,8 @@ export interface UsedToken {
   readonly id: string;
   /** `undefined`: it has all rights of its maker. */
   readonly grants: Grants | undefined;
+  /** The id of the token that has made it. */
+  readonly parent: string | undefined;
   readonly revoked: RevokedSignal;
   hasExpired(): boolean;
 }

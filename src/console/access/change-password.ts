@@ -21,6 +21,13 @@ export async function changePassword(
   if (account !== name) {
     throw new ClusterError('unauthorized', `${name} is no account, so its password is set elsewhere`);
   }
+  // Whole fleets share one login, and one device must not lock out the others.
+  if (!caller.principal.hasAny('view')) {
+    throw new ClusterError(
+      'unauthorized',
+      `${name} has no right view or manage, so an administrator sets its password`,
+    );
+  }
   // It would be stored as it is, with the costs that it names.
   if (isPasswordHash(password)) throw new ClusterError('invalid-options', 'give a password, not its hash');
   const known = await guard.checkPassword(name, old, from);

@@ -18,7 +18,7 @@ export interface SessionInfo {
   readonly manage: readonly AdminArea[];
   readonly maySubscribe: boolean;
   readonly mayPublish: boolean;
-  /** The user is an account, and so can change its password. */
+  /** The user is an account that can change its password. */
   readonly isAccount: boolean;
   /** The built-in services that some node runs, without `scalebus.`. */
   readonly modules: readonly string[];
@@ -54,7 +54,7 @@ async function describe({ node, guard, needsLogin }: SessionParts, request: Cons
     manage: caller.areas('manage'),
     maySubscribe: caller.principal.hasAny('subscribe'),
     mayPublish: caller.principal.hasAny('publish'),
-    isAccount: caller.account === caller.name,
+    isAccount: caller.account === caller.name && caller.principal.hasAny('view'),
     modules: [...services].flatMap((name) => /^scalebus\.(.*)/.exec(name)?.[1] ?? []),
   } satisfies SessionInfo);
 }

@@ -13,6 +13,8 @@ const storedFields = fields({
   user: text({ required: true }),
   label: text({ required: true }),
   rights: tokenRights,
+  /** The id of the token that has made it. */
+  parent: text(),
   createdMs: time,
   expiresMs: time,
   /** A keyed hash of the token and of the fields that give rights, in Base64. */

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError, readField } from '../../core/errors.js';
 import { checkWord } from '../../core/option-checks.js';
 import { ask, nodesOf } from '../../host/operations/ask-nodes.js';
 import type { OperationRequest } from '../../host/operations/operation-request.js';
@@ -75,6 +75,8 @@ export const operations = [
       yes: flag('--yes', 'declare it lost; without this nothing changes', toggle),
     }),
     wire: wires.lose,
+    // The audit log takes only `true` as a yes.
+    relay: (asked, { call }) => call({ node: asked.node, yes: readField(asked, 'yes') === true }),
     http: 'POST /api/lose',
     audit: ['node', ['yes', 'declared lost', 'only asked']],
     cli: { usage: 'lose <node>', lines: lossToLines },

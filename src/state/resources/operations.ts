@@ -1,10 +1,10 @@
 import { call } from '../../cluster/rpc/contract.js';
 import { ClusterError } from '../../core/errors.js';
-import { withoutUndefined } from '../../core/option-checks.js';
+import { checkInteger, withoutUndefined } from '../../core/option-checks.js';
 import { count, fields, having, list } from '../../config/kinds.js';
 import { type GuestWork, type Work } from '../../host/commands/command.js';
 import { anyText, flag, names, optional, repeated, required, toggle, whole } from '../../host/operations/inputs.js';
-import { defineOperation } from '../../host/operations/operation.js';
+import { defineOperation, needsKey } from '../../host/operations/operation.js';
 import { limit, page, takeRows } from '../../host/operations/paging.js';
 import { contractOf, defineWire, idempotent } from '../../host/operations/wire.js';
 import type { NodeReport, ResourceCommit, ResourceInfo, ResourceRevision, ResourceSource } from './api.js';
@@ -54,6 +54,11 @@ export const operations = [
     wire: apply,
     http: 'POST /api/resources/apply',
     answer: (input, request) => commit(request, apply, toSources(input, request.caller)),
+    relay: (sources, request) => {
+      // The history shows the names of the files, so they name the user.
+      const named = onlyTexts(sources).map(({ file, text }) => ({ file: `(${request.caller.name}) ${file}`, text }));
+      return commit(request, apply, named);
+    },
     cli: { usage: 'apply', flags: fields({ files, wait }), send: readFiles, show: showCommit },
     commands: ['account add'],
     differs: 'only text: no attached files, and so no code',
@@ -63,6 +68,7 @@ export const operations = [
     input: documents,
     wire: diff,
     send: toSources,
+    relay: (sources, request) => request.call(onlyTexts(sources)),
     http: 'POST /api/resources/diff',
     right: ['manage', 'resources'],
     audit: false,
@@ -111,6 +117,7 @@ export const operations = [
     http: 'POST /api/resources/rollback',
     audit: ['filter'],
     answer: (input, request) => commit(request, rollback, input),
+    relay: (input, request) => commit(request, rollback, input),
     cli: {
       usage: 'rollback [resource] [name]',
       summary: 'undo the last change: of all, of KIND or of KIND/NAME',
@@ -135,6 +142,7 @@ export const operations = [
     audit: ['ids'],
     recorded: { isCommit: true, isBare: true },
     answer: ({ ids }, request) => commit(request, remove, ids),
+    relay: (ids, request) => commit(request, remove, ids),
     cli: {
       usage: 'delete [resource...]',
       summary: 'delete resources: KIND/NAME, or those of a file',
@@ -150,6 +158,12 @@ export const operations = [
       revision: optional('waits for this revision, and lists only resources that are not ready', whole),
     }),
     wire: status,
+    relay: ({ revision, waitMs = 0 }, request) => {
+      checkInteger('waitMs', waitMs, 0, 86_400_000);
+      // The nodes go on waiting after the caller has gone, so only those who make changes may wait for them.
+      const mayWait = request.caller.allows('manage', 'resources');
+      return request.call(withoutUndefined({ revision, waitMs: mayWait ? waitMs : 0 }));
+    },
     http: 'GET /api/resources/status',
     cli: { usage: 'status', show: (work, reports) => showReports(work, reports, 'not all nodes are ready') },
   }),
@@ -167,6 +181,14 @@ export const operations = [
 
 /** The service of each node that runs resources. */
 export const resourceContract = contractOf(service, operations);
+
+/** A console takes no attached files, and so no code. */
+function onlyTexts(sources: readonly ResourceSource[]): readonly ResourceSource[] {
+  return sources.map(({ file, text, files: attached = {} }) => {
+    if (Object.keys(attached).length > 0) throw needsKey('a document with !file');
+    return { file, text };
+  });
+}
 
 async function readFiles(input: Files, { variable, terminal }: Work): Promise<readonly ResourceSource[]> {
   const [{ readResourceFiles }, { findDoubts }] = await Promise.all([

@@ -93,12 +93,12 @@ export const addressesByRight: Readonly<Record<string, readonly string[]>> = {
 export const methodsWithoutRelay: Readonly<Record<string, string>> = {
   node: 'explain instances members stats',
   'stream-access': 'define info list remove reset',
-  resources: 'apply check delete diff get history report rollback status',
+  resources: 'check get history report',
   objects: 'call info types',
   devices: 'products result',
   mqtt: 'clients endSession kick removeRetained',
   'mqtt-deny': 'allow deny list merge read',
   bridges: 'info list pause replay resume',
   rules: 'check pause try',
-  operations: 'addVoter beginBackup drain lose removeVoter',
+  operations: 'addVoter beginBackup drain removeVoter',
 };

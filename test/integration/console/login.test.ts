@@ -81,7 +81,7 @@ describe('logins of people and scripts', function suite() {
 
   it('replaces no account, and asks for the old password', async () => {
     const env = withToken((await create('root')).token);
-    assert.equal((await run('account add ben', env, [key])).code, 0);
+    assert.equal((await run('account add ben --view cluster', env, [key])).code, 0);
     assert.match((await run('account add ben', env, ['another password'])).notes, /exists/);
     await eventually('the account counts', () => node.parts.access.accounts.has('ben'));
     assert.equal(await client.as('ben').status('password', { old: 'a wrong one', password }), 403);

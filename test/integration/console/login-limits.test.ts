@@ -1,0 +1,115 @@
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { mock } from 'node:test';
+import { findLogin, saveLogin } from '../../../src/cli/login/saved-login.js';
+import { bytesToBase64 } from '../../../src/core/base64.js';
+import type { ClusterNode } from '../../../src/index.js';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
+import { eventually } from '../process-fixture.js';
+import { Client, Consoles, key } from './console-fixture.js';
+
+describe('the limits of tokens and of commands with a login', function suite() {
+  this.timeout(120_000);
+  const consoles = new Consoles();
+  let node: ClusterNode;
+  let client: Client;
+
+  const bearer = (token: string): Client => new Client(client.url, { authorization: `Bearer ${token}` });
+  const toCall = (name: string, input: unknown, more: object = {}): object => {
+    const [service, method] = name.split('/');
+    const encoded = bytesToBase64(createMsgpackCodec().encode(input));
+    return { service: `scalebus.${service}`, method, input: encoded, ...more };
+  };
+  const toConfig = (name: string): string => `kind: config\nname: ${name}\nvalue: 1\n`;
+
+  before(async () => {
+    const accounts = {
+      root: { key, manage: ['*'], subscribe: ['/**'] },
+      viewer: { key, view: ['resources'] },
+      sensor: { key, publish: ['/mqtt/**'] },
+    };
+    const options = { key: 'the key that only nodes have', registry: true, data: consoles.folder(), accounts };
+    ({ node, client } = await consoles.start(options, { accounts: true }));
+    await eventually('the node is ready', async () => (await fetch(`${client.url}readyz`)).ok);
+  });
+  after(() => consoles.stop());
+
+  it('takes no attached files', async () => {
+    const source = { file: 'a.yaml', text: toConfig('files'), files: { 'a.js': { base64: '', signature: '00' } } };
+    for (const method of ['apply', 'diff']) {
+      assert.equal(await client.as('root').status('relay', toCall(`resources/${method}`, [source])), 403);
+    }
+  });
+
+  it('names the user in the history, and the change in the audit log, whatever the command sends', async () => {
+    const sources = [{ file: 'console (viewer)', text: toConfig('late') }];
+    await client.as('root').text('relay', toCall('resources/apply', sources, { timeoutMs: 0 }));
+    assert.match(await client.as('root').text('audit?search=config/late'), /created config\/late/);
+    assert.match((await node.resources.history('config/late'))[0]?.note ?? '', /^apply \(root\)/);
+  });
+
+  it('lets no viewer make the nodes wait for a revision', async () => {
+    const ask = (waitMs: unknown): Promise<number> =>
+      client.as('viewer').status('relay', toCall('resources/status', { revision: 1e6, waitMs }, { timeoutMs: 5000 }));
+    assert.deepEqual([await ask(3_600_000), await ask('soon')], [200, 400]);
+  });
+
+  it('declares no node lost while the audit log says that it was only asked', async () => {
+    await client.as('root').text('relay', toCall('operations/lose', { node: 'away', yes: 1 }));
+    assert.doesNotMatch(await client.as('root').text('registry'), /away/);
+  });
+
+  it('refuses an input that is far larger when it is decoded', async () => {
+    const dense = Array.from({ length: 500_000 }, () => []);
+    assert.equal(await client.as('sensor').status('relay', toCall('node/host', dense)), 400);
+  });
+
+  it('takes at most 1000 patterns', async () => {
+    const patterns = Array.from({ length: 1001 }, (_, index) => `/a/${index}`);
+    const call = toCall('node/subscribe', { patterns }, { isStream: true });
+    const { name } = await client.as('root').first('relay', call, () => node.bus.publish('/a/1', 1));
+    assert.equal(name, 'failed');
+  });
+
+  it('lets no token renew itself for ever', async () => {
+    const first = await client.as('root').json<{ id: string; token: string }>('tokens/create', { label: 'login' });
+    const second = await bearer(first.token).json<{ parent: string; token: string }>('tokens/create', { label: 'a' });
+    assert.equal(await bearer(second.token).status('tokens/create', { label: 'b' }), 403);
+    assert.equal(second.parent, first.id);
+    assert.equal(await bearer(second.token).status('members'), 200);
+  });
+
+  it('lets no account fill the registry with tokens', async () => {
+    const sensor = client.as('sensor');
+    assert.equal(await sensor.status('tokens/create', { label: 'a', rights: { call: ['a'.repeat(20_000)] } }), 413);
+    await Promise.all(
+      Array.from({ length: 11 }, async () => {
+        for (let count = 0; count < 10; count += 1) await sensor.status('tokens/create', { label: 'a' });
+      }),
+    );
+    assert.equal((await sensor.json<unknown[]>('tokens')).length, 100);
+  });
+
+  it('asks the registry once for a wrong token that comes again and again', async () => {
+    const get = mock.method(node.registry, 'get');
+    const stranger = bearer(`sbt_${'1'.repeat(12)}_${'0'.repeat(64)}`);
+    for (let count = 0; count < 3; count += 1) assert.equal(await stranger.status('members'), 401);
+    assert.equal(get.mock.calls.filter(({ arguments: [path] }) => path.includes('tokens')).length, 1);
+    get.mock.restore();
+  });
+
+  it('lets no device change the password that its fleet shares', async () => {
+    const text = JSON.stringify({ kind: 'account', name: 'fleet', key, publish: ['/mqtt/**'] });
+    await node.resources.wait((await node.resources.apply([{ file: 'fleet.yaml', text }])).revision);
+    assert.equal(await client.as('fleet').status('password', { old: key, password: 'only one knows this' }), 403);
+  });
+
+  it('leaves a script with the certificate of a node at the cluster port', () => {
+    const env = { XDG_CONFIG_HOME: consoles.folder() };
+    const saved = { url: 'https://console.invalid/', token: 'sbt_1' };
+    saveLogin(join(env.XDG_CONFIG_HOME, 'scalebus/login.json'), saved);
+    assert.deepEqual(findLogin(env, undefined, undefined), saved);
+    const tls = { SCALEBUS_TLS_CA: 'ca.pem', SCALEBUS_TLS_CERT: 'a.pem', SCALEBUS_TLS_KEY: 'a.key' };
+    assert.equal(findLogin({ ...env, ...tls }, undefined, undefined), undefined);
+  });
+});
