@@ -30,7 +30,7 @@ const plainEvery = 4;
 export function readPlan(variables: Variables): Plan {
   const firstSeed = findCount(variables, 'FAULT_FROM') ?? 1;
   const seeds = Array.from({ length: findCount(variables, 'FAULT_SEEDS') ?? 1 }, (_, index) => firstSeed + index);
-  const clusters = readNames({ FAULT_CLUSTERS: 'plain', ...variables }, 'FAULT_CLUSTERS', ['copies', 'plain'] as const);
+  const clusters = readNames(variables, 'FAULT_CLUSTERS', ['copies', 'plain'] as const);
   const names = readNames(variables, 'FAULT_NAMES', Object.keys(faults));
   const chosen = readNames(variables, 'FAULT_WORKLOADS', Object.keys(workloads));
   const seconds = findCount(variables, 'FAULT_SECONDS');
