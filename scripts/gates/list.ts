@@ -23,6 +23,8 @@ export interface Gate {
   readonly counts?: boolean;
 }
 
+/** Every workload runs in each trial. All faults would take half of the time of CI. */
+const faultsInCi = 'FAULT_JOBS=1 FAULT_NAMES=kill,cut-off,full-disk,wipe,short-files ';
 const seeds = 200;
 /** Small parts keep all cores busy until the end. */
 const seedsPerGate = 25;
@@ -32,7 +34,7 @@ export const gates: readonly Gate[] = [
   tests('fast', 'all cores', 600),
   tests('servers', 'internet', 1500),
   tests('processes', 'loopback', 1500),
-  tests('faults', 'core', 1500),
+  tests('faults', 'core', 1500, faultsInCi),
   tests('package', 'internet', 1200),
   { name: 'bench', command: 'npm run bench -- --smoke', needs: 'loopback', limitSeconds: 480 },
   tests('slow', 'core', 900),
@@ -48,9 +50,9 @@ export const gates: readonly Gate[] = [
   }),
 ];
 
-function tests(set: TestSet, needs: Need, limitSeconds: number): Gate {
+function tests(set: TestSet, needs: Need, limitSeconds: number, variables = ''): Gate {
   const script = set === 'fast' ? 'npm test --' : `npm run test:set -- ${set}`;
   // CI asks for what is too slow for every day: a million mutated frames, and an installation from a git URL.
-  const command = `CI=true ${script} --reporter ./scripts/tests/count-reporter.js`;
+  const command = `${variables}CI=true ${script} --reporter ./scripts/tests/count-reporter.js`;
   return { name: set, command, needs, limitSeconds, counts: true };
 }

@@ -12,7 +12,7 @@ const usage = `npm run sim -- [scenario...] [--from N] [--seeds N] [--twice] [--
 ${simScenarios.map(({ name, summary }) => `  ${name.padEnd(12)} ${summary}`).join('\n')}
 
   --from N    first sim seed (1)
-  --seeds N   how many seeds (20)
+  --seeds N   how many seeds (20); costly scenarios get fewer, unless you name them
   --twice     run each seed twice and compare
   --json      print JSON lines
 `;
@@ -73,7 +73,8 @@ function findScenario(name: string): SimScenario {
 async function runScenario(scenario: SimScenario): Promise<void> {
   const totals: Record<string, number> = {};
   const startedMs = performance.now();
-  const { from, seeds } = flags;
+  const { from } = flags;
+  const seeds = names.length === 0 ? Math.ceil(flags.seeds / (scenario.weight ?? 1)) : flags.seeds;
   for (let seed = from; seed < from + seeds; seed += 1) {
     const outcome = await runSeed(scenario, seed);
     for (const [name, count] of Object.entries(outcome.counts)) addCount(totals, name, count);

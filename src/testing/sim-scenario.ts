@@ -13,6 +13,8 @@ export interface SimOutcome {
 export interface SimScenario {
   readonly name: string;
   readonly summary: string;
+  /** One of its seeds costs as much as this many usual ones. A run of all scenarios gives it that many times fewer. @defaultValue 1 */
+  readonly weight?: number;
   /** Runs one seed. The same seed MUST give the same result. */
   run(seed: number): Promise<SimOutcome>;
 }

@@ -14,6 +14,7 @@ import { ChaosRun } from '../../../testing/chaos-run.js';
  */
 export const copiesScenario: SimScenario = {
   name: 'copies',
+  weight: 3,
   summary:
     'a stream with two or three holders: lost disks, kills, pauses, partitions, new settings; then every confirmed record once',
   run: (seed) => new CopiesRun(seed).run(),

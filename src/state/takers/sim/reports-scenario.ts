@@ -13,6 +13,7 @@ import { findReportFaults, type TakenReports } from './reports-checker.js';
 /** Reports through the brokers of three nodes with the switch `copies`, to a stream, two rules and a bridge. */
 export const reportsScenario: SimScenario = {
   name: 'reports',
+  weight: 25,
   summary:
     'reports by MQTT 3.1.1 and 5, on raw topics and through the device gateway, while each node in turn is killed, paused, cut off or stopped: each acknowledged one is recorded, bridged and has one alarm',
   run: (seed) => new ReportsRun(seed).run(),
