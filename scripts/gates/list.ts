@@ -24,7 +24,9 @@ export interface Gate {
 }
 
 /** Every workload runs in each trial. All faults would take half of the time of CI. */
-const faultsInCi = 'FAULT_JOBS=1 FAULT_NAMES=kill,cut-off,full-disk,wipe,short-files ';
+const faultsInCi = 'FAULT_JOBS=1 FAULT_CLUSTERS=copies FAULT_NAMES=kill,cut-off,wipe ';
+const plainFaultsInCi =
+  'FAULT_JOBS=1 FAULT_CLUSTERS=plain FAULT_NAMES=pause,full-disk,flipped-bit,restore,short-files ';
 const seeds = 200;
 /** Small parts keep all cores busy until the end. */
 const seedsPerGate = 25;
@@ -32,9 +34,11 @@ const seedsPerGate = 25;
 /** Every gate. Among those that may start, the earlier one does, so the long ones come first. */
 export const gates: readonly Gate[] = [
   tests('fast', 'all cores', 600),
+  // Four nodes under load that get half a core do not recover in time.
+  tests('faults', 'all cores', 900, faultsInCi),
   tests('servers', 'internet', 1500),
   tests('processes', 'loopback', 1500),
-  tests('faults', 'core', 1500, faultsInCi),
+  tests('faults', 'core', 900, plainFaultsInCi),
   tests('package', 'internet', 1200),
   { name: 'bench', command: 'npm run bench -- --smoke', needs: 'loopback', limitSeconds: 480 },
   tests('slow', 'core', 900),
