@@ -176,10 +176,7 @@ export class ConsoleApp {
 
   /** Ends live data after a logout or a new password. The status is sent already, so an error becomes the event `failed`. */
   #whileAdmitted({ run }: LiveAnswer, request: ConsoleRequest, caller: Caller): LiveAnswer {
-    if (
-      caller.account !== undefined &&
-      [...this.#viewers].filter(({ name }) => name === caller.name).length >= viewersOfUserMax
-    ) {
+    if (caller.isPersonal && [...this.#viewers].filter(({ name }) => name === caller.name).length >= viewersOfUserMax) {
       throw new ClusterError('overloaded', `${caller.name} has ${viewersOfUserMax} live answers open: close one`);
     }
     const { clock, usage } = this.#parts;

@@ -71,6 +71,11 @@ export class Caller {
     return this.principal.scope.devices?.selectors;
   }
 
+  /** Says whether it is an account or a user of a provider. Other names may stand for many people. */
+  get isPersonal(): boolean {
+    return this.account !== undefined || this.#roles !== undefined;
+  }
+
   /** `name` is a topic without wildcards, a service, a stream or an area. */
   allows(right: Right, name: string): boolean {
     return this.principal.allows(right, name);

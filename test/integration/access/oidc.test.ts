@@ -44,6 +44,15 @@ describe('a console with an OIDC provider', function suite() {
     assert.equal(await client.status('members'), 401);
   });
 
+  it('gives one user at most 25 live answers', async () => {
+    const browser = new Browser();
+    await browser.visit(await opened.begin(browser, 'operators'), '/');
+    const answers = await Promise.all(Array.from({ length: 25 }, () => clientOf(browser).send('live?sample=true')));
+    const status = await clientOf(browser).status('live?sample=true');
+    await Promise.all(answers.map(async ({ body }) => body?.cancel()));
+    assert.equal(status, 429);
+  });
+
   it('refuses a user without a mapping', async () => {
     const browser = new Browser();
     assert.equal((await browser.visit(await opened.begin(browser, 'guests'), '/')).status, 403);
