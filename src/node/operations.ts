@@ -2,9 +2,8 @@ import type { BusEvent } from '../cluster/bus/api.js';
 import type { ServiceInstance } from '../cluster/rpc/api.js';
 import { call } from '../cluster/rpc/contract.js';
 import { data, duration, fields, number } from '../config/kinds.js';
-import { ClusterError } from '../core/errors.js';
 import { toJson } from '../core/plain-json.js';
-import { normalizeTopic, parsePattern } from '../core/topic.js';
+import { normalizeTopic } from '../core/topic.js';
 import { defineCommand, type Work } from '../host/commands/command.js';
 import { eventToLine, receiptToLine } from '../host/commands/event-line.js';
 import type { NodeStats } from '../host/commands/guest-node.js';
@@ -66,7 +65,7 @@ export const operations = [
     summary: 'give a command the events of some patterns',
     input: fields({ patterns: required('patterns of topics', names) }),
     wire: nodeWires.subscribe,
-    right: maySubscribe,
+    right: ({ patterns }, { principal }) => patterns.forEach((pattern) => principal.requirePattern(pattern)),
     relay: (interest, { items, caller }) => {
       if (interest.group !== undefined) throw needsKey('a group takes events from its other members, so it');
       return onlyReceived(items(interest), caller);
@@ -292,18 +291,6 @@ function isBuiltIn({ service }: ServiceInstance): boolean {
 
 function instanceToLine({ service, node, id }: ServiceInstance): string {
   return `${service.name}@${service.version} at ${node} (${id}): ${Object.keys(service.methods).join(' ')}`;
-}
-
-/** As many as a WebSocket client may have. Every node keeps them. */
-const patternsMax = 1000;
-
-function maySubscribe({ patterns }: { readonly patterns: readonly string[] }, { principal }: RightHolder): void {
-  let count = 0;
-  for (const pattern of patterns) {
-    count += parsePattern(pattern).length;
-    if (count > patternsMax) throw new ClusterError('too-large', `give at most ${patternsMax} patterns`);
-    principal.requirePattern(pattern);
-  }
 }
 
 function mayRequest(input: { readonly topic: string }, caller: RightHolder): void {

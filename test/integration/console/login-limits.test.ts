@@ -24,7 +24,7 @@ describe('the limits of tokens and of commands with a login', function suite() {
 
   before(async () => {
     const accounts = {
-      root: { key, manage: ['*'], subscribe: ['/**'] },
+      root: { key, manage: ['*'] },
       viewer: { key, view: ['resources'] },
       sensor: { key, publish: ['/mqtt/**'] },
     };
@@ -62,13 +62,6 @@ describe('the limits of tokens and of commands with a login', function suite() {
   it('refuses an input that is far larger when it is decoded', async () => {
     const dense = Array.from({ length: 500_000 }, () => []);
     assert.equal(await client.as('sensor').status('relay', toCall('node/host', dense)), 400);
-  });
-
-  it('takes at most 1000 patterns', async () => {
-    const patterns = Array.from({ length: 1001 }, (_, index) => `/a/${index}`);
-    const call = toCall('node/subscribe', { patterns }, { isStream: true });
-    const { name } = await client.as('root').first('relay', call, () => node.bus.publish('/a/1', 1));
-    assert.equal(name, 'failed');
   });
 
   it('lets no token renew itself for ever', async () => {
