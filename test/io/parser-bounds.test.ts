@@ -98,15 +98,13 @@ describe(`the parsers on the ports (seed ${runs.seed})`, function suite() {
         .map((count) =>
           generate({ cmd: 'unsubscribe', messageId: 1, unsubscriptions: Array.from({ length: count + 1 }, () => 'a') }),
         ),
-      fc
-        .nat(200)
-        .map((count) =>
-          generate({
-            cmd: 'subscribe',
-            messageId: 1,
-            subscriptions: Array.from({ length: count + 1 }, () => ({ topic: 'a', qos: 0 })),
-          }),
-        ),
+      fc.nat(200).map((count) =>
+        generate({
+          cmd: 'subscribe',
+          messageId: 1,
+          subscriptions: Array.from({ length: count + 1 }, () => ({ topic: 'a', qos: 0 })),
+        }),
+      ),
     );
     const streams = mutated(fc.array(packets, { minLength: 1, maxLength: 3 }).map((all) => Buffer.concat(all)));
     const take = (bytes: Uint8Array): 'more' => {

@@ -23,7 +23,8 @@ const systemHeaders = {
   /** Another cluster keeps the marks that end loops and find repetitions. */
   edge: /^scalebus-(?:user|route)$/,
   /** A client may choose how MQTT delivers its message, and may be the bridge of another cluster. */
-  client: /^(?:scalebus-(?!(?:id|via|from)$)|dead-letter-|(?:via|trace-topic|rule-hops|rule-id|mqtt-id|mqtt-publisher)$)/,
+  client:
+    /^(?:scalebus-(?!(?:id|via|from)$)|dead-letter-|(?:via|trace-topic|rule-hops|rule-id|mqtt-id|mqtt-publisher)$)/,
   device: /^(?:scalebus-|dead-letter-|mqtt-|(?:via|trace-topic|rule-hops|rule-id)$)/,
 } as const;
 

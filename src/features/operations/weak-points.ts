@@ -126,7 +126,8 @@ const roleWords: ReadonlyMap<string, string> = new Map([
 /** What a person calls the keys of a role. */
 export function describeRole(role: string): string {
   return (
-    roleWords.get(role) ?? role.replace(/^object:/, 'objects of the type ').replace(/^rule[\w-]*\//, 'state of the rule ')
+    roleWords.get(role) ??
+    role.replace(/^object:/, 'objects of the type ').replace(/^rule[\w-]*\//, 'state of the rule ')
   );
 }
 
