@@ -51,7 +51,7 @@ describe('the commands for an MQTT broker', function commands() {
     const me = await connect(true);
     for (const topic of ['a/1', 'a/2', 'b']) await me.publishAsync(topic, 'x\n', { qos: 1, retain: true });
     assert.equal(await scalebus('retained', 'rm', 'a/+'), 'retained messages deleted: 2');
-    assert.equal(await scalebus('retained', 'ls'), 'b  QoS 1  2 B  x\\x0a');
+    assert.equal(await scalebus('retained', 'ls'), 'b  QoS 1  2 B  x\\n');
     assert.match(await scalebus('retained', 'ls', 'a#'), /not an MQTT topic filter/);
     assert.match(await scalebus('client', 'ls', '--json'), /"subscriptions":\["room\/#"\]/);
   });
