@@ -194,7 +194,7 @@ describe('the page of the console in Chromium', function inChromium() {
   inPage('pauses and resumes a bridge and a rule', async () => {
     for (const place of ['bridges', 'rules?name=forward']) {
       await open(place);
-      await see(place === 'bridges' ? '/hook' : 'Trial');
+      await see(place === 'bridges' ? '/***' : 'Trial');
       for (const action of ['Pause', 'Resume']) {
         await button(action).click();
         await button(action, page.getByRole('dialog')).click();
