@@ -170,7 +170,7 @@ describe('the page of the console in Chromium', function inChromium() {
     services: 'scalebus.node',
     topics: '/device/room/r1/',
     streams: 'billing',
-    bridges: '/hook',
+    bridges: '/***',
     devices: 'room/r4',
     'devices?device=room/r1': 'humidity',
     sessions: 'name/r4',
