@@ -7,7 +7,7 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { build, type BuildOptions, type Metafile, type Plugin, type PluginBuild } from 'esbuild';
+import { build, type BuildOptions, type Metafile, type Plugin, type PluginBuild, transform } from 'esbuild';
 import { buildPage } from './build-page.js';
 import { buildSchemas } from './described-fields.js';
 
@@ -130,8 +130,16 @@ for (const output of Object.keys(metafile.outputs)) {
   if (!output.endsWith('.js')) continue;
   const file = join(checkout, output);
   const path = relative(dirname(file), rxjsFile).replaceAll('\\', '/');
-  const text = readFileSync(file, 'utf8');
+  const text = await dropComments(readFileSync(file, 'utf8'));
   writeFileSync(file, toAscii(text).replaceAll(rxjsName, path.startsWith('.') ? path : `./${path}`));
+}
+
+/** esbuild keeps the comments inside classes and objects, which only take room here. Licenses and the names of the source files stay. */
+async function dropComments(code: string): Promise<string> {
+  const settings = { target: options.target, legalComments: 'inline' } as const;
+  const marked = code.replaceAll(/^\/\/ (?=src\/)/gm, '//! ');
+  const bare = await transform(marked, { ...settings, minifyWhitespace: true });
+  return (await transform(bare.code, settings)).code.replaceAll(/^\/\/! (?=src\/)/gm, '// ');
 }
 
 /**
