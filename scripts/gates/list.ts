@@ -38,7 +38,7 @@ export const gates: readonly Gate[] = [
   tests('faults', 'all cores', 900, faultsInCi),
   tests('servers', 'internet', 1500),
   tests('processes', 'loopback', 1500),
-  tests('faults', 'core', 900, plainFaultsInCi),
+  { ...tests('faults', 'core', 900, plainFaultsInCi), name: 'plain-faults' },
   tests('package', 'internet', 1200),
   { name: 'bench', command: 'npm run bench -- --smoke', needs: 'loopback', limitSeconds: 480 },
   tests('slow', 'core', 900),

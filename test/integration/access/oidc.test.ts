@@ -18,7 +18,10 @@ describe('a console with an OIDC provider', function suite() {
 
   before(async () => {
     const config = join(consoles.folder(), 'node.yaml');
-    writeFileSync(config, /```yaml oidc\n(.*?)```/s.exec(readFileSync('docs/guide/console.md', 'utf8'))?.[1] ?? '');
+    writeFileSync(
+      config,
+      /```yaml\n([^`]*httpOidc[^`]*)```/.exec(readFileSync('docs/guide/console.md', 'utf8'))?.[1] ?? '',
+    );
     const { http } = resolveNodeConfig({ config }, { OIDC_SECRET: 'the secret of the console' });
     assert.equal(http?.oidc?.clientSecret, 'the secret of the console');
     node = await consoles.startNode({ roles: { 'night-shift': { view: ['cluster'] } } });
