@@ -150,6 +150,8 @@ class SessionsRun {
         if (this.#hasCopies) cluster.disk(victim).erase();
         if (this.#random.below(2) === 0) await this.#brokers.calm();
         await this.#brokers.startAll();
+        // A wiped voter counts as failed until it has caught up. With a second failure before that, the registry must stop.
+        if (this.#hasCopies) await cluster.pass(5000);
         this.#kill(await this.#beginLoad());
         break;
       case 'stop':
