@@ -162,7 +162,9 @@ export class StrictEntry {
     if (entry === undefined && !others.hasAllAnswers) throw this.#refusal('not all nodes answer');
     const isUnlisted = entry !== undefined && !entry.holders.includes(row.holder);
     if (isUnlisted && entry.holders.some((one) => others.ids.includes(one))) throw this.#unlistedError(entry);
-    const awaited = entry === undefined ? others.missing : this.#findAwaited(row, entry, succession);
+    // A node that answers without its holder has lost its disk. Two holders that are left do not wait for it.
+    const away = others.missing.filter((node) => others.ids.length === 0 || !others.working.includes(node));
+    const awaited = entry === undefined ? away : this.#findAwaited(row, entry, succession);
     if (awaited.length === 0 && !isUnlisted) return [];
     const lost = await findLost(this.#parts.registry, awaited);
     if (lost.length > 0 && lost.length === awaited.length && others.better.length === 0) return lost;
