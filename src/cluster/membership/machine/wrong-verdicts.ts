@@ -3,8 +3,8 @@ import type { MonotonicMs } from '../../../core/clock.js';
 /**
  * Members that returned in the same life after they had been removed. The verdict was wrong, so for ten minutes their
  * suspicions have the maximum length, up to `patientMaxMs`. A member that is cut off again and again for less than that is then
- * removed once instead of each time. The cost: if it really fails soon after its return, it is removed later, though it is suspect as early as any
- * other.
+ * removed once instead of each time. The cost: if it really fails soon after its return, it is removed later.
+ * It still becomes suspect at the usual time.
  */
 export class WrongVerdicts {
   readonly #at = new Map<number, MonotonicMs>();
