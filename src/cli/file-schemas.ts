@@ -9,6 +9,7 @@ import { profileFields } from '../features/devices/profiles/profile-fields.js';
 import { ruleFields } from '../features/rules/options.js';
 import { configFileFields } from './config-fields.js';
 import { documentKindsOf } from '../host/feature.js';
+import { tenantName } from '../core/tenant-names.js';
 
 /** The files that are no resources. */
 export const plainFiles = {
@@ -52,6 +53,8 @@ function resourcesToSchema(kinds: ReadonlyMap<string, DocumentKind>): JsonSchema
     nodes: either([list(text(), { single: true }), map(text())]),
     /** Resources that must start first, such as `[stream/readings]`. */
     needs: list(text(), { single: true }),
+    /** The tenant that an account, role, product, stream or rule belongs to. */
+    tenant: text(tenantName),
   });
   const given = Object.fromEntries(Object.keys(common.shape).map((key) => [key, { $ref: `#/properties/${key}` }]));
   const allOf = [...kinds].map(([kind, { fields: own }], index) =>

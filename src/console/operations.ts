@@ -29,6 +29,7 @@ export const operations = [
       limit: optional('most events a second; the others are counted', whole),
     }),
     http: 'GET /api/live',
+    tenants: 'by-view',
     events: 'The events `event`, `sample`, `left-out` and `failed`',
     right: ({ topic: topics = [], sample = false }, caller) => {
       if (sample) caller.require('view', 'cluster');
@@ -75,6 +76,7 @@ export const operations = [
     summary: 'change the password of your own account, which ends its sessions and tokens',
     input: fields({ old: required('the password until now'), password: required('the new one') }),
     http: 'POST /api/password',
+    tenants: 'by-view',
     right: 'every-login',
     answer: ({ old, password }, { changePassword }: OwnRequest) => changePassword(old, password),
     commands: ['password'],
@@ -90,6 +92,7 @@ export const operations = [
       isStream: optional('the answer is server-sent events', boolean()),
     }),
     http: 'POST /api/relay',
+    tenants: 'by-view',
     right: 'every-login',
     audit: false,
     answer: (call, request: OwnRequest): unknown => relayCall(call, request),

@@ -9,7 +9,10 @@ export interface ResourceFile {
 
 /** One document, as its kind gets it. */
 export interface ResourceDocument {
+  /** Its name in the cluster. For a tenant it is `tenant--TENANT.NAME`. */
   readonly name: string;
+  /** The tenant that it belongs to. Only some built-in kinds get such documents. */
+  readonly tenant?: string;
   /** All fields except `kind`, `name`, `nodes` and `needs`. A field with `!file` holds the text of the file, or its bytes if it is no text. */
   readonly fields: Readonly<Record<string, unknown>>;
   /** The same fields, with each value as it was typed: `0123` stays `'0123'`. A field with `!file` holds the name of the file. */

@@ -1,8 +1,9 @@
 import type { Unlisten } from '../../core/listeners.js';
 import type { Principal } from './principal.js';
-import type { Revocations } from './revocations.js';
+import type { Revocations, RevokedSignal } from './revocations.js';
 import type { Labels } from './scope.js';
 import type { Quotas } from './machine/quotas.js';
+import type { Tenant } from './tenant.js';
 
 /** What an account may do. Topics are patterns; services and streams are names, and `*` stands for every one. */
 export interface Rights {
@@ -40,8 +41,14 @@ export interface Access extends FixedAccess {
   readonly revocations: Revocations;
   /** The labels of the devices that accounts select by a label, by `product/id`. The devices feature fills it. */
   readonly labels: Map<string, Labels>;
-  /** An account as it is now. Each change revokes it. An unknown account may do nothing. */
-  principalOf(account: string): Principal;
+  /** An account as it is now. Each change revokes it. An unknown account may do nothing, and neither may that of a tenant, unless the way in translates. */
+  principalOf(account: string, wayIn?: 'translates-tenants'): Principal;
+  /** A tenant as it is now. */
+  findTenant(name: string): Tenant | undefined;
+  /** The tenant of a verified user: of an account, or of a device. */
+  findTenantOf(user: string): Tenant | undefined;
+  /** Ends with the next change of a tenant. */
+  signalOfTenant(name: string): RevokedSignal;
   /** Somebody without an account who has these roles as they are now. Each change of a role revokes it. An unknown role gives no right. */
   principalOfRoles(name: string, roles: readonly string[]): Principal;
   /** Reports each account that is added, changed or removed. */

@@ -4,7 +4,9 @@ import type { Access, FixedAccess, Rights } from './api.js';
 import { mergeRights, type Role } from './options.js';
 import { Principal } from './principal.js';
 import { type Revocation, Revocations, type RevokedSignal } from './revocations.js';
-import { createDeviceSet, type Labels } from './scope.js';
+import { createDeviceSet, type Labels, type Scope } from './scope.js';
+import type { Tenant } from './tenant.js';
+import { findTenant, readLoginName, toClusterName } from '../../core/tenant-names.js';
 
 /** The accounts of the options, and those that come and go while the node runs. */
 export class LiveAccess implements Access {
@@ -17,6 +19,8 @@ export class LiveAccess implements Access {
   readonly #principals = new Map<string, Principal>();
   readonly #roles = new Map<string, Role>();
   readonly #roleChanges = new Revocations();
+  readonly #tenants = new Map<string, Tenant>();
+  readonly #tenantChanges = new Revocations();
   readonly #listeners = new Listeners<string>();
 
   constructor(fixed: FixedAccess) {
@@ -30,7 +34,9 @@ export class LiveAccess implements Access {
 
   /** Adds or replaces an account. `source` answers for it. */
   set(account: string, source: FixedAccess): void {
-    const revocation = findRevocation(account, this.#sourceOf(account), source, () => this.principalOf(account));
+    const revocation = findRevocation(account, this.#sourceOf(account), source, () =>
+      this.principalOf(account, 'translates-tenants'),
+    );
     this.#added.set(account, source);
     this.#names.add(account);
     if (revocation !== undefined) this.#onChange(account, revocation);
@@ -49,9 +55,32 @@ export class LiveAccess implements Access {
     this.#roleChanges.revoke(anyRole, { why: 'a role has changed', keepsSessions: true });
   }
 
+  /** Adds, replaces or removes a tenant. Its logins end, because they hold its quotas. */
+  setTenant(name: string, tenant: Tenant | undefined): void {
+    if (tenant === undefined) this.#tenants.delete(name);
+    else this.#tenants.set(name, tenant);
+    const revocation = { why: 'its tenant has changed', keepsSessions: tenant !== undefined };
+    for (const account of this.#names) if (readLoginName(account).tenant === name) this.#onChange(account, revocation);
+    this.#tenantChanges.revoke(name, revocation);
+  }
+
+  findTenant(name: string): Tenant | undefined {
+    return this.#tenants.get(name);
+  }
+
+  findTenantOf(user: string): Tenant | undefined {
+    if (this.#tenants.size === 0) return undefined;
+    const name = this.#names.has(user) ? readLoginName(user).tenant : findTenant(user);
+    return name === undefined ? undefined : this.#tenants.get(name);
+  }
+
+  signalOfTenant(name: string): RevokedSignal {
+    return this.#tenantChanges.signalOf(name);
+  }
+
   principalOfRoles(name: string, roles: readonly string[]): Principal {
     const rights = mergeRights(roles.flatMap((role) => this.fixed.rightsOfRole?.(role) ?? this.#roles.get(role) ?? []));
-    return this.#toPrincipal(name, rights, undefined, this.#roleChanges.signalOf(anyRole));
+    return this.#toPrincipal(name, rights, {}, this.#roleChanges.signalOf(anyRole));
   }
 
   keyOf(account: string): Uint8Array | undefined {
@@ -70,8 +99,10 @@ export class LiveAccess implements Access {
     return this.#sourceOf(account).prefixOf?.(account);
   }
 
-  principalOf(account: string): Principal {
-    return this.#principals.get(account) ?? this.#createPrincipal(account);
+  principalOf(account: string, wayIn?: 'translates-tenants'): Principal {
+    const principal = this.#principals.get(account) ?? this.#createPrincipal(account);
+    if (principal.scope.tenant === undefined || wayIn !== undefined) return principal;
+    return new Principal({ name: account, grants: {}, revoked: principal.revoked });
   }
 
   listen(listener: (account: string) => void): Unlisten {
@@ -80,16 +111,18 @@ export class LiveAccess implements Access {
 
   #createPrincipal(name: string): Principal {
     const revoked = this.revocations.signalOf(name);
-    if (!this.#names.has(name)) return new Principal({ name, grants: {}, revoked });
-    const principal = this.#toPrincipal(name, this.rightsOf(name), this.prefixOf(name), revoked);
+    const tenant = this.findTenantOf(name);
+    const lacksTenant = tenant === undefined && readLoginName(name).tenant !== undefined;
+    if (!this.#names.has(name) || lacksTenant) return new Principal({ name, grants: {}, revoked });
+    const principal = this.#toPrincipal(name, this.rightsOf(name), { tenant, prefix: this.prefixOf(name) }, revoked);
     this.#principals.set(name, principal);
     return principal;
   }
 
-  #toPrincipal(name: string, rights: Rights, prefix: string | undefined, revoked: RevokedSignal): Principal {
-    const labelsOf = (device: string): Labels => this.labels.get(device) ?? noLabels;
+  #toPrincipal(name: string, rights: Rights, { tenant, prefix }: Scope, revoked: RevokedSignal): Principal {
+    const labelsOf = (device: string): Labels => this.labels.get(toClusterName(tenant?.name, device)) ?? noLabels;
     const devices = rights.devices.length === 0 ? undefined : createDeviceSet(rights.devices, labelsOf);
-    const scope = { prefix, devices };
+    const scope = { tenant, prefix, devices };
     return new Principal({
       name,
       grants: rightsToGrants(rights, labelsOf),

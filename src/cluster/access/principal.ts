@@ -5,7 +5,9 @@ import { type Action, always, type Grants, type NamedDevice, type Subjects } fro
 import { neverRevoked, type RevokedSignal } from './revocations.js';
 import { findOwnFilter, findOwnMqttTopic, hasTopic, type Scope } from './scope.js';
 import { isReportTopic, isSystemMqttTopic, isSystemService, isSystemTopic } from './system-names.js';
-import type { Quotas } from './machine/quotas.js';
+import type { Payer, Quotas } from './machine/quotas.js';
+import { toTenantPayer } from './tenant.js';
+import { findOwnName, findTenant, isTenantMqttTopic, mqttRootOf } from '../../core/tenant-names.js';
 
 /** The quotas of a principal, and the rates that a login can give in place of those of its listener. */
 interface OwnQuotas extends Quotas {
@@ -35,15 +37,19 @@ export class Principal {
   /** The key by which its use is counted. */
   readonly owner: string;
   readonly quotas: OwnQuotas;
+  /** Only in a tenant, which is its `owner`. */
+  readonly part: Payer | undefined;
   /** From then on it may do nothing. A way in MUST end the connections of the principal. */
   readonly revoked: RevokedSignal;
   readonly #grants: Grants;
 
   constructor({ name, grants, scope = none, quotas = none, revoked = neverRevoked }: PrincipalFacts) {
     this.name = name;
-    this.owner = name;
+    const payer = scope.tenant && toTenantPayer(scope.tenant, { owner: name, quotas });
+    this.owner = payer?.owner ?? name;
     this.scope = scope;
-    this.quotas = quotas;
+    this.quotas = payer?.quotas ?? quotas;
+    this.part = payer?.part;
     this.revoked = revoked;
     this.#grants = grants;
   }
@@ -52,7 +58,9 @@ export class Principal {
   allows<A extends Action>(action: A, subject: Subjects[A]): boolean {
     const grant: ((subject: Subjects[A]) => boolean) | undefined = this.#grants[action];
     if (grant === undefined || this.revoked.cancelled) return false;
-    const own = limits[action](subject, this);
+    const { tenant } = this.scope;
+    const inner = tenant === undefined ? subject : tenantLimits[action](subject, tenant.name);
+    const own = inner === undefined ? undefined : limits[action](inner, this);
     return own !== undefined && grant(own);
   }
 
@@ -107,11 +115,57 @@ const limits: { readonly [A in Action]: (subject: Subjects[A], principal: Princi
   edge: (name) => name,
   speak: (device, { scope }) => (hasDevice(scope, device) ? device : undefined),
   'take-over': (wish, { scope }) => (hasDevice(scope, wish.device) ? wish : undefined),
-  'mqtt-session': (clientId) => clientId,
+  'mqtt-session': (clientId) => (findTenant(clientId) === undefined ? clientId : undefined),
   'mqtt-publish': (topic, { scope }) => (isSystemMqttTopic(topic) ? undefined : findOwnMqttTopic(scope, topic)),
-  'mqtt-subscribe': (wish, { scope }) => (scope === none ? wish : findOwnFilter(scope, wish)),
-  'mqtt-read': (topic, { scope }) => findOwnMqttTopic(scope, topic),
+  'mqtt-subscribe': (wish, { scope }) => {
+    if (isTenantMqttTopic(wish.filter)) return undefined;
+    return scope === none ? wish : findOwnFilter(scope, wish);
+  },
+  'mqtt-read': (topic, { scope }) => (isTenantMqttTopic(topic) ? undefined : findOwnMqttTopic(scope, topic)),
 };
+
+/** The areas of the console in which a tenant has things of its own. */
+const tenantAreas: ReadonlySet<string> = new Set(['devices', 'alarms', 'rules', 'clients', 'streams', 'resources']);
+
+/**
+ * For each action: the subject as the tenant names it, or `undefined` if it is not the tenant's. `limits` follow. The broker and the gateway ask with
+ * the names of the cluster. Topics of the bus and streams are the tenant's own already, because it reaches them only through a view that translates.
+ */
+const tenantLimits: { readonly [A in Action]: (subject: Subjects[A], tenant: string) => Subjects[A] | undefined } = {
+  publish: (topic) => topic,
+  request: (topic) => topic,
+  subscribe: (topic) => topic,
+  receive: (event) => event,
+  follow: (stream) => stream,
+  answer: () => undefined,
+  call: () => undefined,
+  serve: () => undefined,
+  edge: () => undefined,
+  view: (area) => (tenantAreas.has(area) ? area : undefined),
+  manage: (area) => (tenantAreas.has(area) ? area : undefined),
+  speak: findOwnDevice,
+  'take-over': ({ device, topics }, tenant) => {
+    const own = findOwnDevice(device, tenant);
+    return own && { device: own, topics };
+  },
+  'mqtt-session': (clientId, tenant) => findOwnName(tenant, clientId),
+  'mqtt-publish': findTenantTopic,
+  'mqtt-subscribe': ({ filter, group }, tenant) => {
+    const own = findTenantTopic(filter, tenant);
+    return own === undefined ? undefined : { filter: own, group };
+  },
+  'mqtt-read': findTenantTopic,
+};
+
+function findOwnDevice({ product, id }: NamedDevice, tenant: string): NamedDevice | undefined {
+  const own = findOwnName(tenant, product);
+  return own === undefined ? undefined : { product: own, id };
+}
+
+function findTenantTopic(topic: string, tenant: string): string | undefined {
+  const root = mqttRootOf(tenant);
+  return topic.startsWith(root) ? topic.slice(root.length) : undefined;
+}
 
 /** The topic gets the prefix of the principal after this check. */
 function findWritable(topic: string, principal: Principal): string | undefined {
@@ -127,5 +181,6 @@ function findProgramService(service: string): string | undefined {
 
 /** The events of devices have no prefix, so a principal with one cannot be a device. */
 function hasDevice({ prefix, devices }: Scope, { product, id }: NamedDevice): boolean {
+  if (findTenant(product) !== undefined) return false;
   return prefix === undefined && (devices === undefined || devices.has(`${product}/${id}`));
 }

@@ -29,6 +29,24 @@ export interface RevokedSignal extends CancelToken {
 /** The signal of a principal that only ends with its connection or request. */
 export const neverRevoked: RevokedSignal = { cancelled: false, reason: undefined, listen: () => () => undefined };
 
+/** A signal that ends with the first of two. */
+export function firstRevoked(one: RevokedSignal, other: RevokedSignal): RevokedSignal {
+  return {
+    get cancelled() {
+      return one.cancelled || other.cancelled;
+    },
+    get reason() {
+      return one.reason ?? other.reason;
+    },
+    listen: (handle) => {
+      const unlistens = [one.listen(handle), other.listen(handle)];
+      return () => {
+        for (const unlisten of unlistens) unlisten();
+      };
+    },
+  };
+}
+
 /** Ends principals by their name. A name costs memory only while somebody listens to it, or shortly after it was revoked. */
 export class Revocations {
   readonly #last = new BoundedMap<string, { readonly count: number; readonly revocation: Revocation }>(namesMax);

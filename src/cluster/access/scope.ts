@@ -1,9 +1,13 @@
 import { readField } from '../../core/errors.js';
 import { segmentToText } from '../../core/topic.js';
 import type { Subjects } from './grants.js';
+import { findOwnName, findTenant, toOwnName } from '../../core/tenant-names.js';
+import type { Tenant } from './tenant.js';
 
 /** The part of the cluster that a principal lives in. No right reaches beyond it. */
 export interface Scope {
+  /** Its rights, its prefix and its devices have the names of this tenant. */
+  readonly tenant?: Pick<Tenant, 'name' | 'quotas'> | undefined;
   /** Stands before its topics, such as `/hall1`. Its rights name topics without it. */
   readonly prefix?: string | undefined;
   /** Its only devices. */
@@ -26,8 +30,15 @@ export function createDeviceSet(selectors: readonly string[], labelsOf: (device:
   return { selectors, has: (device) => selectors.some((selector) => selects(selector, device, labelsOf(device))) };
 }
 
-/** Says whether a selector of the rights `devices` and `speak` names a device. */
+/** Says whether a selector of the rights `devices` and `speak` names a device. A selector with the name of a tenant before it names only its devices. */
 export function selects(selector: string, device: string, labels: Labels): boolean {
+  const tenant = findTenant(selector);
+  if (tenant === undefined) return selectsOwn(selector, device, labels);
+  const own = findOwnName(tenant, device);
+  return own !== undefined && selectsOwn(toOwnName(selector), own, labels);
+}
+
+function selectsOwn(selector: string, device: string, labels: Labels): boolean {
   const [, label, value] = labelSelector.exec(selector) ?? [];
   if (label !== undefined) return labels[label] === value;
   return (
@@ -46,6 +57,7 @@ const labelSelector = /^([^/=]+)=(.*)$/s;
 export function hasTopic({ devices }: Scope, topic: string, value?: unknown): boolean {
   if (devices === undefined) return true;
   const [, root, ...rest] = topic.split('/').map(segmentToText);
+  if (root === '$tenant') return false;
   if (root === 'mqtt') return hasMqttLevels(devices, rest);
   if (root === 'alarm') return hasAlarm(devices, rest[1] ?? '', readField(value, 'value'));
   return (root !== 'device' && root !== 'device-state') || devices.has(`${rest[0]}/${rest[1]}`);

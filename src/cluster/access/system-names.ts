@@ -10,7 +10,7 @@ export function isReportTopic(topic: string): boolean {
 
 /** Says whether only the broker may publish on an MQTT topic. */
 export function isSystemMqttTopic(topic: string): boolean {
-  return topic.charCodeAt(0) === 0x24 && /^\$(?:SYS|share|queue)\//.test(topic);
+  return topic.charCodeAt(0) === 0x24 && /^\$(?:SYS|share|queue|tenant)\//.test(topic);
 }
 
 /** The built-in services check no rights, so they would open everything. */

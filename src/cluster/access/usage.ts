@@ -74,17 +74,23 @@ export class Usage {
   open(payer: Payer, place: 'memory' | 'stored' = 'memory'): Holding {
     const tally = this.#tallyOf(payer.owner);
     tally.holdings += 1;
-    return new Holding(this, payer, tally, { held: this.#held, isStored: place === 'stored' });
+    const part = payer.part && this.open(payer.part, place);
+    return new Holding(this, payer, tally, { held: this.#held, isStored: place === 'stored', part });
   }
 
   /** Says why the owner may not hold `amount` more, and reports it. */
   findRefusal(payer: Payer, kind: Held, amount = 1): UsageRefusal | undefined {
+    const refusal = this.#findQuotaRefusal(payer, kind, amount);
+    return refusal ?? (this.#isShortFor(payer.owner, kind) ? this.refuseByHeap(payer) : undefined);
+  }
+
+  #findQuotaRefusal(payer: Payer, kind: Held, amount: number): UsageRefusal | undefined {
     const limit = quotaNames[kind];
     const most = payer.quotas[limit];
     if (most !== undefined && (this.#tallies.get(payer.owner)?.[kind] ?? 0) + amount > most) {
       return this.#refuseByQuota(payer, limit);
     }
-    return this.#isShortFor(payer.owner, kind) ? this.refuseByHeap(payer) : undefined;
+    return payer.part && this.#findQuotaRefusal(payer.part, kind, amount);
   }
 
   /** Reports that the heap is the reason of a refusal. */
@@ -140,12 +146,14 @@ export class Usage {
   }
 
   findSizeRefusal(payer: Payer, bytes: number): UsageRefusal | undefined {
-    return bytes > (payer.quotas.messageBytesMax ?? bytes) ? this.#refuseByQuota(payer, 'messageBytesMax') : undefined;
+    if (bytes > (payer.quotas.messageBytesMax ?? bytes)) return this.#refuseByQuota(payer, 'messageBytesMax');
+    return payer.part && this.findSizeRefusal(payer.part, bytes);
   }
 
   /** Counts a message, unless it is too large or above the rate. */
   takeMessage(payer: Payer, bytes: number): UsageRefusal | undefined {
-    const refusal = this.findSizeRefusal(payer, bytes);
+    // The part comes first, so that its refused messages cost the rest of its tenant nothing.
+    const refusal = this.findSizeRefusal(payer, bytes) ?? (payer.part && this.takeMessage(payer.part, bytes));
     if (refusal !== undefined || this.#rateOf(payer)?.take(this.#deps.clock.now()) !== false) return refusal;
     return this.#refuseByQuota(payer, 'messagesPerSecondMax');
   }
@@ -153,10 +161,11 @@ export class Usage {
   /** Counts a message of a client that can be slowed down. Returns how many milliseconds it must wait. */
   spendMessage(payer: Payer): number {
     const rate = this.#rateOf(payer);
-    if (rate === undefined) return 0;
+    const partMs = payer.part === undefined ? 0 : this.spendMessage(payer.part);
+    if (rate === undefined) return partMs;
     const now = this.#deps.clock.now();
     rate.spend(1, now);
-    return rate.waitMs(now);
+    return Math.max(partMs, rate.waitMs(now));
   }
 
   #rateOf({ owner, quotas: { messagesPerSecondMax: perSecond } }: Payer): RateLimit | undefined {
@@ -204,6 +213,8 @@ export class Usage {
 interface HoldingPlace {
   readonly held: { all: number; stored: number; left: number };
   readonly isStored: boolean;
+  /** That of `Payer.part`. */
+  readonly part: Holding | undefined;
 }
 
 /** What one connection or session adds to the counts of its owner. */
@@ -231,6 +242,7 @@ export class Holding {
   /** Counts an amount and its estimated bytes of the heap. Negative numbers give them back. After `close` it does nothing. */
   add(kind: Held, amount: number, bytes: number): void {
     if (this.#tally === undefined) return;
+    this.#place.part?.add(kind, amount, 0);
     this.#own[kind] += amount;
     this.#tally[kind] += amount;
     this.#addBytes(this.#tally, bytes);
@@ -251,6 +263,7 @@ export class Holding {
     const tally = this.#tally;
     if (tally === undefined) return;
     this.#tally = undefined;
+    this.#place.part?.close();
     tally.holdings -= 1;
     tally.queueBytes -= this.#queueBytes;
     for (const kind of kinds) tally[kind] -= this.#own[kind];

@@ -3,6 +3,7 @@ import { type Action, always, type Grants, type Subjects } from '../../cluster/a
 import { Principal, type Right } from '../../cluster/access/principal.js';
 import type { RevokedSignal } from '../../cluster/access/revocations.js';
 import type { Unlisten } from '../../core/listeners.js';
+import { readLoginName } from '../../core/tenant-names.js';
 
 /** Who uses the console, as a login function says. */
 export interface ConsoleUser {
@@ -37,6 +38,8 @@ export interface LoginFacts {
 export class Caller {
   readonly name: string;
   readonly account: string | undefined;
+  /** It follows from the name of the account, so it never changes. */
+  readonly tenant: string | undefined;
   readonly token: UsedToken | undefined;
   readonly #mayChange: boolean;
   readonly #roles: readonly string[] | undefined;
@@ -49,6 +52,7 @@ export class Caller {
     this.#roles = roles;
     this.name = name;
     this.account = account;
+    this.tenant = account === undefined ? undefined : readLoginName(account).tenant;
     this.#mayChange = mayChange === true;
     const create = (): Principal =>
       roles === undefined
@@ -132,6 +136,7 @@ function narrowPrincipal(maker: Principal, token: UsedToken): Principal {
     ...Object.fromEntries(tokenActions.map((action) => [action, both(action)])),
     receive: both('receive'),
   };
-  const { name, scope, quotas } = maker;
+  const { name, scope } = maker;
+  const { quotas } = maker.part ?? maker;
   return new Principal({ name, scope, quotas, grants, revoked: token.revoked });
 }

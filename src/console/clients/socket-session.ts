@@ -3,7 +3,7 @@ import { findDataFault } from '../../core/data.js';
 import { ClusterError } from '../../core/errors.js';
 import { optionError, withoutUndefined } from '../../core/option-checks.js';
 import { normalizeTopic, parsePattern } from '../../core/topic.js';
-import type { BusEvent } from '../../cluster/bus/api.js';
+import type { BusApi, BusEvent } from '../../cluster/bus/api.js';
 import type { Counter } from '../../io/metrics/api.js';
 import type { AuditLog } from '../../host/audit-log.js';
 import type { Caller } from '../access/caller.js';
@@ -14,6 +14,7 @@ import type { SocketFrame } from './socket-frame.js';
 import { withoutSystemHeaders } from '../../cluster/access/system-names.js';
 import { findFilterCost } from '../../cluster/access/machine/quotas.js';
 import { type Holding, throwRefusal } from '../../cluster/access/usage.js';
+import { toTenantBus } from '../../cluster/access/tenant-bus.js';
 
 /** What a session is made from. */
 export interface SessionParts {
@@ -100,6 +101,10 @@ export class SocketSession {
     this.#record(frame, result);
   }
 
+  get #bus(): BusApi {
+    return toTenantBus(this.#parts.node.bus, this.#parts.caller().tenant);
+  }
+
   #record(frame: SocketFrame, result: string): void {
     const { audit, caller, from } = this.#parts;
     const names = ['topic', 'service', 'method']
@@ -120,15 +125,15 @@ export class SocketSession {
     if (type !== 'publish' && type !== 'request') {
       throw optionError('type', 'give subscribe, publish, request, call, stream, more or cancel', type);
     }
-    const { node, caller } = this.#parts;
+    const { caller } = this.#parts;
     const topic = normalizeTopic(frame.text('topic'));
     caller().require(type, topic);
     const value = checked(frame.value('value'));
     const headers = withoutSystemHeaders(frame.headers(), 'client');
     const options = withoutUndefined({ headers, key: frame.findText('key') });
-    if (type === 'publish') return node.bus.publish(topic, value, options);
+    if (type === 'publish') return this.#bus.publish(topic, value, options);
     const timeoutMs = frame.findCount('timeoutMs') ?? 10_000;
-    return node.bus.request(topic, value, { ...options, timeoutMs, cancel: operation.end }).then(toPlain);
+    return this.#bus.request(topic, value, { ...options, timeoutMs, cancel: operation.end }).then(toPlain);
   }
 
   #allow(frame: SocketFrame, { end }: Operation): AllowedCall {
@@ -175,7 +180,7 @@ export class SocketSession {
       caller.principal.requirePattern(pattern);
     }
     throwRefusal(holding.usage.findRefusal(caller.principal, 'filters', count));
-    const subscription = this.#parts.node.bus.subscribe(patterns, (event) => this.#deliver(id, event), {
+    const subscription = this.#bus.subscribe(patterns, (event) => this.#deliver(id, event), {
       onGap: () => this.#miss(id, undefined),
       onDropped: (dropped) => this.#miss(id, dropped),
     });

@@ -14,9 +14,14 @@ import { contractOf, defineWire, idempotent } from '../../host/operations/wire.j
 import type { DenyRecord, DenyRule, DenyTarget } from './access/deny-list.js';
 import type { DenyReport, ShownClient, ShownRetained } from './admin-rows.js';
 import { clientToLine, clientToLines, denyRuleToLine, retainedToLine } from './commands/client-lines.js';
+import {
+  clientsOfTenant,
+  kickOfTenant,
+  type ListQuery,
+  removeRetainedOfTenant,
+  retainedOfTenant,
+} from './tenant-calls.js';
 
-/** A client id or a topic filter. An empty client id lists all clients. A further page takes `[text, after]`. */
-type ListQuery = string | readonly [text: string, after: string];
 type RetainedRow = Omit<ShownRetained, 'payload'> & Partial<ShownRetained>;
 
 const mqtt = {
@@ -44,6 +49,7 @@ const changeClient = {
   input: fields({ clientId: required('the id of the client') }),
   send: ({ clientId }: { readonly clientId: string }) => clientId,
   audit: ['clientId'],
+  tenants: kickOfTenant,
   recorded: { isBare: true },
   commands: ['client kick'],
 } as const;
@@ -60,6 +66,7 @@ export const operations = [
     summary: 'list all sessions, also those whose client is away',
     input: fields({ clientId: optional('only this client'), ...page }),
     wire: clients,
+    tenants: clientsOfTenant,
     http: 'GET /api/clients',
     answer: ({ clientId = '', after, limit }, request) =>
       takeRows(follow(request.node.rpc, clients, toQuery(clientId, after), listOptions(request)), limit),
@@ -164,6 +171,7 @@ export const operations = [
     summary: 'list the retained messages',
     input: fields({ filter: optional('an MQTT filter; # unless given'), ...page }),
     wire: retained,
+    tenants: retainedOfTenant,
     relay: (query, { items, caller }) => hidePayloads(items(query), caller),
     http: 'GET /api/retained',
     answer: ({ filter = '#', after, limit }, request) => {
@@ -182,6 +190,7 @@ export const operations = [
     summary: 'delete retained messages',
     input: fields({ filter: required('an MQTT filter') }),
     wire: removeRetained,
+    tenants: removeRetainedOfTenant,
     http: 'POST /api/retained/remove',
     audit: ['filter'],
     recorded: { isBare: true },

@@ -9,6 +9,7 @@ import { readPlaced } from './products/yaml-documents.js';
 import type { FeatureHost } from '../../host/feature.js';
 import type { ListenerResources } from './api/document-protocol.js';
 import { listenerResource } from './listeners/options.js';
+import { ClusterError } from '../../core/errors.js';
 
 const { name: _name, ...ownFields } = productFields.shape;
 
@@ -56,6 +57,9 @@ function createProductKind(node: HostNode): ResourceKind {
   };
 }
 
-function read({ name, fields, texts, source }: ResourceDocument): ProductModel {
-  return readPlaced(source, [], () => readProduct({ ...fields, kind: 'product', name }, name, texts));
+function read({ name, fields, texts, source, tenant }: ResourceDocument): ProductModel {
+  const model = readPlaced(source, [], () => readProduct({ ...fields, kind: 'product', name }, name, texts));
+  // That login finds a device by its id alone, among the products of all tenants.
+  if (tenant === undefined || model.login === undefined) return model;
+  throw new ClusterError('invalid-options', 'login: the product of a tenant cannot have it');
 }

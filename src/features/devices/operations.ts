@@ -44,6 +44,19 @@ import { infoToLines, outcomeToText, statusToLine } from './commands/device-line
 import { protocolOperations } from './commands/protocol-commands.js';
 import { callInScope, followInScope, inScope, type Scoped, toFilter } from './caller-scope.js';
 import { escapeControls } from '../../core/log-text.js';
+import { unchanged } from '../../host/operations/tenant-call.js';
+import {
+  deviceOfTenant,
+  findOwnRow,
+  productsOfTenant,
+  toClusterCommand,
+  toClusterDevice,
+  toClusterEntry,
+  toClusterHistory,
+  toClusterQuery,
+  toOwnLog,
+  toOwnPage,
+} from './tenant-calls.js';
 
 /** A call about one device. */
 export type AboutDevice<More = unknown> = Scoped<{ readonly device: string } & More>;
@@ -123,6 +136,7 @@ export const operations = [
       ...page,
     }),
     wire: list,
+    tenants: { input: toClusterQuery, output: toOwnPage },
     send: toFilter,
     relay: callInScope,
     http: 'GET /api/devices',
@@ -136,6 +150,7 @@ export const operations = [
     send: toFilter,
     relay: callInScope,
     http: 'GET /api/devices/count',
+    tenants: { input: toClusterQuery, output: unchanged },
   }),
   defineCommand({
     usage: 'device ls',
@@ -160,6 +175,7 @@ export const operations = [
     summary: 'give the states of devices, and then each change',
     input: fields(filter),
     wire: watch,
+    tenants: { input: toClusterQuery, output: findOwnRow },
     relay: (input, { items, caller }) => items(inScope(input, caller)),
     http: 'GET /api/devices/live',
     events: itemEvents,
@@ -179,14 +195,27 @@ export const operations = [
       }
     },
   }),
-  defineOperation({ ...viewOne, summary: 'show the state of a device', wire: get, http: 'GET /api/devices/get' }),
+  defineOperation({
+    ...viewOne,
+    summary: 'show the state of a device',
+    wire: get,
+    tenants: { input: toClusterDevice, output: findOwnRow },
+    http: 'GET /api/devices/get',
+  }),
   defineOperation({
     ...viewOne,
     summary: 'show the latest values of a device',
     wire: read,
     http: 'GET /api/devices/read',
+    tenants: deviceOfTenant,
   }),
-  defineOperation({ ...viewOne, summary: 'show what happened to a device', wire: log, http: 'GET /api/devices/log' }),
+  defineOperation({
+    ...viewOne,
+    summary: 'show what happened to a device',
+    wire: log,
+    tenants: { input: toClusterDevice, output: toOwnLog },
+    http: 'GET /api/devices/log',
+  }),
   defineCommand({
     usage: 'device info <device>',
     summary: 'show state, entry, latest values and log of product/id',
@@ -208,6 +237,7 @@ export const operations = [
       bridge: flag('--bridge <NAME>', 'read the database of this bridge'),
     }),
     wire: history,
+    tenants: { input: toClusterHistory, output: unchanged },
     relay: readHistory,
     http: 'GET /api/devices/history',
     answer: async (input, request): Promise<{ points: readonly DevicePoint[]; hint?: string }> => {
@@ -231,6 +261,7 @@ export const operations = [
     summary: 'send a command to a device',
     input: fields({ device, ...commandFields }),
     wire: command,
+    tenants: deviceOfTenant,
     relay: callInScope,
     http: 'POST /api/devices/command',
     audit: ['device', 'name'],
@@ -245,6 +276,7 @@ export const operations = [
     summary: 'send a command to all devices that match, until the client goes away',
     input: fields({ ...filter, product: required('a product, or * for all'), ...commandFields }),
     wire: commandAll,
+    tenants: { input: toClusterCommand, output: findOwnRow },
     relay: (input, { items, caller }) => items(inScope(input, caller)),
     http: 'POST /api/devices/command-all',
     events: itemEvents,
@@ -298,6 +330,7 @@ export const operations = [
     summary: 'add or change one device',
     input: fields({ device, entry: optional('labels, settings, secrets, parent, disabled', unchecked<DeviceEntry>()) }),
     wire: put,
+    tenants: { input: toClusterEntry, output: unchanged },
     http: 'POST /api/devices/put',
     audit: ['device'],
     recorded: { isFrequent: true },
@@ -340,6 +373,7 @@ export const operations = [
     summary: 'disconnect a device',
     wire: defineWire(service, 'kick', call<AboutDevice, boolean>()),
     http: 'POST /api/devices/kick',
+    tenants: deviceOfTenant,
     cli: {
       usage: 'device kick <device>',
       show: ({ print }, wasOnline, one) => {
@@ -353,6 +387,7 @@ export const operations = [
     summary: 'forget a device and disconnect it',
     wire: defineWire(service, 'remove', call<AboutDevice, boolean>()),
     http: 'POST /api/devices/remove',
+    tenants: deviceOfTenant,
     cli: {
       usage: 'device rm <device>',
       show: ({ print }, wasKnown, one) => {
@@ -367,6 +402,7 @@ export const operations = [
     summary: 'list the products, with their models',
     wire: defineWire(service, 'products', call<void, readonly ProductModel[]>(idempotent)),
     http: 'GET /api/products',
+    tenants: productsOfTenant,
     cli: {
       usage: 'product ls',
       empty: 'the node has no product; add one with scalebus apply',

@@ -18,6 +18,8 @@ import { alarmToLine } from './commands/alarm-lines.js';
 import { activityToLine, infoToLines, rowToLines, stateToLines } from './commands/rule-lines.js';
 import type { RuleActivity } from './rule-view.js';
 import { listInScope, toScopedRequest } from './scoped-alarms.js';
+import { unchanged } from '../../host/operations/tenant-call.js';
+import { alarmOfTenant, alarmsOfTenant, findOwnInfo, rulesOfTenant, toClusterRule } from './tenant-calls.js';
 
 /** Each method speaks for the whole cluster. With `here` it speaks for the node that answers. An unknown name gives `not-found`. */
 type Ask<Fields> = Readonly<Fields> & { readonly here?: boolean };
@@ -69,6 +71,7 @@ export const operations = [
     summary: 'list the rules with their counters',
     input: fields(page),
     wire: list,
+    tenants: rulesOfTenant,
     http: 'GET /api/rules',
     answer: async (input, request) => showAllowed(await request.ask(list, input), request),
     relay: async (input, request) => showAllowed(await request.call(input), request),
@@ -93,6 +96,7 @@ export const operations = [
     summary: 'show a rule, or what it remembers of one key',
     input: fields({ name: rule, key: optional('also what the rule remembers of this key') }),
     wire: info,
+    tenants: { input: toClusterRule, output: findOwnInfo },
     http: 'GET /api/rules/info',
     answer: async (input, request) => showAllowed(await request.ask(info, input), request),
     relay: async (input, request) => showAllowed(await request.call(input), request),
@@ -112,6 +116,7 @@ export const operations = [
     summary: 'pause a rule on all nodes, or resume it',
     input: fields({ name: rule, paused: required('false resumes', boolean()) }),
     wire: pause,
+    tenants: { input: toClusterRule, output: unchanged },
     http: 'POST /api/rules/pause',
     audit: ['name', ['paused', 'paused', 'resumed']],
     commands: ['rule pause', 'rule resume'],
@@ -131,6 +136,7 @@ export const operations = [
     summary: 'give what a rule does with each event',
     input: fields({ name: rule }),
     wire: tap,
+    tenants: { input: toClusterRule, output: unchanged },
     http: 'GET /api/rules/live',
     events: 'The events `activity`, `left-out` and `failed`',
     answer: followRule,
@@ -186,6 +192,7 @@ export const operations = [
     ...trial,
     summary: 'say what a text would change',
     http: 'POST /api/rules/diff',
+    tenants: 'by-view',
     answer: diffRules,
   }),
   defineOperation({
@@ -193,6 +200,7 @@ export const operations = [
     summary: 'write resources of the kind rule',
     input: fields({ text }),
     http: 'POST /api/rules/apply',
+    tenants: 'by-view',
     recorded: { isCommit: true },
     answer: async (input, request) => {
       await diffRules(input, request);
@@ -204,6 +212,7 @@ export const operations = [
     summary: 'list the active alarms',
     input: fields({ rule: optional('only this rule'), ...page }),
     wire: listAlarms,
+    tenants: alarmsOfTenant,
     http: 'GET /api/alarms',
     right: ['view', 'alarms'],
     answer: (query, request) => listInScope(query, request.caller, (one) => request.ask(listAlarms, one)),
@@ -227,6 +236,7 @@ export const operations = [
     ...changeAlarm,
     summary: 'mark an alarm as seen, which ends its repetitions',
     wire: acknowledge,
+    tenants: alarmOfTenant,
     answer: (input, request) => changeInScope(acknowledge, input, request),
     relay: (input, request) => changeInScope(acknowledge, input, request),
     http: 'POST /api/alarms/acknowledge',
@@ -236,6 +246,7 @@ export const operations = [
     ...changeAlarm,
     summary: 'end an alarm by hand',
     wire: clear,
+    tenants: alarmOfTenant,
     answer: (input, request) => changeInScope(clear, input, request),
     relay: (input, request) => changeInScope(clear, input, request),
     http: 'POST /api/alarms/clear',

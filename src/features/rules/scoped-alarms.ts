@@ -6,15 +6,15 @@ import type { Alarm, AlarmPage, AlarmQuery, AlarmRequest } from './api/rule-stat
 
 type ListAlarms = (query: AlarmQuery) => Promise<AlarmPage>;
 
-/** A page of the alarms of the caller's devices. All pages are read for it, so that `total` and `next` tell nothing about other devices. */
+/** A page of the alarms of the caller's devices. All pages are read for it, so that `total` and `next` tell nothing about other devices or tenants. */
 export async function listInScope(query: AlarmQuery, { principal }: RightHolder, list: ListAlarms): Promise<AlarmPage> {
-  const { devices } = principal.scope;
-  if (devices === undefined) return list(query);
+  const { devices, tenant } = principal.scope;
+  if (devices === undefined && tenant === undefined) return list(query);
   const { rule, after = '', limit = 100 } = query;
   const own: Alarm[] = [];
   const state: { partial: boolean; moving?: true } = { partial: false };
   for await (const { alarms, partial, moving } of eachPage((from) => list({ rule, after: from, limit: 1000 }))) {
-    own.push(...alarms.filter(({ key, value }) => hasAlarm(devices, key, value)));
+    own.push(...alarms.filter(({ key, value }) => devices === undefined || hasAlarm(devices, key, value)));
     state.partial ||= partial;
     if (moving === true) state.moving = true;
   }

@@ -14,6 +14,8 @@ export interface Asker {
 /** A user of the console. `name` of a right is a topic without wildcards, a service, a stream or an area. */
 export interface RightHolder extends Asker {
   readonly name: string;
+  /** The tenant of its account. The node of its requests then has only that tenant's names. */
+  readonly tenant?: string | undefined;
   /** Its rights as they are now. */
   readonly principal: Principal;
   allows(right: Right, name: string): boolean;

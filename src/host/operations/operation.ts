@@ -9,6 +9,7 @@ import type { AuditRule, SubjectField } from './audit-rule.js';
 import type { Live } from './live.js';
 import type { Asker, OperationRequest, RelayRequest, RightHolder } from './operation-request.js';
 import type { Wire, WireInput, WireOutput } from './wire.js';
+import { notForTenants, type TenantRule } from './tenant-call.js';
 
 /** A method and a path. A part in braces is an input. */
 export type Address = `${'GET' | 'POST'} /api/${string}`;
@@ -73,6 +74,8 @@ export interface Operation extends Facts {
   /** `undefined` if it changes nothing. */
   readonly audit: AuditRule | undefined;
   readonly cli: PlainCommand | undefined;
+  /** `undefined` if it refuses tenants. */
+  readonly tenants?: TenantRule<unknown, unknown> | undefined;
   /** Throws `unauthorized` unless the caller may run it. */
   admit(input: object, caller: RightHolder): void;
   send(input: object, asker: Asker): unknown;
@@ -102,6 +105,8 @@ interface Declaration<Http, S extends Shape, W, Answer, Cli> extends Facts {
     input: NoInfer<InputOf<W>>,
     request: NoInfer<RelayRequest<InputOf<W>, OutputOf<W>>>,
   ): NoInfer<Promise<OutputOf<W>> | AsyncIterable<unknown>>;
+  /** How it keeps tenants apart. Without it, the login of a tenant is refused. */
+  readonly tenants?: NoInfer<TenantRule<InputOf<W>, OutputOf<W>>>;
   /** The inputs that the audit log shows. Every POST is recorded, unless this is `false` because it only tries something. */
   readonly audit?: false | readonly SubjectField<NoInfer<FieldName<S, W>>>[];
   /** For the audit log; `action` is the address unless given. */
@@ -164,7 +169,10 @@ export function defineOperation(
     },
     ...declaration,
     right: typeof right === 'object' ? right : undefined,
-    admit: (given, caller) => admit(right, given, caller),
+    admit: (given, caller) => {
+      if (caller.tenant !== undefined && declaration.tenants === undefined) throw notForTenants();
+      admit(right, given, caller);
+    },
     http,
     wire,
     cli,

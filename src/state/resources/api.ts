@@ -10,6 +10,8 @@ export interface ResourceSource {
   readonly text: string;
   /** The files that the text names with `!file`. */
   readonly files?: Readonly<Record<string, ResourceFile>>;
+  /** All its documents belong to this tenant, whatever they say, and select no nodes. */
+  readonly tenant?: string | undefined;
 }
 
 /** A mistake in a document. Lines and columns begin at 1. */

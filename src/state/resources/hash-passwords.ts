@@ -11,6 +11,7 @@ import { type Range, rangeOf, replaceRanges } from './api/hide-secrets.js';
 import { contentOf } from './api/open-document.js';
 import { textLengthMax } from './read-sources.js';
 import { type ResourceSet, sourceOf } from './stored-resource.js';
+import { idOf } from './restore-hidden.js';
 
 /** A new password of an account. */
 export interface PasswordChange {
@@ -37,8 +38,7 @@ export async function hashPasswords(
     const password = pair && readPassword(document, pair, source);
     // The check of the kind reports a short one.
     if (pair === undefined || password === undefined || password.length < passwordLengthMin) continue;
-    const name = tree.get('name', true);
-    const old = findHash(known, isScalar(name) ? name.source : undefined);
+    const old = findHash(known, idOf(document, source.tenant));
     parsed = document.text;
     parts.push(toPart(document, pair, await toHash(password, old, passwords)));
   }
@@ -75,8 +75,8 @@ function readPassword({ tree }: YamlDocument, pair: Pair, { files = {} }: Resour
   return typeof content === 'string' ? content.trim() : undefined;
 }
 
-function findHash(known: ResourceSet, name: string | undefined): string | undefined {
-  const resource = known.get(`account/${name}`);
+function findHash(known: ResourceSet, id: string): string | undefined {
+  const resource = known.get(id);
   const [document] = resource === undefined ? [] : parseYaml(sourceOf(resource));
   const value = document && findPair(document, 'password')?.value;
   return isScalar(value) && isPasswordHash(value.source ?? '') ? value.source : undefined;

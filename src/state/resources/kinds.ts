@@ -12,24 +12,37 @@ import { simplify } from '../../config/similar-names.js';
 import { isPasswordHash } from '../../cluster/access/passwords.js';
 import { findLiteral } from './hash-passwords.js';
 import { accountResource, configResource } from './options.js';
+import { namesVariables } from './stored-resource.js';
 import { findConfigFault } from './resource-checker.js';
+import { AccountAccess } from '../../cluster/access/account-access.js';
+import { type Tenant, tenantFields } from '../../cluster/access/tenant.js';
+import { optionError } from '../../core/option-checks.js';
+import {
+  findTenant,
+  readLoginName,
+  tenantName,
+  toClusterName,
+  toLoginName,
+  toOwnName,
+} from '../../core/tenant-names.js';
 
 const keySources = { hash: (bytes: Uint8Array): Uint8Array => createHash('sha256').update(bytes).digest() };
 
-/** The kinds `account` and `role`, with the fields of the options `accounts` and `roles`. */
+/** The kinds `account` and `role`, with the fields of the options `accounts` and `roles`, and the kind `tenant`. */
 export function createKinds(host: FeatureHost<{ readonly access: LiveAccess }>): Record<string, ResourceKind> {
   const { access } = host.options;
   const roles = new Map<string, Role>();
   const accounts = new Map<string, GivenAccount>();
   const setAccount = (document: ResourceDocument): void => {
-    const given = readAccount(document, process.env);
-    access.set(document.name, toAccess(document.name, given, roles));
-    accounts.set(document.name, given);
+    const [user, given] = [loginOf(document), readAccount(document, process.env)];
+    access.set(user, toAccess(user, given, roles));
+    accounts.set(user, given);
   };
   const setRole = (name: string, rights: Role | undefined): void => {
     if (rights === undefined) roles.delete(name);
     else roles.set(name, rights);
-    access.setRole(name, rights);
+    // Outside of its tenant, such a role would have its rights in the whole cluster.
+    if (findTenant(name) === undefined) access.setRole(name, rights);
     for (const [user, given] of accounts) {
       if (given.roles?.includes(name)) access.set(user, toAccess(user, given, roles));
     }
@@ -54,8 +67,8 @@ export function createKinds(host: FeatureHost<{ readonly access: LiveAccess }>):
       return {
         update: setAccount,
         stop: (reason) => {
-          accounts.delete(document.name);
-          if (reason !== 'node-stops') access.delete(document.name);
+          accounts.delete(loginOf(document));
+          if (reason !== 'node-stops') access.delete(loginOf(document));
         },
       };
     },
@@ -75,7 +88,32 @@ export function createKinds(host: FeatureHost<{ readonly access: LiveAccess }>):
       };
     },
   };
-  return { account, role };
+  return { account, role, tenant: createTenantKind(access) };
+}
+
+function createTenantKind(access: LiveAccess): ResourceKind {
+  return {
+    stage: 'settings',
+    check: (document) => void readTenant(document),
+    start: (first) => {
+      const update = (document: ResourceDocument): void => access.setTenant(first.name, readTenant(document));
+      update(first);
+      return {
+        update,
+        stop: (reason) => (reason === 'node-stops' ? undefined : access.setTenant(first.name, undefined)),
+      };
+    },
+  };
+}
+
+function readTenant(document: ResourceDocument): Tenant {
+  const { name } = document;
+  if (!tenantName.pattern.test(name)) throw optionError('name', `give ${tenantName.expected}`, name);
+  return { ...readDocument(tenantFields, document), name };
+}
+
+function loginOf({ tenant, name }: ResourceDocument): string {
+  return toLoginName(tenant, toOwnName(name));
 }
 
 /** The node that checks a document need not have its variable. */
@@ -84,7 +122,10 @@ function checkAccount(document: ResourceDocument): void {
   if (account.key === undefined && account.password === undefined) {
     throw new ClusterError('invalid-options', 'an account needs the field "password" or "key"');
   }
-  toAccess(document.name, account, new Map());
+  if (document.name.includes('@')) {
+    throw optionError('name', 'give a name without @; the field tenant names a tenant', toOwnName(document.name));
+  }
+  toAccess(loginOf(document), account, new Map());
 }
 
 /** The node that takes a document puts the hash in. An older node does not, and the password must not be stored then. */
@@ -101,16 +142,29 @@ function checkRole(document: ResourceDocument): void {
 }
 
 function readAccount(document: ResourceDocument, variables?: Variables): GivenAccount {
-  const { fields, texts, files } = document;
+  const { fields, texts, files, tenant } = document;
+  if (tenant !== undefined && namesVariables('account/', texts)) {
+    throw new ClusterError('invalid-options', 'a tenant cannot read the variables of a node: give the secret itself');
+  }
   // White space around the text of a file is not part of the key.
   const trimmed = files.has(String(texts['key'])) ? { ...fields, key: String(fields['key']).trim() } : fields;
-  return readDocument(accountResource, { ...document, fields: trimmed }, { variablePrefix: 'ACCOUNT_', variables });
+  const options = { variablePrefix: 'ACCOUNT_', variables: variables && tenant !== undefined ? {} : variables };
+  const account = readDocument(accountResource, { ...document, fields: trimmed }, options);
+  const foreign = account.roles?.find((role) => findTenant(role) !== undefined);
+  if (foreign !== undefined) throw optionError('roles', 'give no role of another tenant', foreign);
+  return { ...account, ...(account.roles && { roles: account.roles.map((role) => toClusterName(tenant, role)) }) };
 }
 
 /** A role that does not select this node gives no rights here. */
-function toAccess(name: string, account: GivenAccount, roles: ReadonlyMap<string, Role>): FixedAccess {
+function toAccess(user: string, account: GivenAccount, roles: ReadonlyMap<string, Role>): FixedAccess {
   const own = Object.fromEntries((account.roles ?? []).map((role) => [role, roles.get(role) ?? {}]));
-  return resolveAccess({ [name]: account }, own, keySources);
+  const { account: name } = readLoginName(user);
+  const access = resolveAccess({ [name]: account }, own, keySources);
+  if (name === user) return access;
+  const { password, prefix } = account;
+  return new AccountAccess(
+    new Map([[user, { key: access.keyOf(name), password, prefix, rights: access.rightsOf(name) }]]),
+  );
 }
 
 function checkConfig({ fields }: ResourceDocument): void {
@@ -118,9 +172,10 @@ function checkConfig({ fields }: ResourceDocument): void {
   if (fault !== undefined) throw new ClusterError('invalid-options', fault);
 }
 
-/** What is known about the kinds `account`, `role` and `config` without a node. */
+/** What is known about the kinds `account`, `role`, `tenant` and `config` without a node. */
 export const documentKinds: Record<string, DocumentKind> = {
   account: { fields: accountResource, check: checkAccount },
   role: { fields: roleFields, check: checkRole },
+  tenant: { fields: tenantFields, check: (document) => void readTenant(document) },
   config: { fields: configResource, check: checkConfig },
 };

@@ -5,7 +5,14 @@ import { parseYaml, type YamlDocument } from '../../config/yaml.js';
 import type { ResourceFile } from '../../host/resource-kind.js';
 import type { NodeSelection, ResourceFault, ResourceSource } from './api.js';
 import { type DocumentFault, locateError, ownFields } from './api/open-document.js';
-import { namesVariables, sourceForOlderNodes, type StoredResource } from './stored-resource.js';
+import {
+  namesVariables,
+  sourceForOlderNodes,
+  type StoredResource,
+  tenantOf,
+  tenantSourceForOlderNodes,
+} from './stored-resource.js';
+import { checkTenant, toClusterId, toResourceId } from './tenant-documents.js';
 
 /** Where a document begins. */
 export interface DocumentPlace {
@@ -51,7 +58,7 @@ export async function readSources(
 }
 
 async function readSource(
-  { file, text, files = {} }: ResourceSource,
+  { file, text, files = {}, tenant }: ResourceSource,
   digest: Digest,
   { drafts, faults }: ReadSources,
   pause?: () => Promise<void>,
@@ -71,7 +78,7 @@ async function readSource(
     const { line, column } = document.placeAt(contents.range[0]);
     const source = document.text.slice(contents.range[0] - column + 1, contents.range[2]).replace(/^--- /, '    ');
     try {
-      const resource = toResource(document, source.endsWith('\n') ? source : `${source}\n`, files, digest);
+      const resource = toResource(document, source.endsWith('\n') ? source : `${source}\n`, { files, tenant }, digest);
       const first = drafts.get(resource.id);
       if (first !== undefined) throw invalid(`name: ${resource.id} is also at ${first.file}:${first.line}`);
       drafts.set(resource.id, { resource, file, line });
@@ -93,7 +100,7 @@ function hintOf({ tree: { errors, warnings } }: YamlDocument): string {
 function toResource(
   document: YamlDocument,
   source: string,
-  given: StoredResource['files'],
+  { files: given, tenant: ofSource }: { readonly files: StoredResource['files']; readonly tenant: string | undefined },
   digest: Digest,
 ): StoredResource {
   if (!isMap(document.tree.contents)) {
@@ -109,10 +116,15 @@ function toResource(
   const [kind, name, nodes = {}, needs = []] = ['kind', 'name', 'nodes', 'needs'].map((one) => readField(typed, one));
   if (!isName(kind)) throw optionError('kind', 'give the kind of the document, such as rule', kind);
   if (!isName(name)) throw optionError('name', 'give up to 100 letters, digits, ".", "_", "@" or "-"', name);
-  const id = `${kind}/${name}`;
+  const names = { kind, name, tenant: readField(typed, 'tenant') };
+  checkTenant(names, ofSource);
+  if (ofSource !== undefined && readField(typed, 'nodes') !== undefined) {
+    throw invalid('nodes: only the operator of the cluster selects nodes');
+  }
+  const id = toResourceId(names, ofSource);
   const hasVariables = namesVariables(id, typed);
   const content = JSON.stringify([ownFields(value), ownFields(typed), [...files]]);
-  return {
+  const resource = {
     id,
     revision: 0,
     nodes: readSelection(nodes),
@@ -122,6 +134,10 @@ function toResource(
     digest: digest(hasVariables ? `${content} variables` : content),
     ...(hasVariables ? { source: sourceForOlderNodes, sourceWithVariables: source } : { source }),
   };
+  const tenant = tenantOf(id);
+  if (tenant === undefined) return resource;
+  const ownNeeds = [`tenant/${tenant}`, ...resource.needs.map((need) => toClusterId(tenant, need))];
+  return { ...resource, needs: ownNeeds, source: tenantSourceForOlderNodes, sourceWithVariables: source };
 }
 
 function isName(value: unknown): value is string {

@@ -11,7 +11,7 @@ import type {
   ResourceRevision,
   ResourceSource,
 } from './api.js';
-import { locateError } from './api/open-document.js';
+import { locateError, namesTenant } from './api/open-document.js';
 import { type Digest, type Draft, placeFaults, readSources, refuseFaults, textLengthMax } from './read-sources.js';
 import { type CheckerDeps, checkInCluster } from './resource-checker.js';
 import { headPath, type LogWrites, type ResourceLog } from './resource-log.js';
@@ -32,6 +32,8 @@ import { passwordLengthMin } from '../../cluster/access/options.js';
 import type { Passwords } from '../../cluster/access/passwords.js';
 import type { DataKeys } from '../../host/data-keys.js';
 import type { Field } from '../../config/field.js';
+import { readLoginName, toClusterName } from '../../core/tenant-names.js';
+import { checkTenantShares } from './tenant-documents.js';
 
 /** What changing resources needs. */
 export interface EditorDeps extends CheckerDeps {
@@ -91,10 +93,13 @@ export class ResourceEditor {
       throw new ClusterError('invalid-options', `give a password of at least ${passwordLengthMin} characters`);
     }
     const hash = await passwords.hash(password);
-    const stored = (await mirror.current()).log.resources.get(`account/${account}`);
+    const { tenant, account: name } = readLoginName(account);
+    const stored = (await mirror.current()).log.resources.get(`account/${toClusterName(tenant, name)}`);
     if (stored === undefined) throw new ClusterError('not-found', `there is no resource account/${account}`);
     const source = { file: `password (${by})`, text: withPasswordHash(sourceOf(stored), hash), files: stored.files };
-    return this.#commit(await this.#check([source], [stored]));
+    // A document that the operator wrote names its tenant, and may select nodes.
+    const isNamed = namesTenant(stored);
+    return this.#commit(await this.#check([isNamed ? source : { ...source, tenant }], [stored]));
   }
 
   async get(filter?: string): Promise<readonly ResourceInfo[]> {
@@ -192,7 +197,10 @@ export class ResourceEditor {
       used.push(resource);
       return { stored: sourceOf(resource), shown: this.show(resource) };
     };
-    return [given.map((one) => (needsSecrets(one) ? { ...one, text: restoreHidden(one.text, find) } : one)), used];
+    return [
+      given.map((one) => (needsSecrets(one) ? { ...one, text: restoreHidden(one.text, find, one.tenant) } : one)),
+      used,
+    ];
   }
 
   async #prepare(given: readonly ResourceSource[]): Promise<Edit> {
@@ -323,6 +331,7 @@ function checkSet(resources: ResourceSet, drafts: ReadonlyMap<string, Draft> = n
     report(ids.find((id) => drafts.has(id)) ?? ids[0] ?? '', `needs itself: ${ids.join(' > ')}`),
   );
   if (faults.length > 0) throw refuseFaults(faults);
+  checkTenantShares(resources);
   if (resources.size <= resourcesMax && length <= lengthMax) return resources;
   const limit = `a cluster takes ${resourcesMax} resources with ${lengthMax} characters`;
   throw new ClusterError('too-large', `${limit}; these would be ${resources.size} with ${length}`);

@@ -3,6 +3,7 @@ import type { FieldPath } from '../../config/field.js';
 import { parseYaml, type YamlDocument } from '../../config/yaml.js';
 import { readField } from '../../core/errors.js';
 import { type Range, rangeOf, replaceRanges } from './api/hide-secrets.js';
+import { toResourceId } from './tenant-documents.js';
 
 /** The YAML of a resource as it is stored, and as people see it. */
 export interface KnownText {
@@ -11,14 +12,13 @@ export interface KnownText {
 }
 
 /** Puts the stored value in place of each `!hidden`. One without a certain place in the stored document stays, and is then refused as a mistake. */
-export function restoreHidden(given: string, find: (id: string) => KnownText | undefined): string {
+export function restoreHidden(given: string, find: (id: string) => KnownText | undefined, tenant?: string): string {
   const documents = [...parseYaml(given.replaceAll('\r\n', '\n'))];
   const parts = documents.flatMap((document) => {
     const { tree } = document;
     if (tree.errors.length > 0) return [];
     const hidden = findHidden(document);
-    const known =
-      hidden.length === 0 ? undefined : find(['kind', 'name'].map((one) => textOf(tree.get(one, true))).join('/'));
+    const known = hidden.length === 0 ? undefined : find(idOf(document, tenant));
     const [[stored], [shown]] = [parseYaml(known?.stored ?? ''), parseYaml(known?.shown ?? '')];
     if (stored === undefined || shown === undefined) return [];
     return hidden.flatMap(([path, value]): (readonly [Range, string])[] => {
@@ -31,6 +31,12 @@ export function restoreHidden(given: string, find: (id: string) => KnownText | u
     });
   });
   return parts.length === 0 ? given : replaceRanges(documents[0]?.text ?? '', parts);
+}
+
+/** The id that a document will have, unless it has a mistake. `tenant` is that of its source. */
+export function idOf({ tree }: YamlDocument, tenant: string | undefined): string {
+  const [kind = '', name = '', named] = ['kind', 'name', 'tenant'].map((one) => textOf(tree.get(one, true)));
+  return toResourceId({ kind, name, tenant: named === '' ? undefined : named }, tenant);
 }
 
 /** It follows no alias, because nothing has limited their number yet. */

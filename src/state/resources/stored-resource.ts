@@ -1,5 +1,6 @@
 import type { ResourceFile } from '../../host/resource-kind.js';
 import type { NodeSelection } from './api.js';
+import { findTenant } from '../../core/tenant-names.js';
 
 /** A document as the registry keeps it. See docs/reference/formats.md. */
 export interface StoredResource {
@@ -11,7 +12,7 @@ export interface StoredResource {
   readonly needs: readonly string[];
   /** The YAML. Read it by `sourceOf`. */
   readonly source: string;
-  /** The YAML of a document that names variables. Its `source` is then a text that older nodes refuse. */
+  /** The YAML of a document that names variables or belongs to a tenant. Its `source` is then a text that older nodes refuse. */
   readonly sourceWithVariables?: string;
   readonly files: Readonly<Record<string, ResourceFile>>;
   /** A hash of fields and files. Comments, layout, `nodes` and `needs` do not count, so a change of them restarts nothing. */
@@ -38,6 +39,11 @@ export function kindOf(id: string): string {
   return id.slice(0, id.indexOf('/'));
 }
 
+/** The tenant that a resource belongs to. */
+export function tenantOf(id: string): string | undefined {
+  return findTenant(id.slice(id.indexOf('/') + 1));
+}
+
 /** A filter is a kind, its plural, or an id. */
 export function matchesFilter(id: string, filter: string | undefined): boolean {
   return filter === undefined || [id, kindOf(id), `${kindOf(id)}s`].includes(filter);
@@ -61,3 +67,6 @@ export function namesVariables(id: string, texts: unknown): boolean {
 
 /** Older nodes fail at an alias without an anchor, whatever the kind is, and they report its name as the reason. */
 export const sourceForOlderNodes = 'variables: *upgrade-this-node-to-read-the-variables-of-this-document\n';
+
+/** The same for a document of a tenant, which an older node would run with all rights. */
+export const tenantSourceForOlderNodes = 'tenant: *upgrade-this-node-to-run-the-resources-of-tenants\n';

@@ -4,7 +4,8 @@ import { checkDefinition, checkStreamName } from './definition.js';
 import type { FeatureHost, FeatureRef } from '../../host/feature.js';
 import { readDocument } from '../../config/read.js';
 import type { NodeStreams } from './node-streams.js';
-import { streamFields } from './options.js';
+import { streamFields, type StreamSettings } from './options.js';
+import { checkTenantStream, toClusterStream } from './tenant-calls.js';
 
 const streamsRef: FeatureRef<{ readonly streams: NodeStreams }, unknown> = { name: 'streams' };
 
@@ -18,7 +19,7 @@ function createStreamKind(host: FeatureHost): ResourceKind {
   const define = async (document: ResourceDocument): Promise<void> => {
     const { name } = document;
     const { streams } = await host.use(streamsRef);
-    const fields = readDocument(streamFields, document);
+    const fields = readSettings(host, document);
     try {
       if (await streams.join(name, fields)) return;
     } catch (error) {
@@ -39,7 +40,16 @@ function createStreamKind(host: FeatureHost): ResourceKind {
   };
 }
 
+function readSettings({ parts }: FeatureHost, document: ResourceDocument): StreamSettings {
+  const settings = readDocument(streamFields, document);
+  if (document.tenant === undefined) return settings;
+  const tenant = parts.access.findTenant(document.tenant);
+  if (tenant === undefined) throw new ClusterError('unavailable', `this node does not run tenant/${document.tenant}`);
+  return toClusterStream(settings, tenant, settings.retention?.bytes);
+}
+
 function checkStream(document: ResourceDocument): void {
+  if (document.tenant !== undefined) checkTenantStream(readDocument(streamFields, document));
   checkStreamName('name', document.name);
   checkDefinition(readDocument(streamFields, document));
 }

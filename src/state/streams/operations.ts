@@ -24,6 +24,8 @@ import { wiresOf } from '../../host/operations/wire.js';
 import type { StreamDefinition, StreamSource } from './api.js';
 import { consumerToLine, itemToLine, streamToLine, streamToLines } from './commands/stream-lines.js';
 import { type ConsumerReset, streamAccessContract } from './stream-access.js';
+import { unchanged } from '../../host/operations/tenant-call.js';
+import { appendOfTenant, infoOfTenant, listOfTenant, readOfTenant, toClusterStreamName } from './tenant-calls.js';
 
 type Start = ConsumerReset['from'];
 
@@ -65,6 +67,7 @@ export const operations = [
     ...view,
     summary: 'list the streams and where they live',
     wire: access.list,
+    tenants: listOfTenant,
     http: 'GET /api/streams',
     cli: { usage: 'stream ls', lines: streamToLine, empty: 'no stream is defined; see scalebus stream define --help' },
   }),
@@ -73,6 +76,7 @@ export const operations = [
     summary: 'show a stream and its consumers',
     input: fields({ stream }),
     wire: access.info,
+    tenants: infoOfTenant,
     http: 'GET /api/streams/{stream}',
     cli: { usage: 'stream info <stream>', lines: streamToLines },
     commands: ['consumer ls', 'consumer info'],
@@ -89,6 +93,7 @@ export const operations = [
       limit,
     }),
     wire: access.read,
+    tenants: readOfTenant,
     relay: ({ stream: name, from, topics, untilNow }, { items }) =>
       items({ stream: name, ...withoutUndefined({ from, topics, untilNow }) }),
     http: 'GET /api/streams/{stream}/events',
@@ -147,6 +152,7 @@ export const operations = [
     summary: 'store a value (JSON or a text)',
     input: fields({ stream, value: required('any value', data()), topic, id }),
     wire: access.append,
+    tenants: appendOfTenant,
     http: 'POST /api/streams/{stream}/append',
     audit: ['topic'],
     recorded: { isFrequent: true },
@@ -176,6 +182,7 @@ export const operations = [
     summary: 'delete a stream with its records and consumers',
     input: fields({ stream }),
     wire: access.remove,
+    tenants: { input: toClusterStreamName, output: unchanged },
     http: 'POST /api/streams/{stream}/remove',
     cli: {
       usage: 'stream remove <stream>',
@@ -213,6 +220,7 @@ export const operations = [
       ),
     }),
     wire: access.reset,
+    tenants: { input: toClusterStreamName, output: unchanged },
     http: 'POST /api/streams/{stream}/reset',
     audit: ['consumer'],
     cli: {

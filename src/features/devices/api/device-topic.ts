@@ -1,4 +1,5 @@
 import { topicSegment } from '../../../core/topic.js';
+import { busRootOf, findTenant, toOwnName } from '../../../core/tenant-names.js';
 
 /** The name of a device. `DeviceRef` has these fields. */
 interface DeviceName {
@@ -14,9 +15,12 @@ interface DeviceName {
  *     /device/{product}/{device}/message/property/report
  *     /device/{product}/{device}/message/event/{event}
  *     /device/{product}/{device}/command/{name}           answered by the gateway that holds the device
+ *
+ * The device of a tenant has these topics below `/$tenant/{tenant}`, with the tenant's own name of its product.
  */
 export function deviceTopic(device: DeviceName): string {
-  return `/device/${topicSegment(device.product)}/${topicSegment(device.id)}`;
+  const { product, id } = device;
+  return `${busRootOf(findTenant(product))}/device/${topicSegment(toOwnName(product))}/${topicSegment(id)}`;
 }
 
 /** The topic of the reports of a device. */

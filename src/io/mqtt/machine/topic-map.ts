@@ -1,5 +1,6 @@
 import { topicLengthMax, topicSegmentsMax } from '../../../core/limits.js';
 import { segmentToText, topicSegment } from '../../../core/topic.js';
+import { isTenantMqttTopic, mqttTenantsRoot } from '../../../core/tenant-names.js';
 
 /**
  * The bus topic of an MQTT topic: `a/b` is `/mqtt/a/b`. Characters that have a meaning in bus topics, and empty levels, are escaped, so that every topic has one
@@ -7,13 +8,30 @@ import { segmentToText, topicSegment } from '../../../core/topic.js';
  */
 export function findBusTopic(topic: string): string | undefined {
   const path = isPlain(topic) ? topic : topic.split('/').map(topicSegment).join('/');
-  return limited(`/mqtt/${path}`);
+  return limited(toBusPath(path));
 }
 
-/** The MQTT topic of a bus topic below `/mqtt`; `undefined` for any other. */
+/** The events of all MQTT messages, also those of tenants. */
+export const mqttPatterns: readonly string[] = ['/mqtt/**', '/$tenant/*/mqtt/**'];
+
+/** The messages of a tenant lie below `/mqtt` of its own part of the bus. */
+function toBusPath(path: string): string {
+  const end = isTenantMqttTopic(path) ? path.indexOf('/', mqttTenantsRoot.length) : -1;
+  return end < 0 ? `/mqtt/${path}` : `/${path.slice(0, end)}/mqtt${path.slice(end)}`;
+}
+
+/** The MQTT topic of a bus topic of `mqttPatterns`; `undefined` for any other. */
 export function findMqttTopic(busTopic: string): string | undefined {
-  if (!busTopic.startsWith('/mqtt/')) return undefined;
-  const path = busTopic.slice('/mqtt/'.length);
+  if (busTopic.startsWith('/mqtt/')) {
+    const topic = pathToTopic(busTopic.slice('/mqtt/'.length));
+    // Otherwise a right for `/mqtt/**` would reach the clients of tenants.
+    return isTenantMqttTopic(topic) ? undefined : topic;
+  }
+  const [, root, path] = /^\/(\$tenant\/[^/]+\/)mqtt\/(.+)$/s.exec(busTopic) ?? [];
+  return path === undefined ? undefined : `${root}${pathToTopic(path)}`;
+}
+
+function pathToTopic(path: string): string {
   return path.includes('%') ? path.split('/').map(segmentToText).join('/') : path;
 }
 
@@ -25,7 +43,9 @@ export function filterToPattern(filter: string, levelsMax: number = topicSegment
     return level === '#' ? '**' : topicSegment(level);
   });
   const rest = levels.length > levelsMax && kept.at(-1) !== '**' ? ['**'] : [];
-  return ['/mqtt', ...kept, ...rest].join('/');
+  // Too few levels are left to name the tenant.
+  if (kept.length < 2 && isTenantMqttTopic(filter)) return '/$tenant/*/mqtt/**';
+  return toBusPath([...kept, ...rest].join('/'));
 }
 
 function limited(busTopic: string): string | undefined {

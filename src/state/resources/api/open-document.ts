@@ -6,7 +6,7 @@ import { decodeTextFile } from '../../../config/text-file.js';
 import { parseYaml, type YamlDocument } from '../../../config/yaml.js';
 import type { ResourceDocument, ResourceFile } from '../../../host/resource-kind.js';
 import type { ResourceFault } from '../api.js';
-import { sourceOf, type StoredResource } from '../stored-resource.js';
+import { sourceOf, type StoredResource, tenantOf } from '../stored-resource.js';
 
 /** A mistake whose line counts from the beginning of its document. */
 export type DocumentFault = Omit<ResourceFault, 'file'>;
@@ -20,10 +20,16 @@ export function openDocument(resource: StoredResource, warn?: (message: string) 
   const files = new Map(Object.entries(resource.files));
   const { value, typed } = parseOne(source).values((name) => contentOf(files.get(name)));
   const keepsPlaceholders = revision > 0 && sourceWithVariables === undefined && source.includes('${');
+  const tenant = tenantOf(id);
+  const read = (given: unknown): ResourceDocument['fields'] => {
+    const { tenant: _named, ...rest } = ownFields(given);
+    return tenant === undefined ? ownFields(given) : rest;
+  };
   return {
     name: id.slice(id.indexOf('/') + 1),
-    fields: ownFields(value),
-    texts: ownFields(typed),
+    ...(tenant !== undefined && { tenant }),
+    fields: read(value),
+    texts: read(typed),
     files,
     source,
     ...(keepsPlaceholders ? { keepsPlaceholders, warn } : {}),
@@ -38,6 +44,11 @@ function parseOne(source: string): YamlDocument {
 /** Whether a document has the field `nodes`. */
 export function selectsNodes({ source }: ResourceDocument): boolean {
   return parseOne(source).tree.has('nodes');
+}
+
+/** Whether a stored document has the field `tenant`. */
+export function namesTenant(resource: StoredResource): boolean {
+  return parseOne(sourceOf(resource)).tree.has('tenant');
 }
 
 /** The fields that belong to the kind, sorted by name. */

@@ -300,6 +300,10 @@ class SessionPayer implements Payer {
   get quotas(): Quotas {
     return this.#users.payerOf(this.#account).quotas;
   }
+
+  get part(): Payer | undefined {
+    return this.#users.payerOf(this.#account).part;
+  }
 }
 
 /** False for a record that only says that a clean session was lost. */

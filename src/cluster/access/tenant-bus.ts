@@ -1,0 +1,87 @@
+import { ClusterError } from '../../core/errors.js';
+import { busRootOf } from '../../core/tenant-names.js';
+import { normalizeTopic, parsePattern } from '../../core/topic.js';
+import type { BusApi, BusEvent, BusSubscription } from '../bus/api.js';
+
+/** A topic of a tenant on the bus. Throws `invalid-topic`. */
+export function toClusterTopic(tenant: string, topic: string): string {
+  return busRootOf(tenant) + normalizeTopic(topic);
+}
+
+/** Like `toClusterTopic`, for an event. Throws `unauthorized` for the events by which gateways order the connections of all devices. */
+export function toPublishedTopic(tenant: string, topic: string): string {
+  if (!/^\/device\/[^/]+\/[^/]+\/online$/.test(normalizeTopic(topic))) return toClusterTopic(tenant, topic);
+  throw new ClusterError('unauthorized', 'only a gateway says that a device is online', { ran: false });
+}
+
+/** Patterns of a tenant on the bus. They match no topic of anybody else. Throws `invalid-topic`. */
+export function toClusterPatterns(tenant: string, patterns: string | readonly string[]): string[] {
+  return [patterns].flat().map((pattern) => {
+    parsePattern(pattern);
+    return `${busRootOf(tenant)}${pattern.startsWith('/') ? '' : '/'}${pattern}`;
+  });
+}
+
+/** A topic or a pattern as its tenant knows it; `undefined` if it is not the tenant's. */
+export function findOwnTopic(tenant: string, topic: string): string | undefined {
+  const root = busRootOf(tenant);
+  return topic.startsWith(root) && topic.charAt(root.length) === '/' ? topic.slice(root.length) : undefined;
+}
+
+/** An event as its tenant gets it; `undefined` if it is not the tenant's, as a broadcast to the whole cluster is not. */
+export function findOwnEvent(tenant: string, event: BusEvent): BusEvent | undefined {
+  const topic = findOwnTopic(tenant, event.topic);
+  if (topic === undefined) return undefined;
+  const { value, headers, source, captures } = event;
+  return { topic, value, headers, source, captures };
+}
+
+/** An answer to a request of a tenant. */
+export function toOwnAnswer(tenant: string, answer: BusEvent): BusEvent {
+  const { value, headers, source, captures } = answer;
+  return { topic: findOwnTopic(tenant, answer.topic) ?? '', value, headers, source, captures };
+}
+
+/** The bus as a tenant sees it: its own topics and no others. Without a tenant it is the bus itself. */
+export function toTenantBus(bus: BusApi, tenant: string | undefined): BusApi {
+  if (tenant === undefined) return bus;
+  const up = (topic: string): string => toPublishedTopic(tenant, topic);
+  return {
+    publish: (topic, value, options) => bus.publish(up(topic), value, options),
+    publishConfirmed: async (topic, value, options) => bus.publishConfirmed(up(topic), value, options),
+    broadcast: () => {
+      throw new ClusterError('unauthorized', 'a tenant cannot broadcast', { ran: false });
+    },
+    request: async (topic, value, options) => toOwnAnswer(tenant, await bus.request(up(topic), value, options)),
+    async *requestMany(topic, value, options) {
+      for await (const answer of bus.requestMany(up(topic), value, options)) yield toOwnAnswer(tenant, answer);
+    },
+    subscribe: (patterns, handler, options) => {
+      const take = (event: BusEvent): unknown => {
+        const own = findOwnEvent(tenant, event);
+        return own && handler(own);
+      };
+      return toOwnSubscription(tenant, bus.subscribe(toClusterPatterns(tenant, patterns), take, options));
+    },
+    respond: (patterns, handler, options) => {
+      const wanted = toClusterPatterns(tenant, patterns);
+      const responder = bus.respond(wanted, (event, context) => handler(toOwnAnswer(tenant, event), context), options);
+      return toOwnSubscription(tenant, responder);
+    },
+  };
+}
+
+function toOwnSubscription(tenant: string, subscription: BusSubscription): BusSubscription {
+  return {
+    id: subscription.id,
+    get stats() {
+      return subscription.stats;
+    },
+    get revision() {
+      return subscription.revision;
+    },
+    ready: (options) => subscription.ready(options),
+    update: (patterns, only) => subscription.update(toClusterPatterns(tenant, patterns), only),
+    stop: () => subscription.stop(),
+  };
+}

@@ -1,0 +1,36 @@
+import type { Resolved } from '../../config/field.js';
+import { fields, list, size, text } from '../../config/kinds.js';
+import { type Payer, type Quotas, quotaNames } from './machine/quotas.js';
+import { quotaFields } from './quota-fields.js';
+import { toClusterName } from '../../core/tenant-names.js';
+
+/** The fields of the kind `tenant`. */
+export const tenantFields = fields({
+  /** How much all its logins together may use on each node. */
+  quotas: quotaFields,
+  /** The web and mail servers that its rules may reach, each as an origin such as `https://hooks.example.com`. @defaultValue none */
+  allowedOrigins: list(
+    text({
+      pattern: /^(?:https?|smtps?):\/\/[a-z\d.:[\]-]+$/,
+      expected: 'a scheme and a host in small letters, perhaps with a port, such as https://hooks.example.com',
+    }),
+    { expected: "a list of texts, such as ['https://hooks.example.com']" },
+  ),
+  /** The most that each of its streams keeps. */
+  streamBytesMax: size({ usual: '256MiB' }),
+});
+
+/** A customer with names and topics of its own. */
+export interface Tenant extends Resolved<typeof tenantFields> {
+  readonly name: string;
+}
+
+/** Who pays for a login of a tenant: the tenant, with the login as a part that has its own quotas. */
+export function toTenantPayer(tenant: Pick<Tenant, 'name' | 'quotas'>, part: Payer): Payer {
+  // Ways in count some things only if their payer has that quota.
+  const counted = [...Object.values(quotaNames), 'messageBytesMax' as const]
+    .filter((name) => part.quotas[name] !== undefined)
+    .map((name) => [name, Number.POSITIVE_INFINITY]);
+  const quotas: Quotas = { ...Object.fromEntries(counted), ...tenant.quotas };
+  return { owner: toClusterName(tenant.name, '').slice(0, -1), quotas, part };
+}

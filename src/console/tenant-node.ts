@@ -1,0 +1,68 @@
+import { toTenantBus } from '../cluster/access/tenant-bus.js';
+import type { InvokeOptions, RpcApi } from '../cluster/rpc/api.js';
+import { ClusterError, withoutCode } from '../core/errors.js';
+import { toJson } from '../core/plain-json.js';
+import { toOwnText } from '../core/tenant-names.js';
+import type { Operation } from '../host/operations/operation.js';
+import { notForTenants, type TenantCall } from '../host/operations/tenant-call.js';
+import type { ConsoleNode } from './console-node.js';
+
+/** The node as the operations of a tenant see it. Its bus has only the tenant's topics, and it calls only the methods that declare a translation. */
+export function toTenantNode(node: ConsoleNode, tenant: string, operations: readonly Operation[]): ConsoleNode {
+  const { name, state, startup } = node;
+  const rpc = toTenantRpc(node, tenant, operations);
+  return { name, state, startup, bus: toTenantBus(node.bus, tenant), rpc, members: () => [] };
+}
+
+function toTenantRpc({ name, rpc }: ConsoleNode, tenant: string, operations: readonly Operation[]): RpcApi {
+  const findRule = (service: string, method: string): TenantCall<unknown, unknown> => {
+    const rule = operations.find(({ wire }) => wire?.service.name === service && wire.name === method)?.tenants;
+    if (typeof rule !== 'object') throw notForTenants();
+    return rule;
+  };
+  const place = ({ isLocal }: TenantCall<unknown, unknown>, options: InvokeOptions = {}): InvokeOptions =>
+    isLocal === true ? { ...options, node: name } : options;
+  const allowed = {
+    instances: (service: string) => rpc.instances(service),
+    async invoke(service: string, method: string, input: unknown, options?: InvokeOptions): Promise<unknown> {
+      try {
+        const rule = findRule(service, method);
+        return rule.output(await rpc.invoke(service, method, rule.input(input, tenant), place(rule, options)), tenant);
+      } catch (error) {
+        throw toOwnError(tenant, error);
+      }
+    },
+    async *invokeStream(
+      service: string,
+      method: string,
+      input: unknown,
+      options?: InvokeOptions,
+    ): AsyncIterable<unknown> {
+      try {
+        const rule = findRule(service, method);
+        for await (const item of rpc.invokeStream(service, method, rule.input(input, tenant), place(rule, options))) {
+          const own = rule.output(item, tenant);
+          if (own !== undefined) yield own;
+        }
+      } catch (error) {
+        throw toOwnError(tenant, error);
+      }
+    },
+  };
+  // So a method that `RpcApi` gets later is closed too.
+  return new Proxy(rpc, {
+    get: (_rpc, key) => {
+      if (!Object.hasOwn(allowed, key)) throw notForTenants();
+      return Reflect.get(allowed, key);
+    },
+  });
+}
+
+/** A translation throws a `TypeError` for an input of a wrong shape. */
+function toOwnError(tenant: string, error: unknown): ClusterError {
+  const { code, message, details, ran } = ClusterError.from(error, 'invalid-value');
+  return new ClusterError(code, toOwnText(tenant, withoutCode(message)), {
+    ...(details !== undefined && { details: JSON.parse(toOwnText(tenant, toJson(details))) }),
+    ...(ran !== undefined && { ran }),
+  });
+}

@@ -1,0 +1,44 @@
+import { findOwnName, mqttRootOf, toOwnText } from '../../core/tenant-names.js';
+import { readName, type TenantCall, unchanged } from '../../host/operations/tenant-call.js';
+import type { ShownClient, ShownRetained } from './admin-rows.js';
+
+/** A client id or a topic filter. An empty client id lists all clients. A further page takes `[text, after]`. */
+export type ListQuery = string | readonly [text: string, after: string];
+
+/** The list of sessions for a tenant. */
+export const clientsOfTenant: TenantCall<ListQuery, ShownClient> = {
+  input: (query, tenant) => translate(query, (clientId) => (clientId === '' ? '' : readName(tenant, clientId))),
+  output: (client, tenant) => {
+    const clientId = findOwnName(tenant, client.clientId);
+    if (clientId === undefined) return undefined;
+    const subscriptions = client.subscriptions.map((filter) => toOwnText(tenant, filter));
+    return { ...client, clientId, subscriptions };
+  },
+};
+
+/** `kick` and `endSession` for a tenant. */
+export const kickOfTenant: TenantCall<string, boolean> = {
+  input: (clientId, tenant) => readName(tenant, clientId),
+  output: unchanged,
+};
+
+/** The list of retained messages for a tenant. */
+export const retainedOfTenant: TenantCall<ListQuery, ShownRetained> = {
+  input: (query, tenant) => translate(query, (topic) => mqttRootOf(tenant) + topic),
+  output: (message, tenant) => {
+    const root = mqttRootOf(tenant);
+    return message.topic.startsWith(root) ? { ...message, topic: message.topic.slice(root.length) } : undefined;
+  },
+};
+
+/** `removeRetained` for a tenant. */
+export const removeRetainedOfTenant: TenantCall<string, number> = {
+  input: (filter, tenant) => mqttRootOf(tenant) + filter,
+  output: unchanged,
+};
+
+function translate(query: ListQuery, toCluster: (text: string) => string): ListQuery {
+  if (typeof query === 'string') return toCluster(query);
+  const [text, after] = query;
+  return after === '' ? toCluster(text) : [toCluster(text), toCluster(after)];
+}

@@ -1,0 +1,69 @@
+import type { Access } from '../../../cluster/access/api.js';
+import { toClusterTopic, toTenantBus } from '../../../cluster/access/tenant-bus.js';
+import { ClusterError } from '../../../core/errors.js';
+import { toClusterName } from '../../../core/tenant-names.js';
+import type { RuleServices } from '../api/rule-services.js';
+import type { RuleRunnerDeps } from '../runner-options.js';
+import type { RuleHost } from '../state/rule-host.js';
+import { repeatLimitMap } from '../steps/repeat-limit.js';
+
+/** What the rules of a node get. */
+type NodeDeps = RuleRunnerDeps & { readonly services: RuleServices; readonly host: RuleHost };
+
+/**
+ * What a rule of a tenant gets in its place. It names each part, so a part that rules get later is missing here until somebody translates it.
+ * The takers are missing too, because they carry events past the bus.
+ */
+export function toTenantDeps(deps: NodeDeps, tenant: string, access: Pick<Access, 'findTenant'>): RuleRunnerDeps {
+  const { bus, clock, logger, services, host } = deps;
+  return {
+    bus: toTenantBus(bus, tenant),
+    clock,
+    logger,
+    services: toTenantServices(services, tenant, access),
+    host: { ...host, openMap: async () => refuse('read a shared map') },
+  };
+}
+
+function toTenantServices(services: RuleServices, tenant: string, access: Pick<Access, 'findTenant'>): RuleServices {
+  const checkOrigin = (url: string): void => {
+    const origin = toOrigin(url);
+    if (origin !== undefined && access.findTenant(tenant)?.allowedOrigins?.some((one) => toOrigin(one) === origin))
+      return;
+    refuse(`reach ${origin ?? 'this address'}, unless the operator adds it to allowedOrigins`);
+  };
+  return {
+    invoke: async () => refuse('call a service'),
+    forward: async () => refuse('use a bridge'),
+    readSecret: async () => refuse('read a variable or a file of a node'),
+    command: ({ product, id }, ...rest) => services.command({ product: toClusterName(tenant, product), id }, ...rest),
+    append: async (stream, event) =>
+      services.append(toClusterName(tenant, stream), { ...event, topic: toClusterTopic(tenant, event.topic) }),
+    // The keys of that map begin with the name that the rule has in the cluster.
+    map: (name) => (name === repeatLimitMap ? services.map(name) : refuse('write a shared map')),
+    fetch: async (request, cancel) => {
+      checkOrigin(request.url);
+      // The header would choose another site of an allowed server.
+      if ('host' in request.headers) refuse('set the header host');
+      return services.fetch(request, cancel);
+    },
+    sendMail: async (mail, cancel) => {
+      checkOrigin(mail.server);
+      return services.sendMail(mail, cancel);
+    },
+    createId: () => services.createId(),
+    get onStep() {
+      return services.onStep;
+    },
+  };
+}
+
+function toOrigin(url: string): string | undefined {
+  if (!URL.canParse(url)) return undefined;
+  const { protocol, host } = new URL(url);
+  return `${protocol}//${host.toLowerCase()}`;
+}
+
+function refuse(what: string): never {
+  throw new ClusterError('unauthorized', `the rule of a tenant cannot ${what}`, { ran: false });
+}

@@ -1,0 +1,62 @@
+import { findOwnName, toOwnName, toOwnText } from '../../core/tenant-names.js';
+import { readName, type TenantCall } from '../../host/operations/tenant-call.js';
+import type { Alarm, AlarmPage, AlarmQuery, AlarmRequest } from './api/rule-state.js';
+import type { RuleInfo, RulePage, RuleRow } from './cluster/rule-answers.js';
+
+/** The input of a method about one rule, for a tenant. */
+export function toClusterRule<Input extends { readonly name: string }>(input: Input, tenant: string): Input {
+  return { ...input, name: readName(tenant, input.name) };
+}
+
+/** The list of rules for a tenant. Its names have one beginning, so they follow each other. */
+export const rulesOfTenant: TenantCall<{ readonly after?: string; readonly limit?: number }, RulePage> = {
+  input: ({ after = '', ...rest }, tenant) => ({ ...rest, after: readName(tenant, after) }),
+  output: ({ rules, next, missing }, tenant) => ({
+    rules: rules.flatMap((row) => findOwnRule(row, tenant) ?? []),
+    missing,
+    ...findOwnNext(next, tenant),
+  }),
+};
+
+/** One rule in full, for a tenant. */
+export function findOwnInfo(info: RuleInfo, tenant: string): RuleInfo | undefined {
+  const { state } = info;
+  return findOwnRule({ ...info, ...(state && { state: { ...state, rule: toOwnName(state.rule) } }) }, tenant);
+}
+
+/** One page of alarms for a tenant. `total` counts only this page; `listInScope` counts all. */
+export const alarmsOfTenant: TenantCall<AlarmQuery, AlarmPage> = {
+  input: ({ rule, after = '', limit }, tenant) => ({
+    rule: rule === undefined ? rule : readName(tenant, rule),
+    after: readName(tenant, after),
+    limit,
+  }),
+  output: ({ alarms, next, ...rest }, tenant) => {
+    const own = alarms.flatMap((alarm) => findOwnAlarm(alarm, tenant) ?? []);
+    return { ...rest, alarms: own, total: own.length, ...findOwnNext(next, tenant) };
+  },
+};
+
+/** `acknowledge` and `clear` for a tenant. */
+export const alarmOfTenant: TenantCall<AlarmRequest, Alarm> = {
+  input: (request, tenant) => ({ ...request, rule: readName(tenant, request.rule) }),
+  output: findOwnAlarm,
+};
+
+function findOwnAlarm(alarm: Alarm, tenant: string): Alarm | undefined {
+  const rule = findOwnName(tenant, alarm.rule);
+  return rule === undefined ? undefined : { ...alarm, rule };
+}
+
+function findOwnRule<Row extends RuleRow>(row: Row, tenant: string): Row | undefined {
+  const name = findOwnName(tenant, row.name);
+  if (name === undefined) return undefined;
+  const { file, lastError } = row;
+  const failure = lastError && { lastError: { ...lastError, message: toOwnText(tenant, lastError.message) } };
+  return { ...row, ...failure, name, file: toOwnText(tenant, file) };
+}
+
+function findOwnNext(next: string | undefined, tenant: string): { readonly next?: string } {
+  const own = next === undefined ? undefined : findOwnName(tenant, next);
+  return own === undefined ? {} : { next: own };
+}

@@ -1,0 +1,55 @@
+import { toOwnName } from '../../core/tenant-names.js';
+import type { TenantCall } from '../../host/operations/tenant-call.js';
+import type { ResourceCommit, ResourceDifference, ResourceInfo, ResourceSource } from './api.js';
+import { kindOf, tenantOf } from './stored-resource.js';
+import { toClusterId } from './tenant-documents.js';
+import { ClusterError } from '../../core/errors.js';
+
+/** `apply` for a tenant. */
+export const applyOfTenant: TenantCall<readonly ResourceSource[], ResourceCommit> = {
+  input: toSources,
+  output: toOwnCommit,
+  isLocal: true,
+};
+
+/** `diff` for a tenant. */
+export const diffOfTenant: TenantCall<readonly ResourceSource[], readonly ResourceDifference[]> = {
+  input: toSources,
+  output: toOwnRows,
+  isLocal: true,
+};
+
+/** `get` for a tenant. */
+export const getOfTenant: TenantCall<{ readonly filter?: string }, readonly ResourceInfo[]> = {
+  input: ({ filter }, tenant) => (filter === undefined ? {} : { filter: toClusterId(tenant, filter) }),
+  output: (rows, tenant) => toOwnRows(rows, tenant).map(({ id, nodes, text }) => ({ id, revision: 0, nodes, text })),
+  isLocal: true,
+};
+
+/** `delete` for a tenant. */
+export const deleteOfTenant: TenantCall<readonly string[], ResourceCommit> = {
+  input: (ids, tenant) =>
+    ids.map((given) => {
+      const id = toClusterId(tenant, given);
+      if (tenantOf(id) === tenant && id.includes('/')) return id;
+      throw new ClusterError('not-found', `there is no resource ${given}: give kind/name`);
+    }),
+  output: toOwnCommit,
+  isLocal: true,
+};
+
+function toSources(sources: readonly ResourceSource[], tenant: string): readonly ResourceSource[] {
+  return sources.map(({ file, text }) => ({ file, text, tenant }));
+}
+
+/** The revision counts the commits of all tenants, so a tenant gets 0. */
+function toOwnCommit({ changes }: ResourceCommit, tenant: string): ResourceCommit {
+  return { revision: 0, changes: toOwnRows(changes, tenant) };
+}
+
+function toOwnRows<Row extends { readonly id: string }>(rows: readonly Row[], tenant: string): Row[] {
+  return rows.flatMap((row) => {
+    const kind = kindOf(row.id);
+    return tenantOf(row.id) === tenant ? [{ ...row, id: `${kind}/${toOwnName(row.id.slice(kind.length + 1))}` }] : [];
+  });
+}

@@ -1,0 +1,61 @@
+import { ClusterError } from '../../core/errors.js';
+import { optionError } from '../../core/option-checks.js';
+import { findTenant, tenantName, toClusterName } from '../../core/tenant-names.js';
+import { type ResourceSet, sourceOf, tenantOf } from './stored-resource.js';
+
+/** The kinds that keep tenants apart. A tenant can have no other. In a document of another kind, `tenant` is a field of that kind. */
+export const tenantKinds: ReadonlySet<string> = new Set(['account', 'role', 'product', 'stream']);
+
+/** The common fields of a document that decide its id. */
+export interface DocumentNames {
+  readonly kind: string;
+  readonly name: string;
+  readonly tenant: unknown;
+}
+
+/** The id of a document. All documents of a source with a tenant belong to that tenant. */
+export function toResourceId({ kind, name, tenant: named }: DocumentNames, ofSource: string | undefined): string {
+  const tenant = ofSource ?? (tenantKinds.has(kind) && typeof named === 'string' ? named : undefined);
+  // A kind with a slash is refused later. Until then it must not name the resource of somebody else.
+  return `${kind.replaceAll('/', '')}/${toClusterName(tenant, name)}`;
+}
+
+/** Throws `invalid-options` if a document claims a tenant, or a name, that it cannot have. */
+export function checkTenant({ kind, name, tenant }: DocumentNames, ofSource: string | undefined): void {
+  if (ofSource !== undefined && !tenantKinds.has(kind)) {
+    throw optionError('kind', `give a kind that a tenant can have: ${[...tenantKinds].join(', ')}`, kind);
+  }
+  if (findTenant(name) !== undefined) throw optionError('name', 'give a name that does not begin with tenant--', name);
+  if (tenant === undefined || !tenantKinds.has(kind)) return;
+  if (ofSource !== undefined && tenant !== ofSource) throw optionError('tenant', `give ${ofSource}, or none`, tenant);
+  if (typeof tenant !== 'string' || !tenantName.pattern.test(tenant)) {
+    throw optionError('tenant', `give ${tenantName.expected}`, tenant);
+  }
+}
+
+/** An id or a filter `kind/name` as a tenant wrote it, in the cluster. A kind alone stays as it is. */
+export function toClusterId(tenant: string, id: string): string {
+  return id.replace('/', `/${toClusterName(tenant, '')}`);
+}
+
+/** Each node keeps all resources in memory, and a cluster takes only some thousands. */
+const resourcesMax = 200;
+const lengthMax = 1_000_000;
+
+/** Throws `too-large` if a tenant would have more than its share of the resources. */
+export function checkTenantShares(resources: ResourceSet): void {
+  const shares = new Map<string, { count: number; length: number }>();
+  for (const resource of resources.values()) {
+    const tenant = tenantOf(resource.id);
+    if (tenant === undefined) continue;
+    const share = shares.get(tenant) ?? { count: 0, length: 0 };
+    shares.set(tenant, share);
+    share.count += 1;
+    share.length += sourceOf(resource).length;
+    if (share.count <= resourcesMax && share.length <= lengthMax) continue;
+    throw new ClusterError(
+      'too-large',
+      `tenant ${tenant} can have ${resourcesMax} resources with ${lengthMax} characters`,
+    );
+  }
+}

@@ -1,0 +1,69 @@
+import type { Tenant } from '../../cluster/access/tenant.js';
+import { findOwnTopic, toClusterPatterns, toClusterTopic } from '../../cluster/access/tenant-bus.js';
+import { ClusterError } from '../../core/errors.js';
+import { findOwnName } from '../../core/tenant-names.js';
+import { readName, type TenantCall, unchanged } from '../../host/operations/tenant-call.js';
+import type { AppendReceipt, StreamInfo } from './api.js';
+import type { StreamSettings } from './options.js';
+import type { AppendRequest, StreamItem, StreamQuery } from './stream-access.js';
+
+/** Throws `invalid-options` for what the stream of a tenant cannot have. */
+export function checkTenantStream({ sources = [] }: StreamSettings): void {
+  if (sources.length > 0) throw new ClusterError('invalid-options', 'sources: the stream of a tenant has only topics');
+}
+
+/** The settings of a tenant's stream in the cluster. */
+export function toClusterStream(
+  settings: StreamSettings,
+  { name, streamBytesMax }: Tenant,
+  bytes = Infinity,
+): StreamSettings {
+  const retention = { ...settings.retention, bytes: Math.min(bytes, streamBytesMax) };
+  return { ...settings, topics: toClusterPatterns(name, settings.topics ?? []), retention };
+}
+
+/** The input of a method about one stream. */
+export function toClusterStreamName<Input extends { readonly stream: string }>(input: Input, tenant: string): Input {
+  return { ...input, stream: readName(tenant, input.stream) };
+}
+
+/** `list` for a tenant. */
+export const listOfTenant: TenantCall<void, readonly StreamInfo[]> = {
+  input: unchanged,
+  output: (infos, tenant) => infos.flatMap((info) => findOwnInfo(info, tenant) ?? []),
+};
+
+/** `info` for a tenant. */
+export const infoOfTenant: TenantCall<{ readonly stream: string }, StreamInfo> = {
+  input: toClusterStreamName,
+  output: findOwnInfo,
+};
+
+/** `append` for a tenant. */
+export const appendOfTenant: TenantCall<AppendRequest, AppendReceipt> = {
+  input: ({ topic = '', ...input }, tenant) => ({
+    ...toClusterStreamName(input, tenant),
+    ...(topic !== '' && { topic: toClusterTopic(tenant, topic) }),
+  }),
+  output: unchanged,
+};
+
+/** `read` for a tenant. All records of its stream are its own, also those that a program has appended on another topic. */
+export const readOfTenant: TenantCall<StreamQuery, StreamItem> = {
+  input: ({ topics, ...input }, tenant) => ({
+    ...toClusterStreamName(input, tenant),
+    ...(topics !== undefined && { topics: toClusterPatterns(tenant, topics) }),
+  }),
+  output: (item, tenant) => {
+    if ('gap' in item) return item;
+    const { event } = item;
+    return { event: { ...event, topic: findOwnTopic(tenant, event.topic) ?? event.topic } };
+  },
+};
+
+function findOwnInfo({ upstream: _upstream, ...info }: StreamInfo, tenant: string): StreamInfo | undefined {
+  const name = findOwnName(tenant, info.name);
+  if (name === undefined) return undefined;
+  const topics = info.definition.topics?.flatMap((pattern) => findOwnTopic(tenant, pattern) ?? []);
+  return { ...info, name, definition: { ...info.definition, ...(topics && { topics }) } };
+}
