@@ -17,6 +17,7 @@ import type { NodeConfig } from './node-config.js';
 import { terminalLogger } from './terminal-logger.js';
 import { toJson } from '../core/plain-json.js';
 import { type Terminal } from '../host/commands/terminal.js';
+import { WatchedFiles } from '../io/nodejs/watched-files.js';
 import { auditOf } from '../host/node-audit.js';
 
 /** `scalebus node`: runs a node with its extensions, rules and devices until the command is interrupted. */
@@ -32,6 +33,9 @@ export async function runNode(given: NodeConfig, shared: Terminal, json: boolean
   const own = isSupervised() ? { process: Number(terminal.env['SCALEBUS_PROCESS']) } : {};
   const say: Say = (kind, fields) =>
     terminal.line(escapeControls(json ? toJson({ kind, ...fields, ...own }) : `${kind} ${describe(fields)}`));
+  // The hooks of certbot and logrotate send SIGHUP. A supervisor replaces its processes instead.
+  if (!isSupervised())
+    terminal.onReload?.(() => void WatchedFiles.readAllNow().then((files) => say('reloaded', { files })));
   const extensions = await withDevices(await loadExtensions(config.load), config);
   const { steps, functions, protocol } = extensions;
   const resources = { ...options.resources, steps, functions, protocol };

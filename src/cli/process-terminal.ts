@@ -21,6 +21,7 @@ export function createProcessTerminal(): Terminal {
   process.on('SIGHUP', () => {
     if (hasScreen || (process.listenerCount('SIGHUP') === 1 && !isSupervised())) abort.abort();
   });
+  const isWatched = process.stdout.isTTY || process.stderr.isTTY;
   // In `scalebus sub | head -1` the reader ends first. Then nothing is left to do.
   process.stdout.on('error', () => process.exit(exitCodes.done));
   return {
@@ -41,6 +42,7 @@ export function createProcessTerminal(): Terminal {
     readSecret: async (prompt, kind) =>
       (await import('./login/read-secret.js')).readSecret(prompt, kind === 'new', stop),
     signal: abort.signal,
+    onReload: isWatched ? undefined : (reload) => void process.on('SIGHUP', reload),
     env: process.env,
     clock: new NodeClock(),
   };

@@ -12,6 +12,8 @@ export interface Terminal {
   readSecret(prompt: string, kind?: 'new'): Promise<string>;
   /** Aborts at Ctrl-C and at SIGTERM. */
   readonly signal: AbortSignal;
+  /** Calls `reload` at each SIGHUP, which then does not abort the signal. It is missing where SIGHUP means that a person has closed the terminal. */
+  readonly onReload?: ((reload: () => void) => void) | undefined;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly clock: Clock;
 }

@@ -10,6 +10,8 @@ import { decodeTextFile } from '../../config/text-file.js';
  * link, by which certbot and Kubernetes renew files.
  */
 export class WatchedFiles {
+  /** Those of this process that watch something. A signal is for all of them. */
+  static readonly #running = new Set<WatchedFiles>();
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #watches: Watch[] = [];
@@ -19,6 +21,17 @@ export class WatchedFiles {
   constructor({ clock, logger }: { readonly clock: Clock; readonly logger: Logger }) {
     this.#clock = clock;
     this.#logger = logger;
+  }
+
+  /** Reads every watched file of this process now, as after a change. Resolves with the paths that were read; the other ones are logged. */
+  static async readAllNow(): Promise<readonly string[]> {
+    const reads = [...WatchedFiles.#running].flatMap((files) =>
+      files.#watches.map(async (watch) => {
+        watch.seen = await stampOf(watch.paths);
+        return (await files.#read(watch)) ? watch.paths : [];
+      }),
+    );
+    return [...new Set((await Promise.all(reads)).flat())];
   }
 
   /**
@@ -44,11 +57,13 @@ export class WatchedFiles {
 
   stop(): void {
     this.#isStopped = true;
+    WatchedFiles.#running.delete(this);
     this.#cancel?.();
   }
 
   #plan(): void {
     if (this.#isStopped) return;
+    WatchedFiles.#running.add(this);
     this.#cancel = this.#clock.setTimer(after(this.#clock.now(), periodMs), () => {
       void Promise.all(this.#watches.map((watch) => this.#check(watch))).then(() => this.#plan());
     });
@@ -64,13 +79,19 @@ export class WatchedFiles {
     }
     // A file that still changes may be written only in part.
     if (watch.seen !== before || watch.seen === watch.loaded) return;
+    await this.#read(watch);
+  }
+
+  async #read(watch: Watch): Promise<boolean> {
     watch.loaded = watch.seen;
     try {
       await watch.reload();
       watch.settlesAt = this.#clock.now() + settleMs;
       this.#logger.info('changed files were read again', { files: watch.paths.join(', ') });
+      return true;
     } catch (error) {
       this.#logger.error('a changed file cannot be used, so its earlier content still counts', { error });
+      return false;
     }
   }
 }

@@ -17,7 +17,7 @@ function certificate(name: string): Record<string, string> {
 describe('a node with TLS, in the middle of a change of the key', () => {
   const real = new RealBrokers();
 
-  it('serves commands with a certificate of its authority and both keys, and stops in order on SIGHUP', async function secure() {
+  it('serves commands with a certificate of its authority and both keys, reloads on SIGHUP, and stops in order', async function secure() {
     this.timeout(240_000);
     const programs = new Programs();
     real.onEnd(() => programs.stop());
@@ -45,6 +45,9 @@ describe('a node with TLS, in the middle of a change of the key', () => {
     const plain = { SCALEBUS_TLS_CERT: '', SCALEBUS_TLS_KEY: '', SCALEBUS_TLS_CA: '' };
     assert.match(await scalebus('members', plain), /^5 .*TLS/);
     node.kill('SIGHUP');
+    await node.until(/^reloaded .*node-a/m, 0, 60_000);
+    assert.match(await scalebus('members'), /^0 .*node-a/);
+    node.kill('SIGTERM');
     assert.equal(await node.exit(), 0);
     assert.match(node.out, /^stopped node-a$/m);
   });

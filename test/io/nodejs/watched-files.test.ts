@@ -52,4 +52,23 @@ describe('a watched file', () => {
     files.stop();
     assert.deepEqual(seen, ['settled', 'ann', 'settled']);
   });
+
+  it('is read at once on request, without settling, and keeps its value if the new text is wrong', async () => {
+    const path = join(folder, 'number');
+    const files = new WatchedFiles({ clock: new Simulator({ seed: 1 }), logger: silentLogger });
+    let settledCount = 0;
+    writeFileSync(path, '1');
+    const current = await files.watch(
+      [path],
+      (text) => BigInt(text),
+      () => (settledCount += 1),
+    );
+    const change = async (text: string): Promise<unknown> => {
+      writeFileSync(path, text);
+      return [(await WatchedFiles.readAllNow()).includes(path), current()];
+    };
+    assert.deepEqual([await change('2'), await change('x'), settledCount], [[true, 2n], [false, 2n], 1]);
+    files.stop();
+    assert.deepEqual(await change('3'), [false, 2n]);
+  });
 });
