@@ -75,6 +75,8 @@ export const permits: readonly Permit[] = [
   { name: /^csv-parse(\/sync)?$/, files: /^features\/(devices\/commands|rules)\// },
   { name: /^re2js$/, files: /^expression\/patterns\.ts$/ },
   { name: /^coap-packet$/, files: /^features\/devices\/network\/coap\// },
+  { name: /^cborg$/, files: /^features\/devices\/formats\/cbor\.ts$/ },
+  { name: /^serialport$/, files: /^io\/transport\/serial-lines\.ts$/, dynamic: true },
   // Simulated MQTT clients do not share their packet code with the broker.
   { name: /^mqtt-packet$/, files: /\/sim\// },
   { name: /^(jose|bcryptjs)$/, files: /^features\/broker\/logins\// },
@@ -82,7 +84,7 @@ export const permits: readonly Permit[] = [
   { name: /^(mysql2\/promise|pg)$/, files: /^(io|features\/bridges\/ends)\/sql\//, dynamic: true },
   { name: /^pg-connection-string$/, files: /^io\/sql\/(database-url|sql-drivers)\.ts$/ },
   {
-    name: /^(pg|mysql2\/promise|nodemailer|rsocket-(core|flowable)|@(platformatic|nats-io|redis)\/.+|(rocketmq-client-nodejs|google-protobuf)\/.+)$/,
+    name: /^(pg|mysql2\/promise|nodemailer|serialport|rsocket-(core|flowable)|@(platformatic|nats-io|redis)\/.+|(rocketmq-client-nodejs|google-protobuf)\/.+)$/,
     files: /^io\/nodejs\/optional-peers\.ts$/,
     dynamic: true,
   },

@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { until } from '../../bench/harness/clock.js';
 import { freePort } from '../../bench/harness/ports.js';
@@ -73,6 +75,24 @@ describe('listeners with real clients', function suite() {
     }
   });
 
+  it('take CBOR and SenML from coap-client, also with a late answer', async function test() {
+    skipWithout(this, ['which', 'coap-client-notls']);
+    const { address } = await startListener(node, {
+      listen: 'coap://127.0.0.1:0',
+      // The client prints each message that it gets.
+      authenticate: () => printed(/t:ACK c:0.00/).then(() => ({ kind: 'admitted', allows: () => true })),
+    });
+    const post = `coap-client-notls -v 7 -m post BODY coap://${address}/boiler/b1/report`;
+    await shell.run(`stdbuf -o0 ${post.replace('BODY', "-t application/cbor -e '%a1%61%74%01'")}`);
+    assert.match(shell.output, /t:CON c:2.04/);
+    await shell.run(post.replace('BODY', `-t application/senml+json -e '[{"n":"t","v":2}]'`));
+    assert.deepEqual(reports, [{ t: 1 }, { t: 2 }]);
+    const result = node.devices.command('boiler/b1', 'fan', true, { ...patient, wait: 'sent' });
+    shell.start(`coap-client-notls -s 60 -A application/json coap://${address}/boiler/b1/command`);
+    await result;
+    await printed(/\{"topic":"boiler\/b1\/command\/fan","id":"[^"]+","input":true\}/);
+  });
+
   it('serve coap-client through the DTLS proxy of the guide', async function test() {
     skipWithout(this, ['which', 'socat', 'coap-client-openssl']);
     const { address } = await startListener(node, { listen: 'coap://127.0.0.1:0' });
@@ -124,6 +144,42 @@ describe('listeners with real clients', function suite() {
     const output = { limit: 16.5, total: -70_000, relay: true };
     assert.deepEqual(await node.devices.command('meter/hall', 'write', output, patient), { status: 'replied', output });
   });
+
+  for (const way of ['a converter', 'a modem', 'a serial line'] as const) {
+    it(`poll and write a device of pymodbus in RTU frames through ${way}`, async function test() {
+      skipWithout(this, ['/usr/bin/python3', '-c', 'import pymodbus.server, serial_asyncio']);
+      skipWithout(this, ['which', 'socat']);
+      const [port, folder] = [await freePort(), mkdtempSync(join(tmpdir(), 'serial-'))];
+      const units = { 1: 'meter/hall' };
+      const registers = {
+        name: { holding: 0, type: 'text', count: 3, write: true },
+        limit: { holding: 15, function: 16, write: true },
+        missing: { holding: 16 },
+        relay: { coil: 0, function: 15, write: true },
+      } as const;
+      const polls = { registers, answerMs: 10_000 };
+      try {
+        if (way === 'a serial line') {
+          shell.start(`socat -d -d pty,raw,echo=0,link=${folder}/a pty,raw,echo=0,link=${folder}/b`);
+          await printed(/starting data transfer/);
+          shell.start(`/usr/bin/python3 modbus_device.py ${folder}/b`);
+          await startListener(node, { connect: `serial://${folder}/a`, baud: 9600, units, ...polls, answerMs: 2000 });
+        } else shell.start(`/usr/bin/python3 modbus_device.py ${port} rtu`);
+        if (way === 'a converter') {
+          await startListener(node, { connect: `modbus://127.0.0.1:${port}`, rtu: true, units, ...polls });
+        } else if (way === 'a modem') {
+          const { address } = await startListener(node, { listen: 'modbus://127.0.0.1:0', rtu: true, units, ...polls });
+          shell.start(`socat TCP:127.0.0.1:${port},retry=300,interval=0.1 TCP:${address}`);
+        }
+        assert.deepEqual(await nextReport(), { name: '', limit: 100, relay: false });
+        const output = { name: 'SN-12', limit: 7, relay: true };
+        const result = await node.devices.command('meter/hall', 'write', output, patient);
+        assert.deepEqual(result, { status: 'replied', output });
+      } finally {
+        rmSync(folder, { recursive: true });
+      }
+    });
+  }
 
   it('reach mosquitto and pymodbus by TLS with client certificates', async function test() {
     skipWithout(this, ['ls', '/usr/sbin/mosquitto', '/usr/bin/mosquitto_pub', '/usr/bin/socat']);

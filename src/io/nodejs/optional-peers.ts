@@ -17,6 +17,7 @@ import type Definitions from 'rocketmq-client-nodejs/proto/apache/rocketmq/v2/de
 import type Services from 'rocketmq-client-nodejs/proto/apache/rocketmq/v2/service_pb.js';
 import type * as RsocketCore from 'rsocket-core';
 import type * as Flowable from 'rsocket-flowable';
+import type * as Serial from 'serialport';
 import { ClusterError, errorText, readField } from '../../core/errors.js';
 
 /** What `loadPeer` gives for each name. */
@@ -33,6 +34,7 @@ export interface Peers {
     readonly times: typeof Times;
   };
   readonly rsocket: { readonly core: typeof RsocketCore; readonly flowable: typeof Flowable };
+  readonly serialport: Pick<typeof Serial, 'SerialPort'>;
 }
 
 interface Peer<Loaded> {
@@ -95,6 +97,11 @@ const peers: { readonly [Name in keyof Peers]: Peer<Peers[Name]> } = {
       core: await import('rsocket-core').catch(fail),
       flowable: await import('rsocket-flowable').catch(fail),
     }),
+  },
+  serialport: {
+    install: 'serialport@13',
+    versions: { serialport: ['10.0.0'] },
+    load: (fail) => import('serialport').catch(fail),
   },
 };
 

@@ -163,5 +163,7 @@ export const listenerWays: Readonly<Record<string, Way | string>> = {
   }),
   'tcp-client': dials,
   modbus: dials,
+  serial: 'the node opens the line, so nobody logs in',
+  modems: 'a modem has no secret, and speaks only for the units that the options give it',
   'mqtt-client': dials,
 };

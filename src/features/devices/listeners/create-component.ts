@@ -1,10 +1,14 @@
+import { read } from '../../../config/read.js';
+import { must } from '../../../core/assert.js';
 import { textToBytes } from '../../../core/text.js';
 import { GuardedProtocol } from '../gateway/guarded-protocol.js';
-import type { Accept, ComponentContext } from '../network/clients/component-context.js';
+import { type Accept, admitAll, type ComponentContext } from '../network/clients/component-context.js';
 import { type Converse, Redialer } from '../network/clients/redialer.js';
 import { type ConnectionService, SocketComponent } from '../network/clients/socket-component.js';
 import { Framer } from '../network/framing/framer.js';
+import type { ModbusPlan } from '../network/modbus/modbus-plan.js';
 import { ModbusPoller } from '../network/modbus/modbus-poller.js';
+import { ModemService } from '../network/modbus/modem-service.js';
 import { BrokerClient, type BrokerClientOptions } from '../network/mqtt-client/broker-client.js';
 import { createSharedRoute } from '../network/mqtt-client/shared-route.js';
 import { frameConnection } from '../network/tcp/framed-connection.js';
@@ -14,6 +18,7 @@ import type { Connections } from '../../../io/transport/connections.js';
 import type { DeviceProtocol, Framing, NetworkComponent } from '../api/device.js';
 import type { HostNode } from '../../../host/host-node.js';
 import type { ListenerPlan } from './listener-plan.js';
+import { serialFields } from './options.js';
 
 /** What a component is made from. */
 export interface ComponentDeps {
@@ -36,11 +41,16 @@ export async function createComponent(deps: ComponentDeps): Promise<NetworkCompo
   if (transport.kind === 'tcp') return listen((accept) => createTcpService(context, accept, transport.framing));
   if (transport.kind === 'tcp-client') return dial(converseInFrames(deps, transport.framing));
   if (transport.kind === 'mqtt-client') return dial(converseWithBroker(deps, transport.filters));
-  if (transport.kind === 'modbus') {
-    return dial((connection, accept, onEnd) => {
-      const poller = new ModbusPoller(context, connection, transport.polls, onEnd);
-      accept(poller);
-      return poller;
+  if (transport.kind === 'modbus') return dial(converseInModbus(context, transport.polls));
+  if (transport.kind === 'modems') return listen((accept) => new ModemService(context, accept, transport.polls));
+  if (transport.kind === 'serial') {
+    const open = await (await import('../../../io/transport/serial-lines.js')).loadSerialLines();
+    const settings = read(serialFields, options, { allowsUnknown: true });
+    return new Redialer(context, {
+      kind: scheme,
+      address,
+      connections: { dial: ({ host }) => open(host, settings) },
+      converse: converseInModbus(context, transport.polls),
     });
   }
   if (transport.kind === 'http') {
@@ -63,6 +73,16 @@ export async function createComponent(deps: ComponentDeps): Promise<NetworkCompo
     ...place,
     receive: (accept, socket) => new CoapService(context, accept, socket),
   });
+}
+
+function converseInModbus(context: ComponentContext, plan: ModbusPlan): Converse {
+  const modem = must(plan.modems[0], 'units');
+  return (connection, accept, onEnd) => {
+    const poller = new ModbusPoller(context, connection, { plan, modem, allows: admitAll.allows, onEnd });
+    accept(poller);
+    connection.listen(poller.events);
+    return poller;
+  };
 }
 
 function converseInFrames({ context, plan }: ComponentDeps, framing: Framing): Converse {

@@ -2,11 +2,9 @@ import { type Address, findAddress, isLoopbackHost } from '../../../core/address
 import { ClusterError } from '../../../core/errors.js';
 import { findDeviceByName } from '../gateway/frame-items.js';
 import { JsonProtocol } from '../gateway/json-protocol.js';
-import type { ModbusPlan } from '../network/modbus/modbus-poller.js';
-import { createModbusProtocol } from '../network/modbus/modbus-protocol.js';
-import { registersToBlocks, resolveRegisters } from '../network/modbus/register-table.js';
+import type { ModbusPlan } from '../network/modbus/modbus-plan.js';
 import type { DeviceProtocol, DeviceRef, Framing } from '../api/device.js';
-import { checkInteger, checkObject, optionError } from '../../../core/option-checks.js';
+import { checkObject, optionError } from '../../../core/option-checks.js';
 import { fields } from '../../../config/kinds.js';
 import { read } from '../../../config/read.js';
 import { certificateFields, clientTls, serverTlsFields } from '../../../io/tls/tls-fields.js';
@@ -17,15 +15,17 @@ import {
   listenerFields,
   listenerLimits,
   type ListenerSettings,
-  modbusFields,
   transportShapes,
 } from './options.js';
+import { planModbus } from './plan-modbus.js';
 
 /** A transport, with what only it needs. */
 export type TransportPlan =
   | { readonly kind: 'tcp'; readonly framing: Framing }
   | { readonly kind: 'tcp-client'; readonly framing: Framing }
   | { readonly kind: 'modbus'; readonly polls: ModbusPlan }
+  | { readonly kind: 'modems'; readonly polls: ModbusPlan }
+  | { readonly kind: 'serial'; readonly polls: ModbusPlan }
   | { readonly kind: 'mqtt-client'; readonly filters: readonly string[] }
   | { readonly kind: 'udp' | 'http' | 'ws' | 'coap' };
 
@@ -56,9 +56,7 @@ export function planListener(given: DeviceListenerOptions): ListenerPlan {
   read(fields({ ...commonFields.shape, ...transportShapes[kind], ...tls }), given, { of });
   const options: ListenerSettings = read(listenerFields, given, { of, withoutDefaults: true });
   if (options.device !== undefined) toDevice('option device', options.device);
-  if (kind === 'modbus') return { options, ...place, ...planModbus(options) };
-  const { protocol = new JsonProtocol() } = options;
-  const plan = { options, ...place, protocol, transport: planTransport(kind, options, protocol) };
+  const plan = { options, ...place, ...planMessages(kind, options) };
   checkLogins(plan);
   if (options.listen !== undefined) checkExposure(plan);
   return plan;
@@ -74,12 +72,15 @@ const schemes: Readonly<Record<'listen' | 'connect', ReadonlyMap<string, Kind>>>
     ['ws', 'ws'],
     ['wss', 'ws'],
     ['coap', 'coap'],
+    ['modbus', 'modems'],
+    ['modbuss', 'modems'],
   ]),
   connect: new Map([
     ['tcp', 'tcp-client'],
     ['tls', 'tcp-client'],
     ['modbus', 'modbus'],
     ['modbuss', 'modbus'],
+    ['serial', 'serial'],
     ['mqtt', 'mqtt-client'],
     ['mqtts', 'mqtt-client'],
   ]),
@@ -95,6 +96,10 @@ function readUrl(
   if (url.includes('@')) {
     throw new ClusterError('invalid-options', `option ${side}: give the login as user and password, not in the URL`);
   }
+  const [, path] = /^serial:\/\/(.+)$/.exec(url) ?? [];
+  if (path !== undefined && side === 'connect') {
+    return { kind: 'serial', scheme: 'serial', address: { host: path, port: 0 }, isSecure: false };
+  }
   const [, scheme = '', host = ''] = /^(\w+):\/\/([^/]+)\/?$/.exec(url) ?? [];
   const kind = schemes[side].get(scheme);
   const address = findAddress(host, ports[scheme]);
@@ -107,7 +112,7 @@ function readUrl(
       `option ${side}: there is no DTLS; put a DTLS proxy in front of coap://, see docs/guide/devices.md`,
     );
   }
-  const other = side === 'listen' ? '; Modbus and existing MQTT brokers need connect instead' : '';
+  const other = side === 'listen' ? '; serial lines and existing MQTT brokers need connect instead' : '';
   throw optionError(
     `option ${side}`,
     `give SCHEME://HOST:PORT with one of ${[...schemes[side].keys()].join(', ')}${other}`,
@@ -115,8 +120,21 @@ function readUrl(
   );
 }
 
+function planMessages(kind: Kind, options: ListenerSettings): Pick<ListenerPlan, 'protocol' | 'transport'> {
+  if (kind === 'modbus' || kind === 'modems' || kind === 'serial') {
+    if (kind === 'modems' && (options.units ?? options.modems) === undefined) {
+      const todo = 'give the modems that dial in; devices that wait for requests need connect instead';
+      throw optionError('option modems', todo, undefined);
+    }
+    const { protocol, polls } = planModbus(options, kind === 'serial');
+    return { protocol, transport: { kind, polls } };
+  }
+  const { protocol = new JsonProtocol() } = options;
+  return { protocol, transport: planTransport(kind, options, protocol) };
+}
+
 function planTransport(
-  kind: Exclude<Kind, 'modbus'>,
+  kind: Exclude<Kind, 'modbus' | 'modems' | 'serial'>,
   options: ListenerSettings,
   protocol: DeviceProtocol,
 ): TransportPlan {
@@ -152,29 +170,6 @@ function withHostState(filters: readonly string[], { hostState }: DeviceProtocol
     : [...filters, hostState.topic];
 }
 
-function planModbus(options: ListenerSettings): Pick<ListenerPlan, 'protocol' | 'transport'> {
-  const {
-    units: given = {},
-    registers: rows = {},
-    everyMs,
-    answerMs,
-  } = read(modbusFields, options, { allowsUnknown: true });
-  if (options.protocol !== undefined) {
-    throw new ClusterError('invalid-options', 'option protocol: Modbus takes registers instead');
-  }
-  const names = Object.values(given);
-  if (names.length === 0 || new Set(names).size < names.length) {
-    throw optionError('option units', "give each unit id its own device, such as { 1: 'meter/m1' }", options.units);
-  }
-  const units = Object.entries(given).map(([unit, name]) => {
-    checkInteger('an id in option units', Number(unit), 0, 255);
-    return { unit: Number(unit), device: toDevice(`option units.${unit}`, name) };
-  });
-  const registers = resolveRegisters(rows);
-  const polls = { units, blocks: registersToBlocks(registers), everyMs, answerMs };
-  return { protocol: createModbusProtocol(registers), transport: { kind: 'modbus', polls } };
-}
-
 function checkLogins({ options, protocol, scheme, transport: { kind } }: ListenerPlan): void {
   if (protocol.needsLogin === true && ['http', 'coap', 'mqtt-client'].includes(kind)) {
     throw new ClusterError(
@@ -182,10 +177,10 @@ function checkLogins({ options, protocol, scheme, transport: { kind } }: Listene
       `option protocol: needsLogin is for connections, which devices do not have with ${scheme}://`,
     );
   }
-  if (options.authenticate === 'directory' && (kind === 'tcp' || kind === 'udp')) {
+  if (options.authenticate === 'directory' && ['tcp', 'udp', 'modems'].includes(kind)) {
     throw new ClusterError(
       'invalid-options',
-      `option authenticate: ${scheme}:// carries no password; use a protocol with needsLogin`,
+      `option authenticate: ${scheme}:// carries no password; ${kind === 'modems' ? 'give a function' : 'use a protocol with needsLogin'}`,
     );
   }
 }
@@ -205,7 +200,8 @@ function checkExposure(plan: ListenerPlan): void {
     throw new ClusterError('invalid-options', `option tls: give cert and key for ${listen}`);
   }
   if (protocol.needsLogin === true || !needsSecrets(plan)) return;
-  const todo = 'give authenticate, a protocol with needsLogin, tls with a ca, or insecure: true';
+  const login = plan.transport.kind === 'modems' ? '' : ' a protocol with needsLogin,';
+  const todo = `give authenticate,${login} tls with a ca, or insecure: true`;
   throw new ClusterError(
     'insecure-address',
     `option listen: everybody who reaches ${listen} could speak for any device; ${todo}`,

@@ -49,7 +49,7 @@ export const commonFields = fields({
 });
 
 const server = {
-  /** A URL with `tcp`, `tls`, `udp`, `http`, `https`, `ws`, `wss` or `coap`. Port 0 takes any free port. */
+  /** A URL with `tcp`, `tls`, `udp`, `http`, `https`, `ws`, `wss` or `coap`; `modbus` or `modbuss` for modems that dial in. Port 0 takes any free port. */
   listen: text(),
   /** Decides which clients are admitted. `directory` takes `product/id` and the device's password. */
   authenticate: either([choice(['directory']), callback<Authenticate>()], { expected: "'directory' or a function" }),
@@ -70,7 +70,7 @@ const forwarded = {
 };
 
 const client = {
-  /** A URL with `tcp`, `tls`, `modbus`, `modbuss`, `mqtt` or `mqtts`. */
+  /** A URL with `tcp`, `tls`, `modbus`, `modbuss`, `mqtt` or `mqtts`; or a serial line for Modbus, such as `serial:///dev/ttyUSB0`. */
   connect: text(),
 };
 
@@ -81,7 +81,6 @@ const framed = {
 
 /** What a listener for Modbus takes. */
 export const modbusFields = fields({
-  ...client,
   /** Modbus: `product/id` by unit id. */
   units: map(text({ expected: 'product/id' })),
   /** Modbus: the registers of each unit, by property. */
@@ -90,6 +89,26 @@ export const modbusFields = fields({
   everyMs: duration({ usual: '1s' }),
   /** Modbus: longest wait for an answer. */
   answerMs: duration({ usual: '1s' }),
+  /** Modbus: most registers or bits in one request. */
+  blockMax: count({ usual: 125, most: 125 }),
+  /** Modbus: the pause between an answer and the next request. @defaultValue none; 3.5 characters on a serial line */
+  gapMs: duration(),
+});
+
+const modbusOverTcp = {
+  ...modbusFields.shape,
+  /** Modbus: the connection carries RTU frames, as with a converter or a modem that passes bytes through. */
+  rtu: boolean({ usual: false }),
+};
+
+/** How a serial line sends its characters of eight bits. */
+export const serialFields = fields({
+  /** Serial line: bits in a second. */
+  baud: count({ usual: 9600, least: 50, most: 4_000_000 }),
+  /** Serial line: the parity bit. */
+  parity: choice(['none', 'even', 'odd'], { usual: 'none' }),
+  /** Serial line: the number of stop bits. */
+  stopBits: choice([1, 2], { usual: 1 }),
 });
 
 /** What only some transports take. */
@@ -111,7 +130,16 @@ export const transportShapes = {
     /** TCP client: the first frame on each connection. */
     greeting: textOrBytes,
   },
-  modbus: modbusFields.shape,
+  modbus: { ...client, ...modbusOverTcp },
+  serial: { ...client, ...modbusFields.shape, ...serialFields.shape },
+  modems: {
+    ...connected,
+    ...modbusOverTcp,
+    /** Modbus with `listen`: the `units` of each modem, by the first bytes that it sends: a text, or `hex:` with digits. */
+    modems: map(modbusFields.shape.units, {
+      expected: "greetings with their units, such as { dtu1: { 1: 'meter/m1' } }",
+    }),
+  },
   'mqtt-client': {
     ...client,
     /** MQTT client: the user at the broker. */
@@ -135,7 +163,8 @@ export const listenerFields = fields({
   ...transportShapes['tcp-client'],
   /** With `listen` it needs `cert` and `key`. With `connect`, `ca` names the authorities of the server. */
   tls: fields({ ...serverTlsFields.shape, ...clientTls.shape }),
-  ...transportShapes.modbus,
+  ...transportShapes.modems,
+  ...transportShapes.serial,
   ...transportShapes['mqtt-client'],
   ...commonFields.shape,
 });

@@ -1,6 +1,6 @@
 import { after, type CancelTimer, type MonotonicMs } from '../../../../core/clock.js';
 import { ClusterError } from '../../../../core/errors.js';
-import type { Connection } from '../../../../io/transport/connections.js';
+import type { Connection, ConnectionHandlers } from '../../../../io/transport/connections.js';
 import type {
   ClientEnd,
   DecodedItem,
@@ -12,33 +12,48 @@ import type {
 import type { WaitingCommand } from '../clients/command-box.js';
 import type { ComponentContext } from '../clients/component-context.js';
 import { type ModbusFailure, ModbusLine } from './modbus-line.js';
+import type { Modem, ModbusPlan } from './modbus-plan.js';
 import { blankMessage, type ModbusMessage } from './modbus-protocol.js';
+import { type FailedBlock, readBlocks, type Reading } from './read-blocks.js';
 import type { RegisterBlock } from './register-table.js';
-import { hasBits, readValue } from './register-values.js';
 
-/** What is polled, and how often. */
-export interface ModbusPlan {
-  readonly units: readonly { readonly unit: number; readonly device: DeviceRef }[];
-  readonly blocks: readonly RegisterBlock[];
-  readonly everyMs: number;
-  readonly answerMs: number;
+/** What a poller does on its connection. */
+export interface PollerOptions {
+  readonly plan: ModbusPlan;
+  readonly modem: Modem;
+  readonly allows: DeviceClient['allows'];
+  /** Called once, with the reason. */
+  readonly onEnd: (why: string) => void;
 }
 
 interface Unit {
   readonly unit: number;
   readonly device: DeviceRef;
   dueAt: MonotonicMs;
-  /** Polls in a row without an answer. */
+  /** Polls in a row without a value. */
   misses: number;
+  /** Its last poll got no answer at all. */
+  isSilent: boolean;
+  /** The blocks of the plan, in the parts that this unit accepts. */
+  blocks: readonly RegisterBlock[];
+  /** The failures of its last poll. */
+  faults: readonly string[];
 }
 
-/** Polls the units behind one Modbus TCP connection, and runs their commands between the polls. */
+/** Polls the units behind one connection, and runs their commands between the polls. */
 export class ModbusPoller implements DeviceClient {
   readonly clientId: string;
   readonly remote: string;
   readonly user: undefined = undefined;
   readonly takesOver = true;
   readonly isPooled = true;
+  readonly allows: DeviceClient['allows'];
+  /** The owner of the connection passes on what happens there. */
+  readonly events: ConnectionHandlers = {
+    onBytes: (bytes) => this.#line.receive(bytes),
+    onDrain: () => undefined,
+    onClosed: () => this.end('lost', 'the device has closed the connection'),
+  };
   readonly #context: ComponentContext;
   readonly #plan: ModbusPlan;
   readonly #line: ModbusLine;
@@ -49,25 +64,16 @@ export class ModbusPoller implements DeviceClient {
   #cancelRest: CancelTimer | undefined;
   #isWorking = false;
 
-  constructor(context: ComponentContext, connection: Connection, plan: ModbusPlan, onEnd: (why: string) => void) {
-    this.clientId = connection.remote;
+  constructor(context: ComponentContext, connection: Connection, { plan, modem, allows, onEnd }: PollerOptions) {
+    this.clientId = modem.name === '' ? connection.remote : modem.name;
     this.remote = connection.remote;
+    this.allows = allows;
     this.#context = context;
     this.#plan = plan;
     this.#onEnd = onEnd;
-    this.#line = new ModbusLine(context.clock, connection, plan.answerMs);
-    this.#units = plan.units.map(({ unit, device }) => ({ unit, device, dueAt: context.clock.now(), misses: 0 }));
-    connection.listen({
-      onBytes: (bytes) => {
-        if (this.#line.receive(bytes) !== undefined) this.#end('protocol', 'the answer is not Modbus TCP');
-      },
-      onDrain: () => undefined,
-      onClosed: () => this.#end('lost', 'the device has closed the connection'),
-    });
-  }
-
-  allows(): boolean {
-    return true;
+    this.#line = new ModbusLine(context.clock, connection, plan);
+    const state = { dueAt: context.clock.now(), misses: 0, isSilent: false, blocks: plan.blocks, faults: [] };
+    this.#units = modem.units.map((unit) => ({ ...unit, ...state }));
   }
 
   listen(handlers: DeviceClientHandlers): void {
@@ -92,10 +98,10 @@ export class ModbusPoller implements DeviceClient {
 
   /** The line stays open for the other units when one of them is disconnected. */
   close(end: ClientEnd): void {
-    if (end === 'stopping') this.#end(end, 'the listener stops');
+    if (end === 'stopping') this.end(end, 'the listener stops');
   }
 
-  #end(end: ClientEnd, why: string): void {
+  end(end: ClientEnd, why: string): void {
     const handlers = this.#handlers;
     if (handlers === undefined) return;
     this.#handlers = undefined;
@@ -125,17 +131,22 @@ export class ModbusPoller implements DeviceClient {
   }
 
   async #poll(unit: Unit): Promise<void> {
-    const { blocks, everyMs, answerMs } = this.#plan;
+    const { everyMs, answerMs } = this.#plan;
     const { device } = unit;
-    const { properties, failure } = await this.#read(unit.unit, blocks);
+    const { properties, failures, blocks } = await this.#read(unit, unit.blocks);
+    unit.faults = this.#report(unit, failures, unit.faults);
     const hasValues = Object.keys(properties).length > 0;
-    unit.misses = failure?.isSilent === true && !hasValues ? unit.misses + 1 : 0;
+    // A unit that refuses everything may only be starting, and is then read in whole blocks again.
+    if (hasValues) unit.blocks = blocks;
+    unit.misses = hasValues ? 0 : unit.misses + 1;
+    unit.isSilent = !hasValues && failures.every(({ kind }) => kind === 'silent');
     // A dead unit must not take the line from the others.
     const restMs = unit.misses >= missesMax ? 10 * answerMs : 0;
     unit.dueAt = after(unit.dueAt, Math.max(everyMs, this.#context.clock.now() + restMs - unit.dueAt));
     if (hasValues) await this.#tell({ kind: 'report', device, properties });
-    else if (this.#units.every(({ misses }) => misses >= missesMax)) this.#end('silent', 'no unit answers');
-    else if (unit.misses === missesMax) await this.#tell({ kind: 'offline', device });
+    else if (this.#units.every(({ misses, isSilent }) => misses >= missesMax && isSilent)) {
+      this.end('silent', 'no unit answers');
+    } else if (unit.misses === missesMax) await this.#tell({ kind: 'offline', device });
   }
 
   async #run(command: WaitingCommand): Promise<void> {
@@ -152,7 +163,9 @@ export class ModbusPoller implements DeviceClient {
       const answer = await this.#line.ask(found.unit, request);
       if ('why' in answer) return command.reject(failureToError(answer));
     }
-    const { properties, failure } = await this.#read(found.unit, job.reads);
+    const { properties, failures } = await this.#read(found, job.reads);
+    this.#report(found, failures, []);
+    const [failure] = failures;
     // A confirmed write has succeeded, also if the register cannot be read.
     if (failure !== undefined && job.writes.length === 0) return command.reject(failureToError(failure));
     command.resolve();
@@ -165,32 +178,20 @@ export class ModbusPoller implements DeviceClient {
     });
   }
 
-  /** A refused block does not cost the others. */
-  async #read(
-    unit: number,
-    blocks: readonly RegisterBlock[],
-  ): Promise<{ properties: Record<string, unknown>; failure: ModbusFailure | undefined }> {
-    const values: [string, unknown][] = [];
-    let failure: ModbusFailure | undefined;
-    for (const { area, address, count, registers } of blocks) {
-      const answer = await this.#line.ask(unit, Uint8Array.of(readCodes[area], address >> 8, address & 0xff, 0, count));
-      if (!('why' in answer) && answer.length === 1 + (hasBits(area) ? Math.ceil(count / 8) : 2 * count)) {
-        for (const register of registers) {
-          values.push([register.name, readValue(register, answer.subarray(1), address)]);
-        }
-        continue;
-      }
-      failure = 'why' in answer ? answer : { why: 'the answer has a wrong length', isSilent: false };
-      if (this.#handlers !== undefined) {
-        this.#context.report(
-          'requestsFailed',
-          this.remote,
-          `unit ${unit}, ${area} ${address} to ${address + count - 1}: ${failure.why}`,
-        );
-      }
-      if (failure.isSilent) break;
-    }
-    return { properties: Object.fromEntries(values), failure };
+  #read({ unit }: Unit, blocks: readonly RegisterBlock[]): Promise<Reading> {
+    return readBlocks((request) => this.#line.ask(unit, request), blocks);
+  }
+
+  /** Counts each failure, and logs those that are not `known`. Returns their texts. */
+  #report({ unit }: Unit, failures: readonly FailedBlock[], known: readonly string[]): readonly string[] {
+    if (this.#handlers === undefined) return known;
+    return failures.map(({ block: { area, address, count, registers }, why }) => {
+      const name = registers.length === 1 ? ` (${registers[0]?.name})` : '';
+      const text = `unit ${unit}, ${area} ${address} to ${address + count - 1}${name}: ${why}`;
+      if (known.includes(text)) this.#context.counters.requestsFailed += 1;
+      else this.#context.report('requestsFailed', this.remote, text);
+      return text;
+    });
   }
 
   async #tell(item: DecodedItem): Promise<void> {
@@ -201,8 +202,7 @@ export class ModbusPoller implements DeviceClient {
 }
 
 const missesMax = 3;
-const readCodes = { coil: 1, discrete: 2, holding: 3, input: 4 } as const;
 
-function failureToError({ why, isSilent }: ModbusFailure): ClusterError {
-  return new ClusterError(isSilent ? 'deadline-exceeded' : 'rejected', why);
+function failureToError({ why, kind }: ModbusFailure): ClusterError {
+  return new ClusterError(kind === 'silent' ? 'deadline-exceeded' : 'rejected', why);
 }

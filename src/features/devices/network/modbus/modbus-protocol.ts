@@ -22,14 +22,14 @@ export interface ModbusMessage extends TransportMessage {
 export const blankMessage: TransportMessage = { topic: '', payload: emptyBytes, qos: 0, headers: noHeaders };
 
 /** The protocol for a table of registers. It has the commands `read` and `write`. */
-export function createModbusProtocol(registers: readonly Register[]): DeviceProtocol {
+export function createModbusProtocol(registers: readonly Register[], blockMax: number): DeviceProtocol {
   const byName = new Map(registers.map((register) => [register.name, register]));
   return {
     name: 'modbus',
     decode: (message: ModbusMessage) => message.item ?? [],
     findCommandTarget: () => undefined,
     encode: (device, command) => {
-      const requests = planRequests(byName, command);
+      const requests = planRequests(byName, command, blockMax);
       if (typeof requests === 'string') return { fault: 'payload-invalid', why: requests };
       const message: ModbusMessage = { ...blankMessage, job: { device, commandId: command.id, ...requests } };
       return message;
@@ -40,6 +40,7 @@ export function createModbusProtocol(registers: readonly Register[]): DeviceProt
 function planRequests(
   byName: ReadonlyMap<string, Register>,
   command: DeviceCommand,
+  blockMax: number,
 ): Pick<ModbusJob, 'writes' | 'reads'> | string {
   const values = findValues(command, [...byName.keys()]);
   if (values === undefined) {
@@ -56,7 +57,7 @@ function planRequests(
     if (typeof request === 'string') return request;
     writes.push(request);
   }
-  return { writes, reads: registersToBlocks(registers) };
+  return { writes, reads: registersToBlocks(registers, blockMax) };
 }
 
 function findValues(

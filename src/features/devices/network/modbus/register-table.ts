@@ -3,6 +3,7 @@ import type { Given } from '../../../../config/field.js';
 import { boolean, choice, count, fields, number } from '../../../../config/kinds.js';
 import { type ModbusArea, type Register, wordCounts } from './register-values.js';
 
+const countMax = 125;
 const registerAddress = count({ least: 0, most: 65_535 });
 
 /** Where a property is in a Modbus device. It has one of the first four fields, with the address as it is sent: from 0. */
@@ -15,8 +16,10 @@ export const registerFields = fields({
   coil: registerAddress,
   /** The address of a discrete input. */
   discrete: registerAddress,
-  /** How the registers are read as a number. @defaultValue 'uint16' */
-  type: choice(Object.keys(wordCounts).filter((name): name is Register['type'] => name in wordCounts)),
+  /** How the registers are read. @defaultValue 'uint16' */
+  type: choice([...Object.keys(wordCounts), 'text'].filter(isType)),
+  /** How many registers a text has. Each holds two bytes. */
+  count: count({ most: 123 }),
   /** The order of the bytes, with A as the highest. `CDAB` has the low word first. @defaultValue 'ABCD' */
   order: choice(['ABCD', 'CDAB', 'BADC', 'DCBA']),
   /** The value is `raw * scale + offset`. @defaultValue 1 */
@@ -27,6 +30,8 @@ export const registerFields = fields({
   bit: count({ least: 0, most: 15 }),
   /** The command `write` may change it. @defaultValue false */
   write: boolean(),
+  /** The function that writes it: 6 or 16 for a register, 5 or 15 for a coil. @defaultValue 5 or 6; 16 for several registers */
+  function: choice([5, 6, 15, 16]),
 });
 
 /** Where a property is in a Modbus device. */
@@ -43,11 +48,19 @@ export interface RegisterBlock {
 const areas = ['coil', 'discrete', 'holding', 'input'] as const;
 
 /** Checks that the fields of each register fit together. Throws `invalid-options`. */
-export function resolveRegisters(table: Readonly<Record<string, ModbusRegister>>): readonly Register[] {
+export function resolveRegisters(
+  table: Readonly<Record<string, ModbusRegister>>,
+  blockMax = countMax,
+): readonly Register[] {
   const todo = 'give properties with their registers, such as { voltage: { input: 0 } }';
   const entries = Object.entries(table);
   if (entries.length === 0) throw optionError('option registers', todo, table);
-  return entries.map(([name, given]) => resolveRegister(name, given));
+  const registers = entries.map(([name, given]) => resolveRegister(name, given));
+  // The parts of a value from two requests may belong to different measurements.
+  const long = registers.find((register) => register.count > blockMax);
+  if (long !== undefined)
+    throw optionError('option blockMax', `give at least ${long.count} for ${long.name}`, blockMax);
+  return registers;
 }
 
 function resolveRegister(name: string, given: ModbusRegister): Register {
@@ -57,26 +70,41 @@ function resolveRegister(name: string, given: ModbusRegister): Register {
   if (area === undefined || other !== undefined) throw optionError(option, todo, given);
   checkOptionNames(given, new Set([area, ...fieldsOf(area, given)]), `registers.${name}`);
   const { type = 'uint16', order = 'ABCD', scale = 1, offset = 0, bit, write = false } = given;
-  checkInteger(`${option}.${area}`, given[area], 0, 65_536 - wordCounts[type]);
-  return { name, area, address: Number(given[area]), count: wordCounts[type], type, order, scale, offset, bit, write };
+  const size = type === 'text' ? given.count : wordCounts[type];
+  if (size === undefined) throw optionError(`${option}.count`, 'give the number of registers of the text', size);
+  if (type === 'text' && order !== 'ABCD' && order !== 'BADC') {
+    throw optionError(`${option}.order`, 'give ABCD or BADC for a text', order);
+  }
+  checkInteger(`${option}.${area}`, given[area], 0, 65_536 - size);
+  const codes = area === 'coil' ? ([5, 15] as const) : size === 1 ? ([6, 16] as const) : ([16] as const);
+  const { function: writeCode = codes[0] } = given;
+  if (!codes.some((code) => code === writeCode)) {
+    throw optionError(`${option}.function`, `give ${codes.join(' or ')}`, writeCode);
+  }
+  return { name, area, address: Number(given[area]), count: size, type, order, scale, offset, bit, write, writeCode };
 }
 
-function fieldsOf(area: ModbusArea, { bit }: ModbusRegister): readonly string[] {
-  if (area === 'coil') return ['write'];
+function fieldsOf(area: ModbusArea, { bit, type }: ModbusRegister): readonly string[] {
+  if (area === 'coil') return ['write', 'function'];
   if (area === 'discrete') return [];
   if (bit !== undefined) return ['bit'];
-  return ['type', 'order', 'scale', 'offset', 'bit', ...(area === 'holding' ? ['write'] : [])];
+  const ofType = type === 'text' ? ['count'] : ['scale', 'offset', 'bit'];
+  return ['type', 'order', ...ofType, ...(area === 'holding' ? ['write', 'function'] : [])];
+}
+
+function isType(name: string): name is Register['type'] {
+  return name === 'text' || name in wordCounts;
 }
 
 /** Joins neighbours. It never reads across a gap, because many devices refuse an address that they do not have. */
-export function registersToBlocks(registers: readonly Register[]): readonly RegisterBlock[] {
+export function registersToBlocks(registers: readonly Register[], blockMax = countMax): readonly RegisterBlock[] {
   const blocks: RegisterBlock[] = [];
   const sorted = registers.toSorted((a, b) => areas.indexOf(a.area) - areas.indexOf(b.area) || a.address - b.address);
   for (const register of sorted) {
     const { area, address } = register;
     const end = address + register.count;
     const last = blocks.at(-1);
-    if (last?.area === area && address <= last.address + last.count && end - last.address <= countMax) {
+    if (last?.area === area && address <= last.address + last.count && end - last.address <= blockMax) {
       last.count = Math.max(last.count, end - last.address);
       last.registers.push(register);
     } else blocks.push({ area, address, count: register.count, registers: [register] });
@@ -84,4 +112,13 @@ export function registersToBlocks(registers: readonly Register[]): readonly Regi
   return blocks;
 }
 
-const countMax = 125;
+/** The halves of a block that a unit has refused; `undefined` if all its properties need the same registers. */
+export function splitBlock({ registers }: RegisterBlock): readonly RegisterBlock[] | undefined {
+  const placeOf = ({ address, count: size }: Register): string => `${address}+${size}`;
+  const places = [...new Set(registers.map(placeOf))];
+  if (places.length < 2) return undefined;
+  const first = new Set(places.slice(0, places.length >> 1));
+  return [true, false].flatMap((isFirst) =>
+    registersToBlocks(registers.filter((register) => first.has(placeOf(register)) === isFirst)),
+  );
+}

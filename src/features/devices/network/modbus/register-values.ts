@@ -1,3 +1,5 @@
+import { bytesToText, textToBytes } from '../../../../core/text.js';
+
 /** The four tables of a Modbus device. */
 export type ModbusArea = 'coil' | 'discrete' | 'holding' | 'input';
 
@@ -22,12 +24,14 @@ export interface Register {
   readonly area: ModbusArea;
   readonly address: number;
   readonly count: number;
-  readonly type: ModbusType;
+  readonly type: ModbusType | 'text';
   readonly order: string;
   readonly scale: number;
   readonly offset: number;
   readonly bit: number | undefined;
   readonly write: boolean;
+  /** The function that writes it. */
+  readonly writeCode: 5 | 6 | 15 | 16;
 }
 
 /** Says whether a table has bits, not registers. */
@@ -36,14 +40,17 @@ export function hasBits(area: ModbusArea): boolean {
 }
 
 /** The value of a register in data that begins at the address `first`. Devices send NaN for "not available"; that is `null`. */
-export function readValue(register: Register, data: Uint8Array, first: number): number | boolean | null {
+export function readValue(register: Register, data: Uint8Array, first: number): number | string | boolean | null {
   const { area, address, count, type, order, scale, offset, bit } = register;
   const at = address - first;
   if (hasBits(area)) return (((data[at >> 3] ?? 0) >> (at & 7)) & 1) === 1;
-  const raw = readers[type](reorder(Buffer.from(data.subarray(2 * at, 2 * (at + count))), order));
+  const bytes = reorder(Buffer.from(data.subarray(2 * at, 2 * (at + count))), order);
+  if (type === 'text') return readText(bytes);
+  const exact = readers[type](bytes);
+  const raw = Number(exact);
   if (bit !== undefined) return ((raw >> bit) & 1) === 1;
   if (!Number.isFinite(raw)) return null;
-  if (scale === 1 && offset === 0) return raw;
+  if (scale === 1 && offset === 0) return typeof exact === 'bigint' && !Number.isSafeInteger(raw) ? String(exact) : raw;
   // Without rounding, 2301 * 0.1 is 230.10000000000002.
   const digits = 13 - Math.floor(Math.log10(Math.max(Math.abs(raw * scale), Math.abs(offset))));
   return Number((raw * scale + offset).toFixed(Math.max(0, Math.min(100, digits))));
@@ -51,28 +58,46 @@ export function readValue(register: Register, data: Uint8Array, first: number): 
 
 /** The request that writes a value, or why there is none. */
 export function valueToRequest(register: Register, value: unknown): Uint8Array | string {
-  const { name, area, address, count, type, order, scale, offset } = register;
-  const place = [address >> 8, address & 0xff];
+  const { name, area, address, count, order, writeCode } = register;
+  const head = [writeCode, address >> 8, address & 0xff];
   if (area === 'coil') {
-    return typeof value === 'boolean'
-      ? Uint8Array.of(5, ...place, value ? 0xff : 0, 0)
-      : `${name} must be true or false`;
+    if (typeof value !== 'boolean') return `${name} must be true or false`;
+    return Uint8Array.of(...head, ...(writeCode === 5 ? [value ? 0xff : 0, 0] : [0, 1, 1, Number(value)]));
   }
-  if (typeof value !== 'number') return `${name} must be a number`;
-  const bytes = numberToBytes((value - offset) / scale, type);
-  if (bytes === undefined) return `${name} is ${value}, which does not fit into ${type}`;
-  const head = count === 1 ? [6, ...place] : [16, ...place, 0, count, 2 * count];
-  return Uint8Array.of(...head, ...reorder(bytes, order));
+  const bytes = valueToBytes(register, value);
+  if (typeof bytes === 'string') return bytes;
+  return Uint8Array.of(...head, ...(writeCode === 6 ? [] : [0, count, 2 * count]), ...reorder(bytes, order));
 }
 
-function numberToBytes(raw: number, type: ModbusType): Buffer | undefined {
+function valueToBytes({ name, count, type, scale, offset }: Register, value: unknown): Buffer | string {
+  if (type === 'text') {
+    const text = typeof value === 'string' ? textToBytes(value) : undefined;
+    const fits = text !== undefined && text.length <= 2 * count;
+    return fits ? Buffer.concat([text], 2 * count) : `${name} must be a text of at most ${2 * count} bytes`;
+  }
+  // A long integer is read as a text, so it can be written as one.
+  const isLong = type.endsWith('int64') && scale === 1 && offset === 0;
+  const isDigits = isLong && typeof value === 'string' && /^-?\d{1,20}$/.test(value);
+  if (typeof value !== 'number' && !isDigits) return `${name} must be a number`;
+  const bytes = numberToBytes(typeof value === 'number' ? (value - offset) / scale : BigInt(value), type);
+  return bytes ?? `${name} is ${value}, which does not fit into ${type}`;
+}
+
+/** Devices fill the rest with zeros or spaces, and unwritten memory has 0xff. */
+function readText(bytes: Buffer): string {
+  const end = bytes.findIndex((byte) => byte === 0 || byte === 0xff);
+  return bytesToText(end < 0 ? bytes : bytes.subarray(0, end)).trimEnd();
+}
+
+function numberToBytes(exact: number | bigint, type: ModbusType): Buffer | undefined {
+  const raw = Number(exact);
   const size = 2 * wordCounts[type];
   const bytes = Buffer.alloc(8);
   if (!Number.isFinite(type === 'float64' ? raw : Math.fround(raw))) return undefined;
   if (type === 'float32') bytes.writeFloatBE(raw, 4);
   else if (type === 'float64') bytes.writeDoubleBE(raw);
   else {
-    const whole = BigInt(Math.round(raw));
+    const whole = typeof exact === 'bigint' ? exact : BigInt(Math.round(raw));
     if (whole !== (type.startsWith('u') ? BigInt.asUintN(8 * size, whole) : BigInt.asIntN(8 * size, whole))) {
       return undefined;
     }
@@ -87,13 +112,13 @@ function reorder(bytes: Buffer, order: string): Buffer {
   return order === 'CDAB' || order === 'BADC' ? bytes.swap16() : bytes;
 }
 
-const readers: Readonly<Record<ModbusType, (bytes: Buffer) => number>> = {
+const readers: Readonly<Record<ModbusType, (bytes: Buffer) => number | bigint>> = {
   uint16: (bytes) => bytes.readUInt16BE(),
   int16: (bytes) => bytes.readInt16BE(),
   uint32: (bytes) => bytes.readUInt32BE(),
   int32: (bytes) => bytes.readInt32BE(),
-  uint64: (bytes) => Number(bytes.readBigUInt64BE()),
-  int64: (bytes) => Number(bytes.readBigInt64BE()),
+  uint64: (bytes) => bytes.readBigUInt64BE(),
+  int64: (bytes) => bytes.readBigInt64BE(),
   float32: (bytes) => shorten(bytes.readFloatBE()),
   float64: (bytes) => bytes.readDoubleBE(),
 };

@@ -1,0 +1,80 @@
+import { read } from '../../../config/read.js';
+import { emptyBytes } from '../../../core/bytes.js';
+import { ClusterError } from '../../../core/errors.js';
+import { checkInteger, optionError } from '../../../core/option-checks.js';
+import { textToBytes } from '../../../core/text.js';
+import { hexToBytes } from '../../../expression/built-in-functions.js';
+import type { DeviceProtocol } from '../api/device.js';
+import { findDeviceByName } from '../gateway/frame-items.js';
+import { greetingBytesMax, type Modem, type ModbusPlan } from '../network/modbus/modbus-plan.js';
+import { createModbusProtocol } from '../network/modbus/modbus-protocol.js';
+import { registersToBlocks, resolveRegisters } from '../network/modbus/register-table.js';
+import { type ListenerSettings, modbusFields, serialFields } from './options.js';
+
+/** Checks the options of a listener for Modbus. Throws `invalid-options`. */
+export function planModbus(
+  options: ListenerSettings,
+  isSerial: boolean,
+): { readonly protocol: DeviceProtocol; readonly polls: ModbusPlan } {
+  const { registers: rows = {}, ...given } = read(modbusFields, options, { allowsUnknown: true });
+  const { everyMs, answerMs, blockMax } = given;
+  if (options.protocol !== undefined) {
+    throw new ClusterError('invalid-options', 'option protocol: Modbus takes registers instead');
+  }
+  const isRtu = isSerial || options.rtu === true;
+  const modems = readModems(options, isRtu);
+  const registers = resolveRegisters(rows, blockMax);
+  // The standard asks for 3.5 characters of 11 bits, and for 1.75 ms at high speeds.
+  const { baud } = read(serialFields, options, { allowsUnknown: true });
+  const gapMs = options.gapMs ?? (isSerial ? Math.max(2, Math.ceil(38_500 / baud)) : 0);
+  const polls = { modems, blocks: registersToBlocks(registers, blockMax), everyMs, answerMs, gapMs, isRtu };
+  return { protocol: createModbusProtocol(registers, blockMax), polls };
+}
+
+function readModems({ units, modems }: ListenerSettings, isRtu: boolean): readonly Modem[] {
+  if (modems !== undefined && (units !== undefined || Object.keys(modems).length === 0)) {
+    throw optionError('option modems', "give it instead of units, such as { dtu1: { 1: 'meter/m1' } }", modems);
+  }
+  const all = Object.entries(modems ?? { '': units ?? {} });
+  const seen = new Set<string>();
+  const list = all.map(([name, names]): Modem => {
+    const option = modems === undefined ? 'option units' : `option modems.${name}`;
+    const count = seen.size + Object.keys(names).length;
+    for (const device of Object.values(names)) seen.add(device);
+    if (Object.keys(names).length === 0 || seen.size < count) {
+      throw optionError(option, "give each unit id its own device, such as { 1: 'meter/m1' }", names);
+    }
+    const greeting = modems === undefined ? emptyBytes : readGreeting(name);
+    return { name, greeting, units: readUnits(option, names, isRtu) };
+  });
+  checkGreetings(list);
+  return list;
+}
+
+function readUnits(option: string, names: Readonly<Record<string, string>>, isRtu: boolean): Modem['units'] {
+  return Object.entries(names).map(([unit, name]) => {
+    // On a serial line 0 is a broadcast, which nobody answers.
+    checkInteger(`an id in ${option}`, Number(unit), isRtu ? 1 : 0, 255);
+    const device = findDeviceByName(name);
+    if (device === undefined) throw optionError(`${option}.${unit}`, 'give product/id', name);
+    return { unit: Number(unit), device };
+  });
+}
+
+function readGreeting(name: string): Uint8Array {
+  const greeting = /^hex:(?:[\da-f]{2})+$/i.test(name) ? hexToBytes(name.slice(4)) : textToBytes(name);
+  if (greeting.length > 0 && greeting.length <= greetingBytesMax) return greeting;
+  throw optionError('option modems', `give greetings of 1 to ${greetingBytesMax} bytes, as text or as hex:0a1b`, name);
+}
+
+/** A greeting has no end mark, so none may be the start of another. */
+function checkGreetings(modems: readonly Modem[]): void {
+  const sorted = modems
+    .map(({ name, greeting }) => ({ name, text: String.fromCharCode(...greeting) }))
+    .toSorted((one, other) => (one.text < other.text ? -1 : 1));
+  for (const [index, { name, text }] of sorted.entries()) {
+    const next = sorted[index + 1];
+    if (next?.text.startsWith(text) !== true) continue;
+    throw new ClusterError('invalid-options', `option modems: ${next.name} begins with ${name}; change one greeting`);
+  }
+}

@@ -1,0 +1,81 @@
+import { joinBytes } from '../framing/byte-window.js';
+
+/** One request to a unit. */
+export interface ModbusRequest {
+  /** Only Modbus TCP sends it. */
+  readonly id: number;
+  readonly unit: number;
+  /** It begins with the function code. */
+  readonly body: Uint8Array;
+}
+
+/** How requests and answers look on a line. */
+export interface ModbusFrames {
+  /** Whether an answer names its request. */
+  readonly hasIds: boolean;
+  write(request: ModbusRequest): Uint8Array;
+  /** The answer, from its function code on. Other bytes may stand before it: late answers, an echo, or the heartbeat of a modem. */
+  findAnswer(request: ModbusRequest, bytes: Uint8Array): Uint8Array | undefined;
+}
+
+/** No frame is longer. */
+export const modbusFrameBytesMax = 260;
+
+/** Modbus TCP: a header with an id and a length. */
+export const tcpFrames: ModbusFrames = {
+  hasIds: true,
+  write: ({ id, unit, body }) => joinBytes(Uint8Array.of(id >> 8, id & 0xff, 0, 0, 0, body.length + 1, unit), body),
+  findAnswer: ({ id, body: [code] }, bytes) => {
+    for (let at = 0; at + 9 <= bytes.length; at += 1) {
+      const isHeader = readWord(bytes, at) === id && readWord(bytes, at + 2) === 0 && bytes[at + 4] === 0;
+      const end = at + 6 + (bytes[at + 5] ?? 0);
+      if (!isHeader || end < at + 9 || ((bytes[at + 7] ?? 0) & 0x7f) !== code) continue;
+      return end <= bytes.length ? bytes.subarray(at + 7, end) : undefined;
+    }
+    return undefined;
+  },
+};
+
+/** Modbus RTU: the unit in front, and a checksum behind. Pauses do not survive TCP or USB, so the length follows from the function. */
+export const rtuFrames: ModbusFrames = {
+  hasIds: false,
+  write: ({ unit, body }) => {
+    const frame = joinBytes(Uint8Array.of(unit), body);
+    const sum = modbusChecksum(frame);
+    return joinBytes(frame, Uint8Array.of(sum & 0xff, sum >> 8));
+  },
+  findAnswer: (request, bytes) => {
+    for (let at = bytes.indexOf(request.unit); at >= 0; at = bytes.indexOf(request.unit, at + 1)) {
+      const size = findRtuSize(request, bytes.subarray(at));
+      if (size === undefined) continue;
+      // Values that look like a short frame must not end an answer that is still arriving.
+      if (at + size > bytes.length) return undefined;
+      if (modbusChecksum(bytes.subarray(at, at + size)) === 0) return bytes.subarray(at + 1, at + size - 2);
+    }
+    return undefined;
+  },
+};
+
+/** The size of the answer that the bytes begin with, if they can be one. */
+function findRtuSize({ body }: ModbusRequest, [, code, count]: Uint8Array): number | undefined {
+  const asked = body[0] ?? 0;
+  if (code === asked + 0x80) return 5;
+  if (code !== asked) return undefined;
+  if (asked > 4) return 8;
+  const amount = readWord(body, 3);
+  return count === (asked <= 2 ? Math.ceil(amount / 8) : 2 * amount) ? 5 + count : undefined;
+}
+
+/** CRC-16 with the polynomial 0xA001. A frame with its checksum gives 0. */
+export function modbusChecksum(bytes: Uint8Array): number {
+  let sum = 0xff_ff;
+  for (const byte of bytes) {
+    sum ^= byte;
+    for (let bit = 0; bit < 8; bit += 1) sum = (sum & 1) === 1 ? (sum >> 1) ^ 0xa0_01 : sum >> 1;
+  }
+  return sum;
+}
+
+function readWord(bytes: Uint8Array, at: number): number {
+  return (bytes[at] ?? 0) * 256 + (bytes[at + 1] ?? 0);
+}

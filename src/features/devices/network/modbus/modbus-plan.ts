@@ -1,0 +1,21 @@
+import type { DeviceRef } from '../../api/device.js';
+import type { LinePlan } from './modbus-line.js';
+import type { RegisterBlock } from './register-table.js';
+
+/** The units behind one connection. A listener with `units` has one such entry, without a name or a greeting. */
+export interface Modem {
+  /** The greeting, as the options have it. */
+  readonly name: string;
+  readonly greeting: Uint8Array;
+  readonly units: readonly { readonly unit: number; readonly device: DeviceRef }[];
+}
+
+/** What is polled, and how often. */
+export interface ModbusPlan extends LinePlan {
+  readonly modems: readonly Modem[];
+  readonly blocks: readonly RegisterBlock[];
+  readonly everyMs: number;
+}
+
+/** No greeting is longer. */
+export const greetingBytesMax = 128;

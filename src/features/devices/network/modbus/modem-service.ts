@@ -1,0 +1,121 @@
+import { emptyBytes, sameBytes } from '../../../../core/bytes.js';
+import { after } from '../../../../core/clock.js';
+import { bytesToText } from '../../../../core/text.js';
+import { whenOverdue } from '../../../../core/time/when-overdue.js';
+import type { Connection, ConnectionHandlers } from '../../../../io/transport/connections.js';
+import type { Stranger } from '../../../../io/transport/stranger-limit.js';
+import { type Accept, admitAll, type ComponentContext } from '../clients/component-context.js';
+import type { ConnectionService } from '../clients/socket-component.js';
+import { joinBytes } from '../framing/byte-window.js';
+import { greetingBytesMax, type Modem, type ModbusPlan } from './modbus-plan.js';
+import { ModbusPoller } from './modbus-poller.js';
+
+/** Polls the units behind modems that dial in. A modem is known by the first bytes that it sends. */
+export class ModemService implements ConnectionService {
+  readonly clients: Set<ModbusPoller> = new Set();
+  readonly #context: ComponentContext;
+  readonly #accept: Accept;
+  readonly #plan: ModbusPlan;
+  readonly #pollers = new Map<Modem, ModbusPoller>();
+  /** Connections that are not polled yet. */
+  readonly #waiting = new Set<Connection>();
+
+  constructor(context: ComponentContext, accept: Accept, plan: ModbusPlan) {
+    this.#context = context;
+    this.#accept = accept;
+    this.#plan = plan;
+    context.changes.add(() => {
+      if (context.settings.paused) this.stop();
+    });
+  }
+
+  onConnection(connection: Connection, stranger: Stranger): void {
+    const { clock, settings, counters } = this.#context;
+    if (settings.paused) {
+      counters.dropped += 1;
+      stranger.leave();
+      return connection.destroy();
+    }
+    this.#waiting.add(connection);
+    counters.connections += 1;
+    const cancel = whenOverdue(clock, after(clock.now(), settings.firstMessageMs), () => {
+      this.#context.report('timedOut', connection.remote, `no greeting in ${settings.firstMessageMs} ms`);
+      connection.destroy();
+    });
+    let first: Uint8Array | undefined = emptyBytes;
+    let handlers: ConnectionHandlers | undefined;
+    const greet = (bytes: Uint8Array): void => {
+      const modem = this.#findModem(connection, bytes);
+      first = modem === 'more' ? bytes : undefined;
+      if (modem === 'more' || modem === undefined) return;
+      cancel();
+      void this.#open(connection, modem, (poller) => {
+        handlers = poller.events;
+        stranger.leave();
+      });
+    };
+    connection.listen({
+      onBytes: (bytes) => {
+        if (handlers !== undefined) return handlers.onBytes(bytes);
+        stranger.hear(bytes.length);
+        if (first !== undefined) greet(joinBytes(first, bytes.subarray(0, greetingBytesMax)));
+      },
+      onDrain: () => undefined,
+      onClosed: (end) => {
+        cancel();
+        stranger.leave();
+        counters.connections -= 1;
+        this.#waiting.delete(connection);
+        handlers?.onClosed(end);
+      },
+    });
+    if (first?.length === 0) greet(first);
+  }
+
+  stop(): void {
+    for (const connection of this.#waiting) connection.destroy();
+    this.#waiting.clear();
+    for (const poller of this.clients) poller.close('stopping');
+  }
+
+  /** Ends the connection if the bytes cannot become a greeting. */
+  #findModem(connection: Connection, bytes: Uint8Array): Modem | 'more' | undefined {
+    const modem = this.#plan.modems.find(({ greeting }) =>
+      sameBytes(greeting.subarray(0, bytes.length), bytes.subarray(0, greeting.length)),
+    );
+    if (modem !== undefined) return bytes.length < modem.greeting.length ? 'more' : modem;
+    const text = bytesToText(bytes).trimEnd();
+    const shown = /^[ -~]+$/.test(text) ? text : `hex:${Buffer.from(bytes).toString('hex')}`;
+    this.#context.report('notAuthorized', connection.remote, `the option modems does not have the greeting ${shown}`);
+    connection.destroy();
+    return undefined;
+  }
+
+  async #open(connection: Connection, modem: Modem, onOpen: (poller: ModbusPoller) => void): Promise<void> {
+    const { remote, certificate } = connection;
+    const user = modem.name === '' ? undefined : modem.name;
+    const admission =
+      this.#context.settings.authenticate === undefined
+        ? admitAll
+        : await this.#context.admit({ clientId: user ?? remote, user, password: undefined, remote, certificate });
+    if (!this.#waiting.delete(connection)) return;
+    if (admission.kind === 'refused') return connection.destroy();
+    // A mobile network leaves the old connection half open.
+    this.#pollers.get(modem)?.end('taken-over', 'the modem has connected again');
+    const poller = new ModbusPoller(this.#context, connection, {
+      plan: this.#plan,
+      modem,
+      allows: admission.allows,
+      onEnd: () => {
+        this.#pollers.delete(modem);
+        this.clients.delete(poller);
+        this.#context.counters.clients = this.clients.size;
+      },
+    });
+    this.#pollers.set(modem, poller);
+    this.#context.counters.clients = this.clients.add(poller).size;
+    this.#context.counters.accepted += 1;
+    onOpen(poller);
+    this.#accept(poller);
+  }
+}

@@ -1,0 +1,53 @@
+import type { ModbusFailure } from './modbus-line.js';
+import { type RegisterBlock, splitBlock } from './register-table.js';
+import { hasBits, readValue } from './register-values.js';
+
+/** A block that gave no values. */
+export interface FailedBlock extends ModbusFailure {
+  readonly block: RegisterBlock;
+}
+
+/** What one round of requests gave. */
+export interface Reading {
+  readonly properties: Record<string, unknown>;
+  readonly failures: readonly FailedBlock[];
+  /** The blocks for the next round, with the refused ones in parts. */
+  readonly blocks: readonly RegisterBlock[];
+}
+
+type Ask = (request: Uint8Array) => Promise<Uint8Array | ModbusFailure>;
+
+/** Reads blocks of one unit. A refused one is halved until only the registers that the unit lacks are left. */
+export async function readBlocks(ask: Ask, planned: readonly RegisterBlock[]): Promise<Reading> {
+  const blocks = [...planned];
+  const values: (readonly [string, unknown])[] = [];
+  const failures: FailedBlock[] = [];
+  let wasAnswered = false;
+  for (let index = 0, block = blocks[0]; block !== undefined; block = blocks[index]) {
+    const answer = await readBlock(ask, block);
+    const halves = 'why' in answer && answer.kind === 'address' ? splitBlock(block) : undefined;
+    if (halves === undefined) index += 1;
+    else blocks.splice(index, 1, ...halves);
+    if (!('why' in answer)) values.push(...answer);
+    else if (halves === undefined) failures.push({ ...answer, block });
+    const isSilent = 'why' in answer && answer.kind === 'silent';
+    // Some devices say nothing about an address that they lack. A dead one must not cost a wait for each block.
+    if (isSilent && !wasAnswered) break;
+    wasAnswered = !isSilent;
+  }
+  return { properties: Object.fromEntries(values), failures, blocks };
+}
+
+async function readBlock(
+  ask: Ask,
+  { area, address, count, registers }: RegisterBlock,
+): Promise<readonly (readonly [string, unknown])[] | ModbusFailure> {
+  const answer = await ask(Uint8Array.of(readCodes[area], address >> 8, address & 0xff, 0, count));
+  if ('why' in answer) return answer;
+  if (answer.length !== 1 + (hasBits(area) ? Math.ceil(count / 8) : 2 * count)) {
+    return { why: 'the answer has a wrong length', kind: 'address' };
+  }
+  return registers.map((register) => [register.name, readValue(register, answer.subarray(1), address)]);
+}
+
+const readCodes = { coil: 1, discrete: 2, holding: 3, input: 4 } as const;

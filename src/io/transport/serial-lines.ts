@@ -1,0 +1,93 @@
+import type { SerialPort } from 'serialport';
+import { ClusterError, errorText } from '../../core/errors.js';
+import { loadPeer } from '../nodejs/optional-peers.js';
+import type { Connection, ConnectionEnd, ConnectionHandlers } from './connections.js';
+
+/** How a serial line sends its characters of eight bits. */
+export interface SerialSettings {
+  readonly baud: number;
+  readonly parity: 'none' | 'even' | 'odd';
+  readonly stopBits: 1 | 2;
+}
+
+/** Opens a port, such as `/dev/ttyUSB0` or `COM3`, for this process alone. Rejects with `unavailable`. */
+export type OpenSerialLine = (path: string, settings: SerialSettings) => Promise<Connection>;
+
+/** Loads the package `serialport`. Rejects with `invalid-options` if it is not installed. */
+export async function loadSerialLines(): Promise<OpenSerialLine> {
+  const library = await loadPeer('serialport', 'a serial line');
+  return (path, { baud: baudRate, parity, stopBits }) =>
+    new Promise((resolve, reject) => {
+      const port = new library.SerialPort({ path, baudRate, parity, stopBits, dataBits: 8, autoOpen: false });
+      port.open((cause) => {
+        if (cause === null) resolve(new SerialLine(port));
+        else reject(new ClusterError('unavailable', `cannot open ${path}: ${errorText(cause)}`, { cause }));
+      });
+    });
+}
+
+class SerialLine implements Connection {
+  readonly remote: string;
+  readonly certificate: undefined = undefined;
+  readonly #port: SerialPort;
+  #handlers: ConnectionHandlers | undefined;
+  #end: ConnectionEnd | undefined;
+  #isClosed = false;
+
+  constructor(port: SerialPort) {
+    this.remote = port.path;
+    this.#port = port;
+    port.on('error', () => this.#close('failed'));
+    // Without a call of `close`, the adapter was pulled out.
+    port.on('close', () => this.#onClosed());
+  }
+
+  get bufferedBytes(): number {
+    return this.#port.writableLength;
+  }
+
+  write(bytes: Uint8Array): void {
+    if (this.#end !== undefined || this.#isClosed) return;
+    this.#port.write(bytes, () => {
+      if (this.bufferedBytes === 0 && !this.#isClosed) this.#handlers?.onDrain();
+    });
+  }
+
+  listen(handlers: ConnectionHandlers): void {
+    if (this.#isClosed) return handlers.onClosed(this.#end ?? 'failed');
+    this.#handlers = handlers;
+    this.#port.on('data', (bytes: Buffer) => {
+      if (!this.#isClosed) handlers.onBytes(bytes);
+    });
+  }
+
+  pause(): void {
+    this.#port.pause();
+  }
+
+  resume(): void {
+    this.#port.resume();
+  }
+
+  /** The system sends what it has taken. */
+  end(): void {
+    this.#close('ended');
+  }
+
+  destroy(): void {
+    this.#close('destroyed');
+  }
+
+  #close(end: ConnectionEnd): void {
+    if (this.#end !== undefined) return;
+    this.#end = end;
+    // A port that cannot be closed is gone as well.
+    this.#port.close(() => this.#onClosed());
+  }
+
+  #onClosed(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#handlers?.onClosed(this.#end ?? 'failed');
+  }
+}
