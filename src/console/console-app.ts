@@ -59,7 +59,7 @@ export interface ConsoleParts extends GuardParts {
 const everyQuery = { timeoutMs: duration({ most: waitMaxMs }) };
 /** Largest body of a client that has not logged in. */
 const loginBytesMax = 16 * 1024;
-/** Between two checks that the viewer of live data is still logged in. */
+/** Between two checks that the viewer of live data is still logged in, for an end that nobody announces. */
 const recheckMs = 10_000;
 /** One account must not take all places for live data. */
 const viewersOfUserMax = 25;
@@ -166,6 +166,7 @@ export class ConsoleApp {
       operations,
       changePassword: (old, password) =>
         changePassword({ ...this.#parts, guard: this.guard }, caller, { old, password, from: request.from }),
+      confirmPassword: (password) => this.guard.confirmPassword(caller, password, request.from),
       record: (change, kind) => audit.record({ user: caller.name, from: request.from, ...change }, kind),
       caller,
       options,
@@ -191,11 +192,10 @@ export class ConsoleApp {
           if (!end.cancelled) send(toMessage('failed', { message: errorText(error) }));
           end.cancel(error);
         };
-        const check = (): void => {
+        const check = (): Promise<unknown> =>
           this.guard.findCaller(request).then((found) => caller.isSame(found) || fail('the login has ended'), fail);
-        };
-        const cancel = every(clock, recheckMs, check);
-        const unlisten = caller.onRevoked(check);
+        const cancel = every(clock, recheckMs, () => void check());
+        const unlisten = this.guard.follow(request, caller, check);
         gone.listen((reason) => end.cancel(reason));
         this.#viewers.add(caller);
         const holding = usage.open(caller.principal);

@@ -1,6 +1,6 @@
 import { readField } from '../core/errors.js';
 import type { Given, Resolved } from '../config/field.js';
-import { boolean, callback, code, count, either, fields, list, map, secret, text } from '../config/kinds.js';
+import { boolean, callback, code, count, duration, either, fields, list, map, secret, text } from '../config/kinds.js';
 import { serverTls } from '../io/tls/tls-fields.js';
 import type { FixedAccess } from '../cluster/access/api.js';
 import type { ConsoleAccount, ConsoleLogin } from './access/logins.js';
@@ -50,6 +50,8 @@ export const consoleFields = fields({
   login: callback<ConsoleLogin>(),
   /** Finds the user of a request by its headers. With `undefined` the console asks for a password. */
   authenticate: callback<ConsoleAuthenticate>(),
+  /** Time between two questions to `authenticate` or `login` about the user of live data or of a WebSocket. @defaultValue 1s */
+  recheckMs: duration({ least: 100, most: '10s' }),
   /** Lets the users of an OpenID Connect provider log in, with the roles that their claims map to. */
   oidc: oidcFields,
   /** Other sites whose pages may use `scalebus/browser`, such as `https://app.example.com`. @defaultValue none */

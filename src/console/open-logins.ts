@@ -17,9 +17,9 @@ import { serveConsole } from './console-service.js';
 export function openLogins(
   node: ClusterNode,
   options: ConsoleSettings,
-): Pick<ConsoleParts, 'logins' | 'cookies' | 'tokens' | 'oidc' | 'authenticate' | 'setPassword'> {
+): Pick<ConsoleParts, 'logins' | 'cookies' | 'tokens' | 'oidc' | 'authenticate' | 'recheckMs' | 'setPassword'> {
   const { clock, logger, access } = node.parts;
-  const { users = {}, login, authenticate } = options;
+  const { users = {}, login, authenticate, recheckMs = 1000 } = options;
   const { sessions } = serveConsole(node);
   const secrets = new NodeSecrets();
   const logins = new Logins({
@@ -35,6 +35,7 @@ export function openLogins(
     oidc,
     logins,
     authenticate,
+    recheckMs,
     cookies: new SessionCookies({ node, secrets, logins, sessions, oidc }),
     tokens: new ApiTokens({ registry: hostOf(node).api(registry), clock, logger, access, logins, secrets }),
     setPassword: (account, password) => setAccountPassword(node, { account, password, by: account }),

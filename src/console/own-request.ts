@@ -16,6 +16,8 @@ export interface OwnRequest extends OperationRequest {
   readonly operations: readonly Operation[];
   /** Gives the caller a new password. Rejects with `unauthorized` unless the old one is right. */
   readonly changePassword: (old: string, password: string) => Promise<void>;
+  /** Says whether the caller has given its password. Rejects with `unauthorized` if it is wrong, or if a session gives none. */
+  readonly confirmPassword: (password: string | undefined) => Promise<boolean>;
   /** Writes into the audit log, with the name and address of the caller. */
   readonly record: (
     change: Readonly<Record<'action' | 'subject' | 'result', string>>,

@@ -40,7 +40,7 @@ function open() {
     usage: new Usage({ clock }),
     audit: { record: () => undefined },
     dropped: { add: () => undefined },
-    guard: { findCaller, checkSource: () => undefined },
+    guard: { findCaller, checkSource: () => undefined, follow: () => () => undefined },
   };
   const connection = new SocketConnection(parts, socket, { from: 'test' } as ConsoleRequest, () => undefined);
   const say = async (...messages: object[]) => {

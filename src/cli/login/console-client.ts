@@ -40,6 +40,7 @@ export class ConsoleClient {
   }
 
   /** The items of an address with server-sent events, until the signal aborts. */
+  items<Item>(path: string, body: object | undefined, signal?: AbortSignal): AsyncIterable<Item>;
   async *items(path: string, body: object | undefined, signal?: AbortSignal): AsyncIterable<unknown> {
     let response: IncomingMessage | undefined;
     try {

@@ -49,9 +49,13 @@ export const loginCommands: readonly Entry[] = [
     }),
     run: async (work, { label, lifeMs, ...rights }) => {
       const wish = { label, lifeMs, ...(Object.keys(rights).length > 0 && { rights }) };
-      const made = await work.askConsole<NewToken>('tokens/create', wish);
+      // A script has no password, and gets a token that ends with its own.
+      const isPerson = work.variable('SCALEBUS_TOKEN') === undefined && readLogin(work.terminal.env) !== undefined;
+      const password = isPerson ? await work.terminal.readSecret('Your password') : undefined;
+      const made = await work.askConsole<NewToken>('tokens/create', { ...wish, password });
       work.print(made, made.token);
-      work.hint(`token ${made.id} ends at ${timeToText(made.expiresMs)}; it is not shown again`);
+      const early = made.parent === undefined ? '' : `, or with token ${made.parent}`;
+      work.hint(`token ${made.id} ends at ${timeToText(made.expiresMs)}${early}; it is not shown again`);
     },
   }),
   defineNodeCommand({

@@ -78,27 +78,34 @@ export class ApiTokens {
     if (id === undefined || !this.#hasRegistry) return undefined;
     const revoked = this.#revocations.signalOf(id);
     await (this.#following ??= this.#follow());
-    // A token that is only a moment old may still be on its way to this node.
-    const stored = this.#known.get(id) ?? (await this.#read(id));
+    const stored = await this.#find(id);
     if (stored === undefined) return undefined;
-    const hasExpired = (): boolean => clock.wallMs() >= stored.expiresMs;
+    const { parent, expiresMs } = stored;
+    if (parent !== undefined && (await this.#find(parent)) === undefined) return undefined;
+    const hasExpired = (): boolean => clock.wallMs() >= expiresMs;
     const user = logins.resume(
       { user: { name: stored.user }, proof: base64ToBytes(stored.hash) },
       toProven(token, stored),
     );
     if (user === undefined || hasExpired() || revoked.cancelled) return undefined;
     return new Caller(user, access, {
-      token: { id, parent: stored.parent, grants: toGrants(stored), revoked, hasExpired },
+      token: { id, parent, grants: toGrants(stored), revoked, hasExpired },
     });
   }
 
-  /** Rejects with `unauthorized`, `not-found` without a registry, `too-large` or `overloaded`. */
-  async create(caller: Caller, { label, rights, lifeMs }: TokenWish): Promise<TokenInfo & { readonly token: string }> {
+  /**
+   * Without the password, the token of the caller makes one that ends with it. Rejects with `unauthorized`, `not-found` without a registry,
+   * `too-large` or `overloaded`.
+   */
+  async create(
+    caller: Caller,
+    { label, rights, lifeMs }: TokenWish,
+    hasPassword: boolean,
+  ): Promise<TokenInfo & { readonly token: string }> {
     const { registry, clock, access, logins, secrets } = this.#parts;
     requireWholeLogin(caller);
-    const parent = caller.token?.id;
-    // Otherwise a token could renew itself for ever.
-    if (caller.token?.parent !== undefined) {
+    const parent = hasPassword ? undefined : caller.token;
+    if (parent?.parent !== undefined) {
       throw new ClusterError('unauthorized', 'a token that another token has made makes none: use scalebus login');
     }
     if (JSON.stringify(rights ?? {}).length > rightsLengthMax) {
@@ -109,13 +116,14 @@ export class ApiTokens {
     if (maker === undefined || !caller.isSame(new Caller(maker.user, access))) {
       throw new ClusterError('unauthorized', 'only accounts and users of the console can have tokens: log in as one');
     }
+    const endMs = parent === undefined ? Infinity : ((await this.#find(parent.id))?.expiresMs ?? 0);
     const createdMs = clock.wallMs();
     const facts = {
       user: caller.name,
       label,
-      ...withoutUndefined({ rights, parent }),
+      ...withoutUndefined({ rights, parent: parent?.id }),
       createdMs,
-      expiresMs: createdMs + lifeMs,
+      expiresMs: Math.min(createdMs + lifeMs, endMs),
     };
     // It throws for a malformed pattern.
     toGrants(facts);
@@ -140,10 +148,13 @@ export class ApiTokens {
 
   /** Rejects with `not-found`, also for the token of somebody else. */
   async revoke(caller: Caller, id: string): Promise<void> {
-    if (!(await this.#readAll()).some((one) => one.id === id && mayHandle(caller, one))) {
+    const all = await this.#readAll();
+    if (!all.some((one) => one.id === id && mayHandle(caller, one))) {
       throw new ClusterError('not-found', `${caller.name} has no such token; see scalebus token ls`);
     }
-    await this.#parts.registry.delete(`${folder}/${id}`);
+    const ended = all.filter((one) => one.id === id || one.parent === id);
+    const writes = ended.map((one) => ({ type: 'delete', path: `${folder}/${one.id}` }) as const);
+    await this.#parts.registry.commit({ conditions: [], writes });
     this.#forget(id);
   }
 
@@ -161,8 +172,9 @@ export class ApiTokens {
     throw new ClusterError('overloaded', `${user} has ${tokensOfUserMax} tokens: revoke one`);
   }
 
-  async #read(id: string): Promise<StoredToken | undefined> {
-    if (this.#missing.has(id)) return undefined;
+  /** A token that is only a moment old may still be on its way to this node. */
+  async #find(id: string): Promise<StoredToken | undefined> {
+    if (this.#known.has(id) || this.#missing.has(id)) return this.#known.get(id);
     const entry = await this.#parts.registry.get(`${folder}/${id}`);
     if (entry === undefined) this.#missing.set(id, true);
     return entry && findStoredToken(entry.value);
@@ -214,6 +226,7 @@ export class ApiTokens {
   #forget(id: string): void {
     this.#known.delete(id);
     this.#revocations.revoke(id, { why: 'its token was revoked', keepsSessions: false });
+    for (const [child, { parent }] of this.#known) if (parent === id) this.#forget(child);
   }
 }
 

@@ -2,6 +2,8 @@ import { isLoopbackHost } from '../../core/address.js';
 import type { Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
+import type { Unlisten } from '../../core/listeners.js';
+import { every } from '../../core/time/every.js';
 import { within } from '../../core/time/waiting.js';
 import type { Access } from '../../cluster/access/api.js';
 import { refusal } from '../error-answer.js';
@@ -33,6 +35,8 @@ export interface GuardParts {
   readonly audit: AuditLog;
   readonly guesses: GuessLimit;
   readonly authenticate: ConsoleAuthenticate | undefined;
+  /** Time between two questions to a hook about the user of a connection. */
+  readonly recheckMs: number;
   readonly needsLogin: () => boolean;
 }
 
@@ -44,6 +48,7 @@ const hookMs = 10_000;
 /** Decides who may send a request. */
 export class RequestGuard {
   readonly #parts: GuardParts;
+  readonly #sources = new WeakMap<Caller, 'hook' | 'cookie'>();
   #hasWarned = false;
 
   constructor(parts: GuardParts) {
@@ -64,8 +69,32 @@ export class RequestGuard {
 
   /** Finds the caller of a request that has passed `checkSource`. */
   async findCaller(request: ConsoleRequest): Promise<Caller | undefined> {
-    const user = await this.#findUser(request);
-    return user === undefined || user instanceof Caller ? user : new Caller(user, this.#parts.access);
+    const [user, source] = await this.#findUser(request);
+    if (user === undefined) return undefined;
+    const caller = user instanceof Caller ? user : new Caller(user, this.#parts.access);
+    if (source !== undefined) this.#sources.set(caller, source);
+    return caller;
+  }
+
+  /** Calls `check` whenever the login of an open connection may have ended. It MUST NOT reject. */
+  follow(request: ConsoleRequest, caller: Caller, check: () => Promise<unknown>): Unlisten {
+    const { clock, cookies, recheckMs } = this.#parts;
+    const source = this.#sources.get(caller);
+    const ends = [caller.onRevoked(() => void check())];
+    if (source === 'cookie') ends.push(cookies.onEnd(request, () => void check()));
+    if (source === 'hook') {
+      // A hook cannot announce a change. A slow one is not asked again before it has answered.
+      let asking: Promise<unknown> | undefined;
+      ends.push(every(clock, recheckMs, () => void (asking ??= check().finally(() => (asking = undefined)))));
+    }
+    return () => ends.forEach((end) => end());
+  }
+
+  /** Says whether a password has come with the request. A session must give one, so that a stolen cookie makes nothing that outlives it. */
+  async confirmPassword(caller: Caller, password: string | undefined, from: string): Promise<boolean> {
+    if (password === undefined && this.#sources.get(caller) !== 'cookie') return false;
+    if (password !== undefined && (await this.checkPassword(caller.name, password, from)) !== undefined) return true;
+    throw new ClusterError('unauthorized', `the password of ${caller.name} is missing or wrong`);
   }
 
   /** Rejects with `overloaded` after too many wrong passwords. */
@@ -83,18 +112,20 @@ export class RequestGuard {
     );
   }
 
-  async #findUser(request: ConsoleRequest): Promise<ConsoleUser | Caller | undefined> {
+  async #findUser(request: ConsoleRequest): Promise<readonly [ConsoleUser | Caller | undefined, ('hook' | 'cookie')?]> {
     const { needsLogin, authenticate, cookies, oidc } = this.#parts;
-    if (!needsLogin()) return localUser;
+    if (!needsLogin()) return [localUser];
     const { headers, from } = request;
     const found = authenticate && (await this.#inTime(Promise.resolve({ headers, from }).then(authenticate)));
-    if (isUser(found)) return found;
+    if (isUser(found)) return [found, 'hook'];
     const token = readBearer(request);
-    if (token !== undefined && (isApiToken(token) || oidc !== undefined)) return this.#checkToken(token, request);
+    if (token !== undefined && (isApiToken(token) || oidc !== undefined)) {
+      return [await this.#checkToken(token, request)];
+    }
     const given = readCredentials(request);
-    return given === undefined
-      ? cookies.find(request)
-      : (await this.checkPassword(given.name, given.password, from))?.user;
+    if (given === undefined) return [await cookies.find(request), 'cookie'];
+    const known = await this.checkPassword(given.name, given.password, from);
+    return known?.key === undefined ? [known?.user, 'hook'] : [known.user];
   }
 
   #checkToken(token: string, request: ConsoleRequest): Promise<Caller | undefined> {

@@ -1,3 +1,4 @@
+import type { Unlisten } from '../../core/listeners.js';
 import type { Secrets } from '../../core/secrets.js';
 import { call, defineService } from '../../cluster/rpc/contract.js';
 import { ask, nodesOf } from '../../host/operations/ask-nodes.js';
@@ -45,28 +46,40 @@ export class SessionCookies {
   }
 
   async find(request: ConsoleRequest): Promise<ConsoleUser | Caller | undefined> {
-    const { node, logins, sessions, oidc } = this.#parts;
+    const { logins, oidc } = this.#parts;
     const cookie = this.#read(request);
     if (cookie === undefined) return undefined;
-    const { token, home } = cookie;
-    const [found] =
-      home === node.name
-        ? [sessions.find(token)]
-        : await ask(node.rpc, findSession, token, { node: home, timeoutMs: 3000 });
+    const { token } = cookie;
+    const found = await this.#findSession(cookie);
     if (found === undefined) return undefined;
     return found.groups === undefined ? logins.resume(found, token) : oidc?.resume(found, token);
   }
 
-  /** Returns the header `set-cookie`. */
+  /** Calls `handle` after a logout at any node. */
+  onEnd(request: ConsoleRequest, handle: () => void): Unlisten {
+    return this.#parts.sessions.onEnd(this.#read(request)?.token ?? '', handle);
+  }
+
+  /** Returns the header `set-cookie`. Without a session no node is asked, so that a stranger cannot make all of them work. */
   async end(request: ConsoleRequest): Promise<string> {
+    const { rpc } = this.#parts.node;
     const cookie = this.#read(request);
-    if (cookie !== undefined) {
-      await ask(this.#parts.node.rpc, endSession, cookie.token, { node: cookie.home });
+    if (cookie !== undefined && (await this.#findSession(cookie)) !== undefined) {
+      await ask(rpc, endSession, cookie.token, { node: cookie.home });
+      // Any node may have live data of the session. One that misses this finds out with its next check.
+      const others = nodesOf(rpc, sessionsContract).filter((node) => node !== cookie.home);
+      await Promise.allSettled(others.map((node) => ask(rpc, endSession, cookie.token, { node, timeoutMs: 1000 })));
     }
     return toCookie(request, '', 0);
   }
 
-  #read(request: ConsoleRequest): { readonly token: string; readonly home: string } | undefined {
+  async #findSession({ token, home }: Cookie): Promise<SessionUser | undefined> {
+    const { node, sessions } = this.#parts;
+    if (home === node.name) return sessions.find(token);
+    return (await ask(node.rpc, findSession, token, { node: home, timeoutMs: 3000 }))[0];
+  }
+
+  #read(request: ConsoleRequest): Cookie | undefined {
     const start = `${cookieName(request)}=`;
     const cookie = readHeader(request, 'cookie')
       ?.split(/; */)
@@ -76,6 +89,11 @@ export class SessionCookies {
       ? { token, home }
       : undefined;
   }
+}
+
+interface Cookie {
+  readonly token: string;
+  readonly home: string;
 }
 
 /** Browsers share cookies among the ports of a host. */

@@ -1,3 +1,5 @@
+import { Revocations } from '../../cluster/access/revocations.js';
+import type { Unlisten } from '../../core/listeners.js';
 import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
 import type { SessionUser } from './logins.js';
 
@@ -18,6 +20,7 @@ interface Session {
 export class SessionTable {
   readonly #clock: Clock;
   readonly #sessions = new Map<string, Session>();
+  readonly #ends = new Revocations();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -38,14 +41,20 @@ export class SessionTable {
     const session = this.#sessions.get(token);
     const now = this.#clock.now();
     if (session === undefined || now >= session.end || now >= session.idleEnd) {
-      this.end(token);
+      this.#sessions.delete(token);
       return undefined;
     }
     session.idleEnd = after(now, idleMs);
     return session.user;
   }
 
+  /** Calls `handle` once when this node hears of the end of a session, which may be that of another node. */
+  onEnd(token: string, handle: () => void): Unlisten {
+    return this.#ends.once(token, handle);
+  }
+
   end(token: string): void {
     this.#sessions.delete(token);
+    this.#ends.revoke(token, { why: 'its session has ended', keepsSessions: false });
   }
 }

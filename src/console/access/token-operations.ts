@@ -1,4 +1,4 @@
-import { duration, fields, text } from '../../config/kinds.js';
+import { duration, fields, secret, text } from '../../config/kinds.js';
 import { optional, required } from '../../host/operations/inputs.js';
 import { defineOperation } from '../../host/operations/operation.js';
 import type { OwnRequest } from '../own-request.js';
@@ -17,11 +17,16 @@ export const tokenOperations = [
       ),
       lifeMs: optional('time until it expires, up to 366d', duration({ usual: '30d', most: 366 * dayMs })),
       rights: optional('as in a role; all rights of its maker unless given', tokenRights),
+      password: optional(
+        'your password; without it, a token makes one that ends with it, and a page makes none',
+        secret(),
+      ),
     }),
     http: 'POST /api/tokens/create',
     right: 'every-login',
     audit: ['label'],
-    answer: (wish, { tokens, caller }: OwnRequest) => tokens.create(caller, wish),
+    answer: async ({ password, ...wish }, { tokens, caller, confirmPassword }: OwnRequest) =>
+      tokens.create(caller, wish, await confirmPassword(password)),
     commands: ['token create', 'login'],
   }),
   defineOperation({

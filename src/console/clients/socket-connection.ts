@@ -28,7 +28,7 @@ export interface ConnectionParts extends Pick<SessionParts, 'node' | 'audit' | '
   readonly clock: Clock;
   readonly logger: Logger;
   readonly usage: Usage;
-  readonly guard: Pick<RequestGuard, 'findCaller' | 'checkSource'>;
+  readonly guard: Pick<RequestGuard, 'findCaller' | 'checkSource' | 'follow'>;
 }
 
 /** Time for the first message, and between two pings and two checks of the login. */
@@ -149,7 +149,9 @@ export class SocketConnection {
   #follow(caller: Caller): void {
     this.#caller = caller;
     this.#unlisten?.();
-    this.#unlisten = caller.onRevoked(() => void this.#checkLogin((found) => this.#follow(found)));
+    this.#unlisten = this.#parts.guard.follow(this.#request, caller, () =>
+      this.#checkLogin((found) => this.#follow(found)),
+    );
   }
 
   #send(message: object): void {

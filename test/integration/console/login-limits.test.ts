@@ -34,10 +34,15 @@ describe('the limits of tokens and of commands with a login', function suite() {
   });
   after(() => consoles.stop());
 
-  it('takes no attached files', async () => {
-    const source = { file: 'a.yaml', text: toConfig('files'), files: { 'a.js': { base64: '', signature: '00' } } };
-    for (const method of ['apply', 'diff']) {
-      assert.equal(await client.as('root').status('relay', toCall(`resources/${method}`, [source])), 403);
+  it('takes attached files, but runs none as code without the code key', async () => {
+    const files = { 'a.js': { base64: btoa('export const authenticate = () => {};'), signature: '00' } };
+    const text = 'kind: mqtt-gateway\nname: a\nlisten: 127.0.0.1:0\nauthenticate: !file a.js\n';
+    const code = await client.as('root').send('relay', toCall('resources/apply', [{ file: 'a.yaml', text, files }]));
+    assert.match(await code.text(), /runs no code of documents/);
+    const source = { file: 'b.yaml', text: 'kind: config\nname: b\nvalue: !file a.js\n', files };
+    for (const method of ['diff', 'apply']) {
+      assert.equal(await client.as('viewer').status('relay', toCall(`resources/${method}`, [source])), 403);
+      await client.as('root').text('relay', toCall(`resources/${method}`, [source]));
     }
   });
 
@@ -70,6 +75,31 @@ describe('the limits of tokens and of commands with a login', function suite() {
     assert.equal(await bearer(second.token).status('tokens/create', { label: 'b' }), 403);
     assert.equal(second.parent, first.id);
     assert.equal(await bearer(second.token).status('members'), 200);
+  });
+
+  it('ends a token with the token that has made it, unless the password came with the wish', async () => {
+    type Made = { id: string; token: string; expiresMs: number };
+    const login = await client.as('root').json<Made>('tokens/create', { label: 'login', lifeMs: 60_000 });
+    const create = (more: object = {}): Promise<Made> =>
+      bearer(login.token).json('tokens/create', { label: 'a', ...more });
+    const [child, own] = [await create(), await create({ password: key })];
+    assert.deepEqual([child.expiresMs, own.expiresMs > login.expiresMs], [login.expiresMs, true]);
+    assert.equal(await bearer(login.token).status('tokens/create', { label: 'a', password: 'wrong' }), 403);
+    const live = await bearer(child.token).send('registry/live?path=/quiet&afterRevision=1');
+    await bearer(login.token).text('tokens/revoke', { id: login.id });
+    assert.match(await live.text(), /the login has ended/);
+    assert.deepEqual(
+      [await bearer(child.token).status('members'), await bearer(own.token).status('members')],
+      [401, 200],
+    );
+    assert.doesNotMatch(await client.as('root').text('tokens'), new RegExp(child.id));
+  });
+
+  it('makes no token for a cookie alone', async () => {
+    const cookie = (await client.send('login', { name: 'root', password: key })).headers.get('set-cookie') ?? '';
+    const page = new Client(client.url, { cookie });
+    assert.equal(await page.status('tokens/create', { label: 'a' }), 403);
+    assert.equal(await page.status('tokens/create', { label: 'a', password: key }), 200);
   });
 
   it('lets no account fill the registry with tokens', async () => {

@@ -1,0 +1,68 @@
+import assert from 'node:assert/strict';
+import { RequestGuard, type GuardParts } from '../../src/console/access/request-guard.js';
+import { SessionCookies } from '../../src/console/access/session-cookies.js';
+import type { Logins, SessionUser } from '../../src/console/access/logins.js';
+import { serveConsole } from '../../src/console/console-service.js';
+import type { ConsoleRequest } from '../../src/console/http-message.js';
+import { NodeSecrets } from '../../src/io/nodejs/node-secrets.js';
+import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { Simulator } from '../../src/testing/simulator.js';
+
+const toRequest = (headers: object): ConsoleRequest => ({ headers, from: '127.0.0.1' }) as ConsoleRequest;
+const createGuard = (parts: Partial<GuardParts>): RequestGuard =>
+  new RequestGuard({ needsLogin: () => true, recheckMs: 1000, ...parts } as GuardParts);
+
+/** Follows a login as a connection does. */
+async function connect(guard: RequestGuard, request: ConsoleRequest): Promise<{ isOpen: boolean }> {
+  const connection = { isOpen: true };
+  const caller = await guard.findCaller(request);
+  assert.ok(caller !== undefined);
+  guard.follow(request, caller, async () => (connection.isOpen &&= caller.isSame(await guard.findCaller(request))));
+  return connection;
+}
+
+describe('an open connection of the console', () => {
+  it('ends within a second when the hook no longer knows its user', async () => {
+    const clock = new Simulator({ seed: 1 });
+    const users = [{ name: 'ann' }];
+    const cookies = { find: async () => undefined } as unknown as SessionCookies;
+    const connection = await connect(createGuard({ clock, cookies, authenticate: () => users[0] }), toRequest({}));
+    await clock.runAsync(5001);
+    assert.equal(connection.isOpen, true);
+    users.pop();
+    await clock.runAsync(1000);
+    assert.equal(connection.isOpen, false);
+  });
+
+  it('asks a slow hook only once at a time', async () => {
+    const clock = new Simulator({ seed: 1 });
+    let asked = 0;
+    const authenticate = () => ((asked += 1) === 1 ? { name: 'ann' } : new Promise<undefined>(() => undefined));
+    await connect(createGuard({ clock, authenticate }), toRequest({}));
+    await clock.runAsync(9000);
+    assert.equal(asked, 2);
+  });
+
+  it('ends on every node within a second after a logout', async () => {
+    const names = ['n1', 'n2', 'n3'];
+    const cluster = new SimCluster(1, names);
+    await cluster.settle(Promise.all(names.map((name) => cluster.start(name))));
+    const logins = { resume: ({ user }: SessionUser) => user } as unknown as Logins;
+    const consoles = names.map((name) => {
+      const node = cluster.node(name);
+      const { sessions } = serveConsole(node);
+      const cookies = new SessionCookies({ node, sessions, logins, secrets: new NodeSecrets(), oidc: undefined });
+      return { cookies, guard: createGuard({ clock: node.parts.clock, cookies }) };
+    });
+    await cluster.pass(5000);
+    const request = toRequest({ cookie: consoles[0]?.cookies.open(toRequest({}), () => ({ user: { name: 'ann' } })) });
+    const connections = await cluster.settle(Promise.all(consoles.map(({ guard }) => connect(guard, request))));
+    const logout = consoles[1]?.cookies.end(request);
+    await cluster.pass(1000);
+    await logout;
+    assert.deepEqual(
+      connections.map(({ isOpen }) => isOpen),
+      [false, false, false],
+    );
+  });
+});
