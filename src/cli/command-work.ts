@@ -33,17 +33,19 @@ export interface CommonFlags {
 export function createWork({ terminal, connect }: CommandContext, flags: CommonFlags, typed: Work['typed']): NodeWork {
   const { json, timeoutMs } = flags;
   const key = flags.key ?? readVariable(terminal.env, 'SCALEBUS_KEY');
+  const openConsole = (): ReturnType<typeof openClient> => {
+    const login = findLogin(terminal.env, flags.node, undefined);
+    if (login !== undefined) return openClient(login, terminal);
+    throw new ClusterError('invalid-options', 'this belongs to a user, so the key is not enough: use scalebus login');
+  };
   const work: NodeWork = {
     terminal,
     json,
     typed,
     timeoutMs,
     key,
-    askConsole: (path, body) => {
-      const login = findLogin(terminal.env, flags.node, undefined);
-      if (login !== undefined) return openClient(login, terminal).ask(path, body, timeoutMs);
-      throw new ClusterError('invalid-options', 'this belongs to a user, so the key is not enough: use scalebus login');
-    },
+    askConsole: (path, body) => openConsole().ask(path, body, timeoutMs),
+    followConsole: (path) => openConsole().items(path, undefined, terminal.signal),
     usesLogin: () => findLogin(terminal.env, flags.node, key) !== undefined,
     print: (value, lines) => {
       for (const line of json ? [toJson(value)] : [lines].flat()) terminal.line(line);

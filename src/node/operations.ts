@@ -3,14 +3,15 @@ import type { ServiceInstance } from '../cluster/rpc/api.js';
 import { call } from '../cluster/rpc/contract.js';
 import { data, duration, fields, number } from '../config/kinds.js';
 import { toJson } from '../core/plain-json.js';
-import { normalizeTopic } from '../core/topic.js';
+import { ClusterError } from '../core/errors.js';
+import { normalizeTopic, parsePattern } from '../core/topic.js';
 import { defineCommand, type Work } from '../host/commands/command.js';
 import { eventToLine, receiptToLine } from '../host/commands/event-line.js';
 import type { NodeStats } from '../host/commands/guest-node.js';
 import { askEach, follow } from '../host/operations/ask-nodes.js';
 import { aboveZero, flag, names, optional, pairs, required, toggle, unchecked } from '../host/operations/inputs.js';
 import { itemEvents, liveItems } from '../host/operations/live.js';
-import { defineOperation, needsKey } from '../host/operations/operation.js';
+import { defineOperation } from '../host/operations/operation.js';
 import { countRows, limit } from '../host/operations/paging.js';
 import { defineWire, wiresOf } from '../host/operations/wire.js';
 import { explanationToLines } from './commands/explain-lines.js';
@@ -67,7 +68,7 @@ export const operations = [
     wire: nodeWires.subscribe,
     right: ({ patterns }, { principal }) => patterns.forEach((pattern) => principal.requirePattern(pattern)),
     relay: (interest, { items, caller }) => {
-      if (interest.group !== undefined) throw needsKey('a group takes events from its other members, so it');
+      if (interest.group !== undefined) requireGroup(interest.patterns, caller);
       return onlyReceived(items(interest), caller);
     },
   }),
@@ -303,4 +304,16 @@ function fromClient({ headers, ...message }: GuestMessage): GuestMessage {
 
 async function* onlyReceived(events: AsyncIterable<BusEvent>, caller: RightHolder): AsyncIterable<BusEvent> {
   for await (const one of events) if (caller.principal.allows('receive', one)) yield one;
+}
+
+/** A member takes events from the other members, and one that it may not read would be lost. */
+function requireGroup(patterns: readonly string[], caller: RightHolder): void {
+  caller.require('manage', 'cluster');
+  for (const { text } of patterns.flatMap((pattern) => parsePattern(pattern))) {
+    caller.require('subscribe', text.replaceAll('**', '%/%').replaceAll('*', '%'));
+  }
+  if (caller.deviceScope === undefined) return;
+  throw new ClusterError('unauthorized', `${caller.name} is limited to some devices, so it joins no group`, {
+    ran: false,
+  });
 }

@@ -1,7 +1,7 @@
 import { ClusterError, readField } from '../../core/errors.js';
 import { checkWord } from '../../core/option-checks.js';
 import { ask, nodesOf } from '../../host/operations/ask-nodes.js';
-import type { OperationRequest } from '../../host/operations/operation-request.js';
+import type { OperationRequest, RightHolder } from '../../host/operations/operation-request.js';
 import { duration, fields, having, size } from '../../config/kinds.js';
 import { defineCommand } from '../../host/commands/command.js';
 import {
@@ -83,11 +83,19 @@ export const operations = [
   }),
   defineOperation({
     summary: 'hold the writes of a node, and list its files',
-    right: 'members',
+    right: requireBackup,
     wire: wires.beginBackup,
     audit: ['at'],
     recorded: { action: 'backup' },
   }),
+  defineOperation({
+    summary: 'let a node write again during a backup',
+    right: requireBackup,
+    wire: wires.resumeWrites,
+  }),
+  defineOperation({ summary: 'read a part of a backup', right: requireBackup, wire: wires.readBackup }),
+  defineOperation({ summary: 'end a backup', right: requireBackup, wire: wires.endBackup }),
+  defineOperation({ summary: 'say where a node keeps its data', right: ['view', 'cluster'], wire: wires.condition }),
   defineCommand({
     usage: 'backup <folder>',
     summary: 'copy the data folders of all running nodes, as they are at one moment',
@@ -174,6 +182,16 @@ function lossToLines({ node, isLost, givesUp, unasked }: LossReport): readonly s
       ? `Do not start ${node} with its old data folder. If it was a voter, see scalebus registry voters.`
       : 'Nothing has changed. If its data folder is gone for good, repeat the command with --yes.',
   ];
+}
+
+/** A backup has all data and all secrets. A user who manages resources can give itself the right to those anyway. */
+function requireBackup(_input: object, caller: RightHolder): void {
+  caller.require('manage', 'cluster');
+  caller.require('manage', 'resources');
+  if (caller.deviceScope === undefined) return;
+  throw new ClusterError('unauthorized', `a backup has all devices, and ${caller.name} is limited to some`, {
+    ran: false,
+  });
 }
 
 const votersMs = 35_000;

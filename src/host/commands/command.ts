@@ -29,6 +29,8 @@ export interface NodeWork extends Work {
   readonly key: string | undefined;
   /** GET, or POST with a body, to an address below `api/` of the console of the login. Throws `invalid-options` without a login. */
   readonly askConsole: <Answer>(path: string, body?: object) => Promise<Answer>;
+  /** The items of such an address with server-sent events, until the command is interrupted. */
+  readonly followConsole: <Item>(path: string) => AsyncIterable<Item>;
   /** Says whether the command goes to a console with a token, and not to the cluster port. */
   readonly usesLogin: () => boolean;
   /** Connects to the node while `run` runs. */

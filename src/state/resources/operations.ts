@@ -4,7 +4,7 @@ import { checkInteger, withoutUndefined } from '../../core/option-checks.js';
 import { count, fields, having, list } from '../../config/kinds.js';
 import { type GuestWork, type Work } from '../../host/commands/command.js';
 import { anyText, flag, names, optional, repeated, required, toggle, whole } from '../../host/operations/inputs.js';
-import { defineOperation, needsKey } from '../../host/operations/operation.js';
+import { defineOperation } from '../../host/operations/operation.js';
 import { limit, page, takeRows } from '../../host/operations/paging.js';
 import { contractOf, defineWire, idempotent } from '../../host/operations/wire.js';
 import type { NodeReport, ResourceCommit, ResourceInfo, ResourceRevision, ResourceSource } from './api.js';
@@ -56,7 +56,7 @@ export const operations = [
     answer: (input, request) => commit(request, apply, toSources(input, request.caller)),
     relay: (sources, request) => {
       // The history shows the names of the files, so they name the user.
-      const named = onlyTexts(sources).map(({ file, text }) => ({ file: `(${request.caller.name}) ${file}`, text }));
+      const named = onlyDocuments(sources, `(${request.caller.name}) `);
       return commit(request, apply, named);
     },
     cli: { usage: 'apply', flags: fields({ files, wait }), send: readFiles, show: showCommit },
@@ -68,7 +68,7 @@ export const operations = [
     input: documents,
     wire: diff,
     send: toSources,
-    relay: (sources, request) => request.call(onlyTexts(sources)),
+    relay: (sources, request) => request.call(onlyDocuments(sources)),
     http: 'POST /api/resources/diff',
     right: ['manage', 'resources'],
     audit: false,
@@ -182,12 +182,11 @@ export const operations = [
 /** The service of each node that runs resources. */
 export const resourceContract = contractOf(service, operations);
 
-/** A console takes no attached files, and so no code. */
-function onlyTexts(sources: readonly ResourceSource[]): readonly ResourceSource[] {
-  return sources.map(({ file, text, files: attached = {} }) => {
-    if (Object.keys(attached).length > 0) throw needsKey('a document with !file');
-    return { file, text };
-  });
+/** Attached files need no rule here: a node runs one as code only if it was signed with the code key. */
+function onlyDocuments(sources: readonly ResourceSource[], beforeName = ''): readonly ResourceSource[] {
+  return sources.map(({ file, text, files: attached }) =>
+    withoutUndefined({ file: beforeName + file, text, files: attached }),
+  );
 }
 
 async function readFiles(input: Files, { variable, terminal }: Work): Promise<readonly ResourceSource[]> {

@@ -100,5 +100,5 @@ export const methodsWithoutRelay: Readonly<Record<string, string>> = {
   'mqtt-deny': 'allow deny list merge read',
   bridges: 'info list pause replay resume',
   rules: 'check pause try',
-  operations: 'addVoter beginBackup drain removeVoter',
+  operations: 'addVoter beginBackup condition drain endBackup readBackup removeVoter resumeWrites',
 };

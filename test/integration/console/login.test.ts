@@ -103,14 +103,36 @@ describe('logins of people and scripts', function suite() {
 
   it('says which commands need the key', async () => {
     const env = withToken((await create('root')).token);
-    for (const line of [
-      `backup ${join(home, 'backup')}`,
-      'registry watch',
-      'sub /a --group g',
-      'call scalebus.node invoke',
-    ]) {
+    for (const line of ['registry lock a -- true', 'call scalebus.node invoke']) {
       assert.match((await run(line, env)).notes, /needs the key of the cluster/, line);
     }
+  });
+
+  it('makes a backup and joins a group, with the rights for it', async () => {
+    const backup = `backup ${join(home, 'backup')}`;
+    const some = withToken((await create('root', { rights: { manage: ['cluster'], subscribe: ['/a/*'] } })).token);
+    assert.match((await run(backup, some)).notes, /lacks the right manage for "resources"/);
+    assert.match((await run('sub /a/** --group g', some)).notes, /lacks the right subscribe/);
+    const reader = withToken((await create('root', { rights: { subscribe: ['/**'] } })).token);
+    assert.match((await run('sub /a/b --group g', reader)).notes, /lacks the right manage/);
+    const member = run('sub /a/* --group g --count 1', some);
+    await eventually('it has joined', () => node.bus.subscriptions().some(({ patterns }) => patterns.includes('/a/*')));
+    node.bus.publish('/a/b', 'job');
+    assert.match((await member).out, /job/);
+    assert.match((await run(backup, withToken((await create('root')).token))).out, /^copied n0: \d+ bytes$/);
+  });
+
+  it('watches the registry', async () => {
+    await node.registry.put('/watched/a', '1');
+    const terminal = new KeptTerminal();
+    Object.assign(terminal.env, withToken((await create('root')).token));
+    const running = createProgram(terminal).run(['registry', 'watch', '/watched']);
+    await eventually('the snapshot is there', () => terminal.lines.length === 2);
+    await node.registry.put('/watched/b', '2');
+    await eventually('the change is there', () => terminal.lines.length === 3);
+    terminal.abort.abort();
+    assert.equal(await running, 0);
+    assert.match(terminal.lines.join('\n'), /^\/watched\/a = 1 .*\nend of snapshot .*\nput \/watched\/b = 2 /);
   });
 
   it('uses the keys and voters of the registry, with the right for it', async () => {

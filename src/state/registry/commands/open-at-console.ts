@@ -1,7 +1,7 @@
 import type { NodeWork } from '../../../host/commands/command.js';
 import type { MemberView } from '../../../host/commands/guest-node.js';
 import { eachPage, type Rows } from '../../../host/operations/paging.js';
-import type { Registry, RegistryReadOptions } from '../api.js';
+import type { Registry, RegistryEvent, RegistryReadOptions } from '../api.js';
 import type { RegistryEntry } from '../api/registry-backend.js';
 import type { VoterStatus } from '../machine/answers.js';
 import type { ShownVoters } from './change-voters.js';
@@ -14,6 +14,23 @@ export interface RegistryBasics extends ShownVoters {
 }
 
 type VoterRow = { readonly address: string } & (VoterStatus | { readonly role: 'down'; readonly error: string });
+
+/** The keys below a path and then their changes, as a console gives them. With `afterRevision` there is no snapshot. */
+export async function* watchAtConsole(
+  work: NodeWork,
+  path: string,
+  afterRevision?: number,
+): AsyncIterable<RegistryEvent> {
+  let revision = afterRevision;
+  if (revision === undefined) {
+    // The revision comes first, so a change during the listing is given again, and is never missed.
+    const first = new URLSearchParams({ path, limit: '1' });
+    ({ revision } = await work.askConsole<{ readonly revision: number }>(`registry?${first.toString()}`));
+    yield { type: 'snapshot', revision, ...(await openAtConsole(work).registry.list(path, {})) };
+  }
+  const query = new URLSearchParams({ path, afterRevision: String(revision) });
+  yield* work.followConsole<RegistryEvent>(`registry/live?${query.toString()}`);
+}
 
 /** The registry as a command with a login gets it. The console checks the rights, and records the changes. */
 export function openAtConsole({ askConsole }: NodeWork): RegistryBasics {

@@ -17,7 +17,7 @@ import type { RegistryEntry } from '../api/registry-backend.js';
 import { copyRegistry } from '../client/copy-registry.js';
 import type { Voters } from '../node-registry.js';
 import { changeVoters, showVoters } from './change-voters.js';
-import { openAtConsole, type RegistryBasics } from './open-at-console.js';
+import { openAtConsole, type RegistryBasics, watchAtConsole } from './open-at-console.js';
 import { runLocked } from './run-locked.js';
 import { escapeControls } from '../../../core/log-text.js';
 
@@ -63,8 +63,7 @@ export function createRegistryCommands(withRegistry: WithRegistry): readonly Ent
     });
   };
   const useBasics: Use<RegistryBasics> = async (work, flags, run, change) => {
-    const isAtConsole = (flags.file ?? work.variable('SCALEBUS_REGISTRY_CONFIG')) === undefined && work.usesLogin();
-    await (isAtConsole ? run(openAtConsole(work)) : use(work, flags, run, change));
+    await (isAtConsole(work, flags) ? run(openAtConsole(work)) : use(work, flags, run, change));
   };
   return [
     defineGroup('registry', 'use the registry: keys that all nodes agree on, and locks'),
@@ -72,6 +71,10 @@ export function createRegistryCommands(withRegistry: WithRegistry): readonly Ent
     ...lockAndCopyCommands(use, withRegistry),
     ...voterCommands(useBasics),
   ];
+}
+
+function isAtConsole(work: NodeWork, flags: Flags): boolean {
+  return (flags.file ?? work.variable('SCALEBUS_REGISTRY_CONFIG')) === undefined && work.usesLogin();
 }
 
 type Use<Open = OpenRegistry> = (
@@ -134,8 +137,12 @@ function keyCommands(use: Use<RegistryBasics>, useWhole: Use): readonly Entry[] 
         file,
         afterRevision: flag('--after <REVISION>', 'print only the changes after this revision', whole),
       }),
-      run: (work, { path = '/', ...flags }) =>
-        useWhole(work, flags, ({ registry }) => watchKeys(work, registry, path, toOptions(flags))),
+      run: async (work, { path = '/', ...flags }) => {
+        if (isAtConsole(work, flags)) {
+          const events = watchAtConsole(work, withoutLastSlash(path), flags.afterRevision);
+          for await (const event of events) work.print(event, eventToLines(event));
+        } else await useWhole(work, flags, ({ registry }) => watchKeys(work, registry, path, toOptions(flags)));
+      },
     }),
   ];
 }
