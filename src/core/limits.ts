@@ -46,6 +46,11 @@ export function findAccountValueHeapMax(heapLimitBytes: number): number {
   return Math.max(33_554_432, Math.floor(heapLimitBytes / 8));
 }
 
+/** Largest payload from an edge: a sixteenth of the heap, because its text can take twice its bytes there. The largest chunk of a stream always fits. */
+export function findAccountPayloadMax(heapLimitBytes: number): number {
+  return Math.min(payloadBytesMax, Math.max(18_874_368, Math.floor(heapLimitBytes / 16)));
+}
+
 /** Most groups of one node that can receive the same event or request. Further groups get nothing. */
 export const groupsWonMax = 4096;
 

@@ -21,6 +21,7 @@ import { NodeRpc } from '../cluster/rpc/node-rpc.js';
 import { SharedTables } from '../cluster/table/shared-tables.js';
 import { addressToText, isLoopbackHost } from '../core/address.js';
 import { CancelSource, type CancelToken } from '../core/cancel.js';
+import { findAccountPayloadMax } from '../core/limits.js';
 import type { Logger } from '../core/logger.js';
 import type { LaneCodec } from '../io/codec/api.js';
 import type { KeyRing } from '../cluster/membership/machine/gossip-keys.js';
@@ -230,6 +231,7 @@ function createLinks(
       linksMax: options.linksMax,
       refusesOldHello: options.refuseOldHandshake,
       accountKey: (account: string) => options.access.keyOf(account),
+      accountPayloadMaxBytes: findAccountPayloadMax(environment.readHeap?.().limitBytes ?? 0),
       ...versionsOf(environment),
       checkCertificate: options.tls === undefined ? undefined : certificateCheck(options.tls.mutual),
     }),

@@ -16,7 +16,7 @@ export interface LinkEngine {
   start(setup: Setup): void;
   acceptSetup(): void;
   refuseSetup(refusal: SetupRefusal): void;
-  trust(capabilities?: ReadonlySet<string>): void;
+  trust(capabilities?: ReadonlySet<string>, payloadMaxBytes?: number): void;
   receive(now: MonotonicMs, bytes: Uint8Array): void;
   open(tag: number, request: StreamRequest, sink: StreamSink): Stream | 'down' | 'full';
   refuseRequests(): void;

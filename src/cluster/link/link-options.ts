@@ -45,6 +45,8 @@ export interface LinkOptions {
   readonly refusesOldHello: boolean;
   /** The key of an account, by the guest's name: such a guest proves this one instead of the cluster key. @defaultValue undefined: no accounts */
   readonly accountKey: ((name: string) => Uint8Array | undefined) | undefined;
+  /** Longest payload that an account may send. @defaultValue undefined: as long as those of members */
+  readonly accountPayloadMaxBytes: number | undefined;
   /** Optional features of this build, beyond its wire version. @defaultValue [] */
   readonly capabilities: readonly string[];
   /** The wire versions that this node supports. @defaultValue all that this build supports */
@@ -109,6 +111,7 @@ const linkDefaults: Omit<LinkOptions, 'engine'> = {
   keys: [],
   refusesOldHello: false,
   accountKey: undefined,
+  accountPayloadMaxBytes: undefined,
   capabilities: [],
   wireVersions: { min: wireVersionMin, max: wireVersion },
   authenticate: undefined,

@@ -127,7 +127,7 @@ export class RsocketLink implements Link, RsocketEffects {
     if (this.#state !== 'hello') return;
     this.#peer = peer;
     this.#state = 'up';
-    this.engine.trust(peer.capabilities);
+    this.engine.trust(peer.capabilities, peer.account === undefined ? undefined : this.#options.accountPayloadMaxBytes);
   }
 
   /** Opens no more streams and refuses those of the peer. Open streams continue; after the last one the link closes. */

@@ -6,7 +6,7 @@ import type { RsocketStream } from './stream.js';
 
 /** All unfinished payloads of one connection. Limits the size of each payload, of its metadata, and of all payloads together. */
 export class Assemblies {
-  readonly #options: EngineOptions;
+  #options: EngineOptions;
   readonly #pool: SlabPool;
   #bytes = 0;
 
@@ -18,6 +18,16 @@ export class Assemblies {
   /** Allocated bytes, including those for announced lengths. */
   get bytes(): number {
     return this.#bytes;
+  }
+
+  /** Lowers the limit of one payload, and that of all to twice as much. */
+  limit(payloadMaxBytes: number): void {
+    const options = this.#options;
+    this.#options = {
+      ...options,
+      payloadMaxBytes: Math.min(options.payloadMaxBytes, payloadMaxBytes),
+      assemblyMaxBytes: Math.min(options.assemblyMaxBytes, 2 * payloadMaxBytes),
+    };
   }
 
   /** The sender announced the length of a payload, after its first fragment. Memory for it is allocated later, within the limits. */

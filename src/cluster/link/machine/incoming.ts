@@ -39,6 +39,11 @@ export class Incoming {
     this.#assemblies = new Assemblies(options, pool);
   }
 
+  /** See `Assemblies.limit`. */
+  limit(payloadMaxBytes: number): void {
+    this.#assemblies.limit(payloadMaxBytes);
+  }
+
   /** Bytes of unfinished payloads. */
   get assemblyBytes(): number {
     return this.#assemblies.bytes;

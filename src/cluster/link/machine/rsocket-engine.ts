@@ -124,8 +124,9 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
     if (this.#state === 'held') this.shut(refusal.code, refusal.text);
   }
 
-  /** The peer has proved its identity: accepts frames of full length, and uses the features that both sides support. */
-  trust(capabilities: ReadonlySet<string> = noCapabilities): void {
+  /** The peer has proved its identity: accepts frames of full length, and uses the features that both sides support. An account has a lower limit for payloads. */
+  trust(capabilities: ReadonlySet<string> = noCapabilities, payloadMaxBytes?: number): void {
+    if (payloadMaxBytes !== undefined) this.#incoming.limit(payloadMaxBytes);
     this.#reader.frameMaxBytes = this.#options.frameMaxBytes;
     if (capabilities.has(longCapability)) this.#out.trust();
   }

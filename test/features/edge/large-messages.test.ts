@@ -1,0 +1,26 @@
+import assert from 'node:assert/strict';
+import { findAccountPayloadMax } from '../../../src/core/limits.js';
+import { EdgePair } from './edge-pair.js';
+
+const mebibyte = 1024 * 1024;
+
+describe('a hub', () => {
+  it('takes larger messages from an edge the larger its heap is', () => {
+    const limits = [256, 512, 4096].map((heap) => findAccountPayloadMax(heap * mebibyte) / mebibyte);
+    assert.deepEqual(limits, [18, 32, 64]);
+  });
+
+  it('with a small heap drops a message above that size, and goes on @slow', async function large() {
+    this.timeout(60_000);
+    const pair = new EdgePair(1, { account: { publish: ['/data'] } });
+    await pair.start();
+    const sizes: number[] = [];
+    pair.cluster.node('hub').bus.subscribe('/data', ({ value }) => sizes.push((value as Uint8Array).length / mebibyte));
+    for (const size of [17, 19, 1]) {
+      await pair.cluster.pass(10_000);
+      pair.cluster.node('edge').bus.publish('/data', new Uint8Array(size * mebibyte));
+    }
+    await pair.cluster.pass(10_000);
+    assert.deepEqual(sizes, [17, 1]);
+  });
+});
