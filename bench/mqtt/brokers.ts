@@ -1,6 +1,10 @@
 /** The brokers that run in Node.js, each in a process of its own. */
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type * as Scalebus from '../../src/index.js';
 import type { Actor, Roles } from '../harness/agent.js';
@@ -52,6 +56,21 @@ export const roles: Roles = {
       return longestMs;
     };
     return { info: node.address, verbs: { cost, memory, probe }, stop: () => undefined };
+  },
+
+  /** Each device has its own secret, which lies encrypted in the data folder. */
+  secrets: async ({ port }: BrokerSetup): Promise<Actor> => {
+    const { createNode, createMqttBroker } = (await import(pathToFileURL(packageEntry).href)) as typeof Scalebus;
+    const data = mkdtempSync(join(tmpdir(), 'bench-secrets-'));
+    const node = createNode({ port: 0, seeds: [], data, dataKey: randomBytes(32).toString('base64') });
+    await node.start();
+    await createMqttBroker(node, { listen: `127.0.0.1:${port}`, devices: true, logins: [{ kind: 'devices' }] }).start();
+    let lastId = 0;
+    const register = async (count: number): Promise<void> => {
+      const ids = Array.from({ length: count }, () => (lastId += 1));
+      await Promise.all(ids.map((id) => node.devices.put(`meter/${id}`, { secrets: { password: `secret ${id}` } })));
+    };
+    return { verbs: { register }, stop: () => node.stop().finally(() => rmSync(data, { recursive: true })) };
   },
 
   aedes: async ({ port }: BrokerSetup): Promise<Actor> => {

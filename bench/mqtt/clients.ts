@@ -20,12 +20,14 @@ export interface Traffic {
 const payload = Buffer.alloc(100, 'x');
 const sockets: Socket[] = [];
 let lastId = 0;
+let hasLogins = false;
 
 async function open(port: number): Promise<Socket> {
   const socket = connect({ port, host: '127.0.0.1', noDelay: true });
   sockets.push(socket);
   lastId += 1;
-  socket.write(generate({ cmd: 'connect', clientId: `client-${process.pid}-${lastId}`, keepalive: 600 }));
+  const login = hasLogins ? { username: `meter/${lastId}`, password: Buffer.from(`secret ${lastId}`) } : {};
+  socket.write(generate({ cmd: 'connect', clientId: `client-${process.pid}-${lastId}`, keepalive: 600, ...login }));
   assert.deepEqual(await once(socket, 'data'), [Buffer.of(0x20, 2, 0, 0)]);
   return socket;
 }
@@ -124,6 +126,7 @@ export const roles: Roles = {
         return (await Promise.all(topics.map((send) => send(end)))).reduce((sum, count) => sum + count);
       },
       connect: connectAll,
+      logIn: () => void (hasLogins = true),
       reconnect: async () => {
         const count = sockets.length;
         closeAll();

@@ -49,6 +49,7 @@ export async function runMqttBench(options: BenchOptions): Promise<void> {
       show(options, `${name} (µs of broker CPU for each delivery)`, await measure(able, traffic, options), goals);
     }
   });
+  if ('secrets'.includes(only)) await measureLogins(smoke ? 200 : 15_000, options);
   if (smoke) return;
   if ('connections'.includes(only)) {
     await measureConnections(
@@ -148,6 +149,19 @@ async function measureConnections(names: readonly string[], options: BenchOption
   }
   show(options, 'idle connection (KB)', { ...kilobytes, goal: 8 }, [['scalebus', 'goal', 1]]);
   show(options, '15,000 clients reconnect at once (s)', { ...seconds, goal: 10 }, [['scalebus', 'goal', 1]]);
+}
+
+function measureLogins(count: number, options: BenchOptions): Promise<void> {
+  return withSides(['secrets'], async ([side]) => {
+    await side?.clients.ask('logIn');
+    for (let done = 0; done < count; done += 200) {
+      await side?.brokers[0]?.ask('register', 200);
+      await side?.clients.ask('connect', 200);
+    }
+    const scalebus = Number(await side?.clients.ask('reconnect')) / 1000;
+    const title = `${count.toLocaleString('en')} devices with encrypted secrets reconnect at once (s)`;
+    show(options, title, { scalebus, goal: 10 }, options.smoke ? [] : [['scalebus', 'goal', 1]]);
+  });
 }
 
 function measureFlood(options: BenchOptions): Promise<void> {
