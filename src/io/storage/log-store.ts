@@ -94,7 +94,8 @@ export class LogStore implements Logs {
       // As on a full disk. The old files can still be read.
       logger.error('the end of a log could not be written again', { log: name, cause });
       await syncEnd(opened, sync);
-      return opened;
+      // New records go to a new file: a sync of the old one may have failed, and the attempt may have left a file with its life.
+      return { ...opened, segment: undefined, life: opened.life + 1 };
     }
   }
 

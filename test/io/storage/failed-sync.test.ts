@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { LogRun } from '../../../src/io/storage/sim/log-run.js';
+import type { Log } from '../../../src/io/storage/log.js';
+import { soundDisk } from '../../../src/io/storage/sim/sim-disk.js';
 import { sleep } from '../../../src/core/time/waiting.js';
 import { SimFolder } from './sim-folder.js';
 
@@ -23,6 +25,38 @@ describe('a log whose disk fails for a long time', () => {
       assert.equal(disk.names.in('logs/a').length, 1);
       disk.faults.syncFailPercent = 0;
       assert.equal(await store(), 2);
+    };
+    await simulator.settle(run(), 100_000);
+  });
+});
+
+describe('a log that is opened on a full disk after a failed sync', () => {
+  it('goes on in a new file, and keeps its new records through a power failure', async () => {
+    const sim = new SimFolder();
+    const { simulator, disk } = sim;
+    const open = async (): Promise<Log> => (await sim.open()).logs.open('a', { durability: 'synced' });
+    const store = (log: Log, bytes: number): Promise<void> => {
+      log.append({ topic: 't', value: new Uint8Array(bytes).fill(1) });
+      return log.stored();
+    };
+    const run = async (): Promise<void> => {
+      const first = await open();
+      await store(first, 100);
+      disk.faults.syncFailPercent = 100;
+      await assert.rejects(store(first, 100_000), { code: 'disk-failed' });
+      disk.kill();
+      const [path = ''] = disk.names.filePaths.filter((one) => /^logs\/a\/.*segment$/.test(one));
+      const { size } = disk.names.file(path);
+      Object.assign(disk.faults, soundDisk(), { totalBytes: size + 50_000 });
+      const second = await open();
+      assert.equal(second.next, 3);
+      Object.assign(disk.faults, soundDisk());
+      await sleep(simulator, 6000);
+      await store(second, 100);
+      assert.equal(disk.names.file(path).size, size);
+      disk.failPower();
+      const [batch] = await (await open()).read(3).next(1000);
+      assert.deepEqual([batch?.kind, batch?.first, batch?.next], ['records', 3, 4]);
     };
     await simulator.settle(run(), 100_000);
   });
