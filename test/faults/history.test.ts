@@ -30,6 +30,12 @@ describe('the checker of the fault tests', () => {
     it(`finds that ${fault}`, () => assert.deepEqual(createHistory({ end: 'consumer' }).check(held), [fault]));
   }
 
+  it('tells a read that is short from a consumer that is late', () => {
+    const history = createHistory({ end: 'consumer' });
+    assert.deepEqual(history.checkAtOnce([]), ['1 was confirmed and is lost']);
+    assert.deepEqual(history.checkAtOnce([one, { id: 3, lacks: 'alarm' }]), []);
+  });
+
   describe('for reports', () => {
     const createReports = (): History => createHistory({ end: 'bridge', isAtLeastOnce: true });
 

@@ -68,6 +68,15 @@ export class History {
     return faults;
   }
 
+  /** The faults of `check` that no later event can mend, if a read has all that was confirmed before it. A consumer or an alarm may still come. */
+  checkAtOnce(held: readonly Held[]): readonly string[] {
+    const found = new Map(held.map((one) => [one.id, one]));
+    return [...this.#outcomes].flatMap(([id, outcome]) => {
+      const fault = judge(outcome, found.get(id));
+      return fault === undefined ? [] : [`${id} ${fault}`];
+    });
+  }
+
   #judgeEffects({ result }: Outcome, held: Held | undefined): string | undefined {
     const { end, isAtLeastOnce } = this.#promises;
     if (held === undefined || (isAtLeastOnce && result !== 'confirmed')) return undefined;

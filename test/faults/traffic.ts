@@ -93,15 +93,20 @@ export class Traffic {
     return Math.max(...this.#writers.map(({ writes }) => recoveryMs(writes, healedMs)));
   }
 
-  /** The broken promises in what a node reads. */
-  async check(node: NodeProcess): Promise<readonly string[]> {
+  /** The broken promises in what a node reads. With `isStrict`, it rejects for those that a second read would only hide. */
+  async check(node: NodeProcess, isStrict: boolean): Promise<readonly string[]> {
+    const toText = (faults: readonly string[]): string =>
+      `${this.name}, read on ${node.machine.name}, has ${faults.length} faults: ${faults.join('; ')}`;
     const reading = node.ask<readonly Held[]>('read', { name: this.name, lastId: this.history.lastId });
     const faults = await within(clock, readMs, reading).then(
-      (held) => this.history.check(held),
+      (held) => {
+        const final = isStrict ? this.history.checkAtOnce(held) : [];
+        if (final.length > 0) throw new Error(toText(final));
+        return this.history.check(held);
+      },
       (error: unknown) => [errorText(error)],
     );
-    if (faults.length === 0) return [];
-    return [`${this.name}, read on ${node.machine.name}, has ${faults.length} faults: ${faults.join('; ')}`];
+    return faults.length === 0 ? [] : [toText(faults)];
   }
 
   async #write(writer: Writer): Promise<void> {

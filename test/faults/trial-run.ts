@@ -153,7 +153,8 @@ class TrialRun {
     // Nobody writes now. A workload is read until it is right on all nodes at once.
     const open = new Set(this.#traffic);
     const check = async (one: Traffic): Promise<readonly string[]> => {
-      const faults = (await Promise.all(this.#members.map((node) => one.check(node)))).flat();
+      const isStrict = one.kind.isStrictIn === 'all' || one.kind.isStrictIn === this.#trial.cluster;
+      const faults = (await Promise.all(this.#members.map((node) => one.check(node, isStrict)))).flat();
       if (faults.length === 0) open.delete(one);
       return faults;
     };

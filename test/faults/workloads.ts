@@ -36,6 +36,8 @@ export interface WorkloadKind extends Promises {
   readonly open: (context: WorkloadContext) => Promise<Workload>;
   /** Its promises hold only with the switch `copies`. */
   readonly needsCopies?: true;
+  /** The clusters in which it is strict. There a read that ends without an error MUST have every confirmed write, also the first read. */
+  readonly isStrictIn?: 'all' | 'copies';
   /** Its writers are at the edge, and not on the members. */
   readonly writesAtEdge?: true;
   /** A write costs much, so there are fewer of them. */
@@ -48,16 +50,16 @@ const keys = Array.from({ length: 16 }, (_, index) => `key${index}`);
 
 /** All workloads, by the name that `FAULT_WORKLOADS` takes. They run at the same time, as they do for users. */
 export const workloads: Readonly<Record<string, WorkloadKind>> = {
-  'strict-stream': { open: (context) => openStreams(context, 'strict'), end: 'consumer' },
-  stream: { open: (context) => openStreams(context, 'copied'), end: 'consumer' },
-  object: { open: openObjects },
-  set: { open: openSet },
-  map: { open: openMap },
+  'strict-stream': { open: (context) => openStreams(context, 'strict'), end: 'consumer', isStrictIn: 'all' },
+  stream: { open: (context) => openStreams(context, 'copied'), end: 'consumer', isStrictIn: 'copies' },
+  object: { open: openObjects, isStrictIn: 'all' },
+  set: { open: openSet, isStrictIn: 'copies' },
+  map: { open: openMap, isStrictIn: 'copies' },
   session: { open: openMqtt },
-  registry: { open: openRegistry },
-  lock: { open: openLocks, isHeavy: true, waitsForSession: true },
+  registry: { open: openRegistry, isStrictIn: 'all' },
+  lock: { open: openLocks, isStrictIn: 'all', isHeavy: true, waitsForSession: true },
   job: { open: openJobs, end: 'handler', isHeavy: true },
-  edge: { open: openEdge, writesAtEdge: true },
+  edge: { open: openEdge, isStrictIn: 'all', writesAtEdge: true },
   'mqtt3-report': reports('mqtt3'),
   'mqtt5-report': reports('mqtt5'),
   'http-report': reports('http'),
@@ -67,7 +69,14 @@ export const workloads: Readonly<Record<string, WorkloadKind>> = {
 /** A report without an acknowledgement may have reached only some takers, and a device repeats it. */
 function reports(way: ReportWay): WorkloadKind {
   const open = (context: WorkloadContext): Promise<Workload> => openReports(context, way);
-  return { open, end: 'target of the bridge', isAtLeastOnce: true, needsCopies: true, isHeavy: true };
+  return {
+    open,
+    end: 'target of the bridge',
+    isAtLeastOnce: true,
+    needsCopies: true,
+    isStrictIn: 'copies',
+    isHeavy: true,
+  };
 }
 
 /** Each node is the first home of one stream, so every fault hits a home and a copy. */
