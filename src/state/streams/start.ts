@@ -12,6 +12,7 @@ import { keeperOf } from '../takers/api/keeper-of.js';
 import { bytesToHex } from '../../io/storage/machine/log-id.js';
 import { type StreamsExtension, streamsExtension } from './api/extension.js';
 import { areHoldersLost } from './copies/strict-entry.js';
+import { ForeignTakers } from './foreign-takers.js';
 import { findUsualCopies } from './keeping.js';
 import { LocalStreams } from './local-streams.js';
 import { NodeStreams } from './node-streams.js';
@@ -67,7 +68,10 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
   await local?.findLostDefinitions();
   isStarting = false;
   extension.start(codec);
+  const takers = keeperOf(host);
+  const foreignTakers = takers && new ForeignTakers(directory, takers, clock);
   const stop = async (): Promise<void> => {
+    foreignTakers?.stop();
     extension.stop();
     try {
       await copies?.stop();

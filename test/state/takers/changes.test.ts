@@ -102,6 +102,27 @@ describe('takers that change or fail', function () {
     assert.deepEqual(outputs, values);
   });
 
+  it('waits for the stream of a node without the switch, until that node removes it @slow', async () => {
+    const { copies: _copies, ...plain } = withCopies(names);
+    const startPlain = async (): Promise<void> => {
+      await cluster.settle(cluster.start('a', plain));
+      await cluster.pass(3000);
+    };
+    await cluster.settle(cluster.stop('a'));
+    await startPlain();
+    await cluster.settle(cluster.node('a').streams.define('s', { topics: ['/in/**'] }));
+    await cluster.pass(1000);
+    assert.equal((await keep('b', 1)).kind, 'kept');
+    assert.equal((await cluster.settle(cluster.node('a').streams.list()))[0]?.next, 2);
+    cluster.kill('a', 'reset');
+    await cluster.pass(3000);
+    assert.equal((await keep('b', 2, 1000)).kind, 'retry');
+    await startPlain();
+    await cluster.settle(cluster.node('a').streams.remove('s'));
+    await cluster.pass(3000);
+    assert.equal(takersOf('b').isNeeded('/in/x'), false);
+  });
+
   it('refuses a report for which the condition of a bridge fails, and warns of a queue with one copy', async () => {
     const notes = await apply(bridgeOn('a').replace('[/in/**]', "[{ from: /in/**, where: 'value.level > 1' }]"));
     assert.deepEqual([(await keep('b', { level: 2 })).kind, (await keep('b', 'text')).kind], ['kept', 'refused']);

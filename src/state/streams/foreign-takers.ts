@@ -1,0 +1,61 @@
+import type { Clock } from '../../core/clock.js';
+import type { Unlisten } from '../../core/listeners.js';
+import { every } from '../../core/time/every.js';
+import type { Claim, Takers } from '../takers/api.js';
+import type { StreamDirectory } from './stream-directory.js';
+
+const lookMs = 1000;
+
+/**
+ * Lists the streams of homes without the switch `copies` as takers, because such a home lists nothing itself. So they miss no acknowledged report
+ * while the switch is turned on node by node. A home of an earlier release is left out: it would store each report twice.
+ */
+export class ForeignTakers {
+  readonly #directory: StreamDirectory;
+  readonly #takers: Takers;
+  readonly #claims = new Map<string, { readonly topics: string; readonly claim: Claim }>();
+  readonly #unlisten: readonly Unlisten[];
+
+  constructor(directory: StreamDirectory, takers: Takers, clock: Clock) {
+    this.#directory = directory;
+    this.#takers = takers;
+    this.#unlisten = [
+      directory.listen((name) => this.#look(name)),
+      directory.listenToNodes(() => this.#lookAtAll()),
+      // The directory tells nobody when it forgets a stream with copies.
+      every(clock, lookMs, () => {
+        for (const name of this.#claims.keys()) this.#look(name);
+      }),
+    ];
+    this.#lookAtAll();
+  }
+
+  stop(): void {
+    for (const unlisten of this.#unlisten) unlisten();
+  }
+
+  #lookAtAll(): void {
+    for (const name of new Set([...this.#directory.names(), ...this.#claims.keys()])) this.#look(name);
+  }
+
+  #look(name: string): void {
+    const place = this.#directory.find(name);
+    const known = this.#claims.get(name);
+    // A stream counts also while its home is away.
+    if (place?.present === false) return;
+    const patterns = place?.definition.topics;
+    if (patterns === undefined) {
+      if (this.#claims.delete(name)) void this.#takers.remove('stream', name);
+      return;
+    }
+    const home = this.#directory.dataNodes().find((node) => node.name === place?.home);
+    if (home?.isCurrent !== true || home.copies !== undefined) {
+      known?.claim.release();
+      this.#claims.delete(name);
+      return;
+    }
+    const topics = JSON.stringify(patterns);
+    if (known?.topics === topics) return;
+    this.#claims.set(name, { topics, claim: this.#takers.claim({ kind: 'stream', name, patterns }) });
+  }
+}
