@@ -9,8 +9,10 @@ import { checkSameDefinition, logName, textOf, toLogOptions } from './definition
 import type { CopiedStorage, LocalStreamsParts, StreamsWithCopies } from './stream-context.js';
 import { type BuryIn, HostedStream } from './hosted-stream.js';
 import {
+  awaitsStrict,
   checkChangeable,
   inherit,
+  inheritCopiesOnly,
   isBelow,
   isInherited,
   isKeptAlike,
@@ -48,6 +50,9 @@ interface StoredStream {
 
 /** Says how the transfers from and to a stream are doing. */
 type TransfersOf = (stream: string) => Promise<Pick<StreamInfo, 'upstream' | 'stoppedSources'>>;
+
+/** A copy of this size is filled with one message. */
+const quickCopyBytes = 1024 * 1024;
 
 /** The streams that live on this node. */
 export class LocalStreams implements StreamHost {
@@ -209,12 +214,15 @@ export class LocalStreams implements StreamHost {
     });
   }
 
-  /** Gives a stream of this home the copies of the nodes' option. Resolves with false if it does not lack them. */
+  /** Gives a stream of this home the copies of the nodes' option. A large one becomes strict by a later call. Resolves with false if nothing has changed. */
   raiseCopies(name: string, usual: Copies): Promise<boolean> {
     return this.#inTurn(async () => {
-      const known = this.definitionOf(name);
-      if (known === undefined || !isBelow(known, usual)) return false;
-      await this.#change(name, inherit(known, usual));
+      const home = this.#streams.get(name)?.home;
+      if (home === undefined || !isBelow(home.definition, usual)) return false;
+      const { definition: known, log, copied } = home;
+      if (awaitsStrict(known) && copied?.copyNodes().length === 0) return false;
+      const isSlow = known.copies === undefined && log.bytes > quickCopyBytes;
+      await this.#change(name, (isSlow ? inheritCopiesOnly : inherit)(known, known.copies === 3 ? 3 : usual));
       return true;
     });
   }
