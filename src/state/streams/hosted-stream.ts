@@ -116,7 +116,7 @@ export class HostedStream {
       endError: () => this.#endError,
     });
     // With a deadline: the records up to now may wait for a copy that does not come.
-    if (copied !== undefined && request.untilNow) await log.stored();
+    if (copied !== undefined && request.untilNow) await Promise.all([log.stored(), copied.checkHome()]);
     return source;
   }
 

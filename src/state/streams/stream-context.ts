@@ -79,6 +79,8 @@ export interface CopiedStorage {
   readonly copies: () => number;
   /** The nodes with a complete copy. */
   readonly copyNodes: () => readonly string[];
+  /** Rejects if the stream is strict, and another node may have given receipts. */
+  readonly checkHome: () => Promise<void>;
   /** This node has just defined the stream, so it has missed no events. */
   readonly isNew: boolean;
   /** What the last home has left to this node for recording. */

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { concernsOf } from '../../../src/host/concerns.js';
+import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
 import type { StreamSettings } from '../../../src/state/streams/api.js';
 import { HolderCluster } from './holder-cluster.js';
 
@@ -14,6 +15,50 @@ async function begin(names: readonly string[], settings: StreamSettings): Promis
 
 describe('a stream with three holders', () => {
   afterEach(() => nodes.killAll());
+
+  describe('and a new registry', () => {
+    async function restartWithWipedHome(...names: readonly string[]): Promise<void> {
+      nodes.cluster.failPower(...nodes.cluster.running);
+      nodes.cluster.disk('a').erase();
+      nodes.options = { registry: new MemoryRegistry(nodes.cluster.network.machine('registry').clock) };
+      await nodes.start(...names);
+      await nodes.cluster.pass(12_000);
+    }
+
+    it('goes on by itself with two intact holders and a wiped one', async () => {
+      await begin(['a', 'b', 'c'], { copies: 3, strict: true });
+      await restartWithWipedHome('a', 'b', 'c');
+      assert.deepEqual(await nodes.append('a', 'two'), { sequence: 2, repeated: false, copies: 3 });
+      assert.deepEqual(await nodes.read('a'), ['one', 'two']);
+    });
+
+    it('does not go on with two old copies whose only link to the newest one is wiped', async () => {
+      await begin(['a', 'b'], { strict: true });
+      for (const [old, next] of Object.entries({ b: 'c', c: 'd' })) {
+        nodes.cluster.kill(old, 'reset');
+        await nodes.start(next);
+        await nodes.append('a', `without ${old}`);
+      }
+      await restartWithWipedHome('a', 'b', 'c');
+      await assert.rejects(nodes.read('c'), { code: 'unavailable' });
+    });
+  });
+
+  it('ends no read early at a home that has missed its successor', async () => {
+    await begin(['a', 'b', 'c'], { copies: 3, strict: true });
+    const { faults } = nodes.cluster.network;
+    const late = await nodes.cluster.settle(nodes.cluster.node('a').streams.open('jobs'));
+    for (const other of ['b', 'c']) {
+      faults.cut('a', other);
+      faults.cut(other, 'a');
+    }
+    await nodes.append('b', 'two');
+    const events = late.read({ untilNow: true })[Symbol.asyncIterator]();
+    await assert.rejects(nodes.cluster.settle(events.next()), { code: 'unavailable' });
+    faults.heal();
+    await nodes.cluster.pass(15_000);
+    assert.deepEqual(await nodes.read('a'), ['one', 'two']);
+  });
 
   for (const strict of [false, true]) {
     it(`goes on with two disks, and uses the third again, with strict: ${strict}`, async () => {

@@ -82,6 +82,7 @@ export class CopiedHome {
       state: this.#state,
       copies: () => confirmations.copies,
       copyNodes: () => this.copies.names,
+      checkHome: () => this.copies.checkHome(),
       isNew: row.terms.length === 1,
       findEarlyFeed: () => (standby?.isEnded === false ? standby : undefined),
     });

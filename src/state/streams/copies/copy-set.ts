@@ -1,6 +1,7 @@
 import { ClusterError } from '../../../core/errors.js';
 import { addTerm, copiesOfTerm, type Term } from '../machine/term-history.js';
 import type { DataNode } from '../stream-directory.js';
+import { checkHome } from './check-home.js';
 import type { Confirmations } from './confirmations.js';
 import type { ConfirmedState } from './confirmed-state.js';
 import { CopyChoice } from './copy-choice.js';
@@ -239,6 +240,14 @@ export class CopySet {
     } catch (error) {
       this.#parts.logger.debug('the registry did not answer for a stream', { stream: held.row.stream, error });
     }
+  }
+
+  /** See `CopiedStorage.checkHome`. */
+  async checkHome(): Promise<void> {
+    const { strict, firstTerm, held } = this.#home;
+    if (strict === undefined) return;
+    const copies = this.#isInDoubt ? [] : this.names;
+    await checkHome(held.row, { copies, isReplaced: () => strict.isReplaced(firstTerm.id) }, this.#parts);
   }
 
   #lose(copy: Copy, error: unknown): void {

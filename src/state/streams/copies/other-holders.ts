@@ -34,6 +34,8 @@ export class OtherHolders {
   readonly ahead: readonly (string | undefined)[];
   /** The nodes that may have every confirmed record, by the terms of this node, and that do not show the stream. */
   readonly missing: readonly string[];
+  /** One of the nodes that may have every confirmed record shows the stream. A holder of an earlier term knows nothing of later ones. */
+  readonly hasPartner: boolean;
 
   constructor(row: HeldRow, own: Candidate, asked: readonly HolderAnswer[]) {
     const answers = asked.flatMap(({ node, status }) => (status === undefined ? [] : [{ node, status }]));
@@ -57,6 +59,7 @@ export class OtherHolders {
     const lastWithCopy = row.terms.findLastIndex(({ copy }) => copy !== undefined);
     const nodes = new Set(row.terms.slice(Math.max(0, lastWithCopy)).flatMap(holdersOfTerm));
     this.missing = [...nodes].filter((name) => name !== own.node && !holders.some(({ node }) => node === name));
+    this.hasPartner = holders.some(({ node }) => nodes.has(node));
   }
 }
 

@@ -162,8 +162,8 @@ export class StrictEntry {
     if (entry === undefined && !others.hasAllAnswers) throw this.#refusal('not all nodes answer');
     const isUnlisted = entry !== undefined && !entry.holders.includes(row.holder);
     if (isUnlisted && entry.holders.some((one) => others.ids.includes(one))) throw this.#unlistedError(entry);
-    // A node that answers without its holder has lost its disk. Two holders that are left do not wait for it.
-    const away = others.missing.filter((node) => others.ids.length === 0 || !others.working.includes(node));
+    // A node that answers without its holder has lost its disk. Two holders of the same term do not wait for it.
+    const away = others.missing.filter((node) => !others.hasPartner || !others.working.includes(node));
     const awaited = entry === undefined ? away : this.#findAwaited(row, entry, succession);
     if (awaited.length === 0 && !isUnlisted) return [];
     const lost = await findLost(this.#parts.registry, awaited);

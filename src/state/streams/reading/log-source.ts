@@ -1,3 +1,4 @@
+import { ClusterError } from '../../../core/errors.js';
 import type { Chunk } from '../machine/chunk.js';
 import type { Log, LogReader } from '../../../io/storage/log.js';
 import type { LogLives } from '../lives/log-lives.js';
@@ -38,7 +39,7 @@ export interface SourceParts {
   readonly syncs?: boolean;
   /** For readers that copy the log: a record comes only when its life is stored. Else it could come again under another one. */
   readonly lives?: LogLives | undefined;
-  /** Says why the log was closed. Without it the source ends as if it had read everything. */
+  /** Says why the log was closed. Without it, a source that follows the log just ends. */
   readonly endError?: () => Error | undefined;
 }
 
@@ -85,9 +86,11 @@ export class LogSource implements ChunkSource {
   }
 
   #end(): Chunk | undefined {
-    const error = this.#isClosed ? undefined : this.#endError?.();
+    if (this.#isClosed) return undefined;
+    const error = this.#endError?.();
     if (error !== undefined) throw error;
-    return undefined;
+    if (!this.#request.untilNow) return undefined;
+    throw new ClusterError('unavailable', `stream ${this.#request.stream} was closed before its end was read`);
   }
 
   close(): void {

@@ -1,0 +1,38 @@
+import { ClusterError } from '../../../core/errors.js';
+import { within } from '../../../core/time/waiting.js';
+import type { CopyParts } from './copy-context.js';
+import type { HeldRow } from './held-stream.js';
+
+/** Who can tell the home of a strict stream that it has no successor. */
+export interface Witnesses {
+  /** The copies that the registry lists. Empty while the home does not know them for sure. */
+  readonly copies: readonly string[];
+  /** Asks the registry. */
+  readonly isReplaced: () => Promise<boolean>;
+}
+
+const answerMs = 5000;
+
+/**
+ * Rejects with `unavailable` unless no other node has given a receipt until now. A home that was paused or cut off does not notice its successor, and
+ * would take its own end for that of the stream. A successor is a listed copy and is entered in the registry, so either of them is proof enough.
+ */
+export async function checkHome(row: HeldRow, { copies, isReplaced }: Witnesses, parts: CopyParts): Promise<void> {
+  const { stream, id } = row;
+  const askCopies = async (): Promise<boolean> => {
+    const answers = await Promise.all(copies.map((node) => parts.peer(node).status({ stream, id })));
+    const follows = answers.map((status) => {
+      return status.kind === 'holder' && row.terms.some((term) => term.id === status.terms.at(-1)?.id);
+    });
+    return copies.length > 0 && !follows.includes(false);
+  };
+  const proofs = [askCopies(), isReplaced().then((is) => !is)].map(async (isHome) => {
+    if (!(await isHome)) throw new ClusterError('conflict', 'another node may have taken over');
+  });
+  try {
+    await within(parts.clock, answerMs, Promise.any(proofs));
+  } catch (cause) {
+    const text = `node ${parts.self} may not be the home of stream ${stream} any more, so it does not know the end: read again`;
+    throw new ClusterError('unavailable', text, { cause });
+  }
+}
