@@ -97,6 +97,7 @@ describe('devices on the port of an MQTT broker', function devices() {
   it('are taken over by a newer subscriber of their commands', async () => {
     const { node, url } = await real.start({ devices: true });
     const [older, newer] = [await real.connect(url), await real.connect(url)];
+    await node.devices.put('room/r1');
     const end = nextDisconnect(older);
     for (const client of [older, newer]) await client.subscribeAsync('room/r1/command/+');
     assert.equal((await end).reasonCode, 0x8e);
@@ -104,7 +105,7 @@ describe('devices on the port of an MQTT broker', function devices() {
     assert.equal((await node.bus.request(fan, 1)).value, 1);
   });
 
-  it('get commands at once when they come back with # beside their old connection', async () => {
+  it('get commands from their first report when they come back with # beside their old connection', async () => {
     const { node, url } = await real.start({ devices: true });
     const [older, newer] = [await real.connect(url), await real.connect(url)];
     for (const client of [older, newer]) await client.subscribeAsync('room/r1/#');
@@ -112,6 +113,7 @@ describe('devices on the port of an MQTT broker', function devices() {
     const messages = Promise.all([older, newer].map((client) => nextMessage(client)));
     await newer.publishAsync('room/r1/light', 'on');
     assert.deepEqual(await messages, ['room/r1/light on', 'room/r1/light on']);
+    await newer.publishAsync('room/r1/report', '{}', { qos: 1 });
     obey(newer);
     assert.equal((await node.bus.request(fan, 1)).value, 1);
   });
@@ -138,6 +140,7 @@ describe('devices on the port of an MQTT broker', function devices() {
     const client = await real.connect(url);
     const send = (topic: string, text: string): Promise<unknown> =>
       codeOf(client.publishAsync(topic, text, { qos: 1 }));
+    await send('room/r1/report', '{}');
     assert.deepEqual(
       [await send('room/r1/report', 'x'), await send('room/r2/report', '{}'), await send('any', 'x')],
       [0x99, 0x87, 0],

@@ -11,6 +11,18 @@ export interface ShownClient {
   readonly subscriptions: readonly string[];
   readonly queued: number;
   readonly inFlight: number;
+  /** What was dropped or refused for it. Lists of many clients leave it out. */
+  readonly reports?: readonly ShownReport[];
+}
+
+/** One kind of drop or refusal on one node. `kind` is the name of its counter; time, reason and topic are the last ones. */
+export interface ShownReport {
+  readonly kind: string;
+  readonly node: string;
+  readonly count: number;
+  readonly lastAt: number;
+  readonly why: string;
+  readonly topic?: string;
 }
 
 /** A retained message, as `scalebus retained` shows it. */

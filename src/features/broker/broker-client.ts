@@ -66,7 +66,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     this.#aliases = terms.topicAliasMax > 0 ? new OutgoingAliases(terms.topicAliasMax) : undefined;
     // The messages of a client that can be no device are plain ones.
     const devices = principal.scope.prefix === undefined ? context.devices : undefined;
-    this.#device = devices && new DeviceView(this, principal, devices);
+    this.#device = devices && new DeviceView(this, principal, devices, context.reports);
     const { packetsPerSecondMax: packets = context.limits.packetsPerSecondMax } = principal.quotas;
     const { bytesPerSecondMax: bytes = context.limits.bytesPerSecondMax } = principal.quotas;
     // A rate of 0 is no limit.
@@ -121,8 +121,8 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     const { usage, payer } = this.#deps.holding;
     const waitMs = Math.max(type === 3 ? usage.spendMessage(payer) : 0, this.#spend(bytes.length));
     if (waitMs === 0) return answer;
-    const { clock, counters } = this.#deps.context;
-    counters.throttled += 1;
+    const { clock, reports } = this.#deps.context;
+    reports.add('throttled', this.clientId, 'it sends more than packetsPerSecondMax, bytesPerSecondMax or a quota');
     this.#cancelPause = clock.setTimer(after(clock.now(), waitMs), () => {
       this.#cancelPause = undefined;
       this.#proceed();
@@ -151,7 +151,10 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
       terms,
       principal,
       holding: this.holding,
-      mayRead: this.#device === undefined && principal.readsAllMqtt ? undefined : (topic) => this.mayRead(topic),
+      mayRead:
+        this.#device === undefined && principal.readsAllMqtt
+          ? undefined
+          : (topic, publisher) => this.mayRead(topic, publisher),
       device: this.#device,
       proceed: () => this.#proceed(),
       isOpen: () => !this.#isOver,
@@ -222,12 +225,16 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     this.#end({ code: undefined, why: 'the connection was lost', how: 'none' });
   }
 
-  mayRead(topic: string): boolean {
-    return this.#device?.isEcho(topic) !== true && this.#deps.principal.allows('mqtt-read', topic);
+  mayRead(topic: string, publisher?: string): boolean {
+    const isEcho = publisher === this.clientId && this.#device?.isEcho(topic) === true;
+    return !isEcho && this.#deps.principal.allows('mqtt-read', topic);
   }
 
   /** Disconnects the client with a reason. */
   close(code: number, why: string, properties: Properties = {}): void {
+    if (!this.#isOver && (code === codes.quota || code === codes.busy || code === codes.tooLarge)) {
+      this.#deps.context.reports.add('evicted', this.clientId, why);
+    }
     this.#end({ code, why, how: 'end', properties });
   }
 
@@ -364,16 +371,14 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     const { connection, terms } = this.#deps;
     // Nothing above the client's limit may be sent (3.1.2.11.4), and without the answer it would wait for ever.
     if (packet.length <= terms.packetBytesMax) connection.send(packet);
-    else this.#end({ code: codes.tooLarge, why: 'it accepts no packet as large as its answer', how: 'end' });
+    else this.close(codes.tooLarge, 'it accepts no packet as large as its answer');
     return 'more';
   }
 
   #violate(code: number, why: string): 'stop' {
     const { context } = this.#deps;
     if (this.#isOver) return 'stop';
-    context.counters.violations += 1;
-    const fields = { clientId: this.clientId, remote: this.remote, reason: why };
-    context.log.warn('an MQTT client was disconnected because it broke a rule of MQTT', fields);
+    context.reports.add('violations', this.clientId, `${why} (from ${this.remote})`);
     this.#end({ code, why, how: 'end' });
     return 'stop';
   }

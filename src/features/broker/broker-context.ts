@@ -5,6 +5,7 @@ import type { Properties } from '../../io/mqtt/machine/packets.js';
 import type { ClientGate } from './access/client-gate.js';
 import type { BrokerDevices } from './devices/device-view.js';
 import type { BrokerCounters } from './broker-counters.js';
+import type { ClientReports } from './client-reports.js';
 import type { ResolvedBrokerLimits } from './options.js';
 import type { OnOpened, SessionWish } from './broker-sessions.js';
 import type { SessionClient, SessionEntry } from './session-entry.js';
@@ -17,6 +18,7 @@ export interface BrokerContext {
   readonly log: LimitedLog;
   readonly limits: ResolvedBrokerLimits;
   readonly counters: BrokerCounters;
+  readonly reports: ClientReports;
   /** Largest packet that clients may send. */
   readonly packetBytesMax: number;
   /** Says who a client is and what it may do. */

@@ -1,5 +1,3 @@
-import type { DropReason } from './machine/session.js';
-
 /** Counters of the broker on one node. Sessions and retained messages count on the node that owns them. From `connected` on, the counters only grow. */
 export interface BrokerCounters {
   /** Clients that are connected now. */
@@ -72,6 +70,12 @@ export interface BrokerCounters {
   slotTimeouts: number;
   /** Stored records that could not be read. */
   unreadable: number;
+  /** Clients that were disconnected by a limit, or because another client took their device over. */
+  evicted: number;
+  /** Messages on `{parent}/p2p/{clientId}` whose topic has subscribers. */
+  hidden: number;
+  /** Messages of devices with more user properties than an event can carry. */
+  headersDropped: number;
 }
 
 /** All counters at 0. */
@@ -112,20 +116,8 @@ export function createBrokerCounters(): BrokerCounters {
     slotRetries: 0,
     slotTimeouts: 0,
     unreadable: 0,
+    evicted: 0,
+    hidden: 0,
+    headersDropped: 0,
   };
 }
-
-/** Counts a message that does not reach its client. */
-export function countDropped(counters: BrokerCounters, why: DropReason): void {
-  counters[dropCounters[why]] += 1;
-}
-
-const dropCounters: Readonly<Record<DropReason, keyof BrokerCounters>> = {
-  'queue-full': 'droppedFull',
-  expired: 'droppedExpired',
-  'too-large': 'droppedTooLarge',
-  'not-connected': 'droppedNotConnected',
-  'not-reading': 'droppedNotReading',
-  'not-allowed': 'droppedNotAllowed',
-  refused: 'droppedRefused',
-};

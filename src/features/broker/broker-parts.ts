@@ -1,10 +1,10 @@
 import type { BusApi } from '../../cluster/bus/api.js';
 import type { Keeper } from '../../state/takers/api.js';
-import { countDropped } from './broker-counters.js';
 import { BrokerSessions } from './broker-sessions.js';
 import { BusRoutes } from './bus-routes.js';
 import { ClientEvents } from './client-events.js';
 import { BrokerCluster, type BrokerClusterDeps } from './cluster/broker-cluster.js';
+import { DirectTopics, type DirectTopicsDeps } from './cluster/direct-topics.js';
 import { MessageRoutes } from './cluster/message-routes.js';
 import { Resends } from './cluster/resends.js';
 import { RetainedReader } from './cluster/retained-reader.js';
@@ -22,12 +22,12 @@ export interface BrokerParts {
 /** Creates the parts, connects them with each other, and joins the cluster. */
 export function startBrokerParts(
   deps: BrokerClusterDeps & {
-    readonly bus: BusApi;
+    readonly bus: BusApi & DirectTopicsDeps['bus'];
     readonly keeper?: Keeper | undefined;
     readonly isAlone: () => boolean;
   },
 ): BrokerParts {
-  const { clock, random, limits, counters, log, bus, isAlone } = deps;
+  const { clock, random, limits, counters, log, reports, bus, isAlone } = deps;
   const events = new ClientEvents(bus, log);
   const cluster: BrokerCluster = new BrokerCluster(deps, {
     chooseMember: (text, message, except) => shared.choose(text, message, [except]),
@@ -46,6 +46,7 @@ export function startBrokerParts(
     isAlone,
     keeper: deps.keeper,
     confirm: limits.confirm,
+    p2p: limits.p2p,
     onRetained: (topic) => retained.onReplaced(topic),
     onProgramMessage: (message) => void routes.takeFromBus(message),
   });
@@ -53,6 +54,7 @@ export function startBrokerParts(
     clock,
     limits,
     counters,
+    reports,
     cluster,
     busRoutes,
     events,
@@ -61,16 +63,16 @@ export function startBrokerParts(
       onDelivery: () => undefined,
       onEnded: () => undefined,
       onIncoming: () => undefined,
-      onDropped: (_session, _delivery, why) => countDropped(counters, why),
+      onDropped: ({ clientId }, { message }, why) => reports.drop(why, clientId, message.topic),
     },
     // MQTT 5 can tell the client that a handler has failed. Sending again would hold it up if the failure is final, as that of a dead letter is.
     publish: (message, level) =>
       level === 5 ? routes.publish(message) : resends.judge(message, routes.publish(message)),
     share: (text, message, tried) => void shared.route(text, message, tried),
   });
-  const onDropped = (): void => countDropped(counters, 'not-connected');
-  const shared = new SharedRoutes({ cluster, sessions, random, strategy: limits.sharedStrategy, onDropped });
-  const routes = new MessageRoutes({ clock, log, counters, cluster, busRoutes, shared, resends, events });
+  const shared = new SharedRoutes({ cluster, sessions, random, strategy: limits.sharedStrategy, reports });
+  const direct = new DirectTopics({ bus, clock, reports, routes: cluster.routes, p2p: limits.p2p });
+  const routes = new MessageRoutes({ clock, log, counters, cluster, busRoutes, shared, resends, events, direct });
   // Before that, the members of shared subscriptions may be unknown.
   void cluster.ready.then(() => busRoutes.start());
   cluster.start();

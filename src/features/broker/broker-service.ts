@@ -1,6 +1,7 @@
 import type { Broker } from './broker.js';
 import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
 import { ClusterError } from '../../core/errors.js';
+import { withoutUndefined } from '../../core/option-checks.js';
 import type { HostNode } from '../../host/host-node.js';
 import { brokerContract } from './operations.js';
 
@@ -42,12 +43,14 @@ function createHandlers({ admin }: Broker): ServiceHandlers<typeof brokerContrac
       )) {
         const { user, remote, level, at } = connection;
         const facts = { node: connection.node, remote, version: versions[level] ?? '', connectedAt: at };
+        const reports = clientId === '' ? [] : (await admin.reports(clientId)).map((one) => withoutUndefined(one));
         yield {
           ...session,
           connected: isConnected,
           persistent: isStored,
           ...facts,
           ...(user === undefined ? {} : { user }),
+          ...(reports.length === 0 ? {} : { reports }),
         };
       }
     },

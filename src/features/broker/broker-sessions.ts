@@ -7,7 +7,6 @@ import type { ClientSession } from './machine/session.js';
 import type { Answer, ClientSummary, DirectNotice, OfConnection, OpenCommand } from './machine/slot/commands.js';
 import type { ConnectionRecord, DeliveryTerms, WillRecord } from './machine/slot/records.js';
 import { messageToBytes } from './machine/slot/stored-message.js';
-import { countDropped } from './broker-counters.js';
 import type { ConnectionNotice } from './cluster/broker-cluster.js';
 import { type SessionClient, type SessionDeps, SessionEntry } from './session-entry.js';
 
@@ -147,11 +146,11 @@ export class BrokerSessions {
   }
 
   #onDirect({ connection, message: bytes, terms, tried }: DirectNotice): void {
-    const { cluster, counters, share } = this.#deps;
+    const { cluster, reports, share } = this.#deps;
     const message = cluster.toMessage(bytes);
     if (message === undefined || this.deliver(connection, message, terms)) return;
     if (terms.shared !== undefined) share(terms.shared, message, tried);
-    else countDropped(counters, this.#byId.has(connection) ? 'not-allowed' : 'not-connected');
+    else reports.drop(this.#byId.has(connection) ? 'not-allowed' : 'not-connected', tried.at(-1) ?? '', message.topic);
   }
 
   /** The end of one wait may begin the next one. */

@@ -17,10 +17,12 @@ import type { BrokerContext, ClientFacts, ConnectedClient } from './broker-conte
 import type { BrokerCounters } from './broker-counters.js';
 import type { ResolvedBrokerLimits } from './options.js';
 import { ClientHandshake } from './client-handshake.js';
+import { ClientReports } from './client-reports.js';
 import { SysTopics } from './sys-topics.js';
 import { type BrokerParts, startBrokerParts } from './broker-parts.js';
 import { BrokerAdmin } from './cluster/broker-admin.js';
 import type { BrokerLinks } from './cluster/broker-peers.js';
+import type { DirectTopicsDeps } from './cluster/direct-topics.js';
 import type { OtherNodes } from './cluster/other-nodes.js';
 import { type SessionKeeping, toSessionKeeping } from './cluster/session-keeping.js';
 import { stopBroker } from './stop-broker.js';
@@ -32,7 +34,7 @@ import { UserQuotas } from './user-quotas.js';
 
 /** What a broker needs. */
 export interface BrokerDeps {
-  readonly bus: BusApi;
+  readonly bus: BusApi & DirectTopicsDeps['bus'];
   readonly placement: Placement;
   readonly links: BrokerLinks;
   readonly clock: Clock;
@@ -81,10 +83,11 @@ export class Broker implements PacketOwner {
     const users =
       deps.users ??
       new UserQuotas(new Usage({ clock }), { usual: limits.quotas, verifiesUsers: deps.gate.verifiesUsers });
-    this.#parts = startBrokerParts({ ...deps, log, users, keeping: this.#keeping, counters: this.counters });
+    const reports = new ClientReports(deps);
+    this.#parts = startBrokerParts({ ...deps, log, reports, users, keeping: this.#keeping });
     const { cluster, retained, busRoutes } = this.#parts;
     this.admin = new BrokerAdmin(cluster, retained);
-    this.#context = this.#createContext(log, users);
+    this.#context = this.#createContext(log, reports, users);
     deps.gate.revocations.listen((user, revocation) => cluster.revoked.onRevoked(user, revocation));
     this.#sysTopics = new SysTopics({
       clock,
@@ -160,12 +163,13 @@ export class Broker implements PacketOwner {
     void ready.then(this.#clearLate);
   }
 
-  #createContext(log: LimitedLog, users: UserQuotas): BrokerContext {
+  #createContext(log: LimitedLog, reports: ClientReports, users: UserQuotas): BrokerContext {
     const { clock, limits, packetBytesMax, random } = this.#deps;
     const { cluster, sessions, retained } = this.#parts;
     return {
       clock,
       log,
+      reports,
       limits,
       counters: this.counters,
       packetBytesMax,

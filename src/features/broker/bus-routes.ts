@@ -29,6 +29,7 @@ export interface BusRoutesDeps {
   readonly isAlone: () => boolean;
   readonly keeper: Keeper | undefined;
   readonly confirm: 'delivered' | 'handled';
+  readonly p2p: boolean;
   /** The clients of this node get a new retained message. */
   readonly onRetained: (topic: string) => void;
   /** A program has published a message. One broker of the cluster gets this call. */
@@ -193,7 +194,8 @@ export class BusRoutes {
   #onEvent(event: BusEvent): void {
     const now = this.#deps.clock.now();
     const message = this.#findOwn(event) ?? this.#toMessage(event, now);
-    if (message === undefined || (message !== this.#current && findRecipient(message.topic) !== undefined)) return;
+    if (message === undefined) return;
+    if (message !== this.#current && findRecipient(message.topic, this.#deps.p2p) !== undefined) return;
     const id = event.headers['mqtt-id'];
     if (id !== undefined && this.#isRepeated(`${id} ${message.topic}`)) return;
     if (message.retain) this.#deps.onRetained(message.topic);

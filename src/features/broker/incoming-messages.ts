@@ -4,7 +4,7 @@ import { Message } from '../../io/mqtt/machine/message.js';
 import type { MessageProperties, Properties, PublishPacket, Qos } from '../../io/mqtt/machine/packets.js';
 import { isPayloadAsSaid, readPublishStart } from '../../io/mqtt/machine/read-packet.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
-import type { ClientSession } from './machine/session.js';
+import type { ClientSession, Subscription } from './machine/session.js';
 import { IncomingAliases } from '../../io/mqtt/machine/topic-aliases.js';
 import { findTopicFault } from '../../io/mqtt/machine/topic-filter.js';
 import { writeAcknowledgement } from '../../io/mqtt/machine/write-packet.js';
@@ -27,7 +27,7 @@ export interface ClientPartDeps {
   readonly principal: Principal;
   readonly holding: Holding;
   /** `undefined` if the client gets every message of its subscriptions. */
-  readonly mayRead: ((topic: string) => boolean) | undefined;
+  readonly mayRead: Subscription['mayRead'];
   readonly device: DeviceView | undefined;
   /** Reads on after `wait`, unless there is another reason to wait. */
   readonly proceed: () => void;
@@ -200,13 +200,8 @@ export class IncomingMessages {
 
   #report(topic: string, code: number): void {
     const { context, session } = this.#deps;
-    context.counters.messagesRefused += 1;
-    const fields = {
-      clientId: session.clientId,
-      topic: topic.slice(0, 200),
-      reason: findReasonText(code) ?? `0x${code.toString(16)}`,
-    };
-    context.log.warn('a message of an MQTT client was refused', fields);
+    const why = findReasonText(code) ?? (code === codes.busy ? 'it cannot be stored now' : `0x${code.toString(16)}`);
+    context.reports.add('messagesRefused', session.clientId, why, topic);
   }
 
   #toMessage({ payload, qos, retain, properties }: PublishPacket, topic: string): Message {

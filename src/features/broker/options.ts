@@ -32,8 +32,8 @@ export const brokerLimits = fields({
   assignClientIds: boolean({ usual: true }),
   /** Longest time that a session is kept without its client. */
   sessionExpiryMaxMs: duration({ usual: '7d', least: 0 }),
-  /** Subscriptions of a session. */
-  subscriptionsMax: count({ usual: 1000 }),
+  /** Subscriptions of a session. Home Assistant needs up to three for each entity. */
+  subscriptionsMax: count({ usual: 20_000 }),
   /** Messages that wait for an acknowledgement, in each direction. MQTT calls it Receive Maximum. */
   inFlightMax: count({ usual: 64, most: 32_767 }),
   /** Messages that can wait for a client. */
@@ -75,6 +75,8 @@ export const brokerLimits = fields({
     if ((slots & (slots - 1)) === 0) return slots;
     throw new Error(`give a power of two, such as 64 or 256, not ${slots}`);
   }),
+  /** A message on `{parent}/p2p/{clientId}` goes to this client alone. With `false` it is an ordinary topic; `$p2p/{clientId}/…` always works. The same on every node. */
+  p2p: boolean({ usual: true }),
   /** Which member of a shared subscription gets a message. The key of `by-key` is the topic. */
   sharedStrategy: choice(['round-robin', ...groupStrategies], { usual: 'round-robin' }),
   /** What the acknowledgement of a message waits for. `handled`: also for programs, streams and bridges that take it. With the node option `copies` it always waits for streams, bridges and rules. */

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../core/errors.js';
+import { errorText } from '../../core/errors.js';
 import { lesserQos } from './machine/router.js';
 import type { Subscription } from './machine/session.js';
 import type { BrokerContext } from './broker-context.js';
@@ -48,10 +48,8 @@ export class RetainedSender {
       try {
         if (this.#left !== 0) await this.#send(subscription);
       } catch (error) {
-        const fields = { clientId: this.#entry.clientId, error: ClusterError.from(error, 'internal') };
-        if (this.#left === undefined) {
-          this.#context.log.warn('an MQTT client did not get all retained messages', fields);
-        }
+        const why = `it did not get all retained messages: ${errorText(error)}`;
+        if (this.#left === undefined) this.#context.reports.add('unconfirmed', this.#entry.clientId, why, text);
       }
       if (this.#wanted.get(text) === subscription) this.#wanted.delete(text);
     }

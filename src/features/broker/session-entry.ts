@@ -6,7 +6,8 @@ import { RemoteSession } from './machine/remote-session.js';
 import { Session, type SessionKeeper, type Subscription } from './machine/session.js';
 import type { Answer, OfConnection, OpenCommand } from './machine/slot/commands.js';
 import type { DeliveryTerms } from './machine/slot/records.js';
-import { type BrokerCounters, countDropped } from './broker-counters.js';
+import type { BrokerCounters } from './broker-counters.js';
+import type { ClientReports } from './client-reports.js';
 import type { ResolvedBrokerLimits } from './options.js';
 import type { BusRoutes } from './bus-routes.js';
 import type { ClientEvents } from './client-events.js';
@@ -20,8 +21,8 @@ import type { Holding } from '../../cluster/access/usage.js';
 export interface SessionClient {
   /** What its connection costs its user. */
   readonly holding: Holding;
-  /** Whether the client may get the messages of a topic. */
-  mayRead(topic: string): boolean;
+  /** See `Subscription`. */
+  mayRead(topic: string, publisher?: string): boolean;
   close(code: number, why: string): void;
   /** The session may have space for more messages. */
   onDrain(): void;
@@ -32,6 +33,7 @@ export interface SessionDeps {
   readonly clock: Clock;
   readonly limits: ResolvedBrokerLimits;
   readonly counters: BrokerCounters;
+  readonly reports: ClientReports;
   readonly keeper: SessionKeeper;
   readonly cluster: BrokerCluster;
   readonly busRoutes: BusRoutes;
@@ -73,7 +75,7 @@ export class SessionEntry implements OfConnection {
       : new Session(this.clientId, deps.keeper, deps.limits, client.holding);
     this.session.expiryMs = opening.expiryMs;
     for (const subscription of opened.subscriptions) {
-      void this.#add({ ...subscription, mayRead: (topic) => client.mayRead(topic) });
+      void this.#add({ ...subscription, mayRead: (topic, publisher) => client.mayRead(topic, publisher) });
     }
   }
 
@@ -231,14 +233,14 @@ export class SessionEntry implements OfConnection {
   }
 
   #createRemote(): RemoteSession {
-    const { cluster, counters } = this.#deps;
+    const { cluster, reports } = this.#deps;
     const { clientId, connection } = this;
     const slots = [cluster.slotOf(clientId)];
     return new RemoteSession(clientId, {
       acknowledge: (packet, packetId, code) =>
         cluster.outbox.post(slots, { kind: 'acknowledge', clientId, connection, packet, packetId, code }),
-      mayRead: (topic) => this.#client.mayRead(topic),
-      onDropped: (why) => countDropped(counters, why),
+      mayRead: (topic, publisher) => this.#client.mayRead(topic, publisher),
+      onDropped: (why, topic) => reports.drop(why, clientId, topic),
     });
   }
 }

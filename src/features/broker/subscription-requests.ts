@@ -1,5 +1,6 @@
 import type { SubscribeFilter, SubscribePacket, UnsubscribePacket } from '../../io/mqtt/machine/packets.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
+import { findReasonText } from '../../io/mqtt/machine/reason-texts.js';
 import type { Subscription } from './machine/session.js';
 import { parseFilter } from '../../io/mqtt/machine/topic-filter.js';
 import { writeSuback, writeUnsuback } from '../../io/mqtt/machine/write-packet.js';
@@ -21,6 +22,11 @@ const pieceFiltersMax = 200;
 /** The filters of one SUBSCRIBE that are carried out, whether they differ or not. */
 export function findPacketFiltersMax({ subscriptionsMax }: { readonly subscriptionsMax: number }): number {
   return Math.max(subscriptionsMax, 1000);
+}
+
+function findRefusalText(code: number): string {
+  if (code === codes.quota) return 'it has too many subscriptions; see subscriptionsMax and the quota filtersMax';
+  return findReasonText(code) ?? `0x${code.toString(16)}`;
 }
 
 /** Carries out SUBSCRIBE and UNSUBSCRIBE of one client, and sends it the retained messages in pieces. */
@@ -73,7 +79,7 @@ export class SubscriptionRequests {
         return violate(codes.protocolError, 'No Local is not allowed for a shared subscription');
       }
       if (typeof subscription === 'number') {
-        context.counters.filtersRefused += 1;
+        context.reports.add('filtersRefused', session.clientId, findRefusalText(subscription), wanted.filter);
         granted.push(subscription);
         continue;
       }
@@ -143,11 +149,7 @@ export class SubscriptionRequests {
     if (parsed === undefined) return codes.filterInvalid;
     const { filter, group } = parsed;
     if (group !== undefined && wanted.noLocal) return 'protocol-error';
-    if (!principal.allows('mqtt-subscribe', { filter, group })) {
-      const fields = { clientId: session.clientId, filter: filter.slice(0, 200) };
-      context.log.warn('an MQTT client may not subscribe to a filter', fields);
-      return codes.notAuthorized;
-    }
+    if (!principal.allows('mqtt-subscribe', { filter, group })) return codes.notAuthorized;
     const isKnown = session.subscriptions.has(wanted.filter);
     if (!isKnown && session.subscriptions.size >= context.limits.subscriptionsMax) return codes.quota;
     if (!isKnown && this.#deps.holding.findRefusal('filters', uncounted + 1) !== undefined) return codes.quota;

@@ -6,7 +6,7 @@ import type { Duration } from '../../config/units.js';
 export interface Devices {
   /** State and directory entry. A device that nobody has seen is `unknown`. */
   get(device: DeviceName): Promise<DeviceInfo>;
-  /** One page of devices. Each page is sorted by name; the pages are not. */
+  /** One page of devices, sorted by name across all pages. */
   list(query?: DeviceQuery): Promise<DevicePage>;
   /** How many devices are in each state. */
   count(filter?: DeviceFilter): Promise<Readonly<Record<DeviceState, number>>>;
@@ -38,7 +38,7 @@ export interface Devices {
   read(device: DeviceName): Promise<DeviceValues>;
   /** Earlier reports, oldest first. Rejects with `not-found` if nothing records them. */
   history(device: DeviceName, options?: DeviceHistoryOptions): Promise<readonly DevicePoint[]>;
-  /** The last connects, refusals, unreadable messages and commands, oldest first. */
+  /** The last connects, refusals, unreadable and dropped messages and commands, oldest first. */
   log(device: DeviceName): Promise<readonly DeviceLogEntry[]>;
   /** A hook for listeners. The user name is `product/id`, and the password is the device's secret `password`. */
   readonly authenticate: Authenticate;
@@ -198,7 +198,7 @@ export type ReadDeviceHistory = (
 export interface DeviceLogEntry {
   readonly timeMs: number;
   readonly node: string;
-  readonly kind: 'connected' | 'disconnected' | 'refused' | 'unreadable' | 'command';
+  readonly kind: 'connected' | 'disconnected' | 'refused' | 'unreadable' | 'dropped' | 'command';
   readonly text: string;
 }
 
@@ -216,6 +216,10 @@ export interface DevicePort {
   readonly via?: DeviceRef | undefined;
   /** For transports without a connection. The product's value comes first. */
   readonly onlineForMs?: number | undefined;
+  /** The client asked for no commands. It loses against a connection that another node opens at about the same time. */
+  readonly givesWay?: boolean | undefined;
+  /** A reply has come from a client at another node. */
+  answer?(reply: PortReply): void;
   /**
    * Resolves with the output. MUST reject with `unavailable`, `overloaded`, `too-large` or `invalid-value` only if nothing was sent; with `remote`
    * or `rejected` if the device refused; with `link-lost` if it went away; with `deadline-exceeded` or `cancelled` if time ran out.
@@ -223,6 +227,13 @@ export interface DevicePort {
   command(command: PortCommand): Promise<unknown>;
   /** The host has ended the device here, and has told the cluster. The gateway MUST forget it. After `moved` and `kicked` it disconnects it. */
   drop(reason: 'moved' | 'kicked' | 'silent' | 'parent-offline' | 'reported'): void;
+}
+
+/** The reply of a device to a command. */
+export interface PortReply {
+  readonly commandId?: string | undefined;
+  readonly success: boolean;
+  readonly output: unknown;
 }
 
 /** A command on the node that has its device. */

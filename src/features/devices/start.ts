@@ -3,7 +3,6 @@ import type { RpcManager } from '../../cluster/rpc/rpc-manager.js';
 import { createMsgpackCodec, createViewingCodec } from '../../io/codec/msgpack-codec.js';
 import { must } from '../../core/assert.js';
 import { DirectoryWire } from './directory/device-record.js';
-import type { GatewayHost } from './directory/gateway-host.js';
 import { holderContract, Holders } from './directory/holders.js';
 import { NodeDevices } from './directory/node-devices.js';
 import { Pacer } from './directory/pacer.js';
@@ -72,7 +71,7 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
   const unlisten = parts.links().listen(({ link }) => {
     if (members.has(link.peer.name)) devices.onMembersChanged();
   });
-  serveHolder(rpc, devices.host, deviceRevocationsOf(node));
+  serveHolder(rpc, devices, deviceRevocationsOf(node));
   rpc.register(devicesContract, devicesHandlers(devices, productsOf(node)), { id: 'node' });
   const metrics = new CounterMetrics(parts, () => [
     { name: 'scalebus_devices_events_total', help: 'What the device directory did, by event', labels: {}, events },
@@ -93,7 +92,7 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
 }
 
 /** Lets other nodes reach the devices of this one. */
-function serveHolder(rpc: RpcManager, host: GatewayHost, revocations: Revocations): void {
+function serveHolder(rpc: RpcManager, { host, queries }: NodeDevices, revocations: Revocations): void {
   const { held } = host;
   rpc.register(
     holderContract,
@@ -107,6 +106,9 @@ function serveHolder(rpc: RpcManager, host: GatewayHost, revocations: Revocation
       },
       activity: (name) => held.outbox.activityOf(name),
       has: (name) => held.find(name) !== undefined,
+      visit: (visit) => host.visits.receive(visit),
+      list: (input) => queries.listOwned(input),
+      count: (filter) => queries.countOwned(filter),
     },
     { id: 'node' },
   );

@@ -114,7 +114,7 @@ describe('the quotas of a broker', () => {
 
 describe('a broker without quotas', () => {
   it('carries out 1,000 filters of a packet, however often one is repeated', async () => {
-    const client = await (await start({})).connect('one');
+    const client = await (await start({ subscriptionsMax: 10 })).connect('one');
     const granted = await subscribe(
       client,
       Array.from({ length: 1200 }, () => 'a'),

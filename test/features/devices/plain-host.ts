@@ -32,5 +32,6 @@ export function createPlainHost(bus: BusApi, clock: Clock, name: string): Gatewa
       onPlainSecret: () => undefined,
     },
     { slots: [0], slotOf: () => 0, call: () => new Promise<never>(() => {}) },
+    { visit: async () => false, isKnown: async () => false },
   );
 }

@@ -2,11 +2,13 @@ import { emptyBytes } from '../../../core/bytes.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { Message } from '../../../io/mqtt/machine/message.js';
 import { codes } from '../../../io/mqtt/machine/reason-codes.js';
-import type { ClientSummary } from '../machine/slot/commands.js';
+import type { SortedPage } from '../../../core/collections/sorted-pages.js';
+import type { Answer, ClientReport, ClientSummary } from '../machine/slot/commands.js';
 import { parseFilter } from '../../../io/mqtt/machine/topic-filter.js';
 import type { BrokerCluster } from './broker-cluster.js';
 import { type RetainedReader, unansweredError } from './retained-reader.js';
 import { answerToCode } from './slot-outbox.js';
+import { readSorted } from './sorted-lists.js';
 
 /** What an operator can do with the clients and retained messages of the whole cluster. Each method may fail with `unavailable`. */
 export class BrokerAdmin {
@@ -18,24 +20,39 @@ export class BrokerAdmin {
     this.#retained = retained;
   }
 
-  /** All sessions, or the one of a client id. They are ordered by slot and then by id, so a list can go on after an id. */
+  /** All sessions that follow the id `after`, sorted by id, or the one of a client id. */
   async *clients(clientId?: string, after = ''): AsyncGenerator<ClientSummary, void> {
-    const cluster = this.#cluster;
-    const first = after === '' ? 0 : cluster.slotOf(after);
-    for (const slot of clientId === undefined ? cluster.allSlots.slice(first) : [cluster.slotOf(clientId)]) {
-      const answer = await cluster.outbox.ask([slot], { kind: 'list', clientId });
-      if (answer.kind !== 'clients') throw unansweredError();
-      const rest = answer.clients.filter((one) => slot !== first || one.clientId > after);
-      const found = [rest.filter(({ isStored }) => isStored)];
-      // Only the node of its connection knows what a clean session contains.
-      const clean = rest.filter(({ isStored }) => !isStored);
-      for (const node of new Set(clean.map(({ connection }) => connection.node))) {
-        const clients = clean.filter(({ connection }) => connection.node === node);
-        const described = (await cluster.peers.ask(node, { kind: 'describe', clients }))?.answers[0];
-        found.push(described?.kind === 'clients' ? [...described.clients] : clients);
-      }
-      yield* found.flat().toSorted((left, right) => (left.clientId < right.clientId ? -1 : 1));
+    if (clientId !== undefined) {
+      const { items } = toClients(await this.#cluster.ask(clientId, { kind: 'list', clientId }));
+      if (clientId > after) yield* await this.#describe(items);
+      return;
     }
+    const request = { kind: 'sessions', after } as const;
+    for await (const page of readSorted(this.#cluster, { request, keyOf: (one) => one.clientId, toPage: toClients })) {
+      yield* await this.#describe(page);
+    }
+  }
+
+  /** What the brokers have dropped or refused for a client, oldest first. A broker that does not answer is left out. */
+  async reports(clientId: string): Promise<readonly (ClientReport & { readonly node: string })[]> {
+    const { peers } = this.#cluster;
+    const asked = [peers.self, ...peers.others.keys()].map(async (node) => {
+      const answer = (await peers.ask(node, { kind: 'reports', clientId }))?.answers[0];
+      return answer?.kind === 'reports' ? answer.reports.map((report) => Object.assign({ node }, report)) : [];
+    });
+    return (await Promise.all(asked)).flat().toSorted((one, other) => one.lastAt - other.lastAt);
+  }
+
+  /** Only the node of its connection knows what a clean session contains. */
+  async #describe(all: readonly ClientSummary[]): Promise<readonly ClientSummary[]> {
+    const clean = all.filter(({ isStored }) => !isStored);
+    const asked = Array.from(new Set(clean.map(({ connection }) => connection.node)), async (node) => {
+      const clients = clean.filter(({ connection }) => connection.node === node);
+      const answer = (await this.#cluster.peers.ask(node, { kind: 'describe', clients }))?.answers[0];
+      return answer?.kind === 'clients' ? answer.clients : [];
+    });
+    const described = new Map((await Promise.all(asked)).flat().map((client) => [client.clientId, client]));
+    return all.map((client) => described.get(client.clientId) ?? client);
   }
 
   /** Disconnects a client. Returns false if it has no session. */
@@ -67,6 +84,12 @@ export class BrokerAdmin {
       yield answers.length;
     }
   }
+}
+
+function toClients(answer: Answer): SortedPage<ClientSummary> {
+  if (answer.kind === 'clients') return { items: answer.clients };
+  if (answer.kind === 'sessions') return { items: answer.clients, next: answer.next };
+  throw unansweredError();
 }
 
 function checkFilter(filter: string): string {

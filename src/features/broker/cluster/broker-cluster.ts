@@ -10,6 +10,7 @@ import { codes } from '../../../io/mqtt/machine/reason-codes.js';
 import {
   type Answer,
   type ClientSummary,
+  type DirectNotice,
   done,
   type Notice,
   type OfConnection,
@@ -20,10 +21,12 @@ import {
 } from '../machine/slot/commands.js';
 import type { JobRecord } from '../machine/slot/records.js';
 import type { SlotHost } from '../machine/slot/slot-host.js';
+import { readSlots } from '../machine/slot/slot-lists.js';
 import { SlotRoutes } from '../machine/slot/slot-routes.js';
 import { bytesToMessage, messageToBytes } from '../machine/slot/stored-message.js';
 import type { Placement } from '../../../state/placement/api.js';
-import { type BrokerCounters, countDropped } from '../broker-counters.js';
+import type { BrokerCounters } from '../broker-counters.js';
+import type { ClientReports } from '../client-reports.js';
 import type { ResolvedBrokerLimits } from '../options.js';
 import { type BrokerLinks, BrokerPeers } from './broker-peers.js';
 import { type Effect, EffectWaits } from './effect-waits.js';
@@ -45,6 +48,7 @@ export interface BrokerClusterDeps {
   readonly limits: ResolvedBrokerLimits;
   readonly keeping: SessionKeeping;
   readonly counters: BrokerCounters;
+  readonly reports: ClientReports;
   readonly placement: Placement;
   readonly links: BrokerLinks;
   readonly concerns: Concerns;
@@ -102,7 +106,8 @@ export class BrokerCluster {
     const peers = new BrokerPeers(links, clock, (request, node) => this.#serve(request, node));
     this.peers = peers;
     this.missing = new MissingNodes({ ...deps, peers });
-    const onDropped = (): void => countDropped(counters, 'queue-full');
+    const onDropped = ({ tried }: DirectNotice): void =>
+      deps.reports.add('droppedFull', tried.at(-1) ?? '', 'too many messages wait for the node of its connection');
     this.notices = new NodeNotices({ clock, peers, source, onDropped, onNotice: (notice) => this.#onNotice(notice) });
     const runJob = (job: JobRecord): Promise<void> => this.ready.then(() => handlers.runJob(job));
     this.revoked = new RevokedSessions(clock);
@@ -213,7 +218,7 @@ export class BrokerCluster {
   }
 
   #createHost(): SlotHost {
-    const { limits, counters, users } = this.#deps;
+    const { limits, counters, users, reports } = this.#deps;
     return {
       users,
       limits,
@@ -229,7 +234,9 @@ export class BrokerCluster {
       hasConnectedMember: (shared, except) =>
         this.routes.findGroup(shared)?.connected.some(({ clientId }) => clientId !== except) === true,
       chooseMember: this.#handlers.chooseMember,
-      onDropped: (why) => countDropped(counters, why),
+      onDropped: (why, clientId, topic) => reports.drop(why, clientId, topic),
+      onRetainRefused: ({ publisher, topic }) =>
+        reports.add('retainRefused', publisher, 'there is no room; see retainedMax and retainedBytesMax', topic),
     };
   }
 
@@ -250,12 +257,17 @@ export class BrokerCluster {
 
   #serve(request: PeerRequest, node: string): Promise<PeerReply> {
     if (request.kind === 'commands') return this.#slots.serve(request, node);
+    if (request.kind === 'sessions' || request.kind === 'messages') {
+      return Promise.resolve(readSlots(this.#slots.served(), request));
+    }
     if (request.kind === 'retained') {
       return this.retainedWrites.serve(request.slots).then((answer) => ({ confirmed: [], answers: [answer] }));
     }
     const answers: Answer[] = [];
     if (request.kind === 'notices') this.notices.receive(request, node);
-    else if ('clientIds' in request) {
+    else if (request.kind === 'reports') {
+      answers.push({ kind: 'reports', reports: this.#deps.reports.find(request.clientId) });
+    } else if ('clientIds' in request) {
       const { kind, clientIds } = request;
       for (const id of clientIds) answers.push(done(this.#slots.isDone(kind, id) ? codes.success : codes.busy));
     } else answers.push({ kind: 'clients', clients: request.clients.map((client) => this.#handlers.describe(client)) });

@@ -6,11 +6,11 @@ import type { SharedGroup } from '../machine/shared-group.js';
 import type { JobRecord, Serial } from '../machine/slot/records.js';
 import { serialToText } from '../machine/slot/slot-journal.js';
 import { withUserProperty } from '../machine/slot/stored-message.js';
-import { findRecipient } from '../../../io/mqtt/machine/topic-filter.js';
 import type { BrokerCounters } from '../broker-counters.js';
 import type { BusRoutes } from '../bus-routes.js';
 import type { ClientEvents } from '../client-events.js';
 import type { BrokerCluster } from './broker-cluster.js';
+import type { DirectTopics } from './direct-topics.js';
 import { joinOutcomes, type Outcome } from './outcome.js';
 import type { Resends } from './resends.js';
 import type { SharedRoutes } from './shared-routes.js';
@@ -26,6 +26,7 @@ export interface MessageRoutesDeps {
   readonly shared: SharedRoutes;
   readonly resends: Resends;
   readonly events: ClientEvents;
+  readonly direct: DirectTopics;
 }
 
 /** Sends a new message on each of its ways: the bus, the slots with stored subscribers, the slot that retains it, shared subscriptions, or one client. */
@@ -46,7 +47,7 @@ export class MessageRoutes {
 
   /** A message that a program has published on the bus. */
   async takeFromBus(message: Message): Promise<void> {
-    const recipient = findRecipient(message.topic);
+    const recipient = this.#deps.direct.findRecipient(message);
     const code = await (recipient === undefined
       ? this.#toSlots(message, undefined)
       : this.#toClient(recipient, message, undefined));
@@ -70,14 +71,14 @@ export class MessageRoutes {
     }
   }
 
-  #report(text: string, { topic }: Message, code: number): void {
+  #report(text: string, { topic, publisher }: Message, code: number): void {
     if (code < 0x80) return;
     this.#deps.counters.messagesRefused += 1;
-    this.#deps.log.warn(text, { topic, code: `0x${code.toString(16)}` });
+    this.#deps.log.warn(text, { topic, code: `0x${code.toString(16)}`, ...(publisher ? { clientId: publisher } : {}) });
   }
 
   #route(message: Message, job: Serial | undefined, willId: string | undefined): Outcome {
-    const recipient = findRecipient(message.topic);
+    const recipient = this.#deps.direct.findRecipient(message);
     if (recipient !== undefined) return this.#toClient(recipient, message, job);
     // A will is not repeated: it must not follow the next connection of its client.
     const onBus =

@@ -1,5 +1,5 @@
 import type { Clock } from '../../../core/clock.js';
-import type { Notice, NoticesRequest } from '../machine/slot/commands.js';
+import type { DirectNotice, Notice, NoticesRequest } from '../machine/slot/commands.js';
 import type { Serial } from '../machine/slot/records.js';
 import { type BrokerPeers, requestBytes, sizeOf } from './broker-peers.js';
 
@@ -10,7 +10,7 @@ export interface NodeNoticesDeps {
   readonly source: string;
   readonly onNotice: (notice: Notice) => void;
   /** A message that no slot stores was dropped, because too much waits for its node. */
-  readonly onDropped: () => void;
+  readonly onDropped: (notice: DirectNotice) => void;
 }
 
 interface NodeQueue {
@@ -46,7 +46,7 @@ export class NodeNotices {
     }
     // The other notices are limited by the sessions and their Receive Maximum.
     if (notice.kind === 'direct' && queue.bytes >= waitingBytesMax) {
-      if (onEnd === undefined) onDropped();
+      if (onEnd === undefined) onDropped(notice);
       else onEnd(false);
       return;
     }

@@ -113,6 +113,11 @@ export class OwnedSlots {
     return { confirmed: await whenConfirmed(served), answers };
   }
 
+  /** The slots for which this node may answer now. */
+  served(): readonly BrokerSlot[] {
+    return [...this.role.owned()].flatMap((index) => this.#find(index)?.slot ?? []);
+  }
+
   /** True if this node owns the client id, and no such effect of the client is on its way. */
   isDone(effect: Effect, clientId: string): boolean {
     const owned = this.#find(this.role.slotOf(clientId));

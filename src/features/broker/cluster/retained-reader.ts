@@ -4,6 +4,7 @@ import type { Message } from '../../../io/mqtt/machine/message.js';
 import type { Answer } from '../machine/slot/commands.js';
 import { matchesFilter } from '../../../io/mqtt/machine/topic-filter.js';
 import type { BrokerCluster } from './broker-cluster.js';
+import { readSorted } from './sorted-lists.js';
 
 /** Fetches the retained messages for a filter from their slots, a few pages at a time. */
 export class RetainedReader {
@@ -58,23 +59,22 @@ export class RetainedReader {
     }
   }
 
-  /** Reads one page at a time, by slot and then by topic, so that a list can go on after its last topic. */
+  /** The messages that follow the topic `last`, sorted by topic. */
   async *readInOrder(filter: string, last: string): AsyncGenerator<Message, void> {
     if (filter.startsWith('$SYS/')) {
       const messages = [...this.local.values()].filter(({ topic }) => topic > last && matchesFilter(filter, topic));
       yield* messages.toSorted((left, right) => (left.topic < right.topic ? -1 : 1));
       return;
     }
-    const first = last === '' ? 0 : this.#cluster.slotOf(last);
-    const slots = (await this.#findSlots(filter)).filter((slot) => slot >= first);
-    for (const slot of slots.toSorted((left, right) => left - right)) {
-      for (let after: string | undefined = slot === first ? last : ''; after !== undefined;) {
-        const page: Answer = await this.#cluster.outbox.ask([slot], { kind: 'read', filter, after });
+    const pages = readSorted(this.#cluster, {
+      request: { kind: 'messages', filter, after: last },
+      keyOf: ({ topic }: Message) => topic,
+      toPage: (page) => {
         if (page.kind !== 'page') throw unansweredError();
-        yield* this.#current(page.messages, Number.POSITIVE_INFINITY);
-        after = page.next;
-      }
-    }
+        return { items: [...this.#current(page.messages, Number.POSITIVE_INFINITY)], next: page.next };
+      },
+    });
+    for await (const page of pages) yield* page;
   }
 
   #possibleSlots(filter: string): readonly number[] {

@@ -6,6 +6,7 @@ import type { SharedMember } from '../machine/slot/commands.js';
 import type { Serial } from '../machine/slot/records.js';
 import { serialToText } from '../machine/slot/slot-journal.js';
 import type { BrokerSessions } from '../broker-sessions.js';
+import type { ClientReports } from '../client-reports.js';
 import type { BrokerCluster } from './broker-cluster.js';
 import type { Outcome } from './outcome.js';
 import { answerToCode } from './slot-outbox.js';
@@ -16,8 +17,7 @@ export interface SharedRoutesDeps {
   readonly sessions: BrokerSessions;
   readonly random: Random;
   readonly strategy: SharedStrategy;
-  /** No member could take a message. */
-  readonly onDropped: () => void;
+  readonly reports: ClientReports;
 }
 
 /** Brings a message to one member of a shared subscription. The node of the publisher chooses the member. */
@@ -57,10 +57,10 @@ export class SharedRoutes {
 
   /** Sends a message to a member that was not tried yet. */
   route(shared: string, message: Message, tried: readonly string[]): Outcome {
-    const { cluster, sessions, onDropped } = this.#deps;
+    const { cluster, sessions, reports } = this.#deps;
     const member = this.choose(shared, message, tried);
     if (member === undefined) {
-      onDropped();
+      reports.add('droppedNotConnected', tried.at(-1) ?? '', 'no member of its shared subscription is left', shared);
       return codes.noSubscribers;
     }
     const { clientId, connection, node, isStored } = member;

@@ -2,7 +2,7 @@ import { timeToText } from '../../../core/date-text.js';
 import { toJson } from '../../../core/plain-json.js';
 import { bytesToText } from '../../../core/text.js';
 import type { DenyRule } from '../access/deny-list.js';
-import type { ShownClient, ShownRetained } from '../admin-rows.js';
+import type { ShownClient, ShownReport, ShownRetained } from '../admin-rows.js';
 import { escapeControls } from '../../../core/log-text.js';
 
 const shownBytesMax = 80;
@@ -23,12 +23,18 @@ export function clientToLine({
 
 /** A session with its connection and subscriptions. */
 export function clientToLines(client: ShownClient): readonly string[] {
-  const { remote, version, connectedAt, user, subscriptions } = client;
+  const { remote, version, connectedAt, user, subscriptions, reports = [] } = client;
   return [
     clientToLine(client),
     `  connected at ${timeToText(connectedAt)} from ${remote} with MQTT ${version}${user === undefined ? '' : ` as ${escapeControls(user)}`}`,
     ...subscriptions.map((filter) => `  subscribed to ${escapeControls(filter)}`),
+    ...reports.map(reportToLine),
   ];
+}
+
+function reportToLine({ kind, count, node, lastAt, topic, why }: ShownReport): string {
+  const last = `last at ${timeToText(lastAt)}${topic === undefined ? '' : ` for ${topic}`}`;
+  return escapeControls(`  ${kind} ${count} on ${node}, ${last}: ${why}`);
 }
 
 /** A retained message with the start of its payload. */

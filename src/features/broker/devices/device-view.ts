@@ -16,6 +16,7 @@ import type {
   TransportMessage,
 } from '../../devices/api/device.js';
 import type { Principal } from '../../../cluster/access/principal.js';
+import type { ClientReports } from '../client-reports.js';
 import { commandTooLarge, CommandWindow } from './command-window.js';
 
 /** The device gateway on the listeners of a broker. */
@@ -47,23 +48,30 @@ export class DeviceView implements DeviceClient {
   readonly #client: ViewedClient;
   readonly #principal: Principal;
   readonly #devices: BrokerDevices;
+  readonly #reports: ClientReports;
   #handlers: DeviceClientHandlers | undefined;
   #filters: Map<string, CommandFilter> | undefined;
   #echoes: Set<string> | undefined;
   #window: CommandWindow | undefined;
+  #hasGotCommand = false;
 
-  constructor(client: ViewedClient, principal: Principal, devices: BrokerDevices) {
+  constructor(client: ViewedClient, principal: Principal, devices: BrokerDevices, reports: ClientReports) {
     this.clientId = client.clientId;
     this.remote = client.remote;
     this.user = client.user;
     this.#client = client;
     this.#principal = principal;
     this.#devices = devices;
+    this.#reports = reports;
   }
 
   /** Commands that wait to be sent or acknowledged. */
   get commandCount(): number {
     return this.#window?.size ?? 0;
+  }
+
+  get takesCommands(): boolean {
+    return [...(this.#filters?.values() ?? [])].some((filter) => !filter.mayOnlyWatch);
   }
 
   /** The directory may still refuse the last message. */
@@ -102,6 +110,7 @@ export class DeviceView implements DeviceClient {
       throw new ClusterError('unavailable', `client ${this.clientId} did not subscribe to ${topic}`);
     }
     if (this.#client.isFull) throw new ClusterError('overloaded', `client ${this.clientId} does not read its messages`);
+    this.#hasGotCommand = true;
     const message = new Message({
       topic,
       payload,
@@ -127,25 +136,28 @@ export class DeviceView implements DeviceClient {
     return this.#window?.withdraw(command) ?? false;
   }
 
-  close(reason: CloseReason): void {
-    const takesCommands = [...(this.#filters?.values() ?? [])].some((filter) => !filter.mayOnlyWatch);
+  close(reason: CloseReason, why = 'another client subscribed to the commands of its device'): void {
     if (reason !== 'taken-over') this.#client.close(closeCodes[reason], `the device gateway says: ${reason}`);
-    else if (takesCommands) {
-      this.#client.close(codes.takenOver, 'another client subscribed to the commands of its device');
+    else if (this.takesCommands) {
+      this.#reports.add('evicted', this.clientId, why);
+      this.#client.close(codes.takenOver, why);
     }
   }
 
-  /** Says whether the client publishes on a topic itself. A device would mistake its own reports for commands. */
+  /** Says whether the client's own messages on a topic are kept from it. A device would mistake them for commands. */
   isEcho(topic: string): boolean {
     return this.#echoes?.has(topic) === true;
   }
 
   /** Offers a message to the gateway. `topic-invalid` means that it is not the message of a device. */
   onMessage({ topic, payload, qos, properties }: MessageFields): MessageOutcome | Promise<MessageOutcome> {
-    const headers = properties?.userProperties === undefined ? noHeaders : toHeaders(properties.userProperties);
+    const given = properties?.userProperties;
+    const headers = given === undefined ? noHeaders : toHeaders(given);
     const outcome = this.#open()?.onMessage({ topic, payload, qos, headers }) ?? 'retry';
-    if (this.#filters !== undefined && outcome !== 'topic-invalid' && outcome !== 'payload-invalid') {
-      this.#onOwnTopic(topic);
+    if (outcome === 'topic-invalid' || outcome === 'payload-invalid') return outcome;
+    if (this.#filters !== undefined) this.#onOwnTopic(topic);
+    if (given?.some(([name]) => !Object.hasOwn(headers, name)) === true) {
+      this.#reports.add('headersDropped', this.clientId, headersText, topic);
     }
     return outcome;
   }
@@ -160,7 +172,7 @@ export class DeviceView implements DeviceClient {
     const wish = { filter: commands ?? filter, group: undefined };
     if (filter.startsWith('$') || !this.#principal.allows('mqtt-subscribe', wish)) return;
     const mayOnlyWatch = commands !== undefined;
-    if (this.#open()?.onSubscribe(filter) !== 'granted') return;
+    if (this.#open()?.onSubscribe(filter, mayOnlyWatch) !== 'granted') return;
     (this.#filters ??= new Map()).set(filter, { qos, mayOnlyWatch });
   }
 
@@ -174,6 +186,8 @@ export class DeviceView implements DeviceClient {
 
   /** The connection has ended. `code` is the reason code if the broker ended it. */
   end(code: number | undefined, hasLeft: boolean, will: MessageFields | undefined): void {
+    // Its will must not take a device over.
+    for (const filter of this.#filters?.keys() ?? []) this.#handlers?.onUnsubscribe(filter);
     this.#filters = undefined;
     this.#window?.end();
     if (will !== undefined) void this.onMessage(will);
@@ -187,17 +201,20 @@ export class DeviceView implements DeviceClient {
   }
 
   #onOwnTopic(topic: string): void {
-    const text = `${topic.slice(0, topic.indexOf('/', topic.indexOf('/') + 1))}/#`;
-    const filter = this.#filters?.get(text);
+    const [product = '', id = '', kind] = topic.split('/', 3);
+    const filter = this.#filters?.get(`${product}/${id}/#`);
     if (filter === undefined) return;
+    filter.mayOnlyWatch = false;
+    // An event alone does not show that the topics are those of a device.
+    const isDevice = kind === 'report' || this.#hasGotCommand || this.#handlers?.isDevice?.({ product, id }) === true;
+    if (!isDevice) return;
     this.#echoes ??= new Set();
     if (this.#echoes.size < echoesMax) this.#echoes.add(topic);
-    if (filter.mayOnlyWatch) this.#handlers?.onSubscribe(text);
-    filter.mayOnlyWatch = false;
   }
 }
 
 const echoesMax = 1000;
+const headersText = `an event has at most ${headersMax - 1} of them, in ${headersBytesMax} bytes`;
 const noHeaders = Object.freeze({});
 const closeCodes = {
   'not-authorized': codes.notAuthorized,

@@ -8,8 +8,8 @@ import type { SendNotice } from './slot/commands.js';
 /** What a remote session sends to its slot, and what it asks its node. */
 export interface RemoteSessionEffects {
   acknowledge(packet: 'puback' | 'pubrec' | 'pubcomp', packetId: number, code: number): void;
-  mayRead(topic: string): boolean;
-  onDropped(why: DropReason): void;
+  mayRead(topic: string, publisher?: string): boolean;
+  onDropped(why: DropReason, topic?: string): void;
 }
 
 /** A stored session as the node of its connection sees it. The slot decides what is sent at QoS 1 and 2; this side passes it on once. */
@@ -58,8 +58,8 @@ export class RemoteSession implements ClientSession {
   deliver(delivery: Delivery, _now: MonotonicMs): void {
     const link = this.#link;
     if (delivery.qos > 0 || link === undefined) return;
-    if (link.isFull) this.#effects.onDropped('not-reading');
-    else if (!link.publish(delivery, false)) this.#effects.onDropped('too-large');
+    if (link.isFull) this.#effects.onDropped('not-reading', delivery.message.topic);
+    else if (!link.publish(delivery, false)) this.#effects.onDropped('too-large', delivery.message.topic);
   }
 
   /** A packet from the slot. A new owner repeats all that is in flight. */
@@ -126,12 +126,15 @@ export class RemoteSession implements ClientSession {
     const packet = terms.qos === 1 ? 'puback' : 'pubrec';
     const delivery = new Delivery(message, terms.qos, terms);
     delivery.packetId = packetId;
-    const isAllowed = this.#effects.mayRead(message.topic);
+    const { topic, publisher } = message;
+    const isAllowed = this.#effects.mayRead(topic, publisher);
     if (isAllowed && link.publish(delivery, dup)) {
       this.#owed.set(packetId, { place, packet });
       return;
     }
-    this.#effects.onDropped(isAllowed ? 'too-large' : 'not-allowed');
+    if (isAllowed) this.#effects.onDropped('too-large', topic);
+    // A device that does not get its own message back has lost nothing.
+    else if (!this.#effects.mayRead(topic)) this.#effects.onDropped('not-allowed', topic);
     this.#effects.acknowledge(packet, packetId, codes.unspecified);
   }
 

@@ -15,6 +15,7 @@ interface Target {
   readonly session: ClientSession;
   readonly subscriptions: readonly Subscription[];
   readonly qos: Qos;
+  /** It may not want its own messages. */
   readonly hasNoLocal: boolean;
   readonly plain: DeliveryWishes;
   /** For messages with the retain flag, when a subscription asks to see it. */
@@ -57,7 +58,9 @@ export class Router {
     for (const target of targets) {
       const { session } = target;
       if (target.hasNoLocal && session.clientId === message.publisher) {
-        const rest = target.subscriptions.filter((one) => !one.noLocal);
+        const rest = target.subscriptions.filter(
+          (one) => !one.noLocal && one.mayRead?.(message.topic, message.publisher) !== false,
+        );
         if (rest.length > 0) deliver(toTarget(session, rest), message, now);
       } else if (target.plain === plainWishes && (message.qos === 0 || target.qos === 0) && !message.retain) {
         // At QoS 0 nothing is remembered, so that all clients can share one object.
@@ -106,7 +109,7 @@ function toTarget(session: ClientSession, subscriptions: readonly Subscription[]
     session,
     subscriptions,
     qos: bestQos(subscriptions),
-    hasNoLocal: subscriptions.some((one) => one.noLocal),
+    hasNoLocal: subscriptions.some((one) => one.noLocal || (one.mayRead !== undefined && one.filter.endsWith('/#'))),
     plain: wishes,
     retained: seesRetain ? { ...wishes, retain: true } : wishes,
   };

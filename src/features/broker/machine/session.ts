@@ -18,8 +18,8 @@ export interface Subscription {
   readonly retainAsPublished: boolean;
   /** The Subscription Identifier of the client. */
   readonly id: number | undefined;
-  /** Whether the client may get the messages of a topic; without it, of all. */
-  readonly mayRead: ((topic: string) => boolean) | undefined;
+  /** Whether the client may get the messages of a topic; without it, of all. With `publisher` it is also false for a device's own message. */
+  readonly mayRead: ((topic: string, publisher?: string) => boolean) | undefined;
 }
 
 /** The connection of a session's client. The session calls it with what to send. */

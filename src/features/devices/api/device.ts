@@ -44,6 +44,8 @@ export interface DeviceClient {
   readonly isPooled?: boolean | undefined;
   /** It also delivers topics that belong to no device, as another broker does. They are no faults. */
   readonly hasOtherTopics?: boolean | undefined;
+  /** False if it has asked for no commands. On a broker it then stays connected when another client takes its device over. */
+  readonly takesCommands?: boolean | undefined;
   /** Whether this client may send messages of the device. Always true without authentication. */
   allows(device: DeviceRef): boolean;
   /** If false, a subscription to the commands of a device counts only from the client's first message for it. Without it, `allows` decides. */
@@ -61,7 +63,7 @@ export interface DeviceClient {
   /** Takes back a message that still waits to be sent. Returns false if it is too late. */
   withdraw?(message: TransportMessage): boolean;
   /** Closes the connection. The client gets the reason if the transport can carry one. Idempotent. */
-  close(reason: CloseReason): void;
+  close(reason: CloseReason, why?: string): void;
 }
 
 /** A client that asks to connect. All texts are limited in length. The password is a copy that the hook may keep. */
@@ -99,8 +101,13 @@ export interface DeviceClientHandlers {
   onMessage(message: TransportMessage): MessageOutcome | Promise<MessageOutcome>;
   /** Whether the last message may still be refused by the device directory. A broker keeps it from its subscribers until the result. */
   isChecking?(): boolean;
-  /** The client subscribes to a topic filter of its transport. It gets messages only for granted filters. */
-  onSubscribe(filter: string): SubscribeOutcome;
+  /** Whether the name has a product, or has reported here. On a broker, other names may be ordinary topics. */
+  isDevice?(device: DeviceRef): boolean;
+  /**
+   * The client subscribes to a topic filter of its transport. It gets messages only for granted filters. With `mayOnlyWatch` it takes the device
+   * from another client only after a message for it.
+   */
+  onSubscribe(filter: string, mayOnlyWatch?: boolean): SubscribeOutcome;
   /** The client unsubscribes from a granted filter. */
   onUnsubscribe(filter: string): void;
   /** The connection has ended. Called exactly once, as the last event. A will, if it is due, comes before as a message. */
@@ -320,6 +327,8 @@ export interface Sessions {
    * `undefined` and changes nothing if the table is full.
    */
   open(device: DeviceRef, client: DeviceClient): DeviceSession | undefined;
+  /** Whether `open` would take a device that has no session. */
+  hasRoom?(client: DeviceClient): boolean;
   find(device: DeviceRef): DeviceSession | undefined;
   /** Ends a session. Returns false if it has already ended or a newer one has replaced it. */
   close(session: DeviceSession): boolean;

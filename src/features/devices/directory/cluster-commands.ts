@@ -8,7 +8,7 @@ import type { DeviceCommandOptions, DeviceCommandOutcome } from '../api.js';
 import { callErrorToOutcome, canWait, failure, gatewayErrorToOutcome } from './command-outcome.js';
 import { CommandSender } from './command-sender.js';
 import type { ScopedFilter } from './device-info.js';
-import { checkFilter, listDevices } from './device-lists.js';
+import { checkFilter, listDevices, type ListSources } from './device-lists.js';
 import { nameToRef } from './device-name.js';
 import type { Order } from './device-record.js';
 import type { Holders } from './holders.js';
@@ -65,12 +65,14 @@ export function planCommand(name: string, input: unknown, options: DeviceCommand
 export class ClusterCommands {
   readonly #context: DirectoryContext;
   readonly #owners: Owners;
+  readonly #sources: ListSources;
   readonly #held: HeldDevices;
   readonly #sender: CommandSender;
 
   constructor(context: DirectoryContext, owners: Owners, holders: Holders, held: HeldDevices) {
     this.#context = context;
     this.#owners = owners;
+    this.#sources = { context, owners, holders };
     this.#held = held;
     this.#sender = new CommandSender(context, holders);
   }
@@ -147,7 +149,7 @@ export class ClusterCommands {
 
   async *#select(filter: ScopedFilter): AsyncGenerator<string, undefined> {
     for (let after: string | undefined = ''; after !== undefined;) {
-      const page = await listDevices(this.#owners, { ...filter, limit: 500, after });
+      const page = await listDevices(this.#sources, { ...filter, limit: 500, after });
       for (const { device } of page.devices) yield device;
       after = page.next;
     }

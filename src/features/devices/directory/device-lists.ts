@@ -1,10 +1,20 @@
+import { mergePages, type SortedPage } from '../../../core/collections/sorted-pages.js';
 import { checkInteger, checkOptionNames, checkWord, optionError } from '../../../core/option-checks.js';
 import type { DeviceInfo, DevicePage, DeviceState } from '../api.js';
 import { checkTexts } from './device-entry.js';
 import type { ScopedFilter, ScopedQuery } from './device-info.js';
 import { toName } from './device-name.js';
-import type { Owners } from './directory-calls.js';
+import type { OwnerCalls, Owners } from './directory-calls.js';
+import { type DirectoryContext, reportRetry } from './directory-context.js';
+import type { Holders } from './holders.js';
 import { forEachAtOnce } from './pacer.js';
+
+/** The ways to all records. */
+export interface ListSources {
+  readonly context: DirectoryContext;
+  readonly owners: Owners;
+  readonly holders: Pick<Holders, 'list' | 'count'>;
+}
 
 const states = ['online', 'offline', 'silent', 'unknown'] as const;
 const slotsAtOnce = 8;
@@ -25,33 +35,61 @@ export function checkFilter(filter: ScopedQuery, ...more: readonly string[]): vo
   if (filter.state !== undefined) checkWord('state', filter.state, new Set(states));
 }
 
-/** Reads a page slot by slot, so that its cost does not grow with the pages before it. */
-export async function listDevices(owners: Owners, given: ScopedQuery): Promise<DevicePage> {
+/** Reads a page, sorted by name. Each node is asked once, unless its answer ends before the page is full. */
+export async function listDevices(sources: ListSources, given: ScopedQuery): Promise<DevicePage> {
   checkFilter(given, 'state', 'search', 'limit', 'after');
-  const { limit = 100, after = '', ...query } = given;
+  const { limit = 100, after: first = '', ...query } = given;
   checkInteger('limit', limit, 1, 1000);
-  const first = after === '' ? 0 : owners.slotOf(after);
-  const slots = owners.slots.slice(first);
   const found: DeviceInfo[] = [];
-  for (let width = 1; slots.length > 0 && found.length <= limit; width = Math.min(2 * width, slotsAtOnce)) {
-    const room = limit + 1 - found.length;
-    const pages = slots
-      .splice(0, width)
-      .map((slot) => owners.call(slot, 'list', { query, limit: room, after: slot === first ? after : '' }));
-    found.push(...(await Promise.all(pages)).flat().slice(0, room));
+  for (let after: string | undefined = first; after !== undefined && found.length <= limit;) {
+    const page: SortedPage<DeviceInfo> = await readPage(sources, { query, after, limit: limit + 1 - found.length });
+    found.push(...page.items);
+    after = page.next;
   }
-  const devices = found.slice(0, limit).toSorted((one, other) => (one.device < other.device ? -1 : 1));
-  const next = found.length > limit ? found[limit - 1]?.device : undefined;
+  const devices = found.slice(0, limit);
+  const next = found.length > limit ? devices.at(-1)?.device : undefined;
   return next === undefined ? { devices } : { devices, next };
 }
 
-/** Counts the devices of each state. */
-export async function countDevices(owners: Owners, filter: ScopedFilter): Promise<Record<DeviceState, number>> {
-  checkFilter(filter);
-  const total = { online: 0, offline: 0, silent: 0, unknown: 0 };
-  await forEachAtOnce(owners.slots, slotsAtOnce, async (slot) => {
-    const counts = await owners.call(slot, 'count', filter);
-    for (const state of states) total[state] += counts[state];
+async function readPage(sources: ListSources, input: OwnerCalls['list'][0]): Promise<SortedPage<DeviceInfo>> {
+  const { limit } = input;
+  const { answers, rest } = await askNodes(sources, sources.holders.list(input));
+  let page = mergePages(answers, nameOf, limit);
+  await forEachAtOnce(rest, slotsAtOnce, async (slot) => {
+    const items = await sources.owners.call(slot, 'list', input);
+    if (items.length > 0) page = mergePages([page, { items, next: items[limit - 1]?.device }], nameOf, limit);
   });
+  return page;
+}
+
+function nameOf({ device }: DeviceInfo): string {
+  return device;
+}
+
+/** Counts the devices of each state. */
+export async function countDevices(sources: ListSources, filter: ScopedFilter): Promise<Record<DeviceState, number>> {
+  checkFilter(filter);
+  const { answers, rest } = await askNodes(sources, sources.holders.count(filter));
+  // A slot that moves may be in two answers.
+  const bySlot = new Map(answers.flatMap(({ counts }) => counts));
+  await forEachAtOnce(rest, slotsAtOnce, async (slot) => {
+    bySlot.set(slot, await sources.owners.call(slot, 'count', filter));
+  });
+  const total = { online: 0, offline: 0, silent: 0, unknown: 0 };
+  for (const counts of bySlot.values()) for (const state of states) total[state] += counts[state];
   return total;
+}
+
+/** `rest` has the slots that no answer covers: they move, or their node is older or has failed. They are asked one by one. */
+async function askNodes<Answer extends { readonly slots: readonly number[] }>(
+  { context, owners }: ListSources,
+  asked: readonly Promise<Answer>[],
+): Promise<{ readonly answers: readonly Answer[]; readonly rest: readonly number[] }> {
+  const answers: Answer[] = [];
+  for (const result of await Promise.allSettled(asked)) {
+    if (result.status === 'fulfilled') answers.push(result.value);
+    else reportRetry(context, result.reason);
+  }
+  const covered = new Set(answers.flatMap(({ slots }) => slots));
+  return { answers, rest: owners.slots.filter((slot) => !covered.has(slot)) };
 }

@@ -1,3 +1,4 @@
+import type { SortedPage } from '../../../core/collections/sorted-pages.js';
 import type { Claim } from '../machine/presence.js';
 import type { DeviceEntry, DeviceInfo, DeviceState } from '../api.js';
 import type { Activity } from './activity.js';
@@ -20,7 +21,7 @@ export interface Eviction {
 }
 
 /** The devices of a slot after this name. */
-interface SlotCursor {
+export interface SlotCursor {
   readonly after: string;
 }
 
@@ -44,6 +45,15 @@ export interface OwnerCalls {
   readonly states: [
     SlotCursor & { readonly filter: ScopedFilter; readonly digest: number | undefined },
     { readonly digest: number; readonly states?: readonly StateEvent[] },
+  ];
+}
+
+/** The calls to a node about all slots that it owns. The answers name these slots, so that the caller can ask for the others. */
+export interface NodeCalls {
+  readonly list: [OwnerCalls['list'][0], SortedPage<DeviceInfo> & { readonly slots: readonly number[] }];
+  readonly count: [
+    ScopedFilter,
+    { readonly slots: readonly number[]; readonly counts: readonly (readonly [number, OwnerCalls['count'][1]])[] },
   ];
 }
 

@@ -33,10 +33,10 @@ type Handlers = {
 /** This node's share of the device records, and its way to the other shares. */
 export class DirectoryOwner implements Owners {
   readonly slots: readonly number[];
+  readonly queries: SlotQueries;
   readonly #context: DirectoryContext;
   readonly #deps: OwnerDeps;
   readonly #records: OwnedRecords;
-  readonly #queries: SlotQueries;
   readonly #kept: KeptCommands;
   readonly #secrets: OwnedSecrets;
   readonly #sweeper: RecordSweeper;
@@ -50,10 +50,10 @@ export class DirectoryOwner implements Owners {
     leave: async ({ key }) => this.#evict(key, this.#records.read(key).claim, 'reported'),
     keep: ({ key }, command) => this.#kept.keep(key, command),
     tell: (_call, news) => this.#tell(news),
-    compare: ({ slot }, input) => this.#queries.compare(slot, input),
-    list: ({ slot }, input) => this.#queries.list(slot, input),
-    count: ({ slot }, input) => this.#queries.count(slot, input),
-    states: ({ slot }, input) => this.#queries.states(slot, input),
+    compare: ({ slot }, input) => this.queries.compare(slot, input),
+    list: ({ slot }, input) => this.queries.list(slot, input),
+    count: ({ slot }, input) => this.queries.count(slot, input),
+    states: ({ slot }, input) => this.queries.states(slot, input),
   };
 
   constructor(context: DirectoryContext, deps: OwnerDeps) {
@@ -70,15 +70,17 @@ export class DirectoryOwner implements Owners {
       merge: (name, sides, dropped) => wire.merge(name, sides, dropped),
       loaded: (slot) => {
         if (!isJoined) return;
+        this.#records.names.forget(slot);
         this.#sweeper.onLoaded(slot);
         this.#secrets.onLoaded(slot);
       },
+      released: (slot) => this.#records.names.forget(slot),
     });
     isJoined = true;
     this.#records = new OwnedRecords(context, role, wire);
     this.#secrets = new OwnedSecrets(context, this.#records);
     context.dataKeys.holders.add(this.#secrets);
-    this.#queries = new SlotQueries(this.#records, context.pacer);
+    this.queries = new SlotQueries(this.#records, context.pacer);
     this.#kept = new KeptCommands(context, this.#records, new CommandSender(context, holders));
     this.#sweeper = new RecordSweeper(context, this.#records, (name) => this.#kept.wake(name));
     this.#sweeper.restart();

@@ -22,23 +22,35 @@ import { DeviceLogins } from './device-logins.js';
 import { findName, refToName } from './device-name.js';
 import type { Order } from './device-record.js';
 import type { Owners } from './directory-calls.js';
-import type { DirectoryContext } from './directory-context.js';
+import { type DirectoryContext, reportRetry } from './directory-context.js';
+import { type AskHolder, DeviceVisits } from './device-visits.js';
 import { type HeldDevice, HeldDevices } from './held-devices.js';
 import { hasTopic } from '../../../cluster/bus/answers.js';
+
+/** What a host asks other nodes. */
+export interface HostPeers {
+  readonly visit: AskHolder;
+  /** Whether a device has an entry or latest values. */
+  readonly isKnown: (name: string) => Promise<boolean>;
+}
 
 /** What the gateways of a node tell the cluster. It publishes `online` and `offline`, and has one responder for all command topics. */
 export class GatewayHost {
   readonly held: HeldDevices;
+  readonly visits: DeviceVisits;
+  readonly #peers: HostPeers;
   readonly #context: DirectoryContext;
   readonly #owners: Owners;
   readonly #logins: DeviceLogins;
   readonly #gateways = new Set<object>();
   #subscriptions: readonly BusSubscription[] = [];
 
-  constructor(context: DirectoryContext, owners: Owners) {
+  constructor(context: DirectoryContext, owners: Owners, peers: HostPeers) {
     this.#context = context;
     this.#owners = owners;
     this.held = new HeldDevices(context, owners);
+    this.#peers = peers;
+    this.visits = new DeviceVisits(context, owners, this.held, peers.visit);
     this.#logins = new DeviceLogins(context, owners, this.held);
   }
 
@@ -101,6 +113,19 @@ export class GatewayHost {
   log(device: DeviceRef, kind: DeviceLogEntry['kind'], text: string): void {
     const name = findName(device);
     if (name !== undefined) this.held.log(name, kind, text);
+  }
+
+  /** Counts and logs something of a device that is given up, see `HeldDevices.reportDrop`. */
+  reportDrop(device: DeviceRef, why: string): void {
+    this.held.reportDrop(refToName(device), why);
+  }
+
+  /** Whether a device has an entry or has reported. False if its record is out of reach. */
+  isKnown(device: DeviceRef): Promise<boolean> {
+    return this.#peers.isKnown(refToName(device)).catch((error: unknown) => {
+      reportRetry(this.#context, error);
+      return false;
+    });
   }
 
   /** Sends a command to a device of this node; `undefined` if it is not here. */

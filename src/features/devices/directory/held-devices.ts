@@ -1,3 +1,5 @@
+import { LimitedLog } from '../../../core/limited-log.js';
+import { KeyLimit } from '../../../core/time/rate-limit.js';
 import { after, type CancelTimer, type MonotonicMs } from '../../../core/clock.js';
 import { offlineTopic, onlineTopic } from '../api/device-topic.js';
 import { withoutUndefined } from '../../../core/option-checks.js';
@@ -36,6 +38,8 @@ export interface HeldDevice {
 const finalReasons: ReadonlySet<string> = new Set(['silent', 'kicked', 'reported']);
 /** Old nodes take two connections within this time for simultaneous, and let the greater node name win. */
 const concurrentMs = 1000;
+/** A session that gives way counts as older by this time, in the unit of versions. */
+const givesWayUs = 1_000_000;
 
 /** The devices of this node. It announces them, and keeps their records in step with what it has. */
 export class HeldDevices {
@@ -47,11 +51,14 @@ export class HeldDevices {
   readonly #slots = new Map<number, Map<string, HeldDevice>>();
   readonly #children = new Map<string, Set<HeldDevice>>();
   readonly #rounds: Rounds;
+  readonly #log: LimitedLog;
+  readonly #dropLimit = new KeyLimit(60_000, 10_000);
 
   constructor(context: DirectoryContext, owners: Owners) {
     this.#context = context;
     this.#owners = owners;
     this.outbox = new NewsOutbox(context, owners, (eviction) => this.evict(eviction));
+    this.#log = new LimitedLog(context.logger, context.clock);
     this.#rounds = new Rounds(context, 500, () =>
       forEachAtOnce([...this.#slots], 16, (slot) => this.#compare(...slot)),
     );
@@ -77,7 +84,7 @@ export class HeldDevices {
       this.#assert(held);
     }
     return {
-      heard: () => this.#onHeard(held),
+      heard: () => this.onHeard(held),
       report: (properties, timeMs) => this.outbox.report(name, timeMs, properties),
       close: (reason) => {
         held.isConnected = false;
@@ -90,6 +97,15 @@ export class HeldDevices {
     const { clock, self } = this.#context;
     const timeMs = clock.wallMs();
     this.outbox.log(name, [this.versions.next(timeMs), timeMs, self.name, kind, text.slice(0, 200)]);
+  }
+
+  /** Counts something of a device that is given up. The logs of the node and of the device get each reason once a minute. */
+  reportDrop(name: string, why: string): void {
+    const { count, clock } = this.#context;
+    count('dropped');
+    if (!this.#dropLimit.take(`${name} ${why}`, clock.now())) return;
+    this.#log.warn('something of a device was dropped', { device: name, reason: why });
+    this.log(name, 'dropped', why);
   }
 
   /** Says whether the device was here. */
@@ -180,7 +196,8 @@ export class HeldDevices {
     if (siblings?.delete(held) === true && siblings.size === 0) this.#children.delete(parent);
   }
 
-  #onHeard(held: HeldDevice): void {
+  /** A message of the device has arrived. */
+  onHeard(held: HeldDevice): void {
     if (held.quietMs === undefined || held.state === 'ended') return;
     held.heardAt = this.#context.clock.now();
     if (held.state === 'online') return;
@@ -211,7 +228,7 @@ export class HeldDevices {
   #claim(held: HeldDevice): void {
     const { clock, self } = this.#context;
     held.version = this.versions.next(clock.wallMs());
-    held.session ||= held.version;
+    held.session ||= held.version - (held.port.givesWay === true ? givesWayUs : 0);
     const { session, version, sinceMs, edge, port } = held;
     const state = held.state === 'silent' ? 'silent' : 'online';
     const claim: Claim = {

@@ -4,7 +4,8 @@ import type { HostNode } from '../../../host/host-node.js';
 import type { DeviceCommandOutcome } from '../api.js';
 import type { Activity } from './activity.js';
 import type { Order } from './device-record.js';
-import type { Eviction } from './directory-calls.js';
+import type { Visit } from './device-visits.js';
+import type { Eviction, NodeCalls } from './directory-calls.js';
 
 /** Why the logins of a device end. */
 export type LoginEnd = 'has a new secret' | 'is disabled' | 'was removed';
@@ -18,6 +19,9 @@ export const holderContract = defineService('scalebus.device-holder', {
     revoke: call<{ readonly name: string; readonly reason: LoginEnd }>({ idempotent: true }),
     activity: call<string, Activity>(),
     has: call<string, boolean>(),
+    visit: call<Visit, boolean>(),
+    list: call<NodeCalls['list'][0], NodeCalls['list'][1]>(),
+    count: call<NodeCalls['count'][0], NodeCalls['count'][1]>(),
   },
 });
 
@@ -47,14 +51,29 @@ export class Holders {
 
   /** Ends the logins of a device on all nodes. Resolves with the nodes that have done it. Never rejects. */
   async revoke(name: string, reason: LoginEnd): Promise<readonly string[]> {
-    const nodes = this.#node.rpc
-      .instances(holderContract.name)
-      .filter(({ service }) => 'revoke' in service.methods)
-      .map(({ node }) => node);
+    const nodes = this.#nodesWith('revoke');
     const answers = await Promise.allSettled(
       nodes.map((node) => this.#client.revoke({ name, reason }, { node, timeoutMs: answerMs })),
     );
     return nodes.filter((_node, index) => answers[index]?.status === 'fulfilled');
+  }
+
+  /** Says whether a node keeps a device although another client wants it. */
+  visit(node: string, visit: Visit): Promise<boolean> {
+    const options = { node, timeoutMs: answerMs };
+    if (this.#nodesWith('visit').includes(node)) return this.#client.visit(visit, options);
+    // An older node could not take the reply.
+    return visit.hasConnection && !visit.reply ? this.#client.has(visit.name, options) : Promise.resolve(false);
+  }
+
+  /** Asks each node that can for a page of its records. */
+  list(input: NodeCalls['list'][0]): readonly Promise<NodeCalls['list'][1]>[] {
+    return this.#nodesWith('list').map((node) => this.#client.list(input, { node }));
+  }
+
+  /** Asks each node that can for the counts of its records. */
+  count(input: NodeCalls['count'][0]): readonly Promise<NodeCalls['count'][1]>[] {
+    return this.#nodesWith('count').map((node) => this.#client.count(input, { node }));
   }
 
   /** What the node has not told the owner yet. */
@@ -77,5 +96,13 @@ export class Holders {
       // A node that does not answer could not send a command either.
       void Promise.allSettled(asked).then(() => resolve(undefined));
     });
+  }
+
+  /** Nodes of earlier releases lack some methods. */
+  #nodesWith(method: keyof typeof holderContract.methods): readonly string[] {
+    return this.#node.rpc
+      .instances(holderContract.name)
+      .filter(({ service }) => method in service.methods)
+      .map(({ node }) => node);
   }
 }

@@ -25,7 +25,7 @@ import { outcomeToResult } from './command-outcome.js';
 import { checkEntry } from './device-entry.js';
 import { type HistorySources, readHistory } from './device-history.js';
 import { type ScopedFilter, type ScopedQuery, toInfo } from './device-info.js';
-import { checkFilter, countDevices, listDevices } from './device-lists.js';
+import { checkFilter, countDevices, listDevices, type ListSources } from './device-lists.js';
 import { findName, nameToRef, refToName, toName } from './device-name.js';
 import type { DeviceRecord } from './device-record.js';
 import { DeviceWatch } from './device-watch.js';
@@ -34,6 +34,7 @@ import { DirectoryOwner, type OwnerDeps } from './directory-owner.js';
 import { type DeviceEdge, EdgeDevices } from './edge-devices.js';
 import { followOldNodes } from './follow-old-nodes.js';
 import { GatewayHost } from './gateway-host.js';
+import type { SlotQueries } from './slot-queries.js';
 
 /** What `node.devices` needs. */
 export interface NodeDevicesDeps extends OwnerDeps {
@@ -44,6 +45,9 @@ export interface NodeDevicesDeps extends OwnerDeps {
 /** The devices of the cluster, seen from one node. */
 export class NodeDevices implements Devices {
   readonly host: GatewayHost;
+  /** Answers other nodes about the records of this one. */
+  readonly queries: SlotQueries;
+  readonly #sources: ListSources;
   readonly #context: DirectoryContext;
   readonly #deps: NodeDevicesDeps;
   readonly #owner: DirectoryOwner;
@@ -55,7 +59,13 @@ export class NodeDevices implements Devices {
     this.#context = context;
     this.#deps = deps;
     this.#owner = new DirectoryOwner(context, deps);
-    this.host = new GatewayHost(context, this.#owner);
+    this.queries = this.#owner.queries;
+    this.#sources = { context, owners: this.#owner, holders: deps.holders };
+    this.host = new GatewayHost(context, this.#owner, {
+      visit: (node, visit) => deps.holders.visit(node, visit),
+      isKnown: async (name) =>
+        (await this.#record(name)).entry !== undefined || (await this.#activity(name)).values.length > 0,
+    });
     this.#commands = new ClusterCommands(context, this.#owner, deps.holders, this.host.held);
     this.#oldNodes = followOldNodes(context, this.host.held);
   }
@@ -66,11 +76,11 @@ export class NodeDevices implements Devices {
   }
 
   list(query: ScopedQuery = {}): Promise<DevicePage> {
-    return listDevices(this.#owner, query);
+    return listDevices(this.#sources, query);
   }
 
   count(filter: ScopedFilter = {}): Promise<Record<DeviceState, number>> {
-    return countDevices(this.#owner, filter);
+    return countDevices(this.#sources, filter);
   }
 
   watch(options: ScopedFilter & { readonly signal?: AbortSignal } = {}): DeviceWatch {

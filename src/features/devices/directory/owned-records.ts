@@ -4,6 +4,7 @@ import { toStateEvent } from './device-info.js';
 import { nameToRef, stateTopic } from './device-name.js';
 import type { DeviceRecord, DirectoryWire } from './device-record.js';
 import { announce, type DirectoryContext } from './directory-context.js';
+import { SortedNames } from './sorted-names.js';
 
 /** A record before and after a change. */
 export interface RecordUpdate {
@@ -19,12 +20,14 @@ const headsPerDevice = 100;
 export class OwnedRecords {
   readonly role: PlacedRole;
   readonly wire: DirectoryWire;
+  readonly names: SortedNames;
   readonly #context: DirectoryContext;
 
   constructor(context: DirectoryContext, role: PlacedRole, wire: DirectoryWire) {
     this.#context = context;
     this.role = role;
     this.wire = wire;
+    this.names = new SortedNames(role);
   }
 
   read(name: string): DeviceRecord {
@@ -47,7 +50,9 @@ export class OwnedRecords {
     const context = this.#context;
     const revised = updates.map((update) => this.#revise(update));
     const changes = revised.map(({ name, after }) => ({ key: name, value: this.wire.writeRecord(name, after) }));
-    await this.role.writeSlot(this.role.slotOf(updates[0].name), changes);
+    const slot = this.role.slotOf(updates[0].name);
+    for (const { name } of updates) this.names.add(slot, name);
+    await this.role.writeSlot(slot, changes);
     await context.pacer.take(updates.length / 2);
     for (const { name, before, after } of revised) {
       if (!isNews(before, after)) continue;

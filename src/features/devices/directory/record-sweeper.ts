@@ -104,6 +104,7 @@ export class RecordSweeper {
     const bytes = role.read(name);
     if (bytes === undefined || !isUnused(readHead(bytes), oldS)) return;
     this.#context.count('forgotten');
+    this.#records.names.forget(role.slotOf(name));
     role.write(name, undefined).catch((error: unknown) => reportRetry(this.#context, error));
   }
 }

@@ -1,17 +1,22 @@
+import { mergeKeys } from '../../../core/collections/sorted-pages.js';
 import type { DeviceInfo, DeviceState } from '../api.js';
 import { matches, matchesName, type ScopedQuery, type StateEvent, toInfo, toStateEvent } from './device-info.js';
 import { type DeviceRecord, readHead } from './device-record.js';
-import { type OwnerCalls, statesPerPage } from './directory-calls.js';
+import { refToName } from './device-name.js';
+import { type NodeCalls, type OwnerCalls, statesPerPage } from './directory-calls.js';
 import type { OwnedRecords } from './owned-records.js';
 import type { Pacer } from './pacer.js';
 
 /** Names that cost as much as the work on two devices. */
 const namesPerStep = 64;
+/** Names that one answer about all slots looks at, so that it comes within its deadline. */
+const visitedMax = 100_000;
 
-/** Answers questions about all devices of a slot that this node owns. */
+/** Answers questions about all devices of one slot that this node owns, or of all these slots. */
 export class SlotQueries {
   readonly #records: OwnedRecords;
   readonly #pacer: Pacer;
+  #scanned = 0;
 
   constructor(records: OwnedRecords, pacer: Pacer) {
     this.#records = records;
@@ -46,6 +51,37 @@ export class SlotQueries {
     return counts;
   }
 
+  async listOwned({ query, after, limit }: NodeCalls['list'][0]): Promise<NodeCalls['list'][1]> {
+    const { names } = this.#records;
+    const slots = await this.#sortSlots();
+    const prefix = query.product === undefined ? '' : refToName({ product: query.product, id: '' });
+    const items: DeviceInfo[] = [];
+    let visited = 0;
+    for (const [name] of mergeKeys(slots, after > prefix ? after : prefix, (...wish) => names.after(...wish))) {
+      if (!name.startsWith(prefix)) break;
+      visited += 1;
+      if (visited % 16 === 0) await this.#pacer.take(1);
+      const info = this.#findInfo(query, name);
+      if (info !== undefined) items.push(info);
+      if (items.length === limit || visited === visitedMax) return { slots, items, next: name };
+    }
+    return { slots, items };
+  }
+
+  /** A node with very many devices leaves the rest of its slots to further calls. */
+  async countOwned(query: ScopedQuery): Promise<NodeCalls['count'][1]> {
+    const slots: number[] = [];
+    const counts: [number, Record<DeviceState, number>][] = [];
+    const endAt = this.#scanned + visitedMax;
+    for (const slot of this.#servedSlots()) {
+      if (this.#scanned >= endAt) break;
+      const own = await this.count(slot, query);
+      slots.push(slot);
+      if (Object.values(own).some((count) => count > 0)) counts.push([slot, own]);
+    }
+    return { slots, counts };
+  }
+
   async states(
     slot: number,
     { filter, after, digest: known }: OwnerCalls['states'][0],
@@ -60,12 +96,34 @@ export class SlotQueries {
     return { digest, states };
   }
 
+  #findInfo(query: ScopedQuery, name: string): DeviceInfo | undefined {
+    if (!matchesName(query, name)) return undefined;
+    const record = this.#records.read(name);
+    if (record.entry === undefined && record.claim === undefined) return undefined;
+    return matches(query, toStateEvent(name, record)) ? toInfo(name, record) : undefined;
+  }
+
+  async #sortSlots(): Promise<readonly number[]> {
+    const slots = this.#servedSlots();
+    for (const slot of slots) {
+      const sorted = this.#records.names.prepare(slot);
+      if (sorted > 0) await this.#pacer.take(sorted / namesPerStep);
+    }
+    return slots;
+  }
+
+  #servedSlots(): readonly number[] {
+    const { role } = this.#records;
+    return [...role.owned()].filter((slot) => role.isServing(slot));
+  }
+
   /** Waits for its turn before the first record too, because the questions for many small slots arrive together. */
   async #scan(slot: number, visit: (name: string, bytes: Uint8Array) => void): Promise<void> {
     let visited = 0;
     for (const [name, bytes] of this.#records.role.records(slot)) {
       if (visited % namesPerStep === 0) await this.#pacer.take(2);
       visited += 1;
+      this.#scanned += 1;
       visit(name, bytes);
     }
   }

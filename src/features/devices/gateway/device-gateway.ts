@@ -1,14 +1,15 @@
 import { assert } from '../../../core/assert.js';
 import type { Clock } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError, errorText } from '../../../core/errors.js';
 import { LimitedLog } from '../../../core/limited-log.js';
-import type { Logger } from '../../../core/logger.js';
+import type { LogFields, Logger } from '../../../core/logger.js';
 import type { Random } from '../../../core/random.js';
 import type { BusApi } from '../../../cluster/bus/api.js';
 import type { Keeper } from '../../../state/takers/api.js';
 import type {
   DeviceClient,
   DeviceProtocol,
+  DeviceRef,
   DeviceSession,
   MessageOutcome,
   NetworkComponent,
@@ -17,7 +18,7 @@ import type {
 } from '../api/device.js';
 import type { Products } from '../api/node-products.js';
 import type { GatewayHost } from '../directory/gateway-host.js';
-import type { PortCommand } from '../api.js';
+import type { DeviceLogEntry, PortCommand, PortReply } from '../api.js';
 import type { Startable } from '../../../core/life-cycle.js';
 import { DeviceCommands } from './device-commands.js';
 import { type CheckLogin, DeviceInbox, type InboxDeps } from './device-inbox.js';
@@ -36,6 +37,12 @@ import { Revocations } from '../../../cluster/access/revocations.js';
 import { noQuotas, type Payer } from '../../../cluster/access/machine/quotas.js';
 import { Usage } from '../../../cluster/access/usage.js';
 import { ClientShares } from './client-shares.js';
+
+/** A client, and the device if the caller knows it. */
+interface Sender {
+  readonly client: DeviceClient;
+  readonly device?: DeviceRef | undefined;
+}
 
 /** What a gateway needs. */
 export interface GatewayDeps {
@@ -67,7 +74,7 @@ export interface GatewayDeps {
  * commands to devices.
  *
  * A device is online from its first message, or from its subscription to its commands. A client that may speak for a device and subscribes
- * to its commands takes it over from the client that had it. A client that only sends messages for the device, or may only read, does not.
+ * to its commands takes it over from the client that had it. A client that only sends messages for the device, or may only read, does not, on any node.
  */
 export class DeviceGateway implements Startable {
   readonly partName: string;
@@ -77,8 +84,8 @@ export class DeviceGateway implements Startable {
   readonly #inboxes: InboxDeps;
   readonly #devices: OnlineDevices;
   readonly #counters = createGatewayCounters();
-  /** Clients of which a refused message was logged. */
-  readonly #warned = new WeakSet<DeviceClient>();
+  /** When a fault of each client was last logged. */
+  readonly #warnedAt = new WeakMap<DeviceClient, number>();
   readonly #log: LimitedLog;
   #lastRefused: RefusedMessage | undefined;
   #started = false;
@@ -107,7 +114,7 @@ export class DeviceGateway implements Startable {
         keeper: deps.keeper,
         clock,
         counters,
-        refuse: ({ client }, ...refused) => this.#refuse(client, ...refused),
+        refuse: (sender, ...refused) => this.#refuse(sender, ...refused),
       },
       { level: options.acknowledge, timeoutMs: options.acknowledgeTimeoutMs },
     );
@@ -115,12 +122,17 @@ export class DeviceGateway implements Startable {
     const { usage = new Usage({ clock }), payerOf = (user) => ({ owner: `device login ${user}`.trim(), quotas }) } =
       deps;
     const shares = new ClientShares({ usage, sessions, payerOf, countsClients: deps.payerOf === undefined });
+    const isShared = deps.component.isShared === true;
+    const answer = (session: DeviceSession, reply: PortReply): void => this.#onReply(session, reply);
     this.#devices = new OnlineDevices({
       shares,
       host,
       sessions,
       counters,
       command: (session, command) => this.#onCommand(session, command),
+      answer,
+      products: deps.products,
+      isShared,
       onGone: (session) => this.#commands.abandon(session),
     });
     this.#inboxes = {
@@ -129,7 +141,10 @@ export class DeviceGateway implements Startable {
       // A timer alone can fire in the same turn, and `afterTurn` alone runs the work of all clients in one callback.
       pause: () => new Promise((resolve) => clock.afterTurn(() => void clock.setTimer(clock.now(), resolve))),
       needsLogin: deps.protocol.needsLogin === true,
-      isShared: deps.component.isShared === true,
+      isShared,
+      hasPlainTopics: isShared && protocol.name.split('+').includes('json'),
+      answer,
+      onAnswerFailed: (client, error) => this.#onAnswerFailed(client, error),
       sessions,
       devices: this.#devices,
       commands: this.#commands,
@@ -139,7 +154,7 @@ export class DeviceGateway implements Startable {
       products: deps.products,
       login: deps.login,
       revocations: deps.revocations ?? new Revocations(),
-      refuse: (...refused) => this.#refuse(...refused),
+      refuse: (client, ...refused) => this.#refuse({ client }, ...refused),
     };
   }
 
@@ -181,25 +196,55 @@ export class DeviceGateway implements Startable {
     client.listen({
       onMessage: (message) => inbox.onMessage(message),
       isChecking: () => inbox.isWaiting,
-      onSubscribe: (filter) => this.#onSubscribe(client, inbox, filter),
+      isDevice: (device) => this.#devices.isDevice(device),
+      onSubscribe: (filter, mayOnlyWatch = false) => this.#onSubscribe(client, inbox, filter, mayOnlyWatch),
       // Filters of one device may overlap, so its session ends with the connection and not with a filter.
-      onUnsubscribe: () => undefined,
+      onUnsubscribe: (filter) => {
+        const device = this.#protocol.findCommandTarget(filter, client);
+        if (device !== undefined) inbox.claims.unwatch(device);
+      },
       onClosed: (end) => inbox.close(() => this.#devices.remove(client, inbox.isRevoked ? 'kicked' : end)),
     });
     inbox.start();
   }
 
-  #onSubscribe(client: DeviceClient, inbox: DeviceInbox, filter: string): SubscribeOutcome {
+  #onSubscribe(client: DeviceClient, inbox: DeviceInbox, filter: string, mayOnlyWatch: boolean): SubscribeOutcome {
     const device = this.#protocol.findCommandTarget(filter, client);
     if (device === undefined && this.#protocol.grantsFilter(filter, client)) {
       this.#sendHostState(client, filter);
       return 'granted';
     }
     if (device === undefined || !inbox.allows({ device })) {
-      if (device !== undefined || this.#deps.component.isShared !== true) this.#counters.filtersRefused += 1;
+      const isShared = this.#deps.component.isShared === true;
+      if (device !== undefined || !isShared) this.#counters.filtersRefused += 1;
+      // A broker grants the filter all the same, and a reader needs no commands.
+      if (!isShared) this.#onFilterRefused(client, filter, device);
       return 'not-authorized';
     }
-    return client.mayTakeOver?.(device, filter) === false ? inbox.watch(device) : inbox.takeOver(device);
+    if (client.mayTakeOver?.(device, filter) !== false) return inbox.takeOver(device, mayOnlyWatch);
+    inbox.claims.watch(device);
+    return 'granted';
+  }
+
+  #onFilterRefused(client: DeviceClient, filter: string, device: DeviceRef | undefined): void {
+    const reason = device === undefined ? 'it is for the commands of no device' : 'the client may not speak for it';
+    this.#logDevice({ client }, 'refused', `${filter} ${reason}`);
+    this.#warn(client, 'a device may not subscribe to a filter', { filter: filter.slice(0, 200), reason });
+  }
+
+  #onReply(session: DeviceSession, reply: PortReply): void {
+    const match = this.#commands.answer(session, reply);
+    if (match !== 'late' && match !== 'unknown') return;
+    this.#counters[match === 'late' ? 'repliesLate' : 'repliesUnknown'] += 1;
+    const why = match === 'late' ? 'a reply came after the end of its command' : 'a reply has the id of no command';
+    this.#deps.host.reportDrop(session.device, why);
+  }
+
+  #onAnswerFailed(client: DeviceClient, error: unknown): void {
+    const reason = errorText(error);
+    this.#counters.answersFailed += 1;
+    this.#logDevice({ client }, 'dropped', `an answer was not sent: ${reason}`);
+    this.#warn(client, 'an answer to a device was not sent', { reason });
   }
 
   /** A client that has reached this gateway has reached the host, so no state is stored. The filter counts only after this call. */
@@ -211,32 +256,40 @@ export class DeviceGateway implements Startable {
     if (hostState?.isInFilter(filter) !== true || client.isPooled === true) return;
     clock.afterTurn(() => {
       const payload = hostState.write(true, clock.wallMs());
-      client.send({ topic: hostState.topic, payload, qos: 1, retain: true, headers: {} }).catch(() => {
-        this.#counters.answersFailed += 1;
-      });
+      client
+        .send({ topic: hostState.topic, payload, qos: 1, retain: true, headers: {} })
+        .catch((error: unknown) => this.#onAnswerFailed(client, error));
     });
   }
 
-  #refuse(client: DeviceClient, topic: string, outcome: MessageOutcome, why: string): MessageOutcome {
+  #refuse(sender: Sender, topic: string, outcome: MessageOutcome, why: string): MessageOutcome {
+    const { client } = sender;
     this.#counters.messagesRefused += 1;
     const { clientId, remote } = client;
     this.#lastRefused = { clientId, remote, topic, outcome, why, timeMs: this.#deps.clock.wallMs() };
-    const [session, other] =
-      client.isPooled === true && client.user === undefined ? [] : this.#deps.sessions.of(client);
-    if (session !== undefined && other === undefined) {
-      this.#deps.host.log(
-        session.device,
-        outcome.endsWith('-invalid') ? 'unreadable' : 'refused',
-        `${topic} ${why}`.trim(),
-      );
-    }
+    this.#logDevice(sender, outcome.endsWith('-invalid') ? 'unreadable' : 'refused', `${topic} ${why}`.trim());
+    // A broker publishes such a message as an ordinary one.
+    const isPlain = outcome === 'topic-invalid' && this.#deps.component.isShared === true;
+    const text = isPlain ? 'an MQTT message did not become a device event' : 'a message of a device was refused';
+    this.#warn(client, text, { topic, reason: why });
     // Some transports acknowledge `overloaded`, or tell the device to give up.
-    const answer = outcome === 'overloaded' && this.#deps.keeper !== undefined ? 'retry' : outcome;
-    if (this.#warned.has(client) && client.isPooled !== true) return answer;
-    // One line for each connection is enough: a device that is wrong once is wrong with every message.
-    this.#warned.add(client);
-    this.#log.warn('a message of a device was refused', { clientId, remote, topic, reason: why });
-    return answer;
+    return outcome === 'overloaded' && this.#deps.keeper !== undefined ? 'retry' : outcome;
+  }
+
+  /** Without a device, the line is for the only one that the client carries. */
+  #logDevice({ client, device }: Sender, kind: DeviceLogEntry['kind'], text: string): void {
+    const { sessions, host } = this.#deps;
+    if (device !== undefined) return host.log(device, kind, text);
+    const [session, other] = client.isPooled === true && client.user === undefined ? [] : sessions.of(client);
+    if (session !== undefined && other === undefined) host.log(session.device, kind, text);
+  }
+
+  /** One line a minute for each connection is enough: a device that is wrong once is wrong with every message. */
+  #warn(client: DeviceClient, text: string, fields: LogFields): void {
+    const now = this.#deps.clock.now();
+    if (client.isPooled !== true && now - (this.#warnedAt.get(client) ?? -Infinity) < 60_000) return;
+    this.#warnedAt.set(client, now);
+    this.#log.warn(text, { clientId: client.clientId, remote: client.remote, ...fields });
   }
 
   async #onCommand(session: DeviceSession, command: PortCommand): Promise<unknown> {

@@ -14,7 +14,7 @@ import type {
   SubscribeOutcome,
   TransportMessage,
 } from '../api/device.js';
-import type { ChildCheck, DeviceVerdict } from '../api.js';
+import type { ChildCheck, DeviceVerdict, PortReply } from '../api.js';
 import type { Products } from '../api/node-products.js';
 import type { GatewayHost } from '../directory/gateway-host.js';
 import type { DeviceCommands } from './device-commands.js';
@@ -24,7 +24,10 @@ import type { GuardedProtocol } from './guarded-protocol.js';
 import { type OnlineDevices, orderKeyOf } from './online-devices.js';
 import { ClientRights } from './client-rights.js';
 import type { Revocations } from '../../../cluster/access/revocations.js';
-import { BoundedMap } from '../../../core/collections/bounded-map.js';
+import type { Whereabouts } from '../directory/device-visits.js';
+import { type Claim, ClientClaims, isTakenBy } from './client-claims.js';
+import { combineLater, isSkippedAfter, type Outcome } from './message-outcomes.js';
+import { WaitingMessages } from './waiting-messages.js';
 import type { ClientShares } from './client-shares.js';
 
 /** Checks a client's claim to be a device, within a limited time. Resolves with the reason of a refusal, or `undefined`. */
@@ -37,6 +40,8 @@ export interface InboxDeps {
   readonly pause: () => Promise<void>;
   readonly needsLogin: boolean;
   readonly isShared: boolean;
+  /** The topics of the protocol may also be ordinary topics of a broker. */
+  readonly hasPlainTopics: boolean;
   readonly host: GatewayHost;
   readonly products: Products | undefined;
   readonly sessions: Sessions;
@@ -47,30 +52,26 @@ export interface InboxDeps {
   readonly shares: ClientShares;
   readonly login: CheckLogin | undefined;
   readonly revocations: Revocations;
+  readonly onAnswerFailed: (client: DeviceClient, error: unknown) => void;
+  /** Gives a reply to its command, and reports one that nobody waits for. */
+  readonly answer: (session: DeviceSession, reply: PortReply) => void;
   /** Counts and reports a message that was not accepted; returns `outcome`. */
   readonly refuse: (client: DeviceClient, topic: string, outcome: MessageOutcome, why: string) => MessageOutcome;
 }
 
 type DeviceItem = Exclude<DecodedItem, { kind: 'send' | 'login' | 'offline' | 'more' }>;
-type Outcome = MessageOutcome | Promise<MessageOutcome>;
 
 /** Handles the messages of one client, in order. */
 export class DeviceInbox {
+  readonly claims: ClientClaims;
   readonly #deps: InboxDeps;
   readonly #client: DeviceClient;
   readonly #rights: ClientRights;
-  /** The devices whose commands it has asked for, without a right to take them over. */
-  #watched: BoundedMap<string, true> | undefined;
   /** After a login the client speaks only for this device and its children. */
   #identity: DeviceRef | undefined;
   /** The login had a secret, so the directory must confirm each child. */
   #isProven = false;
-  /** The end of the last message that later ones must wait for. */
-  #tail: Promise<unknown> | undefined;
-  #waiting = 0;
-  #waitingBytes = 0;
-  /** Bytes that were queued since the last pause. */
-  #bytesSincePause = 0;
+  readonly #waiting = new WaitingMessages();
   /** How often a message had to wait before all of it was published. The wait for a confirmation does not count, because it holds back no later message. */
   #delays = 0;
   #isClosed = false;
@@ -78,6 +79,7 @@ export class DeviceInbox {
   constructor(deps: InboxDeps, client: DeviceClient) {
     this.#deps = deps;
     this.#client = client;
+    this.claims = new ClientClaims(client);
     this.#rights = new ClientRights(client, deps.revocations, () => deps.devices.revoke(client));
   }
 
@@ -95,7 +97,7 @@ export class DeviceInbox {
 
   /** Messages wait, as they do while the directory is asked. */
   get isWaiting(): boolean {
-    return this.#tail !== undefined;
+    return this.#waiting.tail !== undefined;
   }
 
   get isRevoked(): boolean {
@@ -109,43 +111,47 @@ export class DeviceInbox {
       this.#rights.end();
       done();
     };
-    if (this.#tail === undefined) end();
-    else void this.#tail.then(end, end);
+    if (this.#waiting.tail === undefined) end();
+    else void this.#waiting.tail.then(end, end);
   }
 
-  /** The client asks for the commands of a device. If the directory must be asked, it gets them after the answer. */
-  takeOver(device: DeviceRef): SubscribeOutcome {
-    const { host, devices, counters, isShared } = this.#deps;
-    if (this.#waiting >= waitingMax && this.#client.isPooled !== true) return 'overloaded';
-    const open = (verdict: DeviceVerdict): SubscribeOutcome => {
-      if (verdict === 'admitted') {
-        return this.#open({ device }, this.#deps.sessions.find(device)) === undefined ? 'overloaded' : 'granted';
-      }
-      counters.filtersRefused += 1;
-      return 'not-authorized';
-    };
-    const session = this.#deps.sessions.find(device);
+  /**
+   * The client asks for the commands of a device. If the directory must be asked, it gets them after the answer. With `mayOnlyWatch` it gets only
+   * a device that no client has, and any other one with its first message for it.
+   */
+  takeOver(device: DeviceRef, mayOnlyWatch: boolean): SubscribeOutcome {
+    const { host, devices, sessions, counters, isShared } = this.#deps;
+    const session = sessions.find(device);
     if (session?.client === this.#client) {
       // A device that only polls for commands is alive too.
       devices.heard(session, { device });
       return 'granted';
     }
-    const verdict = host.admit(device);
-    if (typeof verdict === 'string') return open(verdict);
-    const finish = async (): Promise<MessageOutcome> => {
-      const [answer] = await Promise.all([verdict, this.#tail]);
-      // On a broker, a client that is no known device may still watch the topics.
-      const mayStay = open(answer) === 'granted' || (isShared && answer === 'not-authorized');
-      if (!mayStay) this.#client.close(answer === 'not-authorized' ? answer : 'overloaded');
-      return 'taken';
+    const shares = mayOnlyWatch && !this.claims.hasSpokenFor(device);
+    if (shares) this.claims.watch(device);
+    if (shares && session !== undefined) return 'granted';
+    const refuse = (outcome: SubscribeOutcome): SubscribeOutcome => {
+      counters.filtersRefused += 1;
+      if (outcome === 'overloaded') host.reportDrop(device, `no room for the commands of ${this.#client.clientId}`);
+      return outcome;
     };
-    void this.#hold(finish());
-    return 'granted';
-  }
-
-  /** The client asks for the commands of a device, but may be a mere reader. It gets them from its first message for the device. */
-  watch(device: DeviceRef): SubscribeOutcome {
-    (this.#watched ??= new BoundedMap(watchedMax)).set(orderKeyOf(device), true);
+    if (this.#waiting.isCrowded && this.#client.isPooled !== true) return shares ? 'granted' : refuse('overloaded');
+    const open = (verdict: DeviceVerdict, where: Whereabouts): SubscribeOutcome => {
+      if (verdict !== 'admitted') return refuse('not-authorized');
+      const previous = sessions.find(device);
+      if (shares && (where === 'elsewhere' || previous !== undefined)) return 'granted';
+      return this.#open({ device }, previous, where) === undefined ? refuse('overloaded') : 'granted';
+    };
+    const verdict = host.admit(device);
+    const where = shares ? host.visits.find(this.claims.toVisit(device)) : 'here';
+    if (typeof verdict === 'string' && typeof where === 'string') return open(verdict, where);
+    const finish = async (): Promise<void> => {
+      const [answer, found] = await Promise.all([verdict, where, this.#waiting.tail]);
+      // On a broker, a client that is no known device may still watch the topics.
+      const mayStay = open(answer, found) === 'granted' || shares || (isShared && answer === 'not-authorized');
+      if (!mayStay) this.#client.close(answer === 'not-authorized' ? answer : 'overloaded');
+    };
+    void this.#waiting.hold(finish());
     return 'granted';
   }
 
@@ -159,40 +165,22 @@ export class DeviceInbox {
 
   onMessage(message: TransportMessage): Outcome {
     // Requests come from many devices, and have no order among each other.
-    return this.#tail === undefined || message.response !== undefined
+    return this.#waiting.tail === undefined || message.response !== undefined
       ? this.#read(message)
-      : this.#enqueue(this.#tail, message);
+      : this.#enqueue(this.#waiting.tail, message);
   }
 
   #enqueue(tail: Promise<unknown>, message: TransportMessage): Outcome {
-    if (this.#waiting >= waitingMax && this.#waitingBytes >= waitingBytesMax) {
-      return this.#refuse(message, 'overloaded', 'too many of its messages wait');
-    }
+    if (this.#waiting.isFull) return this.#refuse(message, 'overloaded', 'too many of its messages wait');
     const kept = { ...message, payload: new Uint8Array(message.payload) };
-    // Without pauses, all messages that have waited would be read in one callback.
-    this.#bytesSincePause += kept.payload.length;
-    const pauses = this.#bytesSincePause > bytesPerCallbackMax;
-    if (pauses) this.#bytesSincePause = 0;
-    const turn = pauses ? tail.then(this.#deps.pause) : tail;
+    const turn = this.#waiting.needsPause(kept.payload.length) ? tail.then(this.#deps.pause) : tail;
     const read = turn.then(async () => {
       const delays = this.#delays;
       const outcome = this.#read(kept);
       // In an object, so that the next message does not wait for the confirmation of this one.
       return { outcome: delays === this.#delays ? outcome : await outcome };
     });
-    return this.#hold(read, kept.topic.length + kept.payload.length + waitingCostBytes).then(({ outcome }) => outcome);
-  }
-
-  #hold<T>(work: Promise<T>, bytes = 0): Promise<T> {
-    this.#waiting += 1;
-    this.#waitingBytes += bytes;
-    const tail = work.finally(() => {
-      this.#waiting -= 1;
-      this.#waitingBytes -= bytes;
-      if (this.#waiting === 0) this.#tail = undefined;
-    });
-    this.#tail = tail;
-    return tail;
+    return this.#waiting.hold(read, kept.topic.length + kept.payload.length).then(({ outcome }) => outcome);
   }
 
   #read(message: TransportMessage): Outcome {
@@ -216,7 +204,9 @@ export class DeviceInbox {
       this.#logUnreadable(decoded);
       const isOtherTopic =
         decoded.fault === 'topic-invalid' && (this.#deps.isShared || this.#client.hasOtherTopics === true);
-      return isOtherTopic ? decoded.fault : this.#refuse(message, decoded.fault, decoded.why);
+      if (isOtherTopic) return decoded.fault;
+      const isOrdinary = decoded.sender !== undefined && this.#mayBePlain(decoded.sender);
+      return this.#refuse(message, isOrdinary ? 'topic-invalid' : decoded.fault, decoded.why);
     }
     const isPlain = 'kind' in decoded && decoded.kind !== 'login' && decoded.kind !== 'more';
     const delays = this.#delays;
@@ -224,9 +214,9 @@ export class DeviceInbox {
       ? this.#onItem(decoded, message)
       : this.#onItems('kind' in decoded ? [decoded] : decoded, message, 0, 'taken');
     if (delays === this.#delays) return outcome;
-    return typeof outcome === 'string' || this.#tail !== undefined || message.response !== undefined
+    return typeof outcome === 'string' || this.#waiting.tail !== undefined || message.response !== undefined
       ? outcome
-      : this.#hold(outcome);
+      : this.#waiting.hold(outcome);
   }
 
   /** The gateway logs the refusals of a client that has one device. For other clients only the protocol knows the device. */
@@ -276,7 +266,7 @@ export class DeviceInbox {
       }
       return 'taken';
     }
-    return this.#onVerdict(this.#admit(item), item, message);
+    return this.#onVerdict(this.#admit(item), item, message, this.claims.claimOf(item));
   }
 
   async #readMore(read: () => Decoded, message: TransportMessage): Promise<MessageOutcome> {
@@ -286,24 +276,47 @@ export class DeviceInbox {
     return this.#onItems([decoded].flat(), message, 0, 'taken');
   }
 
-  #onAdmitted(item: DeviceItem, message: TransportMessage): Outcome {
-    const { devices, publisher, commands, counters } = this.#deps;
-    const isWatched = this.#watched?.delete(orderKeyOf(item.device)) === true;
-    const session = this.#sessionFor(item, isWatched || item.kind === 'online' || this.#client.takesOver === true);
+  /** A client that takes nothing over must not do so by being at another node. */
+  #onAdmitted(item: DeviceItem, message: TransportMessage, claim: Claim): Outcome {
+    const { sessions, host } = this.#deps;
+    const mayBeElsewhere =
+      claim !== 'takes' && item.kind !== 'online' && item.via === undefined && sessions.find(item.device) === undefined;
+    if (!mayBeElsewhere || !this.allows(item)) return this.#onPlaced(item, message, claim, 'here');
+    const where = host.visits.find(this.claims.toVisit(item.device, item.kind === 'reply' ? toKept(item) : item));
+    if (typeof where === 'string') return this.#onPlaced(item, message, claim, where);
+    this.#delays += 1;
+    const later = toKept(item);
+    return where.then((found) => this.#onPlaced(later, message, claim, found));
+  }
+
+  #onPlaced(item: DeviceItem, message: TransportMessage, claim: Claim, where: Whereabouts): Outcome {
+    const { devices, publisher, answer } = this.#deps;
+    if (this.isRevoked) return this.#refuse(message, 'not-authorized', 'its login has ended');
+    const found = where === 'elsewhere' ? undefined : this.#sessionFor(item, claim, where);
+    const session = found === 'overloaded' && this.#goesWithoutState(item.device) ? undefined : found;
     if (typeof session === 'string') return this.#refuseDevice(item.device, message, session);
-    devices.heard(session, item);
-    if (item.kind === 'online') return 'taken';
-    if (item.kind !== 'reply') {
-      const checked = checkByModel(this.#deps.products?.find(item.device.product), item);
-      if (typeof checked === 'string') {
-        return this.#onDecoded({ fault: 'payload-invalid', why: checked, sender: item.device }, message);
-      }
-      return publisher.publish(session, devices.find(session), checked, message);
+    if (session !== undefined) devices.heard(session, item);
+    if (item.kind === 'reply' && session !== undefined) answer(session, item);
+    if (item.kind === 'reply' || item.kind === 'online') return 'taken';
+    const checked = checkByModel(this.#deps.products?.find(item.device.product), item);
+    if (typeof checked === 'string') {
+      return this.#onDecoded({ fault: 'payload-invalid', why: checked, sender: item.device }, message);
     }
-    const match = commands.answer(session, item);
-    if (match === 'late') counters.repliesLate += 1;
-    else if (match === 'unknown') counters.repliesUnknown += 1;
-    return 'taken';
+    if (session !== undefined) return publisher.publish(session, devices.find(session), checked, message);
+    const known = where === 'elsewhere' ? devices.describeGuest(item.device) : undefined;
+    return publisher.publish({ device: item.device, client: this.#client }, known, checked, message);
+  }
+
+  /** A bridge may bring more topics that look like devices than a client can carry. Their messages go on, without a state. */
+  #goesWithoutState(device: DeviceRef): boolean {
+    const { sessions, host } = this.#deps;
+    if (!this.#mayBePlain(device) || sessions.hasRoom?.(this.#client) !== false) return false;
+    host.reportDrop(device, `it is not online, because ${this.#client.clientId} or its node has too many devices`);
+    return true;
+  }
+
+  #mayBePlain(device: DeviceRef): boolean {
+    return this.#deps.hasPlainTopics && !this.#deps.devices.isDevice(device);
   }
 
   /** Asks about a device that is not online here, and about its parent. */
@@ -327,25 +340,29 @@ export class DeviceInbox {
     return this.#identity === undefined ? undefined : 'entry';
   }
 
-  #onVerdict(verdict: DeviceVerdict | Promise<DeviceVerdict>, item: DeviceItem, message: TransportMessage): Outcome {
-    if (verdict === 'admitted') return this.#onAdmitted(item, message);
+  #onVerdict(
+    verdict: DeviceVerdict | Promise<DeviceVerdict>,
+    item: DeviceItem,
+    message: TransportMessage,
+    claim: Claim,
+  ): Outcome {
+    if (verdict === 'admitted') return this.#onAdmitted(item, message, claim);
     const name = `${item.device.product}/${item.device.id}`;
     if (verdict === 'unavailable') return this.#refuse(message, 'retry', `the record of ${name} is out of reach`);
     if (typeof verdict === 'string') {
       return this.#refuse(message, 'not-authorized', `the device directory refuses ${name}`);
     }
     this.#delays += 1;
-    // Bytes in the item may be a part of the payload, which is valid only during this call.
-    const kept = findDataFault(item) === undefined ? structuredClone(item) : item;
-    return verdict.then((answer) => this.#onVerdict(answer, kept, message));
+    const kept = toKept(item);
+    return verdict.then((answer) => this.#onVerdict(answer, kept, message, claim));
   }
 
   /** The device's session; a new one if it has none. */
-  #sessionFor(origin: DeviceOrigin, takesOver: boolean): DeviceSession | 'not-authorized' | 'overloaded' {
+  #sessionFor(origin: DeviceOrigin, claim: Claim, where: Whereabouts): DeviceSession | 'not-authorized' | 'overloaded' {
     const { sessions, devices } = this.#deps;
     if (origin.via !== undefined) {
       const own = { device: origin.via };
-      const parent = this.#sessionFor(own, takesOver);
+      const parent = this.#sessionFor(own, claim, where);
       if (typeof parent === 'string') return parent;
       devices.heard(parent, own);
     }
@@ -354,14 +371,14 @@ export class DeviceInbox {
     // The rights of a pool change when its credentials are checked again.
     if ((!isOwn || this.#client.isPooled === true) && !this.allows(origin)) return 'not-authorized';
     if (isOwn) return session;
-    if (session !== undefined && !takesOver && origin.via === undefined) return session;
-    return this.#open(origin, session) ?? 'overloaded';
+    if (session !== undefined && !isTakenBy(claim, session) && origin.via === undefined) return session;
+    return this.#open(origin, session, where) ?? 'overloaded';
   }
 
   /** A device without a connection has only changed its address, so it can still answer its commands. */
-  #open(origin: DeviceOrigin, previous: DeviceSession | undefined): DeviceSession | undefined {
+  #open(origin: DeviceOrigin, previous: DeviceSession | undefined, where: Whereabouts): DeviceSession | undefined {
     const { devices, commands } = this.#deps;
-    const open = (): DeviceSession | undefined => devices.open(origin, this.#client);
+    const open = (): DeviceSession | undefined => devices.open(origin, this.#client, where === 'nowhere');
     return previous?.client.onlineForMs === undefined ? open() : commands.carryOver(previous, open);
   }
 
@@ -389,7 +406,7 @@ export class DeviceInbox {
       this.#deps.devices.onLogin(this.#client, device);
       this.#isProven = login.secret !== undefined || login.verify !== undefined;
       this.#rights.onLogin(device, since);
-      return this.#onAdmitted({ kind: 'online', device }, message);
+      return this.#onAdmitted({ kind: 'online', device }, message, 'takes');
     }
     if (refusal !== undefined) this.#send(refusal, message);
     return this.#turnAway(message, `the login of ${device.product}/${device.id} was refused: ${why}`);
@@ -401,9 +418,7 @@ export class DeviceInbox {
         response.body === undefined ? message.payload : Uint8Array.from([...response.body, ...message.payload]);
       return 'taken';
     }
-    this.#client.send(message).catch(() => {
-      this.#deps.counters.answersFailed += 1;
-    });
+    this.#client.send(message).catch((error: unknown) => this.#deps.onAnswerFailed(this.#client, error));
     return 'taken';
   }
 
@@ -428,27 +443,9 @@ export class DeviceInbox {
   }
 }
 
-/** More than a broker reads from one client before it waits. Further messages may wait while they are small. */
-const waitingMax = 128;
-const waitingBytesMax = 1_048_576;
-/** About the memory of a waiting message without its topic and payload. */
-const waitingCostBytes = 1024;
-
-const bytesPerCallbackMax = 16_384;
-const watchedMax = 10_000;
-
-function isSkippedAfter(outcome: MessageOutcome, { kind }: DecodedItem): boolean {
-  return kind === 'send' ? outcome !== 'taken' : kind === 'more' && outcome === 'not-authorized';
-}
-
-function combine(before: MessageOutcome, next: MessageOutcome): MessageOutcome {
-  if (next === 'retry') return next;
-  return before !== 'taken' || next === 'no-subscribers' ? before : next;
-}
-
-function combineLater(before: Outcome, next: Outcome): Outcome {
-  if (typeof before === 'string' && typeof next === 'string') return combine(before, next);
-  return Promise.all([before, next]).then((both) => combine(...both));
+/** Bytes in the item may be a part of the payload, which is valid only during the call that brought it. */
+function toKept<Item extends DeviceItem>(item: Item): Item {
+  return findDataFault(item) === undefined ? structuredClone(item) : item;
 }
 
 function isSameDevice(one: DeviceRef, other: DeviceRef): boolean {

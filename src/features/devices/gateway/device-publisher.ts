@@ -6,9 +6,12 @@ import type { Keeper, KeepOptions, KeepOutcome } from '../../../state/takers/api
 import type { DeviceMessage, DeviceSession, MessageOutcome, TransportMessage } from '../api/device.js';
 import type { Product } from '../api/product.js';
 import type { GatewayCounters } from './gateway-counters.js';
-import { type OnlineDevice, orderKeyOf } from './online-devices.js';
+import { orderKeyOf, type ReportingDevice } from './online-devices.js';
 import { withoutSystemHeaders } from '../../../cluster/access/system-names.js';
 import { dataDepthMax, isData, findDataFault, isBytes } from '../../../core/data.js';
+
+/** A device, and a client that sends for it. */
+type Sender = Pick<DeviceSession, 'device' | 'client'>;
 
 /** What publishing needs. */
 export interface PublisherDeps {
@@ -17,7 +20,7 @@ export interface PublisherDeps {
   readonly clock: Clock;
   readonly counters: GatewayCounters;
   /** Counts and reports a message that the bus did not accept; returns `outcome`. */
-  readonly refuse: (session: DeviceSession, topic: string, outcome: MessageOutcome, why: string) => MessageOutcome;
+  readonly refuse: (session: Sender, topic: string, outcome: MessageOutcome, why: string) => MessageOutcome;
 }
 
 /** What the acknowledgement of a device's message means. */
@@ -44,8 +47,8 @@ export class DevicePublisher {
 
   /** `known` has the texts that are the same for all messages of the device. */
   publish(
-    session: DeviceSession,
-    known: OnlineDevice | undefined,
+    session: Sender,
+    known: ReportingDevice | undefined,
     decoded: PublishedMessage,
     message: TransportMessage,
   ): MessageOutcome | Promise<MessageOutcome> {
@@ -72,28 +75,31 @@ export class DevicePublisher {
     }
     try {
       if (message.qos > 0 && this.#acknowledge.level !== 'accepted') {
-        return this.#confirm(topic, value, options).catch((error: unknown) => this.#onFault(session, topic, error));
+        return this.#confirm(session, topic, value, options).catch((error: unknown) =>
+          this.#onFault(session, topic, error),
+        );
       }
-      return this.#onAccepted(this.#deps.bus.publish(topic, value, options));
+      return this.#onAccepted(session, topic, this.#deps.bus.publish(topic, value, options));
     } catch (error) {
       return this.#onFault(session, topic, error);
     }
   }
 
-  #keep(known: OnlineDevice | undefined, decoded: PublishedMessage, timeMs: number): void {
+  #keep(known: ReportingDevice | undefined, decoded: PublishedMessage, timeMs: number): void {
     if (decoded.kind !== 'report') return;
     // A device whose clock is ahead must not hide its later values.
     const keptMs = decoded.timeMs === undefined ? timeMs : Math.min(timeMs, this.#deps.clock.wallMs());
     known?.attached.report(decoded.properties, keptMs);
   }
 
-  #onAccepted({ local, nodes, groups, dropped }: Receipt): MessageOutcome {
+  #onAccepted(session: Sender, topic: string, { local, nodes, groups, dropped }: Receipt): MessageOutcome {
     this.#deps.counters.published += 1;
     if (local + nodes + groups > 0) return 'taken';
-    return dropped > 0 ? 'overloaded' : 'no-subscribers';
+    if (dropped === 0) return 'no-subscribers';
+    return this.#deps.refuse(session, topic, 'overloaded', 'the queues of its subscribers are full');
   }
 
-  async #onKept(session: DeviceSession, topic: string, keeping: Promise<KeepOutcome>): Promise<MessageOutcome> {
+  async #onKept(session: Sender, topic: string, keeping: Promise<KeepOutcome>): Promise<MessageOutcome> {
     const { counters, refuse } = this.#deps;
     const outcome = await keeping;
     if (outcome.kind !== 'kept') {
@@ -103,11 +109,12 @@ export class DevicePublisher {
       return refuse(session, topic, mayPass ? 'retry' : 'payload-invalid', message);
     }
     counters.published += 1;
-    if (outcome.missing > 0) return 'retry';
+    if (outcome.missing > 0) return refuse(session, topic, 'retry', unconfirmedText);
     return outcome.reached > 0 ? 'taken' : 'no-subscribers';
   }
 
   async #confirm(
+    session: Sender,
     topic: string,
     value: unknown,
     options: { key: string; headers: Readonly<Record<string, string>> },
@@ -117,12 +124,14 @@ export class DevicePublisher {
     const confirmed = level === 'accepted' ? 'written' : level;
     const report = await bus.publishConfirmed(topic, value, { ...options, level: confirmed, timeoutMs });
     counters.published += 1;
-    if (report.dropped > 0 || report.missing.some(({ isFinal }) => isFinal !== true)) return 'retry';
+    if (report.dropped > 0 || report.missing.some(({ isFinal }) => isFinal !== true)) {
+      return this.#deps.refuse(session, topic, 'retry', unconfirmedText);
+    }
     if (report.missing.length > 0) throw new ClusterError('invalid-value', 'a subscriber can never take this message');
     return report.local + report.nodes + report.groups > 0 ? 'taken' : 'no-subscribers';
   }
 
-  #onFault(session: DeviceSession, topic: string, error: unknown): MessageOutcome {
+  #onFault(session: Sender, topic: string, error: unknown): MessageOutcome {
     const { code, message } = ClusterError.from(error, 'internal');
     return this.#deps.refuse(session, topic, outcomeOf(code), message);
   }
@@ -159,6 +168,7 @@ function hasBytes(value: unknown, depth: number): boolean {
 
 /** A taker whose node has died has a new one within this time. */
 const takeoverMs = 20_000;
+const unconfirmedText = 'a subscriber has not confirmed it, so it must be sent again';
 
 /** A message that the bus can never accept must not be sent again. */
 function outcomeOf(code: string): MessageOutcome {

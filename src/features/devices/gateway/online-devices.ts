@@ -10,7 +10,9 @@ import type {
   SessionEvent,
   Sessions,
 } from '../api/device.js';
-import type { AttachedDevice, PortCommand } from '../api.js';
+import type { AttachedDevice, PortCommand, PortReply } from '../api.js';
+import type { Products } from '../api/node-products.js';
+import { refToName } from '../directory/device-name.js';
 import type { GatewayHost } from '../directory/gateway-host.js';
 import type { GatewayCounters } from './gateway-counters.js';
 import type { ClientShares } from './client-shares.js';
@@ -22,16 +24,26 @@ export interface OnlineDevicesDeps {
   readonly sessions: Sessions;
   readonly counters: GatewayCounters;
   readonly command: (session: DeviceSession, command: PortCommand) => Promise<unknown>;
+  readonly answer: (session: DeviceSession, reply: PortReply) => void;
+  readonly products: Products | undefined;
+  /** The clients are those of a broker, whose topics may only look like those of devices. */
+  readonly isShared: boolean;
   /** A device has gone: its commands cannot be answered any more. */
   readonly onGone: (session: DeviceSession) => void;
 }
 
-/** What a gateway keeps for each device that is online. */
-export interface OnlineDevice {
+/** What is the same for all reports of a device. */
+export interface ReportingDevice {
   readonly reportTopic: string;
   readonly orderKey: string;
+  readonly attached: Pick<AttachedDevice, 'report'>;
+}
+
+/** What a gateway keeps for each device that is online. */
+export interface OnlineDevice extends ReportingDevice {
   readonly via: DeviceRef | undefined;
   readonly attached: AttachedDevice;
+  hasReported: boolean;
 }
 
 /** Shared by all gateways, because an MQTT client may report for a device that another gateway of the node carries. Many small maps grow without a pause. */
@@ -91,8 +103,8 @@ export class OnlineDevices {
     client.close('not-authorized');
   }
 
-  /** Gives a device to a client. Returns `undefined` if there is no room, or the client has gone. */
-  open(origin: DeviceOrigin, client: DeviceClient): DeviceSession | undefined {
+  /** Gives a device to a client. Returns `undefined` if there is no room, or the client has gone. For `givesWay` see `DevicePort`. */
+  open(origin: DeviceOrigin, client: DeviceClient, givesWay = false): DeviceSession | undefined {
     const { sessions, shares } = this.#deps;
     // A device that comes back before its old connection has ended needs no more room.
     const hasRoom = sessions.find(origin.device) !== undefined || shares.hasRoomForDevice(client);
@@ -100,7 +112,7 @@ export class OnlineDevices {
     if (session === undefined || this.#states.has(session)) return session;
     this.#deps.counters.online += 1;
     shares.countDevice(session, 1);
-    this.#attach(session, origin);
+    this.#attach(session, origin, givesWay);
     return session;
   }
 
@@ -109,6 +121,7 @@ export class OnlineDevices {
     const state = this.find(session);
     const { via } = origin;
     if (state === undefined) return;
+    state.hasReported ||= 'properties' in origin;
     if (via === undefined || (via.id === state.via?.id && via.product === state.via.product)) state.attached.heard();
     else this.#attach(session, origin);
   }
@@ -123,34 +136,52 @@ export class OnlineDevices {
     return this.#states.get(session) ?? allStates[session.epoch % allStates.length]?.get(session);
   }
 
+  /** What is needed to publish for a device that a client at another node has. Its record gets the values from here too. */
+  describeGuest(device: DeviceRef): ReportingDevice {
+    const name = refToName(device);
+    const { outbox } = this.#deps.host.held;
+    const report: AttachedDevice['report'] = (properties, timeMs) => outbox.report(name, timeMs, properties);
+    return { reportTopic: reportTopic(device), orderKey: orderKeyOf(device), attached: { report } };
+  }
+
+  /** Whether the name has a product, or has reported in its present session. */
+  isDevice(device: DeviceRef): boolean {
+    const { products, sessions } = this.#deps;
+    const session = sessions.find(device);
+    return products?.find(device.product) !== undefined || (session && this.find(session))?.hasReported === true;
+  }
+
   #onSession(event: SessionEvent): void {
     if (event.kind !== 'replaced') return;
     this.#deps.shares.countDevice(event.previous, -1);
+    const state = this.#states.get(event.previous);
     if (!this.#states.delete(event.previous)) return;
     this.#deps.onGone(event.previous);
-    this.#disconnect(event.previous.client, 'taken-over');
+    this.#displace(event.previous, state?.hasReported === true);
   }
 
-  #attach(session: DeviceSession, { via, onlineForMs }: DeviceOrigin): void {
+  #attach(session: DeviceSession, { via, onlineForMs }: DeviceOrigin, givesWay = false): void {
     const { device, client } = session;
     const attached = this.#deps.host.attach(device, {
       clientId: client.clientId,
       remote: client.remote,
       via,
       onlineForMs: onlineForMs ?? client.onlineForMs,
+      givesWay,
       command: (command) => this.#deps.command(session, command),
+      answer: (reply) => this.#deps.answer(session, reply),
       drop: (reason) => {
+        const hasReported = this.#states.get(session)?.hasReported === true;
         this.#close(session, reason);
         const isLogin = (this.#logins.get(client) ?? client.user) === orderKeyOf(device);
         if (reason === 'kicked' && isLogin) client.close('not-authorized');
-        else if (reason === 'moved' || reason === 'kicked') {
-          this.#disconnect(client, reason === 'moved' ? 'taken-over' : 'not-authorized');
-        }
+        else if (reason === 'kicked') this.#disconnect(client, 'not-authorized');
+        else if (reason === 'moved') this.#displace(session, hasReported);
       },
     });
     // A subscriber of `online` may have ended the session already.
     if (this.#deps.sessions.find(device) !== session) return attached.close('lost');
-    const state = { attached, via, reportTopic: reportTopic(device), orderKey: orderKeyOf(device) };
+    const state = { attached, via, reportTopic: reportTopic(device), orderKey: orderKeyOf(device), hasReported: false };
     this.#states.set(session, state);
     allStates[session.epoch % allStates.length]?.set(session, state);
   }
@@ -166,13 +197,29 @@ export class OnlineDevices {
     state?.attached.close(reason);
   }
 
-  /** Disconnects a client that has lost its last device. A client with more devices stays. */
-  #disconnect(client: DeviceClient, reason: 'taken-over' | 'not-authorized'): void {
-    // A pool stays open. It only checks its credentials again.
-    if (client.isPooled === true) return client.close(reason);
-    if (!this.#clients.has(client) || this.#deps.sessions.of(client).length > 0) return;
-    if (reason === 'taken-over') this.#deps.counters.takenOver += 1;
-    client.close(reason);
+  /** Another client has the device now. A client of a broker may be a plain subscriber, so it stays unless the name is known to be a device. */
+  #displace({ client, device }: DeviceSession, hasReported: boolean): void {
+    const { isShared, host } = this.#deps;
+    if (!isShared) return void this.#disconnect(client, 'taken-over');
+    if (client.takesCommands === false) return;
+    const disconnect = (isDevice: boolean): void => {
+      const why = `another client has taken device ${orderKeyOf(device)} over`;
+      if (!isDevice || !this.#disconnect(client, 'taken-over', why)) return;
+      host.log(device, 'disconnected', `${client.clientId}: ${why}`);
+    };
+    if (hasReported || this.isDevice(device)) disconnect(true);
+    else void host.isKnown(device).then(disconnect);
+  }
+
+  /** Disconnects a client that has lost its last device. Returns false for a client with more devices, which stays. */
+  #disconnect(client: DeviceClient, reason: 'taken-over' | 'not-authorized', why?: string): boolean {
+    // A pool stays open in any case. It only checks its credentials again.
+    if (client.isPooled !== true) {
+      if (!this.#clients.has(client) || this.#deps.sessions.of(client).length > 0) return false;
+      if (reason === 'taken-over') this.#deps.counters.takenOver += 1;
+    }
+    client.close(reason, why);
+    return true;
   }
 }
 

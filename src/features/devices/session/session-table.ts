@@ -48,6 +48,11 @@ export class SessionTable implements Sessions {
     return session;
   }
 
+  hasRoom(client: DeviceClient): boolean {
+    const carried = this.#byClient.get(client)?.size ?? 0;
+    return carried < (client.devicesMax ?? this.#perClientMax) && this.#byDevice.size < this.#sessionsMax;
+  }
+
   find(device: DeviceRef): DeviceSession | undefined {
     return this.#byDevice.get(deviceKey(device));
   }

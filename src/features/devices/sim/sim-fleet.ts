@@ -6,6 +6,7 @@ import { DeviceGateway } from '../gateway/device-gateway.js';
 import { JsonProtocol } from '../gateway/json-protocol.js';
 import { SessionTable } from '../session/session-table.js';
 import type { ClusterNode } from '../../../node/cluster-node.js';
+import { productsOf } from '../api/node-products.js';
 import { loadDevices } from '../api/directory.js';
 import type { NodeOptions } from '../../../node/options/node-options.js';
 import type {
@@ -55,6 +56,7 @@ export class SimFleet {
       random,
       logger,
       host,
+      products: productsOf(node),
       component,
       protocol: this.#protocol,
       sessions: new SessionTable(),

@@ -102,10 +102,10 @@ function hides(wildcard = '', level = ''): boolean {
   return (wildcard === '#' || wildcard === '+') && level.startsWith('$');
 }
 
-/** The client id in `$p2p/{clientId}/…` or `{parent}/p2p/{clientId}`; `undefined` for any other topic. */
-export function findRecipient(topic: string): string | undefined {
+/** The client id in `$p2p/{clientId}/…`, and with `hasParents` in `{parent}/p2p/{clientId}`; `undefined` for any other topic. */
+export function findRecipient(topic: string, hasParents: boolean): string | undefined {
   if (!topic.includes('p2p/')) return undefined;
   const [first, second, ...rest] = topic.split('/');
   if (first === '$p2p') return second;
-  return second === 'p2p' && rest.length === 1 ? rest[0] : undefined;
+  return hasParents && second === 'p2p' && rest.length === 1 ? rest[0] : undefined;
 }

@@ -31,6 +31,7 @@ export function createSlot(
     hasConnectedMember: () => false,
     chooseMember: () => undefined,
     onDropped: () => undefined,
+    onRetainRefused: () => undefined,
   };
   return new BrokerSlot(0, host, { records }, startMs);
 }

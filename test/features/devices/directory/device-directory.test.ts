@@ -126,6 +126,7 @@ describe('the device directory', () => {
       .say('report', { t: 1, on: true, big: 'x' })
       .say('report', { t: 2, big: 'x'.repeat(5000) });
     assert.deepEqual((await cluster.settle(devices.read('p/a'))).properties, { t: 2, on: true });
+    await cluster.pass(1500);
     for (let index = 0; index < 400; index += 1) {
       device.say('report', { [`p${index}`]: 1, t: index }).say('report', 'no object');
     }

@@ -84,7 +84,7 @@ export class BrokerSlot {
     if (command.kind === 'give') return done(isRepeated ? codes.success : this.#give(command, job ?? serial));
     if (command.kind === 'retain') return done(retained.set(command.message, isRepeated));
     if (command.kind === 'read') return retained.read(command.filter, command.after);
-    if (command.kind === 'list') return { kind: 'clients', clients: this.#list(command.clientId) };
+    if (command.kind === 'list') return { kind: 'clients', clients: this.list(command.clientId) };
     if (command.kind === 'kick') return this.#kick(command, isRepeated);
     const unknown = clients.check(node, command.connections, isRepeated);
     return { kind: 'checked', route: clients.subscriptions.route, isInformed: journal.host.isBroker(node), unknown };
@@ -197,7 +197,8 @@ export class BrokerSlot {
     return done(codes.success);
   }
 
-  #list(only: string | undefined): readonly ClientSummary[] {
+  /** All sessions, or the one of a client id. */
+  list(only: string | undefined): readonly ClientSummary[] {
     const { all } = this.clients;
     return (only === undefined ? [...all.values()] : [all.get(only)])
       .filter((client) => client !== undefined)

@@ -97,6 +97,15 @@ export interface ClientSummary {
   readonly inFlight: number;
 }
 
+/** What a node has dropped or refused for a client. `kind` is the counter; the other fields are those of the last time. */
+export interface ClientReport {
+  readonly kind: string;
+  readonly count: number;
+  readonly lastAt: number;
+  readonly why: string;
+  readonly topic: string | undefined;
+}
+
 /** The answer to a command. `done` has a reason code of MQTT, and the route if some broker may not know it yet. */
 export type Answer =
   | { readonly kind: 'done'; readonly code: number; readonly route?: SlotRoute | undefined }
@@ -116,7 +125,9 @@ export type Answer =
       /** Connections whose client id the slot does not know. */
       readonly unknown: readonly string[];
     }
-  | { readonly kind: 'clients'; readonly clients: readonly ClientSummary[] };
+  | { readonly kind: 'clients'; readonly clients: readonly ClientSummary[] }
+  | { readonly kind: 'sessions'; readonly clients: readonly ClientSummary[]; readonly next: string | undefined }
+  | { readonly kind: 'reports'; readonly reports: readonly ClientReport[] };
 
 /** A packet of a stored session: PUBLISH, or PUBREL if there is no message. */
 export interface SendNotice {
@@ -170,6 +181,11 @@ export interface NoticesRequest extends Serial {
   readonly notices: readonly Notice[];
 }
 
+/** Asks for the next sessions or retained messages of all slots of a node, in order. The reply names these slots in `confirmed`. */
+export type ListRequest =
+  | { readonly kind: 'sessions'; readonly after: string }
+  | { readonly kind: 'messages'; readonly filter: string; readonly after: string };
+
 /**
  * What one broker sends to another. `describe` asks for the sessions of connections there. `wills` has the answer `codes.busy` for each client id whose earlier
  * connection has not ended with all its effects. `retained` has that answer if retained messages of the receiver are still on their way to these slots.
@@ -178,6 +194,8 @@ export interface NoticesRequest extends Serial {
 export type PeerRequest =
   | CommandsRequest
   | NoticesRequest
+  | ListRequest
+  | { readonly kind: 'reports'; readonly clientId: string }
   | { readonly kind: 'describe'; readonly clients: readonly ClientSummary[] }
   | { readonly kind: 'wills'; readonly clientIds: readonly string[] }
   | { readonly kind: 'retained'; readonly slots: readonly number[] }

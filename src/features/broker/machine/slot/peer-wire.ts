@@ -1,5 +1,6 @@
 import type {
   Answer,
+  ClientReport,
   ClientSummary,
   Command,
   Notice,
@@ -75,6 +76,10 @@ const answer = kinds<Answer>({
   slots: { slots: list(whole) },
   checked: { route, isInformed: flag, unknown: list(text) },
   clients: { clients },
+  sessions: { clients, next: optional(text) },
+  reports: {
+    reports: list(fields<ClientReport>({ kind: text, count: whole, lastAt: whole, why: text, topic: optional(text) })),
+  },
 });
 
 const notice = kinds<Notice>({
@@ -105,6 +110,9 @@ export const requestLayout: Layout<PeerRequest> = kinds<PeerRequest>({
   wills: { clientIds: list(text) },
   retained: { slots: list(whole) },
   receipts: { clientIds: list(text) },
+  sessions: { after: text },
+  messages: { filter: text, after: text },
+  reports: { clientId: text },
 });
 
 /** A reply on a link. */

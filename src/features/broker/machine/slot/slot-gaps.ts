@@ -141,7 +141,7 @@ export class SlotGaps {
     const backMs = Math.min(ageMs, ...presentMs);
     const lacksHolders = host.mayLackHolders(presentMs.filter((ms) => ms < mergedMs).length);
     const isOver = backMs >= forgetMs || ageMs >= gapMsMax;
-    if (isOver && backMs < mergedMs) for (let left = this.#count; left > 0; left -= 1) host.onDropped('expired');
+    if (isOver && backMs < mergedMs) for (let left = this.#count; left > 0; left -= 1) host.onDropped('expired', '');
     if (isOver) this.#close();
     if (isOver || backMs >= mergedMs) this.state = 'closed';
     else if (lacksHolders && records.some(({ waitsUntil }) => now < waitsUntil)) this.state = 'waiting';

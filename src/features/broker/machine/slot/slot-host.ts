@@ -29,7 +29,6 @@ export interface SlotCounters {
   subscriptions: number;
   retained: number;
   retainedBytes: number;
-  retainRefused: number;
   sessionsExpired: number;
   unreadable: number;
 }
@@ -63,5 +62,7 @@ export interface SlotHost {
   findGroups(topic: string): readonly string[];
   hasConnectedMember(shared: string, except: string): boolean;
   chooseMember(shared: string, message: Message, except: string): SharedMember | undefined;
-  onDropped(why: DropReason): void;
+  /** `clientId` is empty for a message that was kept for missing sessions. */
+  onDropped(why: DropReason, clientId: string, topic?: string): void;
+  onRetainRefused(message: Message): void;
 }

@@ -167,9 +167,9 @@ export class SlotQueues implements SessionKeeper {
     this.#journal.write(keyMarks.incoming + session.clientId, value);
   }
 
-  onDropped(_session: Session, _delivery: Delivery, why: DropReason): void {
+  onDropped({ clientId }: Session, { message }: Delivery, why: DropReason): void {
     // The node of the connection counts what it or its client refuses.
-    if (why !== 'refused') this.#journal.host.onDropped(why);
+    if (why !== 'refused') this.#journal.host.onDropped(why, clientId, message.topic);
   }
 
   #restore(record: DeliveryRecord, message: Message, stored: StoredMessage): boolean {

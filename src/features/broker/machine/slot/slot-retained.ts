@@ -51,7 +51,7 @@ export class SlotRetained {
     }
     const value = encode(recordLayouts.retained, { at: now, message: bytes });
     if (!this.#hasSpace(value, earlier)) {
-      host.counters.retainRefused += 1;
+      host.onRetainRefused(message);
       return codes.quota;
     }
     if (isRepeated) return codes.success;
@@ -66,6 +66,20 @@ export class SlotRetained {
   /** False if no topic begins with `prefix`, see `filterToPrefix`. */
   mayHave(prefix: string): boolean {
     return this.#records[this.#findPlace(prefix)]?.key.startsWith(prefix) === true;
+  }
+
+  /** The next topics that may match a filter. */
+  topicsAfter(filter: string, after: string, count: number): readonly string[] {
+    const prefix = filterToPrefix(filter);
+    const start = Math.max(this.#findPlace(prefix), this.#findPlace(`${keyMarks.retained}${after}\0`));
+    return this.#records.slice(start, start + count).flatMap(({ key }) => (key.startsWith(prefix) ? key.slice(1) : []));
+  }
+
+  /** The message of a topic. */
+  find(topic: string): Uint8Array | undefined {
+    const key = keyMarks.retained + topic;
+    const record = this.#records[this.#findPlace(key)];
+    return record?.key === key ? decode(recordLayouts.retained, record.value)?.message : undefined;
   }
 
   /** The next messages for a filter. The work is limited, so a page may be empty although more follow. */

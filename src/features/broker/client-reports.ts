@@ -1,0 +1,113 @@
+import type { Clock } from '../../core/clock.js';
+import { BoundedMap } from '../../core/collections/bounded-map.js';
+import { LimitedLog } from '../../core/limited-log.js';
+import type { Logger } from '../../core/logger.js';
+import type { BrokerCounters } from './broker-counters.js';
+import type { DropReason } from './machine/session.js';
+import type { ClientReport } from './machine/slot/commands.js';
+
+/** What the reports need. */
+export interface ClientReportsDeps {
+  readonly clock: Pick<Clock, 'now' | 'wallMs'>;
+  readonly logger: Logger;
+  readonly counters: BrokerCounters;
+}
+
+type Counter = keyof BrokerCounters;
+
+interface Tally {
+  readonly kind: Counter;
+  count: number;
+  lastAt: number;
+  why: string;
+  topic: string | undefined;
+  loggedAt: number;
+}
+
+/** The one place where a broker counts, logs and remembers what it drops or refuses for a client. */
+export class ClientReports {
+  readonly #deps: ClientReportsDeps;
+  readonly #byClient = new BoundedMap<string, Tally[]>(clientsMax);
+  /** Each kind has its own limit, so that many full queues do not hide a refused filter. */
+  readonly #logs = new Map<Counter, LimitedLog>();
+
+  constructor(deps: ClientReportsDeps) {
+    this.#deps = deps;
+  }
+
+  /** Raises a counter. A client gets one line a minute for each counter. `clientId` is empty if no single client is meant. */
+  add(kind: Counter, clientId: string, why: string, topic?: string): void {
+    const { clock, counters } = this.#deps;
+    const tally = this.#tallyOf(kind, clientId);
+    counters[kind] += 1;
+    tally.count += 1;
+    tally.lastAt = clock.wallMs();
+    tally.why = why;
+    tally.topic = topic?.slice(0, textLengthMax);
+    const now = clock.now();
+    if (now - tally.loggedAt < logPeriodMs) return;
+    tally.loggedAt = now;
+    this.#log(clientId, tally);
+  }
+
+  /** A message does not reach its client. */
+  drop(why: DropReason, clientId: string, topic?: string): void {
+    const { kind, text } = drops[why];
+    this.add(kind, clientId, text, topic);
+  }
+
+  /** What this node remembers of a client id. */
+  find(clientId: string): readonly ClientReport[] {
+    return (this.#byClient.get(clientId) ?? []).map(({ kind, count, lastAt, why, topic }) => ({
+      kind,
+      count,
+      lastAt: Math.floor(lastAt),
+      why,
+      topic,
+    }));
+  }
+
+  #tallyOf(kind: Counter, clientId: string): Tally {
+    const tallies = this.#byClient.get(clientId) ?? [];
+    for (const tally of tallies) if (tally.kind === kind) return tally;
+    const tally = { kind, count: 0, lastAt: 0, why: '', topic: undefined, loggedAt: -Infinity };
+    this.#byClient.set(clientId, [...tallies, tally]);
+    return tally;
+  }
+
+  #log(clientId: string, { kind, count, why, topic }: Tally): void {
+    const log = this.#logs.get(kind) ?? new LimitedLog(this.#deps.logger, this.#deps.clock);
+    this.#logs.set(kind, log);
+    log.warn(texts[kind] ?? 'a message for an MQTT client was dropped', {
+      ...(clientId === '' ? {} : { clientId: clientId.slice(0, textLengthMax) }),
+      ...(topic === undefined ? {} : { topic }),
+      reason: why,
+      ...(count === 1 ? {} : { count }),
+    });
+  }
+}
+
+const clientsMax = 10_000;
+const textLengthMax = 200;
+const logPeriodMs = 60_000;
+
+const texts: Readonly<Partial<Record<Counter, string>>> = {
+  messagesRefused: 'a message of an MQTT client was refused',
+  filtersRefused: 'an MQTT client may not subscribe to a filter',
+  violations: 'an MQTT client was disconnected because it broke a rule of MQTT',
+  throttled: 'an MQTT client is read more slowly',
+  retainRefused: 'a message of an MQTT client was not retained',
+  evicted: 'an MQTT client was disconnected',
+  hidden: 'a message of an MQTT client was hidden from the subscribers of its topic',
+  headersDropped: 'user properties of an MQTT message are missing in its device event',
+};
+
+const drops: Readonly<Record<DropReason, { readonly kind: Counter; readonly text: string }>> = {
+  'queue-full': { kind: 'droppedFull', text: 'its queue is full; see queueMax and queueBytesMax' },
+  expired: { kind: 'droppedExpired', text: 'the message has waited beyond its expiry, or beyond queueAgeMax' },
+  'too-large': { kind: 'droppedTooLarge', text: 'the message is larger than the client accepts' },
+  'not-connected': { kind: 'droppedNotConnected', text: 'it is not connected, and no session keeps the message' },
+  'not-reading': { kind: 'droppedNotReading', text: 'it does not read fast enough; see bufferedBytesMax' },
+  'not-allowed': { kind: 'droppedNotAllowed', text: 'it may not read the topic' },
+  refused: { kind: 'droppedRefused', text: 'the client refused the message' },
+};

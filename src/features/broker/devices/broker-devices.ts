@@ -1,0 +1,29 @@
+import type { Logger } from '../../../core/logger.js';
+import type { DeviceProtocol } from '../../devices/api/device.js';
+import type { BrokerDevices } from './device-view.js';
+
+/** Connects the clients of a broker to a gateway. Without `protocol` the devices send JSON. */
+export function createBrokerDevices(
+  accept: BrokerDevices['accept'],
+  protocol: DeviceProtocol | undefined,
+  logger: Logger,
+): BrokerDevices {
+  const hasJson = protocol === undefined || protocol.name.split('+').includes('json');
+  const findCommandsIn = (filter: string): string | undefined =>
+    hasJson && /^[^/]+\/[^/]+\/#$/.test(filter) && protocol?.claimsFilter?.(filter) !== true
+      ? `${filter.slice(0, -1)}command/#`
+      : undefined;
+  // A message without a subscriber is normal for a plain broker. With a protocol, it may be a device with other topics.
+  const reportsMax = protocol === undefined ? 1 : 64;
+  const reported = new Set<string>();
+  const reportUnwanted = (topic: string): void => {
+    if (reported.size === reportsMax) return;
+    const [first = ''] = topic.slice(0, 200).split('/', 1);
+    if (reported.has(first)) return;
+    reported.add(first);
+    const form = protocol === undefined ? '{product}/{device}/report' : 'a topic of its protocol';
+    const text = `an MQTT message had no subscriber; if it comes from a device, send it to ${form}`;
+    logger.warn(text, { topic: topic.slice(0, 200) });
+  };
+  return { accept, findCommandsIn, reportUnwanted };
+}

@@ -1,0 +1,63 @@
+import { mergeKeys } from '../../../../core/collections/sorted-pages.js';
+import { matchesFilter } from '../../../../io/mqtt/machine/topic-filter.js';
+import type { BrokerSlot } from './broker-slot.js';
+import type { Answer, ClientSummary, ListRequest, PeerReply } from './commands.js';
+
+/** One sorted page of all given slots. The work is limited, so a page may be empty although more follow. */
+export function readSlots(slots: readonly BrokerSlot[], request: ListRequest): PeerReply {
+  const answer = request.kind === 'sessions' ? readSessions(slots, request.after) : readMessages(slots, request);
+  return { confirmed: slots.map(({ journal }) => journal.slot), answers: [answer] };
+}
+
+function readSessions(slots: readonly BrokerSlot[], after: string): Answer {
+  const first = findFirstIds(slots, after);
+  const clients: ClientSummary[] = [];
+  let size = 0;
+  for (const [index, [clientId, slot]] of first.entries()) {
+    for (const client of slot.list(clientId)) {
+      clients.push(client);
+      size += client.subscriptions.reduce((sum, { length }) => sum + length, clientId.length);
+    }
+    if (size >= pageBytes || index === itemsMax - 1) return { kind: 'sessions', clients, next: clientId };
+  }
+  return { kind: 'sessions', clients, next: undefined };
+}
+
+/** Slots keep their sessions without an order. Only ids that may still be among the first are sorted. */
+function findFirstIds(slots: readonly BrokerSlot[], after: string): readonly (readonly [string, BrokerSlot])[] {
+  let first: (readonly [string, BrokerSlot])[] = [];
+  let end: string | undefined;
+  const shorten = (): void => {
+    first = first.toSorted(([one], [other]) => (one < other ? -1 : 1)).slice(0, itemsMax);
+    end = first[itemsMax - 1]?.[0];
+  };
+  for (const slot of slots) {
+    for (const clientId of slot.clients.all.keys()) {
+      if (clientId <= after || (end !== undefined && clientId > end)) continue;
+      if (first.push([clientId, slot]) === 2 * itemsMax) shorten();
+    }
+  }
+  shorten();
+  return first;
+}
+
+function readMessages(slots: readonly BrokerSlot[], { filter, after }: ListRequest & { kind: 'messages' }): Answer {
+  const messages: Uint8Array[] = [];
+  let size = 0;
+  let visited = 0;
+  const topics = mergeKeys(slots, after, ({ retained }, last, count) => retained.topicsAfter(filter, last, count));
+  for (const [topic, { retained }] of topics) {
+    const message = matchesFilter(filter, topic) ? retained.find(topic) : undefined;
+    if (message !== undefined) messages.push(message);
+    size += message?.length ?? 0;
+    visited += 1;
+    if (size >= pageBytes || messages.length === itemsMax || visited === visitedMax) {
+      return { kind: 'page', messages, next: topic };
+    }
+  }
+  return { kind: 'page', messages, next: undefined };
+}
+
+const itemsMax = 500;
+const pageBytes = 524_288;
+const visitedMax = 5000;

@@ -1,0 +1,56 @@
+import assert from 'node:assert/strict';
+import { type LogFields, silentLogger } from '../../../src/core/logger.js';
+import { clientToLines } from '../../../src/features/broker/commands/client-lines.js';
+import { brokerContract } from '../../../src/features/broker/operations.js';
+import type { BrokerLimits } from '../../../src/features/broker/options.js';
+import { SimBrokers } from '../../../src/features/broker/sim/sim-brokers.js';
+import { collect } from '../devices/directory/fleet-fixture.js';
+import { connect, numbers, publish } from './cluster-fixture.js';
+
+async function start(limits: BrokerLimits): Promise<{ brokers: SimBrokers; lines: LogFields[] }> {
+  const lines: LogFields[] = [];
+  const logger = { ...silentLogger, warn: (_text: string, fields: LogFields = {}) => void lines.push(fields) };
+  const brokers = await new SimBrokers(1, ['a', 'b'], limits, { logger }).startAll();
+  await brokers.cluster.pass(6000);
+  lines.length = 0;
+  return { brokers, lines };
+}
+
+describe('what a broker drops or refuses', () => {
+  it('is logged once a minute with its client, and shown by client info on any node', async () => {
+    const { brokers, lines } = await start({ queueMax: 2, subscriptionsMax: 1 });
+    const { cluster } = brokers;
+    const node = brokers.placeOf('slow').owner === 'a' ? 'b' : 'a';
+    (await connect(brokers, node, { clientId: 'slow', filters: ['news', 'more'] })).drop();
+    await publish(brokers, 'a', 'news', numbers(5));
+    assert.deepEqual(
+      lines.map(({ clientId, topic }) => [clientId, topic]),
+      [
+        ['slow', 'more'],
+        ['slow', 'news'],
+      ],
+    );
+    const [shown] = await cluster.settle(collect(cluster.node('a').rpc.client(brokerContract).clients('slow')));
+    assert.ok(shown !== undefined);
+    assert.match(
+      clientToLines(shown).join('\n'),
+      new RegExp(
+        `filtersRefused 1 on ${node}, .* for more: .*subscriptionsMax.*\\n  droppedFull 3 on .* for news: .*queueMax`,
+      ),
+    );
+  });
+
+  for (const p2p of [true, false]) {
+    it(`includes a message on {parent}/p2p/{clientId} that a subscriber misses (p2p: ${p2p})`, async () => {
+      const { brokers, lines } = await start({ p2p });
+      const reader = await connect(brokers, 'b', { clientId: 'reader', clean: true, filters: ['chat/#'] });
+      const recipient = await connect(brokers, 'b', { clientId: '42', clean: true });
+      for (const topic of ['chat/p2p/42', 'unread/p2p/42', '$p2p/42']) await publish(brokers, 'a', topic, [topic]);
+      await brokers.cluster.pass(100);
+      assert.deepEqual(
+        [reader.payloads, recipient.payloads, lines.map(({ topic }) => topic)],
+        p2p ? [[], ['chat/p2p/42', 'unread/p2p/42', '$p2p/42'], ['chat/p2p/42']] : [['chat/p2p/42'], ['$p2p/42'], []],
+      );
+    });
+  }
+});

@@ -1,0 +1,65 @@
+import assert from 'node:assert/strict';
+import { must } from '../../../../src/core/assert.js';
+import type { DevicePage, DeviceQuery } from '../../../../src/features/devices/api.js';
+import { loadDevices } from '../../../../src/features/devices/api/directory.js';
+import type { SlotQueries } from '../../../../src/features/devices/directory/slot-queries.js';
+import { startFleet } from './fleet-fixture.js';
+
+describe('the list of devices', () => {
+  const names = ['a', 'b', 'b-c']
+    .flatMap((product) => Array.from({ length: 40 }, (_, id) => `${product}/${id}`))
+    .toSorted();
+  let site: Awaited<ReturnType<typeof startFleet>>;
+  const queries: SlotQueries[] = [];
+
+  before(async () => {
+    site = await startFleet();
+    const { cluster, devices } = site;
+    // The first list sorts the slots, so the devices must be added to sorted ones.
+    await cluster.settle(devices.list());
+    await cluster.settle(Promise.all(names.map((name) => devices.put(name, { labels: { last: name.slice(-1) } }))));
+    for (const node of cluster.running) queries.push((await loadDevices(cluster.node(node))).queries);
+  });
+
+  async function listAll(query: DeviceQuery): Promise<string[]> {
+    const listed: string[] = [];
+    for (let after: string | undefined = ''; after !== undefined;) {
+      const page: DevicePage = await site.cluster.settle(site.devices.list({ ...query, after }));
+      listed.push(...page.devices.map(({ device }) => device));
+      after = page.next;
+    }
+    return listed;
+  }
+
+  it('is sorted across its pages', async () => {
+    assert.deepEqual(await listAll({ limit: 40 }), names);
+    assert.deepEqual(
+      await listAll({ limit: 7, product: 'b' }),
+      names.filter((name) => name.startsWith('b/')),
+    );
+    assert.deepEqual(
+      await listAll({ limit: 5, labels: { last: '7' } }),
+      names.filter((name) => name.endsWith('7')),
+    );
+  });
+
+  it('asks each node once, for a page and for the counts', async () => {
+    const calls: string[] = [];
+    for (const own of queries) {
+      const [list, listOwned, countOwned] = [own.list.bind(own), own.listOwned.bind(own), own.countOwned.bind(own)];
+      own.list = (...input) => (calls.push('slot'), list(...input));
+      own.listOwned = (input) => (calls.push('list'), listOwned(input));
+      own.countOwned = (input) => (calls.push('count'), countOwned(input));
+    }
+    await site.cluster.settle(site.devices.list());
+    assert.equal((await site.cluster.settle(site.devices.count())).unknown, names.length);
+    assert.deepEqual(calls, ['list', 'list', 'list', 'count', 'count', 'count']);
+  });
+
+  it('is complete when a node cannot answer for all its slots at once', async () => {
+    const older = must(queries[1], 'a second node');
+    older.listOwned = older.countOwned = (): Promise<never> => Promise.reject(new Error('unknown method'));
+    assert.deepEqual(await listAll({ limit: 100 }), names);
+    assert.equal((await site.cluster.settle(site.devices.count())).unknown, names.length);
+  });
+});
