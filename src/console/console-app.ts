@@ -35,6 +35,8 @@ import type { ClusterSample } from './cluster-sample.js';
 import type { SchemaRounds } from './clients/schema-rounds.js';
 import { heapCosts } from '../cluster/access/machine/quotas.js';
 import { throwRefusal, type Usage } from '../cluster/access/usage.js';
+import { toTenantNode } from './tenant-node.js';
+import { notForTenants } from '../host/operations/tenant-call.js';
 
 /** What the console is made from. */
 export interface ConsoleParts extends GuardParts {
@@ -154,12 +156,17 @@ export class ConsoleApp {
   }
 
   #createRequest(request: ConsoleRequest, caller: Caller): OwnRequest {
-    const { node, clock, api, sample, schemas, tokens, operations, audit } = this.#parts;
+    const { clock, api, sample, schemas, tokens, operations, audit } = this.#parts;
+    const { tenant } = caller;
+    const node = tenant === undefined ? this.#parts.node : toTenantNode(this.#parts.node, tenant, operations);
     const options = (): InvokeOptions => ({ cancel: request.gone, ...readQuery(everyQuery, request) });
     return {
       node,
       clock,
-      api,
+      api: (feature) => {
+        if (tenant !== undefined) throw notForTenants();
+        return api(feature);
+      },
       sample,
       schemas,
       tokens,

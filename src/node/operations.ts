@@ -22,6 +22,8 @@ import type { NodeSummary, SummaryQuery } from './summary/api.js';
 import { explainReceivers } from './summary/explain-receivers.js';
 import { isSystemService, withoutSystemHeaders } from '../cluster/access/system-names.js';
 import type { RightHolder } from '../host/operations/operation-request.js';
+import { unchanged } from '../host/operations/tenant-call.js';
+import { publishOfTenant, requestOfTenant, subscribeOfTenant } from './tenant-calls.js';
 
 /** What `stats` answers when it is asked for a summary. */
 export type SummaryStats = Omit<NodeStats, 'topics'> & Pick<NodeSummary, 'topics' | 'totals'>;
@@ -49,6 +51,7 @@ export const operations = [
   defineOperation({
     summary: 'tell a command which node it is connected to',
     wire: nodeWires.host,
+    tenants: { input: unchanged, output: unchanged },
     right: 'every-login',
     relay: async (input, { call: send }) => {
       const { name, epoch, status, self } = await send(input);
@@ -59,6 +62,7 @@ export const operations = [
     summary: 'tell a command where a service runs',
     input: fields({ service: optional('the service') }),
     wire: nodeWires.instances,
+    tenants: { input: unchanged, output: unchanged },
     // Every command must find its built-in service.
     right: ({ service = '' }, caller) => (isSystemService(service) ? undefined : caller.require('view', 'cluster')),
   }),
@@ -66,6 +70,7 @@ export const operations = [
     summary: 'give a command the events of some patterns',
     input: fields({ patterns: required('patterns of topics', names) }),
     wire: nodeWires.subscribe,
+    tenants: subscribeOfTenant,
     right: ({ patterns }, { principal }) => patterns.forEach((pattern) => principal.requirePattern(pattern)),
     relay: (interest, { items, caller }) => {
       if (interest.group !== undefined) requireGroup(interest.patterns, caller);
@@ -117,6 +122,7 @@ export const operations = [
       key: optional('events of one key stay in order'),
     }),
     wire: nodeWires.publish,
+    tenants: publishOfTenant,
     relay: (message, { call: send }) => send(fromClient(message)),
     http: 'POST /api/publish',
     audit: ['topic'],
@@ -141,6 +147,7 @@ export const operations = [
     summary: 'send a request, and give the first answer',
     input: request,
     wire: nodeWires.request,
+    tenants: requestOfTenant,
     relay: (message, { call: send }) => send(fromClient(message)),
     http: 'POST /api/request',
     audit: ['topic'],
@@ -153,6 +160,7 @@ export const operations = [
     summary: 'send a request, and give every answer',
     input: request,
     wire: nodeWires.requestMany,
+    tenants: requestOfTenant,
     relay: (message, { items }) => items(fromClient(message)),
     http: 'POST /api/request-all',
     events: itemEvents,

@@ -15,6 +15,7 @@ import type { Registry, RegistryEvent } from '../../state/registry/api.js';
 import { Caller } from './caller.js';
 import type { Logins } from './logins.js';
 import { findStoredToken, type StoredToken } from './stored-token.js';
+import { readLoginName } from '../../core/tenant-names.js';
 
 /** What tokens are made from. */
 export interface TokenParts {
@@ -237,6 +238,7 @@ export function requireWholeLogin({ token }: Caller): void {
 }
 
 function mayHandle(caller: Caller, { id, user }: TokenInfo): boolean {
+  if (caller.tenant !== undefined && readLoginName(user).tenant !== caller.tenant) return false;
   if (caller.token?.id === id || caller.allows('manage', 'resources')) return true;
   return user === caller.name && caller.token?.grants === undefined;
 }

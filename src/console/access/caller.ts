@@ -60,7 +60,7 @@ export class Caller {
         : access.principalOfRoles(name, roles);
     let own = create();
     const findOwn = (): Principal => (own.revoked.cancelled ? (own = create()) : own);
-    this.#findPrincipal = account === undefined ? findOwn : () => access.principalOf(account);
+    this.#findPrincipal = account === undefined ? findOwn : () => access.principalOf(account, 'translates-tenants');
   }
 
   get principal(): Principal {

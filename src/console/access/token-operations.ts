@@ -24,6 +24,7 @@ export const tokenOperations = [
     }),
     http: 'POST /api/tokens/create',
     right: 'every-login',
+    tenants: 'by-view',
     audit: ['label'],
     answer: async ({ password, ...wish }, { tokens, caller, confirmPassword }: OwnRequest) =>
       tokens.create(caller, wish, await confirmPassword(password)),
@@ -33,6 +34,7 @@ export const tokenOperations = [
     summary: 'list your tokens; with the right to manage resources, those of all users',
     http: 'GET /api/tokens',
     right: 'every-login',
+    tenants: 'by-view',
     answer: (_input, { tokens, caller }: OwnRequest) => tokens.list(caller),
     commands: ['token ls'],
   }),
@@ -43,6 +45,7 @@ export const tokenOperations = [
     }),
     http: 'POST /api/tokens/revoke',
     right: 'every-login',
+    tenants: 'by-view',
     audit: ['id'],
     answer: ({ id }, { tokens, caller }: OwnRequest) => tokens.revoke(caller, id),
     commands: ['token revoke', 'logout'],

@@ -20,6 +20,7 @@ import {
 import { readSources, refuseFaults } from './read-sources.js';
 import type { Verdict } from './resource-checker.js';
 import type { StoredResource } from './stored-resource.js';
+import { applyOfTenant, deleteOfTenant, diffOfTenant, getOfTenant } from './tenant-calls.js';
 
 /** Asks for a report. With a revision, the node answers when it has applied it, and leaves out the resources that need no attention. */
 export interface ReportQuery {
@@ -52,6 +53,7 @@ export const operations = [
     summary: 'write documents to the cluster as one commit',
     input: documents,
     wire: apply,
+    tenants: applyOfTenant,
     http: 'POST /api/resources/apply',
     answer: (input, request) => commit(request, apply, toSources(input, request.caller)),
     relay: (sources, request) => {
@@ -67,6 +69,7 @@ export const operations = [
     summary: 'check documents and show what apply would change',
     input: documents,
     wire: diff,
+    tenants: diffOfTenant,
     send: toSources,
     relay: (sources, request) => request.call(onlyDocuments(sources)),
     http: 'POST /api/resources/diff',
@@ -79,6 +82,7 @@ export const operations = [
     summary: 'list the resources, without keys and passwords',
     input: fields({ filter, ...page }),
     wire: get,
+    tenants: getOfTenant,
     http: 'GET /api/resources',
     answer: async ({ after = '', limit: wanted, ...query }, { ask }) => {
       const rest = (await ask(get, query)).filter(({ id }) => id > after);
@@ -138,6 +142,7 @@ export const operations = [
     summary: 'delete resources',
     input: fields({ ids: required('each as kind/name', names) }),
     wire: remove,
+    tenants: deleteOfTenant,
     http: 'POST /api/resources/delete',
     audit: ['ids'],
     recorded: { isCommit: true, isBare: true },
