@@ -26,7 +26,7 @@ import { leaseMs, TakerList } from './taker-list.js';
 import { takersContract } from './takers-contract.js';
 
 const tickMs = 250;
-/** Ticks between two checks of a fresh list, and between two whole readings, which find keys that an operator has deleted. */
+/** Ticks between two checks of a fresh list, and between two whole readings, which notice a watch that has missed something. */
 const checkTicks = 4;
 const readTicks = 20;
 const keepMs = 20_000;
@@ -80,7 +80,7 @@ export class NodeTakers implements Takers {
     this.#client = rpc.client(takersContract);
     rpc.register(
       takersContract,
-      { take: ({ taker, event }) => this.#takeHere(taker, event), refresh: () => this.#list.read() },
+      { take: ({ taker, event }) => this.#takeHere(taker, event), refresh: () => this.#list.check() },
       { id: 'node' },
     );
     this.#freshMs = environment.clock.now();
@@ -102,6 +102,7 @@ export class NodeTakers implements Takers {
     for (const line of this.#lines.values()) line.end(this.#stopped());
     this.#lines.clear();
     this.#own.stop();
+    this.#list.stop();
     this.#loaded.resolve();
   }
 

@@ -16,7 +16,7 @@ export interface OwnTakersDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly newSalt: () => string;
-  /** Resolves when every other node has read the list again, or has lost its lease. */
+  /** Resolves when every other node has the changes of the list, or has lost its lease. */
   readonly announce: () => Promise<void>;
 }
 
@@ -31,8 +31,6 @@ interface Own {
   readonly claim: TakerClaim;
   readonly entry: TakerEntry;
   readonly path: string;
-  /** Until the registry has had it once. Later it is only written if it is missing, so that two versions do not replace each other for ever. */
-  isNew: boolean;
 }
 
 interface Ending {
@@ -47,12 +45,16 @@ export class OwnTakers {
   lostNodes: ReadonlySet<string> = new Set();
   readonly #deps: OwnTakersDeps;
   readonly #own = new Map<string, Own>();
+  /** Those that the registry has not had yet. Others are only written if they are missing, so that two versions do not replace each other for ever. */
+  readonly #new = new Set<Own>();
   /** By the id of the taker: the entries to delete. */
   readonly #ending = new Map<string, Ending>();
   #unclaimedSinceMs = new Map<string, number>();
   /** Resolved by the next round that succeeds. */
   readonly #waiting: Pending[] = [];
   #isSyncing = false;
+  /** The next round compares all entries. Otherwise it looks only at the takers that were claimed or ended. */
+  #isRepairDue = false;
 
   constructor(deps: OwnTakersDeps) {
     this.#deps = deps;
@@ -65,8 +67,9 @@ export class OwnTakers {
   claim(claim: TakerClaim): Claim {
     const id = takerId(claim);
     const entry = claim.kind === 'stream' ? claim : { ...claim, node: this.#deps.self };
-    const own = { claim, entry, path: entryToPath(entry), isNew: true };
+    const own = { claim, entry, path: entryToPath(entry) };
     this.#own.set(id, own);
+    this.#new.add(own);
     this.#ending.delete(id);
     const synced = this.#request();
     const release = (): boolean => this.#own.get(id) === own && this.#own.delete(id);
@@ -89,9 +92,8 @@ export class OwnTakers {
 
   /** Writes what the list lacks. */
   sync(): void {
-    if (this.#isSyncing || (this.#waiting.length === 0 && this.#findWrites().length === 0)) return;
-    this.#isSyncing = true;
-    void this.#syncAll();
+    this.#isRepairDue ||= this.#findAllWrites().length > 0;
+    if (this.#isRepairDue || this.#waiting.length > 0) this.#startSync();
   }
 
   /** The entries stay: the takers of a node that has stopped still count. */
@@ -102,8 +104,14 @@ export class OwnTakers {
   #request(): Promise<void> {
     const pending = this.#waiting[0] ?? new Pending();
     if (this.#waiting.length === 0) this.#waiting.push(pending);
-    this.sync();
+    this.#startSync();
     return pending.promise;
+  }
+
+  #startSync(): void {
+    if (this.#isSyncing) return;
+    this.#isSyncing = true;
+    void this.#syncAll();
   }
 
   async #await(synced: Promise<void>): Promise<void> {
@@ -130,34 +138,45 @@ export class OwnTakers {
   /** Returns true if it has listed something new. */
   async #round(): Promise<boolean> {
     const { list, registry, newSalt, clock } = this.#deps;
-    const claims = [...this.#own.values()];
+    const claims = [...this.#new];
     const ending = [...this.#ending].filter(([, { dueMs }]) => dueMs <= clock.now());
-    await list.read();
-    const writes = this.#findWrites();
+    await list.check();
+    const writes = this.#isRepairDue ? this.#findAllWrites() : this.#findWrites(this.#new, ending.flatMap(([id]) => [...list.entriesOf(id)]));
+    this.#isRepairDue = false;
     const root = { type: 'put', path: takersRoot, value: list.salt ?? newSalt() } as const;
     for (let start = 0; start < writes.length; start += writesMax) {
       await registry().commit({ writes: [...writes.slice(start, start + writesMax), root] });
     }
-    for (const own of claims) own.isNew = false;
+    for (const own of claims) this.#new.delete(own);
     for (const [id, end] of ending) if (this.#ending.get(id) === end) this.#ending.delete(id);
-    if (writes.length > 0) await list.read();
+    if (writes.length > 0) await list.check();
     return writes.some(({ type }) => type === 'put');
   }
 
-  #findWrites(): readonly RegistryWrite[] {
+  #findAllWrites(): readonly RegistryWrite[] {
     const { list, clock, self } = this.#deps;
     if (!list.isLoaded) return [];
-    const writes: RegistryWrite[] = [];
-    for (const [id, own] of this.#own) {
-      if (this.#isMissing(id, own)) writes.push({ type: 'put', path: own.path, value: entryToText(own.entry) });
-    }
-    const others = [...list.entries].filter(([path, entry]) => this.#own.get(takerId(entry))?.path !== path);
+    const others = [...list.entries].filter(([path, entry]) => !this.#isOwn(path, entry));
     const unclaimed = others.filter(([, { node }]) => node === self);
     this.#unclaimedSinceMs = new Map(
       unclaimed.map(([path]) => [path, this.#unclaimedSinceMs.get(path) ?? clock.now()]),
     );
-    for (const [path, entry] of others) if (this.#isOver(path, entry)) writes.push({ type: 'delete', path });
+    return this.#findWrites(this.#own.values(), others);
+  }
+
+  #findWrites(claims: Iterable<Own>, listed: Iterable<[string, TakerEntry]>): readonly RegistryWrite[] {
+    const writes: RegistryWrite[] = [];
+    for (const own of claims) {
+      if (this.#isMissing(own)) writes.push({ type: 'put', path: own.path, value: entryToText(own.entry) });
+    }
+    for (const [path, entry] of listed) {
+      if (!this.#isOwn(path, entry) && this.#isOver(path, entry)) writes.push({ type: 'delete', path });
+    }
     return writes;
+  }
+
+  #isOwn(path: string, entry: TakerEntry): boolean {
+    return this.#own.get(takerId(entry))?.path === path;
   }
 
   #isOver(path: string, entry: TakerEntry): boolean {
@@ -172,11 +191,14 @@ export class OwnTakers {
     return isEnded || this.lostNodes.has(entry.node ?? '');
   }
 
-  #isMissing(id: string, { entry, path, isNew }: Own): boolean {
+  #isMissing(own: Own): boolean {
+    const { entry, path } = own;
     const { entries, newest } = this.#deps.list;
+    const id = takerId(entry);
+    if (this.#own.get(id) !== own) return false;
     if (!entries.has(path)) return !this.lostNodes.has(entry.node ?? '');
     const isSame = (other: TakerEntry | undefined): boolean =>
       other !== undefined && entryToText({ ...other, node: '' }) === entryToText({ ...entry, node: '' });
-    return isNew && !(isSame(entries.get(path)) && isSame(newest.get(id)));
+    return this.#new.has(own) && !(isSame(entries.get(path)) && isSame(newest.get(id)));
   }
 }

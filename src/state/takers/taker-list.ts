@@ -1,14 +1,19 @@
 import type { Bypassed } from '../../cluster/bus/bypass.js';
 import { TopicTrie } from '../../cluster/bus/machine/topic-trie.js';
 import type { Clock } from '../../core/clock.js';
+import { Listeners } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
-import { parsePattern } from '../../core/topic.js';
+import { waitFor } from '../../core/time/waiting.js';
+import { parsePattern, type TopicPattern } from '../../core/topic.js';
 import type { Registry } from '../registry/api.js';
-import type { RegistryListing } from '../registry/api/registry-backend.js';
+import type { RegistryChange, RegistryListing } from '../registry/api/registry-backend.js';
 import { type TakerEntry, takerId, takersRoot, textToEntry } from './taker-entry.js';
 
 /** A node acknowledges for this long after it has asked the registry. So a new taker waits at most this long for a node that is cut off. */
 export const leaseMs = 5000;
+
+/** The time that the watch has to bring a change. After it the node reads all entries. */
+const catchUpMs = 250;
 
 /** The takers of one topic. */
 export interface TopicTakers extends Bypassed {
@@ -17,34 +22,48 @@ export interface TopicTakers extends Bypassed {
 
 /** What the list needs. */
 export interface TakerListDeps {
-  readonly registry: () => Pick<Registry, 'get' | 'list'>;
+  readonly registry: () => Pick<Registry, 'get' | 'list' | 'watch'>;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly changed: () => void;
 }
 
-/** The takers of the cluster, as this node has last read them from the registry. */
+/** The takers of the cluster as this node knows them. It follows the changes in the registry, so a new taker costs the same however many there are. */
 export class TakerList {
-  /** All entries, by their key. */
-  entries: ReadonlyMap<string, TakerEntry> = new Map();
-  /** The newest entry of each taker, by its id. A node that is away may have left older patterns. */
-  newest: ReadonlyMap<string, TakerEntry> = new Map();
   /** `undefined` until the first taker is listed. */
   salt: string | undefined;
   readonly #deps: TakerListDeps;
-  #trie = new TopicTrie(toTopicTakers);
-  #rootRevision: number | undefined;
-  #listedText: string | undefined;
-  #readCount = 0;
-  #usedRead = 0;
+  readonly #entries = new Map<string, TakerEntry>();
+  readonly #newest = new Map<string, TakerEntry>();
+  /** The entries of each taker by their keys, the newest last. */
+  readonly #byTaker = new Map<string, Map<string, TakerEntry>>();
+  /** Of all keys, also of the root and of those that name no taker. */
+  readonly #revisions = new Map<string, number>();
+  readonly #trie = new TopicTrie(toTopicTakers);
+  readonly #updates = new Listeners<void>();
+  /** The list has all changes up to this revision of the registry. */
+  #revision: number | undefined;
+  #updateCount = 0;
+  #watch: { readonly closed: boolean; unsubscribe(): void } | undefined;
   #freshUntilMs = -Infinity;
+  #isStopped = false;
 
   constructor(deps: TakerListDeps) {
     this.#deps = deps;
   }
 
+  /** All entries, by their key. */
+  get entries(): ReadonlyMap<string, TakerEntry> {
+    return this.#entries;
+  }
+
+  /** The newest entry of each taker, by its id. A node that is away may have left older patterns. */
+  get newest(): ReadonlyMap<string, TakerEntry> {
+    return this.#newest;
+  }
+
   get isLoaded(): boolean {
-    return this.#rootRevision !== undefined;
+    return this.#revision !== undefined;
   }
 
   /** False if there may be a taker that this node has not heard of. */
@@ -52,56 +71,131 @@ export class TakerList {
     return this.#deps.clock.now() < this.#freshUntilMs;
   }
 
+  /** The entries of one taker, with their keys. */
+  entriesOf(id: string): Iterable<[string, TakerEntry]> {
+    return this.#byTaker.get(id) ?? [];
+  }
+
   /** Throws `invalid-topic`. */
   find(topic: string): TopicTakers {
     return this.#trie.find(topic).match;
   }
 
-  /** Renews the lease, and reads all entries only if one has changed. */
+  /** Renews the lease. When it resolves, the list has each change from before the call. It reads all entries only if the watch is behind. */
   async check(): Promise<void> {
-    const askedMs = this.#deps.clock.now();
-    const root = await this.#deps.registry().get(takersRoot);
-    if ((root?.revision ?? 0) === this.#rootRevision) this.#renew(askedMs);
-    else await this.read();
+    if (!this.isLoaded) return this.read();
+    const { clock, registry } = this.#deps;
+    const [askedMs, updateCount] = [clock.now(), this.#updateCount];
+    const wanted = (await registry().get(takersRoot))?.revision ?? 0;
+    const untilMs = clock.now() + catchUpMs;
+    for (;;) {
+      const known = this.#revisions.get(takersRoot) ?? 0;
+      // A higher revision that was here before the question is that of an earlier registry.
+      if (known === wanted || (known > wanted && this.#updateCount > updateCount)) return this.#renew(askedMs);
+      const mayCome = known < wanted && this.#watch?.closed === false && clock.now() < untilMs;
+      if (!mayCome) return this.read();
+      await waitFor(clock, untilMs - clock.now(), (done) => this.#updates.add(done));
+    }
   }
 
+  /** Reads all entries, and renews the lease. */
   async read(): Promise<void> {
-    const askedMs = this.#deps.clock.now();
-    const number = (this.#readCount += 1);
+    const [askedMs, updateCount] = [this.#deps.clock.now(), this.#updateCount];
     const listing = await this.#deps.registry().list(takersRoot);
-    if (number < this.#usedRead) return;
-    this.#usedRead = number;
-    const text = listing.entries.map(({ revision }) => revision).join();
-    const isChanged = text !== this.#listedText;
-    this.#listedText = text;
-    if (isChanged) this.#use(listing);
+    const isOvertaken = this.#updateCount > updateCount && listing.revision <= (this.#revision ?? 0);
     this.#renew(askedMs);
-    if (isChanged) this.#deps.changed();
+    if (isOvertaken) return;
+    const changes = this.#findChanges(listing);
+    if (changes.length === 0 && this.#watch?.closed === false) return;
+    this.#apply(listing.revision, changes);
+    this.#follow(listing.revision);
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#watch?.unsubscribe();
   }
 
   #renew(askedMs: number): void {
     this.#freshUntilMs = Math.max(this.#freshUntilMs, askedMs + leaseMs);
   }
 
-  #use(listing: RegistryListing): void {
-    const root = listing.entries.find(({ path }) => path === takersRoot);
-    const entries = new Map<string, TakerEntry>();
-    for (const { path, value } of listing.entries.toSorted((left, right) => left.revision - right.revision)) {
-      try {
-        if (path !== takersRoot) entries.set(path, textToEntry(value));
-      } catch (error) {
-        this.#deps.logger.warn('a key of the registry names no taker, and is ignored', { path, error });
-      }
+  #follow(afterRevision: number): void {
+    const { registry, logger } = this.#deps;
+    this.#watch?.unsubscribe();
+    if (this.#isStopped) return;
+    this.#watch = registry()
+      .watch(takersRoot, { afterRevision })
+      .subscribe({
+        next: (event) => this.#apply(event.revision, event.type === 'changes' ? event.changes : this.#findChanges(event)),
+        error: (error: unknown) => logger.debug('the watch of the takers has ended, and the next reading starts it', { error }),
+      });
+  }
+
+  #findChanges({ entries }: RegistryListing): RegistryChange[] {
+    const listed = new Set(entries.map(({ path }) => path));
+    const changed = entries.filter(({ path, revision }) => this.#revisions.get(path) !== revision);
+    return [
+      ...[...this.#revisions.keys()].filter((path) => !listed.has(path)).map((path) => ({ type: 'delete', path }) as const),
+      ...changed.toSorted((left, right) => left.revision - right.revision).map((entry) => Object.assign({ type: 'put' } as const, entry)),
+    ];
+  }
+
+  #apply(revision: number, changes: readonly RegistryChange[]): void {
+    for (const change of changes) {
+      const { path } = change;
+      const value = change.type === 'put' ? change.value : undefined;
+      if (change.type === 'put') this.#revisions.set(path, change.revision);
+      else this.#revisions.delete(path);
+      if (path === takersRoot) this.salt = value;
+      else this.#set(path, value === undefined ? undefined : this.#toEntry(path, value));
     }
-    this.entries = entries;
-    this.newest = new Map(Array.from(entries.values(), (entry) => [takerId(entry), entry]));
-    this.salt = root?.value;
-    this.#rootRevision = root?.revision ?? 0;
-    this.#trie = new TopicTrie(toTopicTakers);
-    for (const entry of this.newest.values()) {
-      for (const pattern of entry.patterns.flatMap((text) => parsePattern(text))) this.#trie.add(pattern, entry);
+    this.#revision = revision;
+    this.#updateCount += 1;
+    this.#updates.tell();
+    this.#deps.changed();
+  }
+
+  #toEntry(path: string, value: string): TakerEntry | undefined {
+    try {
+      return textToEntry(value);
+    } catch (error) {
+      this.#deps.logger.warn('a key of the registry names no taker, and is ignored', { path, error });
+      return undefined;
     }
   }
+
+  #set(path: string, entry: TakerEntry | undefined): void {
+    const before = this.#entries.get(path);
+    if (before !== undefined) {
+      this.#entries.delete(path);
+      this.#byTaker.get(takerId(before))?.delete(path);
+      this.#findNewest(takerId(before));
+    }
+    if (entry === undefined) return;
+    const id = takerId(entry);
+    this.#entries.set(path, entry);
+    this.#byTaker.set(id, (this.#byTaker.get(id) ?? new Map<string, TakerEntry>()).set(path, entry));
+    this.#findNewest(id);
+  }
+
+  #findNewest(id: string): void {
+    const before = this.#newest.get(id);
+    const newest = [...this.entriesOf(id)].at(-1)?.[1];
+    if (newest === before) return;
+    if (before !== undefined) for (const pattern of patternsOf(before)) this.#trie.remove(pattern, before);
+    if (newest === undefined) {
+      this.#newest.delete(id);
+      this.#byTaker.delete(id);
+      return;
+    }
+    this.#newest.set(id, newest);
+    for (const pattern of patternsOf(newest)) this.#trie.add(pattern, newest);
+  }
+}
+
+function patternsOf({ patterns }: TakerEntry): readonly TopicPattern[] {
+  return patterns.flatMap((text) => parsePattern(text));
 }
 
 function toTopicTakers(takers: readonly TakerEntry[]): TopicTakers {

@@ -7,7 +7,7 @@ export const takersContract = defineService('scalebus.takers', {
   methods: {
     /** Gives an event to a bridge or rule of this node. */
     take: call<{ readonly taker: string; readonly event: KeptEvent }>(),
-    /** Answers when this node has read the takers again. */
+    /** Answers when this node knows all takers that were listed before the call. */
     refresh: call({ idempotent: true }),
   },
 });
