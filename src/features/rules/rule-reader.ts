@@ -7,6 +7,7 @@ import { type ExplainCondition, explainCondition } from './check/explain-conditi
 import { type CreateNode, readStep, type StepPlan } from './flow/flow-plan.js';
 import { flowFields, readFlow } from './flow/flow-reader.js';
 import { buildFlow, type OnFailure, type RunActions } from './flow/flow-runner.js';
+import { outlastsOutputs, waitOfStep } from './flow/flow-waits.js';
 import { builtInNames, ExpressionCompiler } from '../../expression/expression-compiler.js';
 import type { PlacedText, ReportFault, WallClock } from '../../expression/api.js';
 import { PlanReader, type RuleMap, type RuleMemory, stateFields } from './fields/plan-reader.js';
@@ -26,6 +27,8 @@ export interface CompiledRule extends RuleMemory {
   readonly key: RuleValue<string> | undefined;
   /** The filters that `plan` does not have: `everyMs` without `each`, and those of the program. */
   readonly filters: readonly CreateNode[];
+  /** True if a filter or an action can still have work when all that the actions sent at once is kept. */
+  readonly mayWait: boolean;
   /** Makes all actions, with their conditions, retries and failure paths. */
   buildActions(context: RuleContext, fail: OnFailure): RunActions;
   /** The YAML of this rule. */
@@ -105,6 +108,7 @@ export class RuleReader {
       placement: fields.get('placement'),
       key: key ?? (hasEach ? stateKeyOf : undefined),
       filters,
+      mayWait: outlastsOutputs(flow) || unplanned.some((one) => isUsed(one, field) && waitOfStep(one.step) !== 'none'),
       capturesOf: createCaptureReader(scope.patterns),
       buildActions: (context, fail) => buildFlow({ ...flow, actions }, context, fail),
       text: textOf(rule),
@@ -181,15 +185,15 @@ function namesOf(steps: readonly NamedStep[]): string[] {
 
 /** Reads the fields of those steps that the rule has, in the order of the table. */
 function readSteps(steps: readonly NamedStep[], field: RuleMap['optional']): CreateNode[] {
-  return steps.flatMap(({ name, step }) => {
-    const found = field(name);
-    if (found === undefined && step.default === undefined) return [];
-    return [readStep(name, step, found)];
-  });
+  return steps.filter((one) => isUsed(one, field)).map(({ name, step }) => readStep(name, step, field(name)));
+}
+
+function isUsed({ name, step }: NamedStep, field: RuleMap['optional']): boolean {
+  return field(name) !== undefined || step.default !== undefined;
 }
 
 /** What an alarm without `to` does besides its other actions. */
 function publishAlarm(rule: string): StepPlan {
   const step = { ...to, default: (message: RuleMessage) => alarmTopic(rule, stateKeyOf(message)) };
-  return { path: 'to', work: { kind: 'action', create: readStep('to', step, undefined) } };
+  return { path: 'to', work: { kind: 'action', create: readStep('to', step, undefined), wait: 'none' } };
 }

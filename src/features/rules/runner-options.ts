@@ -47,7 +47,7 @@ export interface RuleStats {
   /** The last failure, with its wall-clock time. */
   readonly lastError: RuleFailure | undefined;
   readonly paused: boolean;
-  /** What a rule with state holds at this node: keys, active alarms, and outputs whose actions have not ended. */
+  /** What a rule with state holds at this node: keys, active alarms, and outputs whose actions have not ended. Under the switch `copies`, a rule whose steps wait has it too. */
   readonly state: { readonly keys: number; readonly alarms: number; readonly pending: number } | undefined;
   /** Says so if the last change of the rule did not keep its state. */
   readonly note: string | undefined;

@@ -3,9 +3,10 @@ import { CancelSource } from '../../core/cancel.js';
 import { after } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { segmentToText } from '../../core/topic.js';
-import type { RuleEvent } from './machine/rule-effects.js';
+import type { KeyOutput, RuleEvent } from './machine/rule-effects.js';
 import { singleKey } from './machine/rule-plan.js';
 import type { BusEvent, BusSubscription, SubscribeOptions } from '../../cluster/bus/api.js';
+import type { RuleMessage } from './api.js';
 import type { RunActions } from './flow/flow-runner.js';
 import { KeptOutputs } from './kept-outputs.js';
 import { findFillMax } from './rule-hops.js';
@@ -16,10 +17,11 @@ import { groupOf, RuleTaker } from './rule-taker.js';
 import type { RuleRunnerDeps, RuleStats, RunnerSettings } from './runner-options.js';
 import { readAlarmRequest } from './state/alarm-requests.js';
 import { alarmTopic } from './state/alarm-topic.js';
-import { KeyedRule } from './state/keyed-rule.js';
+import { KeyedRule, type KeyedRuleDeps } from './state/keyed-rule.js';
 import { LatestValues } from './state/latest-values.js';
 import type { RuleCluster, RuleHost } from './state/rule-host.js';
 import { RuleJoins } from './state/rule-joins.js';
+import { WaitingEvents } from './state/waiting-events.js';
 
 /** One rule at this node, through all its versions. */
 export class RunningRule {
@@ -40,6 +42,9 @@ export class RunningRule {
   /** Acknowledged events of a rule without state whose outputs are not kept yet. */
   #keepingCount = 0;
   #run: RunActions = () => undefined;
+  /** Once it is made it stays through all versions, because it may hold events. These run the last version without state. */
+  #waiting: WaitingEvents | undefined;
+  #runWaiting: RunActions = () => undefined;
   #joins: RuleJoins | undefined;
   #isPaused = false;
 
@@ -60,7 +65,8 @@ export class RunningRule {
     const { bus, clock, services } = this.#deps;
     const build = next.role === undefined ? buildForEvents : buildForOutputs;
     const run = build(next, { bus, clock, services, cancel: this.#cancel }, this.monitor);
-    const cluster = next.role === undefined ? undefined : await this.#host().cluster?.();
+    const keepsEvents = this.#keepsEvents(next);
+    const cluster = next.role === undefined && !keepsEvents ? undefined : await this.#host().cluster?.();
     const joins = next.role === undefined && next.joins.length === 0 ? undefined : await this.#openJoins(next);
     await this.#switchTo(next, run, joins, cluster);
     if (this.#taker !== undefined) await this.#taker.use(next);
@@ -75,6 +81,7 @@ export class RunningRule {
     const { keyed: before, rule: old } = this;
     const stays = before !== undefined && old.role?.name === next.role?.name;
     try {
+      if (this.#keepsEvents(next)) this.#waiting ??= this.#createWaiting(next, cluster);
       if (!stays) this.keyed = this.#createKeyed(next, cluster);
     } catch (error) {
       joins?.close();
@@ -83,6 +90,7 @@ export class RunningRule {
     if (!stays || next.plan.alarm === undefined) this.#clearAlarms(before);
     this.#joins?.close();
     [this.rule, this.#run, this.#joins] = [next, run, joins];
+    if (next.role === undefined) this.#runWaiting = (event) => this.#resume(next, joins, run, event);
     this.monitor.lastError = undefined;
     this.monitor.note = undefined;
     if (before !== undefined && (!stays || old.plan.shape !== next.plan.shape)) this.monitor.reset(0);
@@ -108,7 +116,8 @@ export class RunningRule {
     const { drainMs } = this.#options;
     this.unsubscribe(reason);
     if (isDeleted) this.#clearAlarms(this.keyed);
-    await (isDeleted ? this.keyed?.erase() : this.keyed?.leave(drainMs, reason === 'removed'));
+    const roles = [this.keyed ?? [], this.#waiting?.keyed ?? []].flat();
+    await Promise.all(roles.map((role) => (isDeleted ? role.erase() : role.leave(drainMs, reason === 'removed'))));
     const giveUp = clock.setTimer(after(clock.now(), drainMs), () => this.#cancel.cancel());
     // This ends, because the bus rejects whatever still waits after the cancellation.
     await Promise.all(this.#running);
@@ -119,10 +128,8 @@ export class RunningRule {
   }
 
   stats(): RuleStats {
-    const {
-      keyed,
-      monitor: { counters, lastError },
-    } = this;
+    const { counters, lastError } = this.monitor;
+    const keyed = this.keyed ?? this.#waiting?.keyed;
     const { name, file } = this.rule;
     const state = keyed && { keys: keyed.state.store.size, alarms: keyed.alarmCount, pending: keyed.state.outbox.size };
     return { name, file, counters: { ...counters }, lastError, paused: this.#isPaused, state, note: this.monitor.note };
@@ -148,13 +155,38 @@ export class RunningRule {
   #createKeyed({ plan, role, joins: plans }: CompiledRule, cluster: RuleCluster | undefined): KeyedRule | undefined {
     if (role === undefined) return undefined;
     const joins = (): RuleJoins => must(this.#joins, 'the joins of a rule with state');
-    const parts = { ...this.#options, clock: this.#deps.clock, codec: this.#host().codec, monitor: this.monitor };
     const strict = role.strict ?? this.#taker !== undefined;
-    const deps = { ...parts, cluster, joins, createOutputs: this.#createOutputs };
+    const deps = { ...this.#toParts(cluster), joins };
     const keyed = new KeyedRule({ ...deps, run: (output) => this.#run(output) }, plan, { name: role.name, strict });
     if (this.#isPaused) keyed.state.pause(true);
     if (cluster !== undefined && plans.some(({ kind }) => kind === 'latest')) keyed.fetchLatest();
     return keyed;
+  }
+
+  #keepsEvents({ role, mayWait }: CompiledRule): boolean {
+    return this.#taker !== undefined && role === undefined && mayWait;
+  }
+
+  #createWaiting({ plan }: CompiledRule, cluster: RuleCluster | undefined): WaitingEvents {
+    return new WaitingEvents({ ...this.#toParts(cluster), run: (event: KeyOutput) => this.#runWaiting(event) }, plan);
+  }
+
+  #toParts(cluster: RuleCluster | undefined): Omit<KeyedRuleDeps, 'joins' | 'run'> {
+    const parts = { ...this.#options, clock: this.#deps.clock, codec: this.#host().codec, monitor: this.monitor };
+    return { ...parts, cluster, createOutputs: this.#createOutputs };
+  }
+
+  /** A kept event has no variables. */
+  #resume(rule: CompiledRule, joins: RuleJoins | undefined, run: RunActions, kept: RuleMessage): Promise<void> | undefined {
+    const event = { ...kept, variables: undefined };
+    try {
+      setVariables(rule, joins, event);
+    } catch (error) {
+      return void this.monitor.failed(error, event);
+    }
+    this.monitor.counters.matched += 1;
+    const wait = run(event);
+    return wait === undefined ? undefined : this.#track(wait);
   }
 
   /** Those who show alarms must hear that these are over. No action runs, because the cause may still be there. */
@@ -239,7 +271,7 @@ export class RunningRule {
     }
   }
 
-  /** Slow steps do not delay the acknowledgement: it waits for what the actions send at once. */
+  /** For a rule whose actions send all at once. The acknowledgement waits until that is kept. */
   async #runKept(event: RuleEvent, outputs: KeptOutputs): Promise<void> {
     const wait = this.#run(outputs.attach(event));
     if (wait !== undefined) void this.#track(wait);
@@ -258,7 +290,7 @@ export class RunningRule {
       const isFirst = this.rule.isWhereFirst && monitor.watchers.size === 0;
       if (isFirst && this.rule.plan.where?.(given) === false) return monitor.ended('filtered', given);
       event = this.#toEvent(given);
-      if (keyed !== undefined) return keyed.take(this.#keyOf(event), event, id);
+      if (keyed !== undefined) return keyed.take(keyOf(this.rule, event), event, id);
       if (!isFirst && !this.#passes(event)) return monitor.ended('filtered', event);
     } catch (error) {
       return monitor.failed(error, event ?? given);
@@ -267,6 +299,7 @@ export class RunningRule {
   }
 
   #act(event: RuleEvent, id: string | undefined): void | Promise<void> {
+    if (id !== undefined && this.rule.mayWait) return this.#waiting?.add(event, `${this.rule.name}/${id}`);
     if (id !== undefined) this.#checkRoom(event);
     this.monitor.counters.matched += 1;
     const outputs = id === undefined ? undefined : this.#createOutputs?.();
@@ -280,17 +313,10 @@ export class RunningRule {
     return { topic, value, headers, source, captures: this.rule.capturesOf(given), variables: undefined };
   }
 
-  #keyOf(event: RuleEvent): string {
-    return this.rule.each?.(event) ?? singleKey;
-  }
-
   #passes(event: RuleEvent): boolean {
-    const { each, plan } = this.rule;
-    if (each !== undefined || this.#joins !== undefined) {
-      event.variables = { key: this.#keyOf(event) };
-      this.#joins?.join(event, event.variables);
-    }
-    return plan.where === undefined || plan.where(event);
+    const { where } = this.rule.plan;
+    setVariables(this.rule, this.#joins, event);
+    return where === undefined || where(event);
   }
 
   /** The bus waits for it too, which limits their number. */
@@ -298,4 +324,15 @@ export class RunningRule {
     this.#running.add(wait);
     return wait.finally(() => this.#running.delete(wait));
   }
+}
+
+function keyOf({ each }: CompiledRule, event: RuleMessage): string {
+  return each?.(event) ?? singleKey;
+}
+
+/** What the expressions of a rule without state know besides the event. */
+function setVariables(rule: CompiledRule, joins: RuleJoins | undefined, event: RuleEvent): void {
+  if (rule.each === undefined && joins === undefined) return;
+  event.variables = { key: keyOf(rule, event) };
+  joins?.join(event, event.variables);
 }

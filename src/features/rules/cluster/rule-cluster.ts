@@ -37,7 +37,7 @@ export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleR
   const clocks = new PeerClocks(node);
   // Rules with state read these clocks, so they stop first.
   parts.onStop('rule state', async () => {
-    const withState = [...runners].filter((runner) => runner.compiled().some(({ role }) => role !== undefined));
+    const withState = [...runners].filter((runner) => runner.stats().some(({ state }) => state !== undefined));
     await Promise.all(withState.map((runner) => runner.stop()));
     clocks.stop();
   });

@@ -29,8 +29,11 @@ export interface StepPlan {
 
 /** What a step does. */
 export type StepWork =
-  | { readonly kind: 'action' | 'filter'; readonly create: CreateNode }
+  | { readonly kind: 'action' | 'filter'; readonly create: CreateNode; readonly wait: StepWait }
   | { readonly kind: 'steps' | 'parallel'; readonly steps: readonly StepPlan[] };
+
+/** `none`: the step ends in the turn in which it begins. `kept`: it waits, and so does the acknowledgement of its event. `open`: only the step waits. */
+export type StepWait = 'none' | 'kept' | 'open';
 
 /** Makes a running step. */
 export type CreateNode = (context: RuleContext) => RuleNode;

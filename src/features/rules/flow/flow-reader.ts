@@ -6,6 +6,7 @@ import { retriesField, retryFields, stepFields, timesFields } from '../options.j
 import { delay } from '../steps/delay.js';
 import { selectedValue } from '../steps/step-parts.js';
 import { type FlowPlan, readStep, type StepPlan, type StepWork } from './flow-plan.js';
+import { waitOfStep } from './flow-waits.js';
 
 /** Finds a field of a rule or of a step. */
 type FindField = (name: string) => FileField | undefined;
@@ -47,7 +48,7 @@ class FlowReader {
       if (step === delay) {
         field?.refuse('delay as an item of "steps"', 'it beside the actions, which do not wait for it');
       }
-      actions.push({ path, work: { kind: 'action', create: readStep(path, step, field) }, retry: this.#retry });
+      actions.push({ path, work: { kind: 'action', create: readStep(path, step, field), wait: waitOfStep(step) }, retry: this.#retry });
     }
     for (const kind of listFields) {
       const field = findOwn(kind);
@@ -117,7 +118,7 @@ class FlowReader {
   #readWork(kind: string, find: FindField, path: string): StepWork {
     const [field, step] = [find(kind), this.#steps[kind]];
     if (field === undefined) return computeValue;
-    if (step !== undefined) return { kind: step.role ?? 'action', create: readStep(kind, step, field) };
+    if (step !== undefined) return { kind: step.role ?? 'action', create: readStep(kind, step, field), wait: waitOfStep(step) };
     return { kind: kind === 'parallel' ? kind : 'steps', steps: this.#readList(field, `${path}.${kind}`) };
   }
 
@@ -153,6 +154,7 @@ class FlowReader {
 /** A step with only `name` and `select`. */
 const computeValue: StepWork = {
   kind: 'action',
+  wait: 'none',
   create: (context) => ({
     kind: 'select',
     handle: (message, output) => output({ ...message, value: selectedValue(context, message) }),

@@ -1,4 +1,3 @@
-import type { Alarm } from '../api/rule-state.js';
 import { KeyState } from './key-state.js';
 import type { RulePlan } from './rule-plan.js';
 
@@ -51,36 +50,4 @@ function adaptAlarm({ alarm }: RulePlan, state: KeyState): void {
   if (alarm?.silentMs === undefined) state.heardMs = undefined;
   if (alarm?.times === undefined) state.hits = undefined;
   else if (state.alarm?.active === true) state.hits ??= [state.eventMs ?? state.usedMs];
-}
-
-/** Both halves of a partition changed a key. `newest` had the last event and stays. It takes over what `other` knows of the alarm. */
-export function mergeAlarms(newest: KeyState, other: KeyState): void {
-  const { alarm: ours } = newest;
-  const { alarm: theirs } = other;
-  if (theirs === undefined) return;
-  if (ours?.id === theirs.id) {
-    newest.alarm = mergeSame(ours, theirs);
-    // One half has not heard of the end.
-    if (ours.active !== theirs.active) newest.ended = [...(newest.ended ?? []), newest.alarm];
-    return;
-  }
-  if (!theirs.active) return;
-  const wasHeard = newest.heardMs !== undefined && newest.usedMs > other.usedMs;
-  if (wasHeard || (ours !== undefined && (ours.active || ours.atMs > theirs.raisedMs))) {
-    newest.ended = [...(newest.ended ?? []), theirs];
-    return;
-  }
-  Object.assign(newest, {
-    alarm: theirs,
-    cause: other.cause,
-    toldMs: other.toldMs,
-    hits: other.hits,
-    holdsMs: undefined,
-  });
-}
-
-function mergeSame(ours: Alarm, theirs: Alarm): Alarm {
-  const active = ours.active && theirs.active;
-  const atMs = Math.max(ours.atMs, theirs.atMs);
-  return { ...theirs, ...ours, seen: ours.seen || theirs.seen, active, change: active ? ours.change : 'cleared', atMs };
 }

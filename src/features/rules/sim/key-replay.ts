@@ -1,6 +1,6 @@
 import { readField } from '../../../core/errors.js';
 import { KeyState } from '../machine/key-state.js';
-import { mergeAlarms } from '../machine/move-state.js';
+import { mergeAlarms, needsPast } from '../machine/merge-state.js';
 import { RuleMachine } from '../machine/rule-machine.js';
 import type { RulePlan } from '../machine/rule-plan.js';
 import {
@@ -23,6 +23,8 @@ interface Half {
   readonly lastRun: number;
   /** The events that it has counted, as places in `sent`. */
   readonly counted: readonly number[];
+  /** It began without the state of the key. */
+  readonly isPartial?: boolean;
 }
 
 /** One explanation of the beginning of a history. */
@@ -43,7 +45,7 @@ type Side = 'main' | 'apart';
 /**
  * Gives the events of one key to a perfect node, and searches for a way in which it has exactly the outputs of the cluster. It has only the
  * choices that the guide names: a dead node loses its last events, an event that waited comes after a timer, and each half of a partition
- * goes on until the state with the newest event stays.
+ * goes on until one state stays: the whole one, or else that with the newest event.
  */
 export class KeyReplay {
   readonly #key: string;
@@ -169,7 +171,7 @@ export class KeyReplay {
     if (this.#machine.dueMs(replay.main.state) < fromMs - copiedMs) return [];
     // Each half keeps a schedule. A blank state has none, and would end it if it stayed after the merge.
     if (this.#machine.plan.nextAt !== undefined) return [{ ...replay, apart: replay.main }];
-    const blank = { state: new KeyState(this.#key), lastRun: -1, counted: [] };
+    const blank = { state: new KeyState(this.#key), lastRun: -1, counted: [], isPartial: true };
     return [blank, replay.main].map((apart) => Object.assign({}, replay, { apart }));
   }
 
@@ -181,7 +183,9 @@ export class KeyReplay {
     const hasBothSent = sent.some(({ to, sentMs }) => isLostWith(outages, to, sentMs));
     const mergedMs = this.#partition?.fromMs;
     const merge = (newest: Half, other: Half): Replay[] => {
-      if (newest.state.usedMs < other.state.usedMs - tieMs) return [];
+      const isStored = !newest.state.isBlank || this.#machine.dueMs(newest.state) < Infinity;
+      const isOnlyWhole = isStored && other.isPartial === true && needsPast(this.#machine.plan);
+      if (!isOnlyWhole && newest.state.usedMs < other.state.usedMs - tieMs) return [];
       const state = copyState(newest.state);
       mergeAlarms(state, other.state);
       const counted = hasBothSent ? [...new Set([...main.counted, ...apart.counted])] : newest.counted;

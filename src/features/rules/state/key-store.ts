@@ -2,10 +2,12 @@ import { ByteWriter } from '../../../core/bytes.js';
 import { ClusterError } from '../../../core/errors.js';
 import { readKeyRecord, readRecordHead, writeKeyRecord } from '../machine/key-record.js';
 import { KeyState } from '../machine/key-state.js';
-import { adaptState, mergeAlarms, shiftState } from '../machine/move-state.js';
+import { mergeSides } from '../machine/merge-state.js';
+import { adaptState, shiftState } from '../machine/move-state.js';
 import type { RuleMachine } from '../machine/rule-machine.js';
 import { WakeList } from '../machine/wake-list.js';
 import type { Codec } from '../../../io/codec/api.js';
+import type { RecordSide } from '../../../state/placement/api.js';
 import type { RuleMonitor } from '../rule-monitor.js';
 import type { OwnedSlot } from './owned-slot.js';
 import type { RuleCluster } from './rule-host.js';
@@ -92,13 +94,12 @@ export class KeyStore {
     this.save(slot, state);
   }
 
-  /** One record from those of the sides of a partition. */
-  merge(key: string, records: readonly Uint8Array[]): Uint8Array | undefined {
-    const states = records.map((record) => this.#convert(key, record, 0));
-    const [newest, ...others] = states.toSorted((left, right) => right.usedMs - left.usedMs);
-    if (newest === undefined) return undefined;
-    for (const other of others) mergeAlarms(newest, other);
-    return this.#encode(newest);
+  /** One record from those of the sides of a partition. It calls `dropped` if that gives up what a side has counted. */
+  merge(key: string, sides: readonly RecordSide[], dropped?: () => void): Uint8Array | undefined {
+    const states = sides.map(({ value, isPartial = false }) => ({ state: this.#convert(key, value, 0), isPartial }));
+    const merged = mergeSides(this.machine.plan, states);
+    if (merged?.hasDropped === true) dropped?.();
+    return merged && this.#encode(merged.state);
   }
 
   /** All changes of a slot. They MUST be written before its next key is read. */

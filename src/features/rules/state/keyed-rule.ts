@@ -17,6 +17,12 @@ import { SeenIds } from './seen-ids.js';
 /** What a rule with state needs. */
 export type KeyedRuleDeps = Omit<RuleStateDeps, 'placed' | 'slots'>;
 
+/** The role of a rule in placement. */
+export interface KeyedRole extends Pick<PlacementRole, 'name' | 'strict' | 'confirmAlone' | 'isLossless'> {
+  /** The rule has no state. Its events go to the actions as they are, see `WaitingEvents`. */
+  readonly keepsEvents?: boolean;
+}
+
 /** The active alarms of one rule on one node. */
 export interface OwnAlarms {
   readonly rule: string;
@@ -44,17 +50,20 @@ export class KeyedRule {
   readonly #slots = new Map<number, OwnedSlot>();
   readonly #role: RuleRole;
   readonly #forwarder: EventForwarder;
+  readonly #keepsEvents: boolean;
   /** Slots that ended without a handover. */
   #lostCount = 0;
 
   constructor(
     deps: KeyedRuleDeps,
     plan: RulePlan,
-    { name, strict }: { readonly name: string; readonly strict: boolean },
+    { keepsEvents = false, ...given }: KeyedRole,
   ) {
     const { cluster } = deps;
+    const { name } = given;
     this.#deps = deps;
-    const role = { ...this.#callbacks(), name, strict, slots: plan.nextAt === undefined ? (cluster?.slots ?? 1) : 1 };
+    this.#keepsEvents = keepsEvents;
+    const role = { ...this.#callbacks(), ...given, slots: plan.nextAt === undefined ? (cluster?.slots ?? 1) : 1 };
     this.#role =
       cluster === undefined
         ? createLocalRole(role)
@@ -71,6 +80,20 @@ export class KeyedRule {
     let count = 0;
     for (const { alarms } of this.#slots.values()) count += alarms.size;
     return count;
+  }
+
+  /** True if this node owns a key, and may act for it now. */
+  serves(key: string): boolean {
+    const { placed } = this.#role;
+    return placed.isServing(placed.slotOf(key));
+  }
+
+  /** One key of each slot. */
+  findSlotKeys(): readonly string[] {
+    const { placed } = this.#role;
+    const keys = new Map<number, string>();
+    for (let key = 0; keys.size < placed.slots; key += 1) keys.set(placed.slotOf(String(key)), String(key));
+    return [...keys.values()];
   }
 
   /** Throws `invalid-value`. With an id the event counts once, and the promise resolves when its effect is confirmed. */
@@ -101,10 +124,7 @@ export class KeyedRule {
 
   /** Fetches the last values from before this node's start. The events that this node gets wait for them. */
   fetchLatest(): void {
-    const { placed } = this.#role;
-    const keys = new Map<number, string>();
-    for (let key = 0; keys.size < placed.slots; key += 1) keys.set(placed.slotOf(String(key)), String(key));
-    const fetches = Array.from(keys.values(), async (key) => {
+    const fetches = this.findSlotKeys().map(async (key) => {
       const [records] = await this.#ask<[[string, Uint8Array][]]>(key, ['latest']);
       for (const [name, record] of records) this.#deps.joins().latest?.adopt(undefined, name, record);
     });
@@ -163,10 +183,7 @@ export class KeyedRule {
   #callbacks(): Omit<PlacementRole, 'name'> {
     return {
       handle: (call) => this.#handle(call),
-      merge: (key, sides) => {
-        const records = sides.map(({ value }) => value);
-        return isStateKey(key) ? this.state.store.merge(key, records) : records[0];
-      },
+      merge: (key, sides, dropped) => (isStateKey(key) ? this.state.store.merge(key, sides, dropped) : sides[0]?.value),
       loaded: (index) => {
         this.#slots.set(index, new OwnedSlot(index));
         this.#deps.clock.afterTurn(() => this.state.planLoad());
@@ -237,7 +254,8 @@ export class KeyedRule {
     if (kept.length > 0) this.state.checkRoom(Math.max(...kept.map(({ event }) => findFillMax(event.headers))));
     for (const { key, takenMs, event, id } of this.#dropRepeated(slot, events, nowMs)) {
       const ageMs = nowMs - takenMs - aheadMs;
-      this.state.take(slot, { key, event, id, takenMs: ageMs < 0 || ageMs > forwardMsMax ? nowMs : nowMs - ageMs });
+      if (this.#keepsEvents && id !== undefined) this.state.keep(slot, { ...event, id });
+      else this.state.take(slot, { key, event, id, takenMs: ageMs < 0 || ageMs > forwardMsMax ? nowMs : nowMs - ageMs });
     }
   }
 

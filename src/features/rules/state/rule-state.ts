@@ -86,6 +86,12 @@ export class RuleState {
     this.planWrite();
   }
 
+  /** Keeps an event of a rule without state until its actions have ended. Each is its own key, so none holds the record of another. */
+  keep(slot: OwnedSlot, event: KeyOutput): void {
+    this.#addOutput(slot, event.id, event);
+    this.planWrite();
+  }
+
   /** Something has changed that nobody waits for. */
   planWrite(): void {
     if (this.#writeMs === Infinity) this.#writeMs = this.time.now() + writeAfterMs;
@@ -204,12 +210,17 @@ export class RuleState {
   }
 
   #output(key: string, output: KeyOutput, isFired: boolean): void {
-    const { slots, placed, monitor, clock } = this.#deps;
+    const { slots, placed, monitor } = this.#deps;
     const slot = slots.get(placed.slotOf(key));
     if (isFired) monitor.fired(output);
     else this.#lastOutput = output;
+    if (slot !== undefined) this.#addOutput(slot, key, output);
+  }
+
+  #addOutput(slot: OwnedSlot, key: string, output: KeyOutput): void {
+    const { slots, monitor, clock } = this.#deps;
     try {
-      if (slot !== undefined) this.outbox.add(slot, key, output);
+      this.outbox.add(slot, key, output);
     } catch (error) {
       monitor.outputFailed(error, output);
     }

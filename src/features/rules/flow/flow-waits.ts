@@ -1,0 +1,37 @@
+import type { RuleStep } from '../api.js';
+import { everyMs } from '../steps/every-ms.js';
+import { bridge, stream } from '../steps/queues.js';
+import { to } from '../steps/to.js';
+import { where } from '../steps/where.js';
+import type { FlowPlan, StepPlan, StepWait } from './flow-plan.js';
+
+/** A step of the program may wait, and does not say so. */
+export function waitOfStep(step: RuleStep): StepWait {
+  if (step === to || step === where || step === everyMs) return 'none';
+  return step === stream || step === bridge ? 'kept' : 'open';
+}
+
+/** True if some work of the actions can be left when all that they sent at once is kept. */
+export function outlastsOutputs({ actions, onFailure }: FlowPlan): boolean {
+  return followedBy(longest(actions.map(waitOfPlan)), onFailure) === 'open';
+}
+
+function waitOfPlan({ work, otherwise = [], items, onFailure }: StepPlan): StepWait {
+  const own = 'steps' in work ? (work.kind === 'steps' ? waitOfList(work.steps) : longest(work.steps.map(waitOfPlan))) : work.wait;
+  const wait = followedBy(longest([own, waitOfList(otherwise)]), onFailure);
+  return items === undefined || wait === 'none' ? wait : 'open';
+}
+
+function waitOfList([first, ...rest]: readonly StepPlan[]): StepWait {
+  return first === undefined ? 'none' : followedBy(waitOfPlan(first), rest);
+}
+
+/** Steps behind one that waits have not begun when the acknowledgement is decided. */
+function followedBy(wait: StepWait, next: readonly StepPlan[] = []): StepWait {
+  if (next.length === 0) return wait;
+  return wait === 'none' ? waitOfList(next) : 'open';
+}
+
+function longest(waits: readonly StepWait[]): StepWait {
+  return (['open', 'kept'] as const).find((wait) => waits.includes(wait)) ?? 'none';
+}

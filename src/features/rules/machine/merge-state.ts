@@ -1,0 +1,80 @@
+import type { Alarm } from '../api/rule-state.js';
+import type { KeyState } from './key-state.js';
+import type { RulePlan } from './rule-plan.js';
+
+/** What one side of a partition has of a key. */
+export interface StateSide {
+  readonly state: KeyState;
+  /** The side began without what the key had before. */
+  readonly isPartial: boolean;
+}
+
+/** The state that stays. `hasDropped`: it lacks events that another side has counted. */
+export interface MergedState {
+  readonly state: KeyState;
+  readonly hasDropped: boolean;
+}
+
+/** A whole side stays before a partial one, and among equals the side with the newest event. */
+export function mergeSides(plan: RulePlan, sides: readonly StateSide[]): MergedState | undefined {
+  const lacks = ({ isPartial }: StateSide): number => Number(isPartial && needsPast(plan));
+  const ranked = sides.toSorted((left, right) => lacks(left) - lacks(right) || right.state.usedMs - left.state.usedMs);
+  const [state, ...others] = ranked.map((side) => side.state);
+  if (state === undefined) return undefined;
+  const hasDropped = others.some((other) => (other.usedMs > state.usedMs && needsPast(plan)) || hasCounted(other));
+  for (const other of others) mergeAlarms(state, other);
+  return { state, hasDropped };
+}
+
+/** A silence and a schedule depend only on their last event, so a side that began later lacks nothing. */
+export function needsPast({ alarm, nextAt }: RulePlan): boolean {
+  return alarm?.silentMs === undefined && nextAt === undefined;
+}
+
+/** True if a later event does not replace all that a state has. */
+function hasCounted({ windows, hits, holdsMs }: KeyState): boolean {
+  return windows.length > 0 || (hits ?? holdsMs) !== undefined;
+}
+
+/** Both halves of a partition changed a key. The state that `stays` takes over what `other` knows of the alarm. */
+export function mergeAlarms(stays: KeyState, other: KeyState): void {
+  const { alarm: ours } = stays;
+  const { alarm: theirs } = other;
+  const isOlder = stays.usedMs < other.usedMs;
+  if (theirs === undefined) return;
+  if (ours?.id === theirs.id) {
+    stays.alarm = mergeSame(ours, theirs);
+    // One half has not heard of the end.
+    if (ours.active !== theirs.active) announceEnd(stays, stays.alarm);
+    return;
+  }
+  if (!theirs.active) {
+    // The cause has ended after the last event that this side has heard, and the device may never say so again.
+    if (ours?.active !== true || !isOlder || theirs.atMs <= stays.usedMs) return;
+    stays.alarm = { ...ours, change: 'cleared', active: false };
+    announceEnd(stays, ours);
+    return;
+  }
+  const wasHeard = stays.heardMs !== undefined && stays.usedMs > other.usedMs;
+  if (wasHeard || (ours !== undefined && (ours.active || (!isOlder && ours.atMs > theirs.raisedMs)))) {
+    announceEnd(stays, theirs);
+    return;
+  }
+  Object.assign(stays, {
+    alarm: theirs,
+    cause: other.cause,
+    toldMs: other.toldMs,
+    hits: other.hits,
+    holdsMs: undefined,
+  });
+}
+
+function announceEnd(state: KeyState, alarm: Alarm): void {
+  state.ended = [...(state.ended ?? []), alarm];
+}
+
+function mergeSame(ours: Alarm, theirs: Alarm): Alarm {
+  const active = ours.active && theirs.active;
+  const atMs = Math.max(ours.atMs, theirs.atMs);
+  return { ...theirs, ...ours, seen: ours.seen || theirs.seen, active, change: active ? ours.change : 'cleared', atMs };
+}
