@@ -151,6 +151,8 @@ export interface RuleCounters {
   actionsFailed: number;
   /** Events whose `time` was more than a minute ahead. They counted as now. */
   future: number;
+  /** Events from a clock that was reset. They counted as now. */
+  behind?: number;
   /** Events that did not fit into the list of `collect` or `distinct`. */
   truncated: number;
   /** Idle keys that made room for new ones. */

@@ -22,8 +22,10 @@ const { name: _name, ...ownFields } = ruleFields.shape;
 export const documentKinds = {
   rule: {
     fields: fields(ownFields),
-    check: (document: ResourceDocument, extensions: RuleExtensions = {}) =>
-      void checkTables(document, compileDocument(document, { wallMs: () => 0 }, extensions)),
+    check: (document: ResourceDocument, extensions: RuleExtensions = {}) => {
+      const rule = checkTables(document, compileDocument(document, { wallMs: () => 0 }, extensions));
+      for (const doubt of rule.findDoubts()) document.warn?.(doubt);
+    },
   },
 } satisfies Record<string, DocumentKind>;
 

@@ -50,6 +50,7 @@ export async function startRules(
     compileFiles(files, node, options, (doubt) => parts.logger.warn('a rule file has a doubtful text', { doubt })),
     import('./cluster/node-runners.js'),
   ]);
+  for (const doubt of doubtsOf(rules)) parts.logger.warn('a rule is doubtful', { doubt });
   // The node may have stopped while the files were read, or while the rules started.
   checkRunning(node);
   const started = await startRunner(node, rules, options);
@@ -63,13 +64,14 @@ export async function startRules(
   return { names: rules.map((rule) => rule.name), stats: () => started.runner.stats(), stop };
 }
 
-/** Reads and checks rule files like `startRules`, but starts nothing. It also works before the node has started. */
+/** Reads and checks rule files like `startRules`, but starts nothing. It also works before the node has started. Returns the warnings. */
 export async function checkRules(
   node: Pick<HostNode, 'parts'>,
   files: readonly string[],
   extensions: RuleExtensions = {},
-): Promise<void> {
-  if (files.length > 0) await compileFiles(files, node, extensions);
+): Promise<readonly string[]> {
+  const rules = files.length === 0 ? [] : await compileFiles(files, node, extensions);
+  return doubtsOf(rules);
 }
 
 async function compileFiles(
@@ -104,6 +106,10 @@ async function compileFiles(
   if (compiled.kind === 'faulty' || faults.length > 0) throw faultsToError(faults);
   if (warn !== undefined) for (const doubt of sources.flatMap(findDoubts)) warn(doubt);
   return compiled.rules;
+}
+
+function doubtsOf(rules: readonly CompiledRule[]): readonly string[] {
+  return rules.flatMap((rule) => rule.findDoubts().map((doubt) => `${rule.file}: ${doubt}`));
 }
 
 async function readBytes(file: string): Promise<Uint8Array> {

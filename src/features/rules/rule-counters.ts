@@ -21,6 +21,7 @@ export function createRuleCounters(): RuleCounters {
     fired: 0,
     actionsFailed: 0,
     future: 0,
+    behind: 0,
     truncated: 0,
     forgotten: 0,
     reset: 0,

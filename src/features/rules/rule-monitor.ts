@@ -1,7 +1,10 @@
 import type { Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
+import { timeToText } from '../../core/date-text.js';
+import { LimitedLog } from '../../core/limited-log.js';
 import { Listeners } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
+import { KeyLimit } from '../../core/time/rate-limit.js';
 import type { RuleOutcome, RuleTrace } from './api/rule-state.js';
 import type { RuleCounters, RuleMessage } from './api.js';
 import { createRuleCounters } from './rule-counters.js';
@@ -13,6 +16,9 @@ export interface RuleFailure {
   readonly event?: { readonly topic: string; readonly value: unknown };
 }
 
+const warnEveryMs = 3_600_000;
+const warnedKeysMax = 10_000;
+
 /** Counts what a rule does at this node, and tells those who watch it. */
 export class RuleMonitor {
   readonly counters: RuleCounters = createRuleCounters();
@@ -20,6 +26,7 @@ export class RuleMonitor {
   lastError: RuleFailure | undefined = undefined;
   note: string | undefined = undefined;
   readonly #rule: string;
+  #resetClocks: { readonly keys: KeyLimit; readonly log: LimitedLog } | undefined;
   readonly #deps: { readonly clock: Clock; readonly logger: Logger };
 
   constructor(rule: string, deps: { readonly clock: Clock; readonly logger: Logger }) {
@@ -61,6 +68,19 @@ export class RuleMonitor {
     if (this.note !== undefined) return;
     this.note = 'its state starts again, because each, time, window, aggregate, at or strict changed';
     this.#deps.logger.warn(`a rule was replaced, and ${this.note}`, { rule: this.#rule });
+  }
+
+  /** The clock of a key was reset, and shows `timeMs`. */
+  behind(key: string, timeMs: number): void {
+    const { clock, logger } = this.#deps;
+    this.counters.behind = (this.counters.behind ?? 0) + 1;
+    this.#resetClocks ??= { keys: new KeyLimit(warnEveryMs, warnedKeysMax), log: new LimitedLog(logger, clock) };
+    if (!this.#resetClocks.keys.take(key, clock.now())) return;
+    const fields = { rule: this.#rule, key, time: timeToText(timeMs) };
+    this.#resetClocks.log.warn(
+      'the clock of a device was reset, so a rule uses the time of arrival until it is right again',
+      fields,
+    );
   }
 
   /** Makes an error the last failure. */

@@ -4,6 +4,7 @@ import { parsePattern, type TopicPattern } from '../../core/topic.js';
 import type { RuleContext, RuleFunctions, RuleMessage, RuleStep, RuleSteps, RuleValue } from './api.js';
 import { type CaptureReader, createCaptureReader } from './rule-captures.js';
 import { type ExplainCondition, explainCondition } from './check/explain-condition.js';
+import { findRuleDoubts } from './check/rule-doubts.js';
 import { type CreateNode, readStep, type StepPlan } from './flow/flow-plan.js';
 import { flowFields, readFlow } from './flow/flow-reader.js';
 import { buildFlow, type OnFailure, type RunActions } from './flow/flow-runner.js';
@@ -34,6 +35,8 @@ export interface CompiledRule extends RuleMemory {
   /** The YAML of this rule. */
   readonly text: string;
   readonly explainWhere: ExplainCondition;
+  /** What runs, but will hardly do what its author means. Each line names the rule. */
+  findDoubts(): readonly string[];
 }
 
 /** `one`: all events of the rule go to one node. `spread`: the key of an event decides which node gets it. */
@@ -100,8 +103,10 @@ export class RuleReader {
     const actions =
       find('alarm') !== undefined && find('to') === undefined ? [publishAlarm(name), ...flow.actions] : flow.actions;
     if (actions.length === 0) rule.refuse('an action, such as "to", "command" or "steps"', 'none');
+    const memory = reader.finish(name);
+    const read = { node: rule.node, patterns: scope.patterns, plan: memory.plan };
     return {
-      ...reader.finish(name),
+      ...memory,
       name,
       file,
       from: from.map(({ text }) => text),
@@ -113,6 +118,8 @@ export class RuleReader {
       buildActions: (context, fail) => buildFlow({ ...flow, actions }, context, fail),
       text: textOf(rule),
       explainWhere: explainCondition(find('where')?.node, reader.eventExpressions),
+      findDoubts: () =>
+        findRuleDoubts({ ...read, hasState: memory.role !== undefined, expressions: reader.outputExpressions }),
     };
   }
 

@@ -19,6 +19,7 @@ import { readAlarmRequest } from './state/alarm-requests.js';
 import { alarmTopic } from './state/alarm-topic.js';
 import { KeyedRule, type KeyedRuleDeps } from './state/keyed-rule.js';
 import { LatestValues } from './state/latest-values.js';
+import { RemovedDevices } from './state/removed-devices.js';
 import type { RuleCluster, RuleHost } from './state/rule-host.js';
 import { RuleJoins } from './state/rule-joins.js';
 import { WaitingEvents } from './state/waiting-events.js';
@@ -46,12 +47,14 @@ export class RunningRule {
   #waiting: WaitingEvents | undefined;
   #runWaiting: RunActions = () => undefined;
   #joins: RuleJoins | undefined;
+  #removed: RemovedDevices;
   #isPaused = false;
 
   constructor(deps: RuleRunnerDeps, rule: CompiledRule, options: RunnerSettings) {
     this.#deps = deps;
     this.#options = options;
     this.rule = rule;
+    this.#removed = new RemovedDevices(rule);
     this.monitor = new RuleMonitor(rule.name, deps);
     const { takers, clock } = deps;
     if (takers === undefined) return;
@@ -89,7 +92,7 @@ export class RunningRule {
     }
     if (!stays || next.plan.alarm === undefined) this.#clearAlarms(before);
     this.#joins?.close();
-    [this.rule, this.#run, this.#joins] = [next, run, joins];
+    [this.rule, this.#run, this.#joins, this.#removed] = [next, run, joins, new RemovedDevices(next)];
     if (next.role === undefined) this.#runWaiting = (event) => this.#resume(next, joins, run, event);
     this.monitor.lastError = undefined;
     this.monitor.note = undefined;
@@ -177,7 +180,12 @@ export class RunningRule {
   }
 
   /** A kept event has no variables. */
-  #resume(rule: CompiledRule, joins: RuleJoins | undefined, run: RunActions, kept: RuleMessage): Promise<void> | undefined {
+  #resume(
+    rule: CompiledRule,
+    joins: RuleJoins | undefined,
+    run: RunActions,
+    kept: RuleMessage,
+  ): Promise<void> | undefined {
     const event = { ...kept, variables: undefined };
     try {
       setVariables(rule, joins, event);
@@ -234,12 +242,30 @@ export class RunningRule {
       );
     }
     if (plan.alarm !== undefined) wanted.set('alarm', () => this.#respond());
+    const { topics } = this.#removed;
+    if (topics.length > 0) wanted.set(['removals', ...topics].join('\n'), () => this.#subscribeRemovals(topics));
     for (const [id, subscription] of this.#subscriptions) {
       if (wanted.delete(id)) continue;
       subscription.stop();
       this.#subscriptions.delete(id);
     }
     for (const [id, subscribe] of wanted) this.#subscriptions.set(id, subscribe());
+  }
+
+  #subscribeRemovals(topics: readonly string[]): BusSubscription {
+    const { name } = this.rule;
+    // A removal that the rule takes as an event would start the timers again, so the key is forgotten behind that event.
+    const take = ({ topic }: BusEvent): void => (this.#removed.isSelected(topic) ? undefined : this.#forget(topic));
+    return this.#deps.bus.subscribe(topics, take, {
+      id: `rule ${name} removals`,
+      group: { name: `removal/${name}`, strategy: 'oldest' },
+    });
+  }
+
+  #forget(topic: string): void {
+    for (const key of this.#removed.findKeys(topic)) {
+      this.keyed?.forget(key, topic).catch((error: unknown) => this.monitor.outputFailed(error));
+    }
   }
 
   #respond(): BusSubscription {
@@ -282,6 +308,12 @@ export class RunningRule {
   }
 
   #onEvent(given: BusEvent, id?: string): void | Promise<void> {
+    const taken = this.#take(given, id);
+    if (this.#removed.isSelected(given.topic)) this.#forget(given.topic);
+    return taken;
+  }
+
+  #take(given: BusEvent, id: string | undefined): void | Promise<void> {
     const { monitor, keyed } = this;
     if (this.#isPaused) return void (monitor.counters.paused += 1);
     let event: RuleEvent | undefined;

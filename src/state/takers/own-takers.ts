@@ -141,7 +141,12 @@ export class OwnTakers {
     const claims = [...this.#new];
     const ending = [...this.#ending].filter(([, { dueMs }]) => dueMs <= clock.now());
     await list.check();
-    const writes = this.#isRepairDue ? this.#findAllWrites() : this.#findWrites(this.#new, ending.flatMap(([id]) => [...list.entriesOf(id)]));
+    const writes = this.#isRepairDue
+      ? this.#findAllWrites()
+      : this.#findWrites(
+          this.#new,
+          ending.flatMap(([id]) => [...list.entriesOf(id)]),
+        );
     this.#isRepairDue = false;
     const root = { type: 'put', path: takersRoot, value: list.salt ?? newSalt() } as const;
     for (let start = 0; start < writes.length; start += writesMax) {

@@ -127,8 +127,10 @@ export class TakerList {
     this.#watch = registry()
       .watch(takersRoot, { afterRevision })
       .subscribe({
-        next: (event) => this.#apply(event.revision, event.type === 'changes' ? event.changes : this.#findChanges(event)),
-        error: (error: unknown) => logger.debug('the watch of the takers has ended, and the next reading starts it', { error }),
+        next: (event) =>
+          this.#apply(event.revision, event.type === 'changes' ? event.changes : this.#findChanges(event)),
+        error: (error: unknown) =>
+          logger.debug('the watch of the takers has ended, and the next reading starts it', { error }),
       });
   }
 
@@ -136,8 +138,12 @@ export class TakerList {
     const listed = new Set(entries.map(({ path }) => path));
     const changed = entries.filter(({ path, revision }) => this.#revisions.get(path) !== revision);
     return [
-      ...[...this.#revisions.keys()].filter((path) => !listed.has(path)).map((path) => ({ type: 'delete', path }) as const),
-      ...changed.toSorted((left, right) => left.revision - right.revision).map((entry) => Object.assign({ type: 'put' } as const, entry)),
+      ...[...this.#revisions.keys()]
+        .filter((path) => !listed.has(path))
+        .map((path) => ({ type: 'delete', path }) as const),
+      ...changed
+        .toSorted((left, right) => left.revision - right.revision)
+        .map((entry) => Object.assign({ type: 'put' } as const, entry)),
     ];
   }
 

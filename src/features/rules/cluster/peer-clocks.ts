@@ -13,6 +13,9 @@ const answerMsMax = 500;
 const equalMs = 20;
 const clocksMax = 4096;
 
+/** The tag of the service of a node that reads the held events of a key. */
+export const holdsTag = 'holds-events';
+
 /** The id of a node's clock in the records of rules. */
 export function nameToClockId(name: string): number {
   return hashText(name) >>> 0;
@@ -20,6 +23,8 @@ export function nameToClockId(name: string): number {
 
 /** Knows what the clocks of the other nodes with rules show, also after their death. So an adopted timer keeps its remaining time. */
 export class PeerClocks {
+  /** The nodes of an earlier release. */
+  readonly oldNodes: Set<string> = new Set();
   readonly #node: HostNode;
   /** `baseMs` is the other wall clock minus this node's monotonic clock. */
   readonly #clocks = new BoundedMap<number, { readonly baseMs: number; readonly errorMs: number }>(clocksMax);
@@ -28,7 +33,9 @@ export class PeerClocks {
 
   constructor(node: HostNode) {
     this.#node = node;
-    this.#subscription = node.rpc.instances$(peersContract).subscribe(({ kind, instance: { node: name } }) => {
+    this.#subscription = node.rpc.instances$(peersContract).subscribe(({ kind, instance: { node: name, tags } }) => {
+      if (kind === 'added' && tags[holdsTag] === undefined) this.oldNodes.add(name);
+      else this.oldNodes.delete(name);
       this.#timers.get(name)?.();
       this.#timers.delete(name);
       if (kind === 'added' && name !== node.name) this.#plan(name, 0);

@@ -5,7 +5,7 @@ import type { RuleCluster } from '../state/rule-host.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { alarmsContract } from '../operations.js';
 import { clusterAlarms, readQuery, readWish } from './cluster-alarms.js';
-import { nameToClockId, PeerClocks } from './peer-clocks.js';
+import { holdsTag, nameToClockId, PeerClocks } from './peer-clocks.js';
 import { peersContract } from './peers-contract.js';
 import { placementOf } from '../../../state/placement/feature.js';
 
@@ -31,7 +31,7 @@ export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleR
         return keyed.request(wish, request);
       },
     },
-    { id: 'node' },
+    { id: 'node', tags: { [holdsTag]: '1' } },
   );
   rpc.register(alarmsContract, { ...clusterAlarms(node) }, { id: 'node' });
   const clocks = new PeerClocks(node);
@@ -41,7 +41,13 @@ export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleR
     await Promise.all(withState.map((runner) => runner.stop()));
     clocks.stop();
   });
-  return { placement, slots, clockId: nameToClockId(node.name), aheadOf: (clockId) => clocks.aheadOf(clockId) };
+  return {
+    placement,
+    slots,
+    clockId: nameToClockId(node.name),
+    aheadOf: (clockId) => clocks.aheadOf(clockId),
+    hasOldNodes: () => clocks.oldNodes.size > 0,
+  };
 }
 
 /** One alarm more than a page, which shows that another page follows. */

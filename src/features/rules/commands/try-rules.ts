@@ -52,6 +52,7 @@ export async function tryRules(
       },
     },
     onActivity: (activity) => printActivity(work, activity),
+    warn: (doubt) => terminal.note(`warning: ${doubt}`),
   });
   terminal.signal.throwIfAborted();
   if (end.hasPlans && waitMs === undefined) {

@@ -48,7 +48,11 @@ class FlowReader {
       if (step === delay) {
         field?.refuse('delay as an item of "steps"', 'it beside the actions, which do not wait for it');
       }
-      actions.push({ path, work: { kind: 'action', create: readStep(path, step, field), wait: waitOfStep(step) }, retry: this.#retry });
+      actions.push({
+        path,
+        work: { kind: 'action', create: readStep(path, step, field), wait: waitOfStep(step) },
+        retry: this.#retry,
+      });
     }
     for (const kind of listFields) {
       const field = findOwn(kind);
@@ -118,7 +122,8 @@ class FlowReader {
   #readWork(kind: string, find: FindField, path: string): StepWork {
     const [field, step] = [find(kind), this.#steps[kind]];
     if (field === undefined) return computeValue;
-    if (step !== undefined) return { kind: step.role ?? 'action', create: readStep(kind, step, field), wait: waitOfStep(step) };
+    if (step !== undefined)
+      return { kind: step.role ?? 'action', create: readStep(kind, step, field), wait: waitOfStep(step) };
     return { kind: kind === 'parallel' ? kind : 'steps', steps: this.#readList(field, `${path}.${kind}`) };
   }
 

@@ -17,7 +17,12 @@ export function outlastsOutputs({ actions, onFailure }: FlowPlan): boolean {
 }
 
 function waitOfPlan({ work, otherwise = [], items, onFailure }: StepPlan): StepWait {
-  const own = 'steps' in work ? (work.kind === 'steps' ? waitOfList(work.steps) : longest(work.steps.map(waitOfPlan))) : work.wait;
+  const own =
+    'steps' in work
+      ? work.kind === 'steps'
+        ? waitOfList(work.steps)
+        : longest(work.steps.map(waitOfPlan))
+      : work.wait;
   const wait = followedBy(longest([own, waitOfList(otherwise)]), onFailure);
   return items === undefined || wait === 'none' ? wait : 'open';
 }

@@ -23,20 +23,39 @@ export interface Aggregate {
   readonly of: RuleValue;
 }
 
-/** What an event adds to each aggregate. If it throws, the state is unchanged. */
-export function readInputs(aggregates: readonly Aggregate[], state: KeyState, message: RuleMessage): unknown[] {
+/** A meter that falls by at most this part of its reading has not started again. */
+const noiseMax = 0.1;
+
+/** What an event gives for each aggregate. */
+export function readInputs(aggregates: readonly Aggregate[], message: RuleMessage): unknown[] {
   const inputs: unknown[] = [];
   for (const aggregate of aggregates) inputs.push(checkInput(aggregate, aggregate.of(message) ?? null));
+  return inputs;
+}
+
+/** Replaces the readings of `delta` by their increases. An event behind a newer one adds nothing: that one has counted it. */
+export function toIncreases(
+  aggregates: readonly Aggregate[],
+  state: KeyState,
+  inputs: unknown[],
+  isBehind: boolean,
+): void {
   for (let index = 0; index < inputs.length; index += 1) {
     const reading = inputs[index];
     if (aggregates[index]?.kind !== 'delta' || typeof reading !== 'number') continue;
     state.readings ??= Array.from({ length: inputs.length });
     const before = state.readings[index] ?? reading;
-    state.readings[index] = reading;
+    const isIgnored = isBehind || isNoise(before, reading);
+    state.readings[index] = isIgnored ? before : reading;
+    if (isIgnored) inputs[index] = 0;
     // A meter that falls has started again at 0.
-    inputs[index] = reading < before ? reading : reading - before;
+    else inputs[index] = reading < before ? reading : reading - before;
   }
-  return inputs;
+}
+
+/** A meter says 0 or -1 also when it has no reading, so only the next reading above 0 shows whether it has started again. */
+function isNoise(before: number, reading: number): boolean {
+  return reading < before && (before - reading <= noiseMax * Math.abs(before) || (before > 0 && reading <= 0));
 }
 
 function checkInput({ name, kind }: Aggregate, input: unknown): unknown {
@@ -51,8 +70,13 @@ function checkInput({ name, kind }: Aggregate, input: unknown): unknown {
   throw new ClusterError('handler-failed', `aggregate ${name}: ${kind} needs ${needed}, and got ${given}`);
 }
 
-/** Adds an event. The two numbers of an aggregate are its count, and its result or the bytes of its list. Returns false if a list is full. */
-export function addInputs(aggregates: readonly Aggregate[], window: OpenWindow, inputs: readonly unknown[]): boolean {
+/** Adds an event. The two numbers of an aggregate are its count, and its result or the bytes of its list. `isBehind`: the window has a newer event. Returns false if a list is full. */
+export function addInputs(
+  aggregates: readonly Aggregate[],
+  window: OpenWindow,
+  inputs: readonly unknown[],
+  isBehind: boolean,
+): boolean {
   const { numbers } = window;
   let fits = true;
   window.count += 1;
@@ -67,7 +91,8 @@ export function addInputs(aggregates: readonly Aggregate[], window: OpenWindow, 
     if (kind === 'avg' || kind === 'sum' || kind === 'delta') numbers[at] = before + Number(input);
     else if (kind === 'min' || kind === 'max') {
       numbers[at] = count === 0 ? Number(input) : Math[kind](before, Number(input));
-    } else if (kind !== 'count') fits = addValue(window, index, kind, input) && fits;
+    } else if (kind === 'last' && isBehind && count > 0) continue;
+    else if (kind !== 'count') fits = addValue(window, index, kind, input) && fits;
   }
   return fits;
 }

@@ -26,6 +26,7 @@ export class AlarmMachine {
   judge(state: KeyState, message: RuleMessage, timeMs: number, nowMs: number): KeyOutput | undefined {
     const { raise, clear, times, silentMs } = this.#plan;
     const { alarm } = state;
+    state.isQuiet = false;
     if (silentMs !== undefined) state.heardMs = nowMs;
     const isHit = raise?.(message) === true;
     if (isHit && times !== undefined) {
@@ -40,6 +41,33 @@ export class AlarmMachine {
       return this.#clear(state, { ...alarm, value: this.#valueOf(message) }, message, nowMs);
     }
     return this.#judgeSeverity(state, alarm, message, nowMs);
+  }
+
+  /** True if a window without events could end the alarm, or the wait of `for`. With `times`, the end of `within` does that. */
+  awaitsWindow({ alarm, holdsMs, isQuiet }: KeyState): boolean {
+    const { times, clear } = this.#plan;
+    return !isQuiet && (alarm?.active === true ? times === undefined || clear !== undefined : holdsMs !== undefined);
+  }
+
+  /** Takes the results of the first window without events. The alarm ends unless they say that it stays; it never begins. */
+  judgeEmpty(state: KeyState, results: Record<string, unknown>, bounds: object, nowMs: number): KeyOutput | undefined {
+    const { alarm } = state;
+    const { raise, clear } = this.#plan;
+    const cause = this.#causeOf(state);
+    const withResults = (fields: object): RuleMessage => ({
+      ...cause,
+      variables: { ...cause.variables, ...bounds, ...fields },
+      output: results,
+    });
+    const empty = withResults(results);
+    state.isQuiet =
+      alarm?.active === true && clear !== undefined ? gives(clear, empty, false) : gives(raise, empty, true);
+    if (state.isQuiet) return undefined;
+    state.holdsMs = undefined;
+    if (alarm?.active !== true) return undefined;
+    // An action that names an average must not fail for the lack of one.
+    const message = withResults(Object.fromEntries(Object.entries(results).filter(([, result]) => result !== null)));
+    return this.#clear(state, { ...alarm, value: this.#valueOf(message) }, message, nowMs);
   }
 
   /** When a timer ends, by the clock; `Infinity` if it does not run. */
@@ -147,6 +175,15 @@ export class AlarmMachine {
       this.#effects.failed(error, message);
       return undefined;
     }
+  }
+}
+
+/** A condition that needs the average of an empty window gives nothing, and that is no mistake of the rule. */
+function gives(condition: RuleValue<boolean> | undefined, message: RuleMessage, result: boolean): boolean {
+  try {
+    return condition?.(message) === result;
+  } catch {
+    return false;
   }
 }
 

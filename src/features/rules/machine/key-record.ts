@@ -73,26 +73,32 @@ export function readKeyRecord(key: string, bytes: Uint8Array, codec: Codec): Key
   if (!isValues(values)) throw damaged(key);
   [, state.readings, state.hits, state.previous, state.published, state.event, state.cause, state.alarm, state.ended] =
     values;
-  for (const [index, window] of state.windows.entries()) window.values = values[0][index];
+  const [lists] = values;
+  for (const [index, window] of state.windows.entries()) window.values = lists[index];
+  const order = lists[state.windows.length];
+  if (order === undefined) return state;
+  if (!isEventOrder(order)) throw damaged(key);
+  [state.held, state.lateRun, state.isQuiet] = order;
+  for (const [, heldBytes] of state.held ?? []) state.heldBytes += heldBytes;
   return state;
 }
 
-function stateToValues({ windows, readings, hits, previous, published, event, cause, alarm, ended }: KeyState) {
-  return [
-    windows.map(({ values }) => values),
-    readings,
-    hits,
-    previous,
-    published,
-    event,
-    cause,
-    alarm,
-    ended,
-  ] as const;
+type EventOrder = [KeyState['held'], KeyState['lateRun'], KeyState['isQuiet']];
+
+function stateToValues(state: KeyState) {
+  const { windows, readings, hits, previous, published, event, cause, alarm, ended } = state;
+  const lists = windows.map(({ values }) => values);
+  // An earlier release reads one list for each window, and refuses a record that grows anywhere else.
+  if (state.hasEventOrder) lists.push([state.held, state.lateRun, state.isQuiet] satisfies EventOrder);
+  return [lists, readings, hits, previous, published, event, cause, alarm, ended] as const;
 }
 
 function isValues(value: unknown): value is ReturnType<typeof stateToValues> {
   return Array.isArray(value) && value.length === 9 && Array.isArray(value[0]);
+}
+
+function isEventOrder(value: unknown): value is EventOrder {
+  return Array.isArray(value) && value.length >= 3 && (value[0] === undefined || Array.isArray(value[0]));
 }
 
 function damaged(key: string): ClusterError {

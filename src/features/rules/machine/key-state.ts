@@ -13,6 +13,18 @@ export interface OpenWindow {
   values: unknown[] | undefined;
 }
 
+/** An event that waits for older ones before it goes into its windows. */
+export type HeldEvent = readonly [
+  timeMs: number,
+  bytes: number,
+  /** What it adds to the aggregates; `undefined` if that depends on the event before it. */
+  inputs: unknown[] | undefined,
+  message: RuleMessage | undefined,
+];
+
+/** Late events in a row: when the first one came, its own time, and their number. */
+export type LateRun = readonly [sinceMs: number, timeMs: number, count: number];
+
 /** What a rule remembers of one key. Times are by the clock of the owner, or else marked as *key time*: see `skewMs`. */
 export class KeyState {
   readonly key: string;
@@ -26,7 +38,7 @@ export class KeyState {
   skewMs: number | undefined = undefined;
   /** Key time: the end of the last window that ended, or the last time of `at`. */
   closedMs: number | undefined = undefined;
-  /** Key time of the last event. */
+  /** Key time of the newest event that is not held. */
   eventMs: number | undefined = undefined;
   /** Key time since which `raise` holds. */
   holdsMs: number | undefined = undefined;
@@ -38,7 +50,14 @@ export class KeyState {
   serial: number | undefined = undefined;
   /** In the order of their ends. */
   windows: OpenWindow[] = [];
-  /** The last reading of each `delta` aggregate. */
+  /** In the order of their times, and never empty. */
+  held: HeldEvent[] | undefined = undefined;
+  /** The sum of their bytes. */
+  heldBytes: number = 0;
+  lateRun: LateRun | undefined = undefined;
+  /** The alarm has judged an empty window since the last full one. */
+  isQuiet: boolean = false;
+  /** The reading that each `delta` aggregate counts from. */
   readings: (number | undefined)[] | undefined = undefined;
   /** Key times of the last events for which `raise` was true. */
   hits: number[] | undefined = undefined;
@@ -58,8 +77,13 @@ export class KeyState {
 
   /** True if it holds more than numbers. */
   get hasValues(): boolean {
-    if (this.previous !== undefined || this.published !== undefined) return true;
+    if (this.previous !== undefined || this.published !== undefined || this.hasEventOrder) return true;
     return (this.readings ?? this.hits ?? this.event ?? this.cause ?? this.alarm ?? this.ended) !== undefined;
+  }
+
+  /** True if it holds something that version 1 of the record does not know. */
+  get hasEventOrder(): boolean {
+    return this.isQuiet || (this.held ?? this.lateRun) !== undefined;
   }
 
   /** True if it says no more than a key that was never seen. */

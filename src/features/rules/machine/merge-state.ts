@@ -32,8 +32,8 @@ export function needsPast({ alarm, nextAt }: RulePlan): boolean {
 }
 
 /** True if a later event does not replace all that a state has. */
-function hasCounted({ windows, hits, holdsMs }: KeyState): boolean {
-  return windows.length > 0 || (hits ?? holdsMs) !== undefined;
+function hasCounted({ windows, held, hits, holdsMs }: KeyState): boolean {
+  return windows.length > 0 || (held ?? hits ?? holdsMs) !== undefined;
 }
 
 /** Both halves of a partition changed a key. The state that `stays` takes over what `other` knows of the alarm. */

@@ -6,6 +6,7 @@ export function shiftState(plan: RulePlan, state: KeyState, shiftMs: number): vo
   state.usedMs += shiftMs;
   if (state.heardMs !== undefined) state.heardMs += shiftMs;
   if (state.toldMs !== undefined) state.toldMs += shiftMs;
+  state.lateRun &&= [state.lateRun[0] + shiftMs, state.lateRun[1], state.lateRun[2]];
   if (state.skewMs !== undefined) {
     state.skewMs -= shiftMs;
     return;
@@ -46,6 +47,7 @@ function adaptAlarm({ alarm }: RulePlan, state: KeyState): void {
     state.ended = undefined;
     state.cause = undefined;
   }
+  state.isQuiet = false;
   if (alarm?.forMs === undefined) state.holdsMs = undefined;
   if (alarm?.silentMs === undefined) state.heardMs = undefined;
   if (alarm?.times === undefined) state.hits = undefined;

@@ -1,16 +1,19 @@
-import { addInputs } from './aggregates.js';
-import type { OpenWindow } from './key-state.js';
+import { addInputs, toIncreases } from './aggregates.js';
+import type { KeyState, OpenWindow } from './key-state.js';
 import type { WindowPlan } from './rule-plan.js';
 
-/** Adds an event to each window that contains its time, and opens the missing ones. Returns false if a list is full. */
-export function addToWindows(
-  plan: WindowPlan,
-  windows: OpenWindow[],
-  timeMs: number,
-  inputs: readonly unknown[],
-): boolean {
+/** Adds an event to each window that contains its time, and opens the missing ones. It uses up `inputs`. Returns false if a list is full. */
+export function addToWindows(plan: WindowPlan, state: KeyState, timeMs: number, inputs: unknown[]): boolean {
   const { calendar, aggregates } = plan;
-  if (calendar === undefined) return addInputs(aggregates, extendWindow(plan, windows, timeMs), inputs);
+  const { windows } = state;
+  // Only with `time` can an event come behind a newer one.
+  const newestMs = state.skewMs === undefined ? timeMs : (state.eventMs = Math.max(state.eventMs ?? timeMs, timeMs));
+  const isBehind = timeMs < newestMs;
+  toIncreases(aggregates, state, inputs, isBehind);
+  if (calendar === undefined) {
+    const window = extendWindow(plan, windows, timeMs);
+    return addInputs(aggregates, window, inputs, isBehind && newestMs < window.endMs);
+  }
   let fits = true;
   let index = 0;
   for (const { startMs, endMs } of calendar.spansAt(timeMs)) {
@@ -20,9 +23,16 @@ export function addToWindows(
       window = createWindow(plan, startMs, endMs);
       windows.splice(index, 0, window);
     }
-    fits = addInputs(aggregates, window, inputs) && fits;
+    fits = addInputs(aggregates, window, inputs, isBehind && newestMs < endMs) && fits;
   }
   return fits;
+}
+
+/** The end of the first window behind the last one that was reported, if no event comes. */
+export function findEmptyEnd({ calendar, idleMs }: WindowPlan, { windows, closedMs }: KeyState): number {
+  if (closedMs === undefined) return Infinity;
+  if (calendar !== undefined) return calendar.spansAt(closedMs)[0]?.endMs ?? Infinity;
+  return windows.length === 0 ? closedMs + idleMs : Infinity;
 }
 
 function extendWindow(plan: WindowPlan, windows: OpenWindow[], timeMs: number): OpenWindow {
@@ -36,7 +46,8 @@ function extendWindow(plan: WindowPlan, windows: OpenWindow[], timeMs: number): 
   return window;
 }
 
-function createWindow({ aggregates }: WindowPlan, startMs: number, endMs: number): OpenWindow {
+/** A window without events. */
+export function createWindow({ aggregates }: WindowPlan, startMs: number, endMs: number): OpenWindow {
   const numbers: number[] = [];
   while (numbers.length < 2 * aggregates.length) numbers.push(0);
   return { startMs, endMs, count: 0, numbers, values: undefined };

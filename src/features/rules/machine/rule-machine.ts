@@ -3,8 +3,10 @@ import type { AlarmRequest, RuleKeyInfo, RuleOutcome } from '../api/rule-state.j
 import type { RuleMessage } from '../api.js';
 import { readInputs, windowToResults } from './aggregates.js';
 import { AlarmMachine, alarmTimers } from './alarm-machine.js';
-import { type KeyState, type OpenWindow, toKept, valueBytesMax, weigh } from './key-state.js';
-import { addToWindows } from './open-windows.js';
+import { isUnset, newestMs, noteLate } from './device-clock.js';
+import { hold, oldestHeldMs, previewWindows, takeHeld } from './held-events.js';
+import { type HeldEvent, KeyState, type OpenWindow, toKept, valueBytesMax, weigh } from './key-state.js';
+import { addToWindows, createWindow, findEmptyEnd } from './open-windows.js';
 import { keyToMessage, type RuleEffects, type RuleEvent, type KeyOutput } from './rule-effects.js';
 import { type RulePlan, type WindowPlan, windowsMax } from './rule-plan.js';
 import { dayMs } from './window-calendar.js';
@@ -19,28 +21,25 @@ export class RuleMachine {
   readonly plan: RulePlan;
   readonly #effects: RuleEffects;
   readonly #alarm: AlarmMachine | undefined;
+  /** What an event gives depends on the event before it. */
+  readonly #needsOrder: boolean;
 
   constructor(plan: RulePlan, effects: RuleEffects) {
     this.plan = plan;
     this.#effects = effects;
+    this.#needsOrder = plan.keeps.previous || plan.keeps.elapsed;
     this.#alarm = plan.alarm === undefined ? undefined : new AlarmMachine(plan, plan.alarm, effects);
   }
 
   /** Takes an event, after the timers that are due. Throws if an expression fails. */
   take(state: KeyState, event: RuleEvent, nowMs: number): RuleOutcome {
-    const { window, keeps } = this.plan;
+    const { window } = this.plan;
     this.advance(state, nowMs);
     state.usedMs = nowMs;
     const timeMs = this.#timeOf(state, event, nowMs);
     if (timeMs === undefined) return 'late';
+    if (window !== undefined) return this.#collect(state, window, event, timeMs);
     if (!this.#passes(state, event, timeMs)) return 'filtered';
-    if (window !== undefined) {
-      const inputs = readInputs(window.aggregates, state, event);
-      if (!addToWindows(window, state.windows, timeMs, inputs)) this.#effects.count('truncated');
-      if (keeps.event) state.event = toKept(event);
-      if (state.windows.length > windowsMax) this.#fireWindow(state, window, nowMs);
-      return window.count === Infinity ? 'held' : this.#closeFull(state, window, event, timeMs);
-    }
     if (this.#alarm !== undefined) return this.#emit(state, this.#alarm.judge(state, event, timeMs, nowMs), 'held');
     return this.#emit(state, this.#select(state, event, nowMs), 'throttled');
   }
@@ -52,7 +51,7 @@ export class RuleMachine {
       if (state.ended !== undefined && this.#alarm !== undefined) {
         for (const output of this.#alarm.announceEnded(state, nowMs)) this.#fire(state, output);
       } else if (nextAt !== undefined) this.#fireAt(state, dueMs, nowMs);
-      else if (window !== undefined && this.#windowDueMs(state) === dueMs) this.#fireWindow(state, window, dueMs);
+      else if (window !== undefined && this.#windowDueMs(state) === dueMs) this.#fireWindowTimer(state, window, dueMs);
       else this.#fire(state, this.#alarm?.fire(state, dueMs, nowMs));
     }
   }
@@ -79,6 +78,12 @@ export class RuleMachine {
     this.#fire(state, this.#alarm.request(state, wish, request, nowMs));
   }
 
+  /** Clears the alarm of a key whose device is gone, and returns its new state, which has no timers. */
+  forget(state: KeyState, request: AlarmRequest, nowMs: number): KeyState {
+    if (state.alarm?.active === true) this.request(state, 'clear', request, nowMs);
+    return Object.assign(new KeyState(state.key), { isStored: state.isStored, ended: state.ended });
+  }
+
   /** The state of a key for a person. */
   describe(state: KeyState, nowMs: number): Omit<RuleKeyInfo, 'pending'> {
     const { name, window, nextAt } = this.plan;
@@ -88,7 +93,8 @@ export class RuleMachine {
       { kind: 'at', remainingMs: nextAt === undefined ? Infinity : this.dueMs(state) - nowMs },
       ...alarmTimers.map((kind) => ({ kind, remainingMs: (this.#alarm?.dueMs(state, kind) ?? Infinity) - nowMs })),
     ];
-    const windows = state.windows.map((one) => withBounds(windowToResults(window?.aggregates ?? [], one), one));
+    const open = window === undefined ? [] : previewWindows(window, state);
+    const windows = open.map((one) => withBounds(windowToResults(window?.aggregates ?? [], one), one));
     const running = timers.filter(({ remainingMs }) => remainingMs < Infinity);
     return { rule: name, key, timers: running, windows, alarm, previous, published };
   }
@@ -103,12 +109,17 @@ export class RuleMachine {
     }
     if (timeMs > nowMs + futureMsMax) {
       this.#effects.count('future');
-      timeMs = Math.max(nowMs, state.eventMs ?? nowMs);
+      timeMs = Math.max(nowMs, state.held?.at(-1)?.[0] ?? state.eventMs ?? nowMs);
     }
     // Without a window an old reading would undo a newer one.
-    if (timeMs < ((window === undefined ? state.eventMs : state.closedMs) ?? timeMs)) return undefined;
+    const isLate = timeMs < ((window === undefined ? state.eventMs : state.closedMs) ?? timeMs);
+    if (isUnset(state, timeMs) || (isLate && noteLate(state, timeMs, nowMs))) {
+      this.#effects.behind(state.key, timeMs);
+      timeMs = Math.max(nowMs, newestMs(state));
+    } else if (isLate) return undefined;
+    else state.lateRun = undefined;
     // While nothing waits for the key time, it starts again at the event. So a backlog finds its windows open.
-    const isWaiting = state.windows.length > 0 || state.holdsMs !== undefined;
+    const isWaiting = state.windows.length > 0 || (state.held ?? state.holdsMs) !== undefined;
     state.skewMs = Math.max(timeMs - nowMs, isWaiting ? (state.skewMs ?? 0) : -Infinity);
     this.advance(state, nowMs);
     return timeMs;
@@ -116,29 +127,106 @@ export class RuleMachine {
 
   /** Sets the variables and asks `where`. An event is the previous one for the next also if it does not pass. */
   #passes(state: KeyState, event: RuleEvent, timeMs: number): boolean {
-    const { keeps, where, time } = this.plan;
+    const { keeps, where, time, window } = this.plan;
     const { key, previous = null, eventMs = timeMs } = state;
     const published = keeps.published ? (state.alarm ?? state.published ?? null) : null;
     const variables = { key, previous, elapsedMs: timeMs - eventMs, published };
     event.variables = variables;
-    if (keeps.previous) state.previous = checkSize('previous', event.value);
-    if (keeps.elapsed || time !== undefined) state.eventMs = timeMs;
+    if (time === undefined || timeMs >= eventMs) {
+      if (keeps.previous) state.previous = checkSize('previous', event.value);
+      // Otherwise the time counts when the event goes into its windows.
+      if (keeps.elapsed || (time !== undefined && (window === undefined || keeps.previous))) state.eventMs = timeMs;
+    }
     this.#effects.join(event, variables);
     if (where !== undefined && !where(event)) return false;
     this.#effects.count('matched');
     return true;
   }
 
-  #windowDueMs({ windows, skewMs = 0 }: KeyState): number {
-    return windows.length === 0 ? Infinity : (windows[0]?.endMs ?? 0) + this.plan.lateMs - skewMs;
+  /** With `time` an event is held for `late`, so that the windows get all events in the order of their times. */
+  #collect(state: KeyState, plan: WindowPlan, event: RuleEvent, timeMs: number): RuleOutcome {
+    const { lateMs, keeps } = this.plan;
+    const { usedMs: nowMs, skewMs = 0 } = state;
+    // For `previous` the whole event is held. One that is too large for that goes in at once.
+    const bytes = this.#needsOrder && lateMs > 0 ? weigh(event.value) : 0;
+    if (lateMs === 0 || bytes > valueBytesMax || !this.#effects.mayHold()) {
+      this.#release(state, plan, timeMs, nowMs);
+      if (!this.#passes(state, event, timeMs)) return 'filtered';
+      const full = this.#add(state, plan, [timeMs, 0, readInputs(plan.aggregates, event), event], nowMs);
+      return full ? this.#emit(state, this.#close(state, plan, event, nowMs), 'held') : 'held';
+    }
+    if (this.#needsOrder) hold(state, [timeMs, bytes, undefined, event]);
+    else if (this.#passes(state, event, timeMs)) {
+      const inputs = readInputs(plan.aggregates, event);
+      const kept = keeps.event ? toKept(event) : undefined;
+      let heldBytes = kept === undefined ? 0 : weigh(kept.value);
+      for (const input of inputs) heldBytes += typeof input === 'number' ? 8 : weigh(input);
+      hold(state, [timeMs, heldBytes, inputs, kept]);
+    } else return 'filtered';
+    this.#release(state, plan, nowMs + skewMs - lateMs, nowMs);
+    return 'held';
   }
 
-  #closeFull(state: KeyState, plan: WindowPlan, event: RuleMessage, timeMs: number): RuleOutcome {
-    const full = state.windows.find(({ count }) => count >= plan.count);
-    if (full === undefined) return 'held';
-    while (state.windows[0] !== full) this.#fireWindow(state, plan, state.usedMs);
+  /** Gives the held events up to a key time to their windows. */
+  #release(state: KeyState, plan: WindowPlan, untilMs: number, nowMs: number): void {
+    for (let held = takeHeld(state, untilMs); held !== undefined; held = takeHeld(state, untilMs)) {
+      const [timeMs, , inputs, kept] = held;
+      try {
+        if (inputs === undefined && kept !== undefined) {
+          const event = { ...kept, variables: undefined };
+          if (!this.#passes(state, event, timeMs)) continue;
+          held = [timeMs, 0, readInputs(plan.aggregates, event), event];
+        }
+        if (this.#add(state, plan, held, nowMs)) this.#fireWindow(state, plan, nowMs);
+      } catch (error) {
+        this.#effects.failed(error, kept ?? keyToMessage(this.plan, state.key));
+      }
+    }
+  }
+
+  /** Returns true if the oldest window is full now, and must be closed. */
+  #add(state: KeyState, plan: WindowPlan, held: HeldEvent, nowMs: number): boolean {
+    const { 0: timeMs, 2: inputs = [], 3: event } = held;
+    if (!addToWindows(plan, state, timeMs, inputs)) this.#effects.count('truncated');
+    const isNewest = state.event === undefined || state.skewMs === undefined || timeMs === state.eventMs;
+    if (this.plan.keeps.event && event !== undefined && isNewest) state.event = toKept(event);
+    if (state.windows.length > windowsMax) this.#fireWindow(state, plan, nowMs);
+    const full = plan.count === Infinity ? undefined : state.windows.find(({ count }) => count >= plan.count);
+    if (full === undefined) return false;
+    while (state.windows[0] !== full) this.#fireWindow(state, plan, nowMs);
     full.endMs = timeMs;
-    return this.#emit(state, this.#close(state, plan, event, state.usedMs), 'held');
+    return true;
+  }
+
+  #windowDueMs(state: KeyState): number {
+    const { window, lateMs } = this.plan;
+    return window === undefined ? Infinity : this.#nextStepMs(state, window) + lateMs - (state.skewMs ?? 0);
+  }
+
+  /** The key time at which a window ends or a held event is due. */
+  #nextStepMs(state: KeyState, plan: WindowPlan): number {
+    let heldMs = oldestHeldMs(state);
+    // In a round window a held event has no effect before the end, so it costs no timer of its own.
+    if (heldMs < Infinity && plan.calendar !== undefined && !this.#needsOrder) {
+      heldMs = plan.calendar.spansAt(heldMs)[0]?.endMs ?? heldMs;
+    }
+    const emptyMs = this.#alarm?.awaitsWindow(state) === true ? findEmptyEnd(plan, state) : Infinity;
+    return Math.min(heldMs, state.windows[0]?.endMs ?? Infinity, emptyMs);
+  }
+
+  #fireWindowTimer(state: KeyState, plan: WindowPlan, nowMs: number): void {
+    const stepMs = this.#nextStepMs(state, plan);
+    const heldMs = oldestHeldMs(state);
+    if (heldMs < stepMs) this.#release(state, plan, stepMs - 1, nowMs);
+    else if (state.windows[0]?.endMs === stepMs) this.#fireWindow(state, plan, nowMs);
+    else if (heldMs === stepMs) this.#release(state, plan, stepMs, nowMs);
+    else {
+      const empty = createWindow(plan, state.closedMs ?? stepMs, stepMs);
+      this.#fire(
+        state,
+        this.#alarm?.judgeEmpty(state, windowToResults(plan.aggregates, empty), withBounds({}, empty), nowMs),
+      );
+    }
   }
 
   #fireWindow(state: KeyState, plan: WindowPlan, nowMs: number): void {

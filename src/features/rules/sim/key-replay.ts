@@ -64,6 +64,8 @@ export class KeyReplay {
     this.#machine = new RuleMachine(plan, {
       join: () => undefined,
       count: () => undefined,
+      behind: () => undefined,
+      mayHold: () => true,
       output: (_key, { output }) => void this.#outputs.push(output),
       failed: (error) => {
         throw error;

@@ -38,6 +38,7 @@ interface Line {
   readonly key: string;
   readonly batches: Batch[];
   openCount: number;
+  lastCall?: Promise<void>;
 }
 
 /** Sends events to the owners of their keys. Events collect while a call is on its way. Each of them counts once, also if the owner dies. */
@@ -91,6 +92,15 @@ export class EventForwarder {
     return id === undefined ? undefined : batch.kept?.promise;
   }
 
+  /** Resolves when the events that wait for a slot now have reached its owner, or are given up. */
+  async drain(slot: number): Promise<void> {
+    await this.gate;
+    const line = this.#lines.get(slot);
+    if (line === undefined) return;
+    this.#send(line);
+    await line.lastCall;
+  }
+
   async #open(line: Line): Promise<void> {
     this.#lines.set(line.slot, line);
     await this.gate;
@@ -107,7 +117,7 @@ export class EventForwarder {
   }
 
   #send(line: Line): void {
-    for (const batch of line.batches.splice(0)) void this.#call(line, batch);
+    for (const batch of line.batches.splice(0)) line.lastCall = this.#call(line, batch);
     if (line.openCount === 0) this.#lines.delete(line.slot);
   }
 

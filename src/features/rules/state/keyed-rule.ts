@@ -1,6 +1,6 @@
 import { must } from '../../../core/assert.js';
 import { after } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError, readField } from '../../../core/errors.js';
 import { sleep } from '../../../core/time/waiting.js';
 import { KeyState } from '../machine/key-state.js';
 import type { RuleEvent } from '../machine/rule-effects.js';
@@ -10,6 +10,7 @@ import type { Alarm, AlarmRequest, RuleKeyInfo } from '../api/rule-state.js';
 import { findFillMax } from '../rule-hops.js';
 import { EventForwarder, type ForwardedEvent, forwardMsMax, readEvents } from './event-forwarder.js';
 import { OwnedSlot } from './owned-slot.js';
+import { isOfOtherProduct } from './removed-devices.js';
 import { createLocalRole, isStateKey, latestMark, readList, type RuleRole, seenMark, writeList } from './rule-role.js';
 import { RuleState, type RuleStateDeps } from './rule-state.js';
 import { SeenIds } from './seen-ids.js';
@@ -39,7 +40,7 @@ const singleIdsMax = 65_536;
 
 type OwnerRequest =
   | readonly ['events', clockId: number, events: Uint8Array]
-  | readonly ['acknowledge' | 'clear', AlarmRequest]
+  | readonly ['acknowledge' | 'clear', AlarmRequest, removalTopic?: string]
   | readonly ['describe']
   | readonly ['latest'];
 
@@ -54,11 +55,7 @@ export class KeyedRule {
   /** Slots that ended without a handover. */
   #lostCount = 0;
 
-  constructor(
-    deps: KeyedRuleDeps,
-    plan: RulePlan,
-    { keepsEvents = false, ...given }: KeyedRole,
-  ) {
+  constructor(deps: KeyedRuleDeps, plan: RulePlan, { keepsEvents = false, ...given }: KeyedRole) {
     const { cluster } = deps;
     const { name } = given;
     this.#deps = deps;
@@ -139,6 +136,15 @@ export class KeyedRule {
 
   async request(wish: 'acknowledge' | 'clear', request: AlarmRequest): Promise<Alarm> {
     return (await this.#ask<[Alarm]>(request.key, [wish, request]))[0];
+  }
+
+  /** Ends the alarm and the timers of a key whose device was removed. An owner of an earlier release only clears the alarm. */
+  async forget(key: string, removalTopic: string): Promise<void> {
+    const request = { rule: this.state.store.machine.plan.name, key, note: 'the device was removed' };
+    await this.#forwarder.drain(this.#role.placed.slotOf(checkKey(key)));
+    await this.#ask(key, ['clear', request, removalTopic]).catch((error: unknown) => {
+      if (readField(error, 'code') !== 'not-found') throw error;
+    });
   }
 
   /** The first active alarms behind a key. */
@@ -237,6 +243,10 @@ export class KeyedRule {
       const pending = [...slot.pending].filter((one) => one.key === key).length;
       return known === undefined ? undefined : { ...store.machine.describe(known, time.now()), pending };
     }
+    if (request[2] !== undefined) {
+      if (known === undefined || isOfOtherProduct(known, request[2])) return undefined;
+      return store.save(slot, store.machine.forget(known, request[1], time.now()));
+    }
     const state = known ?? new KeyState(key);
     store.machine.request(state, request[0], request[1], time.now());
     store.save(slot, state);
@@ -255,7 +265,8 @@ export class KeyedRule {
     for (const { key, takenMs, event, id } of this.#dropRepeated(slot, events, nowMs)) {
       const ageMs = nowMs - takenMs - aheadMs;
       if (this.#keepsEvents && id !== undefined) this.state.keep(slot, { ...event, id });
-      else this.state.take(slot, { key, event, id, takenMs: ageMs < 0 || ageMs > forwardMsMax ? nowMs : nowMs - ageMs });
+      else
+        this.state.take(slot, { key, event, id, takenMs: ageMs < 0 || ageMs > forwardMsMax ? nowMs : nowMs - ageMs });
     }
   }
 

@@ -21,6 +21,8 @@ export interface RuleCluster {
   readonly clockId: number;
   /** By how many milliseconds this node's clock is ahead of another one; 0 if that is unknown. */
   aheadOf(clockId: number): number;
+  /** True while a node with rules does not know held events. */
+  hasOldNodes?(): boolean;
 }
 
 /** Rows by their key. */

@@ -49,6 +49,8 @@ export class RuleState {
       output: (key, output, isFired) => this.#output(key, output, isFired),
       failed: (error, message) => monitor.outputFailed(error, message),
       count: (event) => void (monitor.counters[event] += 1),
+      behind: (key, timeMs) => monitor.behind(key, timeMs),
+      mayHold: () => deps.cluster?.hasOldNodes?.() !== true,
     };
     this.time = new RuleTime(deps.clock, () => this.#wake());
     this.store = new KeyStore(deps, new RuleMachine(plan, this.#effects));

@@ -22,6 +22,8 @@ export interface TrialSetup extends Pick<TrialRequest, 'waitMs' | 'answers'> {
   readonly nowMs: number;
   readonly cancel: Pick<CancelToken, 'cancelled'>;
   readonly onActivity: (activity: RuleActivity) => void;
+  /** Gets the warnings about the rules, before they run. Without it the first one is the hint of its rule. */
+  readonly warn?: (doubt: string) => void;
 }
 
 /** `hasPlans`: more may happen if more time passes. */
@@ -73,6 +75,7 @@ class RuleTrial {
       steps: withoutEffects(language.steps ?? {}, this.#record),
     });
     if (compiled.kind === 'faulty') return { faults: compiled.faults, rules: [], hasPlans: false };
+    for (const doubt of compiled.rules.flatMap((rule) => rule.findDoubts())) this.#setup.warn?.(doubt);
     const services = createTrialServices(clock, this.#record, answers);
     const host: RuleHost = {
       codec,
@@ -125,8 +128,9 @@ class RuleTrial {
     return runner.stats().map((stats, index) => {
       // Nobody subscribes in a trial.
       const counters = { ...stats.counters, unheard: 0 };
-      const hint =
+      const found =
         this.#topics.size === 0 ? undefined : findHint(rules[index]?.from ?? [], counters, [...this.#topics]);
+      const hint = found ?? (this.#setup.warn === undefined ? rules[index]?.findDoubts()[0] : undefined);
       return hint === undefined ? { name: stats.name, counters } : { name: stats.name, counters, hint };
     });
   }

@@ -59,6 +59,23 @@ describe('the records of rules', () => {
     assert.deepEqual(await rule.changes(1000), ['a cleared', 'b raised']);
   });
 
+  it('keep held events in a place that version 1 skips', () => {
+    const held: KeyState['held'] = [[5, 8, [1, null], undefined]];
+    const state = Object.assign(new KeyState('k'), {
+      isStored: true,
+      held,
+      heldBytes: 8,
+      lateRun: [1, 2, 3],
+      isQuiet: true,
+    });
+    const writer = new ByteWriter();
+    writeKeyRecord(writer, { shape: 1, clock: 2 }, state, codec);
+    assert.deepEqual(readKeyRecord('k', writer.view(), codec), state);
+    // The head, nine numbers and the count of windows come first. Version 1 demands nine items, and reads no list beyond its windows.
+    const values = codec.decode(writer.view().subarray(19)) as unknown[];
+    assert.deepEqual([writer.view()[0], values.length, values[0]], [1, 9, [[held, [1, 2, 3], true]]]);
+  });
+
   it('are woken in the order of their times', () => {
     const list = new WakeList();
     const times = Array.from({ length: 1000 }, () => 50 * random.below(300));

@@ -33,6 +33,7 @@ export class LocalRule {
   readonly runner: RuleRunner;
   /** By how much the wall clock was set. */
   stepMs = 0;
+  readonly warnings: string[] = [];
   readonly #got: unknown[] = [];
 
   private constructor(
@@ -46,7 +47,7 @@ export class LocalRule {
       setTimer: (at, fire) => simulator.setTimer(at, fire),
       afterTurn: (run) => simulator.afterTurn(run),
     };
-    const parts = { clock, logger: silentLogger };
+    const parts = { clock, logger: { ...silentLogger, warn: (text: string) => void this.warnings.push(text) } };
     this.simulator = simulator;
     this.bus = createLocalBus({ clock });
     this.bus.subscribe(['/out/**', '/alarm/*/*'], ({ value }) => void this.#got.push(value));

@@ -1,0 +1,62 @@
+import type { ASTNode } from '@marcbachmann/cel-js';
+import type { ParsedNode } from 'yaml';
+import type { TopicPattern } from '../../../core/topic.js';
+import type { ExpressionCompiler } from '../../../expression/expression-compiler.js';
+import { collectNames } from '../../../expression/fast-expression.js';
+import { findChild, textOf } from '../fields/yaml-nodes.js';
+import type { RulePlan } from '../machine/rule-plan.js';
+import { canBeMet, type Demand } from './can-be-true.js';
+
+/** A rule that was read without a fault. */
+export interface ReadRule {
+  readonly node: ParsedNode | undefined;
+  readonly patterns: readonly TopicPattern[];
+  readonly plan: RulePlan;
+  readonly hasState: boolean;
+  readonly expressions: ExpressionCompiler;
+}
+
+/** One line for each part of a rule that runs, but will hardly do what its author means. */
+export function findRuleDoubts(rule: ReadRule): string[] {
+  return [...findSharedKey(rule), ...findEndlessAlarm(rule)].map((text) => `rule ${rule.plan.name}: ${text}`);
+}
+
+/** An id is unique only within its product. */
+function findSharedKey(rule: ReadRule): string[] {
+  const each = findChild(rule.node, 'each');
+  const sources = rule.patterns.filter(({ segments }) => segments[0] === 'device');
+  const products = new Set(sources.map(({ segments }) => segments[1]));
+  if (each === undefined || !rule.hasState || !(products.has('*') || products.has('**'))) return [];
+  const names = new Set<string>();
+  collectNames(parse(rule, each), names);
+  const captureAt = (at: number): string | undefined =>
+    sources.flatMap(({ captures }) => captures).find(({ index }) => index === at)?.name;
+  const [product, device] = [captureAt(1), captureAt(2)];
+  const text = textOf(each);
+  const hasDevice = names.has(device ?? '') || /\bvalue\.device\b/.test(text);
+  const hasProduct = names.has(product ?? '') || names.has('topic') || /\bvalue\.product\b/.test(text);
+  if (!hasDevice || hasProduct) return [];
+  const better = `${product ?? 'value.product'} + "/" + ${device ?? 'value.device'}`;
+  return [`each leaves out the product, so boiler/1 and pump/1 share one key; write each: ${better}`];
+}
+
+function findEndlessAlarm(rule: ReadRule): string[] {
+  const { alarm: plan, window } = rule.plan;
+  if (plan === undefined) return [];
+  const alarm = findChild(rule.node, 'alarm');
+  const [raise, clear] = [findChild(alarm, 'raise'), findChild(alarm, 'clear')];
+  const end = clear ?? (plan.times === undefined ? raise : undefined);
+  // `clear: false` says that only a person ends the alarm.
+  if (end === undefined || /^false$/i.test(textOf(clear))) return [];
+  const ends: Demand = [parse(rule, end), end === clear];
+  const lead = `the alarm can never clear, because ${end === clear ? 'clear is false' : 'raise is true'} for every event`;
+  if (!canBeMet([ends])) return [`${lead}; write clear: false if only a person shall end it`];
+  // An alarm on a window also judges the window that `where` leaves empty.
+  const where = window === undefined ? findChild(rule.node, 'where') : undefined;
+  if (where === undefined || canBeMet([ends, [parse(rule, where), true]])) return [];
+  return [`${lead} that passes where; let where pass the normal values too`];
+}
+
+function parse({ expressions }: ReadRule, field: ParsedNode): ASTNode {
+  return expressions.parse(textOf(field));
+}

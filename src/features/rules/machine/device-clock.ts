@@ -1,0 +1,31 @@
+import type { KeyState } from './key-state.js';
+import { dayMs } from './window-calendar.js';
+
+/** Clocks without a battery start again at 1970 or 2000. This is the beginning of 2001. */
+const unsetBeforeMs = 978_307_200_000;
+const yearMs = 365 * dayMs;
+/** This many late events in a row, over this time, come from a clock that was set back. */
+const lateRunMin = 3;
+const lateRunMsMin = 60_000;
+
+/** The newest time that a key has seen or reported; `-Infinity` for a new key. */
+export function newestMs({ held, eventMs = -Infinity, closedMs = -Infinity }: KeyState): number {
+  return Math.max(held?.at(-1)?.[0] ?? -Infinity, eventMs, closedMs);
+}
+
+/** True if the clock of a key, which had a real date, has started again. */
+export function isUnset(state: KeyState, timeMs: number): boolean {
+  return timeMs < unsetBeforeMs && timeMs < newestMs(state) - yearMs;
+}
+
+/**
+ * Notes a late event. True if the late events of the key come from a clock that was set back: their times go on, and do not catch up. The
+ * times of a backlog go on much faster, and those of a repeated event stand still.
+ */
+export function noteLate(state: KeyState, timeMs: number, nowMs: number): boolean {
+  const [sinceMs, firstMs, count] = state.lateRun ?? [nowMs, timeMs, 0];
+  const [passedMs, movedMs] = [nowMs - sinceMs, timeMs - firstMs];
+  const isInStep = movedMs > 0 && movedMs <= 2 * passedMs;
+  state.lateRun = isInStep ? [sinceMs, firstMs, count + 1] : [nowMs, timeMs, 1];
+  return isInStep && count + 1 >= lateRunMin && passedMs >= lateRunMsMin;
+}

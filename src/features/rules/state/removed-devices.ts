@@ -1,0 +1,87 @@
+import {
+  matchesSegments,
+  parsePattern,
+  segmentToText,
+  type TopicPattern,
+  topicSegment,
+  topicToSegments,
+} from '../../../core/topic.js';
+import type { RuleMessage } from '../api.js';
+import type { KeyState } from '../machine/key-state.js';
+import { singleKey } from '../machine/rule-plan.js';
+import type { CompiledRule } from '../rule-reader.js';
+
+const removal = 'unregistered';
+
+/** Finds the key that a rule with an alarm has for a device that the directory has lost. */
+export class RemovedDevices {
+  /** The topics of the removals that concern the rule. */
+  readonly topics: readonly string[];
+  readonly #rule: CompiledRule;
+  readonly #patterns: readonly TopicPattern[];
+  readonly #onDevices: readonly TopicPattern[];
+
+  constructor(rule: CompiledRule) {
+    this.#rule = rule;
+    this.#patterns = rule.from.flatMap((text) => parsePattern(text));
+    // A rule that names the removal has its own use for it.
+    const isNamed = this.#patterns.some(({ segments }) => segments.at(-1) === removal);
+    this.#onDevices =
+      rule.plan.alarm === undefined || isNamed ? [] : this.#patterns.filter(({ segments }) => segments[0] === 'device');
+    this.topics = [...new Set(this.#onDevices.map((pattern) => `/${deviceOf(pattern).join('/')}/${removal}`))];
+  }
+
+  /** True for a removal that the rule also gets as an event. */
+  isSelected(topic: string): boolean {
+    if (this.topics.length === 0 || !topic.endsWith(removal)) return false;
+    const given = topicToSegments(topic);
+    const isRemoval = given.length === 4 && given[0] === 'device' && given[3] === removal;
+    return isRemoval && this.#patterns.some(({ segments }) => matchesSegments(segments, given));
+  }
+
+  /** The keys that belong to the device of a removal alone. */
+  findKeys(topic: string): readonly string[] {
+    const device = topicToSegments(topic).slice(0, 3);
+    const [, product = '', id = ''] = device.map((segment) => segmentToText(segment));
+    const own = this.#onDevices.filter((pattern) => matchesSegments(deviceOf(pattern), device));
+    if (this.#rule.each === undefined) {
+      const isOnly = this.#patterns.every((pattern) => own.includes(pattern) && !deviceOf(pattern).includes('*'));
+      return isOnly ? [singleKey] : [];
+    }
+    const keys = own.flatMap((pattern) => {
+      const key = this.#keyOf(pattern, product, id);
+      const hasId = key !== undefined && (key.includes(id) || key.includes(topicSegment(id)));
+      // The key of a group, such as the product, is that of other devices too.
+      return hasId && key !== this.#keyOf(pattern, product, `${id}2`) ? [key] : [];
+    });
+    return [...new Set(keys)];
+  }
+
+  /** The key of an event that has only the name of the device; `undefined` if `each` needs more. */
+  #keyOf({ segments, captures: named }: TopicPattern, product: string, device: string): string | undefined {
+    const names = ['device', product, device];
+    const captures = Object.fromEntries(
+      named.filter(({ index }) => index < 3).map(({ name, index }) => [name, names[index] ?? '']),
+    );
+    const topic = `/${[...names.map((name) => topicSegment(name)), ...segments.slice(3)].join('/')}`;
+    const message: RuleMessage = { topic, value: { product, device }, headers: {}, source: '', captures };
+    try {
+      return this.#rule.each?.(message);
+    } catch {
+      return undefined;
+    }
+  }
+}
+
+/** True if the alarm of a key is about a device of another product with the same id, which a key without the product cannot tell. */
+export function isOfOtherProduct({ cause }: KeyState, removalTopic: string): boolean {
+  const [, product, id] = topicToSegments(removalTopic);
+  const [root, causeProduct, causeId] = cause === undefined || cause.topic === '' ? [] : topicToSegments(cause.topic);
+  return root === 'device' && causeId === id && causeProduct !== product;
+}
+
+/** The first three segments, with `*` for each product or device. */
+function deviceOf({ segments }: TopicPattern): readonly string[] {
+  const [, product = '*', device = '*'] = segments;
+  return ['device', product === '**' ? '*' : product, product === '**' || device === '**' ? '*' : device];
+}

@@ -1,0 +1,25 @@
+import assert from 'node:assert/strict';
+import type { RuleEvent } from '../../../../src/features/rules/machine/rule-effects.js';
+import { RuleMachine } from '../../../../src/features/rules/machine/rule-machine.js';
+import { textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
+import { Simulator } from '../../../../src/testing/simulator.js';
+
+/** The machine of a rule, and the list that gets its outputs. */
+export function createMachine(text: string, mayHold = true): { machine: RuleMachine; outputs: unknown[] } {
+  const outputs: unknown[] = [];
+  const { plan } = textToRules(text, new Simulator({ seed: 1 }))[0] ?? assert.fail();
+  const machine = new RuleMachine(plan, {
+    join: () => undefined,
+    count: () => undefined,
+    behind: () => assert.fail('no clock was reset'),
+    mayHold: () => mayHold,
+    output: (_key, { output }) => void outputs.push(output),
+    failed: (error) => assert.ifError(error),
+  });
+  return { machine, outputs };
+}
+
+/** An event of the device `k`. */
+export function toEvent(value: unknown): RuleEvent {
+  return { topic: '/in/k', value, headers: {}, source: '', captures: { device: 'k' }, variables: undefined };
+}

@@ -1,0 +1,67 @@
+import assert from 'node:assert/strict';
+import { KeyState } from '../../../../src/features/rules/machine/key-state.js';
+import { mergeSides } from '../../../../src/features/rules/machine/merge-state.js';
+import { head } from '../state/local-rule.js';
+import { createMachine, toEvent } from './machine-fixture.js';
+
+type Events = readonly (readonly [atMs: number, value: unknown])[];
+
+function merge(
+  fields: string,
+  whole: Events,
+  other: Events,
+  isPartial = true,
+): { state: KeyState; hasDropped: boolean } {
+  const { machine } = createMachine(`${head}to: /out\n${fields}`);
+  const [first, second] = [whole, other].map((events) => {
+    const state = new KeyState('k');
+    for (const [atMs, value] of events) machine.take(state, toEvent(value), atMs);
+    return state;
+  });
+  const sides = [
+    { state: first ?? assert.fail(), isPartial: false },
+    { state: second ?? assert.fail(), isPartial },
+  ];
+  return mergeSides(machine.plan, sides) ?? assert.fail();
+}
+
+describe('the merge of a key after a partition', () => {
+  const twoEvents: Events = [
+    [1, 1],
+    [2, 1],
+  ];
+
+  it('keeps the whole side although a partial one has the newest event, and says what it drops', () => {
+    const { state, hasDropped } = merge('window: 1h', twoEvents, [[3, 1]]);
+    assert.deepEqual([state.windows[0]?.count, hasDropped], [2, true]);
+  });
+
+  it('keeps the newest of two whole sides', () => {
+    const { state, hasDropped } = merge('window: 1h', twoEvents, [[3, 1]], false);
+    assert.deepEqual([state.windows[0]?.count, hasDropped], [1, true]);
+  });
+
+  it('drops nothing with a side that a later event has replaced', () => {
+    const { state, hasDropped } = merge('select: previous', [[5, 'new']], [[3, 'old']]);
+    assert.deepEqual([state.previous, hasDropped], ['new', false]);
+  });
+
+  it('counts a silence from the last event that any side has heard', () => {
+    const { state, hasDropped } = merge('alarm: { silent: 1h }', [[1, 1]], [[3, 1]]);
+    assert.deepEqual([state.heardMs, hasDropped], [3, false]);
+  });
+
+  it('keeps the alarm of the whole side, unless the partial one has seen its cause end', () => {
+    const both = merge('alarm: { raise: value }', [[1, true]], [[3, true]]).state;
+    assert.deepEqual([both.alarm?.id, both.alarm?.active, both.ended?.[0]?.id], ['r/k/1', true, 'r/k/3']);
+    const over = merge(
+      'alarm: { raise: value }',
+      [[1, true]],
+      [
+        [3, true],
+        [4, false],
+      ],
+    ).state;
+    assert.deepEqual([over.alarm?.active, over.ended?.[0]?.id], [false, 'r/k/1']);
+  });
+});

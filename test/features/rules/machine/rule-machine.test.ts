@@ -1,0 +1,123 @@
+import assert from 'node:assert/strict';
+import fc from 'fast-check';
+import { ByteWriter } from '../../../../src/core/bytes.js';
+import { aggregateKinds } from '../../../../src/features/rules/machine/aggregates.js';
+import { readKeyRecord, writeKeyRecord } from '../../../../src/features/rules/machine/key-record.js';
+import { KeyState } from '../../../../src/features/rules/machine/key-state.js';
+import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
+import { head } from '../state/local-rule.js';
+import { createMachine, toEvent } from './machine-fixture.js';
+
+const codec = createMsgpackCodec({ codeGeneration: false });
+const startMs = Date.parse('2026-01-05T10:00:00Z');
+const lateMs = 30_000;
+const out = `${head}to: /out\n`;
+const timed = `${out}time: value.timeMs\n`;
+
+interface Reading {
+  readonly timeMs: number;
+  readonly delayMs: number;
+  readonly n: number | null;
+}
+
+/** Gives the readings to a key in the order of their arrival. The key is a record between any two of them. */
+function play({ machine, outputs }: ReturnType<typeof createMachine>, readings: readonly Reading[]): unknown[] {
+  let state = new KeyState('k');
+  const arrivals = readings.toSorted((left, right) => left.timeMs + left.delayMs - right.timeMs - right.delayMs);
+  for (const { timeMs, delayMs, n } of arrivals) {
+    const outcome = machine.take(state, toEvent({ timeMs: startMs + timeMs, n }), startMs + timeMs + delayMs);
+    assert.notEqual(outcome, 'late');
+    const writer = new ByteWriter();
+    writeKeyRecord(writer, { shape: 0, clock: 0 }, state, codec);
+    state = readKeyRecord('k', writer.view(), codec);
+  }
+  machine.advance(state, startMs + 86_400_000);
+  return outputs.splice(0);
+}
+
+describe('events that pass each other within late', () => {
+  const aggregates = aggregateKinds.map((kind) => `${kind}: { ${kind}: value.n }`).join();
+  const readings = fc.uniqueArray(
+    fc.record({
+      // Whole seconds meet the ends of windows.
+      timeMs: fc.nat(150).map((seconds) => seconds * 1000),
+      delayMs: fc.nat(lateMs / 1000).map((seconds) => seconds * 1000),
+      n: fc.option(fc.nat(300).map((tenths) => tenths / 10)),
+    }),
+    { selector: ({ timeMs }) => timeMs, maxLength: 20, size: 'max' },
+  );
+  const windows = [
+    '1m',
+    '{ size: 1m, every: 20s }',
+    '{ count: 3 }',
+    '{ idle: 10s }',
+    '{ count: 4, idle: 15s, max: 25s }',
+  ];
+  const all = `select: [${aggregateKinds.join()}, windowStartMs, windowEndMs, value.n]`;
+
+  for (const window of windows) {
+    for (const where of ['value.n != 0', 'previous == null || previous.n != value.n && elapsedMs > 1000']) {
+      it(`give each aggregate the result of their own order: ${window}, ${where}`, () => {
+        const fields = `where: ${where}\nwindow: ${window}\naggregate: { ${aggregates} }\n${all}`;
+        // Without `late` no event is held, so this result does not come from the code under test.
+        const [atOnce, held] = [
+          createMachine(`${timed}late: 0s\n${fields}`),
+          createMachine(`${timed}late: 30s\n${fields}`),
+        ];
+        const property = fc.property(readings, (given) => {
+          const inOrder = given.map(({ timeMs, n }) => ({ timeMs, n, delayMs: 0 }));
+          assert.deepEqual(play(held, given), play(atOnce, inOrder));
+        });
+        fc.assert(property, {
+          seed: Number(process.env['FUZZ_SEED'] ?? 1),
+          numRuns: Number(process.env['FUZZ_RUNS'] ?? 40),
+        });
+      });
+    }
+  }
+
+  const meter = `${timed}late: 30s\nwindow: 5m\naggregate: { a: { delta: value.n }, b: { first: value.n }, c: { last: value.n } }\nselect: [a, b, c]`;
+  const passing = [0, 1, 2, 3].map((index) => ({
+    timeMs: index * 10_000,
+    delayMs: index % 2 === 0 ? 11_000 : 0,
+    n: 25_000 + index,
+  }));
+
+  it('give the use of a meter', () => assert.deepEqual(play(createMachine(meter), passing), [[3, 25_000, 25_003]]));
+
+  it('book no whole reading while an earlier release forbids to hold them', () => {
+    assert.deepEqual(play(createMachine(meter, false), passing), [[2, 25_001, 25_003]]);
+  });
+
+  it('are shown in their window while they are held, and are held only up to a limit', () => {
+    const { machine } = createMachine(`${timed}late: 1h\nwindow: 1d`);
+    const state = new KeyState('k');
+    for (let index = 0; index < 1100; index += 1) machine.take(state, toEvent({ timeMs: startMs + index }), startMs);
+    const shown = machine.describe(state, startMs).windows[0]?.['count'];
+    assert.deepEqual([shown, state.held?.length, state.windows[0]?.count], [1100, 1000, 100]);
+  });
+});
+
+describe('delta', () => {
+  const cases = [
+    ['noise', [25_000.5, 25_000.25, 25_001], 0.5],
+    ['a 0 that returns to the old total', [25_000, 0, 25_001], 1],
+    ['several readings without a value', [25_000, 0, -1, 0, 25_002], 2],
+    ['a 0 at the end of a window', [25_000, 25_001, 0], 1],
+    ['a restart that shows 0', [25_000, 25_001, 0, 2, 3], 4],
+    ['a restart that does not show 0', [25_000, 2, 3], 3],
+    ['a new meter', [0, 0, 5], 5],
+  ] as const;
+  for (const [name, values, use] of cases) {
+    it(`books ${use} for ${name}`, () => {
+      const rule = createMachine(`${out}window: 1h\naggregate: { use: { delta: value.n } }\nselect: use`);
+      assert.deepEqual(
+        play(
+          rule,
+          values.map((n, timeMs) => ({ timeMs, delayMs: 0, n })),
+        ),
+        [use],
+      );
+    });
+  }
+});

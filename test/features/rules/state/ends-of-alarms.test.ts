@@ -1,0 +1,154 @@
+import assert from 'node:assert/strict';
+import type { Alarm } from '../../../../src/features/rules/api/rule-state.js';
+import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
+import { head, LocalRule } from './local-rule.js';
+
+const hourMs = 3_600_000;
+
+describe('an alarm on a window', () => {
+  const aggregate = 'aggregate: { n: count, mean: { avg: value } }';
+  const ends = [
+    ['1m', 'raise: n > 2', 120],
+    ['1m', 'raise: mean > 2, clear: mean < 1', 120],
+    ['1m\nhaving: n > 2', 'raise: mean > 2', 120],
+    ['1m\ntime: nowMs', 'raise: n > 2', 125],
+    ['{ size: 2m, every: 1m }', 'raise: n > 2', 180],
+    ['{ idle: 30s }', 'raise: n > 2', 60],
+    ['{ count: 3, idle: 10s }', 'raise: mean > 2', 10],
+  ] as const;
+  for (const [window, alarm, seconds] of ends) {
+    it(`clears when the events stop: ${JSON.stringify(window)}, ${alarm}`, async () => {
+      const rule = await LocalRule.start(
+        `${head}window: ${window}\n${aggregate}\nalarm: { ${alarm} }\nselect: mean + 1`,
+      );
+      rule.send('a', 5, 5, 5);
+      const changes = [await rule.changes(seconds * 1000 - 1), await rule.changes(1), await rule.changes(hourMs)];
+      assert.deepEqual([changes, rule.stats.lastError], [[['a raised'], ['a cleared'], []], undefined]);
+    });
+  }
+
+  for (const alarm of [
+    'raise: n < 3',
+    'raise: n > 0, clear: false',
+    "raise: mean > 2, clear: 'mean != null && mean < 1'",
+  ]) {
+    it(`stays without a timer if an empty window says so: ${alarm}`, async () => {
+      const rule = await LocalRule.start(`${head}window: 1m\n${aggregate}\nalarm: { ${alarm} }`);
+      rule.send('a', 5);
+      assert.deepEqual(
+        [await rule.changes(hourMs), (await rule.runner.describeKey('r', 'a'))?.timers],
+        [['a raised'], []],
+      );
+    });
+  }
+
+  it('is not raised by for if the events stop before', async () => {
+    const rule = await LocalRule.start(`${head}window: 1m\nalarm: { raise: count > 0, for: 3m }`);
+    rule.send('a', 1);
+    assert.deepEqual(await rule.changes(hourMs), []);
+  });
+});
+
+describe('a device whose clock is reset', () => {
+  const hot = `${head}time: value[0]\nalarm: { raise: 'value[1] > 80' }`;
+
+  it('raises its alarm at once in 1970, with one warning, until its time is right again', async () => {
+    const rule = await LocalRule.start(hot);
+    rule.send('a', [rule.simulator.wallMs(), 20], [5000, 95], [6000, 99]);
+    assert.deepEqual(await rule.changes(1000), ['a raised']);
+    rule.send('a', [rule.simulator.wallMs(), 20], [rule.simulator.wallMs() - 500, 95]);
+    assert.deepEqual(await rule.changes(1000), ['a cleared']);
+    assert.deepEqual([rule.stats.counters.behind, rule.stats.counters.late, rule.warnings.length], [2, 1, 1]);
+  });
+
+  for (const window of ['', '\nwindow: 10s']) {
+    it(`is heard again a minute after it was set back by an hour${window && ', in a window'}`, async () => {
+      const rule = await LocalRule.start(hot + window);
+      rule.send('a', [rule.simulator.wallMs(), 20]);
+      const changes = await rule.changes(20_000);
+      for (let count = 0; count < 6; count += 1) {
+        rule.send('a', [rule.simulator.wallMs() - hourMs, 95]);
+        changes.push(...(await rule.changes(count < 5 ? 30_000 : 0)));
+      }
+      assert.deepEqual([changes[0], rule.stats.counters.late, rule.stats.counters.behind], ['a raised', 2, 4]);
+    });
+  }
+
+  it('is not one that sends old events again', async () => {
+    const rule = await LocalRule.start(hot);
+    const nowMs = rule.simulator.wallMs();
+    for (const device of ['backlog', 'same']) rule.send(device, [nowMs, 20]);
+    for (let hours = 10; hours > 0; hours -= 1) {
+      rule.send('backlog', [nowMs - hours * hourMs, 95]);
+      rule.send('same', [nowMs - hourMs, 95]);
+      assert.deepEqual(await rule.changes(30_000), []);
+    }
+    assert.equal(rule.stats.counters.late, 20);
+  });
+});
+
+describe('a device that is removed', () => {
+  const reports = '/device/{product}/{device}/message/**';
+  const report = (name: string): string => `/device/${name}/message/property/report`;
+  const start = (from: string, each: string, alarm: string): Promise<LocalRule> =>
+    LocalRule.start(`name: r\nfrom: ${from}\n${each && `each: ${each}\n`}alarm: { ${alarm} }`);
+  const send = (rule: LocalRule, name: string, topic: string): void =>
+    void rule.bus.publish(topic, { product: name.split('/')[0], device: name.split('/')[1] });
+
+  const own = [
+    [reports, 'device'],
+    [reports, 'product + "/" + device'],
+    ['/device/**', 'value.device'],
+    ['/device/boiler/*/message/property/report', 'topic'],
+    ['/device/boiler/b1/message/**', ''],
+  ] as const;
+  for (const [from, each] of own) {
+    it(`takes its alarm and its timer along: ${from}, each: ${each}`, async () => {
+      const rule = await start(from, each, 'silent: 1m');
+      for (const waitMs of [1000, hourMs]) {
+        send(rule, 'boiler/b1', report('boiler/b1'));
+        await rule.pass(waitMs);
+        send(rule, 'boiler/b1', '/device/boiler/b1/unregistered');
+        const last = ((await rule.pass(hourMs)) as Alarm[]).map(({ change }) => change);
+        assert.deepEqual([last, rule.stats.state?.keys], [waitMs === hourMs ? ['cleared'] : [], 0]);
+      }
+    });
+  }
+
+  const others = [
+    ['product', 'boiler/boiler'],
+    ['device.substring(0, 1)', 'boiler/b'],
+    ['device', 'pump/b1'],
+    ['', 'boiler/b1'],
+  ] as const;
+  for (const [each, removed] of others) {
+    it(`leaves an alarm that is not only its own: each: ${each}`, async () => {
+      const rule = await start(reports, each, 'raise: true');
+      send(rule, 'boiler/b1', report('boiler/b1'));
+      send(rule, removed, `/device/${removed}/unregistered`);
+      assert.deepEqual([(await rule.pass(1000)).length, rule.stats.state?.alarms], [1, 1]);
+    });
+  }
+
+  it('is forgotten by the owner of its key on another node', async function () {
+    this.timeout(60_000);
+    const text = `name: r\nfrom: ${reports}\neach: device\nalarm: { raise: true }`;
+    const rules = new SimRules(1, ['a', 'b'], { rules: (clock) => textToRules(text, clock) });
+    await rules.start('a', 'b');
+    await rules.calm();
+    const { bus } = rules.cluster.node('a');
+    const notes: unknown[] = [];
+    bus.subscribe('/alarm/r/*', ({ value }) => void notes.push((value as Alarm).note));
+    const ids = ['1', '2', '3', '4', '5', '6', '7', '8'];
+    assert.equal(new Set(ids.map((id) => rules.ownerOf(id))).size, 2);
+    for (const id of ids) {
+      bus.publish(report(`boiler/${id}`), {});
+      bus.publish(`/device/boiler/${id}/unregistered`, {});
+    }
+    await rules.cluster.pass(1000);
+    assert.deepEqual(
+      notes.filter(Boolean),
+      ids.map(() => 'the device was removed'),
+    );
+  });
+});
