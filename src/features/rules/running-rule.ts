@@ -3,7 +3,7 @@ import { CancelSource } from '../../core/cancel.js';
 import { after } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { segmentToText } from '../../core/topic.js';
-import type { KeyOutput, RuleEvent } from './machine/rule-effects.js';
+import type { RuleEvent } from './machine/rule-effects.js';
 import { singleKey } from './machine/rule-plan.js';
 import type { BusEvent, BusSubscription, SubscribeOptions } from '../../cluster/bus/api.js';
 import type { RuleMessage } from './api.js';
@@ -84,7 +84,7 @@ export class RunningRule {
     const { keyed: before, rule: old } = this;
     const stays = before !== undefined && old.role?.name === next.role?.name;
     try {
-      if (this.#keepsEvents(next)) this.#waiting ??= this.#createWaiting(next, cluster);
+      this.#openWaiting(next, cluster);
       if (!stays) this.keyed = this.#createKeyed(next, cluster);
     } catch (error) {
       joins?.close();
@@ -93,7 +93,7 @@ export class RunningRule {
     if (!stays || next.plan.alarm === undefined) this.#clearAlarms(before);
     this.#joins?.close();
     [this.rule, this.#run, this.#joins, this.#removed] = [next, run, joins, new RemovedDevices(next)];
-    if (next.role === undefined) this.#runWaiting = (event) => this.#resume(next, joins, run, event);
+    this.#useForWaiting(next, joins, run);
     this.monitor.lastError = undefined;
     this.monitor.note = undefined;
     if (before !== undefined && (!stays || old.plan.shape !== next.plan.shape)) this.monitor.reset(0);
@@ -170,8 +170,12 @@ export class RunningRule {
     return this.#taker !== undefined && role === undefined && mayWait;
   }
 
-  #createWaiting({ plan }: CompiledRule, cluster: RuleCluster | undefined): WaitingEvents {
-    return new WaitingEvents({ ...this.#toParts(cluster), run: (event: KeyOutput) => this.#runWaiting(event) }, plan);
+  #openWaiting(next: CompiledRule, cluster: RuleCluster | undefined): void {
+    if (this.#waiting !== undefined || !this.#keepsEvents(next)) return;
+    this.#waiting = new WaitingEvents(
+      { ...this.#toParts(cluster), run: (event) => this.#runWaiting(event) },
+      next.plan,
+    );
   }
 
   #toParts(cluster: RuleCluster | undefined): Omit<KeyedRuleDeps, 'joins' | 'run'> {
@@ -179,22 +183,20 @@ export class RunningRule {
     return { ...parts, cluster, createOutputs: this.#createOutputs };
   }
 
-  /** A kept event has no variables. */
-  #resume(
-    rule: CompiledRule,
-    joins: RuleJoins | undefined,
-    run: RunActions,
-    kept: RuleMessage,
-  ): Promise<void> | undefined {
-    const event = { ...kept, variables: undefined };
-    try {
-      setVariables(rule, joins, event);
-    } catch (error) {
-      return void this.monitor.failed(error, event);
-    }
-    this.monitor.counters.matched += 1;
-    const wait = run(event);
-    return wait === undefined ? undefined : this.#track(wait);
+  #useForWaiting(rule: CompiledRule, joins: RuleJoins | undefined, run: RunActions): void {
+    if (rule.role !== undefined) return;
+    this.#runWaiting = (kept) => {
+      const event = { ...kept, variables: undefined };
+      try {
+        setVariables(rule, joins, event);
+      } catch (error) {
+        this.monitor.failed(error, event);
+        return undefined;
+      }
+      this.monitor.counters.matched += 1;
+      const wait = run(event);
+      return wait === undefined ? undefined : this.#track(wait);
+    };
   }
 
   /** Those who show alarms must hear that these are over. No action runs, because the cause may still be there. */

@@ -6,14 +6,17 @@ export function findHint(
   counters: Readonly<Record<string, number>>,
   topics: readonly string[] = [],
 ): string | undefined {
-  const { in: taken = 0, filtered = 0, failed = 0, late = 0, behind = 0 } = counters;
+  const { in: taken = 0, filtered = 0, failed = 0, late = 0 } = counters;
   if (taken === 0 && from.length > 0) return `no event has come on ${from.join(', ')}${explainSilence(from, topics)}`;
   if (taken === 0) return undefined;
   if (filtered === taken) return 'where was false for every event; scalebus rule tap shows the values';
   if (filtered + failed === taken) return 'no event has passed; see the last failure';
   if (late > taken / 2) return 'most events were late; check that time gives milliseconds, or raise late';
+  return findHintForPassed(counters);
+}
+
+function findHintForPassed({ behind = 0, published, unheard }: Readonly<Record<string, number>>): string | undefined {
   if (behind > 0) return 'the clock of a device was reset, so its events counted at their arrival';
-  const { published, unheard } = counters;
   return published !== 0 && unheard === published ? 'nobody subscribes to what the rule publishes' : undefined;
 }
 

@@ -122,8 +122,9 @@ class FlowReader {
   #readWork(kind: string, find: FindField, path: string): StepWork {
     const [field, step] = [find(kind), this.#steps[kind]];
     if (field === undefined) return computeValue;
-    if (step !== undefined)
+    if (step !== undefined) {
       return { kind: step.role ?? 'action', create: readStep(kind, step, field), wait: waitOfStep(step) };
+    }
     return { kind: kind === 'parallel' ? kind : 'steps', steps: this.#readList(field, `${path}.${kind}`) };
   }
 

@@ -91,10 +91,14 @@ export function addInputs(
     if (kind === 'avg' || kind === 'sum' || kind === 'delta') numbers[at] = before + Number(input);
     else if (kind === 'min' || kind === 'max') {
       numbers[at] = count === 0 ? Number(input) : Math[kind](before, Number(input));
-    } else if (kind === 'last' && isBehind && count > 0) continue;
-    else if (kind !== 'count') fits = addValue(window, index, kind, input) && fits;
+    } else if (kind !== 'count') fits = addValue(window, index, isBehind ? toBehind(kind) : kind, input) && fits;
   }
   return fits;
+}
+
+/** Behind a newer event, `last` takes a value only if it has none, as `first` does. */
+function toBehind(kind: string | undefined): string | undefined {
+  return kind === 'last' ? 'first' : kind;
 }
 
 function addValue(window: OpenWindow, index: number, kind: string | undefined, input: unknown): boolean {

@@ -49,10 +49,7 @@ export function mergeAlarms(stays: KeyState, other: KeyState): void {
     return;
   }
   if (!theirs.active) {
-    // The cause has ended after the last event that this side has heard, and the device may never say so again.
-    if (ours?.active !== true || !isOlder || theirs.atMs <= stays.usedMs) return;
-    stays.alarm = { ...ours, change: 'cleared', active: false };
-    announceEnd(stays, ours);
+    if (isOlder && theirs.atMs > stays.usedMs) endOwn(stays);
     return;
   }
   const wasHeard = stays.heardMs !== undefined && stays.usedMs > other.usedMs;
@@ -67,6 +64,14 @@ export function mergeAlarms(stays: KeyState, other: KeyState): void {
     hits: other.hits,
     holdsMs: undefined,
   });
+}
+
+/** The cause has ended after the last event that this side has heard, and the device may never say so again. */
+function endOwn(state: KeyState): void {
+  const { alarm } = state;
+  if (alarm?.active !== true) return;
+  state.alarm = { ...alarm, change: 'cleared', active: false };
+  announceEnd(state, alarm);
 }
 
 function announceEnd(state: KeyState, alarm: Alarm): void {

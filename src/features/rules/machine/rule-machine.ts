@@ -101,28 +101,35 @@ export class RuleMachine {
 
   /** Moves the key time, and returns the time of the event; `undefined` if it is late. */
   #timeOf(state: KeyState, event: RuleEvent, nowMs: number): number | undefined {
-    const { time, window } = this.plan;
+    const { time } = this.plan;
     if (time === undefined) return Math.max(nowMs, state.closedMs ?? nowMs);
-    let timeMs = time(event);
-    if (Math.abs(timeMs * 1000 - nowMs) < dayMs) {
-      throw new ClusterError('handler-failed', 'time gives seconds, and needs milliseconds: multiply it by 1000');
-    }
-    if (timeMs > nowMs + futureMsMax) {
-      this.#effects.count('future');
-      timeMs = Math.max(nowMs, state.held?.at(-1)?.[0] ?? state.eventMs ?? nowMs);
-    }
-    // Without a window an old reading would undo a newer one.
-    const isLate = timeMs < ((window === undefined ? state.eventMs : state.closedMs) ?? timeMs);
-    if (isUnset(state, timeMs) || (isLate && noteLate(state, timeMs, nowMs))) {
-      this.#effects.behind(state.key, timeMs);
-      timeMs = Math.max(nowMs, newestMs(state));
-    } else if (isLate) return undefined;
-    else state.lateRun = undefined;
+    const timeMs = this.#checkTime(state, time(event), nowMs);
+    if (timeMs === undefined) return undefined;
     // While nothing waits for the key time, it starts again at the event. So a backlog finds its windows open.
     const isWaiting = state.windows.length > 0 || (state.held ?? state.holdsMs) !== undefined;
     state.skewMs = Math.max(timeMs - nowMs, isWaiting ? (state.skewMs ?? 0) : -Infinity);
     this.advance(state, nowMs);
     return timeMs;
+  }
+
+  /** The time that counts for the one that an event names; `undefined` if it is late. */
+  #checkTime(state: KeyState, givenMs: number, nowMs: number): number | undefined {
+    if (Math.abs(givenMs * 1000 - nowMs) < dayMs) {
+      throw new ClusterError('handler-failed', 'time gives seconds, and needs milliseconds: multiply it by 1000');
+    }
+    if (givenMs > nowMs + futureMsMax) {
+      this.#effects.count('future');
+      return Math.max(nowMs, newestMs(state));
+    }
+    // Without a window an old reading would undo a newer one.
+    const isLate = givenMs < ((this.plan.window === undefined ? state.eventMs : state.closedMs) ?? givenMs);
+    if (isUnset(state, givenMs) || (isLate && noteLate(state, givenMs, nowMs))) {
+      this.#effects.behind(state.key, givenMs);
+      return Math.max(nowMs, newestMs(state));
+    }
+    if (isLate) return undefined;
+    state.lateRun = undefined;
+    return givenMs;
   }
 
   /** Sets the variables and asks `where`. An event is the previous one for the next also if it does not pass. */

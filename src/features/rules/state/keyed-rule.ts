@@ -265,8 +265,9 @@ export class KeyedRule {
     for (const { key, takenMs, event, id } of this.#dropRepeated(slot, events, nowMs)) {
       const ageMs = nowMs - takenMs - aheadMs;
       if (this.#keepsEvents && id !== undefined) this.state.keep(slot, { ...event, id });
-      else
+      else {
         this.state.take(slot, { key, event, id, takenMs: ageMs < 0 || ageMs > forwardMsMax ? nowMs : nowMs - ageMs });
+      }
     }
   }
 

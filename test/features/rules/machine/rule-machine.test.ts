@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ByteWriter } from '../../../../src/core/bytes.js';
 import { aggregateKinds } from '../../../../src/features/rules/machine/aggregates.js';
 import { readKeyRecord, writeKeyRecord } from '../../../../src/features/rules/machine/key-record.js';

@@ -47,7 +47,7 @@ export class LocalRule {
       setTimer: (at, fire) => simulator.setTimer(at, fire),
       afterTurn: (run) => simulator.afterTurn(run),
     };
-    const parts = { clock, logger: { ...silentLogger, warn: (text: string) => void this.warnings.push(text) } };
+    const parts = { clock, logger: { ...silentLogger, warn: (line: string) => void this.warnings.push(line) } };
     this.simulator = simulator;
     this.bus = createLocalBus({ clock });
     this.bus.subscribe(['/out/**', '/alarm/*/*'], ({ value }) => void this.#got.push(value));

@@ -92,7 +92,7 @@ async function runInCluster(
   const { bus } = cluster.node('desk');
   const heard = listen(bus, time.wrap(cluster.simulator));
   const placement = await cluster.node('a').parts.placement();
-  const key = (rule.includes('each: product') ? /^(\S+) / : /\/(\w+) /).exec(rows[0]?.event ?? '')?.[1] ?? '';
+  const key = keyOf(rule, rows[0]?.event ?? '');
   const killed = placement.explain(compiled[0]?.role?.name ?? '', key).owner ?? 'a';
   const kill = (): void => cluster.kill(killed, 'reset');
   for (const row of rows) {
@@ -115,6 +115,10 @@ async function runInCluster(
     1500,
   );
   return { heard, killed };
+}
+
+function keyOf(rule: string, event: string): string {
+  return (rule.includes('each: product') ? /^(\S+) / : /\/(\w+) /).exec(event)?.[1] ?? '';
 }
 
 function listen(bus: BusApi, clock: Clock): Heard[] {
