@@ -64,14 +64,15 @@ export async function startRules(
   return { names: rules.map((rule) => rule.name), stats: () => started.runner.stats(), stop };
 }
 
-/** Reads and checks rule files like `startRules`, but starts nothing. It also works before the node has started. Returns the warnings. */
+/** Reads and checks rule files like `startRules`, but starts nothing. It also works before the node has started. `warn` gets what is doubtful. */
 export async function checkRules(
   node: Pick<HostNode, 'parts'>,
   files: readonly string[],
   extensions: RuleExtensions = {},
-): Promise<readonly string[]> {
+  warn?: (doubt: string) => void,
+): Promise<void> {
   const rules = files.length === 0 ? [] : await compileFiles(files, node, extensions);
-  return doubtsOf(rules);
+  if (warn !== undefined) for (const doubt of doubtsOf(rules)) warn(doubt);
 }
 
 async function compileFiles(
