@@ -19,7 +19,7 @@ import type { BrokerCounters } from './broker-counters.js';
 import type { Outcome } from './cluster/outcome.js';
 import { eventToMessage, intakeGroup, messageToOptions, withMessageId } from './api/event-message.js';
 import { Interest } from './interest.js';
-import { findBusTopic, findMqttTopic } from '../../io/mqtt/machine/topic-map.js';
+import { findBusTopic, findMqttTopic, mqttPatterns } from '../../io/mqtt/machine/topic-map.js';
 
 /** What the routes need. */
 export interface BusRoutesDeps {
@@ -64,7 +64,7 @@ export class BusRoutes {
 
   /** Begins to take the messages of programs. A node with a broker always chooses its own. */
   start(): void {
-    this.#intake = this.#deps.bus.subscribe('/mqtt/**', (event) => this.#onIntake(event), {
+    this.#intake = this.#deps.bus.subscribe(mqttPatterns, (event) => this.#onIntake(event), {
       id: intakeGroup,
       group: { name: intakeGroup, strategy: 'local-first' },
     });

@@ -7,12 +7,21 @@ export type ListQuery = string | readonly [text: string, after: string];
 
 /** The list of sessions for a tenant. */
 export const clientsOfTenant: TenantCall<ListQuery, ShownClient> = {
-  input: (query, tenant) => translate(query, (clientId) => (clientId === '' ? '' : readName(tenant, clientId))),
+  // The list is sorted by id, so it begins at the first client of the tenant.
+  input: (query, tenant) => {
+    const [clientId = '', after = ''] = [query].flat();
+    return [clientId === '' ? '' : readName(tenant, clientId), readName(tenant, after)];
+  },
   output: (client, tenant) => {
     const clientId = findOwnName(tenant, client.clientId);
     if (clientId === undefined) return undefined;
     const subscriptions = client.subscriptions.map((filter) => toOwnText(tenant, filter));
-    return { ...client, clientId, subscriptions };
+    const reports = client.reports?.map((one) => ({
+      ...one,
+      why: toOwnText(tenant, one.why),
+      ...(one.topic !== undefined && { topic: toOwnText(tenant, one.topic) }),
+    }));
+    return { ...client, clientId, subscriptions, ...(reports && { reports }) };
   },
 };
 

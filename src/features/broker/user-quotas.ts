@@ -1,12 +1,13 @@
-import type { FixedAccess } from '../../cluster/access/api.js';
+import type { Access, FixedAccess } from '../../cluster/access/api.js';
 import { heapCosts, noQuotas, type Payer, type Quotas } from '../../cluster/access/machine/quotas.js';
 import type { Holding, Usage, UsageRefusal } from '../../cluster/access/usage.js';
 import type { SlotUsage } from './machine/slot/slot-host.js';
+import { toTenantPayer } from '../../cluster/access/tenant.js';
 
 /** Where the quotas of a broker's users come from. */
 export interface QuotaSources {
   /** Those of an account count in place of `usual`. */
-  readonly access?: Pick<FixedAccess, 'rightsOf'>;
+  readonly access?: Pick<FixedAccess, 'rightsOf'> & Partial<Pick<Access, 'findTenantOf'>>;
   readonly usual?: Quotas | undefined;
   /** If not, a name proves nothing, and all clients are one owner. */
   readonly verifiesUsers: boolean;
@@ -30,7 +31,9 @@ export class UserQuotas implements SlotUsage {
   payerOf(user: string | undefined): Payer {
     const { access, usual = noQuotas, verifiesUsers } = this.#sources;
     const owner = verifiesUsers ? (user ?? '') : '';
-    return { owner, quotas: access?.rightsOf(owner).quotas ?? usual };
+    const payer = { owner, quotas: access?.rightsOf(owner).quotas ?? usual };
+    const tenant = access?.findTenantOf?.(owner);
+    return tenant === undefined ? payer : toTenantPayer(tenant, payer);
   }
 
   /** Counts a connection until `end` is called, once. One that replaces the connection with its client id passes the quota, because the old one may be dead. */

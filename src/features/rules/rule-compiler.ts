@@ -5,16 +5,18 @@ import type { FindModel } from './check/model-check.js';
 import type { RuleFault } from './rule-fault.js';
 import { RuleFile, type RuleSource } from './rule-file.js';
 import { type CompiledRule, RuleReader } from './rule-reader.js';
-import { builtInSteps, fixedSteps } from './steps/built-in-steps.js';
+import { builtInSteps, fixedSteps, tenantSteps } from './steps/built-in-steps.js';
 
 export type { RuleSource } from './rule-file.js';
 
 /** The fields that a rule has as a resource. */
-export const resourceFields: readonly string[] = ['kind', 'nodes', 'needs'];
+export const resourceFields: readonly string[] = ['kind', 'nodes', 'needs', 'tenant'];
 
 /** All names that rules can use. */
 export interface RuleLanguage extends RuleExtensions {
   readonly findModel?: FindModel;
+  /** The rules belong to this tenant, and have only `tenantSteps` and the built-in functions. */
+  readonly tenant?: string | undefined;
 }
 
 /** All rules of some files, or everything that is wrong with the files. */
@@ -31,11 +33,12 @@ export function compileRules(
   clock: WallClock,
   language: RuleLanguage = {},
 ): CompileResult {
-  const { functions = {}, findModel } = language;
+  const { functions = {}, findModel, tenant } = language;
   const scope = {
     clock,
-    steps: addSteps(language.steps ?? {}),
-    functions,
+    steps: tenant === undefined ? addSteps(language.steps ?? {}) : tenantSteps,
+    functions: tenant === undefined ? functions : {},
+    tenant,
     findModel,
     names: new Map<string, string>(),
   };

@@ -3,7 +3,7 @@ import { after, type Clock } from '../../../core/clock.js';
 import { BoundedMap } from '../../../core/collections/bounded-map.js';
 import type { Message } from '../../../io/mqtt/machine/message.js';
 import { findRecipient } from '../../../io/mqtt/machine/topic-filter.js';
-import { findBusTopic } from '../../../io/mqtt/machine/topic-map.js';
+import { findBusTopic, mqttPatterns } from '../../../io/mqtt/machine/topic-map.js';
 import type { ClientReports } from '../client-reports.js';
 import type { SlotRoutes } from '../machine/slot/slot-routes.js';
 
@@ -29,7 +29,7 @@ export class DirectTopics {
   /** The client that alone gets the message; `undefined` for an ordinary one. */
   findRecipient({ topic, retain, publisher }: Message): string | undefined {
     const recipient = findRecipient(topic, this.#deps.p2p);
-    if (recipient !== undefined && !topic.startsWith('$') && (retain || this.#isWanted(topic))) {
+    if (recipient !== undefined && !/^(?:\$tenant\/[^/]+\/)?\$p2p\//.test(topic) && (retain || this.#isWanted(topic))) {
       this.#deps.reports.add('hidden', publisher, why, topic);
     }
     return recipient;
@@ -53,7 +53,7 @@ export class DirectTopics {
     // Every broker takes the messages of programs in a group. Of other nodes only its pattern is known.
     return (
       subscriptions.some(({ group }) => group === undefined) ||
-      nodes.some(({ because }) => because.some((pattern) => pattern !== '/mqtt/**'))
+      nodes.some(({ because }) => because.some((pattern) => !mqttPatterns.includes(pattern)))
     );
   }
 }

@@ -18,6 +18,7 @@ import type {
 import type { Principal } from '../../../cluster/access/principal.js';
 import type { ClientReports } from '../client-reports.js';
 import { commandTooLarge, CommandWindow } from './command-window.js';
+import { mqttRootOf, toClusterName, toOwnName } from '../../../core/tenant-names.js';
 
 /** The device gateway on the listeners of a broker. */
 export interface BrokerDevices {
@@ -45,6 +46,9 @@ export class DeviceView implements DeviceClient {
   readonly clientId: string;
   readonly remote: string;
   readonly user: string | undefined;
+  readonly tenant: string | undefined;
+  /** The broker has it before the topics of a tenant, and the gateway does not. */
+  readonly #root: string;
   readonly #client: ViewedClient;
   readonly #principal: Principal;
   readonly #devices: BrokerDevices;
@@ -59,6 +63,8 @@ export class DeviceView implements DeviceClient {
     this.clientId = client.clientId;
     this.remote = client.remote;
     this.user = client.user;
+    this.tenant = principal.scope.tenant?.name;
+    this.#root = mqttRootOf(this.tenant);
     this.#client = client;
     this.#principal = principal;
     this.#devices = devices;
@@ -87,11 +93,13 @@ export class DeviceView implements DeviceClient {
   }
 
   allows(device: DeviceRef): boolean {
-    return this.#principal.allows('speak', device);
+    const { tenant } = this;
+    const named = tenant === undefined ? device : { product: toClusterName(tenant, device.product), id: device.id };
+    return this.#principal.allows('speak', named);
   }
 
   mayTakeOver(device: DeviceRef, filter: string): boolean {
-    const own = `${device.product}/${device.id}`;
+    const own = `${toOwnName(device.product)}/${device.id}`;
     // Only a protocol knows the topics of its devices. For others than JSON, the topics of the commands stand in for them.
     const topics = filter.startsWith(`${own}/`)
       ? [`${own}/report`, `${own}/reply`]
@@ -106,13 +114,13 @@ export class DeviceView implements DeviceClient {
   async send(command: TransportMessage): Promise<void> {
     const { topic, payload, qos, headers, retain = false, isPushed = false } = command;
     const filters = [...(this.#filters ?? [])].filter(([filter]) => matchesFilter(filter, topic));
-    if ((filters.length === 0 && !isPushed) || !this.#principal.allows('mqtt-read', topic)) {
+    if ((filters.length === 0 && !isPushed) || !this.#principal.allows('mqtt-read', this.#root + topic)) {
       throw new ClusterError('unavailable', `client ${this.clientId} did not subscribe to ${topic}`);
     }
     if (this.#client.isFull) throw new ClusterError('overloaded', `client ${this.clientId} does not read its messages`);
     this.#hasGotCommand = true;
     const message = new Message({
-      topic,
+      topic: this.#root + topic,
       payload,
       qos,
       retain,
@@ -146,11 +154,13 @@ export class DeviceView implements DeviceClient {
 
   /** Says whether the client's own messages on a topic are kept from it. A device would mistake them for commands. */
   isEcho(topic: string): boolean {
-    return this.#echoes?.has(topic) === true;
+    return this.#echoes?.has(this.#toOwn(topic)) === true;
   }
 
   /** Offers a message to the gateway. `topic-invalid` means that it is not the message of a device. */
-  onMessage({ topic, payload, qos, properties }: MessageFields): MessageOutcome | Promise<MessageOutcome> {
+  onMessage(message: MessageFields): MessageOutcome | Promise<MessageOutcome> {
+    const { payload, qos, properties } = message;
+    const topic = this.#toOwn(message.topic);
     const given = properties?.userProperties;
     const headers = given === undefined ? noHeaders : toHeaders(given);
     const outcome = this.#open()?.onMessage({ topic, payload, qos, headers }) ?? 'retry';
@@ -167,16 +177,18 @@ export class DeviceView implements DeviceClient {
     if (code === codes.noSubscribers && !retain) this.#devices.reportUnwanted(topic);
   }
 
-  onSubscribe(filter: string, qos: Qos): void {
+  onSubscribe(text: string, qos: Qos): void {
+    const filter = this.#toOwn(text);
     const commands = this.#devices.findCommandsIn(filter);
-    const wish = { filter: commands ?? filter, group: undefined };
+    const wish = { filter: this.#root + (commands ?? filter), group: undefined };
     if (filter.startsWith('$') || !this.#principal.allows('mqtt-subscribe', wish)) return;
     const mayOnlyWatch = commands !== undefined;
     if (this.#open()?.onSubscribe(filter, mayOnlyWatch) !== 'granted') return;
     (this.#filters ??= new Map()).set(filter, { qos, mayOnlyWatch });
   }
 
-  onUnsubscribe(filter: string): void {
+  onUnsubscribe(text: string): void {
+    const filter = this.#toOwn(text);
     if (this.#filters?.delete(filter) === true) this.#handlers?.onUnsubscribe(filter);
   }
 
@@ -198,6 +210,11 @@ export class DeviceView implements DeviceClient {
   #open(): DeviceClientHandlers | undefined {
     if (this.#handlers === undefined) this.#devices.accept(this);
     return this.#handlers;
+  }
+
+  /** A shared subscription stays as it is. */
+  #toOwn(text: string): string {
+    return this.tenant !== undefined && text.startsWith(this.#root) ? text.slice(this.#root.length) : text;
   }
 
   #onOwnTopic(topic: string): void {

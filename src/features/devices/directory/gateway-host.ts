@@ -26,6 +26,7 @@ import { type DirectoryContext, reportRetry } from './directory-context.js';
 import { type AskHolder, DeviceVisits } from './device-visits.js';
 import { type HeldDevice, HeldDevices } from './held-devices.js';
 import { hasTopic } from '../../../cluster/bus/answers.js';
+import { busRootOf, findTenant, toClusterName } from '../../../core/tenant-names.js';
 
 /** What a host asks other nodes. */
 export interface HostPeers {
@@ -65,8 +66,11 @@ export class GatewayHost {
         [hasTopic]: (topic: string) => this.#findCommanded(topic) !== undefined,
       };
       this.#subscriptions = [
-        bus.respond(commandPattern, (event, { cancel }) => this.#onRequest(event, cancel), options),
-        bus.subscribe(onlinePattern, (event) => this.#onOnline(event), { id: 'device takeover', local: false }),
+        bus.respond(withTenants(commandPattern), (event, { cancel }) => this.#onRequest(event, cancel), options),
+        bus.subscribe(withTenants(onlinePattern), (event) => this.#onOnline(event), {
+          id: 'device takeover',
+          local: false,
+        }),
       ];
     }
     const gateway = {};
@@ -169,8 +173,11 @@ export class GatewayHost {
 
   /** The device of a command topic, if it is connected to this node. */
   #findCommanded(topic: string): HeldDevice | undefined {
-    const [, product = '', device = ''] = topicToSegments(topic);
-    const held = this.held.find(capturedName({ captures: { product, device } }));
+    const segments = topicToSegments(topic);
+    const tenant = segments[0] === 'device' ? undefined : segments.splice(0, 2)[1];
+    const [, product = '', device = ''] = segments;
+    const name = findNamed({ tenant, product, device });
+    const held = name === undefined ? undefined : this.held.find(name);
     return held?.edge === undefined ? held : undefined;
   }
 
@@ -191,16 +198,32 @@ export class GatewayHost {
     const { value, source, headers } = event;
     // The header marks events from the other side of an edge link.
     if (source === this.#context.self.name || headers['via'] !== undefined) return;
+    const name = findNamed(event.captures);
+    if (name === undefined) return;
     const version = readField(value, 'version');
     const session = readField(value, 'session') ?? version;
     if (typeof version === 'number') this.held.versions.see(version);
-    this.held.onOnlineAt(source, capturedName(event), typeof session === 'number' ? session : undefined);
+    this.held.onOnlineAt(source, name, typeof session === 'number' ? session : undefined);
   }
 }
 
 /** The name of the device in the topic of an event. */
 export function capturedName({ captures: { product = '', device = '' } }: Pick<BusEvent, 'captures'>): string {
   return refToName({ product: segmentToText(product), id: segmentToText(device) });
+}
+
+/** Like `capturedName`, also for a tenant. A topic outside of a tenant names none of its devices, or a right for `/device/**` would reach them. */
+function findNamed({
+  tenant,
+  product = '',
+  device = '',
+}: Readonly<Record<string, string | undefined>>): string | undefined {
+  const name = toClusterName(tenant, capturedName({ captures: { product, device } }));
+  return findTenant(name) === tenant ? name : undefined;
+}
+
+function withTenants(pattern: string): readonly string[] {
+  return [pattern, busRootOf('{tenant}') + pattern];
 }
 
 function noAnswers(): AsyncIterable<never> {

@@ -12,6 +12,7 @@ import { serveRules } from './rule-service.js';
 import { perNode } from '../../../host/host-of.js';
 import { keeperOf } from '../../../state/takers/api/keeper-of.js';
 import { shared } from '../../shared/feature.js';
+import { toTenantDeps } from './tenant-rules.js';
 
 /** Rules that run on a node, with their metrics. */
 export interface StartedRunner {
@@ -38,12 +39,12 @@ export const nodeRunners = perNode('runners of rules', (node): NodeRunners => {
   return { runners, host };
 });
 
-/** Starts rules on a running node. `ownHost` replaces parts of the node's host. */
+/** Starts rules on a running node. `ownHost` replaces parts of the node's host. Rules of a `tenant` reach only its things. */
 export async function startRunner(
   node: HostNode,
   rules: readonly CompiledRule[],
   options: RuleRunnerOptions & RuleExtensions = {},
-  ownHost: Partial<RuleHost> = {},
+  { tenant, ...ownHost }: Partial<RuleHost> & { readonly tenant?: string | undefined } = {},
 ): Promise<StartedRunner> {
   const { bus, parts } = node;
   const { runners, host } = nodeRunners(node);
@@ -53,8 +54,9 @@ export async function startRunner(
     logger: parts.logger,
     services: actionServicesOf(node),
     takers: keeperOf(node),
+    host: { ...host, ...ownHost },
   };
-  const runner = new RuleRunner({ ...deps, host: { ...host, ...ownHost } }, rules, options);
+  const runner = new RuleRunner(tenant === undefined ? deps : toTenantDeps(deps, tenant, parts.access), rules, options);
   const served = serveRules(node);
   served.extend(options);
   const hide = served.add(runner, { ...host, ...ownHost });

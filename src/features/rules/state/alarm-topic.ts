@@ -1,10 +1,11 @@
 import { topicSegment } from '../../../core/topic.js';
 import type { RuleValue } from '../api.js';
+import { toOwnName } from '../../../core/tenant-names.js';
 
 /** The key that `each` gave. */
 export const stateKeyOf: RuleValue<string> = (message) => String(message.variables?.['key']);
 
-/** Where the changes of an alarm are published without `to`. */
+/** Where the changes of an alarm are published without `to`. The rule of a tenant publishes on the tenant's bus. */
 export function alarmTopic(rule: string, key: string): string {
-  return `/alarm/${rule}/${topicSegment(key)}`;
+  return `/alarm/${toOwnName(rule)}/${topicSegment(key)}`;
 }

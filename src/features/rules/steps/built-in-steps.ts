@@ -18,3 +18,6 @@ export const fixedSteps: RuleSteps = { where, everyMs, to, command };
  * name wins, so a new step breaks no program.
  */
 export const builtInSteps: RuleSteps = { ...fixedSteps, call, http, notify, stream, bridge, set, delay };
+
+/** The steps that keep tenants apart; see `toTenantDeps`. The rule of a tenant has no other. */
+export const tenantSteps: RuleSteps = { ...fixedSteps, http, notify, stream, delay };

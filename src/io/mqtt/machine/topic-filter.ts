@@ -1,3 +1,5 @@
+import { findTenant, isTenantMqttTopic, toClusterName } from '../../../core/tenant-names.js';
+
 /** Most levels of a topic or filter. It is also the limit of bus topics, one of which is for the prefix `/mqtt`. */
 export const topicLevelsMax = 31;
 
@@ -102,10 +104,16 @@ function hides(wildcard = '', level = ''): boolean {
   return (wildcard === '#' || wildcard === '+') && level.startsWith('$');
 }
 
-/** The client id in `$p2p/{clientId}/…`, and with `hasParents` in `{parent}/p2p/{clientId}`; `undefined` for any other topic. */
+/** The client id in `$p2p/{clientId}/…`, and with `hasParents` in `{parent}/p2p/{clientId}`; `undefined` for any other topic. It is always a client of the topic's tenant. */
 export function findRecipient(topic: string, hasParents: boolean): string | undefined {
   if (!topic.includes('p2p/')) return undefined;
-  const [first, second, ...rest] = topic.split('/');
+  const levels = topic.split('/');
+  const tenant = isTenantMqttTopic(topic) ? levels.splice(0, 2)[1] : undefined;
+  const clientId = findNamedClient(levels, hasParents);
+  return clientId === undefined || findTenant(clientId) !== undefined ? undefined : toClusterName(tenant, clientId);
+}
+
+function findNamedClient([first, second, ...rest]: readonly string[], hasParents: boolean): string | undefined {
   if (first === '$p2p') return second;
   return hasParents && second === 'p2p' && rest.length === 1 ? rest[0] : undefined;
 }
