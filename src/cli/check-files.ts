@@ -87,12 +87,15 @@ async function checkConfig(file: string, extensions: NodeExtensions): Promise<re
 
 /** The fields whose files may be only on the machine of the node. It returns no path, because a damaged key looks like one. */
 function findMissingFiles({ node, http, mqtt, registryConfig }: NodeConfig): readonly string[] {
+  const places = [mqtt, mqtt?.listen].flat();
   const named = {
     tls: pemsOf(node.tls),
     'httpCert or httpKey': pemsOf(http?.tls),
     'mqttBroker.tls': pemsOf(mqtt?.tls),
-    'mqttPasswords or a login': [mqtt?.logins].flat().map((login) => readField(login, 'file')),
-    'mqttAcl or aclFile': [mqtt?.aclFile],
+    'mqttPasswords or a login': places
+      .flatMap((place) => readField(place, 'logins'))
+      .map((login) => readField(login, 'file')),
+    'mqttAcl or aclFile': places.map((place) => readField(place, 'aclFile')),
     registryConfig: [registryConfig],
   };
   return Object.entries(named).flatMap(([field, paths]) => (paths.some(isMissing) ? [field] : []));

@@ -4,9 +4,11 @@ import { once } from 'node:events';
 import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
+import { mock } from 'node:test';
 import { hashSync } from 'bcryptjs';
 import { SignJWT } from 'jose';
 import type { MqttClient } from 'mqtt';
+import { must } from '../../src/core/assert.js';
 import { createMqttBroker } from '../../src/index.js';
 import { eventually } from './process-fixture.js';
 import { codeOf, nextDisconnect, nextMessage, RealBrokers } from './real-brokers.js';
@@ -104,6 +106,99 @@ describe('the logins of an MQTT broker', function logins() {
       }
     });
   }
+
+  it('take tokens from a clock that is ahead, without kid, and with the user in any claim', async () => {
+    const [old, next, foreign] = [1, 2, 3].map(() => generateKeyPairSync('ec', { namedCurve: 'P-256' }));
+    const keys = [old, next].map((pair, kid) => ({ ...pair?.publicKey.export({ format: 'jwk' }), kid: String(kid) }));
+    const jwksUrl = await serve((_request, response) => response.end(JSON.stringify({ keys })));
+    const { url, node } = await real.start({ logins: [{ kind: 'jwt', jwksUrl, userClaim: 'device.serial' }] });
+    const warn = mock.method(node.parts.logger, 'warn');
+    const nowS = Math.floor(Date.now() / 1000);
+    const codeFor = async (claims: object, pair = next): Promise<unknown> => {
+      const token = new SignJWT({ device: { serial: 7 }, ...claims }).setProtectedHeader({ alg: 'ES256' });
+      return codeOf(login(url, 'anna', await token.sign(must(pair, 'a pair').privateKey)));
+    };
+    assert.deepEqual([await codeFor({}, old), await codeFor({ nbf: nowS + 30 })], [0, 0]);
+    assert.equal(await codeFor({}, foreign), 0x86);
+    for (const claims of [{ nbf: nowS + 600 }, { exp: nowS - 1 }, { device: { serial: 2 ** 53 } }]) {
+      assert.equal(await codeFor(claims), 0x86);
+    }
+    assert.match(
+      JSON.stringify(warn.mock.calls.map((call) => call.arguments)),
+      /not valid yet.*has expired.*no claim device.serial/,
+    );
+  });
+
+  it('differ by listener, and a name proves nothing at an open one', async () => {
+    const passwords = (name: string, text: string) => [{ kind: 'password-file', file: real.file(name, text) } as const];
+    const { broker } = await real.start({
+      logins: passwords('one', anna),
+      aclFile: real.file('acl', 'topic public\nuser anna\ntopic a'),
+      listen: [
+        '127.0.0.1:0',
+        {
+          url: '127.0.0.1:0',
+          logins: passwords('two', ben),
+          allowAnonymous: true,
+          aclFile: real.file('acl.conf', '{allow, all, all, ["b"]}.'),
+        },
+        { url: '127.0.0.1:0', allowAnonymous: true },
+      ],
+    });
+    const [first = '', second = '', open = ''] = broker.urls;
+    for (const refused of [() => login(first, 'ben'), () => login(second, 'anna'), () => real.connect(first)]) {
+      assert.equal(await codeOf(refused()), 0x86);
+    }
+    const own = await real.connect(first, { username: 'anna', password, clientId: 'hers' });
+    const others = [await login(second, 'ben'), await real.connect(second)];
+    const posing = await login(open, 'anna', 'any');
+    assert.equal(await codeOf(real.connect(open, { username: 'anna', clientId: 'hers' })), 0x85);
+    for (const other of others) assert.deepEqual(await publishCodes(other, 'a', 'b'), [0x87, 0]);
+    const ends = others.map(nextDisconnect);
+    real.file('acl.conf', '{deny, all}.');
+    await broker.reload();
+    await Promise.all(ends);
+    assert.deepEqual(await publishCodes(own, 'a', 'b', 'public'), [0, 0x87, 0x87]);
+    assert.deepEqual(await publishCodes(posing, 'a', 'b', 'public'), [0x87, 0x87, 0]);
+  });
+
+  it('are named in a warning if they have no rules', async () => {
+    const { node, broker } = await real.start();
+    await broker.stop();
+    const warn = mock.method(node.parts.logger, 'warn');
+    const listen = [
+      '127.0.0.1:0',
+      { url: '127.0.0.1:0', logins: [{ kind: 'certificate' } as const], aclFile: real.file('acl', '') },
+    ];
+    const given = [{ kind: 'accounts' }, { kind: 'password-file', file: real.file('users', anna) }] as const;
+    await createMqttBroker(node, { listen, logins: given, allowAnonymous: true, slots: 4 }).start();
+    const named = warn.mock.calls.flatMap(({ arguments: [, fields] }) => fields?.['logins'] ?? []);
+    assert.deepEqual(named, ['password-file, anonymous']);
+    assert.throws(() => createMqttBroker(node, { allowAnonymous: false }), /nobody could connect/);
+    assert.throws(() => createMqttBroker(node, { logins: given, listen: { url: '0.0.0.0:0', logins: [] } }), {
+      code: 'insecure-address',
+    });
+  });
+
+  it('leave topics to an authorizer, and disconnect when it fails or is late', async () => {
+    const asked: unknown[] = [];
+    const service = await serve((request, response) => {
+      void json(request).then((body) => {
+        const { topic } = body as { topic: string };
+        asked.push(body);
+        return topic === 'late' || response.writeHead(Number(topic) || 200).end(JSON.stringify({ result: topic }));
+      });
+    });
+    const { url } = await real.start({ authorizer: { url: service, timeoutMs: 2000 } });
+    const client = await real.connect(url, { clientId: 'c', username: 'anna' });
+    assert.deepEqual(await publishCodes(client, 'allow', '204', 'deny', '403', 'ignore'), [0, 0, 0x87, 0x87, 0x87]);
+    const facts = { clientid: 'c', username: 'anna', peerhost: '127.0.0.1', action: 'publish' };
+    assert.deepEqual(asked[0], { ...facts, topic: 'allow', qos: 1, retain: false });
+    for (const topic of ['500', 'maybe', 'late']) {
+      const failing = await real.connect(url);
+      assert.equal((await nextDisconnect(failing.publish(topic, 'x'))).reasonCode, 0x89);
+    }
+  });
 
   it('ask a service, and close connections without a CONNACK when it fails', async () => {
     const answers: Record<string, object> = {

@@ -79,6 +79,10 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     return this.#deps.holding;
   }
 
+  get gate(): BrokerContext['gate'] {
+    return this.#deps.context.gate;
+  }
+
   get scheme(): string {
     return this.#deps.connection.scheme;
   }
@@ -150,6 +154,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
       session: entry.session,
       terms,
       principal,
+      user: this.user,
       holding: this.holding,
       mayRead:
         this.#device === undefined && principal.readsAllMqtt

@@ -47,6 +47,8 @@ export interface ClientFacts {
 
 /** A client that can be disconnected. */
 export interface ConnectedClient extends ClientFacts {
+  /** The gate of its listener. */
+  readonly gate: ClientGate;
   /** The kind of its listener, such as `wss`. */
   readonly scheme: string;
   /** Disconnects the client. MQTT 5 clients get the reason code, the text and the properties. */

@@ -7,6 +7,7 @@ import type { ClientSession } from './machine/session.js';
 import type { Answer, ClientSummary, DirectNotice, OfConnection, OpenCommand } from './machine/slot/commands.js';
 import type { ConnectionRecord, DeliveryTerms, WillRecord } from './machine/slot/records.js';
 import { messageToBytes } from './machine/slot/stored-message.js';
+import type { AskedRights } from './access/asked-rights.js';
 import type { ConnectionNotice } from './cluster/broker-cluster.js';
 import { type SessionClient, type SessionDeps, SessionEntry } from './session-entry.js';
 
@@ -16,6 +17,8 @@ export interface SessionWish extends Pick<ConnectionRecord, 'user' | 'remote' | 
   readonly isClean: boolean;
   readonly expiryMs: number;
   readonly will: WillFields | undefined;
+  /** Is asked about the subscriptions of a stored session, before the client gets their messages. */
+  readonly asked?: AskedRights | undefined;
 }
 
 /** Gets the session of a client, or the reason code of a refusal. Returns false if the client has gone meanwhile. */
@@ -65,7 +68,12 @@ export class BrokerSessions {
     const slot = cluster.slotOf(clientId);
     this.#byId.set(id, connection);
     this.#bySlot[slot]?.add(opening);
-    cluster.outbox.post([slot], opening, (answer) => this.#awaitWill(connection, answer, onOpened));
+    cluster.outbox.post([slot], opening, (answer) => {
+      const proceed = (isAnswered: boolean): void =>
+        this.#awaitWill(connection, isAnswered ? answer : { kind: 'done', code: codes.unavailable }, onOpened);
+      if (wish.asked === undefined || answer.kind !== 'opened') proceed(true);
+      else void wish.asked.prepareFilters(answer.subscriptions, []).then(proceed);
+    });
     return () => {
       connection.isAbandoned = true;
       this.#endWait(id);

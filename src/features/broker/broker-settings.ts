@@ -1,46 +1,92 @@
 import { ClusterError } from '../../core/errors.js';
-import { optionError } from '../../core/option-checks.js';
+import { optionError, withoutUndefined } from '../../core/option-checks.js';
 import type { Resolved } from '../../config/field.js';
 import { read } from '../../config/read.js';
 import { isExposed, listenerToUrl, type ResolvedListener, resolveListener } from './listener-options.js';
 import type { ResolvedLogin } from './logins/login-options.js';
-import { mqttBrokerFields, type MqttBrokerOptions } from './options.js';
+import { mqttBrokerFields, type MqttBrokerOptions, type mqttListenerFields } from './options.js';
+
+type Options = Resolved<typeof mqttBrokerFields>;
+type OwnAccess = Pick<Resolved<typeof mqttListenerFields>, 'logins' | 'allowAnonymous' | 'aclFile' | 'authorizer'>;
+
+/** Who gets in at a listener, and with which rights. */
+export interface ListenerAccess extends Pick<Options, 'authMethods' | 'aclFile' | 'authorizer'> {
+  readonly logins: readonly ResolvedLogin[];
+  /** Nobody has to log in here, but at another listener. So a user name must not count here. */
+  readonly ignoresNames: boolean;
+  /** Nobody has to log in, and nobody has said that this is right for strangers. */
+  readonly isLocalOnly: boolean;
+}
+
+/** A listener with its logins. */
+export interface BrokerListener extends ResolvedListener {
+  readonly access: ListenerAccess;
+}
 
 /** The options of a broker after all checks. */
 export interface BrokerSettings {
-  readonly options: Resolved<typeof mqttBrokerFields>;
-  readonly listeners: readonly [ResolvedListener, ...ResolvedListener[]];
-  readonly logins: readonly ResolvedLogin[];
-  /** Nobody has to log in, and nobody has said that this is right for strangers. */
-  readonly isLocalOnly: boolean;
+  readonly options: Options;
+  readonly listeners: readonly [BrokerListener, ...BrokerListener[]];
 }
 
 /** Checks the options of a broker, and opens nothing. Throws `invalid-options` or `insecure-address`. */
 export function resolveBrokerSettings(given: MqttBrokerOptions): BrokerSettings {
   const options = read(mqttBrokerFields, given, { of: 'createMqttBroker' });
-  const { authenticate, authMethods = {}, insecure = false } = options;
-  const logins = [...(authenticate === undefined ? [] : [authenticate]), ...(options.logins ?? [])];
-  for (const login of logins) checkLogin(login);
   const listeners = resolveListeners(options);
-  const isLocalOnly = !insecure && logins.length + Object.keys(authMethods).length === 0;
-  const exposed = isLocalOnly ? listeners.find(isExposed) : undefined;
-  if (exposed === undefined) return { options, listeners, logins, isLocalOnly };
+  const exposed = listeners.find((listener) => listener.access.isLocalOnly && isExposed(listener));
+  if (exposed === undefined) return { options, listeners };
   const why = `option listen has ${listenerToUrl(exposed, exposed.address)}, which other machines can reach, and every client could do everything; give logins or authenticate, or insecure: true`;
   throw new ClusterError('insecure-address', why);
 }
 
-function resolveListeners({
-  listen = ['127.0.0.1:1883'],
-  tls,
-}: BrokerSettings['options']): BrokerSettings['listeners'] {
-  const listeners = listen.map((given) => resolveListener(typeof given === 'string' ? { url: given } : given, tls));
-  const [first, ...others] = listeners;
+function resolveListeners(options: Options): BrokerSettings['listeners'] {
+  const { listen = ['127.0.0.1:1883'], tls } = options;
+  const listeners = listen.map((given) => {
+    const own = typeof given === 'string' ? { url: given } : given;
+    return { ...resolveListener(own, tls), access: resolveAccess(own, options) };
+  });
+  const isMixed = listeners.some(({ access }) => hasLogins(access));
+  const [first, ...others] = listeners.map((listener) =>
+    isMixed && !hasLogins(listener.access)
+      ? { ...listener, access: { ...listener.access, logins: [anonymous], ignoresNames: true } }
+      : listener,
+  );
   if (first === undefined) throw optionError('option listen', 'give at least one address', listen);
   if (tls === undefined || listeners.some((one) => one.tls !== undefined)) return [first, ...others];
   throw new ClusterError(
     'invalid-options',
     'option tls: no listener uses it; listen on mqtts://HOST:PORT or wss://HOST:PORT',
   );
+}
+
+const anonymous = { kind: 'anonymous' } as const;
+
+/** A listener has its own logins or those of the broker, never a mix. The same holds for its rules. */
+function resolveAccess(own: OwnAccess & { readonly url: string }, options: Options): ListenerAccess {
+  const entry: Partial<Options> = (own.logins ?? own.allowAnonymous) === undefined ? options : own;
+  const { aclFile, authorizer } = (own.aclFile ?? own.authorizer) === undefined ? options : own;
+  const { authenticate, authMethods, allowAnonymous } = entry;
+  const logins = [...(authenticate === undefined ? [] : [authenticate]), ...(entry.logins ?? [])];
+  for (const login of logins) checkLogin(login);
+  const isOpen = !hasLogins({ logins, ...withoutUndefined({ authMethods }) });
+  if (allowAnonymous === false) checkClosed(own.url, isOpen, logins);
+  return {
+    ...withoutUndefined({ authMethods, aclFile, authorizer }),
+    logins: allowAnonymous === true && !isOpen ? [...logins, anonymous] : logins,
+    ignoresNames: false,
+    isLocalOnly: isOpen && allowAnonymous !== true && options.insecure !== true,
+  };
+}
+
+function checkClosed(url: string, isOpen: boolean, logins: readonly ResolvedLogin[]): void {
+  if (isOpen)
+    throw new ClusterError('invalid-options', `option allowAnonymous: nobody could connect to ${url}; give logins`);
+  if (!logins.some((login) => typeof login !== 'function' && login.kind === 'anonymous')) return;
+  throw new ClusterError('invalid-options', 'option allowAnonymous is false, but a login has the kind anonymous');
+}
+
+function hasLogins({ logins, authMethods = {} }: Pick<ListenerAccess, 'logins' | 'authMethods'>): boolean {
+  return logins.length + Object.keys(authMethods).length > 0;
 }
 
 function checkLogin(login: ResolvedLogin): void {

@@ -13,7 +13,7 @@ import type { Placement } from '../../state/placement/api.js';
 import type { Keeper } from '../../state/takers/api.js';
 import type { ClientGate } from './access/client-gate.js';
 import type { BrokerDevices } from './devices/device-view.js';
-import type { BrokerContext, ClientFacts, ConnectedClient } from './broker-context.js';
+import type { BrokerContext, ConnectedClient } from './broker-context.js';
 import type { BrokerCounters } from './broker-counters.js';
 import type { ResolvedBrokerLimits } from './options.js';
 import { ClientHandshake } from './client-handshake.js';
@@ -101,9 +101,13 @@ export class Broker implements PacketOwner {
   }
 
   onConnect(packet: Uint8Array, connection: PacketConnection): PacketHandlers {
-    const handshake = new ClientHandshake(this.#context, connection);
-    handshake.begin(packet);
-    return handshake;
+    return beginHandshake(this.#context, packet, connection);
+  }
+
+  /** The broker for a listener with a gate of its own, which MUST be a sibling of the broker's gate. */
+  behind(gate: ClientGate): PacketOwner {
+    const context = { ...this.#context, gate };
+    return { onConnect: (packet, connection) => beginHandshake(context, packet, connection) };
   }
 
   /** The clients that are connected. */
@@ -119,7 +123,7 @@ export class Broker implements PacketOwner {
   }
 
   /** Disconnects some clients of this node without their wills. */
-  revoke(isMeant: (client: ClientFacts) => boolean, revocation: Revocation): void {
+  revoke(isMeant: (client: ConnectedClient) => boolean, revocation: Revocation): void {
     for (const client of [...this.#clients].filter(isMeant)) client.revoke(revocation);
   }
 
@@ -198,6 +202,12 @@ export class Broker implements PacketOwner {
     else this.#clients.delete(client);
     this.counters.clients = this.#clients.size;
   }
+}
+
+function beginHandshake(context: BrokerContext, packet: Uint8Array, connection: PacketConnection): PacketHandlers {
+  const handshake = new ClientHandshake(context, connection);
+  handshake.begin(packet);
+  return handshake;
 }
 
 const strictStartMs = 10_000;

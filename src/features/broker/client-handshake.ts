@@ -6,11 +6,15 @@ import { writeConnack } from '../../io/mqtt/machine/write-packet.js';
 import type { ConnectAttempt } from '../devices/api/device.js';
 import type { PacketConnection, PacketHandlers } from '../../io/mqtt/packet-owner.js';
 import type { Admitted, Verdict } from './access/admitted.js';
+import type { AskedRights } from './access/asked-rights.js';
+import { AskingConnection } from './access/asking-connection.js';
 import { AuthExchange } from './auth-exchange.js';
 import { BrokerClient } from './broker-client.js';
 import type { BrokerContext } from './broker-context.js';
 import { connackProperties, findConnectFault, findTerms } from './client-terms.js';
 import { isPassing } from './gateway/mqtt-reasons.js';
+import type { SessionEntry } from './session-entry.js';
+import { findPacketFiltersMax } from './subscription-requests.js';
 import type { Holding } from '../../cluster/access/usage.js';
 
 /** A connection from its CONNECT to its CONNACK. Afterwards it passes everything on to the client. */
@@ -20,6 +24,8 @@ export class ClientHandshake implements PacketHandlers {
   #clientId = '';
   #exchange: AuthExchange | undefined;
   #client: BrokerClient | undefined;
+  /** Stands before a client whose rights an authorizer gives. */
+  #asking: AskingConnection | undefined;
   #abandon: (() => void) | undefined;
   #endCount: (() => void) | undefined;
 
@@ -31,16 +37,18 @@ export class ClientHandshake implements PacketHandlers {
   /** Judges the first packet. */
   begin(bytes: Uint8Array): void {
     const packet = readConnect(bytes);
-    if (packet.kind === 'connect') this.#judge(packet);
-    else this.#refuse({ ...packet, clientId: '' }, toCode(packet), 'its CONNECT is not valid');
+    if (packet.kind !== 'connect') {
+      this.#refuse({ ...packet, clientId: '' }, toCode(packet), 'its CONNECT is not valid');
+    } else this.#judge(this.#context.gate.ignoresNames ? { ...packet, user: undefined, password: undefined } : packet);
   }
 
   onPacket(packet: Uint8Array): 'more' | 'wait' | 'stop' {
-    return this.#client?.onPacket(packet) ?? this.#onEarlyPacket(packet);
+    return this.#asking?.take(packet, false) ?? this.#client?.onPacket(packet) ?? this.#onEarlyPacket(packet);
   }
 
   onLarge(start: Uint8Array): 'more' | 'stop' {
-    return this.#client?.onLarge(start) ?? 'stop';
+    if (this.#asking === undefined) return this.#client?.onLarge(start) ?? 'stop';
+    return this.#asking.take(start, true) === 'stop' ? 'stop' : 'more';
   }
 
   onFault(fault: 'malformed' | 'too-large'): void {
@@ -57,6 +65,11 @@ export class ClientHandshake implements PacketHandlers {
   }
 
   onClosed(): void {
+    if (this.#asking === undefined) this.#end();
+    else this.#asking.finish(() => this.#end());
+  }
+
+  #end(): void {
     if (this.#client === undefined) this.#abandon?.();
     else this.#client.onClosed();
     this.#endCount?.();
@@ -126,15 +139,27 @@ export class ClientHandshake implements PacketHandlers {
   }
 
   #obey(connect: ConnectPacket, admission: Verdict, told: Properties = noProperties): void {
+    const asked = admission.kind === 'admitted' ? admission.asked : undefined;
+    const answered = connect.will && asked?.preparePublish(connect.will);
+    if (answered === undefined) return this.#decide(connect, admission, told);
+    void answered.then((isAnswered) => this.#decide(connect, isAnswered ? admission : unavailable, told));
+  }
+
+  #decide(connect: ConnectPacket, admission: Verdict, told: Properties): void {
     // It may have gone while somebody was asked: then it must not take the session of a connected client.
     if (this.#connection.closed) return;
     if (admission.kind === 'refused') this.#refuse(connect, refusalCodes[admission.reason], admission.reason);
     else if (connect.will !== undefined && !admission.principal.allows('mqtt-publish', connect.will.topic)) {
       this.#refuse(connect, codes.notAuthorized, 'it may not publish on the topic of its will');
+    } else if (
+      connect.clientId !== '' &&
+      !this.#context.gate.clientIds.allows(admission.user ?? connect.user, connect.clientId)
+    ) {
+      this.#refuse(connect, codes.clientIdInvalid, 'the option clientIds does not give this client id to its user');
     } else this.#admit(admission.user === undefined ? connect : { ...connect, user: admission.user }, admission, told);
   }
 
-  #admit(connect: ConnectPacket, { principal, untilMs }: Admitted, told: Properties): void {
+  #admit(connect: ConnectPacket, { principal, untilMs, asked }: Admitted, told: Properties): void {
     const context = this.#context;
     const connection = this.#connection;
     const { limits, packetBytesMax } = context;
@@ -153,11 +178,31 @@ export class ClientHandshake implements PacketHandlers {
     }
     const holding = this.#count(connect);
     if (holding === undefined) return;
-    const client = new BrokerClient({ context, connection, connect, terms, principal, untilMs, clientId, holding });
+    const asking = asked && this.#createAsking(asked, level);
+    const client = new BrokerClient({
+      context,
+      connection: asking ?? connection,
+      connect,
+      terms,
+      principal,
+      untilMs,
+      clientId,
+      holding,
+    });
     const { user, will, cleanStart: isClean } = connect;
     const { expiryMs, receiveMax } = terms;
     const sessionId = hasSession ? clientId : context.drawClientId();
-    const wish = { clientId: sessionId, isClean, user, will, level, expiryMs, receiveMax, remote: connection.remote };
+    const wish = {
+      clientId: sessionId,
+      isClean,
+      user,
+      will,
+      level,
+      expiryMs,
+      receiveMax,
+      remote: connection.remote,
+      asked,
+    };
     this.#abandon = context.openSession(client, wish, (opened) => {
       if (connection.closed) return false;
       if (typeof opened === 'number') {
@@ -169,9 +214,34 @@ export class ClientHandshake implements PacketHandlers {
       const connack = writeConnack(level, { sessionPresent: opened.isPresent, code: 0, properties });
       if (connack !== undefined) connection.send(connack);
       connection.admit({ silenceMs: terms.silenceMs, keepsLarge: level < 5 });
+      this.#asking = asking;
+      this.#checkRights(client, opened);
       client.open(opened);
       connection.proceed();
       return true;
+    });
+  }
+
+  #createAsking(asked: AskedRights, level: MqttLevel): AskingConnection {
+    const { limits } = this.#context;
+    const topicAliasMax = level === 5 ? limits.topicAliasMax : 0;
+    const filtersMax = findPacketFiltersMax(limits);
+    return new AskingConnection({ connection: this.#connection, asked, level, topicAliasMax, filtersMax });
+  }
+
+  /** A stored session may have joined a group before the option `sharedGroups` gave that to other users. */
+  #checkRights(client: BrokerClient, entry: SessionEntry): void {
+    const { gate, reports } = this.#context;
+    const { subscriptions } = entry.session;
+    for (const { text, group } of subscriptions.values()) {
+      if (gate.mayJoin(client.user, group)) continue;
+      reports.add('filtersRefused', client.clientId, 'its group now belongs to other users', text);
+      void entry.unsubscribe(text);
+    }
+    this.#asking?.open({
+      handlers: client,
+      subscriptions: () => subscriptions.values(),
+      onFailure: () => client.close(codes.busy, 'its rights cannot be checked now'),
     });
   }
 
@@ -224,6 +294,8 @@ function toCode({ fault }: Extract<ConnectResult, { readonly kind: 'refused' }>)
   if (fault === 'version') return codes.versionUnsupported;
   return fault === 'malformed' ? codes.malformed : codes.protocolError;
 }
+
+const unavailable: Verdict = { kind: 'refused', reason: 'unavailable' };
 
 const refusalCodes = {
   'bad-credentials': codes.badCredentials,

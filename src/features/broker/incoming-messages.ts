@@ -25,6 +25,7 @@ export interface ClientPartDeps {
   readonly entry: SessionEntry;
   readonly terms: ClientTerms;
   readonly principal: Principal;
+  readonly user: string | undefined;
   readonly holding: Holding;
   /** `undefined` if the client gets every message of its subscriptions. */
   readonly mayRead: Subscription['mayRead'];

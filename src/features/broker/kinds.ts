@@ -13,6 +13,7 @@ import { createMqttGateway, readMqttGateway, toMqttAddress } from './mqtt-gatewa
 import { type ListenerResources, protocolOfDocument, readWithoutCode } from '../devices/api/document-protocol.js';
 import { importCode } from '../../state/resources/api/resource-code.js';
 import type { FeatureHost } from '../../host/feature.js';
+import { isRecord } from '../../config/faults.js';
 import type { Group, Variables } from '../../config/field.js';
 import { readDocument } from '../../config/read.js';
 import { readSpelt } from '../../config/similar-names.js';
@@ -102,16 +103,29 @@ async function openBroker(node: HostNode, given: Options, { fields, texts, files
   };
   const remove = async (): Promise<void> =>
     folder === undefined ? undefined : rm(folder, { recursive: true, force: true });
-  try {
-    const logins: Options[] = Array.isArray(given['logins']) ? [...given['logins']] : [];
-    for (const [index, login] of logins.entries()) {
-      const [content, typed] = [fields, texts].map((all) =>
-        readSpelt(readField(readSpelt(all, 'logins'), `${index}`), 'secret'),
-      );
-      // Tokens are signed with the whole file, also with the line break at its end.
-      logins[index] = files.has(String(typed)) ? { ...login, secret: content } : await withPath(login, 'file');
+  /** For the broker and for each listener. `written` has the same place of the document, with the contents of files and as it was typed. */
+  const withFiles = async (options: Options, written: readonly unknown[]): Promise<Options> => {
+    const result = { ...(await withPath(options, 'aclFile')) };
+    const itemOf = (field: string, index: number): readonly unknown[] =>
+      written.map((all) => [readSpelt(all, field)].flat()[index]);
+    if (Array.isArray(options['logins'])) {
+      const logins: Options[] = [...options['logins']];
+      for (const [index, login] of logins.entries()) {
+        const [content, typed] = itemOf('logins', index).map((one) => readSpelt(one, 'secret'));
+        // Tokens are signed with the whole file, also with the line break at its end.
+        logins[index] = files.has(String(typed)) ? { ...login, secret: content } : await withPath(login, 'file');
+      }
+      result['logins'] = logins;
     }
-    const close = await start(createMqttBroker(node, await withPath({ ...given, logins }, 'aclFile')));
+    if (options['listen'] === undefined) return result;
+    const listen: unknown[] = [];
+    for (const [index, one] of [options['listen']].flat().entries()) {
+      listen.push(isRecord(one) ? await withFiles(one, itemOf('listen', index)) : one);
+    }
+    return { ...result, listen };
+  };
+  try {
+    const close = await start(createMqttBroker(node, await withFiles(given, [fields, texts])));
     return () => close().then(remove);
   } catch (error) {
     await remove();

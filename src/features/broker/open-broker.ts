@@ -1,7 +1,6 @@
-import { Revocations } from '../../cluster/access/revocations.js';
-import type { Login } from './access/admitted.js';
-import { type AclFile, aclFileToRights, findLostFilters, findLostWills, readAclFile } from './access/acl-file.js';
-import { ClientGate, type ClientGateDeps } from './access/client-gate.js';
+import { must } from '../../core/assert.js';
+import type { ClientGate } from './access/client-gate.js';
+import { openGates } from './access/open-gates.js';
 import { Broker } from './broker.js';
 import type { BrokerCounters } from './broker-counters.js';
 import { otherNodesOf } from './cluster/other-nodes.js';
@@ -15,12 +14,10 @@ import { type NodeGatewayOptions, openGateway } from '../devices/api/gateway.js'
 import { serveBroker } from './broker-service.js';
 import type { BrokerSettings } from './broker-settings.js';
 import { type OpenListener, openListener } from './open-listener.js';
-import { openLogin } from './logins/open-login.js';
 import { SharedDenyList } from './shared-deny-list.js';
 import { WatchedFiles } from '../../io/nodejs/watched-files.js';
 import { placementOf } from '../../state/placement/feature.js';
 import { keeperOf } from '../../state/takers/api/keeper-of.js';
-import { guessesOf } from '../../host/node-guesses.js';
 import { usageOf } from '../../host/node-usage.js';
 import { UserQuotas } from './user-quotas.js';
 
@@ -51,7 +48,8 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   onStop(() => files.stop());
   // The files and the list are read before the broker is made.
   let made: Broker | undefined;
-  const gate = await openGate(plan, files, () => made);
+  const gates = await openGates(plan, files, () => made);
+  const gate = must(gates[0], 'a listener');
   const denials = new SharedDenyList(node, gate.denyList, () => made?.enforceDenyList());
   onStop(await denials.start());
   let isAlone = node.members().length <= 1;
@@ -95,70 +93,15 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   // The ports close first, so that clients and load balancers turn to another node.
   onStop(async () => void (await Promise.all(listeners.map(({ closePort }) => closePort()))));
   await broker.whenReady();
-  for (const listener of settings.listeners) {
-    listeners.push(await openListener(listener, { parts, settings, files, owner: broker, packetBytesMax }));
+  for (const [index, listener] of settings.listeners.entries()) {
+    const owner = broker.behind(must(gates[index], 'a gate for each listener'));
+    listeners.push(await openListener(listener, { parts, settings, files, owner, packetBytesMax }));
   }
   const urls = listeners.flatMap(({ scheme, advertised }) =>
     advertised === undefined ? [] : [`${scheme}://${advertised}`],
   );
   if (urls.length > 0) service.advertise(urls.join(' '));
   return { gate, denials, files, listeners };
-}
-
-async function openGate(
-  plan: BrokerPlan,
-  files: WatchedFiles,
-  findBroker: () => Broker | undefined,
-): Promise<ClientGate> {
-  const { node, settings, counters, onStop } = plan;
-  const { parts } = node;
-  const { aclFile, authMethods } = settings.options;
-  const revocations = new Revocations();
-  const revoke: Revocations['revoke'] = (user, revocation) => revocations.revoke(user, revocation);
-  const logins: Login[] = [];
-  for (const login of settings.logins) logins.push(await openLogin(login, { node, parts, files, revoke, onStop }));
-  const defaultRights = aclFile === undefined ? undefined : await openAclFile(aclFile, files, findBroker);
-  const { connectsPerMinuteMax } = settings.options;
-  return new ClientGate({
-    guesses: guessesOf(node),
-    clock: parts.clock,
-    logger: parts.logger,
-    counters,
-    logins,
-    authMethods,
-    defaultRights,
-    connectsPerMinuteMax,
-    revocations,
-  });
-}
-
-/** Clients whose rules have changed connect again, because subscriptions and wills were granted by the earlier rules. */
-async function openAclFile(
-  path: string,
-  files: WatchedFiles,
-  findBroker: () => Broker | undefined,
-): Promise<ClientGateDeps['defaultRights']> {
-  let file = readAclFile('');
-  const read = (text: string): void => {
-    const before = file;
-    file = readAclFile(text);
-    findBroker()?.endStored('will', findLostWills(before, file));
-    findBroker()?.revoke(({ user }) => rulesToText(before, user) !== rulesToText(file, user), {
-      why: 'its rights have changed',
-      keepsSessions: true,
-    });
-  };
-  let settled = file;
-  await files.watch([path], read, () => {
-    findBroker()?.endStored('session', findLostFilters(settled, file));
-    settled = file;
-  });
-  const current = (): AclFile => file;
-  return (names) => aclFileToRights(current, names);
-}
-
-function rulesToText({ users, patterns }: AclFile, user: string | undefined): string {
-  return JSON.stringify([users.get(user), patterns]);
 }
 
 async function openDevices(

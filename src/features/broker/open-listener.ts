@@ -10,8 +10,8 @@ import { createProxyLayer } from '../../io/transport/proxy-layer.js';
 import { TlsLayer } from '../../io/transport/tls-layer.js';
 import { CounterMetrics } from '../../io/metrics/counter-metrics.js';
 import type { HostParts } from '../../host/host-parts.js';
-import type { BrokerSettings } from './broker-settings.js';
-import { listenerToUrl, type MqttTls, type ResolvedListener } from './listener-options.js';
+import type { BrokerListener, BrokerSettings } from './broker-settings.js';
+import { listenerToUrl, type MqttTls } from './listener-options.js';
 import type { WatchedFiles } from '../../io/nodejs/watched-files.js';
 import { watchCertificates } from '../../io/tls/certificates.js';
 import { clientCertificates } from '../../io/tls/tls-options.js';
@@ -38,7 +38,7 @@ export interface OpenListener {
 }
 
 /** Starts one listener. Rejects with `address-in-use`, `unavailable` or `invalid-options`. */
-export async function openListener(listener: ResolvedListener, deps: ListenerDeps): Promise<OpenListener> {
+export async function openListener(listener: BrokerListener, deps: ListenerDeps): Promise<OpenListener> {
   const { parts, settings, packetBytesMax } = deps;
   const { clock, random, logger, metrics, deviceConnections } = parts;
   const { clientsMax, connectingMax, connectTimeoutMs, bufferedBytesMax, connectBytesMax } = settings.options;
@@ -85,10 +85,7 @@ export async function openListener(listener: ResolvedListener, deps: ListenerDep
   };
 }
 
-async function createLayers(
-  listener: ResolvedListener,
-  { files, settings, packetBytesMax }: ListenerDeps,
-): Promise<Layer[]> {
+async function createLayers(listener: BrokerListener, { files, packetBytesMax }: ListenerDeps): Promise<Layer[]> {
   const { scheme, proxies, tls, path, origins } = listener;
   const layers: Layer[] = [];
   if (proxies !== undefined) {
@@ -104,7 +101,7 @@ async function createLayers(
   // Any page that a person opens can reach a loopback address.
   const allowsOrigin = (origin: string): boolean =>
     origins?.includes(origin) ??
-    (!settings.isLocalOnly || isLoopbackHost(findAddress(origin.replace(/^\w+:\/\//, ''), 0)?.host ?? ''));
+    (!listener.access.isLocalOnly || isLoopbackHost(findAddress(origin.replace(/^\w+:\/\//, ''), 0)?.host ?? ''));
   // One frame can carry several packets.
   const frameBytesMax = packetBytesMax + 1_048_576;
   return [...layers, createWebSocketLayer({ protocols: ['mqtt', 'mqttv3.1'], path, allowsOrigin, frameBytesMax })];

@@ -20,6 +20,7 @@ import { serverTls } from '../../io/tls/tls-fields.js';
 import type { Authenticate } from '../devices/api/device.js';
 import { gatewayFields, moduleFields } from '../devices/api/gateway-options.js';
 import type { BrokerAuthenticate, BrokerAuthMethod } from './access.js';
+import { authorizerFields, namesByUser } from './access/access-options.js';
 import { loginField } from './logins/login-options.js';
 import { quotaFields } from '../../cluster/access/quota-fields.js';
 import { proxiesField } from '../../io/transport/proxies-field.js';
@@ -105,6 +106,14 @@ export const mqttListenerFields = fields({
   proxyProtocol: list(text(), { expected: "a list of texts, such as ['10.0.0.0/8']" }),
   /** Origins of pages that may use this WebSocket listener. @defaultValue every page; without logins, pages of this machine */
   origins: list(text(), { expected: "a list of texts, such as ['https://app.example.com']" }),
+  /** The ways to log in here. With this or `allowAnonymous`, no login, hook or method of the broker counts here. @defaultValue those of the broker */
+  logins: list(loginField, { expected: "a list, such as [{ kind: 'accounts' }]" }),
+  /** Admits clients without a user name beside the `logins` of this listener. Without those it admits every client. */
+  allowAnonymous: boolean(),
+  /** The ACL file of this listener. With this or `authorizer`, neither of the broker counts here. @defaultValue that of the broker */
+  aclFile: path(),
+  /** The authorizer of this listener. @defaultValue that of the broker */
+  authorizer: authorizerFields,
 });
 
 /** One address on which a broker accepts clients. */
@@ -124,7 +133,15 @@ export const mqttBrokerFields = fields({
   devices: either([boolean(), gatewayFields], { expected: 'true, false or options of the gateway' }),
   /** Ways to log in. The first one that knows a client decides. Without any, the broker accepts only loopback addresses, unless `insecure` is true. */
   logins: list(loginField, { expected: "a list, such as [{ kind: 'accounts' }]" }),
-  /** An ACL file in the format of mosquitto, for clients whose login names no rights. @defaultValue they may do everything */
+  /** Admits clients without a user name beside the `logins`. Without any login it admits every client, also from other machines. */
+  allowAnonymous: boolean(),
+  /** A service that decides about topics and filters, for clients whose login names no rights. What it ignores, the ACL file decides. */
+  authorizer: authorizerFields,
+  /** The client ids of each user, with `*` as a wildcard. Nobody else may use them. The user `*` limits all other ids. @defaultValue every id is free */
+  clientIds: namesByUser,
+  /** The groups of shared subscriptions that each user may join, written like `clientIds`. @defaultValue every group is free */
+  sharedGroups: namesByUser,
+  /** An ACL file in the format of mosquitto or EMQX, for clients whose login names no rights. @defaultValue they may do everything */
   aclFile: path(),
   /** A hook that is asked before `logins`. */
   authenticate: callback<BrokerAuthenticate>(),

@@ -149,7 +149,9 @@ export class SubscriptionRequests {
     if (parsed === undefined) return codes.filterInvalid;
     const { filter, group } = parsed;
     if (group !== undefined && wanted.noLocal) return 'protocol-error';
-    if (!principal.allows('mqtt-subscribe', { filter, group })) return codes.notAuthorized;
+    if (!context.gate.mayJoin(this.#deps.user, group) || !principal.allows('mqtt-subscribe', { filter, group })) {
+      return codes.notAuthorized;
+    }
     const isKnown = session.subscriptions.has(wanted.filter);
     if (!isKnown && session.subscriptions.size >= context.limits.subscriptionsMax) return codes.quota;
     if (!isKnown && this.#deps.holding.findRefusal('filters', uncounted + 1) !== undefined) return codes.quota;

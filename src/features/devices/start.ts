@@ -4,6 +4,7 @@ import { createMsgpackCodec, createViewingCodec } from '../../io/codec/msgpack-c
 import { must } from '../../core/assert.js';
 import { DirectoryWire } from './directory/device-record.js';
 import { holderContract, Holders } from './directory/holders.js';
+import { EndedLogins } from './directory/ended-logins.js';
 import { NodeDevices } from './directory/node-devices.js';
 import { Pacer } from './directory/pacer.js';
 import { CounterMetrics } from '../../io/metrics/counter-metrics.js';
@@ -71,9 +72,22 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
   const unlisten = parts.links().listen(({ link }) => {
     if (members.has(link.peer.name)) devices.onMembersChanged();
   });
-  serveHolder(rpc, devices, deviceRevocationsOf(node));
+  const ended = followEndedLogins(node, devices);
+  serveHolder(rpc, devices, deviceRevocationsOf(node), ended);
   rpc.register(devicesContract, devicesHandlers(devices, productsOf(node)), { id: 'node' });
-  const metrics = new CounterMetrics(parts, () => [
+  const metrics = showDevices(node, devices, events);
+  const stop = async (): Promise<void> => {
+    await devices.stop();
+    following.unsubscribe();
+    unlisten();
+    ended.stop();
+    metrics.stop();
+  };
+  return { directory: devices, stop };
+}
+
+function showDevices({ parts }: FeatureHost, devices: NodeDevices, events: Record<string, number>): CounterMetrics {
+  return new CounterMetrics(parts, () => [
     { name: 'scalebus_devices_events_total', help: 'What the device directory did, by event', labels: {}, events },
     {
       name: 'scalebus_devices_unsent',
@@ -82,24 +96,39 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
       value: devices.host.held.outbox.size,
     },
   ]);
-  const stop = async (): Promise<void> => {
-    await devices.stop();
-    following.unsubscribe();
-    unlisten();
-    metrics.stop();
-  };
-  return { directory: devices, stop };
+}
+
+function followEndedLogins(node: FeatureHost, { host: { held } }: NodeDevices): EndedLogins {
+  const { clock, logger } = node.parts;
+  return new EndedLogins({
+    clock,
+    logger,
+    links: node.parts.links(),
+    holders: new Holders(node),
+    onMissed: ({ name, reason }) => {
+      // The device may have come back with its new secret long ago, so its session stays.
+      deviceRevocationsOf(node).revoke(name, { why: `its device ${reason}`, keepsSessions: true, endsWills: true });
+      if (reason === 'was removed') held.outbox.forget(name);
+    },
+  });
 }
 
 /** Lets other nodes reach the devices of this one. */
-function serveHolder(rpc: RpcManager, { host, queries }: NodeDevices, revocations: Revocations): void {
+function serveHolder(
+  rpc: RpcManager,
+  { host, queries }: NodeDevices,
+  revocations: Revocations,
+  ended: EndedLogins,
+): void {
   const { held } = host;
   rpc.register(
     holderContract,
     {
       command: ({ name, order }, context) => host.command(name, order, cancelOf(context)),
       evict: (eviction) => held.evict(eviction),
-      revoke: ({ name, reason }) => {
+      endedSince: (sinceMs) => ended.since(sinceMs),
+      revoke: ({ name, reason, atMs }) => {
+        if (atMs !== undefined) ended.add({ name, reason, atMs });
         revocations.revoke(name, { why: `its device ${reason}`, keepsSessions: false });
         // The news that it is offline would bring its record back.
         if (reason === 'was removed') held.outbox.forget(name);

@@ -13,7 +13,7 @@ import { Simulator } from '../../../src/testing/simulator.js';
 import { SinglePlacement } from '../../../src/testing/single-placement.js';
 import { MemoryNetwork } from '../../../src/io/transport/memory-network.js';
 import { connectPacket, RawClient } from './gateway/mqtt-fixture.js';
-import { ClientGate } from '../../../src/features/broker/access/client-gate.js';
+import { ClientGate, type ClientGateDeps } from '../../../src/features/broker/access/client-gate.js';
 import { createBrokerCounters } from '../../../src/features/broker/broker-counters.js';
 import { read } from '../../../src/config/read.js';
 import { withoutUndefined } from '../../../src/core/option-checks.js';
@@ -25,6 +25,7 @@ import { UserQuotas } from '../../../src/features/broker/user-quotas.js';
 export interface BrokerFixtureOptions extends BrokerLimits {
   readonly authenticate?: BrokerAuthenticate;
   readonly authMethods?: Readonly<Record<string, BrokerAuthMethod>>;
+  readonly gate?: Partial<ClientGateDeps>;
   readonly devices?: BrokerDevices;
   readonly packetBytesMax?: number;
   readonly readHeap?: () => HeapReading;
@@ -44,6 +45,7 @@ export class BrokerFixture {
   constructor({
     authenticate,
     authMethods,
+    gate,
     devices,
     packetBytesMax = 100_000,
     readHeap,
@@ -59,6 +61,7 @@ export class BrokerFixture {
       counters,
       authMethods,
       logins: authenticate === undefined ? [] : [authenticate],
+      ...gate,
     });
     this.broker = new Broker({
       ...shared,

@@ -3,7 +3,7 @@ import { resolveBrokerSettings } from '../../../src/features/broker/broker-setti
 
 describe('the options of a broker', () => {
   it('take units, and numbers under their old names', () => {
-    const { options, logins } = resolveBrokerSettings({
+    const { options, listeners } = resolveBrokerSettings({
       idle: '5m',
       packetMax: '2MiB',
       queueBytesMax: '64KiB',
@@ -12,7 +12,7 @@ describe('the options of a broker', () => {
     });
     const { idleMs, packetBytesMax, queueBytesMax, sysPeriodMs, slots } = options;
     assert.deepEqual([idleMs, packetBytesMax, queueBytesMax, sysPeriodMs, slots], [300_000, 2 ** 21, 2 ** 16, 0, 256]);
-    assert.deepEqual(logins, [{ kind: 'http', url: 'http://127.0.0.1:1', timeoutMs: 2000 }]);
+    assert.deepEqual(listeners[0].access.logins, [{ kind: 'http', url: 'http://127.0.0.1:1', timeoutMs: 2000 }]);
   });
 
   it('refuse a time without a unit under its new name', () => {

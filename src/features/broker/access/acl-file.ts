@@ -1,18 +1,22 @@
 import type { BrokerRights } from '../access.js';
+import { type EmqxRule, emqxRulesOf, isEmqxAcl, readEmqxAcl } from './emqx-acl.js';
 import { lineError, readLines } from './file-lines.js';
 import { type ClientNames, fillRule, findLevels, rulesToRights, type TopicRule } from './topic-rules.js';
 import type { SessionTest } from '../cluster/revoked-sessions.js';
 
-/** An ACL file in the format of mosquitto. */
+/** An ACL file in the format of mosquitto or EMQX. */
 export interface AclFile {
   /** The key `undefined` has the rules of clients without a user. */
   readonly users: ReadonlyMap<string | undefined, readonly TopicRule[]>;
   /** Rules for every client, with `%c` and `%u`. */
   readonly patterns: readonly TopicRule[];
+  /** A file of EMQX has only these. */
+  readonly emqx?: readonly EmqxRule[];
 }
 
 /** Reads an ACL file. Throws `invalid-options` with the line. */
 export function readAclFile(text: string): AclFile {
+  if (isEmqxAcl(text)) return { users: new Map(), patterns: [], emqx: readEmqxAcl(text) };
   let current: TopicRule[] = [];
   const users = new Map<string | undefined, TopicRule[]>([[undefined, current]]);
   const patterns: TopicRule[] = [];
@@ -69,7 +73,13 @@ function isLost(
   return !ask(rulesToRights(() => rulesOf(after, names))) && ask(rulesToRights(() => rulesOf(before, names)));
 }
 
-function rulesOf({ users, patterns }: AclFile, names: ClientNames): readonly TopicRule[] {
+/** Changes when the rules of a client change. */
+export function rulesToText({ users, patterns, emqx }: AclFile, names: ClientNames): string {
+  return JSON.stringify(emqx === undefined ? [users.get(names.user), patterns] : emqxRulesOf(emqx, names));
+}
+
+function rulesOf({ users, patterns, emqx }: AclFile, names: ClientNames): readonly TopicRule[] {
+  if (emqx !== undefined) return emqxRulesOf(emqx, names);
   return [...(users.get(names.user) ?? []), ...patterns.flatMap((rule) => fillRule(rule, /%(?:(c)|u)/g, names))];
 }
 

@@ -2,11 +2,14 @@ import { always, deviceGrants, type Grants } from '../../../cluster/access/grant
 import type { Principal } from '../../../cluster/access/principal.js';
 import type { ConnectAttempt } from '../../devices/api/device.js';
 import type { BrokerAdmission, BrokerGrant, BrokerLoginAnswer } from '../access.js';
+import type { AskedRights } from './asked-rights.js';
 
 /** A client that may connect. */
 export interface Admitted extends Pick<BrokerGrant, 'user' | 'untilMs'> {
   readonly kind: 'admitted';
   readonly principal: Principal;
+  /** Set if an authorizer gives the rights of the principal. */
+  readonly asked?: AskedRights;
 }
 
 /** What the gate says about a client. */

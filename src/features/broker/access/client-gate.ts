@@ -14,6 +14,8 @@ import {
 import { askAccess, askExchange } from '../ask-access.js';
 import type { AskStep } from '../auth-exchange.js';
 import type { BrokerCounters } from '../broker-counters.js';
+import { AskedRights, type Authorizer } from './asked-rights.js';
+import { OwnedNames } from './owned-names.js';
 import { DenyList } from './deny-list.js';
 import type { ClientNames } from './topic-rules.js';
 import { admissionToGrants, type Admitted, type Login, type Verdict } from './admitted.js';
@@ -35,30 +37,53 @@ export interface ClientGateDeps {
   readonly authMethods?: Readonly<Record<string, BrokerAuthMethod>> | undefined;
   /** The rights of a client, where its login names none. */
   readonly defaultRights?: ((names: ClientNames) => BrokerRights) | undefined;
+  /** Asked before `defaultRights`. */
+  readonly authorizer?: Authorizer | undefined;
+  /** Its clients count as clients without a user, because others must prove their names. */
+  readonly ignoresNames?: boolean;
+  readonly clientIds?: NamesByUser | undefined;
+  readonly sharedGroups?: NamesByUser | undefined;
+  /** The gate of another listener. Both have one deny list, and count reconnects together. */
+  readonly sibling?: ClientGate | undefined;
   readonly connectsPerMinuteMax?: number;
   /** By user. The logins report their changes there. */
   readonly revocations?: Revocations;
 }
 
-/** Decides who may connect and with which rights: first the delay for reconnects, then the deny list, then the logins. */
+type NamesByUser = Readonly<Record<string, readonly string[]>>;
+
+/** Decides who may connect to a listener and with which rights: first the delay for reconnects, then the deny list, then the logins. */
 export class ClientGate {
   readonly denyList: DenyList;
   /** By user. */
   readonly revocations: Revocations;
   /** False if a client can claim any user name. */
   readonly verifiesUsers: boolean;
+  readonly ignoresNames: boolean;
+  readonly defaultRights: ClientGateDeps['defaultRights'];
+  readonly clientIds: OwnedNames;
+  readonly #groups: OwnedNames;
   readonly #deps: ClientGateDeps;
   readonly #delays: ReconnectDelays;
   readonly #log: LimitedLog;
 
   constructor(deps: ClientGateDeps) {
-    const { clock, logger, logins = [], authMethods = {}, connectsPerMinuteMax = 0 } = deps;
+    const { clock, logger, logins = [], authMethods = {}, connectsPerMinuteMax = 0, sibling } = deps;
     this.#deps = deps;
     this.revocations = deps.revocations ?? new Revocations();
-    this.denyList = new DenyList(clock);
+    this.denyList = sibling?.denyList ?? new DenyList(clock);
     this.verifiesUsers = logins.length + Object.keys(authMethods).length > 0;
-    this.#delays = new ReconnectDelays(connectsPerMinuteMax);
+    this.ignoresNames = deps.ignoresNames ?? false;
+    this.defaultRights = deps.defaultRights;
+    this.clientIds = new OwnedNames(deps.clientIds);
+    this.#groups = new OwnedNames(deps.sharedGroups);
+    this.#delays = sibling === undefined ? new ReconnectDelays(connectsPerMinuteMax) : sibling.#delays;
     this.#log = new LimitedLog(logger, clock);
+  }
+
+  /** Says whether a user may take messages from the other members of a group. */
+  mayJoin(user: string | undefined, group: string | undefined): boolean {
+    return group === undefined || this.#groups.allows(user, group === '' ? '$queue' : group);
   }
 
   /** Calls `proceed` at once, or later if the client connects too often. */
@@ -123,11 +148,22 @@ export class ClientGate {
     // The login may have found another user, and the list may have changed meanwhile.
     if (this.denyList.denies({ clientId, user, remote })) return banned;
     if (untilMs !== undefined && untilMs <= this.#deps.clock.wallMs()) return unknown;
+    const names = { clientId, user, remote };
+    const asked = 'principal' in admission ? undefined : this.#findAsked(admission, names);
     const principal =
-      'principal' in admission ? admission.principal : this.#toPrincipal(admission, { clientId, user }, since);
+      'principal' in admission
+        ? admission.principal
+        : this.#toPrincipal({ ...asked?.rights, ...admission }, names, since);
     // Its login has changed during the check. The next attempt is checked against the new one.
     if (principal.revoked.cancelled) return { kind: 'refused', reason: 'unavailable' };
-    return { kind: 'admitted', principal, ...withoutUndefined({ user: admission.user, untilMs }) };
+    return { kind: 'admitted', principal, ...withoutUndefined({ user: admission.user, untilMs, asked }) };
+  }
+
+  /** The rights that a login gives replace those of the authorizer. */
+  #findAsked({ mayPublish, maySubscribe }: BrokerGrant, client: ClientNames): AskedRights | undefined {
+    const { authorizer, clock, defaultRights } = this.#deps;
+    if (authorizer === undefined || (mayPublish !== undefined && maySubscribe !== undefined)) return undefined;
+    return new AskedRights({ clock, authorizer, client, rest: defaultRights?.(client) });
   }
 
   #toPrincipal(grant: BrokerGrant, names: ClientNames, since: number): Principal {

@@ -7,12 +7,18 @@ export interface TopicRule {
   readonly allows: boolean;
   readonly action: 'publish' | 'subscribe' | 'all';
   readonly levels: readonly string[];
+  /**
+   * The filters that it decides about, for rules of EMQX. `whole`: those whose topics it has all. `exact`: only the same filter. `any`: all, also
+   * those that begin with `$`.
+   */
+  readonly match?: 'whole' | 'exact' | 'any';
 }
 
 /** The names that can stand in a rule. */
 export interface ClientNames {
   readonly clientId: string;
   readonly user: string | undefined;
+  readonly remote?: string;
 }
 
 /** The levels of a valid filter; `undefined` for any other text. */
@@ -22,22 +28,33 @@ export function findLevels(filter: string): readonly string[] | undefined {
 
 /** The rights that rules give. The first rule that matches decides, and without a match the answer is no. */
 export function rulesToRights(rules: () => readonly TopicRule[]): Required<BrokerRights> {
-  const decide = (action: TopicRule['action'], topic: string, isShared = false): boolean => {
+  const decide = (use: Use, topic: string): boolean => {
+    const action = use === 'publish' ? use : 'subscribe';
     const levels = topic.split('/');
     for (const rule of rules()) {
-      if (rule.action !== action && rule.action !== 'all') continue;
-      // A filter is granted if some of its topics are allowed. `mayRead` then holds back the others. A shared one needs all of them.
-      const applies = rule.allows === isShared ? levelsCover(rule.levels, levels) : levelsOverlap(rule.levels, levels);
-      if (applies) return rule.allows;
+      if ((rule.action === action || rule.action === 'all') && applies(rule, use, levels)) return rule.allows;
     }
     return false;
   };
-  const mayRead = (topic: string): boolean => decide('subscribe', topic);
   return {
     mayPublish: (topic) => decide('publish', topic),
-    maySubscribe: (filter, group) => decide('subscribe', filter, group !== undefined),
-    mayRead,
+    maySubscribe: (filter, group) => decide(group === undefined ? 'subscribe' : 'share', filter),
+    mayRead: (topic) => decide('read', topic),
   };
+}
+
+type Use = 'publish' | 'subscribe' | 'share' | 'read';
+
+function applies({ allows, match, levels: own }: TopicRule, use: Use, levels: readonly string[]): boolean {
+  if (match === 'any') return true;
+  if (match === 'exact') {
+    // A client gets the topics of a filter that it was allowed.
+    if (allows && use === 'read') return levelsCover(own, levels);
+    return own.length === levels.length && own.every((level, index) => level === levels[index]);
+  }
+  // A filter is granted if some of its topics are allowed. `mayRead` then holds back the others. A shared one needs all of them.
+  const needsAll = use === 'share' ? allows : !allows || match === 'whole';
+  return needsAll ? levelsCover(own, levels) : levelsOverlap(own, levels);
 }
 
 /**

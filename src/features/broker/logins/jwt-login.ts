@@ -1,8 +1,18 @@
 import { createPublicKey, createSecretKey } from 'node:crypto';
-import { createRemoteJWKSet, customFetch, errors, type JWTPayload, jwtVerify, type JWTVerifyGetKey } from 'jose';
-import { badCredentials, type BrokerAuthenticate, nextLogin } from '../access.js';
+import {
+  createRemoteJWKSet,
+  customFetch,
+  errors,
+  type JWTPayload,
+  jwtVerify,
+  type JWTVerifyGetKey,
+  type JWTVerifyOptions,
+} from 'jose';
+import { badCredentials, type BrokerAdmission, type BrokerAuthenticate, nextLogin } from '../access.js';
 import { aclToRights } from '../access/topic-rules.js';
 import { withoutUndefined } from '../../../core/option-checks.js';
+import { readField } from '../../../core/errors.js';
+import { LimitedLog } from '../../../core/limited-log.js';
 import { bytesToText } from '../../../core/text.js';
 import type { JwtLogin } from './login-options.js';
 import { HttpClient, urlToRequest } from '../../../io/http-client/http-client.js';
@@ -14,28 +24,77 @@ import { timeToDate } from '../../../core/date-text.js';
 export async function createJwtLogin(login: JwtLogin, deps: LoginDeps): Promise<BrokerAuthenticate> {
   const { issuer, audience, userClaim, clientIdClaim } = login;
   const key = await openKey(login, deps);
-  const { clock } = deps.parts;
-  const checks = withoutUndefined({ issuer, audience, algorithms: login.secret === undefined ? signatures : hmacs });
+  const { clock, logger } = deps.parts;
+  const log = new LimitedLog(logger, clock);
+  const checks = {
+    ...withoutUndefined({ issuer, audience }),
+    algorithms: login.secret === undefined ? signatures : hmacs,
+    clockTolerance: login.clockToleranceMs / 1000,
+  };
   return async ({ clientId, password }) => {
     const token = password === undefined ? '' : bytesToText(password);
     if (!/^[\w-]+\.[\w-]+\.[\w-]+$/.test(token)) return nextLogin;
+    // The client hears only that its password is wrong.
+    const explain = (reason: string): void =>
+      log.warn('a token has a right signature, but is not accepted', { clientId: clientId.slice(0, 200), reason });
+    const refuse = (reason: string): BrokerAdmission => {
+      explain(reason);
+      return badCredentials;
+    };
     let claims: JWTPayload;
     try {
-      claims = (await jwtVerify(token, key, { ...checks, currentDate: timeToDate(clock.wallMs()) })).payload;
+      claims = await verify(token, key, { ...checks, currentDate: timeToDate(clock.wallMs()) });
     } catch (error) {
-      if (error instanceof errors.JWTExpired) return badCredentials;
+      if (error instanceof errors.JWTExpired) return refuse(expired);
+      if (isEarly(error)) explain('it is not valid yet; check the clocks, or raise clockTolerance');
       // Only a server of keys can fail for another reason than the token.
       if (login.jwksUrl === undefined || tokenFaults.some((fault) => error instanceof fault)) return nextLogin;
       throw error;
     }
+    const { acl, exp } = claims;
+    if (exp !== undefined && exp * 1000 <= clock.wallMs()) return refuse(expired);
     // The user name in CONNECT proves nothing.
-    const { [userClaim]: user, acl, exp } = claims;
-    if (typeof user !== 'string' || (clientIdClaim !== undefined && claims[clientIdClaim] !== clientId)) {
-      return badCredentials;
+    const user = findName(claims, userClaim);
+    if (user === undefined) return refuse(`it has no claim ${userClaim}; name the claim of the user in userClaim`);
+    if (clientIdClaim !== undefined && findName(claims, clientIdClaim) !== clientId) {
+      return refuse(`its claim ${clientIdClaim} is not the client id`);
     }
     const rights = acl === undefined ? {} : aclToRights(acl, { clientId, user });
     return { kind: 'admitted', user, ...rights, ...(exp === undefined ? {} : { untilMs: exp * 1000 }) };
   };
+}
+
+const expired = 'it has expired';
+
+function isEarly(error: unknown): boolean {
+  return error instanceof errors.JWTClaimValidationFailed && error.claim === 'nbf';
+}
+
+/** A token without `kid` fits several keys while its issuer changes them, so each of those is tried. */
+async function verify(token: string, key: JWTVerifyGetKey, checks: JWTVerifyOptions): Promise<JWTPayload> {
+  try {
+    return (await jwtVerify(token, key, checks)).payload;
+  } catch (error) {
+    if (!(error instanceof errors.JWKSMultipleMatchingKeys)) throw error;
+    let triesLeft = keysMax;
+    for await (const candidate of error) {
+      const [result] = await Promise.allSettled([jwtVerify(token, candidate, checks)]);
+      if (result.status === 'fulfilled') return result.value.payload;
+      if (!(result.reason instanceof errors.JWSSignatureVerificationFailed)) throw result.reason;
+      if ((triesLeft -= 1) === 0) break;
+    }
+    throw new errors.JWSSignatureVerificationFailed();
+  }
+}
+
+/** A stranger can make the broker try that many. */
+const keysMax = 10;
+
+/** The whole name counts first, because claims are often called like URLs. A number that JSON has rounded would be the name of another user. */
+function findName(claims: JWTPayload, name: string): string | undefined {
+  const value = claims[name] ?? name.split('.').reduce<unknown>((outer, field) => readField(outer, field), claims);
+  if (typeof value === 'number') return Number.isSafeInteger(value) ? String(value) : undefined;
+  return typeof value === 'string' ? value : undefined;
 }
 
 const hmacs = ['HS256', 'HS384', 'HS512'];

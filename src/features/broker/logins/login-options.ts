@@ -20,7 +20,7 @@ import { clientTls } from '../../../io/tls/tls-fields.js';
 import type { BrokerAuthenticate } from '../access.js';
 
 /** It is a secret, because its path or query may have a token. */
-const httpUrl = converted(secret({ isUrl: true }), (url) => {
+export const httpUrl = converted(secret({ isUrl: true }), (url) => {
   // When a file is only checked, a variable may stand for any part of the address.
   if (url.includes(standIn)) return url;
   if (/^https?:\/\/[^@/]+(?:\/|$)/.test(url) && URL.canParse(url)) return url;
@@ -41,7 +41,9 @@ export const jwtLoginFields = fields({
   issuer: text(),
   /** The claim `aud` must have this value. */
   audience: text(),
-  /** The claim with the name of the user. */
+  /** How far the clock of the issuer may be ahead, for the claim `nbf`. A token never counts beyond its `exp`. */
+  clockToleranceMs: duration({ usual: '1m', least: 0, most: '1d' }),
+  /** The claim with the name of the user: a text or a whole number. Periods lead into objects, as in `device.serial`. */
   userClaim: text({ usual: 'sub' }),
   /** A claim that must equal the client id. */
   clientIdClaim: text(),

@@ -10,13 +10,23 @@ import type { Eviction, NodeCalls } from './directory-calls.js';
 /** Why the logins of a device end. */
 export type LoginEnd = 'has a new secret' | 'is disabled' | 'was removed';
 
+/** A change of a device that has ended its logins. */
+export interface EndedLogin {
+  readonly name: string;
+  readonly reason: LoginEnd;
+  /** By the clock of the owner of its record. */
+  readonly atMs: number;
+}
+
 /** Lets other nodes reach the devices of a node. */
 export const holderContract = defineService('scalebus.device-holder', {
   version: '1.0.0',
   methods: {
     command: call<{ readonly name: string; readonly order: Order }, DeviceCommandOutcome | undefined>(),
     evict: call<Eviction, boolean>(),
-    revoke: call<{ readonly name: string; readonly reason: LoginEnd }>({ idempotent: true }),
+    /** Earlier builds give no time. */
+    revoke: call<Omit<EndedLogin, 'atMs'> & { readonly atMs?: number }>({ idempotent: true }),
+    endedSince: call<number, readonly EndedLogin[]>({ idempotent: true }),
     activity: call<string, Activity>(),
     has: call<string, boolean>(),
     visit: call<Visit, boolean>(),
@@ -30,11 +40,11 @@ const answerMs = 1000;
 
 /** The way to the nodes that have devices. The methods reject like a call of a service. */
 export class Holders {
-  readonly #node: Pick<HostNode, 'rpc' | 'bus'>;
+  readonly #node: Pick<HostNode, 'rpc' | 'bus' | 'parts'>;
   readonly #client;
 
-  constructor({ rpc, bus }: HostNode) {
-    this.#node = { rpc, bus };
+  constructor({ rpc, bus, parts }: HostNode) {
+    this.#node = { rpc, bus, parts };
     this.#client = rpc.client(holderContract);
   }
 
@@ -52,8 +62,9 @@ export class Holders {
   /** Ends the logins of a device on all nodes. Resolves with the nodes that have done it. Never rejects. */
   async revoke(name: string, reason: LoginEnd): Promise<readonly string[]> {
     const nodes = this.#nodesWith('revoke');
+    const atMs = this.#node.parts.clock.wallMs();
     const answers = await Promise.allSettled(
-      nodes.map((node) => this.#client.revoke({ name, reason }, { node, timeoutMs: answerMs })),
+      nodes.map((node) => this.#client.revoke({ name, reason, atMs }, { node, timeoutMs: answerMs })),
     );
     return nodes.filter((_node, index) => answers[index]?.status === 'fulfilled');
   }
@@ -74,6 +85,13 @@ export class Holders {
   /** Asks each node that can for the counts of its records. */
   count(input: NodeCalls['count'][0]): readonly Promise<NodeCalls['count'][1]>[] {
     return this.#nodesWith('count').map((node) => this.#client.count(input, { node }));
+  }
+
+  /** The logins whose end a node has heard of. `undefined` while it is not known to have a directory. */
+  async endedSince(node: string, sinceMs: number): Promise<readonly EndedLogin[] | undefined> {
+    const instance = this.#node.rpc.instances(holderContract.name).find((one) => one.node === node);
+    if (instance === undefined) return undefined;
+    return 'endedSince' in instance.service.methods ? this.#client.endedSince(sinceMs, { node }) : [];
   }
 
   /** What the node has not told the owner yet. */

@@ -1,0 +1,28 @@
+import type { Resolved } from '../../../config/field.js';
+import { count, duration, fields, having, list, map, secret, text } from '../../../config/kinds.js';
+import { clientTls } from '../../../io/tls/tls-fields.js';
+import { httpUrl } from '../logins/login-options.js';
+
+/** A service that decides about each topic and filter. It gets a POST with JSON. */
+export const authorizerFields = fields({
+  /** The address of the service. */
+  url: having(httpUrl, { required: true }),
+  /** For a `url` with `https://`. */
+  tls: clientTls,
+  /** Headers of each request, such as `authorization`. */
+  headers: map(secret({ least: 0 })),
+  /** Longest wait for an answer. After it the client is disconnected. */
+  timeoutMs: duration({ usual: '5s' }),
+  /** How long an answer about a topic counts. With 0 the service is asked about every message. */
+  cacheMs: duration({ usual: '1m', least: 0 }),
+  /** Answers that are kept for each connection. */
+  cacheMax: count({ usual: 32, most: 10_000 }),
+});
+
+/** The option `authorizer` with all defaults. */
+export type AuthorizerOptions = Resolved<typeof authorizerFields>;
+
+/** Patterns of names, by the user that they belong to. */
+export const namesByUser = map(list(text(), { single: true }), {
+  expected: "an object of users and their names, such as { boilers: ['boiler-*'] }",
+});

@@ -1,0 +1,130 @@
+import { after, type Clock, type MonotonicMs } from '../../../core/clock.js';
+import { BoundedMap } from '../../../core/collections/bounded-map.js';
+import type { Qos } from '../../../io/mqtt/machine/packets.js';
+import { matchesFilter } from '../../../io/mqtt/machine/topic-filter.js';
+import type { BrokerRights } from '../access.js';
+import type { ClientNames } from './topic-rules.js';
+
+/** What a client wants to publish. */
+export interface PublishWish {
+  readonly topic: string;
+  readonly qos: Qos;
+  readonly retain: boolean;
+}
+
+/** What a client wants to subscribe to. */
+export interface FilterWish {
+  readonly filter: string;
+  readonly group: string | undefined;
+  readonly qos: Qos;
+}
+
+/** What an authorizer is asked. */
+export interface Question extends PublishWish {
+  readonly action: 'publish' | 'subscribe';
+  readonly group?: string | undefined;
+}
+
+/** `ignore` leaves the question to the ACL file. */
+export type Ruling = 'allow' | 'deny' | 'ignore';
+
+/** A service that decides about topics. */
+export interface Authorizer {
+  readonly cacheMs: number;
+  readonly cacheMax: number;
+  /** Resolves with `undefined` if the service has failed. It MUST NOT reject, and MUST have a deadline. */
+  ask(client: ClientNames, question: Question): Promise<Ruling | undefined>;
+}
+
+/** What `AskedRights` needs. */
+export interface AskedRightsDeps {
+  readonly clock: Pick<Clock, 'now'>;
+  readonly authorizer: Authorizer;
+  readonly client: ClientNames;
+  /** The rights of the ACL file. Without them, what the service ignores is refused. */
+  readonly rest: BrokerRights | undefined;
+}
+
+/**
+ * The rights of one connection, as an authorizer gives them. A principal answers at once, so the broker has a packet prepared here before it
+ * carries it out. What was not prepared is refused.
+ */
+export class AskedRights {
+  readonly #deps: AskedRightsDeps;
+  #cache: BoundedMap<string, { readonly ruling: Ruling; readonly until: MonotonicMs }> | undefined;
+  #prepared: { readonly topic: string; readonly ruling: Ruling } | undefined;
+  /** For the subscriptions of the session, and for the filters of the last request. */
+  #filters = new Map<string, { readonly filter: string; readonly ruling: Ruling }>();
+
+  constructor(deps: AskedRightsDeps) {
+    this.#deps = deps;
+  }
+
+  get rights(): Required<BrokerRights> {
+    const { rest } = this.#deps;
+    return {
+      mayPublish: (topic) => {
+        const ruling = this.#prepared?.topic === topic ? this.#prepared.ruling : 'deny';
+        return ruling === 'ignore' ? rest?.mayPublish?.(topic) === true : ruling === 'allow';
+      },
+      maySubscribe: (filter, group) => {
+        const ruling = this.#filters.get(keyOf({ filter, group }))?.ruling;
+        return ruling === 'ignore' ? rest?.maySubscribe?.(filter, group) === true : ruling === 'allow';
+      },
+      mayRead: (topic) => this.#mayRead(topic),
+    };
+  }
+
+  /** Returns `undefined` if the answer is known. The promise says whether the service has answered. */
+  preparePublish({ topic, qos, retain }: PublishWish): Promise<boolean> | undefined {
+    const { clock, authorizer, client } = this.#deps;
+    const key = `${qos}${Number(retain)}${topic}`;
+    const cache = (this.#cache ??= new BoundedMap(authorizer.cacheMax));
+    const known = cache.get(key);
+    const isKnown = known !== undefined && clock.now() < known.until;
+    this.#prepared = isKnown ? { topic, ruling: known.ruling } : undefined;
+    if (isKnown) return undefined;
+    return authorizer.ask(client, { action: 'publish', topic, qos, retain }).then((ruling) => {
+      if (ruling === undefined) return false;
+      this.#prepared = { topic, ruling };
+      cache.set(key, { ruling, until: after(clock.now(), authorizer.cacheMs) });
+      return true;
+    });
+  }
+
+  /** Asks about `wanted`, and forgets the filters that are not in `held`. Says whether the service has answered. */
+  async prepareFilters(wanted: readonly FilterWish[], held: Iterable<FilterWish>): Promise<boolean> {
+    const { authorizer, client } = this.#deps;
+    const keys = new Set(Array.from(held, keyOf));
+    const filters = new Map([...this.#filters].filter(([key]) => keys.has(key)));
+    for (let at = 0; at < wanted.length; at += questionsMax) {
+      const asked = wanted.slice(at, at + questionsMax).map(async ({ filter, group, qos }) => {
+        const ruling = await authorizer.ask(client, { action: 'subscribe', topic: filter, group, qos, retain: false });
+        if (ruling !== undefined) filters.set(keyOf({ filter, group }), { filter, ruling });
+        return ruling;
+      });
+      if ((await Promise.all(asked)).includes(undefined)) return false;
+    }
+    this.#filters = filters;
+    return true;
+  }
+
+  #mayRead(topic: string): boolean {
+    let isDenied = false;
+    let isIgnored = false;
+    for (const { filter, ruling } of this.#filters.values()) {
+      if (!matchesFilter(filter, topic)) continue;
+      if (ruling === 'allow') return true;
+      if (ruling === 'deny') isDenied = true;
+      else isIgnored = true;
+    }
+    return (isIgnored || !isDenied) && this.#deps.rest?.mayRead?.(topic) === true;
+  }
+}
+
+/** Of one client at a time. */
+const questionsMax = 8;
+
+function keyOf({ filter, group = '#' }: Pick<FilterWish, 'filter' | 'group'>): string {
+  return `${group}/${filter}`;
+}

@@ -1,0 +1,177 @@
+import type { MqttLevel } from '../../../io/mqtt/machine/packets.js';
+import { readPacket } from '../../../io/mqtt/machine/read-packet.js';
+import { IncomingAliases } from '../../../io/mqtt/machine/topic-aliases.js';
+import { findTopicFault, parseFilter } from '../../../io/mqtt/machine/topic-filter.js';
+import type { PacketConnection, PacketHandlers, PacketLimits } from '../../../io/mqtt/packet-owner.js';
+import type { AskedRights, FilterWish } from './asked-rights.js';
+
+/** What an `AskingConnection` needs. */
+export interface AskingDeps {
+  readonly connection: PacketConnection;
+  readonly asked: AskedRights;
+  readonly level: MqttLevel;
+  readonly topicAliasMax: number;
+  /** The filters of one SUBSCRIBE that the broker carries out. */
+  readonly filtersMax: number;
+}
+
+/** The client behind an `AskingConnection`. */
+export interface AskingClient {
+  readonly handlers: PacketHandlers;
+  readonly subscriptions: () => Iterable<FilterWish>;
+  /** The authorizer has not answered. It MUST end the connection. */
+  readonly onFailure: () => void;
+}
+
+interface HeldPacket {
+  readonly bytes: Uint8Array;
+  readonly isLarge: boolean;
+  isPrepared: boolean;
+}
+
+/**
+ * Holds the packets of a client back, in their order, until the authorizer has answered. It reads on meanwhile, up to a limit: many clients publish
+ * at QoS 0 and close at once, and packets that were not read by then would be lost.
+ */
+export class AskingConnection implements PacketConnection {
+  readonly remote: string;
+  readonly scheme: string;
+  readonly certificate: PacketConnection['certificate'];
+  readonly #deps: AskingDeps;
+  readonly #aliases: IncomingAliases;
+  readonly #held: HeldPacket[] = [];
+  #heldBytes = 0;
+  #client: AskingClient | undefined;
+  /** `waiting`: the client takes no packet before `proceed`. */
+  #state: 'ready' | 'asking' | 'waiting' | 'over' = 'ready';
+  #onDone: (() => void) | undefined;
+
+  constructor(deps: AskingDeps) {
+    this.#deps = deps;
+    ({ remote: this.remote, scheme: this.scheme, certificate: this.certificate } = deps.connection);
+    this.#aliases = new IncomingAliases(deps.topicAliasMax);
+  }
+
+  get closed(): boolean {
+    return this.#deps.connection.closed;
+  }
+
+  get isFull(): boolean {
+    return this.#deps.connection.isFull;
+  }
+
+  open(client: AskingClient): void {
+    this.#client = client;
+  }
+
+  /** Takes a packet, or the start of one that is too large. */
+  take(bytes: Uint8Array, isLarge: boolean): 'more' | 'wait' | 'stop' {
+    if (this.#state === 'over') return 'stop';
+    this.#held.push({ bytes: Uint8Array.from(bytes), isLarge, isPrepared: isLarge });
+    this.#heldBytes += bytes.length;
+    this.#passOn();
+    return this.#hasRoom ? 'more' : 'wait';
+  }
+
+  /** The connection has ended. Calls `onDone` when the client has got all that it sent before. */
+  finish(onDone: () => void): void {
+    this.#onDone = onDone;
+    this.#settle();
+  }
+
+  admit(limits: PacketLimits): void {
+    this.#deps.connection.admit(limits);
+  }
+
+  proceed(): void {
+    if (this.#state === 'waiting') this.#resume();
+  }
+
+  send(packet: Uint8Array): void {
+    this.#deps.connection.send(packet);
+  }
+
+  end(): void {
+    this.#stop();
+    this.#deps.connection.end();
+  }
+
+  destroy(): void {
+    this.#stop();
+    this.#deps.connection.destroy();
+  }
+
+  get #hasRoom(): boolean {
+    return this.#held.length < heldMax && this.#heldBytes < heldBytesMax;
+  }
+
+  #stop(): void {
+    this.#state = 'over';
+    this.#held.length = 0;
+    this.#settle();
+  }
+
+  #pause(): void {
+    if (this.#state === 'ready') this.#state = 'waiting';
+  }
+
+  #resume(): void {
+    this.#state = 'ready';
+    this.#passOn();
+    if (this.#hasRoom) this.#deps.connection.proceed();
+    this.#settle();
+  }
+
+  #settle(): void {
+    const onDone = this.#onDone;
+    if (this.#held.length > 0) return;
+    this.#onDone = undefined;
+    onDone?.();
+  }
+
+  #passOn(): void {
+    const client = this.#client;
+    if (client === undefined) return;
+    for (let next = this.#held[0]; next !== undefined && this.#state === 'ready'; next = this.#held[0]) {
+      const answered = next.isPrepared ? undefined : this.#prepare(next.bytes, client);
+      next.isPrepared = true;
+      if (answered !== undefined) {
+        this.#state = 'asking';
+        void answered.then((isAnswered) => this.#onAnswer(isAnswered, client));
+        return;
+      }
+      this.#held.shift();
+      this.#heldBytes -= next.bytes.length;
+      const answer = next.isLarge ? client.handlers.onLarge(next.bytes) : client.handlers.onPacket(next.bytes);
+      if (answer === 'stop') this.#stop();
+      else if (answer === 'wait') this.#pause();
+    }
+  }
+
+  #onAnswer(isAnswered: boolean, client: AskingClient): void {
+    if (this.#state !== 'asking') return;
+    if (isAnswered) this.#resume();
+    else client.onFailure();
+  }
+
+  /** The client itself finds what is wrong with a packet. */
+  #prepare(bytes: Uint8Array, client: AskingClient): Promise<boolean> | undefined {
+    const { asked, level, filtersMax } = this.#deps;
+    const packet = readPacket(bytes, level, false, 10 * filtersMax);
+    if (typeof packet === 'string') return undefined;
+    if (packet.kind === 'subscribe') {
+      const wanted = packet.filters.slice(0, filtersMax).flatMap(({ filter, qos }) => {
+        const parsed = parseFilter(filter);
+        return parsed === undefined ? [] : { filter: parsed.filter, group: parsed.group, qos };
+      });
+      return asked.prepareFilters(wanted, client.subscriptions());
+    }
+    if (packet.kind !== 'publish') return undefined;
+    const resolved = this.#aliases.resolve(packet);
+    if (typeof resolved === 'string' || findTopicFault(resolved.topic) !== undefined) return undefined;
+    return asked.preparePublish({ topic: resolved.topic, qos: packet.qos, retain: packet.retain });
+  }
+}
+
+const heldMax = 1000;
+const heldBytesMax = 262_144;

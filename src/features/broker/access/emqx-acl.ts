@@ -1,0 +1,148 @@
+import { errorText } from '../../../core/errors.js';
+import { findIpRange, findRemoteIp, isInRange } from '../../../core/ip-range.js';
+import { type Pattern, toPattern } from '../../../expression/patterns.js';
+import { readTerms, type Term } from './erlang-terms.js';
+import { lineError, readLines } from './file-lines.js';
+import { type ClientNames, fillRule, findLevels, type TopicRule } from './topic-rules.js';
+
+/** One entry of the file `acl.conf` of EMQX. */
+export interface EmqxRule {
+  readonly isFor: (client: ClientNames) => boolean;
+  /** One for each topic. */
+  readonly rules: readonly TopicRule[];
+}
+
+/** Says whether an ACL file is that of EMQX. No line of mosquitto begins like its comments or its rules. */
+export function isEmqxAcl(text: string): boolean {
+  const [[, first = ''] = []] = readLines(text);
+  return /^[%{]/.test(first);
+}
+
+/** Reads the file `acl.conf` of EMQX 4 or 5. Throws `invalid-options` with the line, also for a condition that this broker cannot check. */
+export function readEmqxAcl(text: string): readonly EmqxRule[] {
+  return readTerms(text).map(readRule);
+}
+
+/** The rules for one client, in their order. */
+export function emqxRulesOf(file: readonly EmqxRule[], client: ClientNames): readonly TopicRule[] {
+  return file
+    .flatMap(({ isFor, rules }) => (isFor(client) ? rules : []))
+    .flatMap((rule) => (rule.match === 'whole' ? fillRule(rule, placeholders, client) : rule));
+}
+
+/** EMQX 4 writes `%c` and `%u`. */
+const placeholders = /(\$\{clientid\}|%c)|\$\{username\}|%u/g;
+
+const actions: ReadonlyMap<string | undefined, TopicRule['action']> = new Map([
+  ['publish', 'publish'],
+  ['subscribe', 'subscribe'],
+  ['all', 'all'],
+  ['pubsub', 'all'],
+]);
+
+function readRule(term: Term): EmqxRule {
+  const items = term.kind === 'tuple' ? term.items : [];
+  const [permission = term, who, what, topics] = items;
+  const allows = atomOf(permission) === 'allow';
+  if (items.length > 0 && !allows && atomOf(permission) !== 'deny') throw fault(permission, 'allow or deny');
+  if (items.length === 2 && atomOf(who) === 'all') {
+    return { isFor: () => true, rules: [{ allows, action: 'all', levels: ['#'], match: 'any' }] };
+  }
+  if (who === undefined || what === undefined || topics === undefined || items.length > 4) {
+    throw lineError(term.line, '{PERMISSION, WHO, ACTION, [TOPICS]}, {allow, all} or {deny, all}');
+  }
+  const action = actions.get(atomOf(what));
+  if (action === undefined) {
+    throw fault(what, `publish, subscribe or all${what.kind === 'tuple' ? ' without qos and retain' : ''}`);
+  }
+  const rules = (topics.kind === 'list' ? topics.items : [topics]).map((topic) => readTopic(topic, allows, action));
+  return { isFor: readWho(who), rules };
+}
+
+function readTopic(term: Term, allows: boolean, action: TopicRule['action']): TopicRule {
+  if (atomOf(term) === 'all') return { allows, action, levels: ['#'], match: 'any' };
+  const [tag, value] = pairOf(term);
+  const written = readText(tag === 'eq' ? value : term, 'a topic in quotes, or {eq, "TOPIC"}');
+  const filter = tag === 'eq' ? written : written.replace(/^eq /, '');
+  const isExact = tag === 'eq' || filter !== written;
+  const levels = findLevels(filter);
+  // The group would be dropped, and the rule would then count for more subscriptions than it names.
+  if (levels?.join('/') !== filter) throw fault(term, 'a topic filter without a group');
+  if (!isExact && filter.replaceAll(placeholders, '').includes('${')) {
+    throw fault(term, `no other placeholder than \${username} and \${clientid}`);
+  }
+  return { allows, action, levels, match: isExact ? 'exact' : 'whole' };
+}
+
+function readWho(term: Term): EmqxRule['isFor'] {
+  if (atomOf(term) === 'all') return () => true;
+  const [tag, value] = pairOf(term);
+  if (tag === 'user' || tag === 'username') {
+    const name = readName(value);
+    return ({ user }) => user !== undefined && name.test(user);
+  }
+  if (tag === 'client' || tag === 'clientid') {
+    const name = readName(value);
+    return ({ clientId }) => name.test(clientId);
+  }
+  if (tag === 'ipaddr') return readAddresses([value]);
+  if (tag === 'ipaddrs' && value.kind === 'list') return readAddresses(value.items);
+  if ((tag === 'and' || tag === 'or') && value.kind === 'list') {
+    const parts = value.items.map(readWho);
+    return (client) => parts[tag === 'and' ? 'every' : 'some']((isFor) => isFor(client));
+  }
+  throw fault(term, "all, or a pair with username, clientid, ipaddr, ipaddrs, 'and' or 'or'");
+}
+
+function readAddresses(terms: readonly Term[]): EmqxRule['isFor'] {
+  const expected = 'an IP address, or a range such as "10.0.0.0/8"';
+  const ranges = terms.map((term) => {
+    const range = findIpRange(readText(term, expected));
+    if (range === undefined) throw fault(term, expected);
+    return range;
+  });
+  return ({ remote = '' }) => {
+    const ip = findRemoteIp(remote);
+    return ranges.some((range) => isInRange(ip, range));
+  };
+}
+
+function readName(term: Term): Pattern {
+  const [tag, value] = pairOf(term);
+  const text = readText(tag === 're' ? value : term, 'a name in quotes, or {re, "PATTERN"}');
+  if (tag !== 're') return { test: (name) => name === text };
+  let pattern: Pattern;
+  try {
+    pattern = toPattern(text);
+  } catch (error) {
+    throw lineError(term.line, `a regular expression (${errorText(error)})`);
+  }
+  // Clients choose their names, so a pattern must run in linear time.
+  if (pattern.whySlow !== undefined) throw lineError(term.line, `another regular expression: ${pattern.whySlow}`);
+  return pattern;
+}
+
+function readText(term: Term, expected: string): string {
+  if (term.kind !== 'text') throw fault(term, expected);
+  return term.text;
+}
+
+function atomOf(term: Term | undefined): string | undefined {
+  return term?.kind === 'atom' ? term.text : undefined;
+}
+
+/** The tag and the value of `{tag, value}`. Any other term has no tag. */
+function pairOf(term: Term): readonly [string | undefined, Term] {
+  const [tag, value = term] = term.kind === 'tuple' && term.items.length === 2 ? term.items : [];
+  return [atomOf(tag), value];
+}
+
+function fault(term: Term, expected: string): Error {
+  return lineError(term.line, `${expected}, not ${termToText(term).slice(0, 100)}`);
+}
+
+function termToText(term: Term): string {
+  if ('text' in term) return term.kind === 'text' ? JSON.stringify(term.text) : term.text;
+  const items = term.items.map(termToText).join(', ');
+  return term.kind === 'tuple' ? `{${items}}` : `[${items}]`;
+}

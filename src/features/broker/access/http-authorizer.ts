@@ -1,0 +1,52 @@
+import { findAddress } from '../../../core/address.js';
+import { ClusterError, readField } from '../../../core/errors.js';
+import { LimitedLog } from '../../../core/limited-log.js';
+import { type HttpAnswer, HttpClient, urlToRequest } from '../../../io/http-client/http-client.js';
+import { type LoginDeps, watchLoginTls } from '../logins/login-deps.js';
+import type { AuthorizerOptions } from './access-options.js';
+import type { Authorizer, Ruling } from './asked-rights.js';
+
+/** Asks a service about topics and filters. Request and answer have the fields that services for EMQX use. */
+export async function openHttpAuthorizer(options: AuthorizerOptions, deps: LoginDeps): Promise<Authorizer> {
+  const { url, timeoutMs, cacheMs, cacheMax } = options;
+  const { logger, clock, metrics } = deps.parts;
+  const headers = { 'content-type': 'application/json', ...options.headers };
+  const tls = await watchLoginTls(options.tls ?? {}, deps);
+  // Asking twice does no harm.
+  const http = new HttpClient({ answerBytesMax: 65_536, socketsMax: 256, resends: true });
+  deps.onStop(() => http.close());
+  const log = new LimitedLog(logger, clock);
+  const count = (result: Ruling | 'failed'): void =>
+    metrics.counter('scalebus_mqtt_authorizer_total', 'Questions to the authorizer, by result', { result }).add();
+  const ask: Authorizer['ask'] = async ({ clientId, user = '', remote = '' }, question) => {
+    const body = JSON.stringify({
+      clientid: clientId,
+      username: user,
+      peerhost: findAddress(remote)?.host,
+      ...question,
+    });
+    try {
+      const signal = AbortSignal.timeout(timeoutMs);
+      const ruling = readRuling(
+        await http.request({ ...urlToRequest(url, headers, tls()), method: 'POST', body, signal }),
+      );
+      count(ruling);
+      return ruling;
+    } catch (error) {
+      count('failed');
+      log.error('the authorizer failed, so an MQTT client is disconnected', { clientId, remote, error });
+      return undefined;
+    }
+  };
+  return { cacheMs, cacheMax, ask };
+}
+
+/** EMQX takes a failure as `ignore`. Then an outage of the service would give clients what the service denies. */
+function readRuling({ status, text }: HttpAnswer): Ruling {
+  if (status === 204) return 'allow';
+  if (status === 401 || status === 403) return 'deny';
+  const result = status === 200 ? readField(JSON.parse(text), 'result') : undefined;
+  if (result === 'allow' || result === 'deny' || result === 'ignore') return result;
+  const what = status === 200 ? 'no result: allow, deny or ignore' : `the status ${status}`;
+  throw new ClusterError('unavailable', `the answer of the authorizer has ${what}`);
+}

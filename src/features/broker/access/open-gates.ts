@@ -1,0 +1,76 @@
+import { Revocations } from '../../../cluster/access/revocations.js';
+import type { Logger } from '../../../core/logger.js';
+import { guessesOf } from '../../../host/node-guesses.js';
+import type { WatchedFiles } from '../../../io/nodejs/watched-files.js';
+import type { Broker } from '../broker.js';
+import type { ListenerAccess } from '../broker-settings.js';
+import type { LoginDeps } from '../logins/login-deps.js';
+import type { ResolvedLogin } from '../logins/login-options.js';
+import { openLogin } from '../logins/open-login.js';
+import type { BrokerPlan } from '../open-broker.js';
+import type { Login } from './admitted.js';
+import type { Authorizer } from './asked-rights.js';
+import { ClientGate } from './client-gate.js';
+import { openHttpAuthorizer } from './http-authorizer.js';
+import type { WatchedAcls } from './watched-acls.js';
+
+/** Makes the gate of each listener, in their order. A login, file or service that several of them use is opened once. Rejects with `invalid-options`. */
+export async function openGates(
+  { node, settings, counters, onStop }: BrokerPlan,
+  files: WatchedFiles,
+  findBroker: () => Broker | undefined,
+): Promise<readonly ClientGate[]> {
+  const { parts } = node;
+  const { clock, logger } = parts;
+  const { connectsPerMinuteMax, clientIds, sharedGroups } = settings.options;
+  const revocations = new Revocations();
+  const deps: LoginDeps = { node, parts, files, onStop, revoke: (user, why) => revocations.revoke(user, why) };
+  const shared = { clock, logger, counters, revocations, connectsPerMinuteMax, clientIds, sharedGroups };
+  const gates = new Map<ClientGate, string | undefined>();
+  const logins = new Map<ResolvedLogin, Login>();
+  const authorizers = new Map<ListenerAccess['authorizer'], Authorizer>();
+  let acls: WatchedAcls | undefined;
+  for (const { access } of settings.listeners) {
+    const { aclFile, authorizer, authMethods, ignoresNames } = access;
+    for (const login of access.logins) if (!logins.has(login)) logins.set(login, await openLogin(login, deps));
+    if (authorizer !== undefined && !authorizers.has(authorizer)) {
+      authorizers.set(authorizer, await openHttpAuthorizer(authorizer, deps));
+    }
+    // Its regular expressions need a large library.
+    if (aclFile !== undefined) {
+      acls ??= new (await import('./watched-acls.js')).WatchedAcls({ files, findBroker, gates });
+    }
+    const gate = new ClientGate({
+      ...shared,
+      guesses: guessesOf(node),
+      sibling: gates.keys().next().value,
+      logins: access.logins.flatMap((login) => logins.get(login) ?? []),
+      authMethods,
+      ignoresNames,
+      defaultRights: aclFile === undefined ? undefined : await acls?.open(aclFile),
+      authorizer: authorizers.get(authorizer),
+    });
+    gates.set(gate, authorizer === undefined ? aclFile : undefined);
+  }
+  warnOfLoginsWithoutRules(settings.listeners, logger);
+  return [...gates.keys()];
+}
+
+function warnOfLoginsWithoutRules(listeners: BrokerPlan['settings']['listeners'], logger: Logger): void {
+  const unlimited = listeners.flatMap(({ access: { aclFile, authorizer, logins, ignoresNames } }) =>
+    (aclFile ?? authorizer) === undefined && !ignoresNames ? logins.flatMap(describeWithoutRules) : [],
+  );
+  if (unlimited.length === 0) return;
+  logger.warn('clients of these MQTT logins may use every topic; give an ACL file or an authorizer', {
+    logins: [...new Set(unlimited)].join(', '),
+  });
+}
+
+/** Nothing for a login that has rules of its own. The function of a program is the program's business. */
+function describeWithoutRules(login: ResolvedLogin): readonly string[] {
+  if (typeof login === 'function') return [];
+  const { kind } = login;
+  if (kind === 'jwt' || kind === 'http') return [`${kind} (where it gives no acl)`];
+  if (kind === 'sql') return login.aclQuery === undefined ? ['sql (it has no aclQuery)'] : [];
+  return kind === 'accounts' || kind === 'devices' || kind === 'jetlinks' ? [] : [kind];
+}

@@ -1,0 +1,87 @@
+import type { Links } from '../../../cluster/link/api.js';
+import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../core/clock.js';
+import { BoundedMap } from '../../../core/collections/bounded-map.js';
+import type { Unlisten } from '../../../core/listeners.js';
+import type { Logger } from '../../../core/logger.js';
+import { every } from '../../../core/time/every.js';
+import type { EndedLogin, Holders } from './holders.js';
+
+/** What `EndedLogins` needs. */
+export interface EndedLoginsDeps {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly links: Pick<Links, 'listen'>;
+  readonly holders: Pick<Holders, 'endedSince'>;
+  /** Ends the logins of a device that this node has learned of late. */
+  readonly onMissed: (ended: EndedLogin) => void;
+}
+
+/**
+ * The last change of each device whose logins have ended. Every node keeps those that it has heard of, and asks each node that it meets again. So one
+ * that was out of reach learns what it has missed, also if the owner of the record has gone meanwhile.
+ */
+export class EndedLogins {
+  readonly #deps: EndedLoginsDeps;
+  readonly #last = new BoundedMap<string, EndedLogin>(devicesMax);
+  /** The nodes to ask, each with the time until which that is tried. */
+  readonly #due = new Map<string, MonotonicMs>();
+  /** No connection of this node is older. */
+  readonly #sinceMs: number;
+  readonly #unlisten: Unlisten;
+  #cancel: CancelTimer | undefined;
+  #isStopped = false;
+
+  constructor(deps: EndedLoginsDeps) {
+    this.#deps = deps;
+    this.#sinceMs = deps.clock.wallMs();
+    this.#unlisten = deps.links.listen(({ kind, link: { peer } }) => {
+      if (kind === 'up' && peer.role === 'peer') this.#plan(peer.name, after(deps.clock.now(), tryMs));
+    });
+  }
+
+  /** Says whether the change is new to this node. */
+  add(ended: EndedLogin): boolean {
+    const isNew = ended.atMs > (this.#last.get(ended.name)?.atMs ?? -Infinity);
+    if (isNew) this.#last.set(ended.name, ended);
+    return isNew;
+  }
+
+  since(sinceMs: number): readonly EndedLogin[] {
+    return Array.from(this.#last, ([, ended]) => ended).filter(({ atMs }) => atMs >= sinceMs);
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#unlisten();
+    this.#cancel?.();
+  }
+
+  #plan(node: string, until: MonotonicMs): void {
+    if (this.#isStopped || this.#deps.clock.now() >= until) return;
+    this.#due.set(node, until);
+    this.#cancel ??= every(this.#deps.clock, periodMs, () => this.#askAll());
+  }
+
+  #askAll(): void {
+    const due = [...this.#due];
+    this.#due.clear();
+    this.#cancel?.();
+    this.#cancel = undefined;
+    for (const [node, until] of due) void this.#ask(node, until);
+  }
+
+  async #ask(node: string, until: MonotonicMs): Promise<void> {
+    const { holders, logger, onMissed } = this.#deps;
+    const all = await holders.endedSince(node, this.#sinceMs - clockErrorMs).catch((error: unknown) => {
+      logger.debug('a node has not said which logins of devices have ended', { node, error });
+    });
+    // Its services become known a moment after its link.
+    if (all === undefined) return this.#plan(node, until);
+    for (const ended of all) if (this.add(ended)) onMissed(ended);
+  }
+}
+
+const devicesMax = 100_000;
+const periodMs = 500;
+const tryMs = 60_000;
+const clockErrorMs = 60_000;

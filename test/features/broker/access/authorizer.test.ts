@@ -1,0 +1,132 @@
+import assert from 'node:assert/strict';
+import type { IConnectPacket } from 'mqtt-packet';
+import { sleep } from '../../../../src/core/time/waiting.js';
+import { aclFileToRights, readAclFile } from '../../../../src/features/broker/access/acl-file.js';
+import type { Authorizer, Ruling } from '../../../../src/features/broker/access/asked-rights.js';
+import { BrokerFixture, leave, message } from '../broker-fixture.js';
+import type { RawClient } from '../gateway/mqtt-fixture.js';
+
+const answerMs = 100;
+const stored = { clean: false, properties: { sessionExpiryInterval: 600 } };
+
+/** The first level of a topic is the answer, unless `service.ruling` is set. */
+async function start(acl = '') {
+  const service = { asked: [] as string[], ruling: undefined as Ruling | 'down' | undefined };
+  const authorizer: Authorizer = {
+    cacheMs: 60_000,
+    cacheMax: 2,
+    ask: async (_client, { action, topic }) => {
+      service.asked.push(`${action} ${topic}`);
+      await sleep(fixture.simulator, answerMs);
+      const word = service.ruling ?? topic.split('/')[0];
+      return (['allow', 'deny', 'ignore'] as const).find((ruling) => ruling === word);
+    },
+  };
+  const file = readAclFile(acl);
+  const fixture = new BrokerFixture({
+    gate: { authorizer, defaultRights: (names) => aclFileToRights(() => file, names) },
+  });
+  await fixture.start();
+  const events: string[] = [];
+  fixture.bus.subscribe('/mqtt/**', ({ topic }) => events.push(topic.slice('/mqtt/'.length)));
+  const wait = (): Promise<unknown> => fixture.simulator.runAsync(10 * answerMs);
+  const say = async (client: RawClient, ...packets: Parameters<RawClient['send']>[0][]): Promise<string[]> => {
+    for (const packet of packets) client.send(packet);
+    await wait();
+    return client.take();
+  };
+  const greet = async (packet: Partial<IConnectPacket>): Promise<[RawClient, string[]]> => {
+    const client = await fixture.greet('c', packet);
+    return [client, await say(client)];
+  };
+  return { fixture, service, events, wait, say, greet };
+}
+
+const toSubscribe = (...topics: string[]) =>
+  ({ cmd: 'subscribe', messageId: 1, subscriptions: topics.map((topic) => ({ topic, qos: 1 as const })) }) as const;
+
+describe('a broker with an authorizer', () => {
+  it('asks about each topic, keeps the order, and leaves what the service ignores to the ACL file', async () => {
+    const { fixture, events, say } = await start('topic ignore/yes\ntopic deny/a');
+    const topics = ['allow/a', 'deny/a', 'allow/a', 'ignore/yes', 'ignore/no'];
+    const answers = await say(await fixture.connect('c'), ...topics.map((topic) => message(topic, 'x', 1)));
+    assert.deepEqual(
+      answers.map((answer) => answer.endsWith('0x87')),
+      [false, true, false, false, true],
+    );
+    assert.deepEqual(events, ['allow/a', 'allow/a', 'ignore/yes']);
+  });
+
+  it('keeps a few answers for a while, also for topics with an alias', async () => {
+    const { fixture, service, events, say } = await start();
+    const client = await fixture.connect('c');
+    const aliased = (topic: string) => ({ ...message(topic, 'x', 0), properties: { topicAlias: 1 } });
+    await say(
+      client,
+      aliased('allow/a'),
+      aliased(''),
+      message('allow/b', 'x', 0),
+      message('allow/c', 'x', 0),
+      aliased(''),
+    );
+    assert.deepEqual(
+      service.asked.splice(0).map((one) => one.at(-1)),
+      ['a', 'b', 'c', 'a'],
+    );
+    service.ruling = 'deny';
+    await say(client, aliased(''));
+    assert.equal(events.length, 6);
+    for (let passed = 0; passed < 60; passed += 1) await say(client, { cmd: 'pingreq' });
+    await say(client, aliased(''));
+    assert.deepEqual([events.length, service.asked], [6, ['publish allow/a']]);
+  });
+
+  it('carries out what a client sent just before it left, and publishes no will then', async () => {
+    const { events, wait, greet } = await start();
+    const [client] = await greet({ will: { topic: 'allow/will', payload: Buffer.of(1) } });
+    for (const packet of [message('allow/a', 'x', 0), message('allow/b', 'x', 0), { cmd: 'disconnect' } as const]) {
+      client.send(packet);
+    }
+    client.connection.end();
+    await wait();
+    assert.deepEqual(events, ['allow/a', 'allow/b']);
+  });
+
+  it('reads on after more packets than it holds', async () => {
+    const { fixture, events, say } = await start();
+    await say(await fixture.connect('c'), ...Array.from({ length: 1010 }, () => message('allow/a', 'x', 0)));
+    assert.equal(events.length, 1010);
+  });
+
+  it('refuses a will that the service denies', async () => {
+    const { greet } = await start();
+    const [, answers] = await greet({ will: { topic: 'deny/will', payload: Buffer.of(1) } });
+    assert.match(answers.join(), /^connack 0x87$/);
+  });
+
+  it('disconnects without an acknowledgement when the service fails', async () => {
+    const { fixture, events, say } = await start('topic #');
+    const client = await fixture.connect('c', { protocolVersion: 4 });
+    assert.deepEqual(await say(client, message('down/a', 'x', 1), message('allow/a', 'x', 1)), []);
+    assert.deepEqual([events, fixture.broker.counters.clients], [[], 0]);
+  });
+
+  it('asks again about the filters of a stored session, and keeps its messages while the service is down', async () => {
+    const { fixture, service, say, greet } = await start('topic read ignore/yes');
+    const [first] = await greet(stored);
+    assert.deepEqual(await say(first, toSubscribe('allow/#', 'deny/#', 'ignore/#')), ['suback 1,135,1']);
+    const publisher = await fixture.connect('p');
+    const resume = async (ruling: typeof service.ruling): Promise<string[]> => {
+      service.ruling = ruling;
+      const [client, answers] = await greet(stored);
+      await leave(client);
+      return answers.flatMap((answer) => /\w+\/\w+/.exec(answer) ?? []);
+    };
+    await leave(first);
+    service.ruling = 'allow';
+    await say(publisher, ...['allow/a', 'ignore/no', 'ignore/yes'].map((topic) => message(topic, 'x', 1)));
+    assert.deepEqual(await resume('down'), []);
+    assert.deepEqual(await resume(undefined), ['allow/a', 'ignore/yes']);
+    assert.deepEqual(await resume('deny'), []);
+  });
+});

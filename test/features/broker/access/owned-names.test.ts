@@ -1,0 +1,59 @@
+import assert from 'node:assert/strict';
+import * as fc from 'fast-check';
+import { OwnedNames } from '../../../../src/features/broker/access/owned-names.js';
+import { BrokerFixture, message } from '../broker-fixture.js';
+
+const own = `\${username}`;
+const authenticate = () => ({ kind: 'admitted' }) as const;
+
+describe('names that belong to users', () => {
+  it('keep a user from the free client id of another one', async () => {
+    const clientIds = { boilers: ['boiler-*'], '*': [own, `${own}:*`] };
+    const fixture = await new BrokerFixture({ authenticate, gate: { clientIds } }).start();
+    const isAdmitted = async (username: string, clientId: string): Promise<boolean> =>
+      !/0x85/.test((await fixture.greet(clientId, { username })).take().join());
+    for (const [user, id] of [
+      ['eve', 'boiler-1'],
+      ['eve', 'ann'],
+      ['*', 'ann'],
+      ['boiler-1', 'boiler-1'],
+    ] as const) {
+      assert.equal(await isAdmitted(user, id), false, `${user} as ${id}`);
+    }
+    for (const [user, id] of [
+      ['boilers', 'boiler-1'],
+      ['ann', 'ann'],
+      ['ann', 'ann:phone'],
+      ['eve', ''],
+    ] as const) {
+      assert.equal(await isAdmitted(user, id), true, `${user} as ${id}`);
+    }
+  });
+
+  it('keep a reader from taking the messages of a group', async () => {
+    const fixture = await new BrokerFixture({
+      authenticate,
+      gate: { sharedGroups: { worker: ['jobs', '$queue'] } },
+    }).start();
+    const subscriptions = ['$share/jobs/a', '$queue/a', '$share/other/a'].map((topic) => ({ topic, qos: 0 as const }));
+    const [eve, worker] = [
+      await fixture.connect('e', { username: 'eve' }),
+      await fixture.connect('w', { username: 'worker' }),
+    ];
+    assert.deepEqual(await eve.say({ cmd: 'subscribe', messageId: 1, subscriptions }), ['suback 135,135,0']);
+    await worker.say({ cmd: 'subscribe', messageId: 1, subscriptions: subscriptions.slice(0, 1) });
+    for (const text of ['1', '2']) await eve.say(message('a', text, 0));
+    assert.equal(worker.take().length, 2);
+  });
+
+  it('match like a pattern with wildcards', () => {
+    const text = (...letters: string[]) => fc.string({ unit: fc.constantFrom(...letters), maxLength: 6 });
+    const property = fc.property(text('a', 'b', '*'), text('a', 'b'), (pattern, name) => {
+      assert.equal(
+        new OwnedNames({ '*': [pattern] }).allows('u', name),
+        new RegExp(`^${pattern.replaceAll('*', '.*')}$`).test(name),
+      );
+    });
+    fc.assert(property, { seed: 1, numRuns: 2000 });
+  });
+});
