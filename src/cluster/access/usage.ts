@@ -116,6 +116,23 @@ export class Usage {
     return isLargeOwner(queueBytes, 0, this.#heap) && this.#isLarge(owner);
   }
 
+  /** Says whether all publishers must stop to fill the queues of an owner. */
+  hasFullQueues(owner: string): boolean {
+    return this.hasHeavyQueues(owner, fullShare);
+  }
+
+  /** False if no owner has full queues. */
+  lacksRoomForQueues(): boolean {
+    return this.#readShares().withCopies >= fullShare;
+  }
+
+  /** Like `findRefusal`, for a stored message of a client. It has an acknowledgement, so it may also use the room of the copies of other nodes. */
+  findLastRefusal(payer: Payer, bytes: number): UsageRefusal | undefined {
+    const refusal = this.#findQuotaRefusal(payer, 'queued', bytes);
+    const isFull = this.hasFullQueues(payer.owner) && this.#readShares().used >= fullShare;
+    return refusal ?? (isFull ? this.refuseByHeap(payer) : undefined);
+  }
+
   /** Says whether something is left behind for the first time, as far as its hash can tell. */
   markLeft(key: string): boolean {
     const marks = (this.#leftMarks ??= new Uint8Array(leftMarksBytes));
@@ -128,7 +145,7 @@ export class Usage {
 
   #isShortFor(owner: string, kind: Held): boolean {
     // A refused message is lost, so that comes last, and only where it helps.
-    if (kind === 'queued') return this.hasHeavyQueues(owner, fullShare);
+    if (kind === 'queued') return this.hasFullQueues(owner);
     const { used, withCopies } = this.#readShares();
     // Only a client that connects can empty or end its stored session.
     return used >= fullShare || ((kind === 'connections' ? used : withCopies) >= nearShare && this.#isLarge(owner));

@@ -86,7 +86,10 @@ export class SessionEntry implements OfConnection {
   /** Publishes a message of the client. */
   publish(message: Message, packetId: number): Outcome {
     const { cluster, busRoutes, publish } = this.#deps;
-    if (message.qos > 0 && cluster.missing.isCrowded) return codes.busy;
+    if (message.qos > 0 && cluster.held.isCrowded) return codes.busy;
+    if (message.qos > 0 && cluster.held.has(message.topic)) {
+      return this.#opening.connection.level === 5 ? codes.quota : codes.busy;
+    }
     if (message.qos < 2 || !this.isStored) return publish(message, this.#opening.connection.level);
     const refusal = cluster.outbox.isFull ? codes.busy : busRoutes.findRefusal(message);
     if (refusal !== undefined) return refusal;

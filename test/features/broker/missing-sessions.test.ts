@@ -32,6 +32,13 @@ async function startRest(brokers: SimBrokers): Promise<void> {
   await brokers.cluster.pass(12_000);
 }
 
+async function assertWithheld(brokers: SimBrokers, node: string): Promise<void> {
+  const publisher = await connect(brokers, node, { clientId: 'p', clean: true });
+  publisher.publish('t', 'one more', 1);
+  await brokers.cluster.pass(1000);
+  assert.deepEqual([publisher.acknowledged.size, publisher.state], [0, 'away']);
+}
+
 function concernKinds({ cluster }: SimBrokers): string[] {
   const concerns = cluster.running.flatMap((node) => concernsOf(cluster.node(node)).list());
   return concerns.filter(({ subject }) => subject === 'MQTT sessions').map(({ kind }) => kind);
@@ -150,6 +157,30 @@ describe('a broker that lacks stored sessions', function missing() {
     await connectAll(brokers, 'c', clients);
     for (const { payloads } of clients) assert.deepEqual(payloads, ['kept']);
     assert.deepEqual(concernKinds(brokers), []);
+  });
+
+  it('withholds the acknowledgement with an empty folder too, and admits new clients', async () => {
+    const { brokers, clients } = await afterPowerCut([], { missingQueueMax: 3 });
+    brokers.cluster.disk('a').erase();
+    await brokers.start(['a']);
+    await connect(brokers, 'a', { clientId: 'new' });
+    await publish(brokers, 'a', 't', numbers(3));
+    await assertWithheld(brokers, 'a');
+    assert.deepEqual(concernKinds(brokers), ['stopped']);
+    await startRest(brokers);
+    await publish(brokers, 'a', 't', ['3']);
+    await connectAll(brokers, 'c', clients);
+    for (const { payloads } of clients) assert.deepEqual(payloads, numbers(4));
+  });
+
+  it('withholds the acknowledgement also at a node that owns no slot', async () => {
+    const brokers = await startBrokers({ slots: 1, sessionCopies: 1, missingQueueMax: 3 }, { data: '/data' });
+    const away = brokers.placeOf('p').owner;
+    brokers.cluster.failPower(...nodes);
+    await brokers.start(nodes.filter((node) => node !== away));
+    const other = otherNode(away, brokers.placeOf('p').owner);
+    await publish(brokers, other, 't', numbers(3));
+    await assertWithheld(brokers, other);
   });
 
   it('stops waiting for nodes that are declared lost, and says what it gives up', async () => {

@@ -190,12 +190,18 @@ describe('a broker whose queues fill the heap', () => {
     assert.equal(await knock(fixture, 'away', { ...ann, ...stored }), 0);
   });
 
-  it('does not stop another login, and reports what it drops', async () => {
+  it('refuses another login later, only for the topics of these queues, and drops nothing', async () => {
     const { fixture, losses } = await fill();
+    await leave(await subscribed(fixture, 'light', { topic: 'b', qos: 1 }, { ...bob, ...stored }));
     const other = await fixture.connect('other', bob);
-    for (let sent = 0; sent < 40; sent += 1) assert.equal(await publish(other, 'a', 'x'), true);
-    assert.ok(losses.length > 0 && losses.length < 40, `${losses.length} losses`);
-    assert.equal(fixture.broker.counters.droppedFull, losses.length);
+    let accepted = 0;
+    while (accepted < 40 && (await publish(other, 'a', 'x'))) accepted += 1;
+    assert.ok(accepted > 0 && accepted < 40, `${accepted} messages`);
+    assert.equal(await publish(other, 'b', 'x'), true);
+    assert.deepEqual([fixture.broker.counters.droppedFull, losses], [0, []]);
+    await fixture.connect('away', ann);
+    await fixture.simulator.runAsync(200);
+    assert.equal(await publish(other, 'a', 'x'), true);
   });
 
   it('reports a message of MQTT 3.1.1 that is acknowledged although it is above a quota', async () => {

@@ -45,7 +45,7 @@ describe('a log that is opened on a full disk after a failed sync', () => {
       disk.faults.syncFailPercent = 100;
       await assert.rejects(store(first, 100_000), { code: 'disk-failed' });
       disk.kill();
-      const [path = ''] = disk.names.filePaths.filter((one) => /^logs\/a\/.*segment$/.test(one));
+      const path = disk.names.filePaths.find((one) => /^logs\/a\/.*segment$/.test(one)) ?? '';
       const { size } = disk.names.file(path);
       Object.assign(disk.faults, soundDisk(), { totalBytes: size + 50_000 });
       const second = await open();

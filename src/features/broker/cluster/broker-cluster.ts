@@ -30,6 +30,7 @@ import type { ClientReports } from '../client-reports.js';
 import type { ResolvedBrokerLimits } from '../options.js';
 import { type BrokerLinks, BrokerPeers } from './broker-peers.js';
 import { type Effect, EffectWaits } from './effect-waits.js';
+import { HeldTopics } from './held-topics.js';
 import { MissingNodes } from './missing-nodes.js';
 import { NodeNotices } from './node-notices.js';
 import type { OtherNodes } from './other-nodes.js';
@@ -77,6 +78,7 @@ export class BrokerCluster {
   readonly outbox: SlotOutbox;
   readonly notices: NodeNotices;
   readonly missing: MissingNodes;
+  readonly held: HeldTopics;
   readonly revoked: RevokedSessions;
   readonly wills: EffectWaits;
   readonly receipts: EffectWaits;
@@ -119,6 +121,8 @@ export class BrokerCluster {
       revoked: this.revoked,
       runJob,
     });
+    const isCrowded = (): boolean => this.missing.isCrowded;
+    this.held = new HeldTopics({ clock, peers, users: deps.users, isCrowded, slots: () => this.#slots.served() });
     peers.start();
     // Placement names the owner of a key, so each slot needs one.
     const keys = new Map<number, string>();
@@ -245,6 +249,7 @@ export class BrokerCluster {
     if (now - this.#tickedAt > pauseMs) this.#onPause(now);
     this.#tickedAt = now;
     this.#slots.tick();
+    this.held.review();
     this.outbox.tick();
     this.notices.tick();
   }
@@ -256,7 +261,11 @@ export class BrokerCluster {
   }
 
   #serve(request: PeerRequest, node: string): Promise<PeerReply> {
-    if (request.kind === 'commands') return this.#slots.serve(request, node);
+    if (request.kind === 'commands') {
+      const reply = this.#slots.serve(request, node);
+      this.held.review();
+      return reply;
+    }
     if (request.kind === 'sessions' || request.kind === 'messages') {
       return Promise.resolve(readSlots(this.#slots.served(), request));
     }
@@ -265,6 +274,7 @@ export class BrokerCluster {
     }
     const answers: Answer[] = [];
     if (request.kind === 'notices') this.notices.receive(request, node);
+    else if (request.kind === 'held') this.held.receive(request, node);
     else if (request.kind === 'reports') {
       answers.push({ kind: 'reports', reports: this.#deps.reports.find(request.clientId) });
     } else if ('clientIds' in request) {

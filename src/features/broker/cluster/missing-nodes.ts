@@ -3,7 +3,7 @@ import type { LimitedLog } from '../../../core/limited-log.js';
 import type { Unlisten } from '../../../core/listeners.js';
 import type { Concern, Concerns } from '../../../host/concerns.js';
 import type { PlacedRole } from '../../../state/placement/api.js';
-import { type Absence, gapMsMax, mergedMs, type SlotGaps } from '../machine/slot/slot-gaps.js';
+import { type Absence, gapMsMax, mergedMs, type SlotGaps, unmet } from '../machine/slot/slot-gaps.js';
 import type { ResolvedBrokerLimits } from '../options.js';
 import type { BrokerPeers } from './broker-peers.js';
 import type { OtherNodes } from './other-nodes.js';
@@ -91,10 +91,9 @@ export class MissingNodes {
     const recent = role.isPartial(slot) ? [...this.#wentAt.keys(), ...this.#cameAt.keys()] : [];
     const nodes = [...new Set([...notBack, ...recent])];
     this.#beganEmpty ??= nodes.length === 0 && this.#cameAt.size === 0 && isEmpty(role);
-    // It may as well be the first node of a new cluster, so nobody waits.
     if (this.#beganEmpty && runMs < takeoverMs && this.#deps.otherNodes.lacksSeeds()) nodes.push(unmet);
     if (nodes.length === 0) return undefined;
-    const waitMs = notBack.length === 0 ? 0 : limits.restoreWaitMs - runMs;
+    const waitMs = notBack.length === 0 && !nodes.includes(unmet) ? 0 : limits.restoreWaitMs - runMs;
     return { nodes, waitsUntil: waitMs > 0 ? Math.floor(clock.wallMs() + waitMs) : 0 };
   }
 
@@ -106,7 +105,7 @@ export class MissingNodes {
     this.#reportGivenUp(away, slots);
     const nodes = away.filter((node) => !this.isLost(node));
     const cause = `sessions may be on ${nodes.join(', ')} only`;
-    const lacksHolders = this.mayLackHolders(nodes.filter((node) => node !== unmet).length);
+    const lacksHolders = this.mayLackHolders(nodes.length);
     const concern = nodes.length === 0 ? undefined : this.#findConcern(slots, cause, lacksHolders);
     if (concern?.message !== this.#raised?.message) {
       this.#raised?.clear();
@@ -146,15 +145,20 @@ export class MissingNodes {
   }
 
   #findConcern(slots: readonly SlotGaps[], cause: string, lacksHolders: boolean): Concern | undefined {
-    if (slots.some(({ state }) => state === 'waiting')) {
+    if (slots.some(({ holdsClients }) => holdsClients)) {
       const publishers = this.isCrowded ? ', and so do publishers at QoS 1 and 2' : '';
       const message = `${cause}; clients that ask for an unknown session wait${publishers}`;
       const remedy =
         'start these nodes; without them the broker gives new sessions after restoreWait, or after scalebus lose NAME';
       return { subject, kind: 'stopped', message, remedy };
     }
+    if (this.isCrowded) {
+      const message = `${cause}; missingQueueMax messages are kept for them, so publishers at QoS 1 and 2 wait`;
+      const remedy = 'start a second node; in a new cluster that stays alone, remove the seeds or set restoreWait to 0';
+      return { subject, kind: 'stopped', message, remedy };
+    }
     // If holders may be away, a full gap is reported as a loss.
-    if (lacksHolders && !slots.some(({ state }) => state === 'keeping')) return undefined;
+    if (lacksHolders && !slots.some(({ isKeeping }) => isKeeping)) return undefined;
     const message = `${cause}; messages are kept for them up to missingQueueMax, and their clients get new sessions`;
     return { subject, kind: 'at-risk', message, remedy: 'bring these nodes back' };
   }
@@ -165,7 +169,5 @@ function isEmpty(role: PlacedRole): boolean {
 }
 
 const subject = 'MQTT sessions';
-/** Stands for the nodes behind the seeds, whose names an empty data folder does not have. No node can have this name. */
-const unmet = '(seeds that have not answered)';
 /** The slots of a node that has gone have a new owner within this time. */
 const takeoverMs = 30_000;

@@ -3,7 +3,7 @@ import type { Delivery } from './delivery.js';
 import { HeldChanges } from './held-changes.js';
 import type { Qos } from '../../../io/mqtt/machine/packets.js';
 import { heapCosts } from '../../../cluster/access/machine/quotas.js';
-import type { Holding } from '../../../cluster/access/usage.js';
+import type { Holding, UsageRefusal } from '../../../cluster/access/usage.js';
 
 /** A subscription of a session. */
 export interface Subscription {
@@ -386,7 +386,7 @@ export class Session {
     }
     // A message that takes the place of a dropped one, and is no larger, needs no room.
     const grows = this.queuedCount >= countBefore || this.#queueBytes + size > bytesBefore;
-    const refusal = grows ? this.#holding?.findRefusal('queued', size) : undefined;
+    const refusal = grows ? this.#findRefusal(delivery) : undefined;
     if (refusal !== undefined) {
       this.#holding?.usage.reportLoss(refusal.why);
       this.#keeper.onDropped(this, delivery, 'queue-full');
@@ -400,6 +400,12 @@ export class Session {
       this.#held.onQueued(delivery);
     }
     this.#keeper.onDelivery(this, delivery);
+  }
+
+  #findRefusal({ stored, message: { publisher, payload } }: Delivery): UsageRefusal | undefined {
+    const holding = this.#holding;
+    if (stored === undefined || publisher === '') return holding?.findRefusal('queued', payload.length);
+    return holding?.usage.findLastRefusal(holding.payer, payload.length);
   }
 
   #shift(): Delivery | undefined {

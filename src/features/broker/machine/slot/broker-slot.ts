@@ -92,7 +92,7 @@ export class BrokerSlot {
 
   /** The session that the client asks for may be on a node that is not back yet. */
   #mustWait({ clientId, start, connection }: OpenCommand): boolean {
-    if (this.gaps.state !== 'waiting' || start !== 'resume') return false;
+    if (!this.gaps.holdsClients || start !== 'resume') return false;
     const record = this.clients.all.get(clientId)?.record;
     return record?.isStored !== true && record?.connection.id !== connection.id;
   }

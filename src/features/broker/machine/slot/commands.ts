@@ -181,6 +181,15 @@ export interface NoticesRequest extends Serial {
   readonly notices: readonly Notice[];
 }
 
+/** The messages at QoS 1 and 2 that no broker may acknowledge, because the slots of the sender have no room for them. It replaces the last one. */
+export interface HeldRequest {
+  readonly kind: 'held';
+  /** All of them: a slot that lacks sessions can keep no more. */
+  readonly isCrowded: boolean;
+  /** Those for the sessions whose queues fill the heap. */
+  readonly filters: readonly string[];
+}
+
 /** Asks for the next sessions or retained messages of all slots of a node, in order. The reply names these slots in `confirmed`. */
 export type ListRequest =
   | { readonly kind: 'sessions'; readonly after: string }
@@ -195,6 +204,7 @@ export type PeerRequest =
   | CommandsRequest
   | NoticesRequest
   | ListRequest
+  | HeldRequest
   | { readonly kind: 'reports'; readonly clientId: string }
   | { readonly kind: 'describe'; readonly clients: readonly ClientSummary[] }
   | { readonly kind: 'wills'; readonly clientIds: readonly string[] }

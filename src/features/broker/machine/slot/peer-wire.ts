@@ -113,6 +113,7 @@ export const requestLayout: Layout<PeerRequest> = kinds<PeerRequest>({
   sessions: { after: text },
   messages: { filter: text, after: text },
   reports: { clientId: text },
+  held: { isCrowded: flag, filters: list(text) },
 });
 
 /** A reply on a link. */

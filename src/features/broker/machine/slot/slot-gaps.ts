@@ -13,7 +13,7 @@ import { bytesToMessage } from './stored-message.js';
 /** The nodes that may have records of a slot, and until when its clients wait for them. */
 export type Absence = Pick<GapRecord, 'nodes' | 'waitsUntil'>;
 
-/** `waiting`: unknown clients are not admitted. `keeping`: they are. `full`: no more messages are kept. `closed`: no node is missing. */
+/** `waiting`: no message may be lost, see also `holdsClients`. `keeping`: messages are kept up to the limit. `full`: no more messages are kept. `closed`: no node is missing. */
 export type GapState = 'waiting' | 'keeping' | 'full' | 'closed';
 
 interface Gap {
@@ -64,6 +64,11 @@ export class SlotGaps {
   /** A message was not kept. */
   get hasOverflowed(): boolean {
     return [...this.#gaps.values()].some(({ record }) => record.isFull);
+  }
+
+  /** Unknown clients are not admitted. They are if the node may as well be the first one of a new cluster. */
+  get holdsClients(): boolean {
+    return this.state === 'waiting' && this.nodes.some((node) => node !== unmet);
   }
 
   /** Publishers must wait, because their messages cannot be kept. */
@@ -305,6 +310,8 @@ function keptKey(gap: Gap, messageId: string): string {
   return `${keyMarks.kept}${gap.id}\0${messageId}`;
 }
 
+/** Stands for the nodes behind the seeds, whose names an empty data folder does not have. No node can have this name. */
+export const unmet = '(seeds that have not answered)';
 /** After this time the missing nodes count as gone for good. */
 export const gapMsMax = 86_400_000;
 /** The records of a node that has been back this long are merged, so the slot works as usual. */

@@ -1,0 +1,104 @@
+import type { Clock } from '../../../core/clock.js';
+import { findRecipient, matchesFilter } from '../../../io/mqtt/machine/topic-filter.js';
+import type { BrokerSlot } from '../machine/slot/broker-slot.js';
+import type { HeldRequest } from '../machine/slot/commands.js';
+import type { SlotHost } from '../machine/slot/slot-host.js';
+import type { BrokerPeers } from './broker-peers.js';
+
+type Hold = Omit<HeldRequest, 'kind'>;
+
+/** What the holds need. */
+export interface HeldTopicsDeps {
+  readonly clock: Clock;
+  readonly peers: BrokerPeers;
+  readonly users: SlotHost['users'];
+  /** See `MissingNodes.isCrowded`. */
+  readonly isCrowded: () => boolean;
+  readonly slots: () => Iterable<BrokerSlot>;
+}
+
+const noHold: Hold = { isCrowded: false, filters: [] };
+const renewMs = 1000;
+/** A hold ends by itself if its node falls silent. */
+const leaseMs = 5000;
+const filtersMax = 256;
+
+/**
+ * Tells all brokers for which messages the slots of this node have no room. They then acknowledge none of these. The slot could refuse a message
+ * itself, but other nodes would have stored it by then, and would get it again with each repetition.
+ */
+export class HeldTopics {
+  readonly #deps: HeldTopicsDeps;
+  readonly #holds = new Map<string, Hold & { readonly untilMs: number }>();
+  #own = noHold;
+  #wasShort = false;
+  #renewAtMs = 0;
+
+  constructor(deps: HeldTopicsDeps) {
+    this.#deps = deps;
+  }
+
+  /** A slot that lacks sessions can keep no more messages. */
+  get isCrowded(): boolean {
+    return this.#holds.size > 0 && [...this.#holds.values()].some(({ isCrowded }) => isCrowded);
+  }
+
+  /** True if a session that wants this topic has no room in the heap of its node. */
+  has(topic: string): boolean {
+    if (this.#holds.size === 0) return false;
+    const recipient = findRecipient(topic, false);
+    const name = recipient === undefined ? topic : recipientToTopic(recipient);
+    return [...this.#holds.values()].some(({ filters }) => filters.some((filter) => matchesFilter(filter, name)));
+  }
+
+  receive({ isCrowded, filters }: Hold, node: string): void {
+    if (!isCrowded && filters.length === 0) this.#holds.delete(node);
+    else this.#holds.set(node, { isCrowded, filters, untilMs: this.#deps.clock.now() + leaseMs });
+  }
+
+  /** Call it after the slots have taken messages, and from time to time. It costs little while there is room. */
+  review(): void {
+    const { clock, peers, users } = this.#deps;
+    const isCrowded = this.#deps.isCrowded();
+    const isShort = users?.usage.lacksRoomForQueues() === true;
+    if (!isCrowded && !isShort && this.#own === noHold && this.#holds.size === 0) return;
+    const nowMs = clock.now();
+    const isSame = isCrowded === this.#own.isCrowded && isShort === this.#wasShort;
+    if (isSame && nowMs < this.#renewAtMs) return;
+    this.#renewAtMs = nowMs + renewMs;
+    this.#wasShort = isShort;
+    for (const [node, { untilMs }] of this.#holds) if (untilMs <= nowMs) this.#holds.delete(node);
+    const filters = isShort ? this.#findFilters() : [];
+    const hold = isCrowded || filters.length > 0 ? { isCrowded, filters } : noHold;
+    if (hold === this.#own) return;
+    this.#own = hold;
+    for (const node of [peers.self, ...peers.others.keys()]) void peers.ask(node, { kind: 'held', ...hold });
+  }
+
+  #findFilters(): readonly string[] {
+    const [filters, recipients] = [new Set<string>(), new Set<string>()];
+    for (const { clients } of this.#deps.slots()) {
+      for (const { clientId, record, session, holding } of clients.all.values()) {
+        if (!record.isStored || holding?.usage.hasFullQueues(holding.payer.owner) !== true) continue;
+        recipients.add(recipientToTopic(clientId));
+        for (const { filter, qos } of session?.subscriptions.values() ?? []) if (qos > 0) filters.add(filter);
+      }
+    }
+    return [...shorten(filters), ...shorten(recipients)];
+  }
+}
+
+/** A client id may have the characters of a wildcard. */
+function recipientToTopic(clientId: string): string {
+  return `$p2p/${clientId.replaceAll(/[#+/]/g, '_')}`;
+}
+
+/** Cuts levels off until the filters are few enough. The result matches at least the same topics, except for some that begin with `$`. */
+function shorten(filters: ReadonlySet<string>, levels = 3): ReadonlySet<string> {
+  if (filters.size <= filtersMax) return filters;
+  const cut = (filter: string): string => {
+    const parts = filter.split('/');
+    return parts.length > levels ? [...parts.slice(0, levels), '#'].join('/') : filter;
+  };
+  return shorten(new Set(Array.from(filters, cut)), levels - 1);
+}
