@@ -1,6 +1,9 @@
 import { base64ToBytes } from '../core/base64.js';
 import { isMap } from '../core/data.js';
+import { textToTime, timeToDate } from '../core/date-text.js';
+import { parseJson } from '../core/parse-json.js';
 import { bytesToText } from '../core/text.js';
+import { findEpochMs, findIsoTimeMs } from '../core/time/epoch.js';
 
 /** Functions that get plain data, like those of a program. A name stands once for each number of parameters. */
 export const dataFunctions: readonly (readonly [name: string, run: (...values: unknown[]) => unknown])[] = [
@@ -15,6 +18,8 @@ export const dataFunctions: readonly (readonly [name: string, run: (...values: u
 /** Functions that get the values of the language, by their signatures. `number` is the type that their numbers have for the compiler. */
 export function typedFunctions(number: 'double' | 'dyn'): readonly TypedFunction[] {
   return [
+    [`${ownTimestamp}(dyn): google.protobuf.Timestamp`, timestamp],
+    ['timestamp(double): google.protobuf.Timestamp', timestamp],
     ['fromBase64(string): bytes', base64ToBytes],
     ['fromHex(string): bytes', hexToBytes],
     [`bits(dyn, int, int): ${number}`, bits],
@@ -23,6 +28,28 @@ export function typedFunctions(number: 'double' | 'dyn'): readonly TypedFunction
     ['toMap(list, dyn): map', toMap],
     ...numberTypes.flatMap((type) => [numberReader(type, '', number), numberReader(type, 'le', number)]),
   ];
+}
+
+/** The library does not let its own `timestamp` be replaced, so calls are renamed to this. */
+export const ownTimestamp = 'timestampOfAnyForm';
+
+/** The library refuses long fractions, reads a time without a zone as local, and takes every number for seconds. */
+function timestamp(value: unknown): Date {
+  const timeMs = typeof value === 'string' ? textToTimestamp(value) : countToTimestamp(value);
+  if (timeMs !== undefined && timeMs >= -62_135_596_800_000 && timeMs <= 253_402_300_799_999) return timeToDate(timeMs);
+  throw new RangeError('timestamp() requires a string in ISO 8601 format, or a time since 1970');
+}
+
+function textToTimestamp(text: string): number | undefined {
+  if (/^\d+$/.test(text)) return findEpochMs(Number(text));
+  // Earlier releases took every form of this length that JavaScript reads.
+  return findIsoTimeMs(text) ?? (text.length >= 20 && text.length <= 30 ? textToTime(text) : undefined);
+}
+
+/** A small integer is seconds, as CEL specifies. */
+function countToTimestamp(value: unknown): number | undefined {
+  if (typeof value === 'bigint') return findEpochMs(Number(value)) ?? Number(value) * 1000;
+  return typeof value === 'number' ? findEpochMs(value) : undefined;
 }
 
 type TypedFunction = readonly [signature: string, run: (...values: never[]) => unknown];
@@ -72,7 +99,7 @@ function toObject(fields: object): object {
 /** Reads bytes or a text, such as the payload of an MQTT client. Other values are data already. */
 function json(value: unknown): unknown {
   const text = value instanceof Uint8Array ? bytesToText(value) : value;
-  return typeof text === 'string' ? JSON.parse(text.trim()) : value;
+  return typeof text === 'string' ? parseJson(text.trim()) : value;
 }
 
 const earthRadiusM = 6_371_008.8;

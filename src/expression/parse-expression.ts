@@ -1,5 +1,6 @@
 import type { ASTNode, Environment, ParseResult } from '@marcbachmann/cel-js';
 import { errorText } from '../core/errors.js';
+import { ownTimestamp } from './built-in-functions.js';
 import { toPattern } from './patterns.js';
 
 /** The library does not let its own `matches` be replaced, so calls are renamed to this. */
@@ -22,6 +23,7 @@ export function parseExpression(environment: Environment, text: string, warn?: (
       const doubt = warn && findDoubt(node.args[2][0]);
       if (doubt !== undefined) warn?.(`${text}: ${doubt}`);
     }
+    if (node.op === 'call' && node.args[0] === 'timestamp' && node.args[1].length === 1) node.args[0] = ownTimestamp;
     visit(node.args);
   };
   visit(run.ast);

@@ -46,6 +46,24 @@ describe('the functions of expressions', () => {
     assert.throws(() => inRule('twice(2)'), /no matching overload/);
   });
 
+  it('read times with long fractions and in each unit, and keep the digits of long integers', async () => {
+    const timeMs = 1_721_295_255_775;
+    for (const time of [
+      '"2024-07-18T09:34:15.775023123+00:00"',
+      '"2024-07-18T09:34:15.775"',
+      '1721295255.775',
+      `${timeMs}000`,
+    ]) {
+      assert.deepEqual(
+        [inRule(`timestamp(${time})`), await inProfile(`timestamp(${time})`)],
+        [new Date(timeMs), [timeMs]],
+      );
+    }
+    assert.equal(inRule('timestamp(60).getMinutes()'), 1);
+    assert.throws(() => inRule('timestamp("soon")'), /ISO 8601/);
+    assert.equal(inRule('json("[1795292668348461057]")[0]'), '1795292668348461057');
+  });
+
   it('leave rules and profiles their own arithmetic', async () => {
     assert.equal(inRule('7.5 % 2.0'), 1.5);
     await assert.rejects(inProfile('7.5 % 2.0'), /no such overload/);

@@ -249,7 +249,7 @@ export interface AttachedDevice {
   /** A message of the device has arrived. */
   heard(): void;
   /** Keeps the properties of a report as the latest values. */
-  report(properties: Readonly<Record<string, unknown>>, timeMs: number): void;
+  report(properties: Readonly<Record<string, unknown>>, timeMs: number, isPartial?: boolean): void;
   /** Its connection has ended. With `onlineForMs` it stays online, unless the reason is `reported` (it said so) or `stopping`. */
   close(reason: string): void;
 }

@@ -167,6 +167,8 @@ export const influxFields = fields({
   time: expression,
   /** HTTP with `influx`: the fields that are written as integers. */
   integers: texts,
+  /** HTTP with `influx`: each value inside an object or list is also a field, such as `ENERGY.Power`. */
+  paths: boolean({ usual: true }),
 });
 
 const each = fields({

@@ -1,7 +1,9 @@
 /** Converts results of expressions for systems that have types. */
 import { isDate, isMap, isPlainObject } from '../../../core/data.js';
 import { ClusterError } from '../../../core/errors.js';
+import { isLongInteger } from '../../../core/parse-json.js';
 import { toJson } from '../../../core/plain-json.js';
+import { findEpochMs, findIsoTimeMs } from '../../../core/time/epoch.js';
 
 /** The fields of an object or map. Throws for other values. */
 export function fieldsOf(value: unknown, what: string): [string, unknown][] {
@@ -12,29 +14,29 @@ export function fieldsOf(value: unknown, what: string): [string, unknown][] {
   throw new ClusterError('invalid-value', `${what} must be an object with fields`);
 }
 
-const isoTime = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?) ?(Z|[+-]\d\d:?\d\d)?)?$/i;
-
-/** Reads milliseconds since 1970, a date, or a time by ISO 8601. A time without a zone is UTC. */
+/** Reads a date, a time by ISO 8601, or seconds to nanoseconds since 1970. A time without a zone is UTC. Throws `invalid-value`. */
 export function toTimeMs(value: unknown): number {
-  const timeMs = typeof value === 'string' ? parseTime(value) : isTimeValue(value) ? Number(value) : Number.NaN;
-  if (Math.abs(timeMs) <= 8.64e15) return Math.floor(timeMs);
+  const timeMs = findTimeMs(value);
+  if (timeMs !== undefined && Math.abs(timeMs) <= 8.64e15) return Math.floor(timeMs);
   throw new ClusterError(
     'invalid-value',
     `${toJson(value).slice(0, 60)} is no time: give milliseconds since 1970, or ISO 8601`,
   );
 }
 
+function findTimeMs(value: unknown): number | undefined {
+  if (typeof value === 'string') return isLongInteger(value) ? findEpochMs(Number(value)) : findIsoTimeMs(value);
+  if (!isTimeValue(value)) return undefined;
+  const count = Number(value);
+  // Milliseconds before 1970 and from 1973 on can be a date of birth. Those between are seconds, or the count of a clock that was never set.
+  const isEarly = count < 0 || (count >= 1e11 && count < 1e12);
+  return typeof value === 'object' || isEarly ? count : findEpochMs(count);
+}
+
 function isTimeValue(value: unknown): boolean {
   return typeof value === 'object'
     ? value !== null && isDate(value)
     : typeof value === 'number' || typeof value === 'bigint';
-}
-
-function parseTime(text: string): number {
-  const [, day, time = '00:00', zone = 'Z'] = isoTime.exec(text) ?? [];
-  // JavaScript reads the 30th of February as a day in March.
-  if (day === undefined || new Date(day).getUTCDate() !== Number(day.slice(8))) return Number.NaN;
-  return Date.parse(`${day}T${time}${zone}`);
 }
 
 /** A time by ISO 8601, in UTC. */

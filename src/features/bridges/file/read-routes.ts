@@ -1,3 +1,4 @@
+import { parseJson } from '../../../core/parse-json.js';
 import { bytesToText } from '../../../core/text.js';
 import { parsePattern, type TopicPattern, topicSegment } from '../../../core/topic.js';
 import { isText } from '../../../io/mqtt/machine/read-fields.js';
@@ -71,7 +72,7 @@ function readValueFields(fields: Fields, wantsValues: boolean): Omit<Route, 'top
 const decoders = { bytes: undefined, text: bytesToText, json: decodeJson, auto: decodeAny };
 
 function decodeJson(bytes: Uint8Array): unknown {
-  return JSON.parse(bytesToText(bytes));
+  return parseJson(bytesToText(bytes));
 }
 
 function decodeAny(bytes: Uint8Array): unknown {

@@ -48,6 +48,8 @@ export interface FrameMessage {
   readonly reply?: { readonly id?: string | number; readonly output?: unknown; readonly error?: unknown };
   /** Sent to the device when the message was accepted. */
   readonly send?: Uint8Array | string;
+  /** The objects in `properties` have only the fields that have changed. The latest values keep the others. */
+  readonly partial?: boolean;
   readonly timeMs?: number;
   readonly onlineForMs?: number;
 }

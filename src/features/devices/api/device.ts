@@ -141,6 +141,10 @@ export interface TransportMessage {
   readonly qos: 0 | 1 | 2;
   /** The message replaces the retained one of its topic. Only for owners that offer this feature. */
   readonly retain?: boolean;
+  /** Another broker has kept it from an unknown time. It gives latest values and states, but no report, event or reply. */
+  readonly isRetained?: boolean | undefined;
+  /** It is read only to find its device, and then once more. So a protocol MUST NOT take the second reading for a repetition. */
+  readonly isPreview?: boolean | undefined;
   /** A broker sends it also to a client that has not subscribed, for protocols whose devices rely on that. */
   readonly isPushed?: boolean;
   /** Texts beside the payload, such as MQTT 5 user properties. Limited in number and size; the device chooses names and values. */
@@ -182,14 +186,26 @@ export interface DeviceOrigin {
   readonly via?: DeviceRef | undefined;
   /** The device stays online for this time after each of its own messages, whatever its parent does. */
   readonly onlineForMs?: number | undefined;
-  /** When the device measured, as wall-clock time. @defaultValue the time of arrival */
+  /** When the device measured: milliseconds since 1970, or else seconds, microseconds or nanoseconds. @defaultValue the time of arrival */
   readonly timeMs?: number | undefined;
+  /** The item repeats what is known, and counts like a retained message of this topic. */
+  readonly retainedAs?: string | undefined;
 }
+
+/** Why a value cannot be trusted. */
+export type ValueQuality = 'bad' | 'stale';
 
 /** A message of a device, as its protocol understands it. */
 export type DeviceMessage = DeviceOrigin &
   (
-    | { readonly kind: 'report'; readonly properties: Readonly<Record<string, unknown>> }
+    | {
+        readonly kind: 'report';
+        readonly properties: Readonly<Record<string, unknown>>;
+        /** Its objects have only the fields that have changed. */
+        readonly partial?: boolean | undefined;
+        /** The values that are not good, by their paths, such as `Motor.rpm`. */
+        readonly quality?: Readonly<Record<string, ValueQuality>> | undefined;
+      }
     | { readonly kind: 'event'; readonly event: string; readonly data: unknown }
     | {
         readonly kind: 'reply';
@@ -213,11 +229,13 @@ export interface DeviceLogin {
  * What a protocol tells the gateway besides messages. `online` and `offline`: the availability of a device; `online` also takes the device
  * over. `login`: the connection identifies itself; later items wait for the check, and a refusal sends `refusal` and closes the connection.
  * `send`: an answer to the client, such as an acknowledgement. It is sent only if the items before it were accepted.
+ * `unreadable`: a part of the message cannot be used. The logs get the reason, and the message is accepted.
  * `more`: the rest of a large message. `read` is called in a later callback, before the client's next message. It needs its own copy of the payload.
  */
 export type DeviceSignal =
   | (DeviceOrigin & { readonly kind: 'online' })
   | (DeviceOrigin & { readonly kind: 'offline' })
+  | (DeviceOrigin & { readonly kind: 'unreadable'; readonly why: string })
   | (DeviceLogin & { readonly kind: 'login'; readonly refusal?: TransportMessage | undefined })
   | { readonly kind: 'send'; readonly message: TransportMessage }
   | { readonly kind: 'more'; readonly read: () => Decoded };

@@ -3,7 +3,7 @@ import { ClusterError } from '../../../core/errors.js';
 import type { Unlisten } from '../../../core/listeners.js';
 import { forkNext } from '../../../core/random.js';
 import type { DeviceGateway } from '../gateway/device-gateway.js';
-import type { CheckLogin } from '../gateway/device-inbox.js';
+import type { CheckLogin } from '../gateway/inbox-deps.js';
 import { createGatewayCounters, type GatewayStats } from '../gateway/gateway-counters.js';
 import type { NetworkComponent, Sessions } from './device.js';
 import type { HostNode } from '../../../host/host-node.js';

@@ -74,7 +74,11 @@ export interface Checked<T> {
 /** A kind of device. Its checks never throw. They count wrong and unknown values in the metrics of the node. */
 export interface Product {
   readonly model: ProductModel;
-  checkReport(properties: Readonly<Record<string, unknown>>): Checked<Readonly<Record<string, unknown>>>;
+  /** The objects of a partial report may lack required fields. */
+  checkReport(
+    properties: Readonly<Record<string, unknown>>,
+    isPartial?: boolean,
+  ): Checked<Readonly<Record<string, unknown>>>;
   checkEvent(event: string, data: unknown): Checked<unknown>;
   /** A wrong command is always refused. The input of `read` is a list of property names; that of `write` is an object of properties. */
   checkCommand(name: string, input: unknown): Checked<unknown>;

@@ -18,6 +18,7 @@ import type {
   TransportMessage,
 } from '../api/device.js';
 import { noMetrics } from '../../../io/metrics/no-metrics.js';
+import { findEpochMs } from '../../../core/time/epoch.js';
 import type { Checked, Product } from '../api/product.js';
 import type { Work } from '../../../host/commands/command.js';
 import { loadProtocols } from './load-protocols.js';
@@ -134,12 +135,13 @@ class Trial {
       const rest = this.#protocol.readMore(item.read, this.#client);
       return 'fault' in rest ? this.#fail('refused', rest.why) : [rest].flat().forEach((next) => this.#show(next));
     }
+    if (item.kind === 'unreadable') return this.#fail('refused', item.why);
     this.#heard.push(item);
     if (item.kind === 'login') return this.#print({ kind: item.kind, device: toName(item.device) });
     const { kind, device, via, timeMs, onlineForMs, ...content } = item;
     const product = this.#findProduct(device);
     let checked: Checked<unknown> | undefined;
-    if (item.kind === 'report') checked = product?.checkReport(item.properties);
+    if (item.kind === 'report') checked = product?.checkReport(item.properties, item.partial);
     if (item.kind === 'event') checked = product?.checkEvent(item.event, item.data);
     const converted = checked && { [kind === 'report' ? 'properties' : 'data']: checked.value };
     this.#print({
@@ -148,7 +150,7 @@ class Trial {
       ...content,
       ...converted,
       via: via && toName(via),
-      timeMs,
+      timeMs: toShownTime(timeMs),
       onlineForMs,
     });
     return checked?.why === undefined ? undefined : this.#fail('invalid', checked.why);
@@ -207,4 +209,8 @@ function toLine(fields: Fields): string {
       ([name, value]) => `${labelled.has(name) ? `${name}=` : ''}${typeof value === 'string' ? value : toJson(value)}`,
     )
     .join(' ');
+}
+
+function toShownTime(count: number | undefined): number | undefined {
+  return count === undefined ? undefined : (findEpochMs(count) ?? count);
 }

@@ -1,7 +1,8 @@
+import { mergeByPath } from '../../../core/value-paths.js';
 import type { DeviceLogEntry } from '../api.js';
 
-/** The last value of a property. */
-export type LastValue = [name: string, timeMs: number, value: unknown];
+/** The last value of a property. A partial one has only the fields that have changed since an earlier value. */
+export type LastValue = [name: string, timeMs: number, value: unknown, isPartial?: true];
 
 /** A line of a device's log. Its node and its version identify it. */
 export type LogLine = readonly [
@@ -32,12 +33,24 @@ const valuesSizeMax = 16_384;
 /** Joins two parts, within the limits. Joining a part twice changes nothing. Of values with the same time, that of `newer` stays. */
 export function mergeActivity(older: Activity, newer: Activity): Activity {
   const byName = new Map(older.values.map((value) => [value[0], value]));
-  for (const value of newer.values) if (value[1] >= (byName.get(value[0])?.[1] ?? 0)) byName.set(value[0], value);
+  for (const value of newer.values) byName.set(value[0], joinValues(byName.get(value[0]), value));
   let room = valuesSizeMax;
   const values = [...byName.values()]
     .toSorted((one, other) => other[1] - one[1])
     .filter(([name, , value], index) => index < propertiesMax && (room -= name.length + sizeOf(value, 0)) >= 0);
   return { values, log: newer.log.reduce((log, line) => addLine(log, line), older.log) };
+}
+
+/** The later of two values of a property, or `next` if their times are equal. A partial one gets its other fields from the earlier one. */
+export function joinValues(last: LastValue | undefined, next: LastValue): LastValue {
+  if (last === undefined) return next;
+  const [earlier, later] = next[1] >= last[1] ? [last, next] : [next, last];
+  const [name, timeMs, changes, isPartial] = later;
+  if (isPartial !== true) return later;
+  const merged = mergeByPath(earlier[2], changes);
+  // Fields with ever new names must not end the property.
+  if (!isSmall(name, merged)) return [name, timeMs, changes];
+  return earlier[3] === true ? [name, timeMs, merged, true] : [name, timeMs, merged];
 }
 
 /** Adds a line in the order of versions. The oldest line of its kind makes room. */

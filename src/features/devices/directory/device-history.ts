@@ -7,6 +7,8 @@ import { matchesSegments, parsePattern, topicToSegments } from '../../../core/to
 import type { DeviceHistoryOptions, DevicePoint, DeviceStatus, ReadDeviceHistory } from '../api.js';
 import type { Streams } from '../../../state/streams/api.js';
 import { nameToRef } from './device-name.js';
+import { goodValues } from './good-values.js';
+import { PeriodValues } from './period-values.js';
 
 /** Where earlier reports are. */
 export interface HistorySources {
@@ -41,38 +43,25 @@ export async function readHistory(
   const periods = new Map<number, Period>();
   for await (const { timeMs, properties } of read(device, { fromMs, toMs })) {
     const key = everyMs === undefined ? periods.size : timeMs - (timeMs % everyMs);
-    const period = periods.get(key) ?? { timeMs: everyMs === undefined ? timeMs : key, values: new Map() };
+    const period = periods.get(key) ?? { timeMs: everyMs === undefined ? timeMs : key, values: new PeriodValues() };
     if (periods.set(key, period).size > pointsMax) {
       throw new ClusterError(
         'too-large',
         `the history has more than ${pointsMax} points: give a shorter range or a longer every`,
       );
     }
-    addTo(period, properties);
+    period.values.add(properties);
   }
   return Array.from(periods.values(), toPoint).toSorted((one, other) => one.timeMs - other.timeMs);
 }
 
 interface Period {
   readonly timeMs: number;
-  /** For numbers, `value` is the sum. */
-  readonly values: Map<string, { readonly value: unknown; readonly count: number }>;
-}
-
-function addTo({ values }: Period, properties: DevicePoint['properties']): void {
-  for (const [name, value] of Object.entries(properties)) {
-    const earlier = values.get(name);
-    if (typeof earlier?.value !== 'number') values.set(name, { value, count: 1 });
-    else if (typeof value === 'number') values.set(name, { value: earlier.value + value, count: earlier.count + 1 });
-  }
+  readonly values: PeriodValues;
 }
 
 function toPoint({ timeMs, values }: Period): DevicePoint {
-  const means = Array.from(
-    values,
-    ([name, { value, count }]) => [name, typeof value === 'number' ? value / count : value] as const,
-  );
-  return { timeMs, properties: Object.fromEntries(means) };
+  return { timeMs, properties: values.toFields() };
 }
 
 function readStream(streams: Streams, name: string | undefined, topics: string): ReadDeviceHistory {
@@ -83,7 +72,7 @@ function readStream(streams: Streams, name: string | undefined, topics: string):
       const properties = readField(event.value, 'properties');
       const timeMs = Number(readField(event.value, 'timeMs') ?? event.timeMs);
       if (timeMs >= fromMs && timeMs < toMs && typeof properties === 'object') {
-        yield { timeMs, properties: { ...properties } };
+        yield { timeMs, properties: goodValues({ ...properties }, readField(event.value, 'quality')) };
       }
     }
   };

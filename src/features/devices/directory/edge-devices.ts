@@ -3,6 +3,7 @@ import { ClusterError, readField } from '../../../core/errors.js';
 import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
 import type { DeviceRef } from '../api/device.js';
 import type { AttachedDevice, DevicePort } from '../api.js';
+import { goodValues } from './good-values.js';
 import { findName, nameToRef } from './device-name.js';
 import type { DirectoryContext } from './directory-context.js';
 import { capturedName } from './gateway-host.js';
@@ -102,7 +103,10 @@ export class EdgeDevices {
     if (event.headers['via']?.split(' ').at(-1) !== this.#edge.name || typeof properties !== 'object') return;
     // The first report arrives before the state.
     const name = findName(this.#atHub(capturedName(event)));
-    if (name !== undefined) this.#held.outbox.report(name, this.#context.clock.wallMs(), { ...properties });
+    if (name === undefined) return;
+    const quality = readField(event.value, 'quality');
+    const isPartial = readField(event.value, 'partial') === true;
+    this.#held.outbox.report(name, this.#context.clock.wallMs(), goodValues({ ...properties }, quality), isPartial);
   }
 
   /** Edges with a prefix may use the same ids, so the prefix becomes a part of the id. */

@@ -85,7 +85,7 @@ export class HeldDevices {
     }
     return {
       heard: () => this.onHeard(held),
-      report: (properties, timeMs) => this.outbox.report(name, timeMs, properties),
+      report: (properties, timeMs, isPartial) => this.outbox.report(name, timeMs, properties, isPartial),
       close: (reason) => {
         held.isConnected = false;
         if (held.onlineForMs === undefined || reason === 'reported' || reason === 'stopping') this.end(held, reason);
@@ -106,6 +106,14 @@ export class HeldDevices {
     if (!this.#dropLimit.take(`${name} ${why}`, clock.now())) return;
     this.#log.warn('something of a device was dropped', { device: name, reason: why });
     this.log(name, 'dropped', why);
+  }
+
+  /** Keeps values of a device that need not be online. */
+  keepValues(name: string, timeMs: number, properties: Readonly<Record<string, unknown>>, isPartial: boolean): void {
+    // Values need a record. This claim makes one, and loses against every other claim.
+    const needsClaim = this.find(name) === undefined && !this.outbox.hasClaim(name);
+    if (needsClaim) this.release(name, { state: 'unknown', epoch: 0, version: 0 });
+    this.outbox.report(name, timeMs, properties, isPartial);
   }
 
   /** Says whether the device was here. */

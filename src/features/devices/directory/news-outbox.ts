@@ -3,11 +3,13 @@ import { SplitMap } from '../../../core/collections/split-map.js';
 import { isData } from '../../../core/data.js';
 import { readField } from '../../../core/errors.js';
 import { sleep, waitFor } from '../../../core/time/waiting.js';
+import { hasFields } from '../../../core/value-paths.js';
 import type { Claim } from '../machine/presence.js';
 import {
   type Activity,
   addLine,
   isSmall,
+  joinValues,
   type LastValue,
   type LogLine,
   mergeActivity,
@@ -80,7 +82,7 @@ export class NewsOutbox {
   }
 
   /** Runs for each report. */
-  report(name: string, timeMs: number, properties: Readonly<Record<string, unknown>>): void {
+  report(name: string, timeMs: number, properties: Readonly<Record<string, unknown>>, isPartial = false): void {
     const unsent = this.#open(name, unsentMax);
     if (unsent === undefined) return;
     const values = (unsent.values ??= new Map<string, LastValue>());
@@ -90,12 +92,10 @@ export class NewsOutbox {
       const value = typeof given === 'number' || isSmall(property, given) ? given : undefined;
       const last = values.get(property);
       if (value !== given) this.#context.count('dropped');
-      if (last !== undefined) {
-        if (timeMs < last[1]) continue;
-        last[1] = timeMs;
-        last[2] = value;
-      } else if (values.size < propertiesMax && property.length <= 256) values.set(property, [property, timeMs, value]);
-      else this.#context.count('dropped');
+      if (last === undefined && (values.size >= propertiesMax || property.length > 256)) this.#context.count('dropped');
+      else if (isPartial && hasFields(value)) values.set(property, joinValues(last, [property, timeMs, value, true]));
+      else if (last?.length === 3) replaceValue(last, timeMs, value);
+      else values.set(property, joinValues(last, [property, timeMs, value]));
     }
     this.#markChanged(name, unsent);
   }
@@ -204,4 +204,11 @@ export class NewsOutbox {
     if (unsent.claim === claim) unsent.claim = unsent.earlier = undefined;
     if (unsent.claim === undefined && !unsent.isChanged) this.#unsent.delete(name);
   }
+}
+
+/** The usual report makes no new objects. */
+function replaceValue(last: LastValue, timeMs: number, value: unknown): void {
+  if (timeMs < last[1]) return;
+  last[1] = timeMs;
+  last[2] = value;
 }

@@ -21,7 +21,8 @@ import type { GatewayHost } from '../directory/gateway-host.js';
 import type { DeviceLogEntry, PortCommand, PortReply } from '../api.js';
 import type { Startable } from '../../../core/life-cycle.js';
 import { DeviceCommands } from './device-commands.js';
-import { type CheckLogin, DeviceInbox, type InboxDeps } from './device-inbox.js';
+import { DeviceInbox } from './device-inbox.js';
+import type { CheckLogin, InboxDeps } from './inbox-deps.js';
 import { DevicePublisher } from './device-publisher.js';
 import {
   createGatewayCounters,
@@ -112,6 +113,7 @@ export class DeviceGateway implements Startable {
       {
         bus,
         keeper: deps.keeper,
+        reportDrop: (device, why) => host.reportDrop(device, why),
         clock,
         counters,
         refuse: (sender, ...refused) => this.#refuse(sender, ...refused),
@@ -136,6 +138,7 @@ export class DeviceGateway implements Startable {
       onGone: (session) => this.#commands.abandon(session),
     });
     this.#inboxes = {
+      clock,
       shares,
       protocol,
       // A timer alone can fire in the same turn, and `afterTurn` alone runs the work of all clients in one callback.

@@ -5,61 +5,25 @@ import type {
   DecodedItem,
   DeviceClient,
   DeviceFault,
-  DeviceLogin,
   DeviceOrigin,
   DeviceRef,
   DeviceSession,
   MessageOutcome,
-  Sessions,
   SubscribeOutcome,
   TransportMessage,
 } from '../api/device.js';
-import type { ChildCheck, DeviceVerdict, PortReply } from '../api.js';
-import type { Products } from '../api/node-products.js';
-import type { GatewayHost } from '../directory/gateway-host.js';
-import type { DeviceCommands } from './device-commands.js';
-import { checkByModel, type DevicePublisher } from './device-publisher.js';
-import type { GatewayCounters } from './gateway-counters.js';
-import type { GuardedProtocol } from './guarded-protocol.js';
-import { type OnlineDevices, orderKeyOf } from './online-devices.js';
+import type { ChildCheck, DeviceVerdict } from '../api.js';
+import { checkByModel } from './device-publisher.js';
+import { orderKeyOf } from './online-devices.js';
+import type { InboxDeps } from './inbox-deps.js';
+import { RetainedDevices } from './retained-devices.js';
 import { ClientRights } from './client-rights.js';
-import type { Revocations } from '../../../cluster/access/revocations.js';
 import type { Whereabouts } from '../directory/device-visits.js';
 import { type Claim, ClientClaims, isTakenBy } from './client-claims.js';
 import { combineLater, isSkippedAfter, type Outcome } from './message-outcomes.js';
 import { WaitingMessages } from './waiting-messages.js';
-import type { ClientShares } from './client-shares.js';
 
-/** Checks a client's claim to be a device, within a limited time. Resolves with the reason of a refusal, or `undefined`. */
-export type CheckLogin = (login: DeviceLogin, client: DeviceClient) => Promise<string | undefined>;
-
-/** What the inboxes of a gateway share. */
-export interface InboxDeps {
-  readonly protocol: GuardedProtocol;
-  /** Resolves in a callback of its own, after the node has read its sockets. */
-  readonly pause: () => Promise<void>;
-  readonly needsLogin: boolean;
-  readonly isShared: boolean;
-  /** The topics of the protocol may also be ordinary topics of a broker. */
-  readonly hasPlainTopics: boolean;
-  readonly host: GatewayHost;
-  readonly products: Products | undefined;
-  readonly sessions: Sessions;
-  readonly devices: OnlineDevices;
-  readonly commands: DeviceCommands;
-  readonly publisher: DevicePublisher;
-  readonly counters: GatewayCounters;
-  readonly shares: ClientShares;
-  readonly login: CheckLogin | undefined;
-  readonly revocations: Revocations;
-  readonly onAnswerFailed: (client: DeviceClient, error: unknown) => void;
-  /** Gives a reply to its command, and reports one that nobody waits for. */
-  readonly answer: (session: DeviceSession, reply: PortReply) => void;
-  /** Counts and reports a message that was not accepted; returns `outcome`. */
-  readonly refuse: (client: DeviceClient, topic: string, outcome: MessageOutcome, why: string) => MessageOutcome;
-}
-
-type DeviceItem = Exclude<DecodedItem, { kind: 'send' | 'login' | 'offline' | 'more' }>;
+type DeviceItem = Exclude<DecodedItem, { kind: 'send' | 'login' | 'offline' | 'more' | 'unreadable' }>;
 
 /** Handles the messages of one client, in order. */
 export class DeviceInbox {
@@ -75,10 +39,13 @@ export class DeviceInbox {
   /** How often a message had to wait before all of it was published. The wait for a confirmation does not count, because it holds back no later message. */
   #delays = 0;
   #isClosed = false;
+  readonly #sinceMs: number;
+  #retained: RetainedDevices | undefined;
 
   constructor(deps: InboxDeps, client: DeviceClient) {
     this.#deps = deps;
     this.#client = client;
+    this.#sinceMs = deps.clock.wallMs();
     this.claims = new ClientClaims(client);
     this.#rights = new ClientRights(client, deps.revocations, () => deps.devices.revoke(client));
   }
@@ -255,18 +222,54 @@ export class DeviceInbox {
     if (item.kind === 'send') return this.#send(item.message, message);
     if (item.kind === 'more') return this.#readMore(item.read, message);
     if (item.kind === 'login') return this.#logIn(item, message);
-    const { sessions, devices } = this.#deps;
-    if (item.kind === 'offline') {
-      const session = sessions.find(item.device);
-      // The will of an old connection must not end the session of a new one.
-      if (session?.client === this.#client) devices.leave(session);
-      // A shared subscription spreads the messages of one device over the nodes.
-      else if (this.#client.isPooled === true && this.allows({ device: item.device })) {
-        this.#deps.host.leave(item.device);
-      }
-      return 'taken';
-    }
+    if (item.kind === 'unreadable') return this.#onUnreadablePart(item, message);
+    const source = item.retainedAs ?? (message.isRetained === true ? message.topic : undefined);
+    if (source !== undefined) return this.#onRetained(item, source, message);
+    if (item.kind === 'offline') return this.#onOffline(item);
     return this.#onVerdict(this.#admit(item), item, message, this.claims.claimOf(item));
+  }
+
+  #onOffline({ device, via }: DeviceOrigin): MessageOutcome {
+    const { sessions, devices, host } = this.#deps;
+    const session = sessions.find(device);
+    const isPooled = this.#client.isPooled === true;
+    if (isPooled || via !== undefined) this.#openRetained().onLeft(device);
+    // The will of an old connection must not end the session of a new one.
+    if (session?.client === this.#client) devices.leave(session);
+    // A shared subscription spreads the messages of one device over the nodes.
+    else if (isPooled && this.allows({ device })) host.leave(device);
+    return 'taken';
+  }
+
+  #onUnreadablePart({ device, why }: DecodedItem & { kind: 'unreadable' }, message: TransportMessage): Outcome {
+    if (!this.allows({ device })) return this.#refuseDevice(device, message, 'not-authorized');
+    this.#deps.host.reportDrop(device, why);
+    return 'taken';
+  }
+
+  #onRetained(
+    item: DeviceItem | (DecodedItem & { kind: 'offline' }),
+    source: string,
+    message: TransportMessage,
+  ): Outcome {
+    if (item.kind === 'event' || item.kind === 'reply') return 'taken';
+    if (!this.allows(item)) return this.#refuseDevice(item.device, message, 'not-authorized');
+    const take = (verdict: DeviceVerdict, kept: typeof item): Outcome => {
+      if (verdict !== 'admitted') return this.#refuseVerdict(verdict, kept.device, message);
+      const why = this.#isClosed || this.isRevoked ? undefined : this.#openRetained().take(kept, source);
+      return why === undefined
+        ? 'taken'
+        : this.#onDecoded({ fault: 'payload-invalid', why, sender: kept.device }, message);
+    };
+    const verdict = this.#admit(item);
+    if (typeof verdict === 'string') return take(verdict, item);
+    this.#delays += 1;
+    const kept = toKept(item);
+    return verdict.then((answer) => take(answer, kept));
+  }
+
+  #openRetained(): RetainedDevices {
+    return (this.#retained ??= new RetainedDevices(this.#deps, this.#client, this.#sinceMs));
   }
 
   async #readMore(read: () => Decoded, message: TransportMessage): Promise<MessageOutcome> {
@@ -295,7 +298,7 @@ export class DeviceInbox {
     const found = where === 'elsewhere' ? undefined : this.#sessionFor(item, claim, where);
     const session = found === 'overloaded' && this.#goesWithoutState(item.device) ? undefined : found;
     if (typeof session === 'string') return this.#refuseDevice(item.device, message, session);
-    if (session !== undefined) devices.heard(session, item);
+    if (session !== undefined) this.#onHeard(session, item);
     if (item.kind === 'reply' && session !== undefined) answer(session, item);
     if (item.kind === 'reply' || item.kind === 'online') return 'taken';
     const checked = checkByModel(this.#deps.products?.find(item.device.product), item);
@@ -305,6 +308,11 @@ export class DeviceInbox {
     if (session !== undefined) return publisher.publish(session, devices.find(session), checked, message);
     const known = where === 'elsewhere' ? devices.describeGuest(item.device) : undefined;
     return publisher.publish({ device: item.device, client: this.#client }, known, checked, message);
+  }
+
+  #onHeard(session: DeviceSession, origin: DeviceOrigin): void {
+    this.#deps.devices.heard(session, origin);
+    this.#retained?.onHeard(origin);
   }
 
   /** A bridge may bring more topics that look like devices than a client can carry. Their messages go on, without a state. */
@@ -347,14 +355,16 @@ export class DeviceInbox {
     claim: Claim,
   ): Outcome {
     if (verdict === 'admitted') return this.#onAdmitted(item, message, claim);
-    const name = `${item.device.product}/${item.device.id}`;
-    if (verdict === 'unavailable') return this.#refuse(message, 'retry', `the record of ${name} is out of reach`);
-    if (typeof verdict === 'string') {
-      return this.#refuse(message, 'not-authorized', `the device directory refuses ${name}`);
-    }
+    if (typeof verdict === 'string') return this.#refuseVerdict(verdict, item.device, message);
     this.#delays += 1;
     const kept = toKept(item);
     return verdict.then((answer) => this.#onVerdict(answer, kept, message, claim));
+  }
+
+  #refuseVerdict(verdict: DeviceVerdict, device: DeviceRef, message: TransportMessage): MessageOutcome {
+    return verdict === 'unavailable'
+      ? this.#refuse(message, 'retry', `the record of ${orderKeyOf(device)} is out of reach`)
+      : this.#refuse(message, 'not-authorized', `the device directory refuses ${orderKeyOf(device)}`);
   }
 
   /** The device's session; a new one if it has none. */
@@ -444,7 +454,7 @@ export class DeviceInbox {
 }
 
 /** Bytes in the item may be a part of the payload, which is valid only during the call that brought it. */
-function toKept<Item extends DeviceItem>(item: Item): Item {
+function toKept<Item extends DecodedItem>(item: Item): Item {
   return findDataFault(item) === undefined ? structuredClone(item) : item;
 }
 

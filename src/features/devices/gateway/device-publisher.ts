@@ -3,8 +3,10 @@ import { eventTopic, reportTopic } from '../api/device-topic.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { BusApi, ConfirmLevel, Receipt } from '../../../cluster/bus/api.js';
 import type { Keeper, KeepOptions, KeepOutcome } from '../../../state/takers/api.js';
-import type { DeviceMessage, DeviceSession, MessageOutcome, TransportMessage } from '../api/device.js';
+import type { DeviceMessage, DeviceRef, DeviceSession, MessageOutcome, TransportMessage } from '../api/device.js';
 import type { Product } from '../api/product.js';
+import { goodValues } from '../directory/good-values.js';
+import { findEpochMs } from '../../../core/time/epoch.js';
 import type { GatewayCounters } from './gateway-counters.js';
 import { orderKeyOf, type ReportingDevice } from './online-devices.js';
 import { withoutSystemHeaders } from '../../../cluster/access/system-names.js';
@@ -19,6 +21,8 @@ export interface PublisherDeps {
   readonly keeper: Keeper | undefined;
   readonly clock: Clock;
   readonly counters: GatewayCounters;
+  /** Counts and logs a part of a message that is not used. */
+  readonly reportDrop: (device: DeviceRef, why: string) => void;
   /** Counts and reports a message that the bus did not accept; returns `outcome`. */
   readonly refuse: (session: Sender, topic: string, outcome: MessageOutcome, why: string) => MessageOutcome;
 }
@@ -54,14 +58,14 @@ export class DevicePublisher {
   ): MessageOutcome | Promise<MessageOutcome> {
     const { keeper, clock } = this.#deps;
     const { product, id } = session.device;
-    const timeMs = decoded.timeMs ?? clock.wallMs();
+    const timeMs = decoded.timeMs === undefined ? clock.wallMs() : this.#readTime(session.device, decoded.timeMs);
     const topic =
       decoded.kind === 'report'
         ? (known?.reportTopic ?? reportTopic(session.device))
         : eventTopic(session.device, decoded.event);
     const value =
       decoded.kind === 'report'
-        ? { product, device: id, timeMs, properties: decoded.properties }
+        ? withMarks({ product, device: id, timeMs, properties: decoded.properties }, decoded)
         : { product, device: id, timeMs, event: decoded.event, data: decoded.data };
     this.#keep(known, decoded, timeMs);
     const headers = withoutSystemHeaders(message.headers, 'device');
@@ -89,7 +93,15 @@ export class DevicePublisher {
     if (decoded.kind !== 'report') return;
     // A device whose clock is ahead must not hide its later values.
     const keptMs = decoded.timeMs === undefined ? timeMs : Math.min(timeMs, this.#deps.clock.wallMs());
-    known?.attached.report(decoded.properties, keptMs);
+    known?.attached.report(goodValues(decoded.properties, decoded.quality), keptMs, decoded.partial);
+  }
+
+  #readTime(device: DeviceRef, count: number): number {
+    const nowMs = this.#deps.clock.wallMs();
+    const timeMs = findReportTimeMs(count, nowMs);
+    if (timeMs !== undefined) return timeMs;
+    this.#deps.reportDrop(device, 'the time in its message, because its clock is not set; the time of arrival is used');
+    return nowMs;
   }
 
   #onAccepted(session: Sender, topic: string, { local, nodes, groups, dropped }: Receipt): MessageOutcome {
@@ -137,6 +149,19 @@ export class DevicePublisher {
   }
 }
 
+/** Milliseconds since 1970 from a device's count in any unit. `undefined` if it is no time. */
+export function findReportTimeMs(count: number | undefined, nowMs: number): number | undefined {
+  const timeMs = count === undefined ? undefined : findEpochMs(count);
+  // Milliseconds since the start of a device look like seconds of a year far ahead.
+  return timeMs === undefined || (timeMs !== count && timeMs > nowMs + 86_400_000) ? undefined : timeMs;
+}
+
+/** Most reports have no marks, and their events have no fields for them. */
+function withMarks(value: object, { partial, quality }: PublishedMessage & { readonly kind: 'report' }): object {
+  if (partial !== true && quality === undefined) return value;
+  return { ...value, ...(partial === true && { partial }), ...(quality && { quality }) };
+}
+
 /** The message with the values that its product has converted, or why it is refused. */
 export function checkByModel(product: Product | undefined, message: PublishedMessage): PublishedMessage | string {
   // A subscriber on this node would take it, but no stream and no other node.
@@ -146,7 +171,7 @@ export function checkByModel(product: Product | undefined, message: PublishedMes
     const { isRefused, why = '', value } = product.checkEvent(message.event, message.data);
     return isRefused ? why : { ...message, data: value };
   }
-  const { isRefused, why = '', value } = product.checkReport(message.properties);
+  const { isRefused, why = '', value } = product.checkReport(message.properties, message.partial);
   if (isRefused) return why;
   return value === message.properties ? message : { ...message, properties: value };
 }

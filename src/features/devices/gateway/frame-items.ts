@@ -51,6 +51,7 @@ const fields: ReadonlySet<string> = new Set([
   'login',
   'online',
   'properties',
+  'partial',
   'event',
   'data',
   'reply',
@@ -121,11 +122,14 @@ function checkLogin(login: unknown): void {
 
 function addContent(
   items: DecodedItem[],
-  { properties, event, data, reply }: FrameMessage,
+  { properties, partial, event, data, reply }: FrameMessage,
   origin: DeviceOrigin,
 ): void {
   const { device, via, timeMs, onlineForMs } = origin;
-  if (properties !== undefined) items.push({ kind: 'report', device, via, timeMs, onlineForMs, properties });
+  if (properties !== undefined) {
+    const report = { kind: 'report', device, via, timeMs, onlineForMs, properties } as const;
+    items.push(partial === true ? { ...report, partial } : report);
+  }
   if (event !== undefined) {
     items.push({ kind: 'event', device, via, timeMs, onlineForMs, event: toName('event', event), data });
   }

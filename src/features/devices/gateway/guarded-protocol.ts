@@ -116,6 +116,7 @@ function isItem(value: unknown): boolean {
 function hasFieldsOfKind(value: { readonly kind: unknown }): boolean {
   if (value.kind === 'report') return 'properties' in value && isObject(value.properties);
   if (value.kind === 'event') return 'event' in value && isName(value.event);
+  if (value.kind === 'unreadable') return 'why' in value && isName(value.why);
   if (value.kind === 'reply') {
     return !('commandId' in value) || value.commandId === undefined || isName(value.commandId);
   }

@@ -1,5 +1,6 @@
 import { isDate } from '../../../core/data.js';
 import { findJsonFault } from '../../../core/json-data.js';
+import { parseJson } from '../../../core/parse-json.js';
 import { bytesToText, textToBytes } from '../../../core/text.js';
 import type {
   DeviceCommand,
@@ -107,46 +108,15 @@ function decodeReply(device: DeviceRef, payload: Uint8Array): DeviceMessage | De
 const noErrors: ReadonlySet<unknown> = new Set([undefined, null, false, '', 0]);
 
 function readJson(payload: Uint8Array): { readonly value: unknown } | DeviceFault {
-  if (isTooDeep(payload)) return payloadFault(`nested deeper than ${depthMax}`);
   try {
     const text = bytesToText(payload);
     if (isJsonTooDense(text)) return payloadFault(tooDenseText);
-    const value: unknown = JSON.parse(text);
-    return { value };
-  } catch {
+    return { value: parseJson(text, depthMax) };
+  } catch (error) {
     // The error of JSON.parse quotes the payload, which does not belong into logs.
-    return payloadFault('not JSON');
+    return payloadFault(error instanceof RangeError ? `nested deeper than ${depthMax}` : 'not JSON');
   }
 }
-
-/** Counts brackets outside of strings. It is exact for well-formed JSON; anything else is refused later. */
-function isTooDeep(payload: Uint8Array): boolean {
-  let open = 0;
-  // `[` and `{` differ in one bit, so one comparison finds both. Most payloads have few of them.
-  for (let index = 0; index < payload.length; index += 1) if (((payload[index] ?? 0) & 0xdf) === openBracket) open += 1;
-  if (open <= depthMax) return false;
-  let depth = 0;
-  let inString = false;
-  for (let index = 0; index < payload.length; index += 1) {
-    const byte = payload[index];
-    if (inString) {
-      if (byte === backslash) index += 1;
-      else if (byte === quote) inString = false;
-    } else if (byte === quote) inString = true;
-    else if (byte === openBracket || byte === openBrace) {
-      depth += 1;
-      if (depth > depthMax) return true;
-    } else if (byte === closeBracket || byte === closeBrace) depth -= 1;
-  }
-  return false;
-}
-
-const quote = 0x22;
-const backslash = 0x5c;
-const openBracket = 0x5b;
-const closeBracket = 0x5d;
-const openBrace = 0x7b;
-const closeBrace = 0x7d;
 
 function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);

@@ -140,7 +140,8 @@ export class OnlineDevices {
   describeGuest(device: DeviceRef): ReportingDevice {
     const name = refToName(device);
     const { outbox } = this.#deps.host.held;
-    const report: AttachedDevice['report'] = (properties, timeMs) => outbox.report(name, timeMs, properties);
+    const report: AttachedDevice['report'] = (properties, timeMs, isPartial) =>
+      outbox.report(name, timeMs, properties, isPartial);
     return { reportTopic: reportTopic(device), orderKey: orderKeyOf(device), attached: { report } };
   }
 

@@ -102,7 +102,8 @@ function converseInFrames({ context, plan }: ComponentDeps, framing: Framing): C
   };
 }
 
-function converseWithBroker({ node, context, plan, protocol }: ComponentDeps, filters: readonly string[]): Converse {
+function converseWithBroker(deps: ComponentDeps, filters: readonly string[]): Converse {
+  const { node, context, plan, protocol, connections } = deps;
   const { user, password, clientId, share, version = '3.1.1' } = plan.options;
   const ownId = share === undefined ? clientId : clientId?.concat('-', node.name);
   const login: BrokerClientOptions['login'] = {
@@ -119,6 +120,8 @@ function converseWithBroker({ node, context, plan, protocol }: ComponentDeps, fi
   const route: BrokerClientOptions['route'] = (client, handlers) =>
     share === undefined ? handlers : createSharedRoute({ bus: node.bus, protocol: guarded, share }, client, handlers);
   const { hostState } = plan.protocol;
+  const dial: BrokerClientOptions['dial'] = () =>
+    connections.dial(plan.address, { timeoutMs: context.settings.connectTimeoutMs });
   return (connection, accept, onEnd) =>
-    new BrokerClient(context, connection, { login, hostState, filters, route, accept, onEnd });
+    new BrokerClient(context, connection, { login, hostState, filters, route, accept, onEnd, dial });
 }

@@ -28,8 +28,11 @@ export class CheckedProduct implements Product {
     this.#properties = { type: 'object', ...(model.properties && { fields: model.properties }) };
   }
 
-  checkReport(properties: Readonly<Record<string, unknown>>): Checked<Readonly<Record<string, unknown>>> {
-    const check = new ValueCheck(false);
+  checkReport(
+    properties: Readonly<Record<string, unknown>>,
+    isPartial = false,
+  ): Checked<Readonly<Record<string, unknown>>> {
+    const check = new ValueCheck(false, isPartial);
     return this.#judge(check.fields(properties, this.#properties), check);
   }
 

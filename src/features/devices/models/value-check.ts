@@ -2,6 +2,7 @@ import { isRecord } from '../../../config/faults.js';
 import { findNumber } from '../../../config/read-leaf.js';
 import { isDate } from '../../../core/data.js';
 import { describeGiven } from '../../../core/option-checks.js';
+import { findEpochMs } from '../../../core/time/epoch.js';
 import type { ValueModel } from '../api/product.js';
 import { findOwn } from './document-field.js';
 
@@ -14,10 +15,12 @@ export class ValueCheck {
   /** Fields that the model does not have. */
   unknown = 0;
   readonly #isCommand: boolean;
+  readonly #isPartial: boolean;
   readonly #path: (string | number)[] = [];
 
   /** A device may send unknown fields, and `null` for a value that it does not have. A command may not. */
-  constructor(isCommand: boolean) {
+  constructor(isCommand: boolean, isPartial = false) {
+    this.#isPartial = isPartial;
     this.#isCommand = isCommand;
   }
 
@@ -56,7 +59,7 @@ export class ValueCheck {
     if (type === 'number' || type === 'integer') return this.#number(value, model);
     if (type === 'boolean') return flags.get(value) ?? this.#fail(value, 'not true or false');
     if (type === 'text') return this.#text(value, model);
-    if (type === 'time') return isTime(value) ? value : (findNumber(value) ?? this.#fail(value, 'not a time'));
+    if (type === 'time') return isTime(value) ? value : this.#count(value);
     if (type === 'list') return this.#list(value, model);
     return type === 'object' ? this.#object(value, model) : value;
   }
@@ -69,6 +72,13 @@ export class ValueCheck {
     if (number > max) this.#fail(number, `above the maximum ${max}`);
     // A number would lose digits of a 64-bit counter.
     return type === 'integer' && Math.abs(number) > Number.MAX_SAFE_INTEGER ? value : number;
+  }
+
+  /** A command goes to the device in the unit that its sender chose. */
+  #count(value: unknown): unknown {
+    const count = findNumber(value);
+    if (count === undefined) return this.#fail(value, 'not a time');
+    return this.#isCommand ? count : (findEpochMs(count) ?? count);
   }
 
   #text(value: unknown, { lengthMax = Infinity, oneOf }: ValueModel): unknown {
@@ -88,7 +98,7 @@ export class ValueCheck {
     if (!isRecord(given)) return this.#fail(value, 'not an object');
     for (const name in model.fields) {
       const isMissing = model.fields[name]?.required === true && (findOwn(given, name) ?? undefined) === undefined;
-      if (isMissing) this.why ??= `${[...this.#path, name].join('.')} is missing`;
+      if (isMissing && !this.#isPartial) this.why ??= `${[...this.#path, name].join('.')} is missing`;
     }
     return given === value ? this.fields(given, model) : value;
   }

@@ -3,7 +3,7 @@ import { optionError } from '../../../core/option-checks.js';
 import { JsonProtocol } from '../gateway/json-protocol.js';
 import { ProfileProtocol } from '../profiles/profile-protocol.js';
 import { readProfile } from '../profiles/read-profile.js';
-import { readyProfiles } from '../profiles/ready-profiles.js';
+import { profilesWithSetting, readyProfiles } from '../profiles/ready-profiles.js';
 import { CombinedProtocol } from '../protocols/combined-protocol.js';
 import { HomeAssistantProtocol } from '../protocols/home-assistant/home-assistant-protocol.js';
 import { JetLinksProtocol } from '../protocols/jetlinks-protocol.js';
@@ -18,7 +18,7 @@ type Source = string | ResourceSource | DeviceProtocol;
 type WallClock = { wallMs(): number };
 
 const inCode = new Map<string, (clock: WallClock) => DeviceProtocol>([
-  ['homeassistant', () => new HomeAssistantProtocol()],
+  ['homeassistant', (clock) => new HomeAssistantProtocol(clock)],
   ['jetlinks', (clock) => new JetLinksProtocol(clock)],
   ['sparkplug', (clock) => new SparkplugProtocol(clock)],
   ['json', () => new JsonProtocol()],
@@ -30,6 +30,27 @@ const sparkplugHost = 'sparkplug:';
 /** These have topics that may begin with anything, so they are asked last. */
 const lastNames: readonly Source[] = ['shelly', 'json', 'homeassistant'];
 
+function placeOf(source: Source): number {
+  return lastNames.indexOf(
+    typeof source === 'string' && source.startsWith('homeassistant:') ? 'homeassistant' : source,
+  );
+}
+
+/** Reads `NAME:SETTING`. Throws `invalid-options` for a setting that cannot be a part of topics. */
+function findSetting(source: string): { readonly name: string; readonly setting: string } | undefined {
+  const [, name = '', setting = ''] = /^([\w-]+):(.*)$/s.exec(source) ?? [];
+  if (!profilesWithSetting.has(name) && name !== 'homeassistant') return undefined;
+  const levels = setting.replace(/\/$/, '').split('/');
+  const places = name === 'tasmota' ? ['%prefix%', '%topic%'] : [];
+  const others = levels.filter((level) => !places.includes(level));
+  const hasPlaces = places.every((place) => levels.includes(place)) && others.length === levels.length - places.length;
+  if (hasPlaces && others.every((level) => /^[\p{L}\p{N}_][\p{L}\p{N}_.-]*$/u.test(level))) {
+    return { name, setting: levels.join('/') };
+  }
+  const example = name === 'tasmota' ? 'home/%topic%/%prefix%' : 'attic';
+  throw optionError('protocol', `give levels of letters, digits, _, . and -, as in ${name}:${example}`, source);
+}
+
 /** See `loadDeviceProtocol`. */
 export async function openProtocols(
   sources: readonly Source[],
@@ -37,9 +58,7 @@ export async function openProtocols(
   warn?: Warn,
 ): Promise<DeviceProtocol> {
   const protocols: DeviceProtocol[] = [];
-  for (const source of [...new Set(sources)].toSorted(
-    (left, right) => lastNames.indexOf(left) - lastNames.indexOf(right),
-  )) {
+  for (const source of [...new Set(sources)].toSorted((left, right) => placeOf(left) - placeOf(right))) {
     protocols.push(...(await open(source, clock, warn)));
   }
   const [first] = protocols;
@@ -58,7 +77,7 @@ export function openProtocolField(
     if (typeof value !== 'string') return readPlaced(source, base, () => readProtocol(warn)(value, typed[index]));
     const file = String(typed[index]);
     if (files.has(file)) return { file: `protocol ${file}`, text: value };
-    if (names.includes(value) || value.startsWith(sparkplugHost)) return value;
+    if (names.includes(value) || value.startsWith(sparkplugHost) || findSetting(value) !== undefined) return value;
     throw optionError(
       'protocol',
       `give ${names.join(', ')}, or a file such as !file meter.yaml or !file meter.js`,
@@ -76,7 +95,10 @@ async function open(source: Source, clock: WallClock, warn: Warn | undefined): P
     return 'decode' in source ? [source] : readDocuments(source, readProtocol(warn), warn);
   }
   if (source.startsWith(sparkplugHost)) return [new SparkplugProtocol(clock, source.slice(sparkplugHost.length))];
-  const [create, text] = [inCode.get(source), readyProfiles.get(source)];
+  const set = findSetting(source);
+  if (set?.name === 'homeassistant') return [new HomeAssistantProtocol(clock, set.setting)];
+  const create = inCode.get(source);
+  const text = set === undefined ? readyProfiles.get(source) : profilesWithSetting.get(set.name)?.(set.setting);
   if (create !== undefined) return [create(clock)];
   if (text !== undefined) return readDocuments({ file: source, text }, readProtocol());
   if (!/[./\\]/.test(source)) {

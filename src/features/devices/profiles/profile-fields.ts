@@ -16,16 +16,22 @@ export const topicFields = fields({
   device: expression,
   /** The id of its parent, if the topic lacks it. */
   via: expression,
-  /** When it was measured: milliseconds, or `timestamp(text)`. */
+  /** When it was measured: seconds to nanoseconds since 1970, or ISO 8601. */
   time: expression,
   /** Whether the device is online: `true` or `false`. */
   online: expression,
   /** An object of properties. `null` reports nothing. */
   report: expression,
+  /** `true` if the objects of the report have only the fields that have changed. The latest values keep the others. */
+  partial: expression,
   /** The name of an event. */
   event: expression,
   /** The data of the event. @defaultValue `value` */
   data: expression,
+  /** A value, such as a counter. The event counts only if it differs from that in the last message of this topic and device. */
+  changed: expression,
+  /** `true` if the message repeats what is known. Like a retained one, it is no sign of life and no event. */
+  retained: expression,
   /** The id of the command that this message answers. With `next`, commands go out one at a time and the next such message is the answer, even if a button caused it. */
   reply: expression,
   /** The result of the command. @defaultValue `value` */

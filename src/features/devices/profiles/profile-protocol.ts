@@ -1,8 +1,11 @@
 import { isRecord } from '../../../config/faults.js';
 import { findNumber } from '../../../config/read-leaf.js';
+import { BoundedMap } from '../../../core/collections/bounded-map.js';
 import { ClusterError, withoutCode } from '../../../core/errors.js';
 import { describeGiven } from '../../../core/option-checks.js';
+import { toJson } from '../../../core/plain-json.js';
 import { bytesToText } from '../../../core/text.js';
+import { findIsoTimeMs } from '../../../core/time/epoch.js';
 import { filtersOverlap, widestFilters } from '../../../io/mqtt/machine/topic-filter.js';
 import type {
   Decoded,
@@ -29,6 +32,8 @@ export class ProfileProtocol implements DeviceProtocol {
   readonly #granted: readonly string[];
   readonly #unknownTopic: DeviceFault;
   readonly #remembered = new ClientMemory<Scope>();
+  /** The last result of `changed`, by device and topic. It outlives connections, because a button may connect for each press. */
+  readonly #counters = new BoundedMap<string, string>(100_000);
 
   constructor(profile: Profile) {
     this.name = profile.product ?? 'profile';
@@ -53,7 +58,7 @@ export class ProfileProtocol implements DeviceProtocol {
         content ??= readContent(message, client);
         const scope = { ...content };
         for (const name of entry.topic.names) scope[name] = names[name];
-        if (holds(entry.where, scope)) return entry.isSkipped ? [] : this.#read(entry, scope, client);
+        if (holds(entry.where, scope)) return entry.isSkipped ? [] : this.#read(entry, scope, client, message);
       }
       return this.#unknownTopic;
     } catch (error) {
@@ -108,17 +113,30 @@ export class ProfileProtocol implements DeviceProtocol {
     }
   }
 
-  #read(entry: TopicEntry, scope: Scope, client: DeviceClient): Decoded {
+  #read(entry: TopicEntry, scope: Scope, client: DeviceClient, message: TransportMessage): Decoded {
     if (entry.payload !== undefined) scope['payload'] = entry.payload(scope);
-    if (entry.each === undefined) return readItems(entry, scope, this.#originOf(entry, scope, client));
+    if (entry.each === undefined) return this.#readOne(entry, scope, client, message);
     const items = entry.each(scope);
     if (!Array.isArray(items) || items.length > itemsMax) {
       throw wrong('each', `a list of up to ${itemsMax} items`, items);
     }
     return items.flatMap((item: unknown) => {
       scope['item'] = item;
-      return readItems(entry, scope, this.#originOf(entry, scope, client));
+      return this.#readOne(entry, scope, client, message);
     });
+  }
+
+  #readOne(entry: TopicEntry, scope: Scope, client: DeviceClient, message: TransportMessage): DecodedItem[] {
+    const origin = this.#originOf(entry, scope, client);
+    const isRetained = entry.retained !== undefined && holds(entry.retained, scope);
+    const items = readItems(entry, scope, isRetained ? { ...origin, retainedAs: message.topic } : origin);
+    const counter = entry.changed?.(scope) ?? null;
+    if (counter === null || message.isPreview === true || !client.allows(origin.device)) return items;
+    const key = `${origin.device.product}/${origin.device.id} ${message.topic.slice(0, 256)}`;
+    const [last, next] = [this.#counters.get(key), toJson(counter).slice(0, 256)];
+    // A retained message can be older than the last live one.
+    if (message.isRetained !== true || last === undefined) this.#counters.set(key, next);
+    return last === next ? items.filter(({ kind }) => kind !== 'event') : items;
   }
 
   /** The names can come from different topics. */
@@ -163,8 +181,10 @@ function readItems(entry: TopicEntry, scope: Scope, origin: DeviceOrigin): Decod
   if (isOnline === false) return [{ kind: 'offline', ...origin }];
   if (isOnline === true) items.push({ kind: 'online', ...origin });
   const properties = entry.report?.(scope) ?? null;
-  if (isRecord(properties)) items.push({ kind: 'report', ...origin, properties });
-  else if (properties !== null) throw wrong('report', 'an object of properties', properties);
+  if (isRecord(properties)) {
+    const report = { kind: 'report', ...origin, properties } as const;
+    items.push(entry.partial !== undefined && holds(entry.partial, scope) ? { ...report, partial: true } : report);
+  } else if (properties !== null) throw wrong('report', 'an object of properties', properties);
   const event = entry.event?.(scope) ?? '';
   if (event !== '') {
     items.push({ kind: 'event', ...origin, event: toName('event', event), data: orValue(entry.data, scope) });
@@ -200,9 +220,11 @@ function toName(field: string, value: unknown): string {
 }
 
 function toTime(value: unknown): number | undefined {
-  const timeMs = findNumber(value);
-  if (timeMs === undefined && value !== undefined) throw wrong('time', 'milliseconds or a timestamp()', value);
-  return timeMs === undefined ? undefined : Math.round(timeMs);
+  if (value === undefined) return undefined;
+  const count = findNumber(value) ?? (typeof value === 'string' ? findIsoTimeMs(value) : undefined);
+  if (count === undefined) throw wrong('time', 'milliseconds or a timestamp()', value);
+  // The gateway finds the unit of a smaller count, and reports one that is no time.
+  return count < 1e12 ? count : Math.round(count);
 }
 
 function wrong(field: string, what: string, value: unknown): ClusterError {

@@ -113,6 +113,9 @@ function checkFilled(field: DocumentField): void {
 const meanings = ['online', 'report', 'event', 'reply'];
 const partners = {
   data: ['event'],
+  changed: ['event'],
+  partial: ['report'],
+  retained: meanings,
   output: ['reply'],
   error: ['reply'],
   payload: meanings,

@@ -1,93 +1,162 @@
-const tasmota = `product: tasmota
+/** `fullTopic` is the setting of Tasmota, such as `%prefix%/%topic%/`. `only` is a condition for the last level, `what`. */
+function tasmota(fullTopic: string, only = ''): string {
+  const [tele, stat, cmnd] = ['tele', 'stat', 'cmnd'].map((prefix) =>
+    fullTopic.replace('%prefix%', prefix).replace('%topic%', '{device}').replace(/\/$/, ''),
+  );
+  const and = only === '' ? '' : ` && ${only}`;
+  const where = only === '' ? '' : `\n    where: ${only}`;
+  return `product: tasmota
 topics:
-  - topic: tele/{device}/LWT
-    online: text == "Online"
-  - topic: tele/{device}/{what}
+  - topic: '${tele}/LWT'
+    # Older builds translate the word.
+    online: text in ["Online", "online", "Aktywny", "Connecté", "Çevirimiçi", "מחובר"]
+  - topic: '${tele}/{what}'
     where: what == "SENSOR" || what == "STATE"
     report: value
-  - topic: tele/{device}/{what}
+  - topic: '${tele}/{what}'${where}
     event: what
   # It follows RESULT, so it must not answer the next command.
-  - topic: stat/{device}/{what}
+  - topic: '${stat}/{what}'
     where: what.startsWith("POWER") && type(value) != map
     report: '{what: text}'
-  - topic: stat/{device}/{what}
-    where: type(value) != map
+  - topic: '${stat}/{what}'
+    where: type(value) != map${and}
     event: what
-  - topic: stat/{device}/+
-    where: has(value.Command)
+  - topic: '${stat}/{what}'
+    where: type(value) == map && has(value.Command)${and}
     reply: next
     error: value
-  - topic: stat/{device}/{what}
-    where: what.startsWith("STATUS")
+  - topic: '${stat}/{what}'
+    where: what.startsWith("STATUS") && type(value) == map
     report: value.?StatusSNS.or(value.?StatusSTS)
     reply: next
-  - topic: stat/{device}/+
+  - topic: '${stat}/{what}'${where}
     report: value
     reply: next
 commands:
   - where: name == "read"
-    topic: cmnd/{device}/Status
+    topic: '${cmnd}/Status'
     payload: 10
   # Tasmota answers each command of a backlog by itself.
   - where: name == "write" && input.all(key, !(key + string(input[key])).contains(";"))
-    topic: cmnd/{device}/Backlog
+    topic: '${cmnd}/Backlog'
     payload: input.map(key, key + " " + string(input[key])).join("; ")
     reply: none
   - where: name != "write"
-    topic: cmnd/{device}/{name}
+    topic: '${cmnd}/{name}'
     timeout: 3s
 `;
+}
 
-const zigbee2mqtt = `product: zigbee2mqtt
+function zigbee2mqtt(base: string): string {
+  // Each base topic has its own bridge.
+  const bridge = base === 'zigbee2mqtt' ? 'bridge' : `${base}/bridge`;
+  return `product: zigbee2mqtt
 topics:
-  - topic: zigbee2mqtt/bridge/state
-    device: '"bridge"'
+  - topic: ${base}/bridge/state
+    device: '"${bridge}"'
     online: '(type(value) == map ? value.state : text) == "online"'
-  - topic: zigbee2mqtt/bridge/event
-    device: '"bridge"'
+  - topic: ${base}/bridge/event
+    device: '"${bridge}"'
     event: value.type
     data: value.data
-  - topic: zigbee2mqtt/bridge/response/#
-    device: '"bridge"'
+  - topic: ${base}/bridge/response/#
+    device: '"${bridge}"'
     reply: value.?transaction
     output: value.data
     error: value.?error
-  - topic: zigbee2mqtt/bridge/#
-  - topic: zigbee2mqtt/{device...}/set
-  - topic: zigbee2mqtt/{device...}/set/+
-  - topic: zigbee2mqtt/{device...}/get
-  - topic: zigbee2mqtt/{device...}/get/+
-  - topic: zigbee2mqtt/{device...}/availability
-    via: '"bridge"'
+  # A device of this list is online while the bridge is, unless its availability denies it.
+  - topic: ${base}/bridge/devices
+    each: value.filter(one, one.type != "Coordinator" && !one.?disabled.orValue(false)).map(one, one.friendly_name)
+    device: item
+    via: '"${bridge}"'
+    online: true
+    retained: true
+  - topic: ${base}/bridge/#
+  - topic: ${base}/{device...}/set
+  - topic: ${base}/{device...}/set/+
+  - topic: ${base}/{device...}/get
+  - topic: ${base}/{device...}/get/+
+  - topic: ${base}/{device...}/availability
+    via: '"${bridge}"'
     online: '(type(value) == map ? value.state : text) == "online"'
-  - topic: zigbee2mqtt/{device...}
+  - topic: ${base}/{device...}
     where: type(value) == map
-    via: '"bridge"'
+    via: '"${bridge}"'
     report: value
     event: value.?action
     reply: next
   # Single values, such as NAME/action, repeat the JSON.
-  - topic: zigbee2mqtt/#
+  - topic: ${base}/#
 commands:
-  - where: device == "bridge"
-    topic: zigbee2mqtt/bridge/request/{name...}
+  - where: device == "${bridge}"
+    topic: ${base}/bridge/request/{name...}
     payload: 'merge(input == null ? {} : input, {"transaction": id})'
     reply: id
   - where: name == "read"
-    topic: zigbee2mqtt/{device...}/get
+    topic: ${base}/{device...}/get
     payload: 'toMap(input == null ? ["state"] : input, "")'
     reply: next
-  - topic: zigbee2mqtt/{device...}/set
+  - topic: ${base}/{device...}/set
     payload: 'name == "write" || name == "set" ? input : {name: input}'
     reply: next
 `;
+}
+
+/** `prefix` is empty, or the levels before the name of a device with a slash at their end. */
+function laterShelly(prefix: string): string {
+  return `product: shelly
+topics:
+  - topic: '${prefix}{device}/online'
+    where: type(value) == bool
+    online: value
+  - topic: '${prefix}{device}/events/rpc'
+    where: value.method == "NotifyEvent"
+    each: value.params.events
+    event: item.event
+  - topic: '${prefix}{device}/events/rpc'
+    report: without(value.params, "ts")
+    partial: value.method == "NotifyStatus"
+  - topic: '${prefix}{device}/status/{component}'
+    where: type(value) == map
+    report: '{component: value}'
+  # The device answers on the topic that "src" names.
+  - topic: '${prefix}{device}/scalebus/rpc'
+    reply: value.id
+    output: value.?result
+    error: value.?error
+commands:
+  - topic: '${prefix}{device}/rpc'
+    payload:
+      id: id
+      src: '${prefix && `"${prefix}" + `}device + "/scalebus"'
+      method: 'name == "read" ? "Shelly.GetStatus" : name'
+      params: 'name == "read" ? dyn(null) : input'
+ignore: ['${prefix}+/command/#']
+`;
+}
 
 const shelly = `# Generation 1
 product: shelly
 topics:
   - topic: shellies/{device}/online
     online: text == "true"
+  # A later generation with the prefix shellies/NAME
+  - topic: shellies/{device}/events/rpc
+    where: value.method == "NotifyEvent"
+    each: value.params.events
+    event: item.event
+  - topic: shellies/{device}/events/rpc
+    report: without(value.params, "ts")
+    partial: value.method == "NotifyStatus"
+  - topic: shellies/{device}/status/{component}
+    where: type(value) == map
+    report: '{component: value}'
+  - topic: shellies/{device}/scalebus/rpc
+    reply: value.id
+    output: value.?result
+    error: value.?error
+  - topic: shellies/{device}/rpc
   - topic: shellies/{path...}/command
   - topic: shellies/{path...}/command/+
   - topic: shellies/{path...}/set
@@ -96,6 +165,8 @@ topics:
     event: what
   - topic: shellies/{device}/input_event/{channel}
     event: value.event
+    # Each status update repeats the last press.
+    changed: value.?event_cnt
     data: 'merge(value, {"channel": int(channel)})'
   - topic: shellies/{device}/sensor/{what}
     report: '{what: value}'
@@ -105,42 +176,21 @@ commands:
   - where: name == "read"
     topic: shellies/{device}/command
     payload: '"update"'
+    reply: none
   - where: name.contains("/") && type(input) == map
     topic: shellies/{device}/{name...}/set
+    reply: none
   - where: name.contains("/")
     topic: shellies/{device}/{name...}/command
     payload: 'type(input) == bool ? (input ? "on" : "off") : input'
+    reply: none
+  - where: name.contains(".")
+    topic: shellies/{device}/rpc
+    payload: { id: id, src: '"shellies/" + device + "/scalebus"', method: name, params: input }
 ignore: [shellies/#]
 ---
 # Generation 2 and later
-product: shelly
-topics:
-  - topic: '{device}/online'
-    where: type(value) == bool
-    online: value
-  - topic: '{device}/events/rpc'
-    where: value.method == "NotifyEvent"
-    each: value.params.events
-    event: item.event
-  - topic: '{device}/events/rpc'
-    report: without(value.params, "ts")
-  - topic: '{device}/status/{component}'
-    where: type(value) == map
-    report: '{component: value}'
-  # The device answers on the topic that "src" names.
-  - topic: '{device}/scalebus/rpc'
-    reply: value.id
-    output: value.?result
-    error: value.?error
-commands:
-  - topic: '{device}/rpc'
-    payload:
-      id: id
-      src: device + "/scalebus"
-      method: 'name == "read" ? "Shelly.GetStatus" : name'
-      params: 'name == "read" ? dyn(null) : input'
-ignore: [+/command/#]
-`;
+${laterShelly('')}`;
 
 const thingsStack = `product: things-stack
 onlineFor: 25h
@@ -184,8 +234,16 @@ commands:
 
 /** The YAML of the profiles that come with scalebus. `scalebus protocol show` prints it, as a start for a user's own. */
 export const readyProfiles: ReadonlyMap<string, string> = new Map([
-  ['tasmota', tasmota],
-  ['zigbee2mqtt', zigbee2mqtt],
+  ['tasmota', tasmota('%prefix%/%topic%/')],
+  ['zigbee2mqtt', zigbee2mqtt('zigbee2mqtt')],
   ['shelly', shelly],
   ['things-stack', thingsStack],
+]);
+
+/** The profiles that take a setting, as in `zigbee2mqtt:attic`. The setting has been checked to be levels of a topic. */
+export const profilesWithSetting: ReadonlyMap<string, (setting: string) => string> = new Map([
+  ['tasmota', (fullTopic: string) => tasmota(fullTopic)],
+  ['zigbee2mqtt', zigbee2mqtt],
+  ['shelly', (prefix: string) => laterShelly(`${prefix}/`)],
+  ['things-stack', (product: string) => thingsStack.replace('things-stack', `'${product}'`)],
 ]);

@@ -1,5 +1,6 @@
 import { isBytes, isDate } from '../../../core/data.js';
 import { findJsonFault } from '../../../core/json-data.js';
+import { parseJson } from '../../../core/parse-json.js';
 import { bytesToText, textToBytes } from '../../../core/text.js';
 import type { DeviceFault } from '../api/device.js';
 import { isJsonTooDense } from '../../../core/json-size.js';
@@ -22,8 +23,7 @@ export function findJson(text: string): unknown {
   // Many devices send words, and an exception is slow.
   if (!/^\s*(?:[-\d"[{]|true|false|null)/.test(text) || isJsonTooDense(text)) return undefined;
   try {
-    const value: unknown = JSON.parse(text);
-    return isDeeper(value, 32) ? undefined : value;
+    return parseJson(text, 32);
   } catch {
     // The caller decides whether other text is a fault.
     return undefined;
@@ -33,13 +33,6 @@ export function findJson(text: string): unknown {
 /** The same for a payload. An empty one counts as an empty object. */
 export function findJsonBody(payload: Uint8Array): unknown {
   return payload.length === 0 ? {} : findJson(bytesToText(payload));
-}
-
-function isDeeper(value: unknown, depth: number): boolean {
-  if (typeof value !== 'object' || value === null) return false;
-  if (depth === 0) return true;
-  for (const inner of Object.values(value)) if (isDeeper(inner, depth - 1)) return true;
-  return false;
 }
 
 /** Bytes and text stay as they are, no value is an empty payload, and the rest is JSON. */

@@ -132,12 +132,17 @@ describe('the HTTP end', () => {
       integers: 'n',
     };
     await rig.start({ server: `http://127.0.0.1:${port}/write?precision=ms`, format: 'influx', forwards: [forward] });
-    const good = { room: 'x,y=z', at: startMs, fields: { n: 1, t: 2, on: true, say: '\n"\\', none: null } };
+    const good = {
+      room: 'x,y=z',
+      at: startMs,
+      fields: { n: 1, t: 2, on: true, say: '\n"\\', none: null, E: { P: [5], none: null } },
+    };
     const faults = [
       { room: 'a\nb' },
       { room: 'a\\' },
       { at: '01/02/2026' },
       { at: '2026-02-30' },
+      { at: 4711 },
       { fields: {} },
       { fields: { n: 1.5 } },
     ];
@@ -146,10 +151,12 @@ describe('the HTTP end', () => {
       at: '1970-01-01 08:00:01+0800',
       fields: 7,
     });
-    await rig.settled(2, faults.length);
+    await rig.send('/out/a', { room: '', at: 1_767_607_200, fields: { n: '1795292668348461057', t: Number.NaN } });
+    await rig.settled(3, faults.length);
     assert.deepEqual(lines.split('\n'), [
-      String.raw`a\ b,room=x\,y\=z n=1i,t=2,on=true,say="\\n\"\\" ${startMs}`,
+      String.raw`a\ b,room=x\,y\=z n=1i,t=2,on=true,say="\\n\"\\",E="{\"P\":[5],\"none\":null}",E.P.0=5 ${startMs}`,
       'a\\ b value=7 1000',
+      'a\\ b n=1795292668348461057i 1767607200000',
       '',
     ]);
   });

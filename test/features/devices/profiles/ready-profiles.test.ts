@@ -1,4 +1,4 @@
-import { deepEqual, equal, match } from 'node:assert/strict';
+import { deepEqual, equal, match, rejects } from 'node:assert/strict';
 import { speak } from '../protocols/speaker.js';
 
 describe('ready profiles', () => {
@@ -139,6 +139,59 @@ describe('ready profiles', () => {
       false,
       { name: 'x' },
     ]);
+  });
+
+  it('tasmota reads any FullTopic that it is given', async () => {
+    const own = await speak('tasmota:home/%topic%/%prefix%/');
+    deepEqual(own.hear('home/t/tele/SENSOR', '{"T":nan,"H":4}'), [['report', 'tasmota/t', { T: null, H: 4 }]]);
+    equal(own.command('tasmota/t', 'read')[0], 'home/t/cmnd/Status');
+    for (const name of ['tasmota:%topic%', 'zigbee2mqtt:a/#', "shelly:a'b"]) await rejects(speak(name), /give levels/);
+  });
+
+  it('zigbee2mqtt has a bridge for each base topic, and reads its list of devices', async () => {
+    const { hear, command } = await speak(['zigbee2mqtt', 'zigbee2mqtt:attic']);
+    const list = [
+      { friendly_name: 'Coordinator', type: 'Coordinator' },
+      { friendly_name: 'hall/lamp', type: 'Router', disabled: false },
+      { friendly_name: 'old', type: 'EndDevice', disabled: true },
+    ];
+    deepEqual(hear('attic/bridge/devices', list), [['online', 'zigbee2mqtt/hall/lamp via attic/bridge']]);
+    equal(command('zigbee2mqtt/hall/lamp', 'state', 'ON')[0], 'attic/hall/lamp/set');
+    equal(command('zigbee2mqtt/attic/bridge', 'restart')[0], 'attic/bridge/request/restart');
+  });
+
+  it('shelly makes one event of a press that is repeated, also after a retained one and on a new connection', async () => {
+    const { hear, protocol, client } = await speak('shelly');
+    const topic = 'shellies/b/input_event/0';
+    const press = (count: number, isRetained = false) =>
+      hear(topic, { event: 'S', event_cnt: count }, isRetained).length;
+    press(4, true);
+    deepEqual([press(4), press(5), press(5), press(0)], [0, 1, 0, 1]);
+    const again = { topic, payload: Buffer.from('{"event":"S","event_cnt":0}'), qos: 0, headers: {} } as const;
+    deepEqual(protocol.decode(again, { ...client }), []);
+    protocol.decode({ ...again, payload: Buffer.from('{"event":"S","event_cnt":1}'), isPreview: true }, client);
+    equal(press(1), 1);
+  });
+
+  for (const [name, prefix] of [
+    ['shelly', 'shellies'],
+    ['shelly:home/shed', 'home/shed'],
+  ] as const) {
+    it(`shelly reads a later generation below ${prefix}`, async () => {
+      const { hear, command } = await speak(name);
+      const params = { 'switch:0': { output: true } };
+      deepEqual(hear(`${prefix}/s/events/rpc`, { method: 'NotifyStatus', params }), [['report', 'shelly/s', params]]);
+      deepEqual(command('shelly/s', 'Switch.Toggle', { id: 0 }), [
+        `${prefix}/s/rpc`,
+        `{"id":"c1","src":"${prefix}/s/scalebus","method":"Switch.Toggle","params":{"id":0}}`,
+        'id',
+      ]);
+    });
+  }
+
+  it('things-stack takes the name of the product, to keep two applications apart', async () => {
+    const { hear } = await speak('things-stack:farm');
+    deepEqual(hear('v3/farm@ttn/devices/d1/up', { uplink_message: {} }), [['online', 'farm/d1']]);
   });
 
   it('beside JSON, the group topic of Tasmota is no device', async () => {

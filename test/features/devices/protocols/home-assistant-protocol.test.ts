@@ -1,6 +1,4 @@
-import { deepEqual, equal, match, throws } from 'node:assert/strict';
-import * as fc from 'fast-check';
-import { compileTemplate } from '../../../../src/features/devices/protocols/home-assistant/value-template.js';
+import { deepEqual, match } from 'node:assert/strict';
 import { speak } from './speaker.js';
 
 describe('Home Assistant discovery', () => {
@@ -33,7 +31,7 @@ describe('Home Assistant discovery', () => {
     const cmps = {
       t: { p: 'sensor', value_template: '{{ value_json.temperature }}' },
       h: { p: 'sensor', value_template: '{{ value_json.humidity }}' },
-      x: { p: 'sensor', value_template: '{{ now() }}' },
+      x: { p: 'sensor', value_template: '{{ states(1) }}' },
       push: { p: 'device_automation', topic: 'room/action', payload: 'single' },
     };
     match(
@@ -42,7 +40,7 @@ describe('Home Assistant discovery', () => {
         state_topic: 'room',
         availability: [{ topic: 'hub' }, { t: 'room/up' }],
       }).join(),
-      /x: a template with 'now'/,
+      /x: value_template: a template with the function states/,
     );
     deepEqual(hear('room', { temperature: 23.2, humidity: '43.7' }), [
       ['report', 'homeassistant/room', { t: 23.2, h: 43.7 }],
@@ -63,33 +61,130 @@ describe('Home Assistant discovery', () => {
     match(hear('a', '1').join(), /^topic-invalid/);
   });
 
-  it('computes the usual templates', () => {
-    const names = { value: '215', json: { a: { 'b-c': [4, 5] }, on: false } };
-    const results: [string, unknown][] = [
-      ["{{ value_json['a']['b-c'][1] }}", 5],
-      ['{{ (value | float / 100 + 1) | round(0) }}', 3],
-      ["{{ 'ON' if value | int > 200 and not value_json.on else 'OFF' }}", 'ON'],
-      ['{% if value_json.on %}A{% elif value_json.x is not defined %}B{% else %}C{% endif %}', 'B'],
-      ['{{ value_json.x | default(-1) }}', -1],
-      ['{{ value_json.constructor }}', undefined],
-      ['{"v": {{ value }}}', '{"v": 215}'],
-    ];
-    for (const [text, result] of results) equal(compileTemplate(text)(names), result, text);
-    throws(() => compileTemplate('{% for a in value %}x{% endfor %}'), /not supported/);
+  it('reads a state and an availability that came before their announcement, but repeats no event', async () => {
+    const { hear } = await speak('homeassistant');
+    for (const [topic, payload] of Object.entries({ 'porch/status': 'online', door: 'ON', bell: 'ring' })) {
+      hear(topic, payload);
+    }
+    const cmps = { door: { p: 'binary_sensor', stat_t: 'door' }, bell: { p: 'device_automation', t: 'bell' } };
+    deepEqual(hear('homeassistant/device/porch/config', { cmps, avty_t: 'porch/status' }), [
+      ['report', 'homeassistant/porch', { door: true }],
+      ['online', 'homeassistant/porch'],
+    ]);
   });
 
-  it('uses or refuses any template', async () => {
-    const { hear } = await speak('homeassistant');
-    const word = fc.constantFrom(
-      ...'value value_json . a [ ] ( ) | int round if else not is defined + / - 1 "x" }} {{ {% %} endif'.split(' '),
-    );
-    fc.assert(
-      fc.property(fc.array(word), (words) => {
-        const refused =
-          hear('homeassistant/sensor/s/config', { stat_t: 's', val_tpl: `{{ value ${words.join(' ')} }}` }).length > 0;
-        match(hear('s', { a: 1 }).join(), refused ? /^topic-invalid/ : /^(report|$)/);
-      }),
-      { seed: 1, numRuns: 3000 },
+  it('gives no client the state that another one has sent', async () => {
+    const { hear, protocol, client } = await speak('homeassistant');
+    protocol.decode({ topic: 'safe', payload: Buffer.from('1234'), qos: 0, headers: {} }, { ...client });
+    deepEqual(hear('homeassistant/sensor/s/config', { stat_t: 'safe' }), []);
+  });
+
+  it('reads and moves a cover', async () => {
+    const { read, send } = await announce('cover', {
+      cmd_t: 'set',
+      pl_cls: 'down',
+      pos_t: 's',
+      pos_tpl: '{{ value_json.height }}',
+      set_pos_t: 'set',
+      set_pos_tpl: '{ "height": {{ position }} }',
+      tilt_status_t: 's',
+      tilt_status_tpl: '{{ value_json.angle }}',
+      tilt_cmd_t: 'tilt',
+    });
+    deepEqual(read({ height: 40, angle: 5 }), { e_position: 40, e_tilt: 5 });
+    deepEqual(
+      [send('e', 'OPEN'), send('e', 'CLOSE'), send('e', false), send('e_position', 70), send('e_tilt', 9)],
+      ['set OPEN', 'set down', 'set down', 'set { "height": 70 }', 'tilt 9'],
     );
   });
+
+  it('reads and sets a thermostat', async () => {
+    const { read, send } = await announce('climate', {
+      act_t: 's',
+      act_tpl: "{% set words = {None: None, 'heat': 'heating'} %}{{ words[value_json.running] }}",
+      curr_temp_t: 's',
+      val_tpl: '{{ value_json.room }}',
+      mode_cmd_t: 'mode',
+      mode_cmd_tpl: `{% set own = {'auto': 'plan'} %}{"mode": "{{ own[value] if value in own.keys() else 'rest' }}"}`,
+    });
+    deepEqual(read({ running: 'heat', room: '20.50' }), { e_action: 'heating', e_current_temperature: 20.5 });
+    deepEqual(read({ running: null }), { e_action: null });
+    deepEqual(send('e_mode', 'auto'), 'mode {"mode": "plan"}');
+  });
+
+  for (const [platform, config, input, payload] of [
+    ['lock', { pl_lock: 'shut' }, true, 'shut'],
+    ['lock', {}, false, 'UNLOCK'],
+    ['update', { pl_inst: 'go' }, undefined, 'go'],
+    ['scene', { pl_on: 'dusk' }, undefined, 'dusk'],
+    ['siren', { cmd_tpl: "{{ tone | default('a') }}:{{ duration | default(10) }}" }, { tone: 'fire' }, 'fire:10'],
+    ['light', { schema: 'json' }, true, '{"state":"ON"}'],
+    ['light', { schema: 'template', cmd_on_tpl: 'on,{{ brightness }}' }, { brightness: 7 }, 'on,7'],
+  ] as const) {
+    it(`sends ${payload} to a ${platform}`, async () => {
+      deepEqual((await announce(platform, { cmd_t: 'set', ...config })).send('e', input), `set ${payload}`);
+    });
+  }
+
+  for (const [config, payload, value] of [
+    [{}, '1.10', '1.10'],
+    [{ name: 'Firmware' }, '1.1', '1.1'],
+    [{}, '007', '007'],
+    [{}, '21.5', 21.5],
+    [{ unit_of_meas: 'V' }, '1.10', 1.1],
+    [{ unit_of_meas: 'V' }, 'nan', null],
+    [{ val_tpl: '{{ value_json.id | int }}' }, '{"id":1795292668348461057}', '1795292668348461057'],
+  ] as const) {
+    it(`reads ${payload} of the sensor ${JSON.stringify(config)}`, async () => {
+      deepEqual((await announce('sensor', { stat_t: 's', ...config })).read(payload), { e: value });
+    });
+  }
+
+  it('reads attributes, and keeps a sensor apart from a switch with its object id', async () => {
+    const { hear, read } = await announce('sensor', { stat_t: 's', json_attr_t: 'more' });
+    deepEqual(hear('more', { rssi: -60 }), [['report', 'homeassistant/d', { e_attributes: { rssi: -60 } }]]);
+    hear('homeassistant/switch/d/e/config', { stat_t: 's' });
+    deepEqual(read('ON'), { e: true, e_sensor: 'ON' });
+  });
+
+  it('loses only the value of a template that fails, and says so once', async () => {
+    const { hear } = await announce('fan', {
+      stat_t: 's',
+      pct_stat_t: 's',
+      pct_val_tpl: '{{ range(10 ** 9) | list }}',
+      osc_stat_t: 's',
+      osc_val_tpl: '{{ value | unheard_of }}',
+    });
+    const report = ['report', 'homeassistant/d', { e: true }];
+    const fault = ['unreadable', 'homeassistant/d', 'the template of e has failed: it needs too many steps'];
+    deepEqual([hear('s', 'ON'), hear('s', 'ON')], [[report, fault], [report]]);
+  });
+
+  it('makes no event of a state that has no type of event', async () => {
+    const { hear } = await announce('event', {
+      stat_t: 's',
+      val_tpl: "{{ {'event_type': value_json.action | default('')} | to_json }}",
+    });
+    deepEqual(
+      [...hear('s', { battery: 9 }), ...hear('s', { action: 'hold' })],
+      [['event', 'homeassistant/d', 'e', { event_type: 'hold' }]],
+    );
+  });
+
+  it('takes another prefix', async () => {
+    const { hear } = await speak('homeassistant:ha/found');
+    hear('ha/found/sensor/t/config', { stat_t: 's' });
+    deepEqual(hear('s', '1'), [['report', 'homeassistant/t', { t: 1 }]]);
+  });
 });
+
+/** The entity `e` of the device `d`. `read` sends to the topic `s`. */
+async function announce(platform: string, config: object) {
+  const { hear, command } = await speak('homeassistant');
+  hear(`homeassistant/${platform}/d/e/config`, config);
+  return {
+    hear,
+    read: (payload: unknown) => hear('s', payload)[0]?.[2],
+    send: (name: string, input: unknown) => command('homeassistant/d', name, input).slice(0, 2).join(' '),
+  };
+}

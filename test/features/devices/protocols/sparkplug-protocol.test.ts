@@ -112,6 +112,42 @@ describe('Sparkplug B', () => {
     deepEqual(hear('spBv1.0/g/NDATA/n', motor([])), [['report', 'g/n', { M: { r: -5 } }]]);
   });
 
+  it('marks a template after its birth as partial, and names the paths whose quality is not good', async () => {
+    const { protocol, client } = await speak('sparkplug');
+    const metric = (name: string, value: number[], quality: bigint) => [
+      ...writeField(1, Buffer.from(name)),
+      ...writeField(4, 3n),
+      ...writeField(9, [...writeField(1, Buffer.from('Quality')), ...writeField(2, writeField(3, quality))]),
+      ...value,
+    ];
+    const one = writeField(10, 1n);
+    const template = writeField(18, writeField(2, metric('r', one, 500n)));
+    const metrics = [metric('a', one, 0n), metric('b', one, 192n), metric('M', template, 192n)];
+    const payload = Uint8Array.from(metrics.flatMap((bytes) => writeField(2, bytes)));
+    protocol.decode({ topic: 'spBv1.0/g/NBIRTH/n', payload, qos: 0, headers: {} }, client);
+    deepEqual(protocol.decode({ topic: 'spBv1.0/g/NDATA/n', payload, qos: 0, headers: {} }, client), [
+      {
+        kind: 'report',
+        device: { product: 'g', id: 'n' },
+        properties: { a: 1, b: 1, M: { r: 1 } },
+        partial: true,
+        quality: { a: 'bad', 'M.r': 'stale' },
+      },
+    ]);
+  });
+
+  it('believes no retained birth or death, and asks the edge node once', async () => {
+    const { hear } = await speak('sparkplug', 'hex');
+    const items = [hear('spBv1.0/g/NBIRTH/n', tahu.nbirth, true), hear('spBv1.0/g/NDEATH/n', tahu.death3, true)];
+    deepEqual(items, [[rebirth], []]);
+  });
+
+  it('reads NaN as no value, and writes a UInt32 into both fields that readers use', () => {
+    const nan = Uint8Array.from(writeMetricValue(Number.NaN, 10) ?? []);
+    deepEqual(readMetricValue(new WireMessage(nan), { type: 10 }), null);
+    deepEqual(writeMetricValue(7, 7), [...writeField(11, 7n), ...writeField(10, 7n)]);
+  });
+
   it('reads a large birth in parts, also compressed and among other protocols', async () => {
     const birth = largeBirth(700);
     for (const payload of [birth, compressed(gzipSync(birth)), compressed(deflateSync(birth))]) {

@@ -11,7 +11,7 @@ interface Speaker {
   readonly protocol: DeviceProtocol;
   readonly client: DeviceClient;
   readonly time: { nowMs: number };
-  readonly hear: (topic: string, value: unknown) => unknown[][];
+  readonly hear: (topic: string, value: unknown, isRetained?: boolean) => unknown[][];
   readonly command: (device: string, name: string, input?: unknown, via?: DeviceRef) => string[];
 }
 
@@ -28,6 +28,7 @@ export async function speak(
     if (item.kind === 'login' || item.kind === 'more') return [item.kind];
     const head = [item.kind, `${item.device.product}/${item.device.id}${item.via ? ` via ${item.via.id}` : ''}`];
     if (item.kind === 'report') return [...head, item.properties, ...(item.timeMs === undefined ? [] : [item.timeMs])];
+    if (item.kind === 'unreadable') return [...head, item.why];
     if (item.kind === 'event') return [...head, item.event, item.data];
     return item.kind === 'reply' ? [...head, item.commandId, item.success, item.output] : head;
   };
@@ -35,9 +36,9 @@ export async function speak(
     'fault' in decoded
       ? [[decoded.fault, decoded.why]]
       : [decoded].flat().flatMap((item) => (item.kind === 'more' ? showAll(item.read()) : [show(item)]));
-  const hear = (topic: string, value: unknown): unknown[][] => {
+  const hear = (topic: string, value: unknown, isRetained = false): unknown[][] => {
     const payload = Buffer.from(typeof value === 'string' ? value : JSON.stringify(value), encoding);
-    const decoded = protocol.decode({ topic, payload, qos: 0, headers: {} }, client);
+    const decoded = protocol.decode({ topic, payload, qos: 0, headers: {}, isRetained }, client);
     payload.fill(0);
     return showAll(decoded);
   };

@@ -1,4 +1,6 @@
 import { ClusterError } from '../../../../core/errors.js';
+import { isLongInteger } from '../../../../core/parse-json.js';
+import { leavesOf } from '../../../../core/value-paths.js';
 import type { BridgePlan } from '../../api/bridge.js';
 import { requireText, routeOf } from '../clients.js';
 import { fieldsOf, toTimeMs, valueToText } from '../values.js';
@@ -25,13 +27,13 @@ export function createInfluxFormat({ forwards, urls, settings }: BridgePlan): Ht
   for (const url of urls) unitOf(new URLSearchParams(url.split('?')[1]));
   const routes = forwards.map((forward) => {
     requireText(forward, 'remoteTopic', 'give the name of the measurement');
-    const { tags = {}, time, integers } = take(forward, influxFields);
-    return { tags: Object.entries(tags), time, integers: new Set(integers) };
+    const { tags = {}, time, integers, paths } = take(forward, influxFields);
+    return { tags: Object.entries(tags), time, paths, integers: new Set(integers) };
   });
   return {
     contentType: 'text/plain; charset=utf-8',
     encode(message, query) {
-      const { tags, time, integers } = routeOf(routes, message);
+      const { tags, time, integers, paths } = routeOf(routes, message);
       if (/^[#\s]/.test(message.topic)) {
         throw new ClusterError('invalid-value', 'a measurement must not begin with # or a space');
       }
@@ -40,23 +42,45 @@ export function createInfluxFormat({ forwards, urls, settings }: BridgePlan): Ht
         const text = valueToText(expression(message.event) ?? '');
         if (text !== '') series.push(`${escapeName(name)}=${escapeName(text)}`);
       }
-      const fields = (
-        typeof message.value === 'object' ? fieldsOf(message.value, 'the value') : [['value', message.value] as const]
-      )
-        .filter(([, value]) => value !== null && value !== undefined)
+      const given: readonly Field[] =
+        typeof message.value === 'object' ? fieldsOf(message.value, 'the value') : [['value', message.value]];
+      const fields = (paths ? withPaths(given) : given)
+        .filter(hasValue)
         .map(([name, value]) => `${escapeName(name)}=${toField(value, integers.has(name))}`);
       if (fields.length === 0) throw new ClusterError('invalid-value', 'a point needs at least one field');
       // Points of one series and time replace each other. The position keeps two of one millisecond apart, and is the same in a repetition.
-      const [timeMs, rest] = time === undefined ? [message.timeMs, message.sequence % 1e6] : [time(message.event), 0];
-      return `${series.join()} ${fields.join()} ${(BigInt(toTimeMs(timeMs)) * 1_000_000n + BigInt(rest)) / unitOf(query)}`;
+      const [timeMs, rest] =
+        time === undefined ? [Math.floor(message.timeMs), message.sequence % 1e6] : [toTimeMs(time(message.event)), 0];
+      return `${series.join()} ${fields.join()} ${(BigInt(timeMs) * 1_000_000n + BigInt(rest)) / unitOf(query)}`;
     },
     join: joinLines,
   };
 }
 
+/** The JSON text of an object stays a field, because queries may read it. A path that is a name already, or cannot be one, is only there. */
+function withPaths(fields: readonly Field[]): readonly Field[] {
+  if (fields.every(([, value]) => typeof value !== 'object')) return fields;
+  const all = new Map(fields);
+  for (const [name, value] of fields) {
+    for (const [path, leaf] of leavesOf(name, value)) {
+      if (typeof leaf !== 'object' && !all.has(path) && !unwritable.test(path)) all.set(path, leaf);
+    }
+  }
+  return [...all];
+}
+
+type Field = readonly [name: string, value: unknown];
+
+/** InfluxDB has no NaN and no infinity. Like `null`, they say that there is no value. */
+function hasValue([, value]: Field): boolean {
+  return typeof value === 'number' ? Number.isFinite(value) : value !== null && value !== undefined;
+}
+
+const unwritable = /^$|[\0-\x1f]|\\(?:[,= "]|$)/;
+
 /** The protocol has no way to write a line break in a name, and servers read a backslash before a special character in different ways. */
 function escapeName(name: string, special = /[,= ]/g): string {
-  if (/^$|[\0-\x1f]|\\(?:[,= "]|$)/.test(name)) {
+  if (unwritable.test(name)) {
     throw new ClusterError(
       'invalid-value',
       `the line protocol cannot write the name ${JSON.stringify(name.slice(0, 60))}`,
@@ -67,6 +91,7 @@ function escapeName(name: string, special = /[,= ]/g): string {
 
 function toField(value: unknown, isInteger: boolean): string {
   if (typeof value === 'boolean') return String(value);
+  if (isInteger && typeof value === 'string' && isLongInteger(value)) return `${value}i`;
   if (typeof value !== 'number' && typeof value !== 'bigint') {
     // A server that splits the body into lines first would read the rest of the text as another point.
     return `"${valueToText(value).replaceAll(/["\\]/g, '\\$&').replaceAll('\n', '\\\\n')}"`;

@@ -21,6 +21,8 @@ export interface Database {
 export interface Dialect {
   readonly defaultPort: number;
   readonly quote: string;
+  /** Its numbers have no NaN and no infinity, so these are stored as NULL. */
+  readonly lacksNan?: boolean;
   /** Rejects if the server is a read-only copy. The caller owns the socket. */
   connect(login: DatabaseLogin, socket: Socket, onError: (error: unknown) => void): Promise<Database>;
   /** The end of an INSERT. Without keys, a row that exists stays as it is. */

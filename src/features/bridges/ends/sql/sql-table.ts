@@ -1,5 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { isBytes } from '../../../../core/data.js';
+import { timeToDate } from '../../../../core/date-text.js';
+import { parseJson } from '../../../../core/parse-json.js';
 import { ClusterError, errorText } from '../../../../core/errors.js';
 import { toJson } from '../../../../core/plain-json.js';
 import type { BridgeMessage } from '../../api/bridge.js';
@@ -83,7 +85,9 @@ export class SqlTable {
     ];
     const sql = `SELECT ${selected.join()} FROM ${this.#quote(this.mapping.table)} WHERE ${conditions.join(' AND ')} ORDER BY ${time} LIMIT ${pageRows}`;
     for (let startMs: number | undefined = fromMs; startMs !== undefined;) {
-      const range: Cell[] = [startMs, toMs].map((timeMs) => this.#toCell(Math.ceil(timeMs), kind));
+      const range: Cell[] = [startMs, toMs].map((timeMs) =>
+        this.#toCell(kind === 'time' ? timeToDate(Math.ceil(timeMs)) : Math.ceil(timeMs), kind),
+      );
       const { rows, kinds } = await this.#database.query(sql, [...keys.values(), ...range]);
       const moments = [...groupBy(rows, ([timeMs]) => Number(timeMs))];
       // The last millisecond of a full page may continue on the next one.
@@ -111,6 +115,7 @@ export class SqlTable {
     if (kind === 'json') return toJson(value);
     if (typeof value === 'boolean') return kind === 'number' ? Number(value) : value;
     if (typeof value === 'number' && Number.isFinite(value)) return value;
+    if (typeof value === 'number' && kind === 'number' && this.#dialect.lacksNan === true) return null;
     return isBytes(value) ? bytesToCell(toBuffer(value), kind) : valueToText(value);
   }
 
@@ -138,6 +143,6 @@ function toReports({ layout, values }: HistoryColumns, rows: readonly unknown[][
   if (layout === 'pairs') return [rows.map(([name, value]) => [String(name), value])];
   if (layout === 'columns') return rows.map((row) => values.map((name, at) => [name, row[at]]));
   return rows.map(([json]) =>
-    fieldsOf(typeof json === 'string' ? JSON.parse(json) : (json ?? {}), 'the column with the properties'),
+    fieldsOf(typeof json === 'string' ? parseJson(json) : (json ?? {}), 'the column with the properties'),
   );
 }

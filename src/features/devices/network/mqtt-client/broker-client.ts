@@ -14,6 +14,7 @@ import type { WaitingCommand } from '../clients/command-box.js';
 import type { Accept, ComponentContext } from '../clients/component-context.js';
 import { noHeaders } from '../framing/topic-line.js';
 import { ClientConnection } from '../../../../io/mqtt/client-connection.js';
+import { RetainedReader } from './retained-reader.js';
 
 /** How a client of another broker works. */
 export interface BrokerClientOptions {
@@ -25,10 +26,15 @@ export interface BrokerClientOptions {
   /** Puts something between the client and the gateway. */
   readonly route: (client: DeviceClient, handlers: DeviceClientHandlers) => DeviceClientHandlers;
   readonly onEnd: (why: string) => void;
+  /** Opens a further connection to the broker. */
+  readonly dial: () => Promise<Connection>;
 }
 
 /** A message of the broker. One that was too large has no payload. */
-type Arrival = Pick<PublishPacket, 'topic' | 'qos' | 'packetId'> & { readonly payload?: Uint8Array | undefined };
+type Arrival = Pick<PublishPacket, 'topic' | 'qos' | 'packetId'> & {
+  readonly payload?: Uint8Array | undefined;
+  readonly retain?: boolean;
+};
 
 /** One connection to an existing MQTT broker, which carries all devices of that broker. */
 export class BrokerClient implements DeviceClient {
@@ -51,6 +57,9 @@ export class BrokerClient implements DeviceClient {
   readonly #backlog: Arrival[] = [];
   readonly #sinceMs: number;
   #handlers: DeviceClientHandlers | undefined;
+  #retainedReader: RetainedReader | undefined;
+  /** Retained messages that have passed the broker's queue for this client. */
+  #retainedQueued = 0;
   #isEnded = false;
   #isFlushPlanned = false;
 
@@ -172,6 +181,7 @@ export class BrokerClient implements DeviceClient {
 
   #onArrival(arrival: Arrival): void {
     this.#context.counters.received += 1;
+    if (arrival.retain === true && arrival.qos > 0 && (this.#retainedQueued += 1) === queuedMin) this.#readRetained();
     const { hostState } = this.#options;
     // The will of an earlier connection can come after this one has said that it is online.
     if (arrival.topic === hostState?.topic && arrival.payload !== undefined && hostState.saysOffline(arrival.payload)) {
@@ -181,13 +191,23 @@ export class BrokerClient implements DeviceClient {
     else this.#backlog.push({ ...arrival, payload: arrival.payload && Uint8Array.from(arrival.payload) });
   }
 
+  #readRetained(): void {
+    const { login, filters, dial } = this.#options;
+    const onMessage = (packet: PublishPacket): void => {
+      this.#onArrival(packet);
+      if (this.#backlog.length > backlogMax) this.#retainedReader?.setBusy(true);
+    };
+    this.#retainedReader = new RetainedReader(this.#context, { login, filters, dial, onMessage });
+    void this.#retainedReader.start();
+  }
+
   #handle(arrival: Arrival): void {
-    const { topic, payload, qos } = arrival;
+    const { topic, payload, qos, retain: isRetained } = arrival;
     if (this.#isEnded) return;
     const outcome =
       payload === undefined
         ? 'payload-invalid'
-        : (this.#handlers?.onMessage({ topic, payload, qos, headers: noHeaders }) ?? 'retry');
+        : (this.#handlers?.onMessage({ topic, payload, qos, headers: noHeaders, isRetained }) ?? 'retry');
     const entry = { arrival, isDone: false };
     this.#handling.push(entry);
     if (typeof outcome === 'string') this.#finish(entry, outcome);
@@ -223,6 +243,7 @@ export class BrokerClient implements DeviceClient {
       this.#handle(arrival);
     }
     if (this.#isEnded) return;
+    this.#retainedReader?.setBusy(this.#backlog.length > backlogMax);
     const isFull = this.#connection.bufferedBytes > settings.bufferedBytesMax;
     for (const command of this.#unsent.values()) {
       if (isFull || this.#client.machine.room <= 0) break;
@@ -242,6 +263,7 @@ export class BrokerClient implements DeviceClient {
     // Without DISCONNECT the broker publishes the will.
     if (this.#options.hostState === undefined) this.#client.machine.disconnect();
     this.#client.end();
+    this.#retainedReader?.stop();
     counters.clients = 0;
     counters.dropped += this.#backlog.splice(0).filter(({ qos }) => qos === 0).length;
     this.#handlers?.onClosed(end);
@@ -252,4 +274,8 @@ export class BrokerClient implements DeviceClient {
 }
 
 const handlingMax = 32;
+/** The smallest usual queue of a broker: that of mosquitto 1. With fewer retained messages, none was dropped. */
+const queuedMin = 100;
+/** A broker drops messages of QoS 0 for a client that does not read, so many of them may wait here. */
+const backlogMax = 10_000;
 const unsentMax = 10_000;

@@ -41,15 +41,19 @@ export function createSharedRoute(
         payload,
         qos: readField(value, 'qos') === 0 ? 0 : 1,
         headers: noHeaders,
+        isRetained: readField(value, 'isRetained') === true,
       });
       return typeof outcome === 'string' ? checkOutcome(outcome) : outcome.then(checkOutcome);
     },
     { group: { name: 'listener', strategy: 'by-key' } },
   );
-  const forward = async ({ topic, payload, qos }: TransportMessage, key: string): Promise<MessageOutcome> => {
+  const forward = async (
+    { topic, payload, qos, isRetained = false }: TransportMessage,
+    key: string,
+  ): Promise<MessageOutcome> => {
     const report = await bus.publishConfirmed(
       channel,
-      { topic, payload: Uint8Array.from(payload), qos },
+      { topic, payload: Uint8Array.from(payload), qos, isRetained },
       { key, level: 'handled' },
     );
     return report.missing.length > 0 || report.dropped > 0 ? 'retry' : 'taken';
@@ -57,7 +61,7 @@ export function createSharedRoute(
   return {
     ...gateway,
     onMessage: (message) => {
-      const item = [protocol.decode(message, client)].flat().find((one) => 'device' in one);
+      const item = [protocol.decode({ ...message, isPreview: true }, client)].flat().find((one) => 'device' in one);
       if (item === undefined) return gateway.onMessage(message);
       const { product, id } = ('via' in item ? item.via : undefined) ?? item.device;
       return forward(message, `${product}/${id}`).catch(() => 'retry');

@@ -1,22 +1,26 @@
 import { isRecord } from '../../../../config/faults.js';
-import { ClusterError, withoutCode } from '../../../../core/errors.js';
 import { findOwn } from '../../models/document-field.js';
-import { findJson, isName } from '../payloads.js';
-import { toText } from './template-filters.js';
-import { compileTemplate, type ValueTemplate } from './value-template.js';
-
-type Config = Readonly<Record<string, unknown>>;
+import { isName } from '../payloads.js';
+import { type Config, EntityValues } from './entity-values.js';
+import { toText } from './jinja/values.js';
+import type { ValueTemplate } from './value-template.js';
 
 /** One use of a topic by an entity. For a command, `convert` makes the payload; for the others it reads one. */
 export interface Binding {
   readonly kind: 'property' | 'event' | 'availability' | 'command';
   readonly device: string;
-  readonly name: string;
+  readonly platform: string;
+  /** The object id; empty for a value of the whole device. */
+  readonly entity: string;
+  /** Such as `brightness`. */
+  readonly part: string | undefined;
   readonly topic: string;
   readonly convert: ValueTemplate;
+  /** For availability: one of the entity's topics is enough. */
+  readonly needsOne?: boolean;
 }
 
-/** What a discovery message announces. An entity that cannot be used does not cost the others. */
+/** What a discovery message announces. A topic or a template that cannot be used does not cost the others. */
 export interface Discovery {
   readonly device: string;
   readonly bindings: readonly Binding[];
@@ -37,18 +41,16 @@ export function readDiscovery(levels: readonly string[], given: Config): Discove
       : [[object, { ...config, platform }] as const];
   const faults: string[] = [];
   const bindings = entities.flatMap(([name, entity]) => {
-    try {
-      return isName(name) ? readEntity(entity, device, name) : [];
-    } catch (error) {
-      if (!(error instanceof ClusterError)) throw error;
-      faults.push(`${name}: ${withoutCode(error.message)}`);
-      return [];
-    }
+    const values = new EntityValues(entity, name);
+    const found = isName(name) ? readEntity(entity, values, { device, entity: name }) : [];
+    if (!isName(name)) values.faults.push('the name of an entity has 1 to 128 characters');
+    faults.push(...values.faults.map((fault) => `${name.slice(0, 128)}: ${fault}`));
+    return found;
   });
   return { device, bindings, faults };
 }
 
-const sharedKeys = /^(?:~|(?:state|command)_topic|availability(?:_topic|_template)?|payload_(?:not_)?available)$/;
+const sharedKeys = /^(?:~|(?:state|command)_topic|availability(?:_topic|_template|_mode)?|payload_(?:not_)?available)$/;
 
 /** Short names are made of these words. */
 const words: Readonly<Record<string, string>> = {
@@ -76,6 +78,15 @@ const words: Readonly<Record<string, string>> = {
   osc: 'oscillation',
   act: 'action',
   temp: 'temperature',
+  attr: 'attributes',
+  cla: 'class',
+  meas: 'measurement',
+  cls: 'close',
+  unlk: 'unlock',
+  inst: 'install',
+  strt: 'start',
+  paus: 'pause',
+  nite: 'night',
 };
 
 function expand(config: unknown): Config {
@@ -87,82 +98,58 @@ function toLong(key: string): string {
   return key.replaceAll(/[a-z]+/g, (word) => findOwn(words, word) ?? word);
 }
 
-function readEntity(config: Config, device: string, entity: string): readonly Binding[] {
+function readEntity(
+  config: Config,
+  values: EntityValues,
+  owner: Pick<Binding, 'device' | 'entity'>,
+): readonly Binding[] {
   const bindings: Binding[] = [];
-  const base = toText(config['~']);
-  const add = (kind: Binding['kind'], part: string | undefined, given: unknown, convert: ValueTemplate): void => {
-    const topic = toText(given).replace(/^~|~$/, () => base);
-    if (!/^[^+#\0]{1,256}$/.test(topic)) {
-      throw new ClusterError('protocol', 'a topic has 1 to 256 characters and no wildcards');
-    }
-    bindings.push({ kind, device, name: part === undefined ? entity : `${entity}_${part}`, topic, convert });
+  const platform = toText(config['platform']).slice(0, 64);
+  const add = (given: unknown, use: Pick<Binding, 'kind' | 'convert'> & Partial<Binding>): void => {
+    const topic = toText(given).replace(/^~|~$/, () => toText(config['~']));
+    if (/^[^+#\0]{1,256}$/.test(topic)) bindings.push({ ...owner, platform, part: undefined, topic, ...use });
+    else values.faults.push('a topic has 1 to 256 characters and no wildcards');
   };
-  const isEvent = config['platform'] === 'event' || config['platform'] === 'device_automation';
   for (const [key, topic] of Object.entries(config)) {
-    const [isCommand, target] = /^(?:(\w{1,32})_)?command_topic$/.exec(key) ?? /^set_(position)_topic$/.exec(key) ?? [];
-    const [isState, part] =
-      /^(?:(\w{1,32})_)?state_topic$/.exec(key) ?? /^(current_\w{1,32}|position|action)_topic$/.exec(key) ?? [];
-    if (isCommand !== undefined) add('command', target, topic, toWriter(config, key));
-    else if (isState !== undefined || (isEvent && key === 'topic')) {
-      add(isEvent ? 'event' : 'property', part, topic, toReader(config, part));
+    const use = topic === null || topic === '' ? undefined : findUse(key, config, values);
+    if (use !== undefined) add(topic, use);
+  }
+  // A light with `schema: template` has all its values on one topic.
+  for (const part of config['schema'] === 'template' && 'state_topic' in config ? lightParts : []) {
+    if (`${part}_template` in config) {
+      add(config['state_topic'], { kind: 'property', part, convert: values.reader(part) });
     }
   }
   const single = { ...config, topic: config['availability_topic'], value_template: config['availability_template'] };
+  const needsOne = config['availability_mode'] === 'any';
   for (const entry of [single, ...[config['availability']].flat().slice(0, 8).map(expand)]) {
-    if (entry['topic'] !== undefined) add('availability', undefined, entry['topic'], toAvailability(entry));
+    if (entry['topic'] === undefined) continue;
+    add(entry['topic'], { kind: 'availability', needsOne, convert: values.availability(entry) });
   }
   return bindings;
 }
 
-function templateOf(config: Config, keys: readonly string[]): ValueTemplate {
-  const text = keys.map((key) => config[key]).find((value) => typeof value === 'string');
-  return text === undefined ? ({ value }) => value : compileTemplate(text);
-}
+const lightParts = ['brightness', 'color_temperature', 'red', 'green', 'blue', 'effect'];
 
-function toAvailability(entry: Config): ValueTemplate {
-  const template = templateOf(entry, ['value_template']);
-  const states = toStates(entry['payload_available'] ?? 'online', entry['payload_not_available'] ?? 'offline');
-  return (names) => states.get(toText(template(names)).trim());
-}
-
-function toStates(on: unknown, off: unknown): ReadonlyMap<string, boolean> {
-  return new Map([
-    [toText(on), true],
-    [toText(off), false],
-  ]);
-}
-
-const switches: ReadonlySet<unknown> = new Set(['binary_sensor', 'switch', 'light', 'fan', 'siren', 'humidifier']);
-
-function toReader(config: Config, part: string | undefined): ValueTemplate {
-  const keys =
-    part === undefined
-      ? ['state_value_template', 'state_template', 'value_template']
-      : [`${part}_value_template`, `${part}_state_template`, `${part}_template`];
-  const template = templateOf(config, keys);
-  const { platform, payload: trigger } = config;
-  const states =
-    part === undefined && switches.has(platform)
-      ? toStates(
-          config['state_on'] ?? config['payload_on'] ?? 'ON',
-          config['state_off'] ?? config['payload_off'] ?? 'OFF',
-        )
-      : undefined;
-  return (names) => {
-    const value = template(names);
-    const text = toText(value).trim();
-    if (text === '' || (trigger !== undefined && text !== toText(trigger))) return undefined;
-    const isText = platform === 'text' || platform === 'select' || /^\d{16,}$/.test(text);
-    return states?.get(text) ?? (typeof value !== 'string' || isText ? value : (findJson(text) ?? text));
-  };
-}
-
-function toWriter(config: Config, key: string): ValueTemplate {
-  const template = templateOf(config, [key.replace(/topic$/, 'template')]);
-  const { payload_on: on = 'ON', payload_off: off = 'OFF', payload_press: press = 'PRESS', platform, schema } = config;
-  return ({ value }) => {
-    if (typeof value !== 'boolean') return template({ value: platform === 'button' ? press : value });
-    const state = value ? on : off;
-    return template({ value: schema === 'json' ? { state } : state });
-  };
+function findUse(
+  key: string,
+  config: Config,
+  values: EntityValues,
+): (Pick<Binding, 'kind' | 'convert'> & Partial<Binding>) | undefined {
+  const [isCommand, target] =
+    /^(?:(\w{1,32})_)?command_topic$/.exec(key) ?? /^set_(position|fan_speed)_topic$/.exec(key) ?? [];
+  if (isCommand !== undefined) return { kind: 'command', part: target, convert: values.writer(key, target) };
+  if (key === 'json_attributes_topic') {
+    // Older releases of Zigbee2MQTT give each entity the whole state as its attributes. One copy is enough.
+    const isWholeState = config[key] === config['state_topic'] && config['json_attributes_template'] === undefined;
+    return { kind: 'property', part: 'attributes', convert: values.attributes(), ...(isWholeState && { entity: '' }) };
+  }
+  const [isState, part] =
+    /^(?:(\w{1,32})_)?(?:state|status)_topic$/.exec(key) ??
+    /^(current_\w{1,32}|position|action|latest_version)_topic$/.exec(key) ??
+    [];
+  if (config['platform'] === 'event' || config['platform'] === 'device_automation') {
+    return isState !== undefined || key === 'topic' ? { kind: 'event', part, convert: values.event() } : undefined;
+  }
+  return isState === undefined ? undefined : { kind: 'property', part, convert: values.reader(part) };
 }

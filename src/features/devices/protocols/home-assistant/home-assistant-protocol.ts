@@ -1,4 +1,5 @@
 import { isRecord } from '../../../../config/faults.js';
+import { ClusterError, withoutCode } from '../../../../core/errors.js';
 import { describeGiven } from '../../../../core/option-checks.js';
 import { bytesToText, textToBytes } from '../../../../core/text.js';
 import type {
@@ -12,8 +13,11 @@ import type {
   EncodedCommand,
   TransportMessage,
 } from '../../api/device.js';
-import { findJson, findJsonBody, payloadFault, valueToPayload } from '../payloads.js';
+import { findJsonBody, payloadFault, valueToPayload } from '../payloads.js';
+import { AnnouncedDevice } from './announced-device.js';
 import { type Binding, type Discovery, readDiscovery } from './discovery.js';
+import { type LastPayload, LastPayloads } from './last-payloads.js';
+import { StateReading } from './state-reading.js';
 
 /** Devices that announce their topics by the MQTT discovery of Home Assistant. Each entity is a property, and a command if it can be set. */
 export class HomeAssistantProtocol implements DeviceProtocol {
@@ -21,21 +25,35 @@ export class HomeAssistantProtocol implements DeviceProtocol {
   readonly needsAllMessages = true;
   /** A device can announce any topic. */
   readonly filters: readonly string[] = ['#'];
+  readonly #clock: { wallMs(): number };
+  readonly #prefix: string;
+  readonly #statusTopic: string;
   /** By discovery topic. They outlive connections, because many devices announce themselves only once. */
   readonly #announced = new Map<string, Discovery & { readonly bytes: number }>();
   readonly #byTopic = new Map<string, Set<Binding>>();
-  readonly #byDevice = new Map<string, Set<Binding>>();
-  readonly #unavailable = new WeakSet<Binding>();
+  readonly #devices = new Map<string, AnnouncedDevice>();
+  readonly #payloads = new LastPayloads();
   /** Clients that announce themselves when they are told that Home Assistant has started. */
   readonly #toAsk = new WeakSet<DeviceClient>();
   #bytes = 0;
 
-  decode({ topic, payload }: TransportMessage, client: DeviceClient): Decoded {
-    if (/^homeassistant(?:\/[^/]{1,128}){2,3}\/config$/.test(topic)) return this.#announce(topic, payload, client);
+  constructor(clock: { wallMs(): number }, prefix = 'homeassistant') {
+    this.#clock = clock;
+    this.#prefix = `${prefix}/`;
+    this.#statusTopic = `${prefix}/status`;
+  }
+
+  decode(message: TransportMessage, client: DeviceClient): Decoded {
+    const { topic, isRetained = false } = message;
+    const place = topic.startsWith(this.#prefix) ? topic.slice(this.#prefix.length) : '';
+    if (/^(?:[^/]{1,128}\/){2,3}config$/.test(place)) return this.#announce(place, message, client);
     const bindings = this.#byTopic.get(topic);
-    if (bindings !== undefined) return this.#read(bindings, payload, client);
+    // A retained message can be older than the last live one.
+    if (isRetained && this.#payloads.find(client, topic)?.arrivedMs !== undefined) return bindings ? [] : unknownTopic;
+    const last = this.#keep(message, client, bindings !== undefined || isRetained ? payloadBytesMax : unknownBytesMax);
+    if (bindings !== undefined) return this.#read(bindings, last, client);
     if (!this.#toAsk.delete(client)) return unknownTopic;
-    return { kind: 'send', message: { topic: statusTopic, payload: textToBytes('online'), qos: 0, headers: {} } };
+    return { kind: 'send', message: { topic: this.#statusTopic, payload: textToBytes('online'), qos: 0, headers: {} } };
   }
 
   findCommandTarget(): undefined {
@@ -44,7 +62,7 @@ export class HomeAssistantProtocol implements DeviceProtocol {
 
   /** A device may subscribe before it announces its topics. */
   grantsFilter(filter: string, client: DeviceClient): boolean {
-    if (filter === statusTopic) this.#toAsk.add(client);
+    if (filter === this.#statusTopic) this.#toAsk.add(client);
     return true;
   }
 
@@ -52,116 +70,131 @@ export class HomeAssistantProtocol implements DeviceProtocol {
     const isWrite = command.name === 'write' && isRecord(command.input);
     const [first, ...others] = Object.entries(isWrite ? command.input : { [command.name]: command.input });
     if (first === undefined || others.length > 0) return payloadFault('write sets one entity at a time');
-    const commands = [...(this.#byDevice.get(id) ?? [])].filter(({ kind }) => kind === 'command');
-    const binding = commands.findLast(({ name }) => name === first[0]);
+    const device = this.#devices.get(id) ?? new AnnouncedDevice();
+    const commands = [...device.bindings].filter(({ kind }) => kind === 'command');
+    const binding = commands.findLast((one) => device.nameOf(one) === first[0]);
     if (binding === undefined) {
       const names = commands
         .slice(0, 20)
-        .map(({ name }) => name)
+        .map((one) => device.nameOf(one))
         .join(', ');
       return {
         fault: 'topic-invalid',
         why: `${id} has no command ${describeGiven(first[0])}; it has ${names || 'none'}`,
       };
     }
-    const payload = valueToPayload(binding.convert({ value: first[1] }));
-    return 'fault' in payload ? payload : { topic: binding.topic, payload, qos: 1, headers: {}, reply: 'none' };
+    try {
+      const payload = valueToPayload(binding.convert({ value: first[1], nowMs: this.#clock.wallMs() }));
+      return 'fault' in payload ? payload : { topic: binding.topic, payload, qos: 1, headers: {}, reply: 'none' };
+    } catch (error) {
+      if (!(error instanceof ClusterError)) throw error;
+      return payloadFault(`${first[0]}: ${withoutCode(error.message)}`);
+    }
   }
 
-  #announce(topic: string, payload: Uint8Array, client: DeviceClient): Decoded {
+  /** Returns `undefined` for a payload above the limit. */
+  #keep(
+    { topic, payload, isRetained }: TransportMessage,
+    client: DeviceClient,
+    bytesMax: number,
+  ): LastPayload | undefined {
+    const arrivedMs = isRetained === true ? undefined : this.#clock.wallMs();
+    const last = payload.length > bytesMax ? undefined : { text: bytesToText(payload), arrivedMs };
+    if (topic.length <= 256) this.#payloads.set(client, topic, payload.length === 0 ? undefined : last);
+    return last;
+  }
+
+  /** `place` is the topic after the prefix. */
+  #announce(place: string, { payload, isRetained = false }: TransportMessage, client: DeviceClient): Decoded {
     const config = payload.length > payloadBytesMax ? undefined : findJsonBody(payload);
     if (!isRecord(config)) return payloadFault('a discovery message is a JSON object of up to 64 KiB');
-    const before = this.#announced.get(topic);
-    const next = payload.length === 0 ? undefined : readDiscovery(topic.split('/').slice(1, -1), config);
+    const before = this.#announced.get(place);
+    const next = payload.length === 0 ? undefined : readDiscovery(place.split('/').slice(0, -1), config);
     if ([before, next].some((one) => one !== undefined && !client.allows(toRef(one.device)))) {
       return payloadFault('the client may not speak for the device of this discovery message');
     }
     this.#toAsk.delete(client);
-    this.#remove(topic);
-    if (next !== undefined) return this.#add(topic, next, payload.length);
-    return before === undefined || this.#byDevice.has(before.device)
-      ? []
-      : { kind: 'offline', device: toRef(before.device) };
+    this.#remove(place);
+    if (next === undefined) {
+      const isLast = before !== undefined && !this.#devices.has(before.device);
+      return isLast ? { kind: 'offline', device: toRef(before.device) } : [];
+    }
+    const refusal = this.#add(place, next, payload.length);
+    if (refusal !== undefined) return payloadFault(refusal);
+    const items = this.#catchUp(next, client, before === undefined && !isRetained);
+    const why = next.faults.slice(0, 3).join('; ');
+    return why === '' ? items : [...items, { kind: 'unreadable', device: toRef(next.device), why }];
   }
 
-  #add(topic: string, discovery: Discovery, payloadBytes: number): Decoded {
-    const { bindings, faults, device } = discovery;
+  /** Returns why there is no room. */
+  #add(place: string, discovery: Discovery, payloadBytes: number): string | undefined {
+    const { bindings, device: id } = discovery;
+    const device = this.#devices.get(id) ?? new AnnouncedDevice();
     const bytes = payloadBytes + 500 * (bindings.length + 1);
-    if (this.#bytes + bytes > announcedBytesMax) {
-      return payloadFault('the discovery messages take more than 64 MiB; remove old ones');
-    }
-    if ((this.#byDevice.get(device)?.size ?? 0) + bindings.length > bindingsMax) {
-      return payloadFault(`${device} announces more than ${bindingsMax} topics`);
-    }
+    if (this.#bytes + bytes > announcedBytesMax) return 'the discovery messages take more than 64 MiB; remove old ones';
+    if (device.bindings.size + bindings.length > bindingsMax) return `${id} announces more than ${bindingsMax} topics`;
     this.#bytes += bytes;
-    this.#announced.set(topic, { ...discovery, bytes });
+    this.#announced.set(place, { ...discovery, bytes });
     for (const binding of bindings) {
       this.#byTopic.set(binding.topic, (this.#byTopic.get(binding.topic) ?? new Set<Binding>()).add(binding));
-      this.#byDevice.set(device, (this.#byDevice.get(device) ?? new Set<Binding>()).add(binding));
+      this.#devices.set(id, device);
+      device.add(binding);
     }
-    return faults.length === 0 ? [] : payloadFault(faults.slice(0, 3).join('; '));
+    return undefined;
   }
 
-  #remove(topic: string): void {
-    const { bindings = [], bytes = 0 } = this.#announced.get(topic) ?? {};
-    this.#announced.delete(topic);
+  #remove(place: string): void {
+    const { bindings = [], bytes = 0 } = this.#announced.get(place) ?? {};
+    this.#announced.delete(place);
     this.#bytes -= bytes;
     for (const binding of bindings) {
-      removeFrom(this.#byTopic, binding.topic, binding);
-      removeFrom(this.#byDevice, binding.device, binding);
+      const [readers, device] = [this.#byTopic.get(binding.topic), this.#devices.get(binding.device)];
+      readers?.delete(binding);
+      device?.delete(binding);
+      if (readers?.size === 0) this.#byTopic.delete(binding.topic);
+      if (device?.bindings.size === 0) this.#devices.delete(binding.device);
     }
   }
 
-  #read(bindings: ReadonlySet<Binding>, payload: Uint8Array, client: DeviceClient): Decoded {
-    if (payload.length * Math.max(64, bindings.size) > 64 * payloadBytesMax) {
+  /** Reads the states that came before their announcement. Only a new entity takes a recent one as news; no entity repeats an event. */
+  #catchUp({ device: id, bindings }: Discovery, client: DeviceClient, isNew: boolean): readonly DecodedItem[] {
+    const device = this.#devices.get(id);
+    if (device === undefined) return [];
+    const nowMs = this.#clock.wallMs();
+    const old = new StateReading(this.#devices, false, nowMs);
+    const recent = new StateReading(this.#devices, true, nowMs);
+    const shared = new Set(bindings.map(({ entity }) => entity).filter((entity) => device.isShared(entity)));
+    // The new entity can take the name of another one, whose value then moves to its new name.
+    const moved = shared.size === 0 ? [] : [...device.bindings].filter(({ entity }) => shared.has(entity));
+    for (const binding of moved) if (binding.kind === 'property') old.clear(binding);
+    for (const binding of new Set([...moved, ...bindings])) {
+      const last = binding.kind === 'event' ? undefined : this.#payloads.find(client, binding.topic);
+      const isRecent = isNew && nowMs - (last?.arrivedMs ?? -Infinity) < recentMs;
+      if (last !== undefined) (isRecent ? recent : old).read(binding, last);
+    }
+    return [...old.toItems(product), ...recent.toItems(product)];
+  }
+
+  #read(bindings: ReadonlySet<Binding>, payload: LastPayload | undefined, client: DeviceClient): Decoded {
+    if (payload === undefined || payload.text.length * bindings.size > 64 * payloadBytesMax) {
       return payloadFault('a state has up to 64 KiB, and up to 4 MiB for all entities that read it');
     }
-    const text = bytesToText(payload);
-    const names = { value: text, json: findJson(text) };
-    const reports = new Map<string, Map<string, unknown>>();
-    const changed = new Set<string>();
-    const items: DecodedItem[] = [];
-    for (const binding of bindings) {
-      const { kind, device, name } = binding;
-      // Announcing the topic of another client gives a device nothing.
-      const value = kind !== 'command' && client.allows(toRef(device)) ? binding.convert(names) : undefined;
-      if (value === undefined) continue;
-      if (kind === 'event') items.push({ kind, device: toRef(device), event: name, data: value });
-      else if (kind === 'property') {
-        reports.set(device, (reports.get(device) ?? new Map<string, unknown>()).set(name, value));
-      } else {
-        changed.add(device);
-        if (value === true) this.#unavailable.delete(binding);
-        else this.#unavailable.add(binding);
-      }
-    }
-    for (const [id, values] of reports) {
-      items.push({ kind: 'report', device: toRef(id), properties: Object.fromEntries(values) });
-    }
-    for (const id of changed) items.push({ kind: this.#isAvailable(id) ? 'online' : 'offline', device: toRef(id) });
-    return items;
-  }
-
-  /** An entity is available unless one of its topics denies it. A device is available while one of its entities is. */
-  #isAvailable(id: string): boolean {
-    const all = [...(this.#byDevice.get(id) ?? [])].filter(({ kind }) => kind === 'availability');
-    const missing = new Set(all.filter((binding) => this.#unavailable.has(binding)).map(({ name }) => name));
-    return all.some(({ name }) => !missing.has(name));
+    const reading = new StateReading(this.#devices, payload.arrivedMs !== undefined, this.#clock.wallMs());
+    // Announcing the topic of another client gives a device nothing.
+    for (const binding of bindings) if (client.allows(toRef(binding.device))) reading.read(binding, payload);
+    return reading.toItems(product);
   }
 }
 
 const product = 'homeassistant';
-const statusTopic = 'homeassistant/status';
 const payloadBytesMax = 64 * 1024;
+/** Most live messages on topics that nobody has announced belong to other programs. */
+const unknownBytesMax = 4096;
+const recentMs = 10_000;
 const announcedBytesMax = 64 * 1024 * 1024;
 const bindingsMax = 2000;
 const unknownTopic: DeviceFault = { fault: 'topic-invalid', why: 'no discovery message has announced this topic' };
 
 function toRef(id: string): DeviceRef {
   return { product, id };
-}
-
-function removeFrom(index: Map<string, Set<Binding>>, key: string, binding: Binding): void {
-  index.get(key)?.delete(binding);
-  if (index.get(key)?.size === 0) index.delete(key);
 }

@@ -1,7 +1,9 @@
 import { ClusterError } from '../../../../core/errors.js';
 import { textToBytes } from '../../../../core/text.js';
-import type { DeviceMessage, DeviceOrigin } from '../../api/device.js';
+import { hasFields } from '../../../../core/value-paths.js';
+import type { DeviceMessage, DeviceOrigin, ValueQuality } from '../../api/device.js';
 import {
+  addQuality,
   findMetricName,
   findMembers,
   type MetricShape,
@@ -57,6 +59,7 @@ export class Birth {
     metrics: readonly WireMessage[],
     origin: DeviceOrigin,
     sentAt: WireInteger,
+    isBirth: boolean,
   ): { readonly reports: DeviceMessage[]; readonly unknown: number } {
     const groups: Group[] = [];
     let unknown = 0;
@@ -65,14 +68,20 @@ export class Birth {
       if (known === undefined) unknown += 1;
       else if (known.name !== 'bdSeq') {
         const value = readMetricValue(metric, known);
-        if (value !== undefined) groupFor(groups, metric, known.name, sentAt).values.set(known.name, value);
+        if (value === undefined) continue;
+        const group = groupFor(groups, metric, known.name, sentAt);
+        group.values.set(known.name, value);
+        group.hasTemplate ||= hasFields(value);
+        addQuality(metric, known.name, group.quality);
       }
     }
-    const toReport = ({ time, values }: Group): DeviceMessage => ({
+    const toReport = ({ time, values, quality, hasTemplate }: Group): DeviceMessage => ({
       kind: 'report',
       ...origin,
       ...(time > 0 && { timeMs: time }),
       properties: Object.fromEntries(values),
+      ...(hasTemplate && (!isBirth || quality.size > 0) && { partial: true }),
+      ...(quality.size > 0 && { quality: Object.fromEntries(quality) }),
     });
     return { reports: groups.map(toReport), unknown };
   }
@@ -88,6 +97,9 @@ interface Group {
   time: number;
   readonly isStored: boolean;
   readonly values: Map<string, unknown>;
+  readonly quality: Map<string, ValueQuality>;
+  /** After the birth, a template has only the members that have changed. */
+  hasTemplate: boolean;
 }
 
 function groupFor(groups: Group[], metric: WireMessage, name: string, sentAt: WireInteger): Group {
@@ -98,7 +110,7 @@ function groupFor(groups: Group[], metric: WireMessage, name: string, sentAt: Wi
     last.time = Math.max(last.time, time);
     return last;
   }
-  const group = { time, isStored, values: new Map() };
+  const group = { time, isStored, values: new Map(), quality: new Map(), hasTemplate: false };
   groups.push(group);
   return group;
 }

@@ -1,6 +1,7 @@
 import { isBytes } from '../../../../core/data.js';
 import { ClusterError } from '../../../../core/errors.js';
 import { bytesToText, textToBytes } from '../../../../core/text.js';
+import type { ValueQuality } from '../../api/device.js';
 import {
   damaged,
   fieldsMax,
@@ -23,6 +24,7 @@ export const metricFields = {
   type: 4,
   isHistorical: 5,
   isNull: 7,
+  properties: 9,
   scalar: 10,
   bytes: 16,
   dataSet: 17,
@@ -31,6 +33,7 @@ export const metricFields = {
 
 /** Data types. 1 to 4 are signed integers of 8 to 64 bits, 5 to 8 unsigned ones. From 22 on they are arrays of the types from 1 on. */
 export const dataTypes = {
+  uint32: 7,
   float: 9,
   double: 10,
   boolean: 11,
@@ -102,6 +105,31 @@ export function readMetricValue(metric: WireMessage, { type, members }: MetricSh
   return Object.fromEntries(values);
 }
 
+const propertyFields = { keys: 1, values: 2, int: 3, long: 4 } as const;
+
+/** Notes the path of a metric, and of each member of a template, whose property `Quality` is not good. Call it after `readMetricValue`. */
+export function addQuality(metric: WireMessage, path: string, found: Map<string, ValueQuality>): void {
+  const code = findQualityCode(metric.message(metricFields.properties)) ?? 192;
+  // Sparkplug has 0, 192 and 500. Edge nodes also pass on the codes of OPC, whose good ones begin at 192.
+  if (code < 192 || code > 255) found.set(path, code === 500 ? 'stale' : 'bad');
+  const template = metric.message(metricFields.template);
+  if (template === undefined || path.length > pathLengthMax) return;
+  for (const member of template.messages(templateFields.members)) {
+    addQuality(member, `${path}.${findMetricName(member) ?? ''}`, found);
+  }
+}
+
+function findQualityCode(properties: WireMessage | undefined): number | undefined {
+  if (properties === undefined) return undefined;
+  const at = [...properties.texts(propertyFields.keys)].indexOf('Quality');
+  const value = at < 0 ? undefined : [...properties.messages(propertyFields.values)][at];
+  const code = value?.integer(propertyFields.int) ?? value?.integer(propertyFields.long);
+  return code === undefined ? undefined : Number(code);
+}
+
+/** It also limits the depth, where a template stands beside another value and was not checked. */
+const pathLengthMax = 1024;
+
 function checkCompound(metric: WireMessage, depth: number): void {
   if (depth > depthMax) throw damaged();
   if (metric.size > compoundBytesMax) {
@@ -136,11 +164,12 @@ function toInteger(raw: WireInteger, type: number): number | string {
   return Number.isSafeInteger(Number(value)) ? Number(value) : String(value);
 }
 
-/** The shortest decimal that gives the same 32 bits: 21.1, not 21.100000381469727. */
-function toFloat(bytes: Uint8Array): number {
+/** The shortest decimal that gives the same 32 bits: 21.1, not 21.100000381469727. NaN and infinity are no values. */
+function toFloat(bytes: Uint8Array): number | null {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-  if (bytes.length === 8) return view.getFloat64(0, true);
-  const exact = view.getFloat32(0, true);
+  const exact = bytes.length === 8 ? view.getFloat64(0, true) : view.getFloat32(0, true);
+  if (!Number.isFinite(exact)) return null;
+  if (bytes.length === 8) return exact;
   for (let digits = 6; digits <= 8; digits += 1) {
     const short = Number(exact.toPrecision(digits));
     if (Math.fround(short) === exact) return short;
@@ -207,8 +236,8 @@ function writeIntegerValue(value: unknown, type: number): number[] | undefined {
   if (typeof value !== 'number' && typeof value !== 'string' && typeof value !== 'bigint') return undefined;
   if (!/^-?\d{1,20}$/.test(String(value)) || wrap(BigInt(value), type) !== BigInt(value)) return undefined;
   const isLong = bitsOf(type) === 64;
-  return writeField(
-    metricFields.scalar + (isLong ? offsets.long : offsets.int),
-    BigInt.asUintN(isLong ? 64 : 32, BigInt(value)),
-  );
+  const bits = BigInt.asUintN(isLong ? 64 : 32, BigInt(value));
+  const field = writeField(metricFields.scalar + (isLong ? offsets.long : offsets.int), bits);
+  // Tahu for JavaScript reads a UInt32 from the long field, and keeps both. Other readers keep the last one, which the standard names.
+  return type === dataTypes.uint32 ? [...writeField(metricFields.scalar + offsets.long, bits), ...field] : field;
 }

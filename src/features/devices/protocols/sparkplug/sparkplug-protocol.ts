@@ -52,10 +52,17 @@ export class SparkplugProtocol implements DeviceProtocol {
     this.#clock = clock;
   }
 
-  decode({ topic, payload }: TransportMessage, client: DeviceClient): Decoded {
+  decode({ topic, payload, isRetained }: TransportMessage, client: DeviceClient): Decoded {
     if (/^spBv1\.0\/(?:STATE|[^/]+\/[ND]CMD)\//.test(topic)) return [];
     const place = findPlace(topic);
-    return place === undefined ? unknownTopic : runSteps(this.#read(client, place, payload), place.origin.device);
+    if (place === undefined) return unknownTopic;
+    if (isRetained !== true) return runSteps(this.#read(client, place, payload), place.origin.device);
+    // Sparkplug forbids retained births and deaths, because they cannot be put in order. An edge node that lives answers with a birth.
+    const node = place.origin.via ?? place.origin.device;
+    const all = this.#clients.get(client);
+    if (all !== undefined && all.bytes + edgeBytes > birthBytesMax) return payloadFault(birthsFullText);
+    const edge = this.#edgeOf(client, node);
+    return edge.births.has(node.id) ? [] : this.#askForRebirth(edge, node);
   }
 
   /** Only a birth brings a device online. */
@@ -101,11 +108,11 @@ export class SparkplugProtocol implements DeviceProtocol {
     if (type === 'NBIRTH') edge.bdSeq = bdSeq;
     const changes = changeBirths(edge, place, birth);
     const first = hasGap || !edge.births.has(node.id) ? [...this.#askForRebirth(edge, node), ...changes] : changes;
-    return type === 'DDEATH' ? first : yield* this.#readValues(edge, origin, message, [...first]);
+    return type === 'DDEATH' ? first : yield* this.#readValues(edge, place, message, [...first]);
   }
 
   /** `waiting` goes before the first report. */
-  *#readValues(edge: Edge, origin: DeviceOrigin, message: WireMessage, waiting: DecodedItem[]): Steps<Decoded> {
+  *#readValues(edge: Edge, { type, origin }: Place, message: WireMessage, waiting: DecodedItem[]): Steps<Decoded> {
     const birth = edge.births.get(origin.device.id);
     const sentAt = message.integer(payloadFields.timestamp) ?? 0;
     const ask = (): readonly DecodedItem[] => this.#askForRebirth(edge, origin.via ?? origin.device);
@@ -114,7 +121,7 @@ export class SparkplugProtocol implements DeviceProtocol {
       birth === undefined
         ? [...ask(), ...waiting]
         : yield* readInParts(message, (metrics) => {
-            const { reports, unknown } = birth.read(metrics, origin, sentAt);
+            const { reports, unknown } = birth.read(metrics, origin, sentAt, type.endsWith('BIRTH'));
             isKnown = unknown === 0;
             return [...(isKnown ? [] : ask()), ...waiting.splice(0), ...reports];
           });
@@ -157,6 +164,7 @@ export class SparkplugProtocol implements DeviceProtocol {
 const rebirthPauseMs = 5000;
 const edgeBytes = 600;
 const birthBytesMax = 64 * 1024 * 1024;
+const birthsFullText = 'the births of this connection take more than 64 MiB';
 const unknownTopic: DeviceFault = {
   fault: 'topic-invalid',
   why: 'it is no topic of Sparkplug B, such as spBv1.0/{group}/NDATA/{node}',
@@ -220,7 +228,7 @@ function forget({ births, all }: Edge, ids: Iterable<string>): void {
 
 function reserve(all: Edges, bytes: number): void {
   if (all.bytes + bytes > birthBytesMax) {
-    throw new ClusterError('overloaded', 'the births of this connection take more than 64 MiB');
+    throw new ClusterError('overloaded', birthsFullText);
   }
   all.bytes += bytes;
 }

@@ -1,0 +1,49 @@
+/**
+ * Reads JSON of devices and of other systems. An integer above 2^53 becomes a text, because a number would have other digits. `NaN` and
+ * `Infinity`, which C and Python write, become `null`. Throws a `SyntaxError` for other text, and a `RangeError` above `depthMax` levels.
+ */
+export function parseJson(text: string, depthMax = 1000): unknown {
+  let value: unknown;
+  let source = text;
+  try {
+    value = JSON.parse(text);
+  } catch (error) {
+    // Alone, `nan` is a word like others.
+    if (!/^\s*[[{]/.test(text) || !/nan|inf/i.test(text)) throw error;
+    source = replaceWords(text, (word) => (/^-?(?:nan|inf|infinity)$/i.test(word) ? 'null' : word));
+    value = JSON.parse(source);
+  }
+  if (!hasLargeNumber(value, depthMax)) return value;
+  // The first reading has shown that the text is JSON, so each of these words is a value.
+  return JSON.parse(replaceWords(source, (word) => (isLongInteger(word) ? `"${word}"` : word)));
+}
+
+/** Whether a text is a whole number that a `number` cannot hold exactly. */
+export function isLongInteger(text: string): boolean {
+  return /^-?[1-9]\d{15,}$/.test(text) && !Number.isSafeInteger(Number(text));
+}
+
+/** One walk checks the depth too. It costs less than a search for digits in the text. */
+function hasLargeNumber(value: unknown, depthLeft: number): boolean {
+  if (typeof value === 'number') return Math.abs(value) > Number.MAX_SAFE_INTEGER;
+  if (!isContainer(value)) return false;
+  if (depthLeft === 0) throw new RangeError('the JSON is nested too deeply');
+  let isFound = false;
+  if (Array.isArray(value)) {
+    for (const item of value) if (hasLargeNumber(item, depthLeft - 1)) isFound = true;
+  } else for (const name in value) if (hasLargeNumber(value[name], depthLeft - 1)) isFound = true;
+  return isFound;
+}
+
+function isContainer(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === 'object' && value !== null;
+}
+
+/** Replaces the numbers and words outside of texts. */
+function replaceWords(json: string, replace: (word: string) => string): string {
+  let isInText = false;
+  return json.replaceAll(/\\[^]|"|[\w.+-]+/g, (token) => {
+    if (token === '"') isInText = !isInText;
+    return isInText || token === '"' ? token : replace(token);
+  });
+}

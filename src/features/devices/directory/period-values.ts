@@ -1,0 +1,53 @@
+import { hasFields, isShortList } from '../../../core/value-paths.js';
+
+type Fields = Readonly<Record<string, unknown>>;
+
+type Total =
+  | { readonly kind: 'numbers'; sum: number; count: number }
+  | { readonly kind: 'object' | 'list'; readonly inner: PeriodValues }
+  | { readonly kind: 'other'; readonly value: unknown };
+
+/** The reports of one period as one: at each path the mean of the numbers, or else the last value. */
+export class PeriodValues {
+  readonly #totals = new Map<string, Total>();
+
+  add(values: Fields | readonly unknown[]): void {
+    for (const [name, value] of Object.entries(values)) this.#totals.set(name, addTo(this.#totals.get(name), value));
+  }
+
+  toFields(): Fields {
+    return Object.fromEntries(Array.from(this.#totals, ([name, total]) => [name, toValue(total)]));
+  }
+}
+
+function addTo(total: Total | undefined, value: unknown): Total {
+  if (total?.kind === 'numbers') {
+    if (!isNumber(value)) return total;
+    total.sum += value;
+    total.count += 1;
+    return total;
+  }
+  if (isNumber(value)) return { kind: 'numbers', sum: value, count: 1 };
+  // A sensor that has no value once must not cost the means of its fields.
+  if (value === null && total !== undefined && total.kind !== 'other') return total;
+  if (!hasFields(value) && !isChannels(value)) return { kind: 'other', value };
+  const kind = Array.isArray(value) ? 'list' : 'object';
+  const inner = total?.kind === kind ? total.inner : new PeriodValues();
+  inner.add(value);
+  return { kind, inner };
+}
+
+function isNumber(value: unknown): value is number {
+  return Number.isFinite(value);
+}
+
+/** The items of other lists, such as the rows of a table, have no fixed places. */
+function isChannels(value: unknown): value is readonly unknown[] {
+  return isShortList(value) && value.length > 0 && value.every((item) => typeof item === 'number' || item === null);
+}
+
+function toValue(total: Total): unknown {
+  if (total.kind === 'numbers') return total.sum / total.count;
+  if (total.kind === 'other') return total.value;
+  return total.kind === 'list' ? Object.values(total.inner.toFields()) : total.inner.toFields();
+}

@@ -1,0 +1,93 @@
+import type { DecodedItem, DeviceClient, DeviceOrigin, DeviceRef, DeviceSession, Sessions } from '../api/device.js';
+import type { Products } from '../api/node-products.js';
+import { refToName } from '../directory/device-name.js';
+import type { GatewayHost } from '../directory/gateway-host.js';
+import { goodValues } from '../directory/good-values.js';
+import { checkByModel, findReportTimeMs } from './device-publisher.js';
+import type { OnlineDevices } from './online-devices.js';
+import { RetainedStates } from './retained-states.js';
+
+/** What the retained messages of a client change. */
+export interface RetainedDeps {
+  readonly host: GatewayHost;
+  readonly sessions: Sessions;
+  readonly devices: OnlineDevices;
+  readonly products: Products | undefined;
+}
+
+/** Applies the retained messages of one client: they give latest values and states, and publish no report and no event. */
+export class RetainedDevices {
+  readonly #deps: RetainedDeps;
+  readonly #client: DeviceClient;
+  readonly #states: RetainedStates;
+  /** Sessions that retained messages have opened, until their first live message. */
+  readonly #assumed = new WeakSet<DeviceSession>();
+  readonly #heard = new WeakSet<DeviceSession>();
+
+  /** The values get the time `sinceMs`, the start of the connection. So each live value of the connection is newer. */
+  constructor(deps: RetainedDeps, client: DeviceClient, sinceMs: number) {
+    this.#deps = deps;
+    this.#client = client;
+    this.#states = new RetainedStates(
+      {
+        presenceOf: (device) => this.#presenceOf(device),
+        open: (origin) => this.#open(origin),
+        close: (device, reason) => this.#close(device, reason),
+        keep: ({ device, properties, quality, timeMs, partial }) => {
+          const keptMs = Math.min(sinceMs - 1, findReportTimeMs(timeMs, sinceMs) ?? Infinity);
+          deps.host.held.keepValues(refToName(device), keptMs, goodValues(properties, quality), partial === true);
+        },
+      },
+      client.devicesMax ?? 10_000,
+    );
+  }
+
+  /** Returns why the model refuses the item. */
+  take(item: DecodedItem, source: string): string | undefined {
+    if (item.kind === 'online' || item.kind === 'offline') this.#states.take(item, source);
+    if (item.kind !== 'report') return undefined;
+    const checked = checkByModel(this.#deps.products?.find(item.device.product), item);
+    if (typeof checked === 'string') return checked;
+    if (checked.kind === 'report') this.#states.take(checked, source);
+    return undefined;
+  }
+
+  /** A live message has come for a device, and for its parent. */
+  onHeard({ device, via }: DeviceOrigin): void {
+    this.#markHeard(device);
+    if (via !== undefined) this.#markHeard(via);
+  }
+
+  /** A live message has said that a device is offline. */
+  onLeft(device: DeviceRef): void {
+    this.#states.onLeft(device);
+  }
+
+  #markHeard(device: DeviceRef): void {
+    const session = this.#deps.sessions.find(device);
+    if (session === undefined || this.#heard.has(session)) return;
+    this.#heard.add(session);
+    this.#assumed.delete(session);
+    this.#states.onLive(device);
+  }
+
+  #presenceOf(device: DeviceRef): 'live' | 'assumed' | 'absent' {
+    const session = this.#deps.sessions.find(device);
+    if (session === undefined) return 'absent';
+    return this.#assumed.has(session) ? 'assumed' : 'live';
+  }
+
+  #open(origin: DeviceOrigin): void {
+    const session = this.#deps.devices.open(origin, this.#client);
+    if (session === undefined) this.#deps.host.reportDrop(origin.device, 'too many devices are connected already');
+    else this.#assumed.add(session);
+  }
+
+  #close(device: DeviceRef, reason: string): void {
+    const { sessions, devices, host } = this.#deps;
+    const [session, name] = [sessions.find(device), refToName(device)];
+    if (session !== undefined) devices.leave(session);
+    // Unlike `leave`, this claim does not end the device at another node, where it may live by now.
+    else if (host.held.find(name) === undefined) host.held.release(name, { state: 'offline', reason });
+  }
+}

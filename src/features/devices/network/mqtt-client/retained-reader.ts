@@ -1,0 +1,110 @@
+import { after, type CancelTimer } from '../../../../core/clock.js';
+import { errorText } from '../../../../core/errors.js';
+import { ClientConnection } from '../../../../io/mqtt/client-connection.js';
+import type { ClientLogin } from '../../../../io/mqtt/machine/client/client-packets.js';
+import type { PublishPacket } from '../../../../io/mqtt/machine/packets.js';
+import type { Connection } from '../../../../io/transport/connections.js';
+import type { ComponentContext } from '../clients/component-context.js';
+
+/** What the reader needs from the connection that it helps. */
+export interface RetainedReaderOptions {
+  readonly login: ClientLogin;
+  readonly filters: readonly string[];
+  readonly dial: () => Promise<Connection>;
+  readonly onMessage: (packet: PublishPacket) => void;
+}
+
+/**
+ * Reads the retained messages of a broker once, on a connection of its own with QoS 0. With QoS 1, a broker drops those that do not fit
+ * into the queue of the client: mosquitto those after the first 1,020. A lower QoS on the main connection could lose live messages.
+ */
+export class RetainedReader {
+  readonly #context: ComponentContext;
+  readonly #options: RetainedReaderOptions;
+  #client: ClientConnection<never> | undefined;
+  #cancelTimer: CancelTimer | undefined;
+  #hasNews = false;
+  #isBusy = false;
+  #isEnded = false;
+
+  constructor(context: ComponentContext, options: RetainedReaderOptions) {
+    this.#context = context;
+    this.#options = options;
+  }
+
+  /** Never rejects. */
+  async start(): Promise<void> {
+    const { clock, settings } = this.#context;
+    const { dial, login, filters, onMessage } = this.#options;
+    const connection = await dial().catch(errorText);
+    if (typeof connection === 'string') return this.#fail(connection);
+    if (this.#isEnded) return connection.destroy();
+    const subscriptions = filters.map(
+      (filter) => ({ filter, qos: 0, noLocal: false, retainAsPublished: false, retainHandling: 0 }) as const,
+    );
+    const client: ClientConnection<never> = new ClientConnection<never>(
+      clock,
+      connection,
+      {
+        login: { ...login, clientId: `${login.clientId}r`, cleanStart: true, will: undefined, properties: {} },
+        answerMs: settings.connectTimeoutMs,
+        inFlightMax: 1,
+        packetBytesMax: settings.messageBytesMax,
+      },
+      {
+        connected: () => void client.machine.subscribe(clock.now(), subscriptions),
+        subscribed: () => this.#endWhenQuiet(),
+        message: (packet) => {
+          if (!packet.retain) return;
+          this.#hasNews = true;
+          onMessage(packet);
+        },
+        skipped: ({ topic }) =>
+          this.#context.report(
+            'malformed',
+            connection.remote,
+            `a message of ${topic.slice(0, 200)} is larger than messageBytesMax`,
+          ),
+        published: () => undefined,
+        failed: (_kind, reason) => this.#fail(reason),
+        proceed: () => client.flush(this.#isBusy),
+        onClosed: () => this.#fail('the broker has closed the connection'),
+      },
+    );
+    this.#client = client;
+    client.start();
+  }
+
+  /** Nothing is read while the owner is busy with earlier messages. */
+  setBusy(isBusy: boolean): void {
+    if (this.#isEnded || isBusy === this.#isBusy) return;
+    this.#isBusy = isBusy;
+    this.#client?.flush(isBusy);
+  }
+
+  stop(): void {
+    if (this.#isEnded) return;
+    this.#isEnded = true;
+    this.#cancelTimer?.();
+    this.#client?.machine.disconnect();
+    this.#client?.end();
+  }
+
+  /** MQTT does not say which retained message is the last. */
+  #endWhenQuiet(): void {
+    const { clock } = this.#context;
+    this.#hasNews = false;
+    this.#cancelTimer = clock.setTimer(after(clock.now(), quietMs), () =>
+      this.#hasNews || this.#isBusy ? this.#endWhenQuiet() : this.stop(),
+    );
+  }
+
+  #fail(why: string): void {
+    if (this.#isEnded) return;
+    this.stop();
+    const text = `retained messages may be missing, because a second connection to read them has failed: ${why}`;
+    this.#context.report('requestsFailed', this.#options.login.clientId, text);
+  }
+}
+
+const quietMs = 5000;

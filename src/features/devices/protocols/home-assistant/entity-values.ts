@@ -1,0 +1,186 @@
+import { isRecord } from '../../../../config/faults.js';
+import { findNumber } from '../../../../config/read-leaf.js';
+import { ClusterError, withoutCode } from '../../../../core/errors.js';
+import { findOwn } from '../../models/document-field.js';
+import { findJson } from '../payloads.js';
+import { toText } from './jinja/values.js';
+import { compileTemplate, type ValueTemplate } from './value-template.js';
+
+/** The fields of an entity, with their long names. */
+export type Config = Readonly<Record<string, unknown>>;
+
+/** Makes the functions that read and write the payloads of one entity. */
+export class EntityValues {
+  /** Why templates cannot be used. Each costs only its own value or command. */
+  readonly faults: string[] = [];
+  readonly #config: Config;
+  readonly #platform: string;
+  readonly #name: string;
+
+  constructor(config: Config, name: string) {
+    this.#config = config;
+    this.#platform = toText(config['platform']);
+    this.#name = name;
+  }
+
+  /** The result is `true`, `false`, or `undefined` for another payload. */
+  availability(entry: Config): ValueTemplate {
+    const template = this.#reading(['value_template'], entry);
+    const states = toStates(entry['payload_available'] ?? 'online', entry['payload_not_available'] ?? 'offline');
+    return (input) => states.get(toText(template(input)).trim());
+  }
+
+  /** Reads the state of the entity, or of a part such as `brightness`. */
+  reader(part: string | undefined): ValueTemplate {
+    const { payload: trigger } = this.#config;
+    const template = this.#reading(this.#templateKeys(part));
+    const states = this.#statesOf(part);
+    const convert = this.#converterOf(part);
+    return (input) => {
+      const value = template(input);
+      const text = toText(value).trim();
+      if (text === '' || (trigger !== undefined && text !== toText(trigger))) return undefined;
+      return states?.get(text) ?? (typeof value === 'string' ? convert(text, value !== input.value) : value);
+    };
+  }
+
+  /** Zigbee2MQTT sends each state to its event entities too, and their template then gives no type. */
+  event(): ValueTemplate {
+    const read = this.reader(undefined);
+    return (input) => {
+      const data = read(input) ?? undefined;
+      const isEmpty = this.#platform === 'event' && isRecord(data) && (data['event_type'] ?? '') === '';
+      return isEmpty ? undefined : data;
+    };
+  }
+
+  attributes(): ValueTemplate {
+    const template = this.#reading(['json_attributes_template']);
+    return (input) => {
+      const value = template(input);
+      const data = value === input.value ? input.json : typeof value === 'string' ? findJson(value) : value;
+      return isRecord(data) ? data : undefined;
+    };
+  }
+
+  /** Makes the payload for a topic such as `brightness_command_topic`. */
+  writer(key: string, part: string | undefined): ValueTemplate {
+    const { schema } = this.#config;
+    if (part === undefined && schema === 'template') return this.#lightWriter();
+    const template = this.#find([key.replace(/topic$/, 'template')], this.#config);
+    return (input) => {
+      const { value: given } = input;
+      const word = this.#toPayload(given, part);
+      const value = typeof given === 'boolean' && schema === 'json' ? { state: word } : word;
+      if (template === undefined) return value;
+      // Home Assistant gives the fields of a call as names: `tone` to a siren, `position` to a cover.
+      const more = isRecord(given) ? given : { position: given, tilt_position: given, action: given };
+      return template({ ...input, value, more });
+    };
+  }
+
+  /** A light with `schema: template` has one template for on, and one for off. */
+  #lightWriter(): ValueTemplate {
+    const [on, off] = ['on', 'off'].map((state) => this.#find([`command_${state}_template`], this.#config));
+    return (input) => {
+      const { value } = input;
+      const more = isRecord(value) ? value : {};
+      const state = isRecord(value) ? value['state'] : value;
+      const isOff = state === false || toText(state).toLowerCase() === 'off';
+      const template = isOff ? off : on;
+      return template === undefined ? value : template({ ...input, more: { ...more, state: isOff ? 'off' : 'on' } });
+    };
+  }
+
+  /** `true`, `false` and words such as `OPEN` become the payloads that the entity has announced for them. */
+  #toPayload(value: unknown, part: string | undefined): unknown {
+    const config = this.#config;
+    const only = part === undefined ? findOwn(onlyWords, this.#platform) : undefined;
+    if (only !== undefined && (this.#platform === 'button' || value === true || (value ?? '') === '')) {
+      return config[`payload_${only}`] ?? only.toUpperCase();
+    }
+    if (typeof value === 'boolean') return this.#booleanToPayload(value, part);
+    const hasWords = part === undefined && typeof value === 'string' && wordPlatforms.has(this.#platform);
+    return hasWords ? (findOwn(config, `payload_${value.toLowerCase()}`) ?? value) : value;
+  }
+
+  #booleanToPayload(value: boolean, part: string | undefined): unknown {
+    const word = (findOwn(booleanWords, part ?? this.#platform) ?? ['on', 'off'])[value ? 0 : 1];
+    const usual = part === 'oscillation' ? `oscillate_${value ? 'on' : 'off'}` : word.toUpperCase();
+    return this.#config[`payload_${word}`] ?? usual;
+  }
+
+  #templateKeys(part: string | undefined): readonly string[] {
+    if (part === undefined) return ['state_value_template', 'state_template', 'value_template'];
+    const own = ['value', 'state', 'status'].map((word) => `${part}_${word}_template`).concat(`${part}_template`);
+    return this.#platform === 'climate' || this.#platform === 'water_heater' ? [...own, 'value_template'] : own;
+  }
+
+  #statesOf(part: string | undefined): ReadonlyMap<string, boolean> | undefined {
+    const config = this.#config;
+    if (part !== undefined || !switches.has(this.#platform)) return undefined;
+    const [on, off] = config['schema'] === 'template' ? ['on', 'off'] : ['ON', 'OFF'];
+    return toStates(
+      config['state_on'] ?? config['payload_on'] ?? on,
+      config['state_off'] ?? config['payload_off'] ?? off,
+    );
+  }
+
+  /** A text that looks like a number is one, unless it would lose digits that mean something, as in the version `1.10` and the code `007`. */
+  #converterOf(part: string | undefined): (text: string, isComputed: boolean) => unknown {
+    const config = this.#config;
+    const platform = this.#platform;
+    if (platform === 'text' || platform === 'select') return (text) => text;
+    const isMeasured =
+      part !== undefined ||
+      platform === 'number' ||
+      ['unit_of_measurement', 'state_class', 'device_class'].some((key) => (config[key] ?? '') !== '');
+    const isVersion = /version|firmware|revision/i.test(`${this.#name} ${toText(config['name'])}`);
+    return (text, isComputed) => {
+      // Home Assistant takes this for "no value". ESPHome sends `nan` for a sensor that has failed.
+      if ((isComputed && text === 'None') || (isMeasured && /^(?:nan|none)$/i.test(text))) return null;
+      const number = findNumber(text);
+      if (number === undefined) return findJson(text) ?? text;
+      if (/^-?\d{16,}$/.test(text)) return text;
+      return isMeasured || (!isVersion && String(number) === text.replace(/\.0+$/, '')) ? number : text;
+    };
+  }
+
+  /** Without a template the payload is the value. With one that cannot be used there is no value. */
+  #reading(keys: readonly string[], config = this.#config): ValueTemplate {
+    const before = this.faults.length;
+    const template = this.#find(keys, config);
+    return this.faults.length > before ? () => undefined : (template ?? (({ value }) => value));
+  }
+
+  /** A template that cannot be compiled is noted, and throws the reason when it is used. */
+  #find(keys: readonly string[], config: Config): ValueTemplate | undefined {
+    const key = keys.find((one) => typeof config[one] === 'string');
+    try {
+      return key === undefined ? undefined : compileTemplate(toText(config[key]));
+    } catch (error) {
+      if (!(error instanceof ClusterError)) throw error;
+      this.faults.push(`${key}: ${withoutCode(error.message)}`);
+      return () => {
+        throw error;
+      };
+    }
+  }
+}
+
+const switches: ReadonlySet<string> = new Set(['binary_sensor', 'switch', 'light', 'fan', 'siren', 'humidifier']);
+const wordPlatforms: ReadonlySet<string> = new Set(['cover', 'valve', 'lock', 'alarm_control_panel', 'vacuum']);
+const onlyWords: Readonly<Record<string, string>> = { button: 'press', update: 'install', scene: 'on' };
+const booleanWords: Readonly<Record<string, readonly [string, string]>> = {
+  lock: ['lock', 'unlock'],
+  cover: ['open', 'close'],
+  valve: ['open', 'close'],
+  oscillation: ['oscillation_on', 'oscillation_off'],
+};
+
+function toStates(on: unknown, off: unknown): ReadonlyMap<string, boolean> {
+  return new Map([
+    [toText(on), true],
+    [toText(off), false],
+  ]);
+}

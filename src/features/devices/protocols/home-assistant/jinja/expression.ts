@@ -1,0 +1,245 @@
+import { describeGiven } from '../../../../../core/option-checks.js';
+import { findOwn } from '../../../models/document-field.js';
+import { formatWithPercent } from './formats.js';
+import { type Call, type Callable, filters, functions, methods, tests } from './functions.js';
+import type { Words } from './tokens.js';
+import {
+  comparisons,
+  type Compute,
+  findMember,
+  isTrue,
+  type Operator,
+  operators,
+  type Run,
+  toNumber,
+  toText,
+  unsupported,
+} from './values.js';
+
+/** The missing value. */
+export const nothing: Compute = () => undefined;
+
+const constants: Readonly<Record<string, unknown>> = { true: true, false: false, none: null };
+const escapes: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', '\\': '\\', "'": "'", '"': '"' };
+const depthMax = 32;
+
+/** Compiles the expressions in the words of one tag. Throws `protocol` for what it does not know. */
+export class ExpressionReader {
+  readonly #words: Words;
+  #depth = 0;
+
+  constructor(words: Words) {
+    this.#words = words;
+  }
+
+  read(): Compute {
+    if ((this.#depth += 1) > depthMax) throw unsupported(`more than ${depthMax} levels`);
+    let value = this.readWithoutIf();
+    if (this.#words.take('if')) {
+      const [chosen, condition] = [value, this.readWithoutIf()];
+      const otherwise = this.#words.take('else') ? this.read() : nothing;
+      value = (run) => (holds(run, condition) ? chosen(run) : otherwise(run));
+    }
+    this.#depth -= 1;
+    return value;
+  }
+
+  readWithoutIf(): Compute {
+    return this.#readLogic('or', () => this.#readLogic('and', () => this.#readNot()));
+  }
+
+  #readLogic(word: 'or' | 'and', readSide: () => Compute): Compute {
+    const sides = [readSide()];
+    while (this.#words.take(word)) sides.push(readSide());
+    if (sides.length === 1) return sides[0] ?? nothing;
+    return (run) => {
+      let value: unknown;
+      for (const side of sides) {
+        value = side(run);
+        if (holds(run, () => value) === (word === 'or')) break;
+      }
+      return value;
+    };
+  }
+
+  #readNot(): Compute {
+    if (!this.#words.take('not')) return this.#readComparison();
+    const inner = this.#readNot();
+    return (run) => !holds(run, inner);
+  }
+
+  /** `a < b < c` is `a < b and b < c`. */
+  #readComparison(): Compute {
+    const words = this.#words;
+    const links: Compute[] = [];
+    for (let left = this.#readLevel(0); ;) {
+      const isNotIn = words.peek() === 'not' && words.peek(1) === 'in';
+      const operator = findOwn(comparisons, isNotIn ? 'not in' : words.peek());
+      if (operator === undefined) return links.length === 0 ? left : (run) => links.every((link) => link(run) === true);
+      if (isNotIn) words.next();
+      words.next();
+      const right = this.#readLevel(0);
+      links.push(apply(operator, left, right));
+      left = right;
+    }
+  }
+
+  #readLevel(level: number): Compute {
+    if (level === operators.length) return this.#readFilters(this.#readSigned());
+    let value = this.#readLevel(level + 1);
+    for (;;) {
+      const operator = findOwn(operators[level], this.#words.peek());
+      if (operator === undefined) return value;
+      const isPercent = this.#words.next() === '%';
+      const right = this.#readLevel(level + 1);
+      value = isPercent ? applyPercent(operator, value, right) : apply(operator, value, right);
+    }
+  }
+
+  #readSigned(): Compute {
+    if (this.#words.take('+')) return this.#readSigned();
+    if (!this.#words.take('-')) return this.#readMembers(this.#readValue());
+    return apply(
+      (value) => (Number.isNaN(toNumber(value)) ? undefined : 0 - toNumber(value)),
+      this.#readSigned(),
+      nothing,
+    );
+  }
+
+  #readMembers(value: Compute): Compute {
+    const words = this.#words;
+    if (words.take('[')) return this.#readMembers(this.#readItem(value));
+    if (!words.take('.')) return value;
+    const name = words.next();
+    if (words.peek() === '(') return this.#readMembers(this.#readCall(find(methods, name, 'method'), value));
+    return this.#readMembers((run) => (run.pay(1), findMember(value(run), name)));
+  }
+
+  #readItem(value: Compute): Compute {
+    const words = this.#words;
+    const from = words.peek() === ':' ? nothing : this.read();
+    const to = words.take(':') ? (words.peek() === ']' ? nothing : this.read()) : undefined;
+    words.expect(']');
+    if (to === undefined) return (run) => findMember(value(run), run.weigh(from(run)));
+    return (run) => {
+      const whole = run.weigh(value(run));
+      const [start, end] = [
+        toNumber(run.weigh(from(run)) ?? 0),
+        toNumber(run.weigh(to(run)) ?? Number.MAX_SAFE_INTEGER),
+      ];
+      return typeof whole === 'string' || Array.isArray(whole) ? whole.slice(start, end) : undefined;
+    };
+  }
+
+  #readFilters(value: Compute): Compute {
+    const words = this.#words;
+    if (words.take('|')) return this.#readFilters(this.#readCall(find(filters, words.next(), 'filter'), value));
+    if (!words.take('is')) return value;
+    const isNegated = words.take('not');
+    const name = words.next();
+    const test = find(tests, name === 'None' ? 'none' : name, 'test');
+    const other = test.length > 1 ? this.#readMembers(this.#readValue()) : nothing;
+    return this.#readFilters(apply((left, right) => isTrue(test(left, right)) !== isNegated, value, other));
+  }
+
+  /** Without `value`, the first argument takes its place. */
+  #readCall(callable: Callable, value?: Compute): Compute {
+    const words = this.#words;
+    const given: Compute[] = value === undefined ? [] : [value];
+    const named: [string, Compute][] = [];
+    if (words.take('(')) {
+      this.#readList(')', () => {
+        if (words.peek(1) !== '=') return void given.push(this.read());
+        const name = words.name();
+        words.next();
+        return void named.push([name, this.read()]);
+      });
+    }
+    return (run) => {
+      const [first, ...list] = run.weigh(given.map((one) => one(run)));
+      const call: Call = {
+        run,
+        list,
+        named: run.weigh(Object.fromEntries(named.map(([name, one]) => [name, one(run)]))),
+      };
+      return callable(first, call);
+    };
+  }
+
+  /** Returns whether there was a comma. */
+  #readList(end: string, readOne: () => void): boolean {
+    let hasComma = false;
+    while (!this.#words.take(end)) {
+      readOne();
+      if (this.#words.peek() === end) continue;
+      this.#words.expect(',');
+      hasComma = true;
+    }
+    return hasComma;
+  }
+
+  #readValue(): Compute {
+    const words = this.#words;
+    if (words.take('(')) return this.#readItems(')');
+    if (words.take('[')) return this.#readItems(']');
+    if (words.take('{')) return this.#readObject();
+    if (!/^(?:['"][^]|\d)/.test(words.peek())) return this.#readName(words.name());
+    const word = words.next();
+    const constant = /^\d/.test(word)
+      ? Number(word)
+      : word.slice(1, -1).replaceAll(/\\([^])/g, (all, letter: string) => findOwn(escapes, letter) ?? all);
+    if (typeof constant === 'number' && !Number.isFinite(constant)) throw unsupported(describeGiven(word));
+    return () => constant;
+  }
+
+  #readName(first: string): Compute {
+    const words = this.#words;
+    const name = first === 'dict' && words.take('.') ? `dict.${words.name()}` : first;
+    if (words.peek() === '(') return this.#readCall(find(functions, name, 'function'));
+    if (name === 'states' || name === 'this') throw unsupported(`the state of an entity (${name})`);
+    const constant = findOwn(constants, name.toLowerCase());
+    return constant === undefined ? (run) => (run.pay(1), run.names.get(name)) : () => constant;
+  }
+
+  #readItems(end: ')' | ']'): Compute {
+    const items: Compute[] = [];
+    const hasComma = this.#readList(end, () => void items.push(this.read()));
+    if (end === ')' && items.length === 1 && !hasComma) return items[0] ?? nothing;
+    return (run) => (run.pay(1 + items.length), items.map((item) => item(run)));
+  }
+
+  #readObject(): Compute {
+    const fields: [Compute, Compute][] = [];
+    this.#readList('}', () => {
+      const name = this.read();
+      this.#words.expect(':');
+      fields.push([name, this.read()]);
+    });
+    return (run) => Object.fromEntries(fields.map(([name, value]) => [toText(run.weigh(name(run))), value(run)]));
+  }
+}
+
+/** Whether a condition is true. */
+export function holds(run: Run, condition: Compute): boolean {
+  const value = condition(run);
+  return isTrue(typeof value === 'object' ? run.weigh(value) : (run.pay(1), value));
+}
+
+function apply(operator: Operator, left: Compute, right: Compute): Compute {
+  return (run) => operator(run.weigh(left(run)), run.weigh(right(run)));
+}
+
+/** After a text, `%` fills it. */
+function applyPercent(remainder: Operator, left: Compute, right: Compute): Compute {
+  return (run) => {
+    const [first, second] = run.weigh([left(run), right(run)]);
+    const isForm = typeof first === 'string' && first.includes('%');
+    return isForm ? formatWithPercent(run, first, [second].flat()) : remainder(first, second);
+  };
+}
+
+function find<Found>(known: Readonly<Record<string, Found>>, name: string, kind: string): Found {
+  const found = findOwn(known, name);
+  if (found === undefined) throw unsupported(`the ${kind} ${name.slice(0, 40)}`);
+  return found;
+}

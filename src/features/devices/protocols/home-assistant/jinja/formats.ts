@@ -1,0 +1,54 @@
+import { timeToText } from '../../../../../core/date-text.js';
+import { failure, type Run, toNumber, toText } from './values.js';
+
+/** Fills a text such as `%02x`, as `%` of Python does. */
+export function formatWithPercent(run: Run, text: string, values: readonly unknown[]): string {
+  let next = 0;
+  return text.replaceAll(/%(\d{0,2}(?:\.\d{1,2})?[a-zX%])/g, (_all, form: string) =>
+    form === '%' ? '%' : run.weigh(formatValue(values[(next += 1) - 1], form)),
+  );
+}
+
+/** Fills a text such as `{:.1f}`, as `format` of Python does. */
+export function formatWithBraces(run: Run, text: string, values: readonly unknown[]): string {
+  let next = 0;
+  return text.replaceAll(/\{\{|\}\}|\{(\d{0,2})(?::([^{}]{0,8}))?\}/g, (all, place?: string, form?: string) =>
+    place === undefined
+      ? all.charAt(0)
+      : run.weigh(formatValue(values[place === '' ? (next += 1) - 1 : Number(place)], form ?? '')),
+  );
+}
+
+function formatValue(value: unknown, form: string): string {
+  const [, zero, width, digits = '6', kind] = /^(0?)(\d{0,2})(?:\.(\d{1,2}))?([sdifxX]?)$/.exec(form) ?? [];
+  if (kind === undefined) throw failure(`the format ${form} is not supported`);
+  if (kind === 's' || kind === '') return toText(value).padStart(Number(width), zero === '0' ? '0' : ' ');
+  const number = toNumber(value);
+  if (Number.isNaN(number)) throw failure(`the format ${form} needs a number`);
+  const size = Math.abs(number);
+  const plain = kind === 'f' ? size.toFixed(Number(digits)) : Math.trunc(size).toString(/x/i.test(kind) ? 16 : 10);
+  const [sign, text] = [number < 0 ? '-' : '', kind === 'X' ? plain.toUpperCase() : plain];
+  return zero === '0' ? sign + text.padStart(Number(width) - sign.length, '0') : (sign + text).padStart(Number(width));
+}
+
+/** A time in templates is its text by ISO 8601, in UTC. `undefined` outside the years 1970 to 9999. */
+export function timeToValue(timeMs: number): string | undefined {
+  return timeMs >= 0 && timeMs < 253_402_300_800_000 ? timeToText(timeMs).replace(/(?:\.000)?Z$/, '+00:00') : undefined;
+}
+
+const places: Readonly<Record<string, readonly [number, number]>> = {
+  Y: [0, 4],
+  y: [2, 4],
+  m: [5, 7],
+  d: [8, 10],
+  H: [11, 13],
+  M: [14, 16],
+  S: [17, 19],
+};
+
+/** As `strftime` of Python, for a result of `timeToValue`. */
+export function formatTime(time: string, form: string): string {
+  return form.replaceAll(/%([YymdHMS%])/g, (_all, letter: string) =>
+    letter === '%' ? '%' : time.slice(...(places[letter] ?? [])),
+  );
+}

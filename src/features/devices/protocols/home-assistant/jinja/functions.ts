@@ -1,0 +1,360 @@
+import { findNumber } from '../../../../../config/read-leaf.js';
+import { isLongInteger } from '../../../../../core/parse-json.js';
+import { findIsoTimeMs } from '../../../../../core/time/epoch.js';
+import { hasFields } from '../../../../../core/value-paths.js';
+import { findOwn } from '../../../models/document-field.js';
+import { findJson } from '../../payloads.js';
+import { formatTime, formatWithBraces, formatWithPercent, timeToValue } from './formats.js';
+import { matchesOf } from './patterns.js';
+import {
+  calculate,
+  charactersPerStep,
+  compare,
+  comparisons,
+  failure,
+  findMember,
+  isTrue,
+  type Operator,
+  type Run,
+  toList,
+  toNumber,
+  toText,
+} from './values.js';
+
+/** The arguments of a call. The caller has paid for reading each of them once. */
+export interface Call {
+  readonly run: Run;
+  readonly list: readonly unknown[];
+  readonly named: Readonly<Record<string, unknown>>;
+}
+
+/** A filter, a method or a function. For a function, `value` is its first argument. */
+export type Callable = (value: unknown, call: Call) => unknown;
+
+function argument({ list, named }: Call, at: number, name: string): unknown {
+  return at < list.length ? list[at] : findOwn(named, name);
+}
+
+const orDefault = (value: unknown, call: Call, at = 0): unknown => value ?? argument(call, at, 'default');
+
+function ofText(run: (text: string, call: Call) => unknown): Callable {
+  return (value, call) => (value === undefined ? undefined : run(toText(value), call));
+}
+
+function ofList(run: (items: readonly unknown[], call: Call) => unknown): Callable {
+  return (value, call) => {
+    if (typeof value === 'string') call.run.pay(value.length);
+    return value === undefined ? undefined : run(toList(value), call);
+  };
+}
+
+function withFirst(operator: Operator): Callable {
+  return (value, { list }) => operator(value, list[0]);
+}
+
+function bitwise(run: (left: bigint, right: bigint) => bigint): Callable {
+  const whole = (left: number, right: number): number =>
+    Number.isSafeInteger(left) && Number.isSafeInteger(right) ? Number(run(BigInt(left), BigInt(right))) : Number.NaN;
+  return withFirst(calculate(whole));
+}
+
+function toInteger(value: unknown, call: Call): unknown {
+  const text = toText(value).trim();
+  if (isLongInteger(text)) return text;
+  const base = toNumber(argument(call, 1, 'base') ?? 10);
+  const prefix = typeof value === 'string' ? prefixes.get(base) : undefined;
+  const number = prefix === undefined ? toNumber(value) : Number(prefix + text.toLowerCase().replace(prefix, ''));
+  return orDefault(findNumber(Math.trunc(number)), call);
+}
+
+const prefixes = new Map([
+  [2, '0b'],
+  [8, '0o'],
+  [16, '0x'],
+]);
+
+function round(value: unknown, call: Call): unknown {
+  const scale = 10 ** toNumber(argument(call, 0, 'precision') ?? 0);
+  const method = argument(call, 1, 'method');
+  const scaled = toNumber(value) * scale;
+  const whole = method === 'floor' ? Math.floor(scaled) : method === 'ceil' ? Math.ceil(scaled) : Math.round(scaled);
+  return orDefault(findNumber(whole / scale), call, 2);
+}
+
+function toBoolean(value: unknown, call: Call): unknown {
+  if (typeof value === 'number') return value !== 0;
+  const text = toText(value).trim();
+  if (/^(?:true|yes|on|enable|1)$/i.test(text)) return true;
+  return /^(?:false|no|off|disable|0)$/i.test(text) ? false : orDefault(undefined, call);
+}
+
+function useDefault(value: unknown, call: Call): unknown {
+  const isMissing = value === undefined || (isTrue(argument(call, 1, 'boolean')) && !isTrue(value));
+  return isMissing ? argument(call, 0, 'default_value') : value;
+}
+
+function join(items: readonly unknown[], between: string, run: Run): string {
+  run.pay((items.length * between.length) / charactersPerStep);
+  return items.map(toText).join(between);
+}
+
+function split(text: string, call: Call): readonly string[] {
+  const separator = argument(call, 0, 'sep') ?? undefined;
+  const most = toNumber(argument(call, 1, 'maxsplit') ?? -1);
+  const parts = separator === undefined ? (text.match(/\S+/g) ?? []) : text.split(toText(separator));
+  call.run.pay(parts.length);
+  return most >= 0 && parts.length > most + 1
+    ? [...parts.slice(0, most), parts.slice(most).join(toText(separator ?? ' '))]
+    : parts;
+}
+
+function strip(sides: 'start' | 'end' | 'both'): Callable {
+  return ofText((text, { list: [given] }) => {
+    const unwanted = new Set(toText(given ?? ' \t\r\n'));
+    let [start, end] = [0, text.length];
+    if (sides !== 'end') while (start < end && unwanted.has(text.charAt(start))) start += 1;
+    if (sides !== 'start') while (end > start && unwanted.has(text.charAt(end - 1))) end -= 1;
+    return text.slice(start, end);
+  });
+}
+
+function truncate(text: string, call: Call): string {
+  const length = toNumber(argument(call, 0, 'length') ?? 255);
+  const end = toText(argument(call, 2, 'end') ?? '...');
+  if (text.length <= length + toNumber(argument(call, 3, 'leeway') ?? 5)) return text;
+  const head = text.slice(0, Math.max(0, length - end.length));
+  const space = isTrue(argument(call, 1, 'killwords')) ? -1 : head.lastIndexOf(' ');
+  return (space < 0 ? head : head.slice(0, space)) + end;
+}
+
+function findAll(text: string, call: Call): readonly unknown[] {
+  return Array.from(matchesOf(call.run, text, call.list[0], isTrue(call.named['ignorecase'])), ({ groups }) =>
+    groups.length > 2 ? groups.slice(1) : groups.at(-1),
+  );
+}
+
+function findStart(text: string, call: Call): number | undefined {
+  const [first] = matchesOf(call.run, text, call.list[0], isTrue(argument(call, 1, 'ignorecase')));
+  return first?.start;
+}
+
+function replaceMatches(text: string, call: Call): string {
+  const { run } = call;
+  const replacement = toText(argument(call, 1, 'replace'));
+  let [result, at] = ['', 0];
+  for (const { groups, start } of matchesOf(
+    run,
+    text,
+    argument(call, 0, 'find'),
+    isTrue(argument(call, 2, 'ignorecase')),
+  )) {
+    const filled = run
+      .weigh(replacement)
+      .replaceAll(/\\(\d)/g, (_all, group: string) => run.weigh(groups[Number(group)] ?? ''));
+    result += text.slice(at, start) + filled;
+    at = start + (groups[0]?.length ?? 0);
+  }
+  return result + text.slice(at);
+}
+
+/** `select`, `reject`, `selectattr` and `rejectattr`. */
+function choose(isWanted: boolean, hasAttribute: boolean): Callable {
+  return ofList((items, { run, list }) => {
+    const [name, other] = hasAttribute ? list.slice(1) : list;
+    const test = name === undefined ? isTrue : findOwn(tests, toText(name));
+    if (test === undefined) throw failure(`the test ${toText(name).slice(0, 40)} is not supported`);
+    return items.filter(
+      (item) => isTrue(test(hasAttribute ? findMember(item, run.weigh(list[0])) : item, run.weigh(other))) === isWanted,
+    );
+  });
+}
+
+function map(items: readonly unknown[], { run, list: [name, ...list], named }: Call): readonly unknown[] {
+  if (name === undefined) {
+    return items.map((item) => findMember(item, run.weigh(named['attribute'])) ?? named['default']);
+  }
+  const filter = name === 'map' ? undefined : findOwn(filters, toText(name));
+  if (filter === undefined) throw failure(`the filter ${toText(name).slice(0, 40)} is not supported`);
+  return items.map((item) => run.weigh(filter(item, { run, list: run.weigh(list), named: run.weigh(named) })));
+}
+
+function extreme(sign: number): Callable {
+  return (value, call) => {
+    const items = call.list.length > 0 ? [value, ...call.list] : Array.isArray(value) ? value : [];
+    return items.reduce(
+      (best: unknown, item) => (sign * compare(item, call.run.weigh(best)) > 0 ? item : best),
+      items[0],
+    );
+  };
+}
+
+function toObject(pairs: unknown, { named }: Call): object {
+  const entries = Array.isArray(pairs) ? pairs : hasFields(pairs) ? Object.entries(pairs) : [];
+  return {
+    ...Object.fromEntries(entries.map((pair) => [toText(findMember(pair, 0)), findMember(pair, 1)])),
+    ...named,
+  };
+}
+
+function range(first: unknown, { run, list: [second, third = 1] }: Call): readonly number[] {
+  const [from, to, step] = [second === undefined ? 0 : toNumber(first), toNumber(second ?? first), toNumber(third)];
+  const length = Math.max(0, Math.ceil((to - from) / step));
+  run.pay(length);
+  return Array.from({ length }, (_, at) => from + at * step);
+}
+
+const toTimeMs = (value: unknown): number => findIsoTimeMs(toText(value)) ?? toNumber(value) * 1000;
+const toTime: Callable = (value, call) => orDefault(timeToValue(toTimeMs(value)), call);
+const capitalize = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1).toLowerCase();
+const sum = (items: readonly unknown[]): number => items.reduce((total: number, item) => total + toNumber(item), 0);
+const toJsonText: Callable = (value) => (value === undefined ? undefined : JSON.stringify(value));
+const length: Callable = (value) =>
+  typeof value === 'string' ? value.length : value === undefined ? undefined : toList(value).length;
+const pairsOf: Callable = (value) => (hasFields(value) ? Object.entries(value) : undefined);
+const isNumber = (value: unknown): boolean => findNumber(value) !== undefined;
+
+/** Filters that are also methods of texts. */
+const ofTexts: Readonly<Record<string, Callable>> = {
+  lower: ofText((text) => text.toLowerCase()),
+  upper: ofText((text) => text.toUpperCase()),
+  capitalize: ofText(capitalize),
+  title: ofText((text) => text.replaceAll(/\p{L}+/gu, capitalize)),
+  replace: ofText((text, { run, list: [from, to, most = -1] }) =>
+    join(split(text, { run, list: [toText(from), most], named: {} }), toText(to), run),
+  ),
+};
+
+/** Filters that are also functions. */
+const conversions: Readonly<Record<string, Callable>> = {
+  float: (value, call) => orDefault(findNumber(toNumber(value)), call),
+  int: toInteger,
+  bool: toBoolean,
+  is_number: isNumber,
+  min: extreme(-1),
+  max: extreme(1),
+  sqrt: (value) => findNumber(Math.sqrt(toNumber(value))),
+  log: (value, { list: [base = Math.E] }) => findNumber(Math.log(toNumber(value)) / Math.log(toNumber(base))),
+  iif: (value, { list: [chosen = true, otherwise = false] }) => (isTrue(value) ? chosen : otherwise),
+  as_datetime: toTime,
+  as_local: toTime,
+  as_timestamp: (value, call) => orDefault(findNumber(toTimeMs(value) / 1000), call),
+};
+
+/** The filters of Jinja and of Home Assistant that need no state of Home Assistant. */
+export const filters: Readonly<Record<string, Callable>> = {
+  ...ofTexts,
+  ...conversions,
+  round,
+  abs: (value) => findNumber(Math.abs(toNumber(value))),
+  multiply: withFirst(calculate((left, right) => left * right)),
+  add: withFirst(calculate((left, right) => left + right)),
+  bitwise_and: bitwise((left, right) => left & right),
+  bitwise_or: bitwise((left, right) => left | right),
+  default: useDefault,
+  d: useDefault,
+  is_defined: (value) => value,
+  string: ofText((text) => text),
+  trim: strip('both'),
+  truncate: ofText(truncate),
+  format: ofText((text, { run, list }) => formatWithPercent(run, text, list)),
+  tojson: toJsonText,
+  to_json: toJsonText,
+  from_json: ofText((text) => findJson(text)),
+  length,
+  count: length,
+  items: pairsOf,
+  list: ofList((items) => items),
+  first: ofList((items) => items[0]),
+  last: ofList((items) => items.at(-1)),
+  sum: ofList((items) => findNumber(sum(items))),
+  average: ofList((items) => findNumber(sum(items) / items.length)),
+  join: ofList((items, { run, list }) => join(items, toText(list[0]), run)),
+  map: ofList(map),
+  select: choose(true, false),
+  reject: choose(false, false),
+  selectattr: choose(true, true),
+  rejectattr: choose(false, true),
+  regex_findall: ofText(findAll),
+  regex_findall_index: ofText((text, call) => findMember(findAll(text, call), argument(call, 1, 'index') ?? 0)),
+  regex_match: ofText((text, call) => findStart(text, call) === 0),
+  regex_search: ofText((text, call) => findStart(text, call) !== undefined),
+  regex_replace: ofText(replaceMatches),
+  timestamp_utc: toTime,
+  timestamp_local: toTime,
+  timestamp_custom: (value, { list: [form = '%Y-%m-%d %H:%M:%S'] }) => {
+    const time = timeToValue(toTimeMs(value));
+    return time && formatTime(time, toText(form));
+  },
+};
+
+/** The methods of texts, objects and times. */
+export const methods: Readonly<Record<string, Callable>> = {
+  ...ofTexts,
+  get: (value, { list: [key, otherwise = null] }) => {
+    const found = findMember(value, key);
+    return found === undefined && value !== undefined ? otherwise : found;
+  },
+  keys: (value) => (hasFields(value) ? Object.keys(value) : undefined),
+  values: (value) => (hasFields(value) ? Object.values(value) : undefined),
+  items: pairsOf,
+  split: ofText(split),
+  strip: strip('both'),
+  lstrip: strip('start'),
+  rstrip: strip('end'),
+  startswith: ofText((text, { list }) => list.flat().some((start) => text.startsWith(toText(start)))),
+  endswith: ofText((text, { list }) => list.flat().some((end) => text.endsWith(toText(end)))),
+  find: ofText((text, { list }) => text.indexOf(toText(list[0]))),
+  isdigit: ofText((text) => /^\d+$/.test(text)),
+  join: ofText((text, { run, list }) => join(toList(list[0]), text, run)),
+  format: ofText((text, { run, list }) => formatWithBraces(run, text, list)),
+  strftime: ofText((time, { list }) => formatTime(time, toText(list[0]))),
+  isoformat: (time) => time,
+  timestamp: (time) => findNumber(toTimeMs(time) / 1000),
+};
+
+const now: Callable = (_value, { run }) => timeToValue(run.nowMs);
+
+/** The functions. */
+export const functions: Readonly<Record<string, Callable>> = {
+  ...conversions,
+  now,
+  utcnow: now,
+  range,
+  dict: toObject,
+  // Zigbee2MQTT writes this, and Python makes an object of the pairs.
+  'dict.from_keys': toObject,
+  zip: ofList((items, { list }) => {
+    const others = toList(list[0]);
+    return items.slice(0, others.length).map((item, at) => [item, others[at]]);
+  }),
+  namespace: (value, call) => {
+    const namespace = toObject(value, call);
+    call.run.namespaces.add(namespace);
+    return namespace;
+  },
+};
+
+const testNames = { eq: '==', equalto: '==', ne: '!=', lt: '<', le: '<=', gt: '>', ge: '>=' };
+
+/** What can follow `is`. */
+export const tests: Readonly<Record<string, Operator>> = {
+  ...comparisons,
+  ...Object.fromEntries(
+    Object.entries(testNames).map(([name, sign]): [string, Operator] => [name, (a, b) => comparisons[sign]?.(a, b)]),
+  ),
+  defined: (value) => value !== undefined,
+  undefined: (value) => value === undefined,
+  none: (value) => value === null,
+  true: (value) => value === true,
+  false: (value) => value === false,
+  boolean: (value) => typeof value === 'boolean',
+  number: (value) => typeof value === 'number',
+  integer: (value) => Number.isInteger(value),
+  string: (value) => typeof value === 'string',
+  mapping: hasFields,
+  list: (value) => Array.isArray(value),
+  iterable: (value) => typeof value === 'string' || (typeof value === 'object' && value !== null),
+  is_number: isNumber,
+  odd: (value) => Math.abs(toNumber(value) % 2) === 1,
+  even: (value) => toNumber(value) % 2 === 0,
+};

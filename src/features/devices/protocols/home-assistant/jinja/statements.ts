@@ -1,0 +1,121 @@
+import { hasFields } from '../../../../../core/value-paths.js';
+import { ExpressionReader, holds } from './expression.js';
+import type { Part, Words } from './tokens.js';
+import { type Compute, failure, findMember, type Run, toList, unsupported } from './values.js';
+
+/** Adds what a part of a template prints to `output`. */
+export type Statement = (run: Run, output: unknown[]) => void;
+
+/** Compiles the parts of a template, and empties the list. Throws `protocol` for what it does not know. */
+export function readStatements(parts: Part[]): Statement {
+  const body = readBody(parts);
+  const [rest] = parts;
+  if (typeof rest === 'object') throw rest.words.unexpected();
+  return body;
+}
+
+/** Takes parts up to the next statement that does not begin something. */
+function readBody(parts: Part[]): Statement {
+  const statements: Statement[] = [];
+  for (let part = parts[0]; part !== undefined; part = parts[0]) {
+    if (typeof part === 'object' && part.isStatement && /^(?:end|el)/.test(part.words.peek())) break;
+    parts.shift();
+    if (typeof part === 'string') statements.push(print(() => part));
+    else statements.push(part.isStatement ? readStatement(part.words, parts) : print(readToEnd(part.words)));
+  }
+  return (run, output) => {
+    for (const statement of statements) if (run.jump === undefined) statement(run, output);
+  };
+}
+
+function print(value: Compute): Statement {
+  return (run, output) => void output.push(run.weigh(value(run)));
+}
+
+function readToEnd(words: Words): Compute {
+  const value = new ExpressionReader(words).read();
+  words.expect('');
+  return value;
+}
+
+function readStatement(words: Words, parts: Part[]): Statement {
+  if (words.take('if')) return readIf(words, parts);
+  if (words.take('for')) return readFor(words, parts);
+  if (words.take('set')) return readSet(words);
+  const jump = words.peek();
+  if (jump !== 'break' && jump !== 'continue') throw words.unexpected();
+  return (run) => {
+    run.jump = jump;
+  };
+}
+
+/** Takes the next part if it is this statement. */
+function takeStatement(parts: Part[], word: string): Words | undefined {
+  const [part] = parts;
+  if (typeof part !== 'object' || !part.words.take(word)) return undefined;
+  parts.shift();
+  return part.words;
+}
+
+function readIf(words: Words, parts: Part[]): Statement {
+  const [condition, chosen] = [readToEnd(words), readBody(parts)];
+  const next = takeStatement(parts, 'elif');
+  const otherwise = next === undefined ? takeStatement(parts, 'else') && readBody(parts) : readIf(next, parts);
+  if (next === undefined && takeStatement(parts, 'endif') === undefined) throw unsupported('if without endif');
+  return (run, output) => (holds(run, condition) ? chosen : otherwise)?.(run, output);
+}
+
+function readNames(words: Words): readonly string[] {
+  const names = [words.name()];
+  while (words.take(',')) names.push(words.name());
+  return names;
+}
+
+function assign(run: Run, names: readonly string[], value: unknown): void {
+  run.pay(names.length);
+  for (const [at, name] of names.entries()) run.names.set(name, names.length === 1 ? value : findMember(value, at));
+}
+
+function readSet(words: Words): Statement {
+  const names = readNames(words);
+  const field = words.take('.') ? words.name() : undefined;
+  words.expect('=');
+  const value = readToEnd(words);
+  if (field === undefined) return (run) => assign(run, names, value(run));
+  return (run) => {
+    const namespace = run.names.get(names[0] ?? '');
+    if (!hasFields(namespace) || !run.namespaces.has(namespace)) throw failure('only a namespace() can be changed');
+    run.pay(1);
+    Object.defineProperty(namespace, field, { value: value(run), enumerable: true, configurable: true });
+  };
+}
+
+function readFor(words: Words, parts: Part[]): Statement {
+  const names = readNames(words);
+  words.expect('in');
+  const list = new ExpressionReader(words).readWithoutIf();
+  const condition = words.take('if') ? readToEnd(words) : () => true;
+  words.expect('');
+  const body = readBody(parts);
+  if (takeStatement(parts, 'endfor') === undefined) throw unsupported('for without endfor');
+  return (run, output) => {
+    const outer = run.names;
+    // What a round sets ends with the round, as in Jinja.
+    const enter = (item: unknown): void => {
+      run.pay(outer.size);
+      run.names = new Map(outer);
+      assign(run, names, item);
+    };
+    const items = toList(run.weigh(list(run))).filter((item) => (enter(item), holds(run, condition)));
+    for (const [at, item] of items.entries()) {
+      enter(item);
+      const { length } = items;
+      run.names.set('loop', { index: at + 1, index0: at, first: at === 0, last: at === length - 1, length });
+      body(run, output);
+      const { jump } = run;
+      run.jump = undefined;
+      if (jump === 'break') break;
+    }
+    run.names = outer;
+  };
+}

@@ -1,0 +1,79 @@
+import { describeGiven } from '../../../../../core/option-checks.js';
+import { unsupported } from './values.js';
+
+/** A text between tags, or the words of an output (`{{ }}`) or of a statement (`{% %}`). */
+export type Part = string | { readonly isStatement: boolean; readonly words: Words };
+
+/** The words of one tag, which a parser takes from the front. */
+export class Words {
+  readonly #words: readonly string[];
+  #at = 0;
+
+  constructor(words: readonly string[]) {
+    this.#words = words;
+  }
+
+  /** The empty text at the end. */
+  peek(ahead = 0): string {
+    return this.#words[this.#at + ahead] ?? '';
+  }
+
+  next(): string {
+    this.#at += 1;
+    return this.peek(-1);
+  }
+
+  take(word: string): boolean {
+    if (this.peek() !== word) return false;
+    this.#at += 1;
+    return true;
+  }
+
+  /** Throws `protocol` for another word. */
+  expect(word: string): void {
+    if (!this.take(word)) throw this.unexpected();
+  }
+
+  name(): string {
+    if (!/^[a-z_]\w*$/i.test(this.peek())) throw this.unexpected();
+    return this.next();
+  }
+
+  unexpected(): Error {
+    return unsupported(this.peek() === '' ? 'an unfinished expression' : describeGiven(this.peek()));
+  }
+}
+
+/** Cuts a template into its parts. Throws `protocol` for a tag without an end. */
+export function splitTemplate(text: string): Part[] {
+  const parts: Part[] = [];
+  let rest = text.trim();
+  for (let tag = /\{([{%#])(-?)/.exec(rest); tag !== null; tag = /\{([{%#])(-?)/.exec(rest)) {
+    const before = rest.slice(0, tag.index);
+    parts.push(tag[2] === '-' ? before.trimEnd() : before);
+    rest = rest.slice(tag.index + tag[0].length);
+    const words: string[] = [];
+    const length = tag[1] === '#' ? rest.indexOf('#}') : readWords(rest, tag[1] === '%' ? '%}' : '}}', words);
+    if (length < 0) throw unsupported('a tag without an end');
+    const trims = rest[length - 1] === '-';
+    if (tag[1] !== '#') {
+      parts.push({ isStatement: tag[1] === '%', words: new Words(trims ? words.slice(0, -1) : words) });
+    }
+    rest = trims ? rest.slice(length + 2).trimStart() : rest.slice(length + 2);
+  }
+  return [...parts, rest].filter((part) => part !== '');
+}
+
+const word =
+  /'(?:\\[^]|[^'\\])*'|"(?:\\[^]|[^"\\])*"|(?<![\w.])\d+(?:\.\d+)?(?:e[+-]?\d+)?(?!\w)|\w+|[=!<>]=|\/\/|\*\*|\S/g;
+
+/** Returns where the tag ends, or -1. The braces of an object do not end it. */
+function readWords(text: string, end: string, words: string[]): number {
+  let open = 0;
+  for (const { 0: found, index } of text.matchAll(word)) {
+    if (open === 0 && text.startsWith(end, index)) return index;
+    open += Number(found === '{') - Number(found === '}');
+    words.push(found);
+  }
+  return -1;
+}

@@ -1,0 +1,46 @@
+import type { DeviceClient } from '../../api/device.js';
+
+/** A message that an entity can read later. */
+export interface LastPayload {
+  readonly text: string;
+  /** When it arrived; `undefined` for a retained one, whose age nobody knows. */
+  readonly arrivedMs: number | undefined;
+}
+
+const bytesMax = 32 * 1024 * 1024;
+
+/**
+ * The last payload of each topic, for entities that are announced after their state. Each client has its own, so that announcing the topic of
+ * another client gives a device nothing. There are two generations: when the young one is full, the old one is forgotten.
+ */
+export class LastPayloads {
+  readonly #numbers = new WeakMap<DeviceClient, number>();
+  #clients = 0;
+  #young = new Map<string, LastPayload>();
+  #old = new Map<string, LastPayload>();
+  #youngBytes = 0;
+
+  find(client: DeviceClient, topic: string): LastPayload | undefined {
+    const key = this.#keyOf(client, topic);
+    return this.#young.get(key) ?? this.#old.get(key);
+  }
+
+  /** Without a payload the topic has none any more. */
+  set(client: DeviceClient, topic: string, payload: LastPayload | undefined): void {
+    const key = this.#keyOf(client, topic);
+    this.#youngBytes += sizeOf(key, payload) - sizeOf(key, this.#young.get(key));
+    this.#old.delete(key);
+    if (payload === undefined) this.#young.delete(key);
+    else this.#young.set(key, payload);
+    if (this.#youngBytes > bytesMax / 2) [this.#old, this.#young, this.#youngBytes] = [this.#young, new Map(), 0];
+  }
+
+  #keyOf(client: DeviceClient, topic: string): string {
+    if (!this.#numbers.has(client)) this.#numbers.set(client, (this.#clients += 1));
+    return `${this.#numbers.get(client)} ${topic}`;
+  }
+}
+
+function sizeOf(key: string, payload: LastPayload | undefined): number {
+  return payload === undefined ? 0 : 150 + key.length + payload.text.length;
+}

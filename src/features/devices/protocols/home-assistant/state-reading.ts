@@ -1,0 +1,100 @@
+import { ClusterError, withoutCode } from '../../../../core/errors.js';
+import type { DecodedItem, DeviceOrigin } from '../../api/device.js';
+import { findJson } from '../payloads.js';
+import type { AnnouncedDevice } from './announced-device.js';
+import type { Binding } from './discovery.js';
+import type { LastPayload } from './last-payloads.js';
+import type { TemplateInput } from './value-template.js';
+
+/** A template that fails does so with each message, and is reported once. */
+const failed = new WeakSet<Binding>();
+
+/** What one message says about one device. */
+interface News {
+  readonly values: Map<string, unknown>;
+  readonly events: [name: string, data: unknown][];
+  readonly faults: string[];
+  hasAvailability: boolean;
+}
+
+/** Collects what entities read from payloads, as one report for each device. */
+export class StateReading {
+  readonly #devices: ReadonlyMap<string, AnnouncedDevice>;
+  readonly #isLive: boolean;
+  readonly #nowMs: number;
+  readonly #budget = { steps: 1_000_000 };
+  readonly #inputs = new Map<LastPayload, TemplateInput>();
+  readonly #news = new Map<string, News>();
+
+  constructor(devices: ReadonlyMap<string, AnnouncedDevice>, isLive: boolean, nowMs: number) {
+    this.#devices = devices;
+    this.#isLive = isLive;
+    this.#nowMs = nowMs;
+  }
+
+  read(binding: Binding, payload: LastPayload): void {
+    const device = this.#devices.get(binding.device);
+    if (device === undefined || binding.kind === 'command') return;
+    const value = this.#convert(binding, payload);
+    if (value === undefined) return;
+    const news = this.#newsOf(binding);
+    if (binding.kind === 'property') news.values.set(device.nameOf(binding), value);
+    else if (binding.kind === 'event') news.events.push([device.nameOf(binding), value]);
+    else {
+      device.setAvailable(binding, value === true);
+      news.hasAvailability = true;
+    }
+  }
+
+  /** Ends the value that another entity has left under the name of this one. */
+  clear(binding: Binding): void {
+    const name = this.#devices.get(binding.device)?.nameOf(binding);
+    const { entity, part } = binding;
+    const { values } = this.#newsOf(binding);
+    values.set(part === undefined ? entity : `${entity}_${part}`, undefined);
+    if (name !== undefined) values.set(name, undefined);
+  }
+
+  toItems(product: string): DecodedItem[] {
+    const items: DecodedItem[] = [];
+    for (const [id, { values, events, faults, hasAvailability }] of this.#news) {
+      const device = { product, id };
+      // All of it has one source, so that a later result replaces an earlier one.
+      const origin: DeviceOrigin = this.#isLive ? { device } : { device, retainedAs: product };
+      for (const [event, data] of events) items.push({ kind: 'event', ...origin, event, data });
+      if (values.size > 0) items.push({ kind: 'report', ...origin, properties: Object.fromEntries(values) });
+      const isOnline = hasAvailability ? this.#devices.get(id)?.findAvailability(this.#isLive) : undefined;
+      if (isOnline !== undefined) items.push({ kind: isOnline ? 'online' : 'offline', ...origin });
+      if (faults.length > 0) items.push({ kind: 'unreadable', device, why: faults.slice(0, 3).join('; ') });
+    }
+    return items;
+  }
+
+  #convert(binding: Binding, payload: LastPayload): unknown {
+    const { text } = payload;
+    const input = this.#inputs.get(payload) ?? {
+      value: text,
+      json: findJson(text),
+      nowMs: this.#nowMs,
+      budget: this.#budget,
+    };
+    this.#inputs.set(payload, input);
+    try {
+      const value = binding.convert(input);
+      failed.delete(binding);
+      return value;
+    } catch (error) {
+      if (!(error instanceof ClusterError)) throw error;
+      const why = `the template of ${binding.entity} has failed: ${withoutCode(error.message)}`;
+      if (!failed.has(binding)) this.#newsOf(binding).faults.push(why);
+      failed.add(binding);
+      return undefined;
+    }
+  }
+
+  #newsOf({ device }: Binding): News {
+    const news = this.#news.get(device) ?? { values: new Map(), events: [], faults: [], hasAvailability: false };
+    this.#news.set(device, news);
+    return news;
+  }
+}

@@ -1,0 +1,26 @@
+import { deepEqual, throws } from 'node:assert/strict';
+import * as fc from 'fast-check';
+import { parseJson } from '../../src/core/parse-json.js';
+
+describe('parseJson', () => {
+  it('keeps the digits of each integer, and leaves texts and other numbers alone', () => {
+    const integer = fc.bigInt(-(2n ** 70n), 2n ** 70n);
+    fc.assert(
+      fc.property(integer, fc.string(), fc.double({ noNaN: true, noDefaultInfinity: true }), (id, text, double) => {
+        const given = `\\"${text} nan ${id}\\`;
+        const json = `{"text":${JSON.stringify(given)},"ids":[${id}],"double":${double.toExponential()},"none":-nan}`;
+        const ids = [Number.isSafeInteger(Number(id)) ? Number(id) : String(id)];
+        deepEqual(parseJson(json), { text: given, ids, double: double + 0, none: null });
+      }),
+      { seed: 1, numRuns: 500 },
+    );
+  });
+
+  it('refuses what is no JSON, and too many levels', () => {
+    for (const text of ['nan', '{"a":nano}', '{12345678901234567890:1}', '[1,]']) {
+      throws(() => parseJson(text), SyntaxError);
+    }
+    deepEqual(parseJson('[[NaN,Infinity]]', 2), [[null, null]]);
+    throws(() => parseJson('[1e30,[[]]]', 2), RangeError);
+  });
+});

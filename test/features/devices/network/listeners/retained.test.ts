@@ -1,0 +1,184 @@
+import { deepEqual, equal, match } from 'node:assert/strict';
+import * as fc from 'fast-check';
+import { loadDeviceProtocol } from '../../../../../src/features/devices/products/load-protocol.js';
+import { type Message, RetainingBroker } from './retaining-broker.js';
+import { Site } from './site.js';
+
+interface Example {
+  /** `@` becomes the number of the round, so that each order has new devices. */
+  readonly retained: readonly Message[];
+  readonly devices: Readonly<Record<string, readonly [state: string, properties: object]>>;
+}
+
+const hub = { topic: 'hub@' };
+const examples: Readonly<Record<string, Example>> = {
+  tasmota: {
+    retained: [
+      ['tele/dead@/LWT', 'Offline'],
+      ['stat/dead@/POWER', 'ON'],
+      ['tele/dead@/STATE', { POWER: 'OFF', Dimmer: 4 }],
+      ['tele/dead@/INFO1', { Module: 'plug' }],
+      ['tele/up@/LWT', 'Online'],
+      ['stat/quiet@/POWER', 'ON'],
+    ],
+    devices: {
+      'dead@': ['offline', { POWER: 'ON', Dimmer: 4 }],
+      'up@': ['online', {}],
+      'quiet@': ['unknown', { POWER: 'ON' }],
+    },
+  },
+  shelly: {
+    retained: [
+      ['shellies/dead@/online', 'false'],
+      ['shellies/dead@/relay/0', 'on'],
+      ['shellies/dead@/input_event/0', { event: 'S', event_cnt: 3 }],
+      ['up@/online', 'true'],
+      ['up@/status/switch:0', { output: false, apower: 0 }],
+      ['up@/events/rpc', { method: 'NotifyStatus', params: { 'switch:0': { output: true } } }],
+    ],
+    devices: {
+      'dead@': ['offline', { relay_0: true }],
+      'up@': ['online', { 'switch:0': { output: true, apower: 0 } }],
+    },
+  },
+  'zigbee2mqtt:up@ zigbee2mqtt:dead@': {
+    retained: [
+      ['dead@/bridge/state', { state: 'offline' }],
+      ['dead@/lamp@/availability', { state: 'online' }],
+      ['dead@/lamp@', { state: 'ON', action: 'single' }],
+      ['up@/bridge/state', 'online'],
+      ['up@/bridge/devices', ['plug@', 'lost@'].map((name) => ({ friendly_name: name, type: 'Router' }))],
+      ['up@/lost@/availability', 'offline'],
+    ],
+    devices: {
+      'dead@/bridge': ['offline', {}],
+      'lamp@': ['offline', { state: 'ON', action: 'single' }],
+      'plug@': ['online', {}],
+      'lost@': ['offline', {}],
+    },
+  },
+  'things-stack': {
+    retained: [
+      ['v3/a/devices/d@/up', { uplink_message: { decoded_payload: { t: 1 } } }],
+      ['v3/b/devices/d@/up', { uplink_message: {} }],
+      ['v3/a/devices/d@/join', { end_device_ids: {} }],
+    ],
+    devices: { 'd@': ['unknown', { t: 1 }] },
+  },
+  homeassistant: {
+    retained: [
+      ['homeassistant/sensor/up@/e/config', { stat_t: 'up@/e', avty: [hub] }],
+      ['homeassistant/switch/up@/e/config', { stat_t: 'up@/on', avty: [hub] }],
+      ['homeassistant/sensor/dead@/t/config', { stat_t: 'dead@/t', avty: [hub, { t: 'dead@/up' }] }],
+      ['homeassistant/device_automation/up@/push/config', { t: 'up@/e' }],
+      ['hub@', 'online'],
+      ['dead@/up', 'offline'],
+      ['dead@/t', '21'],
+      ['up@/e', '5'],
+      ['up@/on', 'ON'],
+    ],
+    devices: { 'up@': ['online', { e: true, e_sensor: 5 }], 'dead@': ['offline', { t: 21 }] },
+  },
+};
+
+async function open(...others: readonly string[]) {
+  const [site, broker] = [await Site.open(...others), new RetainingBroker()];
+  await site.serve(1883, broker.accept);
+  const events: string[] = [];
+  site.node('a').bus.subscribe('/device/*/*/message/**', ({ topic }) => void events.push(topic));
+  const listen = async (names: string, retained: readonly Message[]) => {
+    broker.retained = retained;
+    return site.listen({ connect: 'mqtt://field', protocol: await loadDeviceProtocol(names.split(' ')) }, others[0]);
+  };
+  const look = async (device: string): Promise<unknown[]> => {
+    const { devices } = site.node('a');
+    return [(await site.settle(devices.get(device))).state, (await site.settle(devices.read(device))).properties];
+  };
+  const send = async (message: Message, retain = false): Promise<void> => {
+    broker.publish(message, retain);
+    await site.pass(2500);
+  };
+  return { site, broker, events, listen, look, send };
+}
+
+describe('retained messages of another broker', function suite() {
+  this.timeout(120_000);
+
+  for (const [names, example] of Object.entries(examples)) {
+    const product = names.replace(/:.*/, '');
+    it(`give the same state in each order, and no event: ${product}`, async () => {
+      const { site, events, listen, look } = await open();
+      const orders = fc.shuffledSubarray([...example.retained], { minLength: example.retained.length });
+      for (const [round, order] of fc.sample(orders, { seed: 1, numRuns: 12 }).entries()) {
+        const fill = <Value>(value: Value): Value => JSON.parse(JSON.stringify(value).replaceAll('@', `${round}`));
+        const listener = await listen(fill(names), fill(order));
+        for (const [id, expected] of Object.entries(fill(example.devices))) {
+          deepEqual(await look(`${product}/${id}`), expected, `${id} after ${order.map(([topic]) => topic).join(' ')}`);
+        }
+        await site.settle(listener.stop());
+      }
+      deepEqual(events, []);
+    });
+  }
+
+  for (const others of [[], ['b']]) {
+    it(`hold until a live message, and never overrule it, on ${others.length + 1} nodes`, async () => {
+      const { listen, look, send, events } = await open(...others);
+      const retained: Message[] = [
+        ['tele/p/LWT', 'Offline'],
+        ['stat/p/POWER', 'ON'],
+      ];
+      await listen('tasmota', retained);
+      deepEqual(await look('tasmota/p'), ['offline', { POWER: 'ON' }]);
+      await send(['stat/p/POWER', 'OFF']);
+      for (const message of retained) await send(message, true);
+      deepEqual([await look('tasmota/p'), events.length], [['online', { POWER: 'OFF' }], 1]);
+      await send(['tele/p/LWT', 'Offline']);
+      await send(['tele/p/LWT', 'Online'], true);
+      deepEqual(await look('tasmota/p'), ['offline', { POWER: 'OFF' }]);
+    });
+
+    it(`let the listed devices of Zigbee2MQTT follow their bridge, on ${others.length + 1} nodes`, async () => {
+      const { site, listen, send } = await open(...others);
+      const list = ['lamp', 'gone'].map((name) => ({ friendly_name: name, type: 'Router' }));
+      const states = async () => [await site.state('zigbee2mqtt/lamp'), await site.state('zigbee2mqtt/gone')];
+      await listen('zigbee2mqtt', [['zigbee2mqtt/bridge/devices', list]]);
+      await send(['zigbee2mqtt/bridge/state', 'online']);
+      await send(['zigbee2mqtt/gone/availability', 'offline']);
+      await send(['zigbee2mqtt/bridge/state', 'offline']);
+      deepEqual(await states(), ['offline', 'offline']);
+      await send(['zigbee2mqtt/bridge/state', 'online']);
+      await send(['zigbee2mqtt/bridge/devices', list]);
+      deepEqual(await states(), ['online', 'offline']);
+      equal(await (await site.command('zigbee2mqtt/lamp', 'state', 'ON', { wait: 'sent' }))(), 'sent');
+    });
+
+    it(`are followed by partial reports and odd times, on ${others.length + 1} nodes`, async () => {
+      const { site, listen, look, send } = await open(...others);
+      await listen('shelly jetlinks', [['s/status/switch:0', { output: false, energy: { total: 1, today: 1 } }]]);
+      for (const change of [{ output: true }, { energy: { total: 2 } }]) {
+        await send(['s/events/rpc', { method: 'NotifyStatus', params: { 'switch:0': change } }]);
+      }
+      deepEqual(await look('shelly/s'), ['online', { 'switch:0': { output: true, energy: { total: 2, today: 1 } } }]);
+      await send(['s/status/switch:0', { output: false }]);
+      deepEqual(await look('shelly/s'), ['online', { 'switch:0': { output: false } }]);
+      const nowMs = (): number => site.node('a').parts.clock.wallMs();
+      for (const [t, timeOf] of [nowMs, () => Math.floor(nowMs() / 1000), () => nowMs() * 1000, () => 4711].entries()) {
+        await send(['/p/d/properties/report', { timestamp: timeOf(), properties: { t } }]);
+        deepEqual(await look('p/d'), ['online', { t }]);
+      }
+      match(JSON.stringify(await site.settle(site.node('a').devices.log('p/d'))), /its clock is not set/);
+    });
+  }
+
+  it('are all read although the queue of the broker is shorter, by a connection that ends', async () => {
+    const { site, broker, listen, look } = await open();
+    broker.queueMax = 120;
+    await listen(
+      'tasmota',
+      Array.from({ length: 150 }, (_, at) => [`stat/p${at}/POWER`, 'ON']),
+    );
+    await site.pass(12_000);
+    deepEqual([await look('tasmota/p149'), broker.clients.size], [['unknown', { POWER: 'ON' }], 1]);
+  });
+});

@@ -1,0 +1,46 @@
+import { generate, type Packet, parser } from 'mqtt-packet';
+import type { Connection } from '../../../../../src/io/transport/connections.js';
+
+/** A topic, and a text or a value for JSON. */
+export type Message = readonly [topic: string, payload: unknown];
+
+/** A broker that sends its retained messages in the given order. With QoS 1 it drops those above its queue, as mosquitto does. */
+export class RetainingBroker {
+  readonly clients: Set<Connection> = new Set();
+  retained: readonly Message[] = [];
+  queueMax = Infinity;
+
+  readonly accept = (connection: Connection): void => {
+    const packets = parser().on('packet', (packet) => this.#onPacket(connection, packet));
+    connection.listen({
+      onBytes: (bytes) => void packets.parse(Buffer.from(bytes)),
+      onDrain: () => undefined,
+      onClosed: () => void this.clients.delete(connection),
+    });
+    this.clients.add(connection);
+  };
+
+  publish(message: Message, retain = false): void {
+    for (const client of this.clients) client.write(toPacket(message, 0, retain));
+  }
+
+  #onPacket(connection: Connection, packet: Packet): void {
+    const { messageId = 0 } = packet;
+    if (packet.cmd === 'connect') connection.write(Buffer.of(0x20, 2, 0, 0));
+    else if (packet.cmd === 'pingreq') connection.write(Buffer.of(0xd0, 0));
+    else if (packet.cmd === 'publish' && packet.qos > 0) connection.write(generate({ cmd: 'puback', messageId }));
+    else if (packet.cmd === 'subscribe') {
+      const granted = packet.subscriptions.map(({ qos }) => qos);
+      connection.write(generate({ cmd: 'suback', messageId, granted }));
+      const isQueued = granted[0] === 1;
+      for (const [at, message] of this.retained.slice(0, isQueued ? this.queueMax : Infinity).entries()) {
+        connection.write(toPacket(message, isQueued ? at + 1 : 0, true));
+      }
+    }
+  }
+}
+
+function toPacket([topic, value]: Message, messageId: number, retain: boolean): Buffer {
+  const payload = typeof value === 'string' ? value : JSON.stringify(value);
+  return generate({ cmd: 'publish', topic, payload, qos: messageId > 0 ? 1 : 0, messageId, dup: false, retain });
+}
