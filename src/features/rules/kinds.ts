@@ -15,6 +15,7 @@ import { startRunner } from './cluster/node-runners.js';
 import { serveRules } from './cluster/rule-service.js';
 import { readTable } from './cluster/rule-tables.js';
 import type { FeatureHost, KindContext } from '../../host/feature.js';
+import { toClusterName } from '../../core/tenant-names.js';
 
 const { name: _name, ...ownFields } = ruleFields.shape;
 
@@ -59,7 +60,7 @@ export function createRuleKind(
         node,
         [ruleOf(first)],
         {},
-        { openTable: async (name, _file, _onChange, keyName) => tableOf(newest, name, keyName) },
+        { tenant: first.tenant, openTable: async (name, _file, _onChange, keyName) => tableOf(newest, name, keyName) },
       );
       return {
         update: (document) => {
@@ -75,6 +76,18 @@ export function createRuleKind(
 }
 
 function compileDocument(document: ResourceDocument, clock: WallClock, language: RuleLanguage): CompiledRule {
+  const { tenant } = document;
+  if (tenant === undefined) return compileSource(document, clock, language);
+  const doubts: string[] = [];
+  const findModel: RuleLanguage['findModel'] = (product) => language.findModel?.(toClusterName(tenant, product));
+  const rule = compileSource({ ...document, warn: (doubt) => doubts.push(doubt) }, clock, { tenant, findModel });
+  if (rule.joins.some(({ kind }) => kind === 'map')) doubts.push('with: it has no shared maps');
+  // A warning is no help here: such a pattern would hold up all other tenants.
+  if (doubts.length > 0) throw new ClusterError('invalid-options', `a tenant cannot use this: ${doubts.join('; ')}`);
+  return rule;
+}
+
+function compileSource(document: ResourceDocument, clock: WallClock, language: RuleLanguage): CompiledRule {
   const { name, source: text, keepsPlaceholders, warn } = document;
   const readFile = (file: string): string => textOf(document, file);
   const source = { file: `rule/${name}`, text, otherFields: resourceFields, readFile, keepsPlaceholders, warn };

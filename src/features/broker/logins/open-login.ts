@@ -9,6 +9,7 @@ import { createJetLinksLogin } from './jetlinks-login.js';
 import { createHttpLogin } from './http-login.js';
 import type { ResolvedLogin } from './login-options.js';
 import { findPasswordCheck, isSameSecret, readPasswordFile, sha256 } from './password-hashes.js';
+import { withTenantDevices } from './tenant-device-login.js';
 import type { LoginDeps } from './login-deps.js';
 import { deviceRevocationsOf, devicesOf } from '../../devices/api/directory.js';
 import { followLabels } from '../../devices/api/follow-labels.js';
@@ -27,7 +28,10 @@ export async function openLogin(login: ResolvedLogin, deps: LoginDeps): Promise<
   if (login.kind === 'http') return createHttpLogin(login, deps);
   if (login.kind === 'sql') return (await import('./sql-login.js')).createSqlLogin(login, deps);
   if (login.kind === 'anonymous') return ({ user }) => (user === undefined ? { kind: 'admitted' } : nextLogin);
-  if (login.kind === 'devices') return createDeviceLogin(devicesOf(deps.node));
+  if (login.kind === 'devices') {
+    const [devices, revocations] = [devicesOf(deps.node), deviceRevocationsOf(deps.node)];
+    return withTenantDevices(createDeviceLogin(devices), { devices, revocations, access: parts.access });
+  }
   if (login.kind === 'certificate') return byCertificate;
   followLabels(deps.node);
   onStop(parts.access.revocations.listen(revoke));
@@ -40,7 +44,7 @@ function byAccount(access: Access, passwords: Passwords): Login {
     const stored = access.passwordOf?.(user);
     if (key === undefined && stored === undefined) return nextLogin;
     // A change during the check revokes this principal.
-    const admitted = { kind: 'admitted', principal: access.principalOf(user) } as const;
+    const admitted = { kind: 'admitted', principal: access.principalOf(user, 'translates-tenants') } as const;
     // A key that was given as a text is kept as its hash.
     if (key !== undefined && (isSameSecret(sha256(password), key) || isSameSecret(password, key))) return admitted;
     if (stored === undefined) return badCredentials;

@@ -44,6 +44,8 @@ export interface DeviceClient {
   readonly isPooled?: boolean | undefined;
   /** It also delivers topics that belong to no device, as another broker does. They are no faults. */
   readonly hasOtherTopics?: boolean | undefined;
+  /** The tenant of its login. It then speaks the JSON protocol, and `allows` gets the tenant's own names. */
+  readonly tenant?: string | undefined;
   /** False if it has asked for no commands. On a broker it then stays connected when another client takes its device over. */
   readonly takesCommands?: boolean | undefined;
   /** Whether this client may send messages of the device. Always true without authentication. */

@@ -13,6 +13,7 @@ import { announce, type DirectoryContext } from './directory-context.js';
 import { NewsOutbox } from './news-outbox.js';
 import { forEachAtOnce } from './pacer.js';
 import { Rounds } from './rounds.js';
+import { toOwnName } from '../../../core/tenant-names.js';
 
 /** A device that this node has. */
 export interface HeldDevice {
@@ -286,11 +287,11 @@ export class HeldDevices {
     if (edge !== undefined) return;
     const { clock, self } = this.#context;
     announce(this.#context, topic, name, {
-      product: ref.product,
+      product: toOwnName(ref.product),
       device: ref.id,
       timeMs: clock.wallMs(),
       node: self.name,
-      clientId: port.clientId,
+      clientId: toOwnName(port.clientId),
       ...more,
     });
   }

@@ -5,6 +5,7 @@ import { nameToRef, stateTopic } from './device-name.js';
 import type { DeviceRecord, DirectoryWire } from './device-record.js';
 import { announce, type DirectoryContext } from './directory-context.js';
 import { SortedNames } from './sorted-names.js';
+import { toOwnName } from '../../../core/tenant-names.js';
 
 /** A record before and after a change. */
 export interface RecordUpdate {
@@ -64,7 +65,7 @@ export class OwnedRecords {
   /** Publishes an event below the topic of a device. */
   announce(name: string, kind: string, more: object): void {
     const ref = nameToRef(name);
-    const value = { product: ref.product, device: ref.id, timeMs: this.#context.clock.wallMs(), ...more };
+    const value = { product: toOwnName(ref.product), device: ref.id, timeMs: this.#context.clock.wallMs(), ...more };
     announce(this.#context, `${deviceTopic(ref)}/${kind}`, name, value);
   }
 

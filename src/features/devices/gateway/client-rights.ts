@@ -41,7 +41,14 @@ export class ClientRights {
     const revoked = name.includes('/') ? this.#revocations.signalOf(name, since) : neverRevoked;
     this.#unlisten?.();
     this.#unlisten = this.#hasEnded ? undefined : revoked.listen(() => this.#revoke(name));
-    return new Principal({ name, revoked, grants: deviceGrants((device) => client.allows(device), undefined) });
+    const grants = deviceGrants((device) => client.allows(device), undefined);
+    const { tenant } = client;
+    return new Principal({
+      name,
+      revoked,
+      grants,
+      ...(tenant !== undefined && { scope: { tenant: { name: tenant } } }),
+    });
   }
 
   #revoke(name: string): void {

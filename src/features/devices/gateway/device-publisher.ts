@@ -11,6 +11,7 @@ import type { GatewayCounters } from './gateway-counters.js';
 import { orderKeyOf, type ReportingDevice } from './online-devices.js';
 import { withoutSystemHeaders } from '../../../cluster/access/system-names.js';
 import { dataDepthMax, isData, findDataFault, isBytes } from '../../../core/data.js';
+import { toOwnName } from '../../../core/tenant-names.js';
 
 /** A device, and a client that sends for it. */
 type Sender = Pick<DeviceSession, 'device' | 'client'>;
@@ -57,7 +58,8 @@ export class DevicePublisher {
     message: TransportMessage,
   ): MessageOutcome | Promise<MessageOutcome> {
     const { keeper, clock } = this.#deps;
-    const { product, id } = session.device;
+    const { id } = session.device;
+    const product = session.client.tenant === undefined ? session.device.product : toOwnName(session.device.product);
     const timeMs = decoded.timeMs === undefined ? clock.wallMs() : this.#readTime(session.device, decoded.timeMs);
     const topic =
       decoded.kind === 'report'

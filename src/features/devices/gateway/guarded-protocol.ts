@@ -11,6 +11,7 @@ import type {
   DeviceRef,
   TransportMessage,
 } from '../api/device.js';
+import { tenantProtocol } from './tenant-protocol.js';
 
 /**
  * Protects the gateway from a program's protocol, whose input comes from devices. An exception, or a result that `DeviceProtocol` does not allow,
@@ -29,7 +30,7 @@ export class GuardedProtocol implements DeviceProtocol {
 
   decode(message: TransportMessage, client: DeviceClient): Decoded {
     try {
-      return this.#check(this.#protocol.decode(message, client), client);
+      return this.#check(this.#of(client).decode(message, client), client);
     } catch (error) {
       return this.#fail('decode', errorText(error), client);
     }
@@ -48,7 +49,7 @@ export class GuardedProtocol implements DeviceProtocol {
 
   findCommandTarget(filter: string, client: DeviceClient): DeviceRef | undefined {
     try {
-      const device = this.#protocol.findCommandTarget(filter, client);
+      const device = this.#of(client).findCommandTarget(filter, client);
       if (device === undefined || isDevice(device)) return device;
       this.#fail('findCommandTarget', 'it returned something else than a device or undefined', client);
     } catch (error) {
@@ -59,7 +60,7 @@ export class GuardedProtocol implements DeviceProtocol {
 
   grantsFilter(filter: string, client: DeviceClient): boolean {
     try {
-      return this.#protocol.grantsFilter?.(filter, client) === true;
+      return this.#of(client).grantsFilter?.(filter, client) === true;
     } catch (error) {
       this.#fail('grantsFilter', errorText(error), client);
       return false;
@@ -68,12 +69,16 @@ export class GuardedProtocol implements DeviceProtocol {
 
   encode(device: DeviceRef, command: DeviceCommand, client?: DeviceClient): EncodedCommand | DeviceFault {
     try {
-      const message = this.#protocol.encode(device, command, client);
+      const message = this.#of(client).encode(device, command, client);
       if (isFault(message) || isTransportMessage(message)) return message;
       return this.#fail('encode', 'it returned neither a message nor a fault');
     } catch (error) {
       return this.#fail('encode', errorText(error));
     }
+  }
+
+  #of(client: DeviceClient | undefined): DeviceProtocol {
+    return client?.tenant === undefined ? this.#protocol : tenantProtocol;
   }
 
   #check(decoded: Decoded, client: DeviceClient): Decoded {

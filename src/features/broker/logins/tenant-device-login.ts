@@ -1,0 +1,37 @@
+import type { Access } from '../../../cluster/access/api.js';
+import { Principal } from '../../../cluster/access/principal.js';
+import { firstRevoked, type Revocations } from '../../../cluster/access/revocations.js';
+import { findTenant, toClusterName, toOwnName } from '../../../core/tenant-names.js';
+import type { Devices } from '../../devices/api.js';
+import { badCredentials } from '../access.js';
+import { admissionToGrants, type Login } from '../access/admitted.js';
+
+/** What the login of a tenant's device needs. `revocations` are those of the devices. */
+export interface TenantDeviceDeps {
+  readonly devices: Devices;
+  readonly access: Pick<Access, 'findTenant' | 'signalOfTenant'>;
+  readonly revocations: Revocations;
+}
+
+/** Adds the devices of tenants to the login `devices`. Their user is the name that they have in the cluster. */
+export function withTenantDevices(login: Login, { devices, access, revocations }: TenantDeviceDeps): Login {
+  return async (attempt) => {
+    const { user = '' } = attempt;
+    const name = findTenant(user);
+    if (name === undefined) return login(attempt);
+    const tenant = access.findTenant(name);
+    if (tenant === undefined || !/^[^/+#$]+\/[^/+#]+$/.test(user)) return badCredentials;
+    const revoked = firstRevoked(revocations.signalOf(user), access.signalOfTenant(name));
+    const admission = await devices.authenticate(attempt);
+    if (admission.kind === 'refused') return admission;
+    const root = `${toOwnName(user)}/`;
+    const isOwn = (topic: string): boolean => topic.startsWith(root);
+    const grants = admissionToGrants({
+      allows: ({ product, id }) => admission.allows({ product: toClusterName(name, product), id }),
+      mayPublish: isOwn,
+      maySubscribe: isOwn,
+      mayRead: isOwn,
+    });
+    return { kind: 'admitted', principal: new Principal({ name: user, scope: { tenant }, grants, revoked }) };
+  };
+}
