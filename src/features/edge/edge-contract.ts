@@ -51,6 +51,8 @@ export const edgeContract = defineService('scalebus.edge', {
   version: '1.3.0',
   methods: {
     plan: stream<{ readonly offered: readonly OfferedStream[] }, readonly WantedStream[]>(),
+    /** Whether this node of the hub has lost its registry: now, and after each change. */
+    cutOff: stream<void, boolean>(),
     live: channel<LiveMessage, LiveMessage | LiveStart>(),
     calls: channel<CallMessage, CallMessage>(),
     devices: channel<unknown, true>(),

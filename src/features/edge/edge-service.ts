@@ -1,4 +1,5 @@
 import type { CallContext, ServiceHandlers } from '../../cluster/rpc/service-types.js';
+import { onAbort } from '../../core/abort-listener.js';
 import { ClusterError } from '../../core/errors.js';
 import { concernsOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
@@ -21,6 +22,8 @@ import type { Principal } from '../../cluster/access/principal.js';
 import type { StreamSource } from '../../state/streams/api.js';
 import { createEdgeQuotas, type EdgeQuotas } from './edge-quotas.js';
 import { usageOf } from '../../host/node-usage.js';
+import type { Registry, RegistryState } from '../../state/registry/api.js';
+import { registry } from '../../state/registry/feature.js';
 
 /** Streams that one edge may offer. */
 const offeredMax = 10_000;
@@ -53,6 +56,10 @@ export function edgeHandlers(
     plan: ({ offered }, context) => {
       admit(context);
       return planFor({ streams, paths, logger, concerns, compressor }, offered, context);
+    },
+    cutOff: (_, context) => {
+      admit(context);
+      return watchCutOff(host.api(registry), context.signal);
     },
     live: (messages, context) =>
       serveLive(
@@ -122,6 +129,33 @@ function followHandlers(
       return paths.feedingOf(stream, context.caller);
     },
   };
+}
+
+/** A hub without a registry has no strict streams, so each of its nodes can store by itself. */
+async function* watchCutOff(
+  { isPresent, state$ }: Pick<Registry, 'state$'> & { readonly isPresent: boolean },
+  signal: AbortSignal,
+): AsyncGenerator<boolean, undefined> {
+  if (!isPresent) {
+    yield false;
+    return undefined;
+  }
+  const answers = new PushQueue<boolean>();
+  const end = (): void => answers.end();
+  const next = (state: RegistryState): void => answers.push(state !== 'connected' && state !== 'reconnected');
+  const watching = state$.subscribe({
+    next,
+    error: (error: unknown) => answers.fail(ClusterError.from(error, 'unavailable')),
+    complete: end,
+  });
+  const unlisten = onAbort(signal, end);
+  try {
+    yield* answers;
+  } finally {
+    unlisten();
+    watching.unsubscribe();
+  }
+  return undefined;
 }
 
 function admitEdge(access: Access, { caller }: CallContext): Principal {

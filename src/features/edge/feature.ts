@@ -1,4 +1,5 @@
 import { defineFeature, extend, type FeatureHost } from '../../host/feature.js';
+import { registry } from '../../state/registry/feature.js';
 import { streamsExtension } from '../../state/streams/api/extension.js';
 import { streams } from '../../state/streams/feature.js';
 import { devices } from '../devices/feature.js';
@@ -7,7 +8,7 @@ import type { EdgeHostOptions } from './start.js';
 /** Edges, which send their streams to a hub, and the hub's side of that. */
 export const edge = defineFeature({
   name: 'edge',
-  uses: [streams, devices],
+  uses: [registry, streams, devices],
   extensions: [extend(streamsExtension, () => import('./start.js'))],
   // An edge must reach its hub, and the edges of a hub may call at once.
   onJoined: async (host: FeatureHost<EdgeHostOptions>) => {

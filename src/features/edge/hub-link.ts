@@ -1,0 +1,73 @@
+import type { Link } from '../../cluster/link/api.js';
+import { GuestLinks } from '../../cluster/link/guest-links.js';
+import { accountNodeCapability } from '../../cluster/link/hello-acceptor.js';
+import { capabilitiesOf, createOwnEngine } from '../../cluster/link/link-engine.js';
+import { resolveLinkOptions } from '../../cluster/link/link-options.js';
+import { NodeRpc } from '../../cluster/rpc/node-rpc.js';
+import type { ServiceClient } from '../../cluster/rpc/service-types.js';
+import { ClusterError } from '../../core/errors.js';
+import type { FeatureHost } from '../../host/feature.js';
+import type { LaneCodec } from '../../io/codec/api.js';
+import { GuestContext } from '../../cluster/rpc/guest-context.js';
+import { edgeContract, type EdgeMethods } from './edge-contract.js';
+import type { ResolvedEdgeOptions } from './options.js';
+
+/** A link of an edge to one node of its hub. Nothing crosses it by itself. */
+export interface HubLink {
+  readonly address: string;
+  /** The name of the hub's node. */
+  readonly hub: string;
+  readonly client: ServiceClient<EdgeMethods>;
+  close(): Promise<void>;
+}
+
+/** Time that one address of a hub has to answer. */
+export const dialMs = 5000;
+
+/** Connects to the first of the addresses in `hub` that answers. */
+export async function openHubLink(
+  host: FeatureHost,
+  { hub, name, key }: Pick<ResolvedEdgeOptions, 'hub' | 'name' | 'key'>,
+  codec: LaneCodec,
+): Promise<HubLink> {
+  const { clock, random, secrets, connections, logger, metrics } = host.environment;
+  const self = { name, epoch: clock.wallMs() };
+  const links = new GuestLinks(
+    { self, clock, secrets, connections, logger, metrics },
+    resolveLinkOptions({
+      helloTimeoutMs: dialMs,
+      keys: [key],
+      capabilities: [...codec.capabilities, ...capabilitiesOf(createOwnEngine), accountNodeCapability + host.name],
+    }),
+  );
+  const { address, link } = await dialFirst(links, hub);
+  const context = new GuestContext(self, link.peer);
+  context.serves(edgeContract, 'node');
+  const { membership, tables } = context;
+  const rpc = new NodeRpc(
+    { links, membership, tables, clock, random, codec, foreignCodecs: [codec], metrics, logger },
+    { select: 'random' },
+  );
+  await rpc.start();
+  const close = async (): Promise<void> => {
+    await rpc.stop();
+    await links.stop(0);
+  };
+  return { address, hub: link.peer.name, client: rpc.client(edgeContract), close };
+}
+
+async function dialFirst(
+  links: GuestLinks,
+  addresses: readonly string[],
+): Promise<{ readonly address: string; readonly link: Link }> {
+  let cause: unknown;
+  for (const address of addresses) {
+    try {
+      return { address, link: await links.dial(address, dialMs) };
+    } catch (error) {
+      cause = error;
+    }
+  }
+  await links.stop(0);
+  throw ClusterError.from(cause, 'unavailable');
+}

@@ -1,0 +1,47 @@
+import assert from 'node:assert/strict';
+import type { EventStream } from '../../../src/state/streams/api.js';
+import { SimCluster } from '../../../src/testing/sim-cluster.js';
+
+const key = 'the key of the edge';
+const hubs = ['a', 'b', 'c'];
+const addresses = hubs.map((name) => `${name}:7700`);
+
+/** A hub of three nodes with copies, and an edge that is connected with `a`. */
+async function start(): Promise<{ readonly cluster: SimCluster; readonly readings: EventStream }> {
+  const cluster = new SimCluster(1, [...hubs, 'edge']);
+  const accounts = { edge: { key, subscribe: ['/news'] } };
+  const options = { data: 'data', copies: 3, registry: { voters: addresses }, accounts } as const;
+  await cluster.settle(Promise.all(hubs.map((name) => cluster.start(name, options))));
+  await cluster.settle(cluster.node('a').streams.define('all', { sources: [{ edge: '*', stream: 'readings' }] }));
+  const edge = await cluster.settle(
+    cluster.start('edge', { data: 'data', label: 'edge', seeds: [], edge: { hub: addresses, key } }),
+  );
+  const readings = await cluster.settle(edge.streams.define('readings'));
+  await cluster.pass(3000);
+  return { cluster, readings };
+}
+
+describe('an edge with several addresses of its hub', () => {
+  it('moves on within 10 s when its node of the hub is cut off from the others', async () => {
+    const { cluster, readings } = await start();
+    cluster.network.faults.partition(['a'], ['b', 'c']);
+    await cluster.settle(readings.append(1));
+    await cluster.pass(10_000);
+    const { upstream } = await cluster.settle(readings.info());
+    assert.equal(upstream?.[0]?.waiting, 0);
+  });
+
+  it('stays with its node while no node has the registry, so that live events go on', async () => {
+    const { cluster } = await start();
+    const seen: unknown[] = [];
+    cluster.node('edge').bus.subscribe('/news', ({ value }) => seen.push(value));
+    await cluster.pass(1000);
+    cluster.network.faults.partition(['a'], ['b'], ['c']);
+    const sent = Array.from({ length: 100 }, (_, index) => index);
+    for (const value of sent) {
+      cluster.node('a').bus.publish('/news', value);
+      await cluster.pass(200);
+    }
+    assert.deepEqual(seen, sent);
+  });
+});
