@@ -200,11 +200,24 @@ export class RegistryLedger implements StrictLedger {
   async #commit(batch: readonly ClaimWrite[]): Promise<void> {
     const revision = await this.#send(batch);
     if (this.#isClosed) return;
-    if (revision === undefined && batch.length > 1) {
-      // One conflict refuses the whole commit.
-      await Promise.all(batch.map((write) => this.#commit([write])));
-      return;
-    }
+    if (revision === undefined && batch.length > 1) await this.#commitParts(batch);
+    else this.#finish(batch, revision);
+  }
+
+  /**
+   * One conflict refuses the whole commit. Conflicts come when the registry is slow, so it must not get a commit for each claim now. The watch
+   * has shown most of them by this time, and halving finds the others.
+   */
+  async #commitParts(batch: readonly ClaimWrite[]): Promise<void> {
+    const isOvertaken = ({ slot, ifRevision }: ClaimWrite): boolean => (this.entryOf(slot)?.revision ?? 0) > ifRevision;
+    const open = batch.filter((write) => !isOvertaken(write));
+    this.#finish(batch.filter(isOvertaken), undefined);
+    const middle = open.length < batch.length ? 0 : Math.floor(open.length / 2);
+    const parts = [open.slice(0, middle), open.slice(middle)].filter((part) => part.length > 0);
+    await Promise.all(parts.map((part) => this.#commit(part)));
+  }
+
+  #finish(batch: readonly ClaimWrite[], revision: number | undefined): void {
     for (const { slot, claim, done } of batch) {
       const entry = revision === undefined ? undefined : { ...claim, revision };
       if (entry !== undefined) this.#keep(this.#slotPath(slot), entry);

@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { mock } from 'node:test';
+import { Takeovers } from '../../../src/state/placement/machine/takeovers.js';
 import { claimToText, textToClaim } from '../../../src/state/placement/claim-text.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
@@ -36,6 +38,16 @@ describe('strict keys', function strict() {
     registry.reconnect(owner);
     await nodes.cluster.until(() => nodes.role(owner).isServing(slot));
     assert.equal(await nodes.call(owner, 'k', 'two'), 'one two');
+  });
+
+  it('do not repeat their questions to a node that has not read them yet', async () => {
+    const slots = nodes.info('a').owned;
+    const onAsk = mock.method(Takeovers.prototype, 'onAsk');
+    nodes.cluster.network.faults.setEdge('b', 'c', { delayMinMs: 1000, delayMaxMs: 1000 });
+    nodes.kill('a');
+    await nodes.cluster.until(() => nodes.info('b').owned + nodes.info('c').owned === 64);
+    onAsk.mock.restore();
+    assert.ok(onAsk.mock.callCount() <= 2 * slots, `${onAsk.mock.callCount()} questions for ${slots} slots`);
   });
 
   it('stop when both holders have lost their records, until the key of the slot is deleted', async () => {

@@ -26,6 +26,11 @@ export class HolderLeases {
     return this.#leases.get(node)?.isLapsed === true;
   }
 
+  /** True if a node that is asked for leases has not answered a question of this time or later. Messages keep their order, so it has not read that far. */
+  isBehind(node: string, sentAt: MonotonicMs): boolean {
+    return (this.#leases.get(node)?.heldFrom ?? sentAt) < sentAt;
+  }
+
   /** A question goes to a node. Returns true if its lease lapses now. */
   asked(node: string, question: number): boolean {
     const never = Number.NEGATIVE_INFINITY;

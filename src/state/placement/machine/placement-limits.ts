@@ -2,6 +2,8 @@
 export interface PlacementLimits {
   /** An owner without an answer is asked again after this time. */
   readonly askAgainMs: number;
+  /** The same for a node that has not read that far. */
+  readonly askBehindMs: number;
   /** After a refusal, or when another node should take the slot, a node waits this long before it asks. */
   readonly backOffMs: number;
   /** A copy that is silent for this time is joined by another one. */
@@ -39,6 +41,7 @@ export interface PlacementLimits {
 /** The limits in production. */
 export const placementLimits: PlacementLimits = {
   askAgainMs: 250,
+  askBehindMs: 3000,
   backOffMs: 1000,
   silentMs: 900,
   sparesMax: 2,

@@ -1,3 +1,4 @@
+import type { MonotonicMs } from '../../../core/clock.js';
 import { addPiece } from './following.js';
 import type { History } from './history.js';
 import { staysPartial } from './partial-terms.js';
@@ -61,7 +62,7 @@ export class Takeovers {
       if (question.promises.has(node)) continue;
       isComplete = false;
       const askedAt = question.askedAt.get(node);
-      if (askedAt !== undefined && now - askedAt < limits.askAgainMs) continue;
+      if (askedAt !== undefined && now - askedAt < this.#askPauseMs(node, askedAt)) continue;
       if (askedAt !== undefined && !view.present.has(node)) this.#askViews(slot, question);
       question.askedAt.set(node, now);
       effects.send(node, { kind: 'ask', slot: slot.index, term: question.term });
@@ -151,6 +152,12 @@ export class Takeovers {
     collection.union.add(source.records, message.history, this.#standingOf(slot, question, message.history));
     collection.sources.delete(from);
     if (collection.sources.size === 0) this.#claim(slot, question);
+  }
+
+  /** A node that is short of CPU still has the question in its queue. Repeating it for hundreds of slots would only put it further behind. */
+  #askPauseMs(node: string, askedAt: MonotonicMs): number {
+    const { holderLeases, limits } = this.#context;
+    return holderLeases.isBehind(node, askedAt) ? limits.askBehindMs : limits.askAgainMs;
   }
 
   /** A silent node may be awaited only because of an old view of another node. Each answer brings the current view. */

@@ -1,0 +1,43 @@
+import assert from 'node:assert/strict';
+import { silentLogger } from '../../../src/core/logger.js';
+import { claimToText } from '../../../src/state/placement/claim-text.js';
+import type { SlotClaim } from '../../../src/state/placement/machine/strict-ledger.js';
+import { RegistryLedger } from '../../../src/state/placement/registry-ledger.js';
+import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
+import { SimCluster } from '../../../src/testing/sim-cluster.js';
+
+describe('the ledger of a strict role', () => {
+  for (const taken of [[7], [0, 20, 21, 40, 62]]) {
+    it(`needs few commits when ${taken.length} of 63 claims are refused`, async () => {
+      const cluster = new SimCluster(1, []);
+      const clock = cluster.simulator;
+      const registry = new MemoryRegistry(clock).client('a');
+      const ledger = new RegistryLedger('words', false, { registry, clock, logger: silentLogger });
+      ledger.tick(clock.now());
+      await cluster.until(() => ledger.session !== undefined);
+      const claimOf = (node: string): SlotClaim => {
+        const term = { counter: 1, node, epoch: 1 };
+        return { term, session: ledger.session ?? '', holders: [], listedIn: 0, isLeased: true };
+      };
+      for (const slot of taken) {
+        await cluster.settle(registry.put(`/placement/words/slots/${slot}`, claimToText(claimOf('b'))));
+      }
+      let commits = 0;
+      const commit = registry.commit.bind(registry);
+      registry.commit = (given) => {
+        commits += 1;
+        return commit(given);
+      };
+      const written = new Map<number, boolean>();
+      for (let slot = 0; slot < 63; slot += 1) {
+        ledger.write(slot, claimOf('a'), 0, (entry) => written.set(slot, entry !== undefined));
+      }
+      await cluster.until(() => written.size === 63);
+      assert.deepEqual(
+        [...written.keys()].filter((slot) => written.get(slot) === false),
+        taken,
+      );
+      assert.equal(commits, 2);
+    });
+  }
+});
