@@ -8,9 +8,11 @@ import { join } from 'node:path';
 import { buildDir, compiledPath } from '../harness/paths.js';
 import { median } from '../harness/stats.js';
 import { readCollectorSpans, type Span, traceFlags } from './collector-times.js';
+import { measureLists } from './list-devices.js';
 import type { Callback, DevicesRun } from './one-run.js';
 
 const count = Number(process.argv[2] ?? 100_000);
+console.log(await measureLists(8));
 const runs = [runOnce(), runOnce(), runOnce()] as const;
 const { slow: _slow, spans: _spans, ...first } = runs[0];
 for (const { reported, states, events, callbacks } of runs) {

@@ -58,6 +58,7 @@ export class MqttClient implements DeviceClient, ChannelOwner {
   readonly #filters = new GrantedFilters();
   #handlers: DeviceClientHandlers | undefined;
   #hasEnded = false;
+  #hasIgnored = false;
 
   constructor(deps: MqttClientDeps) {
     const { channel, clock, options, counters, request, grant } = deps;
@@ -75,6 +76,7 @@ export class MqttClient implements DeviceClient, ChannelOwner {
       violate: (reason) => this.#violate(reason),
       postpone: () => this.#disconnect('busy', 'overloaded'),
       onRefused: (topic, reason) => this.#warn('a message of an MQTT client was refused', { topic, reason }),
+      onIgnored: (topic, part) => this.#onIgnored(topic, part),
     });
     this.#outgoing = new MqttOutgoing({
       clock,
@@ -84,6 +86,7 @@ export class MqttClient implements DeviceClient, ChannelOwner {
       write: (message, packetId) => this.#publish(message, packetId),
       onOverdue: () => {
         counters.ackTimeouts += 1;
+        this.#warn('an MQTT client was disconnected', { reason: 'no acknowledgement within ackTimeout' });
         this.#disconnect('keep-alive', 'silent');
       },
     });
@@ -162,7 +165,12 @@ export class MqttClient implements DeviceClient, ChannelOwner {
     const granted = filters.map(({ filter, qos: asked }) => {
       const qos = asked === 0 ? 0 : 1;
       const refusal = this.#grant(filter, qos);
-      return refusal === undefined ? qos : reasonCodes[refusal];
+      if (refusal === undefined) return qos;
+      // The gateway reports the filters that are not for the client.
+      if (refusal !== 'not-authorized') {
+        this.#warn('an MQTT client may not subscribe to a filter', { filter: filter.slice(0, 200), reason: refusal });
+      }
+      return reasonCodes[refusal];
     });
     channel.send(writeSuback(request.version, packetId, granted));
   }
@@ -236,6 +244,13 @@ export class MqttClient implements DeviceClient, ChannelOwner {
     else counters.malformed += 1;
     this.#warn('an MQTT client was disconnected because it broke a rule of MQTT', { reason });
     this.#disconnect(reason, 'protocol');
+  }
+
+  /** Once for each connection, because a device sends each message in the same way. */
+  #onIgnored(topic: string, part: string): void {
+    if (this.#hasIgnored) return;
+    this.#hasIgnored = true;
+    this.#warn('a part of an MQTT message was ignored', { topic: topic.slice(0, 200), part });
   }
 
   #warn(text: string, fields: Readonly<Record<string, string>>): void {

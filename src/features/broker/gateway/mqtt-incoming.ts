@@ -26,6 +26,8 @@ export interface IncomingDeps {
   readonly postpone: () => void;
   /** Reports a message that can never be accepted. */
   readonly onRefused: (topic: string, reason: MqttReason) => void;
+  /** Reports a part of a message that is left out. */
+  readonly onIgnored: (topic: string, part: string) => void;
 }
 
 /**
@@ -87,11 +89,15 @@ export class MqttIncoming {
   }
 
   #deliver(packet: PublishPacket): FrameAnswer {
-    const { counters, retain, deliver } = this.#deps;
+    const { counters, retain, deliver, onIgnored } = this.#deps;
     const { topic, qos, packetId } = packet;
-    if (packet.retain && !retain) counters.retainIgnored += 1;
+    if (packet.retain && !retain) {
+      counters.retainIgnored += 1;
+      onIgnored(topic, 'the retain flag');
+    }
     const { headers, dropped } = propertiesToHeaders(packet.properties.userProperties);
     counters.headersDropped += dropped;
+    if (dropped > 0) onIgnored(topic, 'user properties above the limits of an event');
     const message: TransportMessage = { topic, payload: bytesToPayload(packet.payload), qos, headers };
     const outcome = deliver(packet.retain && retain ? { ...message, retain } : message);
     if (typeof outcome === 'string') return this.#answer(packetId, qos, outcome);

@@ -66,6 +66,7 @@ export function findColumns(titles: readonly string[], hasProduct = false): read
     if (field !== undefined) return { title, field, key: '' };
     const [, prefix = '', key = title] = /^(label|setting|secret)s?[.:](.+)$/i.exec(title) ?? [];
     const named = (['label', 'setting', 'secret'] as const).find((kind) => kind === prefix.toLowerCase());
+    if (named === 'secret' && key.toLowerCase() === 'password') return { title, field: named, key: 'password' };
     if (named !== undefined) return { title, field: named, key };
     if (passwordTitles.has(word)) return { title, field: 'secret', key: 'password' };
     return {

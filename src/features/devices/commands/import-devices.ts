@@ -30,9 +30,11 @@ export async function importDevices(
     .map(({ title, field }) => (title === field ? title : `${title} (${field})`));
   terminal.note(`columns: ${meanings.join(', ')}`);
   const counts = { added: 0, changed: 0, unchanged: 0, bad: 0 };
+  const noteProduct = watchProducts((line, text) => terminal.note(`${path}:${line}: ${text}`));
   const put = async (row: DeviceRow): Promise<void> => {
     try {
       if ('fault' in row) throw new ClusterError('invalid-value', row.fault);
+      noteProduct(row);
       const result = await store({ device: row.device, entry: row.entry });
       counts[result] += 1;
     } catch (cause) {
@@ -53,4 +55,16 @@ export async function importDevices(
   const sums = Object.entries(counts).map(([what, count]) => `${count} ${what}`);
   work.print(counts, sums.join(', '));
   if (counts.bad > 0) throw new ClusterError('invalid-value', 'correct the bad rows and import the file again');
+}
+
+/** Says once for each spelling that it is another product, because people expect `BOILER` to mean `boiler`. */
+function watchProducts(note: (line: number, text: string) => void): (row: { line: number; device: string }) => void {
+  const spellings = new Map<string, Set<string>>();
+  return ({ line, device }) => {
+    const product = device.slice(0, device.indexOf('/'));
+    const known = spellings.get(product.toLowerCase()) ?? new Set([product]);
+    spellings.set(product.toLowerCase(), known);
+    if (!known.has(product)) note(line, `${product} is another product than ${[...known].join(' and ')}: case matters`);
+    known.add(product);
+  };
 }

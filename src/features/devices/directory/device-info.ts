@@ -3,7 +3,7 @@ import type { DeviceFilter, DeviceInfo, DeviceQuery, DeviceStatus } from '../api
 import { nameToRef } from './device-name.js';
 import type { DeviceRecord } from './device-record.js';
 import { secretNamesOf } from './sealed-secrets.js';
-import { selects } from '../../../cluster/access/scope.js';
+import { findLabel, selects } from '../../../cluster/access/scope.js';
 
 /** The state of a device as watchers get it from the owner, with what their filters need. */
 export interface StateEvent extends DeviceStatus, Pick<DeviceInfo, 'labels' | 'parent'> {
@@ -60,6 +60,6 @@ export function matches(query: ScopedQuery, info: Omit<StateEvent, 'version'>): 
   const { device, labels = {} } = info;
   if (!matchesName(query, device) || (query.state ?? info.state) !== info.state) return false;
   if (query.parent !== undefined && query.parent !== (info.parent ?? info.via)) return false;
-  if (Object.entries(query.labels ?? {}).some(([label, value]) => labels[label] !== value)) return false;
+  if (Object.entries(query.labels ?? {}).some(([label, value]) => findLabel(labels, label) !== value)) return false;
   return query.scope?.some((selector) => selects(selector, device, labels)) ?? true;
 }

@@ -31,6 +31,7 @@ function linesToRows(
 ): Map<string, unknown> {
   const keyAt = names.findIndex((name) => name !== '' && name === (keyName ?? name));
   const rows = new Map<string, unknown>();
+  const aliases = findAliases(names);
   for (const cells of lines) {
     const key = cells[keyAt] ?? '';
     if (cells.some((cell, index) => cell !== '' && names[index] === '')) {
@@ -39,9 +40,25 @@ function linesToRows(
     if (key === '') throw refusal(`a row has nothing in the key column ${names[keyAt]}`);
     if (rows.has(key)) throw refusal(`two rows have ${JSON.stringify(key)} in the key column ${names[keyAt]}`);
     const values = cells.map((cell, index) => (index === keyAt ? key : cellToValue(cell, delimiter)));
-    rows.set(key, Object.fromEntries(names.flatMap((name, index) => (name === '' ? [] : [[name, values[index]]]))));
+    const row = Object.fromEntries(names.flatMap((name, index) => (name === '' ? [] : [[name, values[index]]])));
+    // Not enumerable, so that a rule that publishes the whole row has each column once.
+    for (const [alias, index] of aliases) Object.defineProperty(row, alias, { value: values[index] });
+    rows.set(key, row);
   }
   return rows;
+}
+
+/** The names that a rule may write for a title such as `MAX` or `Max Temp`: `max`; `max_temp` and `maxTemp`. Each has its column. */
+function findAliases(names: readonly string[]): ReadonlyMap<string, number> {
+  const aliases = new Map<string, number>();
+  for (const [index, name] of names.entries()) {
+    const words = name.split(/[\s_]+|(?<=\p{Ll})(?=\p{Lu})/u).map((word) => word.toLowerCase());
+    const camel = words.map((word, at) => (at === 0 ? word : word.charAt(0).toUpperCase() + word.slice(1)));
+    for (const alias of [name.toLowerCase(), words.join('_'), camel.join('')]) {
+      if (!names.includes(alias) && !aliases.has(alias) && alias !== 'constructor') aliases.set(alias, index);
+    }
+  }
+  return aliases;
 }
 
 function parseLines(text: string, delimiter: string): string[][] {

@@ -3,7 +3,10 @@ import { must } from '../../../../src/core/assert.js';
 import type { DevicePage, DeviceQuery } from '../../../../src/features/devices/api.js';
 import { loadDevices } from '../../../../src/features/devices/api/directory.js';
 import type { SlotQueries } from '../../../../src/features/devices/directory/slot-queries.js';
-import { startFleet } from './fleet-fixture.js';
+import { textToBytes } from '../../../../src/core/text.js';
+import { readDeviceFile } from '../../../../src/features/devices/commands/read-device-file.js';
+import type { ScopedQuery } from '../../../../src/features/devices/directory/device-info.js';
+import { collect, startFleet } from './fleet-fixture.js';
 
 describe('the list of devices', () => {
   const names = ['a', 'b', 'b-c']
@@ -41,6 +44,22 @@ describe('the list of devices', () => {
       await listAll({ limit: 5, labels: { last: '7' } }),
       names.filter((name) => name.endsWith('7')),
     );
+  });
+
+  it('finds a label of a CSV file by a filter and a right, whatever the case of its title', async () => {
+    const { cluster, devices } = site;
+    const north: ScopedQuery[] = [{ labels: { site: 'north' } }, { scope: ['site=north'] }];
+    for (const [title, value, found] of [
+      ['Site', 'north', ['a/1']],
+      ['SITE', 'south', []],
+    ] as const) {
+      const [row] = await collect(readDeviceFile(textToBytes(`ID,${title},Secret.Password\na/1,${value},x`)).rows);
+      assert.ok(row !== undefined && 'entry' in row);
+      await cluster.settle(devices.put(row.device, row.entry));
+      for (const query of north) assert.deepEqual(await listAll(query), found);
+    }
+    const { labels, secretNames } = await cluster.settle(devices.get('a/1'));
+    assert.deepEqual([labels, secretNames], [{ last: '1', SITE: 'south' }, ['password']]);
   });
 
   it('asks each node once, for a page and for the counts', async () => {

@@ -109,6 +109,17 @@ describe('a table of a rule', () => {
     assert.deepEqual([...readTable('max,Device\n5,1\n5,2', 'device').keys()], ['1', '2']);
   });
 
+  it('gives a rule its columns whatever the case of their titles', async () => {
+    const select = 'select: { max: limit.max, low: limit.lowLimit, row: limit }';
+    const text = `name: r\nfrom: /in/{device}\nwith: { limit: { table: t.csv, key: device } }\n${select}\nto: /out/x`;
+    const rule = await LocalRule.start(text, { table: 'DEVICE,MAX,Low Limit\na,5,1' });
+    const got: unknown[] = [];
+    rule.bus.subscribe('/out/x', ({ value }) => got.push(value));
+    rule.send('a', 1);
+    await rule.simulator.runAsync(10);
+    assert.deepEqual(got, [{ max: 5, low: 1, row: { DEVICE: 'a', MAX: 5, 'Low Limit': 1 } }]);
+  });
+
   it('is refused with the reason', () => {
     const faults = {
       '': /names of its columns/,
