@@ -1,6 +1,11 @@
 import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import * as fc from 'fast-check';
 import { type DeviceRow, readDeviceFile } from '../../src/features/devices/commands/read-device-file.js';
+import { importDevices } from '../../src/features/devices/commands/import-devices.js';
+import type { Work } from '../../src/host/commands/command.js';
 
 async function read(text: string | Buffer, given?: Parameters<typeof readDeviceFile>[1]): Promise<DeviceRow[]> {
   const rows = [];
@@ -9,6 +14,16 @@ async function read(text: string | Buffer, given?: Parameters<typeof readDeviceF
 }
 
 describe('a file of devices', () => {
+  it('gets one note for a product that differs from another one only in its case', async () => {
+    const folder = mkdtempSync(join(tmpdir(), 'devices-'));
+    const path = join(folder, 'devices.csv');
+    const notes: string[] = [];
+    const work = { terminal: { note: (text: string) => notes.push(text) }, print: () => undefined } as unknown as Work;
+    writeFileSync(path, 'product,id\nboiler,1\nBOILER,2\nBOILER,3\n');
+    await importDevices(work, path, {}, async () => 'added').finally(() => rmSync(folder, { recursive: true }));
+    assert.deepEqual(notes.slice(1), [`${path}:3: BOILER is another product than boiler: case matters`]);
+  });
+
   it('keeps every cell as text, with any delimiter, line end and encoding', async () => {
     const cell = fc.string({ unit: fc.constantFrom('0', '7', ',', ';', '"', 'ä', '|'), minLength: 1 });
     const forms = [

@@ -125,14 +125,13 @@ export class DeviceGateway implements Startable {
       deps;
     const shares = new ClientShares({ usage, sessions, payerOf, countsClients: deps.payerOf === undefined });
     const isShared = deps.component.isShared === true;
-    const answer = (session: DeviceSession, reply: PortReply): void => this.#onReply(session, reply);
     this.#devices = new OnlineDevices({
       shares,
       host,
       sessions,
       counters,
       command: (session, command) => this.#onCommand(session, command),
-      answer,
+      answer: (session, reply) => this.#onReply(session, reply),
       products: deps.products,
       isShared,
       onGone: (session) => this.#commands.abandon(session),
@@ -146,7 +145,6 @@ export class DeviceGateway implements Startable {
       needsLogin: deps.protocol.needsLogin === true,
       isShared,
       hasPlainTopics: isShared && protocol.name.split('+').includes('json'),
-      answer,
       onAnswerFailed: (client, error) => this.#onAnswerFailed(client, error),
       sessions,
       devices: this.#devices,

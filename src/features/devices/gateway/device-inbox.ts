@@ -293,13 +293,13 @@ export class DeviceInbox {
   }
 
   #onPlaced(item: DeviceItem, message: TransportMessage, claim: Claim, where: Whereabouts): Outcome {
-    const { devices, publisher, answer } = this.#deps;
+    const { devices, publisher } = this.#deps;
     if (this.isRevoked) return this.#refuse(message, 'not-authorized', 'its login has ended');
     const found = where === 'elsewhere' ? undefined : this.#sessionFor(item, claim, where);
     const session = found === 'overloaded' && this.#goesWithoutState(item.device) ? undefined : found;
     if (typeof session === 'string') return this.#refuseDevice(item.device, message, session);
     if (session !== undefined) this.#onHeard(session, item);
-    if (item.kind === 'reply' && session !== undefined) answer(session, item);
+    if (item.kind === 'reply' && session !== undefined) devices.find(session)?.answer(item);
     if (item.kind === 'reply' || item.kind === 'online') return 'taken';
     const checked = checkByModel(this.#deps.products?.find(item.device.product), item);
     if (typeof checked === 'string') {

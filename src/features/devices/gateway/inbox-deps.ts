@@ -1,7 +1,6 @@
 import type { Revocations } from '../../../cluster/access/revocations.js';
 import type { Clock } from '../../../core/clock.js';
-import type { PortReply } from '../api.js';
-import type { DeviceClient, DeviceLogin, DeviceSession, MessageOutcome, Sessions } from '../api/device.js';
+import type { DeviceClient, DeviceLogin, MessageOutcome, Sessions } from '../api/device.js';
 import type { Products } from '../api/node-products.js';
 import type { GatewayHost } from '../directory/gateway-host.js';
 import type { ClientShares } from './client-shares.js';
@@ -35,8 +34,6 @@ export interface InboxDeps {
   readonly login: CheckLogin | undefined;
   readonly revocations: Revocations;
   readonly onAnswerFailed: (client: DeviceClient, error: unknown) => void;
-  /** Gives a reply to its command, and reports one that nobody waits for. */
-  readonly answer: (session: DeviceSession, reply: PortReply) => void;
   /** Counts and reports a message that was not accepted; returns `outcome`. */
   readonly refuse: (client: DeviceClient, topic: string, outcome: MessageOutcome, why: string) => MessageOutcome;
 }

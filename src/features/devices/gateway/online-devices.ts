@@ -43,6 +43,8 @@ export interface ReportingDevice {
 export interface OnlineDevice extends ReportingDevice {
   readonly via: DeviceRef | undefined;
   readonly attached: AttachedDevice;
+  /** Gives a reply to the gateway that has sent the commands. */
+  readonly answer: (reply: PortReply) => void;
   hasReported: boolean;
 }
 
@@ -163,6 +165,7 @@ export class OnlineDevices {
 
   #attach(session: DeviceSession, { via, onlineForMs }: DeviceOrigin, givesWay = false): void {
     const { device, client } = session;
+    const answer = (reply: PortReply): void => this.#deps.answer(session, reply);
     const attached = this.#deps.host.attach(device, {
       clientId: client.clientId,
       remote: client.remote,
@@ -170,7 +173,7 @@ export class OnlineDevices {
       onlineForMs: onlineForMs ?? client.onlineForMs,
       givesWay,
       command: (command) => this.#deps.command(session, command),
-      answer: (reply) => this.#deps.answer(session, reply),
+      answer,
       drop: (reason) => {
         const hasReported = this.#states.get(session)?.hasReported === true;
         this.#close(session, reason);
@@ -182,7 +185,14 @@ export class OnlineDevices {
     });
     // A subscriber of `online` may have ended the session already.
     if (this.#deps.sessions.find(device) !== session) return attached.close('lost');
-    const state = { attached, via, reportTopic: reportTopic(device), orderKey: orderKeyOf(device), hasReported: false };
+    const state = {
+      attached,
+      answer,
+      via,
+      reportTopic: reportTopic(device),
+      orderKey: orderKeyOf(device),
+      hasReported: false,
+    };
     this.#states.set(session, state);
     allStates[session.epoch % allStates.length]?.set(session, state);
   }
