@@ -44,7 +44,9 @@ export class EdgeDevices {
     const own = findName(readField(status, 'device'));
     const name = own === undefined ? undefined : findName(this.#atHub(own));
     if (own === undefined || name === undefined || this.#isEnded || !this.#edge.mayTell(nameToRef(own))) return;
-    if (this.#devices.size >= devicesMax && !this.#devices.has(name)) return this.#context.count('dropped');
+    if (this.#devices.size >= devicesMax && !this.#devices.has(name)) {
+      return this.#held.reportDrop(name, `an edge has at most ${devicesMax} devices`);
+    }
     const state = readField(status, 'state');
     if (state === 'online') return this.#attach(name, own, findName(readField(status, 'via')));
     const given = readField(status, 'reason');
