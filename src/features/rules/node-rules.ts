@@ -50,7 +50,6 @@ export async function startRules(
     compileFiles(files, node, options, (doubt) => parts.logger.warn('a rule file has a doubtful text', { doubt })),
     import('./cluster/node-runners.js'),
   ]);
-  for (const doubt of doubtsOf(rules)) parts.logger.warn('a rule is doubtful', { doubt });
   // The node may have stopped while the files were read, or while the rules started.
   checkRunning(node);
   const started = await startRunner(node, rules, options);
@@ -72,7 +71,7 @@ export async function checkRules(
   warn?: (doubt: string) => void,
 ): Promise<void> {
   const rules = files.length === 0 ? [] : await compileFiles(files, node, extensions);
-  if (warn !== undefined) for (const doubt of doubtsOf(rules)) warn(doubt);
+  for (const rule of rules) for (const doubt of rule.findDoubts()) warn?.(`${rule.file}: ${doubt}`);
 }
 
 async function compileFiles(
@@ -107,10 +106,6 @@ async function compileFiles(
   if (compiled.kind === 'faulty' || faults.length > 0) throw faultsToError(faults);
   if (warn !== undefined) for (const doubt of sources.flatMap(findDoubts)) warn(doubt);
   return compiled.rules;
-}
-
-function doubtsOf(rules: readonly CompiledRule[]): readonly string[] {
-  return rules.flatMap((rule) => rule.findDoubts().map((doubt) => `${rule.file}: ${doubt}`));
 }
 
 async function readBytes(file: string): Promise<Uint8Array> {

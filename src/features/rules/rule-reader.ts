@@ -119,7 +119,11 @@ export class RuleReader {
       text: textOf(rule),
       explainWhere: explainCondition(find('where')?.node, reader.eventExpressions),
       findDoubts: () =>
-        findRuleDoubts({ ...read, hasState: memory.role !== undefined, expressions: reader.outputExpressions }),
+        findRuleDoubts({
+          ...read,
+          hasKeys: hasEach && memory.role !== undefined,
+          expressions: reader.outputExpressions,
+        }),
     };
   }
 

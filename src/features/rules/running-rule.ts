@@ -65,7 +65,8 @@ export class RunningRule {
 
   /** Runs a version of the rule. Each event meets one of the versions. If it rejects, the version before goes on. */
   async run(next: CompiledRule): Promise<void> {
-    const { bus, clock, services } = this.#deps;
+    const { bus, clock, services, logger } = this.#deps;
+    for (const doubt of next.findDoubts()) logger.warn('a rule is doubtful', { file: next.file, doubt });
     const build = next.role === undefined ? buildForEvents : buildForOutputs;
     const run = build(next, { bus, clock, services, cancel: this.#cancel }, this.monitor);
     const keepsEvents = this.#keepsEvents(next);

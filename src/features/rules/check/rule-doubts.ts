@@ -12,7 +12,8 @@ export interface ReadRule {
   readonly node: ParsedNode | undefined;
   readonly patterns: readonly TopicPattern[];
   readonly plan: RulePlan;
-  readonly hasState: boolean;
+  /** It remembers something for each key that `each` gives. */
+  readonly hasKeys: boolean;
   readonly expressions: ExpressionCompiler;
 }
 
@@ -26,7 +27,7 @@ function findSharedKey(rule: ReadRule): string[] {
   const each = findChild(rule.node, 'each');
   const sources = rule.patterns.filter(({ segments }) => segments[0] === 'device');
   const products = new Set(sources.map(({ segments }) => segments[1]));
-  if (each === undefined || !rule.hasState || !(products.has('*') || products.has('**'))) return [];
+  if (each === undefined || !rule.hasKeys || !(products.has('*') || products.has('**'))) return [];
   const names = new Set<string>();
   collectNames(parse(rule, each), names);
   const captureAt = (at: number): string | undefined =>

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.js';
+import { peersContract } from '../../../../src/features/rules/cluster/peers-contract.js';
+import { concernsOf } from '../../../../src/host/concerns.js';
 import type { NodeOptions } from '../../../../src/node/options/node-options.js';
 import type { AlarmPage, AlarmQuery } from '../../../../src/features/rules/api/rule-state.js';
 import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
@@ -57,6 +59,49 @@ describe('rules with state in a cluster', function () {
     await rules.calm();
     await cluster.pass(3000);
     assert.equal(await show('b'), 'false both: left: seen:ann');
+  });
+
+  it('keep the window of the half that had it, and report what the other half has counted', async () => {
+    const rules = await start(`${head}window: { idle: 1h }\nto: /out/x`);
+    const { cluster } = rules;
+    await send(cluster, 'a', [...devices, ...devices], 1);
+    cluster.network.faults.isolate('c');
+    await cluster.pass(30_000);
+    await send(cluster, 'c', devices, 1);
+    const countsAt = async (name: string): Promise<unknown[]> => {
+      const infos = await cluster.settle(Promise.all(devices.map((key) => rules.runner(name).describeKey('r', key))));
+      return infos.map((info) => info?.windows[0]?.['count']);
+    };
+    const apart = await countsAt('c');
+    assert.ok(apart.includes(1), 'a key of which c had no copy');
+    cluster.network.faults.heal();
+    await rules.calm();
+    await cluster.pass(3000);
+    assert.deepEqual(
+      await countsAt('a'),
+      apart.map((count) => (count === 1 ? 2 : 3)),
+    );
+    const concerns = names.flatMap((name) => concernsOf(cluster.node(name)).list());
+    assert.ok(concerns.some(({ kind, subject }) => kind === 'lost' && subject === 'keys of rule/r'));
+  });
+
+  it('hold no event while a node of an earlier release has rules', async () => {
+    const { cluster } = await start(`${head}time: nowMs\nlate: 1h\nwindow: { count: 1 }\nto: /out/x`, {}, ['a']);
+    let count = 0;
+    cluster.node('a').bus.subscribe('/out/x', () => (count += 1));
+    const old = await cluster.settle(cluster.start('d'));
+    old.rpc.register(
+      peersContract,
+      { clock: () => old.parts.clock.wallMs(), alarms: () => [], change: () => assert.fail() },
+      { id: 'node' },
+    );
+    await cluster.pass(2000);
+    await send(cluster, 'a', ['x'], 1);
+    assert.equal(count, 1);
+    await cluster.settle(cluster.stop('d'));
+    await cluster.pass(2000);
+    await send(cluster, 'a', ['y'], 1);
+    assert.equal(count, 1);
   });
 
   it('run no action before the copy has the change', async () => {
