@@ -60,7 +60,7 @@ function isNoise(before: number, reading: number): boolean {
 
 function checkInput({ name, kind }: Aggregate, input: unknown): unknown {
   if (input === null || Number.isFinite(input)) return input;
-  if (kind === 'count') return input === false ? null : input;
+  if (kind === 'count') return input === false ? null : true;
   if (kind === 'first' || kind === 'last' || kind === 'collect' || (kind === 'distinct' && typeof input !== 'object')) {
     if (weigh(input) <= valueBytesMax) return input;
     throw new ClusterError('too-large', `aggregate ${name}: a value has at most ${valueBytesMax} bytes`);

@@ -1,4 +1,4 @@
-import { type HeldEvent, KeyState, type OpenWindow } from './key-state.js';
+import { type HeldEvent, KeyState, type OpenWindow, weigh } from './key-state.js';
 import { addToWindows } from './open-windows.js';
 import type { WindowPlan } from './rule-plan.js';
 
@@ -7,12 +7,16 @@ const heldMax = 1000;
 const heldBytesMax = 131_072;
 
 /** Events with the same time keep the order of their arrival. */
-export function hold(state: KeyState, event: HeldEvent): void {
+export function hold(state: KeyState, timeMs: number, inputs: HeldEvent[2], message: HeldEvent[3]): void {
+  let bytes = message === undefined ? 0 : weigh(message);
+  for (const input of inputs ?? []) bytes += typeof input === 'number' ? 8 : weigh(input);
+  // What a record cannot hold weighs `Infinity`, and leaves at once.
+  bytes = Math.min(bytes, heldBytesMax + 1);
   const held = (state.held ??= []);
   let index = held.length;
-  while (index > 0 && (held[index - 1]?.[0] ?? 0) > event[0]) index -= 1;
-  held.splice(index, 0, event);
-  state.heldBytes += event[1];
+  while (index > 0 && (held[index - 1]?.[0] ?? 0) > timeMs) index -= 1;
+  held.splice(index, 0, [timeMs, bytes, inputs, message]);
+  state.heldBytes += bytes;
 }
 
 /** The time of the oldest held event; `Infinity` without one. */

@@ -78,6 +78,11 @@ export class RuleMachine {
     this.#fire(state, this.#alarm.request(state, wish, request, nowMs));
   }
 
+  /** Gives all held events to their windows now. */
+  releaseAll(state: KeyState, nowMs: number): void {
+    if (this.plan.window !== undefined) this.#release(state, this.plan.window, Infinity, nowMs);
+  }
+
   /** Clears the alarm of a key whose device is gone, and returns its new state, which has no timers. */
   forget(state: KeyState, request: AlarmRequest, nowMs: number): KeyState {
     if (state.alarm?.active === true) this.request(state, 'clear', request, nowMs);
@@ -155,21 +160,15 @@ export class RuleMachine {
     const { lateMs, keeps } = this.plan;
     const { usedMs: nowMs, skewMs = 0 } = state;
     // For `previous` the whole event is held. One that is too large for that goes in at once.
-    const bytes = this.#needsOrder && lateMs > 0 ? weigh(event.value) : 0;
-    if (lateMs === 0 || bytes > valueBytesMax || !this.#effects.mayHold()) {
+    if (lateMs === 0 || !this.#effects.mayHold() || (this.#needsOrder && weigh(event.value) > valueBytesMax)) {
       this.#release(state, plan, timeMs, nowMs);
       if (!this.#passes(state, event, timeMs)) return 'filtered';
       const full = this.#add(state, plan, [timeMs, 0, readInputs(plan.aggregates, event), event], nowMs);
       return full ? this.#emit(state, this.#close(state, plan, event, nowMs), 'held') : 'held';
     }
-    if (this.#needsOrder) hold(state, [timeMs, bytes, undefined, event]);
-    else if (this.#passes(state, event, timeMs)) {
-      const inputs = readInputs(plan.aggregates, event);
-      const kept = keeps.event ? toKept(event) : undefined;
-      let heldBytes = kept === undefined ? 0 : weigh(kept.value);
-      for (const input of inputs) heldBytes += typeof input === 'number' ? 8 : weigh(input);
-      hold(state, [timeMs, heldBytes, inputs, kept]);
-    } else return 'filtered';
+    if (this.#needsOrder) hold(state, timeMs, undefined, event);
+    else if (!this.#passes(state, event, timeMs)) return 'filtered';
+    else hold(state, timeMs, readInputs(plan.aggregates, event), keeps.event ? toKept(event) : undefined);
     this.#release(state, plan, nowMs + skewMs - lateMs, nowMs);
     return 'held';
   }

@@ -115,6 +115,15 @@ export class KeyStore {
     return changes;
   }
 
+  /** All keys of a slot. */
+  *statesOf(slot: OwnedSlot): Generator<KeyState> {
+    const stored = Array.from(this.#deps.placed.records(slot.index), ([key]) => key);
+    for (const key of new Set([...stored, ...slot.changed.keys()])) {
+      const state = isStateKey(key) ? this.find(slot, key) : undefined;
+      if (state !== undefined) yield state;
+    }
+  }
+
   /** Forgets what it has in memory of a slot. */
   unload(slot: OwnedSlot): void {
     this.#count(slot, -slot.keyCount);
@@ -169,11 +178,7 @@ export class KeyStore {
   #searchIdle(nowMs: number): void {
     for (const slot of this.#deps.slots.values()) {
       if (slot.phase !== 'loaded') continue;
-      const stored = Array.from(this.#deps.placed.records(slot.index), ([key]) => key);
-      for (const key of new Set([...stored, ...slot.changed.keys()])) {
-        const state = isStateKey(key) ? this.find(slot, key) : undefined;
-        if (state?.isIdle === true) this.#idle.push({ slot, key, usedMs: state.usedMs });
-      }
+      for (const { isIdle, key, usedMs } of this.statesOf(slot)) if (isIdle) this.#idle.push({ slot, key, usedMs });
     }
     this.#idle.sort((left, right) => right.usedMs - left.usedMs);
     this.#searchedMs = this.#idle.length > this.size / 100 ? -Infinity : nowMs;

@@ -207,7 +207,9 @@ export class KeyedRule {
   #flush(index: number): void {
     const slot = this.state.slot(index);
     if (this.state.outbox.sweep()) this.state.outbox.sweep();
-    if (slot !== undefined) this.state.write(slot);
+    if (slot === undefined) return;
+    this.state.releaseHeld(slot);
+    this.state.write(slot);
   }
 
   async #ask<Answer extends readonly unknown[]>(key: string, request: OwnerRequest): Promise<Answer> {

@@ -128,6 +128,18 @@ export class RuleState {
     );
   }
 
+  /** Before a handover: a node of an earlier release may get the slot, and would not see its held events. */
+  releaseHeld(slot: OwnedSlot): void {
+    const { store } = this;
+    const { time, window } = store.machine.plan;
+    if (time === undefined || window === undefined || this.#effects.mayHold()) return;
+    for (const state of store.statesOf(slot)) {
+      if (state.held === undefined) continue;
+      store.machine.releaseAll(state, this.time.now());
+      store.save(slot, state);
+    }
+  }
+
   release(slot: OwnedSlot): void {
     slot.phase = 'released';
     this.store.unload(slot);

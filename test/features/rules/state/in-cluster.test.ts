@@ -85,23 +85,29 @@ describe('rules with state in a cluster', function () {
     assert.ok(concerns.some(({ kind, subject }) => kind === 'lost' && subject === 'keys of rule/r'));
   });
 
-  it('hold no event while a node of an earlier release has rules', async () => {
-    const { cluster } = await start(`${head}time: nowMs\nlate: 1h\nwindow: { count: 1 }\nto: /out/x`, {}, ['a']);
+  it('hold no event while a node of an earlier release has rules, and hand none over', async () => {
+    const rules = await start(`${head}time: nowMs\nlate: 1h\nwindow: { count: 1 }\nto: /out/x`, {}, ['a', 'b']);
+    const { cluster } = rules;
+    const key = devices.find((device) => rules.ownerOf(device) === 'b') ?? assert.fail();
     let count = 0;
     cluster.node('a').bus.subscribe('/out/x', () => (count += 1));
+    await send(cluster, 'a', [key], 1);
+    const counts = [count];
     const old = await cluster.settle(cluster.start('d'));
-    old.rpc.register(
-      peersContract,
-      { clock: () => old.parts.clock.wallMs(), alarms: () => [], change: () => assert.fail() },
-      { id: 'node' },
-    );
-    await cluster.pass(2000);
-    await send(cluster, 'a', ['x'], 1);
-    assert.equal(count, 1);
-    await cluster.settle(cluster.stop('d'));
-    await cluster.pass(2000);
-    await send(cluster, 'a', ['y'], 1);
-    assert.equal(count, 1);
+    const handlers = { clock: () => old.parts.clock.wallMs(), alarms: () => [], change: () => assert.fail() };
+    old.rpc.register(peersContract, handlers, { id: 'node' });
+    for (const step of [
+      () => cluster.settle(cluster.stop('b')),
+      () => send(cluster, 'a', ['x'], 1),
+      () => cluster.settle(cluster.stop('d')),
+      () => send(cluster, 'a', ['y'], 1),
+    ]) {
+      await cluster.pass(2000);
+      await step();
+      await cluster.pass(2000);
+      counts.push(count);
+    }
+    assert.deepEqual(counts, [0, 1, 2, 2, 2]);
   });
 
   it('run no action before the copy has the change', async () => {
