@@ -64,9 +64,11 @@ const checks: Readonly<
   profile: async (file) => void (await loadDeviceProtocol({ file, text: await readText(file) })),
 };
 
-function checkRuleFiles(files: readonly string[], { steps, functions }: NodeExtensions): Promise<void> {
+async function checkRuleFiles(files: readonly string[], { steps, functions }: NodeExtensions): Promise<readonly string[]> {
+  const warnings: string[] = [];
   // The node is never started. It only gives the rules a clock.
-  return checkRules(createNode({ logger: false }), files, { steps, functions });
+  await checkRules(createNode({ logger: false }), files, { steps, functions }, (doubt) => warnings.push(doubt));
+  return warnings;
 }
 
 async function checkConfig(file: string, extensions: NodeExtensions): Promise<readonly string[]> {
@@ -79,10 +81,10 @@ async function checkConfig(file: string, extensions: NodeExtensions): Promise<re
   if (products.length > 0) await readProductFiles(products);
   if (profiles.length > 0) await loadDeviceProtocol(profiles);
   const isLoaded = load.length === 0 || Object.keys({ ...extensions.steps, ...extensions.functions }).length > 0;
-  if (isLoaded) await checkRuleFiles(rules, extensions);
+  const doubts = isLoaded ? await checkRuleFiles(rules, extensions) : [];
   const unchecked = isLoaded || rules.length === 0 ? [] : ['its rules are not checked; give its modules with --load'];
   const missing = findMissingFiles(config).map((field) => `${field} names a file that is not on this machine`);
-  return [...config.warnings, ...[...unchecked, ...missing].map((line) => `config file ${file}: ${line}`)];
+  return [...config.warnings, ...doubts, ...[...unchecked, ...missing].map((line) => `config file ${file}: ${line}`)];
 }
 
 /** The fields whose files may be only on the machine of the node. It returns no path, because a damaged key looks like one. */
@@ -109,7 +111,8 @@ function isMissing(path: unknown): boolean {
   return typeof path === 'string' && !isPem(path) && !path.includes(standIn) && !existsSync(path);
 }
 
-async function checkResources(file: string, extensions: NodeExtensions): Promise<void> {
+async function checkResources(file: string, extensions: NodeExtensions): Promise<readonly string[]> {
+  const warnings: string[] = [];
   const kinds = await loadDocumentKinds();
   const { drafts, faults } = await readSources(await readResourceFiles([file], undefined), () => '');
   for (const draft of drafts.values()) {
@@ -117,12 +120,14 @@ async function checkResources(file: string, extensions: NodeExtensions): Promise
     try {
       const kind = kinds.get(kindOf(draft.resource.id));
       if (kind === undefined) throw new Error(`kind: give one of ${[...kinds.keys()].join(', ')}`);
-      await kind.check(document, extensions);
+      // Other kinds would warn of each template that looks like a placeholder.
+      const warn = kindOf(draft.resource.id) === 'rule' ? (doubt: string) => warnings.push(`${file}: ${doubt}`) : undefined;
+      await kind.check({ ...document, warn }, extensions);
     } catch (error) {
       faults.push(...placeFaults(draft, locateError(document.source, error)));
     }
   }
-  if (faults.length === 0) return;
+  if (faults.length === 0) return warnings;
   const lines = faults.map(({ file: name, line, column, message }) => `${name}:${line}:${column}: ${message}`);
   throw new ClusterError('invalid-options', lines.join('\n'));
 }

@@ -116,6 +116,16 @@ describe('the time of rules', () => {
     assert.deepEqual([await until('11:00'), rule.stats.counters.late, rule.stats.counters.failed], [[['a', 2]], 1, 2]);
   });
 
+  it('gives previous in the order of the events', async () => {
+    const aggregate = "aggregate: { steps: { collect: 'previous == null ? null : value - previous' } }";
+    const rule = await LocalRule.start(`${out}time: value\nlate: 10s\nwindow: 5m\n${aggregate}\nselect: steps`);
+    for (const time of ['10:00:03', '10:00:00', '10:00:01']) {
+      rule.send('a', at(time));
+      await rule.pass(1000);
+    }
+    assert.deepEqual(await rule.pass(hourMs), [[1000, 2000]]);
+  });
+
   it('lets a device whose clock is a day ahead or behind affect only itself', async () => {
     const rule = await LocalRule.start(timed);
     for (const time of ['10:00:00', '10:00:01']) {
