@@ -64,7 +64,10 @@ const checks: Readonly<
   profile: async (file) => void (await loadDeviceProtocol({ file, text: await readText(file) })),
 };
 
-async function checkRuleFiles(files: readonly string[], { steps, functions }: NodeExtensions): Promise<readonly string[]> {
+async function checkRuleFiles(
+  files: readonly string[],
+  { steps, functions }: NodeExtensions,
+): Promise<readonly string[]> {
   const warnings: string[] = [];
   // The node is never started. It only gives the rules a clock.
   await checkRules(createNode({ logger: false }), files, { steps, functions }, (doubt) => warnings.push(doubt));
@@ -121,7 +124,8 @@ async function checkResources(file: string, extensions: NodeExtensions): Promise
       const kind = kinds.get(kindOf(draft.resource.id));
       if (kind === undefined) throw new Error(`kind: give one of ${[...kinds.keys()].join(', ')}`);
       // Other kinds would warn of each template that looks like a placeholder.
-      const warn = kindOf(draft.resource.id) === 'rule' ? (doubt: string) => warnings.push(`${file}: ${doubt}`) : undefined;
+      const warn =
+        kindOf(draft.resource.id) === 'rule' ? (doubt: string) => warnings.push(`${file}: ${doubt}`) : undefined;
       await kind.check({ ...document, warn }, extensions);
     } catch (error) {
       faults.push(...placeFaults(draft, locateError(document.source, error)));

@@ -4,12 +4,14 @@ import { textToTime, timeToDate } from '../core/date-text.js';
 import { parseJson } from '../core/parse-json.js';
 import { bytesToText } from '../core/text.js';
 import { findEpochMs, findIsoTimeMs } from '../core/time/epoch.js';
+import { valueAt } from './value-at.js';
 
 /** Functions that get plain data, like those of a program. A name stands once for each number of parameters. */
 export const dataFunctions: readonly (readonly [name: string, run: (...values: unknown[]) => unknown])[] = [
   ['abs', (value) => Math.abs(toNumber(value))],
   ['round', (value) => round(value, 0)],
   ['round', round],
+  ['valueAt', valueAt],
   ['distanceM', distanceM],
   ['inPolygon', inPolygon],
   ['json', json],

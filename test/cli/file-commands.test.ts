@@ -114,6 +114,19 @@ describe('scalebus check', function suite() {
     assert.equal(code, 0);
   });
 
+  it('warns of an alarm that can never clear, in a rule file, a resource and the rules of a config file', async () => {
+    const rule = 'name: hot\nfrom: /a\nwhere: value > 80\nalarm: { raise: value > 80 }';
+    for (const files of [
+      { 'hot.yaml': rule },
+      { 'a.yaml': `kind: rule\n${rule}` },
+      { 'a.yaml': 'rules: [hot.yaml]' },
+    ]) {
+      const { code, text } = await check(files);
+      assert.match(text, /^warning: \w+\.yaml: rule hot: the alarm can never clear.*\n\w+\.yaml: ok/);
+      assert.equal(code, 0);
+    }
+  });
+
   it('knows a config file that has only a key', async () => {
     assert.deepEqual(await check({ 'a.yaml': 'key: ${KEY}' }), { code: 0, text: 'a.yaml: ok (config)' });
   });

@@ -1,4 +1,5 @@
 import { ClusterError, errorText } from '../../../core/errors.js';
+import { parseJson } from '../../../core/parse-json.js';
 import { type HttpAnswer as TextAnswer, HttpClient, urlToRequest } from '../../../io/http-client/http-client.js';
 import type { HttpAnswer, HttpRequest } from '../api/rule-services.js';
 import { findSystemCode } from '../../../io/transport/transport-errors.js';
@@ -22,7 +23,7 @@ export async function sendHttp(
 
 function readBody({ text, contentType }: TextAnswer): unknown {
   try {
-    return /\bjson\b/i.test(contentType) ? JSON.parse(text) : text;
+    return /\bjson\b/i.test(contentType) ? parseJson(text) : text;
   } catch {
     // The request has had its effect, so a wrong content type must not cause a retry.
     return text;

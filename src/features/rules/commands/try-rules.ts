@@ -2,6 +2,7 @@ import { readFile } from 'node:fs/promises';
 import { findDoubts } from '../../../config/doubtful-texts.js';
 import { ClusterError, errorText, withoutCode } from '../../../core/errors.js';
 import { silentLogger } from '../../../core/logger.js';
+import { parseJson } from '../../../core/parse-json.js';
 import { decodeTextFile } from '../../../config/text-file.js';
 import { textToBytes } from '../../../core/text.js';
 import { resourceFields } from '../rule-compiler.js';
@@ -91,7 +92,7 @@ async function readReplay(file: string): Promise<TrialEvent[]> {
   if (text.trim() === '') throw new ClusterError('invalid-options', `${file} has no events`);
   return text.split(/\r\n?|\n/).flatMap((line, index) => {
     try {
-      return line.trim() === '' ? [] : [readTrialEvent(JSON.parse(line.trim()))];
+      return line.trim() === '' ? [] : [readTrialEvent(parseJson(line.trim()))];
     } catch (cause) {
       const why = withoutCode(errorText(cause));
       throw new ClusterError(
