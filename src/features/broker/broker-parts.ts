@@ -42,7 +42,7 @@ export function startBrokerParts(
   const busRoutes: BusRoutes = new BusRoutes({
     bus,
     clock,
-    counters,
+    reports,
     isAlone,
     keeper: deps.keeper,
     confirm: limits.confirm,
@@ -72,7 +72,18 @@ export function startBrokerParts(
   });
   const shared = new SharedRoutes({ cluster, sessions, random, strategy: limits.sharedStrategy, reports });
   const direct = new DirectTopics({ bus, clock, reports, routes: cluster.routes, p2p: limits.p2p });
-  const routes = new MessageRoutes({ clock, log, counters, cluster, busRoutes, shared, resends, events, direct });
+  const routes = new MessageRoutes({
+    clock,
+    log,
+    reports,
+    counters,
+    cluster,
+    busRoutes,
+    shared,
+    resends,
+    events,
+    direct,
+  });
   // Before that, the members of shared subscriptions may be unknown.
   void cluster.ready.then(() => busRoutes.start());
   cluster.start();

@@ -15,7 +15,7 @@ import type {
   Receipt,
 } from '../../cluster/bus/api.js';
 import type { Keeper, KeepOutcome } from '../../state/takers/api.js';
-import type { BrokerCounters } from './broker-counters.js';
+import type { ClientReports } from './client-reports.js';
 import type { Outcome } from './cluster/outcome.js';
 import { eventToMessage, intakeGroup, messageToOptions, withMessageId } from './api/event-message.js';
 import { Interest } from './interest.js';
@@ -25,7 +25,7 @@ import { findBusTopic, findMqttTopic, mqttPatterns } from '../../io/mqtt/machine
 export interface BusRoutesDeps {
   readonly bus: BusApi;
   readonly clock: Clock;
-  readonly counters: BrokerCounters;
+  readonly reports: ClientReports;
   readonly isAlone: () => boolean;
   readonly keeper: Keeper | undefined;
   readonly confirm: 'delivered' | 'handled';
@@ -89,7 +89,7 @@ export class BusRoutes {
       const { keeper, confirm } = this.#deps;
       if (keeper !== undefined && message.qos > 0 && (confirm === 'handled' || keeper.isNeeded(busTopic))) {
         const withId = id === undefined ? options : { ...withMessageId(options, id, message.publisher), id };
-        return this.#keep(keeper.keep(busTopic, message.payload, { ...withId, level: confirm, waitMs }));
+        return this.#keep(message, keeper.keep(busTopic, message.payload, { ...withId, level: confirm, waitMs }));
       }
       if (id === undefined) return this.#send(busTopic, message, options, message.qos > 0);
       return this.#send(busTopic, message, withMessageId(options, id, message.publisher), true);
@@ -144,7 +144,7 @@ export class BusRoutes {
   }
 
   #send(busTopic: string, message: Message, options: PublishOptions, isConfirmed: boolean): Outcome {
-    const { bus, confirm, counters } = this.#deps;
+    const { bus, confirm } = this.#deps;
     const sent =
       message.qos > 0 && confirm === 'handled'
         ? undefined
@@ -154,7 +154,7 @@ export class BusRoutes {
     let outcome = this.#outcomes.get(sent.missing);
     if (outcome === undefined) {
       outcome = sent.missing.then((count) => {
-        counters.unconfirmed += count;
+        this.#reportUnconfirmed(message, count);
         return codes.success;
       });
       this.#outcomes.set(sent.missing, outcome);
@@ -162,18 +162,18 @@ export class BusRoutes {
     return outcome;
   }
 
-  async #keep(keeping: Promise<KeepOutcome>): Promise<number> {
+  async #keep(message: Message, keeping: Promise<KeepOutcome>): Promise<number> {
     // Published already: the count is that of this node.
     const reached = this.#reached;
     const outcome = await keeping;
     if (outcome.kind !== 'kept') return outcome.kind === 'retry' ? codes.busy : toRefusal(outcome.error);
-    this.#deps.counters.unconfirmed += outcome.missing;
+    this.#reportUnconfirmed(message, outcome.missing);
     return outcome.reached + reached > 0 ? codes.success : codes.noSubscribers;
   }
 
   /** The general way, with a confirmation of its own. */
   #sendAlone(busTopic: string, message: Message, options: PublishOptions, isConfirmed: boolean): Outcome {
-    const { bus, isAlone, counters } = this.#deps;
+    const { bus, isAlone } = this.#deps;
     const waits = message.qos > 0 && this.#deps.confirm === 'handled';
     if (!isConfirmed || (!waits && (isAlone() || bus.staysLocal?.(busTopic, options) === true))) {
       return judge(bus.publish(busTopic, message.payload, options), this.#reached);
@@ -186,9 +186,15 @@ export class BusRoutes {
     // Published already: the count is that of this node.
     const reached = this.#reached;
     return confirmed.then((report) => {
-      counters.unconfirmed += report.missing.length;
+      this.#reportUnconfirmed(message, report.missing.length);
       return (waits ? findFailure(report) : undefined) ?? judge(report, reached);
     }, toCode);
+  }
+
+  #reportUnconfirmed({ publisher, topic }: Message, count: number): void {
+    for (let left = count; left > 0; left -= 1) {
+      this.#deps.reports.add('unconfirmed', publisher, 'a node or a subscriber did not confirm its message', topic);
+    }
   }
 
   #onEvent(event: BusEvent): void {
@@ -206,6 +212,7 @@ export class BusRoutes {
   #onIntake(event: BusEvent): void {
     const message = this.#toMessage(event, this.#deps.clock.now());
     if (message !== undefined) this.#deps.onProgramMessage(message);
+    else this.#deps.reports.add('messagesRefused', '', 'the topic of a program is no MQTT topic', event.topic);
   }
 
   /** The message, if this broker is publishing the event now. */

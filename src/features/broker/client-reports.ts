@@ -95,6 +95,7 @@ const texts: Readonly<Partial<Record<Counter, string>>> = {
   messagesRefused: 'a message of an MQTT client was refused',
   filtersRefused: 'an MQTT client may not subscribe to a filter',
   violations: 'an MQTT client was disconnected because it broke a rule of MQTT',
+  unconfirmed: 'an MQTT message may not have reached all its subscribers',
   throttled: 'an MQTT client is read more slowly',
   retainRefused: 'a message of an MQTT client was not retained',
   evicted: 'an MQTT client was disconnected',

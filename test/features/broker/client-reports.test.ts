@@ -40,6 +40,20 @@ describe('what a broker drops or refuses', () => {
     );
   });
 
+  it('includes a direct message for an absent client, and a topic of a program that MQTT cannot have', async () => {
+    const { brokers, lines } = await start({});
+    await publish(brokers, 'a', '$p2p/absent', ['hello']);
+    brokers.cluster.node('a').bus.publish('/mqtt/a%2Fb', 1);
+    await brokers.cluster.pass(100);
+    assert.deepEqual(
+      lines.map(({ clientId, topic }) => [clientId, topic]),
+      [
+        ['absent', '$p2p/absent'],
+        [undefined, '/mqtt/a%2Fb'],
+      ],
+    );
+  });
+
   for (const p2p of [true, false]) {
     it(`includes a message on {parent}/p2p/{clientId} that a subscriber misses (p2p: ${p2p})`, async () => {
       const { brokers, lines } = await start({ p2p });

@@ -9,6 +9,7 @@ import { withUserProperty } from '../machine/slot/stored-message.js';
 import type { BrokerCounters } from '../broker-counters.js';
 import type { BusRoutes } from '../bus-routes.js';
 import type { ClientEvents } from '../client-events.js';
+import type { ClientReports } from '../client-reports.js';
 import type { BrokerCluster } from './broker-cluster.js';
 import type { DirectTopics } from './direct-topics.js';
 import { joinOutcomes, type Outcome } from './outcome.js';
@@ -21,6 +22,7 @@ export interface MessageRoutesDeps {
   readonly clock: Clock;
   readonly log: LimitedLog;
   readonly counters: BrokerCounters;
+  readonly reports: ClientReports;
   readonly cluster: BrokerCluster;
   readonly busRoutes: BusRoutes;
   readonly shared: SharedRoutes;
@@ -144,7 +146,11 @@ export class MessageRoutes {
     if (job === undefined && cluster.outbox.isFull) return codes.busy;
     const terms = { qos: message.qos, retain: false, subscriptionIds: undefined, shared: undefined };
     const bytes = cluster.toBytes(withUserProperty(message, 'sender', message.publisher));
-    return cluster.ask(clientId, { kind: 'give', clientId, terms, message: bytes, job }).then(answerToCode);
+    return cluster.ask(clientId, { kind: 'give', clientId, terms, message: bytes, job }).then((answer) => {
+      const code = answerToCode(answer);
+      if (code === codes.noSubscribers) this.#deps.reports.drop('not-connected', clientId, message.topic);
+      return code;
+    });
   }
 }
 
