@@ -93,7 +93,7 @@ export class IncomingMessages {
     const { entry, device } = this.#deps;
     const { qos, packetId, retain } = packet;
     const message = this.#toMessage(packet, topic);
-    const decoded = device?.onMessage(message) ?? 'topic-invalid';
+    const decoded = device?.onMessage(message, entry.findMessageId(qos, packetId)) ?? 'topic-invalid';
     const isPlain = decoded === 'topic-invalid' && !this.#mustTakeTurns;
     const outcome = isPlain ? entry.publish(message, packetId) : this.#publishDecoded(message, packetId, decoded);
     if (typeof outcome === 'number') {
@@ -186,11 +186,10 @@ export class IncomingMessages {
     const { holding, entry, terms, context } = this.#deps;
     const { usage, payer } = holding;
     if (usage.findSizeRefusal(payer, length) !== undefined) return codes.quota;
-    // Only its own queues stop a login, or one subscriber could stop all publishers.
-    if (qos > 0 && usage.hasHeavyQueues(payer.owner) && entry.mayBeQueued(topic)) {
-      usage.refuseByHeap(payer);
-      return terms.level === 5 ? codes.quota : codes.busy;
-    }
+    // A login is stopped by its own queues first, and by those of others only when they are full.
+    const isHeavy = qos > 0 && usage.hasHeavyQueues(payer.owner) && entry.mayBeQueued(topic);
+    if (isHeavy) usage.refuseByHeap(payer);
+    if (isHeavy || (qos > 0 && entry.isHeld(topic))) return terms.level === 5 ? codes.quota : codes.busy;
     return retain && context.users.retain(payer, topic, length) !== undefined ? codes.quota : undefined;
   }
 

@@ -5,7 +5,8 @@ import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import { RemoteSession } from './machine/remote-session.js';
 import { Session, type SessionKeeper, type Subscription } from './machine/session.js';
 import type { Answer, OfConnection, OpenCommand } from './machine/slot/commands.js';
-import type { DeliveryTerms } from './machine/slot/records.js';
+import { countRelease, nameMessage } from './machine/slot/packet-uses.js';
+import type { DeliveryTerms, PacketUses } from './machine/slot/records.js';
 import type { BrokerCounters } from './broker-counters.js';
 import type { ClientReports } from './client-reports.js';
 import type { ResolvedBrokerLimits } from './options.js';
@@ -55,6 +56,7 @@ export class SessionEntry implements OfConnection {
   readonly #deps: SessionDeps;
   readonly #opening: OpenCommand;
   readonly #client: SessionClient;
+  #uses: PacketUses | undefined;
   #hasEnded = false;
   #unannounced: Subscription[] | undefined;
 
@@ -70,6 +72,7 @@ export class SessionEntry implements OfConnection {
     this.clientId = opening.clientId;
     this.connection = opening.connection.id;
     this.isPresent = opened.isPresent;
+    this.#uses = opened.uses;
     this.session = opened.isStored
       ? this.#createRemote()
       : new Session(this.clientId, deps.keeper, deps.limits, client.holding);
@@ -87,9 +90,6 @@ export class SessionEntry implements OfConnection {
   publish(message: Message, packetId: number): Outcome {
     const { cluster, busRoutes, publish } = this.#deps;
     if (message.qos > 0 && cluster.held.isCrowded) return codes.busy;
-    if (message.qos > 0 && cluster.held.has(message.topic)) {
-      return this.#opening.connection.level === 5 ? codes.quota : codes.busy;
-    }
     if (message.qos < 2 || !this.isStored) return publish(message, this.#opening.connection.level);
     const refusal = cluster.outbox.isFull ? codes.busy : busRoutes.findRefusal(message);
     if (refusal !== undefined) return refusal;
@@ -97,6 +97,16 @@ export class SessionEntry implements OfConnection {
     return cluster
       .ask(clientId, { kind: 'receive', clientId, connection, packetId, message: cluster.toBytes(message) })
       .then((answer) => this.#awaitTakers(answerToCode(answer)));
+  }
+
+  /** The id of the QoS 2 message with this packet identifier, which its repetitions have too. Only a strict stored session gives one. */
+  findMessageId(qos: number, packetId: number): string | undefined {
+    return qos === 2 && this.#uses !== undefined ? nameMessage(this.#uses, packetId) : undefined;
+  }
+
+  /** See `HeldTopics.has`. */
+  isHeld(topic: string): boolean {
+    return this.#deps.cluster.held.has(topic);
   }
 
   /** Says whether a stored session may take a message of this topic. */
@@ -112,6 +122,7 @@ export class SessionEntry implements OfConnection {
     const isKnown = this.session.closeIncoming(packetId);
     if (!this.isStored) return isKnown ? codes.success : codes.packetIdUnknown;
     if (cluster.outbox.isFull) return codes.busy;
+    this.#uses &&= countRelease(this.#uses, packetId);
     const released = cluster.ask(clientId, { kind: 'release', clientId, connection, packetId });
     return released.then(answerToCode);
   }

@@ -250,6 +250,8 @@ export interface AttachedDevice {
   heard(): void;
   /** Keeps the properties of a report as the latest values. */
   report(properties: Readonly<Record<string, unknown>>, timeMs: number, isPartial?: boolean): void;
+  /** Resolves with true when these values survive this node. `undefined` without the switch `copies`. */
+  backUp?(): Promise<boolean> | undefined;
   /** Its connection has ended. With `onlineForMs` it stays online, unless the reason is `reported` (it said so) or `stopping`. */
   close(reason: string): void;
 }

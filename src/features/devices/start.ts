@@ -52,6 +52,7 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
       slots,
       isStrict: copiesOf(node) !== undefined,
       secrets,
+      rpc,
       wire: new DirectoryWire(createMsgpackCodec({ codeGeneration: false }), createViewingCodec()),
       holders: new Holders(node),
       history: {

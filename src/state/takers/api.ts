@@ -15,7 +15,7 @@ export interface Keeper {
 /** Options of `keep`. */
 export interface KeepOptions extends PublishOptions {
   /** Events with the same id and topic are stored and counted once, through any node. Different events MUST have different ids. @defaultValue a new one */
-  readonly id?: string;
+  readonly id?: string | undefined;
   /** What other subscribers must confirm. Only with `handled` does their failure change the outcome. @defaultValue nothing */
   readonly level?: ConfirmLevel;
   /** How long to wait for `handled`. @defaultValue 20000 */

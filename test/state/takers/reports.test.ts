@@ -12,6 +12,20 @@ import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
 
+function startGateways(): Promise<SimBrokers> {
+  const brokers = new SimBrokers(1, names, { slots: 2 }, withCopies(names));
+  const fleet = new SimFleet(brokers.cluster);
+  brokers.openDevices = async (node) => {
+    await fleet.open(node, true);
+    return {
+      accept: (client) => fleet.accept(node.name, client),
+      findCommandsIn: () => undefined,
+      reportUnwanted: () => undefined,
+    };
+  };
+  return brokers.startAll();
+}
+
 describe('acknowledged reports', function () {
   this.timeout(180_000);
 
@@ -38,6 +52,49 @@ describe('acknowledged reports', function () {
       return found.map(String);
     };
     assert.deepEqual([await cluster.settle(read()), heardCount], [['0', '1', '2'], 3]);
+  });
+
+  it('are stored once at QoS 2 behind the gateway, also with a packet identifier that comes again @slow', async () => {
+    const brokers = await startGateways();
+    const { cluster } = brokers;
+    const stream = await cluster.settle(cluster.node('a').streams.define('s', { topics: ['/device/*/*/message/**'] }));
+    const countRecords = async (): Promise<number> => ((await cluster.settle(stream.info())).next ?? 1) - 1;
+    const client = new SimMqttClient(cluster, { clientId: 'one' });
+    const report = (more = {}): void => client.publish('meter/m/report', '{"level":1}', 2, more);
+    client.connect('b');
+    await cluster.until(() => client.state === 'connected');
+    let isHeard = false;
+    cluster.node('b').bus.subscribe('/device/*/*/message/**', () => void (isHeard = true));
+    report();
+    await cluster.until(() => isHeard);
+    client.drop();
+    await cluster.pass(1000);
+    assert.deepEqual([await countRecords(), client.acknowledged.size], [1, 0]);
+    client.connect('c');
+    await cluster.until(() => client.openCount === 0);
+    assert.equal(await countRecords(), 1);
+    for (const [at, node] of ['', 'a'].entries()) {
+      if (node !== '') client.connect(node);
+      await cluster.until(() => client.state === 'connected');
+      report({ messageId: 1 });
+      await cluster.until(() => client.openCount === 0);
+      assert.equal(await countRecords(), 2 + at);
+    }
+  });
+
+  it('are the last values of their device after the death of its node @slow', async () => {
+    const { cluster } = await startGateways();
+    const client = new SimMqttClient(cluster, { clientId: 'one', clean: true });
+    client.connect('b');
+    await cluster.until(() => client.state === 'connected');
+    for (const level of [1, 2]) {
+      await cluster.pass(3000);
+      client.publish('meter/m/report', JSON.stringify({ level }), 1);
+      await cluster.until(() => client.acknowledged.size === level);
+    }
+    cluster.kill('b', 'reset');
+    await cluster.pass(5000);
+    assert.deepEqual((await cluster.settle(cluster.node('a').devices.read('meter/m'))).properties, { level: 2 });
   });
 
   it('find the alarms and devices from before the switch, which is turned on node by node @slow', async () => {

@@ -230,6 +230,7 @@ export class BrokerCluster {
       subscribers: new FilterTree(),
       writtenBytes: 0,
       nameJob: (slot) => ({ source: `${this.#source}.${slot}`, number: (this.#count += 1) }),
+      isStrict: () => this.#slots.role.isStrict,
       isBroker: (node) => this.peers.isBroker(node),
       findPresentMs: (node) => this.missing.findPresentMs(node),
       isLost: (node) => this.missing.isLost(node),

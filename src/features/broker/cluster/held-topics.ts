@@ -58,7 +58,7 @@ export class HeldTopics {
 
   /** Call it after the slots have taken messages, and from time to time. It costs little while there is room. */
   review(): void {
-    const { clock, peers, users } = this.#deps;
+    const { clock, users } = this.#deps;
     const isCrowded = this.#deps.isCrowded();
     const isShort = users?.usage.lacksRoomForQueues() === true;
     if (!isCrowded && !isShort && this.#own === noHold && this.#holds.size === 0) return;
@@ -68,7 +68,11 @@ export class HeldTopics {
     this.#renewAtMs = nowMs + renewMs;
     this.#wasShort = isShort;
     for (const [node, { untilMs }] of this.#holds) if (untilMs <= nowMs) this.#holds.delete(node);
-    const filters = isShort ? this.#findFilters() : [];
+    this.#announce(isCrowded, isShort ? this.#findFilters() : []);
+  }
+
+  #announce(isCrowded: boolean, filters: readonly string[]): void {
+    const { peers } = this.#deps;
     const hold = isCrowded || filters.length > 0 ? { isCrowded, filters } : noHold;
     if (hold === this.#own) return;
     this.#own = hold;

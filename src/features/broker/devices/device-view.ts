@@ -158,12 +158,12 @@ export class DeviceView implements DeviceClient {
   }
 
   /** Offers a message to the gateway. `topic-invalid` means that it is not the message of a device. */
-  onMessage(message: MessageFields): MessageOutcome | Promise<MessageOutcome> {
+  onMessage(message: MessageFields, id?: string): MessageOutcome | Promise<MessageOutcome> {
     const { payload, qos, properties } = message;
     const topic = this.#toOwn(message.topic);
     const given = properties?.userProperties;
     const headers = given === undefined ? noHeaders : toHeaders(given);
-    const outcome = this.#open()?.onMessage({ topic, payload, qos, headers }) ?? 'retry';
+    const outcome = this.#open()?.onMessage({ topic, payload, qos, headers, id }) ?? 'retry';
     if (outcome === 'topic-invalid' || outcome === 'payload-invalid') return outcome;
     if (this.#filters !== undefined) this.#onOwnTopic(topic);
     if (given?.some(([name]) => !Object.hasOwn(headers, name)) === true) {

@@ -100,7 +100,7 @@ export class SimMqttClient {
     } as const;
     // Open messages are sent again after the CONNACK, and a new one must not overtake them (MQTT 5, 4.6).
     const mustWait = qos > 0 && !this.#isAdmitted && this.#outgoing.size > 0;
-    if (qos > 0) this.#outgoing.set(this.#lastId, packet);
+    if (qos > 0) this.#outgoing.set(packet.messageId, packet);
     if (!mustWait) this.#send(packet);
   }
 

@@ -151,6 +151,8 @@ export interface TransportMessage {
   readonly isPushed?: boolean;
   /** Texts beside the payload, such as MQTT 5 user properties. Limited in number and size; the device chooses names and values. */
   readonly headers: Readonly<Record<string, string>>;
+  /** Set if the transport knows a repetition: it then has the same id, and no other message has it. */
+  readonly id?: string | undefined;
   /** Set by transports with requests. The gateway fills in the protocol's answer, or the reason of a refusal. */
   readonly response?: { body?: Uint8Array; why?: string };
 }

@@ -87,6 +87,7 @@ export class HeldDevices {
     return {
       heard: () => this.onHeard(held),
       report: (properties, timeMs, isPartial) => this.outbox.report(name, timeMs, properties, isPartial),
+      backUp: () => this.outbox.backups?.cover(name),
       close: (reason) => {
         held.isConnected = false;
         if (held.onlineForMs === undefined || reason === 'reported' || reason === 'stopping') this.end(held, reason);

@@ -20,6 +20,7 @@ import { DelayedNames } from './delayed-names.js';
 import type { DeviceNews, Eviction, Owners } from './directory-calls.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
 import { devicesPerTurn } from './pacer.js';
+import type { ValueBackups } from './value-backups.js';
 
 /** What the owner of a device's record has not confirmed yet. */
 interface Unsent {
@@ -42,6 +43,8 @@ const stopMsMax = 3000;
 
 /** Brings claims, values and log lines to the owners of the records. Only the newest of each device waits, and it is repeated until it arrives. */
 export class NewsOutbox {
+  /** Only under the switch `copies`. */
+  backups: ValueBackups | undefined;
   readonly #context: DirectoryContext;
   readonly #owners: Owners;
   readonly #evict: (eviction: Eviction) => void;
@@ -110,6 +113,13 @@ export class NewsOutbox {
 
   forget(name: string): void {
     this.#unsent.delete(name);
+    this.backups?.release(name);
+  }
+
+  /** The values that wait. The claim comes with them, because values need a record. */
+  findUnstored(name: string): DeviceNews | undefined {
+    const unsent = this.#unsent.get(name);
+    return unsent && { name, claim: unsent.claim, activity: { values: this.activityOf(name).values, log: [] } };
   }
 
   activityOf(name: string): Activity {
@@ -202,7 +212,7 @@ export class NewsOutbox {
     if (unsent === undefined) return;
     if (unsent.earlier === claim) unsent.earlier = undefined;
     if (unsent.claim === claim) unsent.claim = unsent.earlier = undefined;
-    if (unsent.claim === undefined && !unsent.isChanged) this.#unsent.delete(name);
+    if (unsent.claim === undefined && !unsent.isChanged) this.forget(name);
   }
 }
 

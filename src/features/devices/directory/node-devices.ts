@@ -1,6 +1,7 @@
 import { emptyBytes } from '../../../core/bytes.js';
 import { ClusterError } from '../../../core/errors.js';
 import { bytesToText, textToBytes } from '../../../core/text.js';
+import type { RpcManager } from '../../../cluster/rpc/rpc-manager.js';
 import type { BusSubscription } from '../../../cluster/bus/api.js';
 import type { Admission, ConnectAttempt, DeviceLogin } from '../api/device.js';
 import type {
@@ -34,12 +35,14 @@ import { DirectoryOwner, type OwnerDeps } from './directory-owner.js';
 import { type DeviceEdge, EdgeDevices } from './edge-devices.js';
 import { followOldNodes } from './follow-old-nodes.js';
 import { GatewayHost } from './gateway-host.js';
+import { ValueBackups } from './value-backups.js';
 import type { SlotQueries } from './slot-queries.js';
 
 /** What `node.devices` needs. */
 export interface NodeDevicesDeps extends OwnerDeps {
   readonly history: HistorySources;
   readonly secrets: Secrets;
+  readonly rpc: RpcManager;
 }
 
 /** The devices of the cluster, seen from one node. */
@@ -67,6 +70,8 @@ export class NodeDevices implements Devices {
         (await this.#record(name)).entry !== undefined || (await this.#activity(name)).values.length > 0,
     });
     this.#commands = new ClusterCommands(context, this.#owner, deps.holders, this.host.held);
+    const { outbox } = this.host.held;
+    if (deps.isStrict) outbox.backups = new ValueBackups(context, deps.rpc, this.#owner, outbox);
     this.#oldNodes = followOldNodes(context, this.host.held);
   }
 
@@ -193,12 +198,14 @@ export class NodeDevices implements Devices {
   onMembersChanged(): void {
     this.#owner.onMembersChanged();
     this.host.held.onMembersChanged();
+    this.host.held.outbox.backups?.onMembersChanged();
     for (const watch of this.#watches) watch.compareSoon();
   }
 
   async stop(): Promise<void> {
     this.#oldNodes.stop();
     await this.host.held.stop();
+    this.host.held.outbox.backups?.stop();
     for (const watch of this.#watches) watch.stop();
     this.#owner.stop();
   }

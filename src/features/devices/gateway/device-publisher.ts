@@ -7,6 +7,7 @@ import type { DeviceMessage, DeviceRef, DeviceSession, MessageOutcome, Transport
 import type { Product } from '../api/product.js';
 import { goodValues } from '../directory/good-values.js';
 import { findEpochMs } from '../../../core/time/epoch.js';
+import { findReportId } from './report-ids.js';
 import type { GatewayCounters } from './gateway-counters.js';
 import { orderKeyOf, type ReportingDevice } from './online-devices.js';
 import { withoutSystemHeaders } from '../../../cluster/access/system-names.js';
@@ -57,6 +58,28 @@ export class DevicePublisher {
     decoded: PublishedMessage,
     message: TransportMessage,
   ): MessageOutcome | Promise<MessageOutcome> {
+    const outcome = this.#publish(session, known, decoded, message);
+    const backup = message.qos > 0 && decoded.kind === 'report' ? known?.attached.backUp?.() : undefined;
+    return backup === undefined ? outcome : this.#onBackup(session, message.topic, outcome, backup);
+  }
+
+  async #onBackup(
+    session: Sender,
+    topic: string,
+    published: MessageOutcome | Promise<MessageOutcome>,
+    backup: Promise<boolean>,
+  ): Promise<MessageOutcome> {
+    const outcome = await published;
+    if ((outcome !== 'taken' && outcome !== 'no-subscribers') || (await backup)) return outcome;
+    return this.#deps.refuse(session, topic, 'retry', 'no other node has taken its last values');
+  }
+
+  #publish(
+    session: Sender,
+    known: ReportingDevice | undefined,
+    decoded: PublishedMessage,
+    message: TransportMessage,
+  ): MessageOutcome | Promise<MessageOutcome> {
     const { keeper, clock } = this.#deps;
     const { id } = session.device;
     const product = session.client.tenant === undefined ? session.device.product : toOwnName(session.device.product);
@@ -73,11 +96,8 @@ export class DevicePublisher {
     const headers = withoutSystemHeaders(message.headers, 'device');
     const options = { key: known?.orderKey ?? orderKeyOf(session.device), headers };
     if (message.qos > 0 && keeper?.isNeeded(topic) === true) {
-      return this.#onKept(
-        session,
-        topic,
-        keeper.keep(topic, withOwnBytes(value), { ...options, ...this.#keepOptions }),
-      );
+      const keepOptions = { ...options, ...this.#keepOptions, id: findReportId(message, decoded) };
+      return this.#onKept(session, topic, keeper.keep(topic, withOwnBytes(value), keepOptions));
     }
     try {
       if (message.qos > 0 && this.#acknowledge.level !== 'accepted') {

@@ -36,7 +36,7 @@ export interface OnlineDevicesDeps {
 export interface ReportingDevice {
   readonly reportTopic: string;
   readonly orderKey: string;
-  readonly attached: Pick<AttachedDevice, 'report'>;
+  readonly attached: Pick<AttachedDevice, 'report' | 'backUp'>;
 }
 
 /** What a gateway keeps for each device that is online. */
@@ -144,7 +144,8 @@ export class OnlineDevices {
     const { outbox } = this.#deps.host.held;
     const report: AttachedDevice['report'] = (properties, timeMs, isPartial) =>
       outbox.report(name, timeMs, properties, isPartial);
-    return { reportTopic: reportTopic(device), orderKey: orderKeyOf(device), attached: { report } };
+    const attached = { report, backUp: () => outbox.backups?.cover(name) };
+    return { reportTopic: reportTopic(device), orderKey: orderKeyOf(device), attached };
   }
 
   /** Whether the name has a product, or has reported in its present session. */

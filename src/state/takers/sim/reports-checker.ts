@@ -2,7 +2,7 @@
 export interface SentReport {
   readonly name: string;
   readonly isAcknowledged: boolean;
-  /** How often the broker may have got it as a new message: more than once only after a reconnect, and never for a raw topic at QoS 2. */
+  /** How often the broker may have got it as a new message: more than once only after a reconnect, and never at QoS 2. */
   readonly sendsMax: number;
 }
 

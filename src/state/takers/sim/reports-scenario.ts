@@ -37,7 +37,7 @@ interface Report {
   readonly name: string;
   readonly payload: string;
   readonly client: SimMqttClient;
-  /** Only a raw message at QoS 2 has an id. */
+  /** Only a message at QoS 2 has an id. */
   readonly mayRepeat: boolean;
   sendsMax: number;
 }
@@ -132,7 +132,7 @@ class ReportsRun {
   #send(client: SimMqttClient, qos: 1 | 2, isRaw: boolean): void {
     const name = `d${this.#reports.length}`;
     const payload = JSON.stringify({ name });
-    this.#reports.push({ name, payload, client, mayRepeat: qos === 1 || !isRaw, sendsMax: 1 });
+    this.#reports.push({ name, payload, client, mayRepeat: qos === 1, sendsMax: 1 });
     client.publish(isRaw ? `plant/${name}` : `meter/${name}/report`, payload, qos);
   }
 

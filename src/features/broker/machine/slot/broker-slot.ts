@@ -112,6 +112,7 @@ export class BrokerSlot {
     const session = clients.sessionOf(client);
     if (command.kind === 'receive') return this.#receive(client, session, command);
     if (command.kind === 'release') {
+      clients.uses.onRelease(client.clientId, command.packetId);
       return session.closeIncoming(command.packetId) ? codes.success : codes.packetIdUnknown;
     }
     if (command.kind === 'subscribe') return this.#subscribe(client, session, command);

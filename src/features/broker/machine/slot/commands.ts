@@ -1,4 +1,4 @@
-import type { ConnectionRecord, DeliveryTerms, PlainSubscription, Serial, WillRecord } from './records.js';
+import type { ConnectionRecord, DeliveryTerms, PlainSubscription, Serial, WillRecord, PacketUses } from './records.js';
 
 /** Names one connection of a client. */
 export interface OfConnection {
@@ -111,6 +111,7 @@ export type Answer =
   | { readonly kind: 'done'; readonly code: number; readonly route?: SlotRoute | undefined }
   | {
       readonly kind: 'opened';
+      readonly uses?: PacketUses | undefined;
       readonly isPresent: boolean;
       readonly isStored: boolean;
       readonly subscriptions: readonly PlainSubscription[];

@@ -15,6 +15,8 @@ import { bytes, fields, flag, kinds, type Layout, list, oneOf, optional, text, w
 import {
   connectionLayout,
   type DeliveryTerms,
+  type PacketUses,
+  recordLayouts,
   serialLayout,
   subscriptionLayout,
   termsFields,
@@ -69,9 +71,16 @@ const command = kinds<Command>({
   kick: { clientId: text, endsSession: flag },
 });
 
-const answer = kinds<Answer>({
+/** An `opened` with `uses`. It is a kind of its own, because earlier releases read `opened`. */
+type Counted = Omit<Extract<Answer, { kind: 'opened' }>, 'kind'> & {
+  readonly kind: 'counted';
+  readonly uses: PacketUses;
+};
+
+const opened = { isPresent: flag, isStored: flag, subscriptions: list(subscriptionLayout) };
+const sentAnswer = kinds<Answer | Counted>({
   done: { code: whole, route: optional(route) },
-  opened: { isPresent: flag, isStored: flag, subscriptions: list(subscriptionLayout) },
+  opened: { ...opened, uses: { write: () => undefined, read: () => undefined } },
   page: { messages: list(bytes), next: optional(text) },
   slots: { slots: list(whole) },
   checked: { route, isInformed: flag, unknown: list(text) },
@@ -80,7 +89,22 @@ const answer = kinds<Answer>({
   reports: {
     reports: list(fields<ClientReport>({ kind: text, count: whole, lastAt: whole, why: text, topic: optional(text) })),
   },
+  counted: { ...opened, uses: recordLayouts.uses },
 });
+
+const answer: Layout<Answer> = {
+  write: (writer, value) => {
+    const uses = value.kind === 'opened' ? value.uses : undefined;
+    sentAnswer.write(
+      writer,
+      value.kind === 'opened' && uses !== undefined ? { ...value, kind: 'counted', uses } : value,
+    );
+  },
+  read: (reader) => {
+    const value = sentAnswer.read(reader);
+    return value.kind === 'counted' ? { ...value, kind: 'opened' } : value;
+  },
+};
 
 const notice = kinds<Notice>({
   send: {

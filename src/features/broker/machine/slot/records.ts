@@ -35,6 +35,7 @@ export const keyMarks = {
   gap: 'g',
   kept: 'k',
   known: 'n',
+  uses: 'u',
 } as const;
 
 /** One connection of a client. */
@@ -140,6 +141,14 @@ export interface KeptRecord {
   readonly groups: readonly string[];
 }
 
+/** How often a stored session has used its packet identifiers for QoS 2 messages. See `nameMessage`. */
+export interface PacketUses {
+  /** The id of a connection of this session, and of no other session. */
+  readonly session: string;
+  /** The releases in each group of identifiers. */
+  readonly counts: readonly number[];
+}
+
 /** See `ConnectionRecord`. */
 export const connectionLayout: Layout<ConnectionRecord> = fields<ConnectionRecord>({
   id: text,
@@ -191,6 +200,7 @@ export const recordLayouts: FieldLayouts<{
   gap: GapRecord;
   kept: KeptRecord;
   known: boolean;
+  uses: PacketUses;
 }> = {
   client: fields<ClientRecord>({
     connection: connectionLayout,
@@ -228,6 +238,7 @@ export const recordLayouts: FieldLayouts<{
   gap: fields<GapRecord>({ nodes: list(text), since: whole, waitsUntil: whole, isFull: flag }),
   kept: fields<KeptRecord>({ place: whole, recipient: optional(text), groups: list(text) }),
   known: flag,
+  uses: fields<PacketUses>({ session: text, counts: list(whole) }),
 };
 
 /** Both sides of a partition changed a record. Queues need no rule: each message has a record of its own, under its id. */

@@ -3,6 +3,7 @@ import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
 import { Session } from '../session.js';
 import { type Answer, done, type OfConnection, type OpenCommand } from './commands.js';
 import { encode } from './layout.js';
+import { SlotPacketUses } from './packet-uses.js';
 import { type ClientRecord, type Job, keyMarks, recordLayouts } from './records.js';
 import { findEndedClient, type SlotJournal } from './slot-journal.js';
 import { findClientOf, isOtherAccount, type SlotClient, SlotQueues } from './slot-queues.js';
@@ -16,6 +17,7 @@ export class SlotClients {
   readonly all: Map<string, SlotClient> = new Map();
   readonly queues: SlotQueues;
   readonly subscriptions: SlotSubscriptions;
+  readonly uses: SlotPacketUses;
   readonly #journal: SlotJournal;
   /** The connected clients of each node. */
   readonly #byNode = new Map<string, Set<SlotClient>>();
@@ -26,6 +28,7 @@ export class SlotClients {
     this.#journal = journal;
     this.queues = new SlotQueues(journal, this.all);
     this.subscriptions = new SlotSubscriptions(journal);
+    this.uses = new SlotPacketUses(journal);
   }
 
   /** Sessions send nothing until the node of their connection has called `check`: that node may be on the other side of a partition. */
@@ -42,6 +45,7 @@ export class SlotClients {
       } else journal.write(keyMarks.subscription + key, undefined);
     }
     this.queues.load(records);
+    this.uses.load(records, (clientId) => this.all.get(clientId)?.record.isStored === true);
     if (records.size > 0) this.subscriptions.renewRoute();
     for (const { job } of journal.waitingJobs) this.#checkWill(job);
   }
@@ -77,7 +81,9 @@ export class SlotClients {
     const client = this.findConnected({ clientId: command.clientId, connection: command.connection.id });
     if (client === undefined) return done(code ?? codes.unavailable);
     const { isPresent, isStored } = client.record;
-    return { kind: 'opened', isPresent, isStored, subscriptions: [...(client.session?.subscriptions.values() ?? [])] };
+    const subscriptions = [...(client.session?.subscriptions.values() ?? [])];
+    const uses = isStored ? this.uses.open(command.clientId, command.connection.id) : undefined;
+    return { kind: 'opened', isPresent, isStored, subscriptions, ...(uses && { uses }) };
   }
 
   /** The connection has ended. */
@@ -104,6 +110,7 @@ export class SlotClients {
     this.#count(client, -1);
     client.holding?.close();
     this.all.delete(client.clientId);
+    this.uses.end(client.clientId);
     this.#journal.write(keyMarks.client + client.clientId, undefined);
   }
 

@@ -50,6 +50,8 @@ export interface SlotHost {
   /** Bytes of all changes so far. */
   writtenBytes: number;
   nameJob(slot: number): Serial;
+  /** The slots are strict, so all brokers have the switch `copies`. */
+  readonly isStrict?: () => boolean;
   /** Whether the node is known to run a broker. */
   isBroker(node: string): boolean;
   /** How long a broker has been in the cluster without a break; 0 if it is away. */

@@ -1,0 +1,204 @@
+import { call, defineService } from '../../../cluster/rpc/contract.js';
+import type { RpcManager } from '../../../cluster/rpc/rpc-manager.js';
+import { Pending } from '../../../core/pending.js';
+import { sleep } from '../../../core/time/waiting.js';
+import type { DeviceNews, Owners } from './directory-calls.js';
+import { type DirectoryContext, reportRetry } from './directory-context.js';
+import { devicesPerTurn } from './pacer.js';
+
+/** What a node gives to its backup. */
+interface BackupNews {
+  readonly node: string;
+  readonly epoch: number;
+  /** Each replaces the earlier one of its device. */
+  readonly news: readonly DeviceNews[];
+  /** The records of these devices have everything. */
+  readonly stored: readonly string[];
+}
+
+/** What the records lack of the devices of this node. */
+export interface UnstoredNews {
+  findUnstored(name: string): DeviceNews | undefined;
+}
+
+const backupContract = defineService('scalebus.device-values', {
+  version: '1.0.0',
+  methods: { hold: call<BackupNews>() },
+});
+
+const answerMs = 1000;
+/** A node that did not answer is not asked for this time, unless no other one is left. */
+const avoidMs = 10_000;
+/** With the largest values, this is 4 MiB. */
+const devicesPerCall = 256;
+
+/**
+ * Keeps the newest values of devices in the memory of another node until their records have them. That node stores them if this one is lost. So an
+ * acknowledged report costs a share of one message, and no write. See docs/decisions/0057-acknowledged-means-kept.md.
+ */
+export class ValueBackups {
+  readonly #context: DirectoryContext;
+  readonly #rpc: RpcManager;
+  readonly #client;
+  readonly #owners: Owners;
+  readonly #unstored: UnstoredNews;
+  /** What this node holds for others, by their names. A node has no more than its outbox takes. */
+  readonly #held = new Map<string, { readonly epoch: number; readonly news: Map<string, DeviceNews> }>();
+  readonly #avoidedUntil = new Map<string, number>();
+  /** The nodes, with their epochs, that have everything except for `#changed`. */
+  #backups: readonly string[] = [];
+  /** The devices that the backups hold. */
+  readonly #sent = new Set<string>();
+  #changed = new Set<string>();
+  #next: Pending<boolean> | undefined;
+  #isSending = false;
+  #isStopped = false;
+
+  constructor(context: DirectoryContext, rpc: RpcManager, owners: Owners, unstored: UnstoredNews) {
+    this.#context = context;
+    this.#rpc = rpc;
+    this.#client = rpc.client(backupContract);
+    this.#owners = owners;
+    this.#unstored = unstored;
+    rpc.register(backupContract, { hold: (given) => this.#hold(given) }, { id: 'node' });
+  }
+
+  /** Resolves with true when the present values of a device survive this node, and with false if no other node has answered. */
+  cover(name: string): Promise<boolean> {
+    this.#changed.add(name);
+    return this.#plan();
+  }
+
+  /** The record of a device has everything, or it is gone. */
+  release(name: string): void {
+    if (this.#sent.has(name) || this.#isSending) void this.cover(name);
+  }
+
+  onMembersChanged(): void {
+    for (const [node, { epoch, news }] of this.#held) {
+      if (this.#context.members.get(node) === epoch) continue;
+      this.#held.delete(node);
+      void this.#store([...news.values()]);
+    }
+    if (this.#sent.size > 0) void this.#plan();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  #plan(): Promise<boolean> {
+    this.#next ??= new Pending();
+    if (!this.#isSending) {
+      this.#isSending = true;
+      this.#context.clock.afterTurn(() => void this.#sendAll());
+    }
+    return this.#next.promise;
+  }
+
+  /** One round at a time. The reports that come meanwhile share the next one. */
+  async #sendAll(): Promise<void> {
+    for (let round = this.#next; round !== undefined; round = this.#next) {
+      const names = this.#changed;
+      this.#next = undefined;
+      this.#changed = new Set();
+      round.resolve(await this.#send(names));
+    }
+    this.#isSending = false;
+  }
+
+  async #send(changed: ReadonlySet<string>): Promise<boolean> {
+    const failed = new Set<string>();
+    while (!this.#isStopped) {
+      const nodes = this.#choose(failed);
+      if (nodes.length === 0) return failed.size === 0;
+      const backups = nodes.map((node) => `${node} ${this.#context.members.get(node)}`);
+      const isNew = backups.some((one) => !this.#backups.includes(one));
+      const names = [...(isNew ? new Set([...this.#sent, ...changed]) : changed)];
+      const answered = await Promise.all(nodes.map((node) => this.#sendTo(node, names)));
+      this.#backups = backups.filter((_, at) => answered[at]);
+      if (!answered.includes(false)) return true;
+      for (const node of nodes.filter((_, at) => !answered[at])) failed.add(node);
+    }
+    return false;
+  }
+
+  async #sendTo(node: string, names: readonly string[]): Promise<boolean> {
+    const { self, clock } = this.#context;
+    try {
+      for (let start = 0; start < names.length; start += devicesPerCall) {
+        const news = this.#collect(names.slice(start, start + devicesPerCall));
+        await this.#client.hold({ node: self.name, epoch: self.epoch, ...news }, { node, timeoutMs: answerMs });
+      }
+      this.#avoidedUntil.delete(node);
+      return true;
+    } catch (error) {
+      reportRetry(this.#context, error);
+      this.#avoidedUntil.set(node, clock.now() + avoidMs);
+      return false;
+    }
+  }
+
+  #collect(names: readonly string[]): Pick<BackupNews, 'news' | 'stored'> {
+    const news: DeviceNews[] = [];
+    const stored: string[] = [];
+    for (const name of names) {
+      const found = this.#unstored.findUnstored(name);
+      if (found === undefined) {
+        stored.push(name);
+        this.#sent.delete(name);
+      } else {
+        news.push(found);
+        this.#sent.add(name);
+      }
+    }
+    return { news, stored };
+  }
+
+  /** The next nodes by name. Two of five nodes may fail at once, and then two backups are needed. */
+  #choose(failed: ReadonlySet<string>): readonly string[] {
+    const { self, clock } = this.#context;
+    const others = this.#rpc.instances(backupContract).flatMap(({ node }) => (node === self.name ? [] : [node]));
+    const rank = (node: string): number =>
+      ((this.#avoidedUntil.get(node) ?? 0) > clock.now() ? 2 : 0) + (node < self.name ? 1 : 0);
+    return others
+      .filter((node) => !failed.has(node))
+      .toSorted((one, other) => rank(one) - rank(other) || (one < other ? -1 : 1))
+      .slice(0, others.length >= 3 ? 2 : 1);
+  }
+
+  #hold({ node, epoch, news, stored }: BackupNews): void {
+    const earlier = this.#held.get(node);
+    if (earlier !== undefined && earlier.epoch !== epoch) void this.#store([...earlier.news.values()]);
+    const held = earlier?.epoch === epoch ? earlier : { epoch, news: new Map<string, DeviceNews>() };
+    this.#held.set(node, held);
+    for (const name of stored) held.news.delete(name);
+    for (const one of news) held.news.set(one.name, one);
+    // No later change of the members would tell of a node that has gone already.
+    if (this.#context.members.get(node) !== epoch) this.onMembersChanged();
+  }
+
+  /** Values merge by their times, so it does no harm if their node has stored them too. */
+  async #store(all: readonly DeviceNews[]): Promise<void> {
+    const { pacer, clock } = this.#context;
+    const bySlot = new Map<number, DeviceNews[]>();
+    for (const one of all) {
+      const slot = this.#owners.slotOf(one.name);
+      if (bySlot.get(slot)?.push(one) === undefined) bySlot.set(slot, [one]);
+    }
+    const queue = [...bySlot];
+    for (let next = queue.shift(); next !== undefined && !this.#isStopped; next = queue.shift()) {
+      const [slot, news] = next;
+      const part = news.slice(0, devicesPerTurn);
+      await pacer.take(part.length);
+      try {
+        await this.#owners.call(slot, 'tell', part);
+        if (news.length > part.length) queue.push([slot, news.slice(part.length)]);
+      } catch (error) {
+        reportRetry(this.#context, error);
+        queue.push(next);
+        await sleep(clock, 100);
+      }
+    }
+  }
+}
