@@ -22,6 +22,7 @@ import type { SessionClient, SessionEntry } from './session-entry.js';
 import { DeviceView } from './devices/device-view.js';
 import { denied } from './access/deny-list.js';
 import type { Holding } from '../../cluster/access/usage.js';
+import type { TopicMount } from './topic-mount.js';
 
 /** What an admitted client needs. */
 export interface BrokerClientDeps {
@@ -34,6 +35,7 @@ export interface BrokerClientDeps {
   readonly untilMs: number | undefined;
   readonly clientId: string;
   readonly holding: Holding;
+  readonly mount: TopicMount | undefined;
 }
 
 /** One connected client: carries out its packets, and sends it what its session has for it. */
@@ -157,7 +159,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
       user: this.user,
       holding: this.holding,
       mayRead:
-        this.#device === undefined && principal.readsAllMqtt
+        (this.#device ?? this.#deps.mount) === undefined && principal.readsAllMqtt
           ? undefined
           : (topic, publisher) => this.mayRead(topic, publisher),
       device: this.#device,
@@ -194,8 +196,9 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   }
 
   #carryOut(bytes: Uint8Array): 'more' | 'wait' | 'stop' {
-    const { terms, context } = this.#deps;
-    const packet = readPacket(bytes, terms.level, false, 10 * findPacketFiltersMax(context.limits));
+    const { terms, context, mount } = this.#deps;
+    const read = readPacket(bytes, terms.level, false, 10 * findPacketFiltersMax(context.limits));
+    const packet = mount === undefined || typeof read === 'string' ? read : mount.mount(read);
     if (typeof packet === 'string') {
       const code = packet === 'malformed' ? codes.malformed : codes.protocolError;
       return this.#violate(code, `a packet of type ${(bytes[0] ?? 0) >> 4} is ${packet}`);
@@ -231,6 +234,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   }
 
   mayRead(topic: string, publisher?: string): boolean {
+    if (this.#deps.mount?.has(topic) === false) return false;
     const isEcho = publisher === this.clientId && this.#device?.isEcho(topic) === true;
     return !isEcho && this.#deps.principal.allows('mqtt-read', topic);
   }
@@ -251,11 +255,12 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   }
 
   publish(delivery: Delivery, dup: boolean): boolean {
-    const { terms, context } = this.#deps;
+    const { terms, context, mount } = this.#deps;
     const { message, qos, packetId, retain } = delivery;
+    if (mount?.has(message.topic) === false) return false;
     const own = terms.level === 5 ? this.#ownProperties(delivery) : undefined;
     const omitTopic = own?.topicAlias !== undefined && own.isAliasKnown;
-    const packet = writePublish(terms.level, message, {
+    const packet = writePublish(terms.level, mount === undefined ? message : mount.unmount(message), {
       qos,
       packetId,
       dup,

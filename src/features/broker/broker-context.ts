@@ -24,6 +24,8 @@ export interface BrokerContext {
   /** Says who a client is and what it may do. */
   readonly gate: ClientGate;
   readonly users: UserQuotas;
+  /** That of the client's listener. */
+  readonly mountPoint?: string | undefined;
   /** The device gateway on the same listeners, if there is one. */
   readonly devices?: BrokerDevices | undefined;
   /** A client id for a client without one. */

@@ -105,8 +105,8 @@ export class Broker implements PacketOwner {
   }
 
   /** The broker for a listener with a gate of its own, which MUST be a sibling of the broker's gate. */
-  behind(gate: ClientGate): PacketOwner {
-    const context = { ...this.#context, gate };
+  behind(gate: ClientGate, mountPoint?: string): PacketOwner {
+    const context = { ...this.#context, gate, mountPoint };
     return { onConnect: (packet, connection) => beginHandshake(context, packet, connection) };
   }
 

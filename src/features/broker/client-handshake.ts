@@ -16,12 +16,15 @@ import { isPassing } from './gateway/mqtt-reasons.js';
 import type { SessionEntry } from './session-entry.js';
 import { findPacketFiltersMax } from './subscription-requests.js';
 import type { Holding } from '../../cluster/access/usage.js';
+import { findTenant, toClusterName } from '../../core/tenant-names.js';
+import { TopicMount } from './topic-mount.js';
 
 /** A connection from its CONNECT to its CONNACK. Afterwards it passes everything on to the client. */
 export class ClientHandshake implements PacketHandlers {
   readonly #context: BrokerContext;
   readonly #connection: PacketConnection;
   #clientId = '';
+  #mount: TopicMount | undefined;
   #exchange: AuthExchange | undefined;
   #client: BrokerClient | undefined;
   /** Stands before a client whose rights an authorizer gives. */
@@ -138,7 +141,11 @@ export class ClientHandshake implements PacketHandlers {
     return 'stop';
   }
 
-  #obey(connect: ConnectPacket, admission: Verdict, told: Properties = noProperties): void {
+  /** From here on, the will has its topic in the broker. */
+  #obey(given: ConnectPacket, admission: Verdict, told: Properties = noProperties): void {
+    const tenant = admission.kind === 'admitted' ? admission.principal.scope.tenant?.name : undefined;
+    this.#mount = TopicMount.find(tenant, this.#context.mountPoint);
+    const connect = this.#mount?.mountWill(given) ?? given;
     const asked = admission.kind === 'admitted' ? admission.asked : undefined;
     const answered = connect.will && asked?.preparePublish(connect.will);
     if (answered === undefined) return this.#decide(connect, admission, told);
@@ -149,7 +156,11 @@ export class ClientHandshake implements PacketHandlers {
     // It may have gone while somebody was asked: then it must not take the session of a connected client.
     if (this.#connection.closed) return;
     if (admission.kind === 'refused') this.#refuse(connect, refusalCodes[admission.reason], admission.reason);
-    else if (connect.will !== undefined && !admission.principal.allows('mqtt-publish', connect.will.topic)) {
+    else if (claimsTenant(connect, admission)) {
+      this.#refuse(connect, codes.clientIdInvalid, 'its client id or its user has a name that only tenants get');
+    } else if (this.#mount !== undefined && findConnectFault(connect) !== undefined) {
+      this.#refuse(connect, codes.topicInvalid, 'the topic of its will is too long');
+    } else if (connect.will !== undefined && !admission.principal.allows('mqtt-publish', connect.will.topic)) {
       this.#refuse(connect, codes.notAuthorized, 'it may not publish on the topic of its will');
     } else if (
       connect.clientId !== '' &&
@@ -164,11 +175,12 @@ export class ClientHandshake implements PacketHandlers {
     const connection = this.#connection;
     const { limits, packetBytesMax } = context;
     const { level } = connect;
-    const clientId = this.#clientId;
+    const tenant = principal.scope.tenant?.name;
+    const clientId = toClusterName(tenant, this.#clientId);
     // A client without any right gets a session of its own, which ends with its connection.
     const hasSession = principal.allows('mqtt-session', clientId);
     const terms = findTerms(connect, hasSession ? limits : { ...limits, sessionExpiryMaxMs: 0 });
-    const drawn = connect.clientId === '' ? clientId : undefined;
+    const drawn = connect.clientId === '' ? this.#clientId : undefined;
     const offer = { limits, packetBytesMax, assignedClientId: drawn };
     const properties = level === 5 ? { ...connackProperties(connect, terms, offer), ...told } : noProperties;
     const size = writeConnack(level, { sessionPresent: true, code: 0, properties })?.length ?? 0;
@@ -188,10 +200,11 @@ export class ClientHandshake implements PacketHandlers {
       untilMs,
       clientId,
       holding,
+      mount: this.#mount,
     });
     const { user, will, cleanStart: isClean } = connect;
     const { expiryMs, receiveMax } = terms;
-    const sessionId = hasSession ? clientId : context.drawClientId();
+    const sessionId = hasSession ? clientId : toClusterName(tenant, context.drawClientId());
     const wish = {
       clientId: sessionId,
       isClean,
@@ -226,7 +239,14 @@ export class ClientHandshake implements PacketHandlers {
     const { limits } = this.#context;
     const topicAliasMax = level === 5 ? limits.topicAliasMax : 0;
     const filtersMax = findPacketFiltersMax(limits);
-    return new AskingConnection({ connection: this.#connection, asked, level, topicAliasMax, filtersMax });
+    return new AskingConnection({
+      connection: this.#connection,
+      asked,
+      level,
+      topicAliasMax,
+      filtersMax,
+      mount: this.#mount,
+    });
   }
 
   /** A stored session may have joined a group before the option `sharedGroups` gave that to other users. */
@@ -288,6 +308,13 @@ interface RefusedClient {
   readonly level: MqttLevel;
   readonly clientId: string;
   readonly properties?: Properties;
+}
+
+/** A hook that asks the directory would admit the device of a tenant among the clients of the operator. */
+function claimsTenant({ clientId, user: given }: ConnectPacket, { user = given, principal }: Admitted): boolean {
+  return (
+    findTenant(clientId) !== undefined || (principal.scope.tenant === undefined && findTenant(user ?? '') !== undefined)
+  );
 }
 
 function toCode({ fault }: Extract<ConnectResult, { readonly kind: 'refused' }>): number {

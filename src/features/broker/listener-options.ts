@@ -18,6 +18,7 @@ export interface ResolvedListener {
   readonly tls: MqttTls | undefined;
   readonly proxies: readonly IpRange[] | undefined;
   readonly origins: readonly string[] | undefined;
+  readonly mountPoint?: string | undefined;
 }
 
 const defaultPorts: Readonly<Record<string, number>> = { mqtt: 1883, mqtts: 8883, ws: 8083, wss: 8084 };
@@ -27,7 +28,7 @@ export function resolveListener(
   listener: Resolved<typeof mqttListenerFields>,
   sharedTls: MqttTls | undefined,
 ): ResolvedListener {
-  const { url, advertise, origins, proxyProtocol, tls = sharedTls } = listener;
+  const { url, advertise, origins, mountPoint, proxyProtocol, tls = sharedTls } = listener;
   const place = findListenerPlace(url);
   if (place === undefined) throw optionError('option listen', `give ${listenerForms}`, url);
   const isSecure = place.scheme === 'mqtts' || place.scheme === 'wss';
@@ -38,7 +39,14 @@ export function resolveListener(
   if (advertise !== undefined && findAddress(advertise) === undefined) {
     throw optionError('option advertise', 'give host:port', advertise);
   }
-  return { ...place, advertise, origins, tls: isSecure ? tls : undefined, proxies: proxyProtocol?.map(toRange) };
+  return {
+    ...place,
+    advertise,
+    origins,
+    mountPoint,
+    tls: isSecure ? tls : undefined,
+    proxies: proxyProtocol?.map(toRange),
+  };
 }
 
 /** What errors say about the forms of an address. */

@@ -94,7 +94,7 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   onStop(async () => void (await Promise.all(listeners.map(({ closePort }) => closePort()))));
   await broker.whenReady();
   for (const [index, listener] of settings.listeners.entries()) {
-    const owner = broker.behind(must(gates[index], 'a gate for each listener'));
+    const owner = broker.behind(must(gates[index], 'a gate for each listener'), listener.mountPoint);
     listeners.push(await openListener(listener, { parts, settings, files, owner, packetBytesMax }));
   }
   const urls = listeners.flatMap(({ scheme, advertised }) =>

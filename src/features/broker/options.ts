@@ -104,6 +104,11 @@ export const mqttListenerFields = fields({
   tls: serverTls,
   /** Addresses or ranges of load balancers. Only they may connect, and they must send a PROXY header. */
   proxyProtocol: list(text(), { expected: "a list of texts, such as ['10.0.0.0/8']" }),
+  /** Stands before each topic, filter and will of the clients of this listener, such as `hall/`. Rights name the whole topic. @defaultValue none */
+  mountPoint: text({
+    pattern: /^(?:[^$+#\0][^+#\0]{0,199})?\/$/,
+    expected: 'levels of a topic with a slash at the end, such as hall/',
+  }),
   /** Origins of pages that may use this WebSocket listener. @defaultValue every page; without logins, pages of this machine */
   origins: list(text(), { expected: "a list of texts, such as ['https://app.example.com']" }),
   /** The ways to log in here. With this or `allowAnonymous`, no login, hook or method of the broker counts here. @defaultValue those of the broker */

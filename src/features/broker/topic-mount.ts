@@ -35,7 +35,7 @@ export class TopicMount {
   mount(packet: ClientPacket): ClientPacket {
     // An empty topic stands for an alias, which was set with the whole topic.
     if (packet.kind === 'publish')
-      return packet.topic === '' ? packet : { ...packet, topic: this.#root + packet.topic };
+      return packet.topic === '' ? packet : { ...packet, topic: this.#toTopic(packet.topic) };
     if (packet.kind === 'unsubscribe') return { ...packet, filters: packet.filters.map((one) => this.#toFilter(one)) };
     if (packet.kind !== 'subscribe') return packet;
     return { ...packet, filters: packet.filters.map((one) => ({ ...one, filter: this.#toFilter(one.filter) })) };
@@ -51,6 +51,12 @@ export class TopicMount {
       retain,
       properties: userProperties === undefined ? properties : { ...properties, userProperties },
     });
+  }
+
+  /** The request for a delay is no part of the topic. */
+  #toTopic(topic: string): string {
+    const delay = topic.charCodeAt(0) === 0x24 ? (/^\$delayed\/\d+\//.exec(topic)?.[0] ?? '') : '';
+    return delay + this.#root + topic.slice(delay.length);
   }
 
   /** A filter that is not valid stays so. */

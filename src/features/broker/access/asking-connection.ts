@@ -4,6 +4,7 @@ import { IncomingAliases } from '../../../io/mqtt/machine/topic-aliases.js';
 import { findTopicFault, parseFilter } from '../../../io/mqtt/machine/topic-filter.js';
 import type { PacketConnection, PacketHandlers, PacketLimits } from '../../../io/mqtt/packet-owner.js';
 import type { AskedRights, FilterWish } from './asked-rights.js';
+import type { TopicMount } from '../topic-mount.js';
 
 /** What an `AskingConnection` needs. */
 export interface AskingDeps {
@@ -13,6 +14,7 @@ export interface AskingDeps {
   readonly topicAliasMax: number;
   /** The filters of one SUBSCRIBE that the broker carries out. */
   readonly filtersMax: number;
+  readonly mount?: TopicMount | undefined;
 }
 
 /** The client behind an `AskingConnection`. */
@@ -156,9 +158,10 @@ export class AskingConnection implements PacketConnection {
 
   /** The client itself finds what is wrong with a packet. */
   #prepare(bytes: Uint8Array, client: AskingClient): Promise<boolean> | undefined {
-    const { asked, level, filtersMax } = this.#deps;
-    const packet = readPacket(bytes, level, false, 10 * filtersMax);
-    if (typeof packet === 'string') return undefined;
+    const { asked, level, filtersMax, mount } = this.#deps;
+    const read = readPacket(bytes, level, false, 10 * filtersMax);
+    if (typeof read === 'string') return undefined;
+    const packet = mount?.mount(read) ?? read;
     if (packet.kind === 'subscribe') {
       const wanted = packet.filters.slice(0, filtersMax).flatMap(({ filter, qos }) => {
         const parsed = parseFilter(filter);

@@ -1,0 +1,146 @@
+import assert from 'node:assert/strict';
+import { setImmediate as realTurn } from 'node:timers/promises';
+import type { IConnectPacket } from 'mqtt-packet';
+import type { ConsoleApp } from '../../../src/console/console-app.js';
+import type { Answer } from '../../../src/console/http-message.js';
+import { openConsole } from '../../../src/console/open-console.js';
+import { must } from '../../../src/core/assert.js';
+import { CancelSource } from '../../../src/core/cancel.js';
+import { textToBytes } from '../../../src/core/text.js';
+import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.js';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
+import type { ClusterNode } from '../../../src/node/cluster-node.js';
+import { connectPacket, RawClient } from '../../features/broker/gateway/mqtt-fixture.js';
+import { Plant } from '../../state/resources/plant.js';
+
+/** The key of every account. */
+export const key = 'the key of each account';
+
+/** Every right, as fields of a flow map. */
+export const allRights = `key: ${key}, manage: ['*'], publish: ['/**'], subscribe: ['/**'], request: ['/**'], follow: ['*'], call: ['*'], edge: true`;
+
+/** The status and the body of an answer. */
+export interface Reply {
+  readonly status: number;
+  readonly text: string;
+}
+
+/** A simulated node with a broker and a console. `root`, `admin@acme` and `admin@zeta` have every right. */
+export class TenantSite {
+  readonly plant: Plant;
+  readonly #app: ConsoleApp;
+
+  static async start(): Promise<TenantSite> {
+    const plant = await Plant.of({ a: { data: 'data' } });
+    const node = plant.node('a');
+    await plant.apply(
+      `{ kind: account, name: root, ${allRights} }`,
+      ...['acme', 'zeta'].flatMap((name) => [
+        `{ kind: tenant, name: ${name} }`,
+        `{ kind: account, name: admin, tenant: ${name}, ${allRights} }`,
+      ]),
+    );
+    const listen = ['0.0.0.0:1883', { url: '0.0.0.0:1884', mountPoint: 'hall/' }];
+    const logins = [{ kind: 'accounts' }, { kind: 'devices' }] as const;
+    await whileLoading(plant, createMqttBroker(node, { listen, logins, devices: true, slots: 4 }).start());
+    return new TenantSite(plant, (await whileLoading(plant, openConsole(node, { accounts: true }))).app);
+  }
+
+  private constructor(plant: Plant, app: ConsoleApp) {
+    this.plant = plant;
+    this.#app = app;
+  }
+
+  get node(): ClusterNode {
+    return this.plant.node('a');
+  }
+
+  /** The CONNACK is the first packet of the client. */
+  async greet(username: string, clientId: string, more: Partial<IConnectPacket> = {}, port = 1883): Promise<RawClient> {
+    const dial = this.plant.network.machine('clients').connections.dial({ host: 'a', port }, { timeoutMs: 500 });
+    const client = new RawClient(this.plant.simulator, await this.plant.settle(dial), 5);
+    client.send(
+      connectPacket({ protocolVersion: 5, keepalive: 0, clientId, username, password: Buffer.from(key), ...more }),
+    );
+    await this.plant.until(() => client.packets.length > 0);
+    return client;
+  }
+
+  async connect(...wish: Parameters<TenantSite['greet']>): Promise<RawClient> {
+    const client = await this.greet(...wish);
+    assert.deepEqual(client.take(), ['connack 0x0']);
+    return client;
+  }
+
+  /** With a body it is a POST. */
+  async ask(user: string, address: string, body?: object): Promise<Reply> {
+    const answer = await this.#send(user, address, body);
+    assert.ok('status' in answer && typeof answer.body === 'string');
+    return { status: answer.status, text: answer.body };
+  }
+
+  /** The text of an answer that has succeeded. */
+  async read(user: string, address: string, body?: object): Promise<string> {
+    const { status, text } = await this.ask(user, address, body);
+    assert.equal(status, 200, text);
+    return text;
+  }
+
+  apply(user: string, ...documents: readonly string[]): Promise<Reply> {
+    return this.ask(user, 'resources/apply', { text: documents.join('\n---\n') }).finally(() => this.plant.pass(500));
+  }
+
+  /** Calls a method as a command with a login does. */
+  async relay(user: string, route: string, input: unknown): Promise<Reply> {
+    const [service, method] = route.split('/');
+    const encoded = Buffer.from(createMsgpackCodec().encode(input)).toString('base64');
+    return this.ask(user, 'relay', { service: `scalebus.${service}`, method, input: encoded });
+  }
+
+  /** The list that gets the server-sent events of an address. */
+  async follow(user: string, address: string): Promise<readonly string[]> {
+    const answer = await this.#send(user, address, undefined);
+    assert.ok('run' in answer);
+    const texts: string[] = [];
+    void answer.run((text) => texts.push(text) > 0, new CancelSource());
+    await this.plant.pass(50);
+    return texts;
+  }
+
+  #send(user: string, address: string, body: object | undefined): Promise<Answer> {
+    const [path, query] = address.split('?');
+    const authorization = `Basic ${Buffer.from(`${user}:${key}`).toString('base64')}`;
+    const request = {
+      method: body === undefined ? 'GET' : 'POST',
+      path: `/api/${must(path, 'a path')}`,
+      query: new URLSearchParams(query),
+      headers: { host: 'localhost', 'content-type': 'application/json', authorization },
+      from: '127.0.0.1',
+      isSecure: false,
+      body: textToBytes(body === undefined ? '' : JSON.stringify(body)),
+      gone: new CancelSource(),
+    };
+    return this.plant.settle(this.#app.answer(request));
+  }
+}
+
+/** Like `settle`, for a start that loads modules. That takes real time, in which a simulated deadline would pass. */
+async function whileLoading<T>(plant: Plant, starting: Promise<T>): Promise<T> {
+  const state = { isSettled: false };
+  void Promise.allSettled([starting]).then(() => (state.isSettled = true));
+  while (!state.isSettled) await realTurn(await plant.pass(1));
+  return starting;
+}
+
+/** Subscribes at QoS 1, and returns what has come. */
+export async function subscribe(client: RawClient, ...filters: readonly string[]): Promise<string[]> {
+  client.send({ cmd: 'subscribe', messageId: 1, subscriptions: filters.map((topic) => ({ topic, qos: 1 })) });
+  await client.turn(100);
+  return client.take();
+}
+
+/** Publishes at QoS 0. */
+export async function publish(client: RawClient, topic: string, payload: string, retain = false): Promise<void> {
+  client.send({ cmd: 'publish', topic, payload, qos: 0, dup: false, retain });
+  await client.turn(100);
+}

@@ -1,0 +1,159 @@
+import assert from 'node:assert/strict';
+import { readField } from '../../../src/core/errors.js';
+import { findBusTopic, findMqttTopic, filterToPattern } from '../../../src/io/mqtt/machine/topic-map.js';
+import { leave, message } from '../../features/broker/broker-fixture.js';
+import { allRights, publish, subscribe, TenantSite } from './tenant-site.js';
+
+const users = ['admin@acme', 'admin@zeta', 'root'];
+const stored = { clean: false, properties: { sessionExpiryInterval: 600 } };
+
+describe('MQTT clients of tenants', function suite() {
+  this.timeout(60_000);
+  let site: TenantSite;
+  before(async () => void (site = await TenantSite.start()));
+
+  /** One client of each tenant, and one of none, all with the same id. */
+  async function connectAll(clientId: string, more = {}) {
+    const clients = [];
+    for (const user of users) clients.push({ user, client: await site.connect(user, clientId, more) });
+    return clients;
+  }
+
+  for (const [filter, topic] of [
+    ['#', 'room/1'],
+    ['+/+', 'room/1'],
+    ['$share/g/room/#', 'room/1'],
+    ['$queue/#', 'room/1'],
+    ['$own/#', '$own/1'],
+    ['nothing', '$p2p/same/x'],
+  ] as const) {
+    it(`get only their own messages on ${topic} with the filter ${filter}`, async () => {
+      const all = await connectAll('same');
+      for (const { client } of all) await subscribe(client, filter);
+      for (const { client, user } of all) await publish(client, topic, user);
+      for (const { client, user } of all) assert.deepEqual(client.take(), [`publish ${topic} q0 ${user}`]);
+      for (const { client } of all) await leave(client);
+    });
+  }
+
+  it('have their own retained messages, and get no $SYS', async () => {
+    const all = await connectAll('keeper');
+    for (const { client, user } of all) await publish(client, 'kept/1', user, true);
+    for (const { client, user } of all) {
+      assert.deepEqual(await subscribe(client, '#'), ['suback 1', `publish kept/1 q0 ${user}`]);
+      assert.equal((await subscribe(client, '$SYS/#')).length > 1, user === 'root');
+      await publish(client, 'kept/1', '', true);
+      await leave(client);
+    }
+  });
+
+  it('have their own stored sessions and wills', async () => {
+    for (const { client } of await connectAll('sleeper', stored)) {
+      await subscribe(client, 'last/#');
+      await leave(client);
+    }
+    for (const user of users) {
+      await leave(
+        await site.connect(user, 'dying', { will: { topic: 'last/word', payload: Buffer.from(user), qos: 1 } }),
+      );
+    }
+    await site.plant.pass(500);
+    for (const user of users) {
+      const client = await site.greet(user, 'sleeper', stored);
+      await client.turn(100);
+      assert.deepEqual(client.take(), ['connack 0x0', `publish last/word q1 ${user}`]);
+      await leave(client);
+    }
+  });
+
+  it('keep their own names in aliases, assigned ids, unsubscribing and the sender of a direct message', async () => {
+    const client = await site.greet('admin@acme', '');
+    const id = String(readField(readField(client.packets.shift(), 'properties'), 'assignedClientIdentifier'));
+    assert.match(id, /^auto-/);
+    await subscribe(client, 'alias/#');
+    for (const topic of ['alias/1', '']) client.send({ ...message(topic, 'x', 0), properties: { topicAlias: 1 } });
+    await client.turn(100);
+    assert.deepEqual(client.take(), ['publish alias/1 q0 x', 'publish alias/1 q0 x']);
+    assert.deepEqual(await client.say({ cmd: 'unsubscribe', messageId: 2, unsubscriptions: ['alias/#'] }), [
+      'unsuback 0',
+    ]);
+    await publish(client, `$p2p/${id}/x`, 'x');
+    assert.equal(readField(readField(readField(client.packets[0], 'properties'), 'userProperties'), 'sender'), id);
+  });
+
+  for (const user of ['admin@zeta', 'root']) {
+    it(`cannot be reached by ${user} under their names in the cluster`, async () => {
+      const own = await site.connect('admin@acme', 'target');
+      await subscribe(own, '#');
+      const other = await site.connect(user, 'other');
+      assert.deepEqual(await subscribe(other, '$tenant/#', '$share/g/$tenant/acme/#'), ['suback 135,135']);
+      assert.deepEqual(await other.say(message('$tenant/acme/x', 'x', 1)), ['puback 1 0x87']);
+      await publish(other, '$p2p/tenant--acme.target/x', 'x');
+      await site.ask(user, 'publish', { topic: '/mqtt/$tenant/acme/x', value: 'x' });
+      assert.deepEqual((await site.greet(user, 'tenant--acme.target')).take(), ['connack 0x85']);
+      assert.deepEqual([own.take(), own.closed], [[], false]);
+      for (const client of [own, other]) await leave(client);
+    });
+  }
+
+  it('share their messages with the programs of the cluster', async () => {
+    const topics: string[] = [];
+    const subscription = site.node.bus.subscribe('/$tenant/*/**', ({ topic }) => void topics.push(topic));
+    const client = await site.connect('admin@acme', 'c1');
+    await subscribe(client, 'down');
+    await publish(client, 'up', 'x');
+    subscription.stop();
+    site.node.bus.publish('/$tenant/acme/mqtt/down', 'y', { headers: { 'mqtt-retain': '1' } });
+    await client.turn(100);
+    assert.deepEqual(client.take(), ['publish down q0 y']);
+    assert.deepEqual(await subscribe(client, 'down'), ['suback 1', 'publish down q0 y']);
+    const own = ['mqtt-client/c1/online', 'mqtt-client/c1/subscribed', 'mqtt/up'].map((one) => `/$tenant/acme/${one}`);
+    assert.deepEqual(topics, own);
+  });
+
+  it('count together for the quotas of their tenant, and each for its own', async () => {
+    await site.plant.apply(
+      '{ kind: tenant, name: small, quotas: { connectionsMax: 2, messagesPerSecondMax: 10 } }',
+      `{ kind: account, name: one, tenant: small, quotas: { connectionsMax: 1 }, ${allRights} }`,
+      `{ kind: account, name: two, tenant: small, ${allRights} }`,
+    );
+    const first = await site.connect('one@small', 'a');
+    assert.deepEqual((await site.greet('one@small', 'b')).take(), ['connack 0x97']);
+    const second = await site.connect('two@small', 'b');
+    assert.deepEqual((await site.greet('two@small', 'c')).take(), ['connack 0x97']);
+    let count = 0;
+    site.node.bus.subscribe('/$tenant/small/mqtt/flood', () => void (count += 1));
+    for (let round = 0; round < 100; round += 1) for (const one of [first, second]) one.send(message('flood', 'x', 0));
+    await site.plant.pass(2000);
+    assert.ok(count >= 20 && count <= 33, `${count} messages in two seconds`);
+    await site.plant.done(
+      site.plant.resources.delete(['tenant/small', 'account/tenant--small.one', 'account/tenant--small.two']),
+    );
+    await site.plant.until(() => first.closed && second.closed);
+  });
+
+  it('are translated by the mount point of a listener, also inside a tenant', async () => {
+    for (const user of ['root', 'admin@acme']) {
+      const whole = await site.connect(user, 'whole');
+      const will = { topic: 'gone', payload: Buffer.from('w') };
+      const mounted = await site.connect(user, 'mounted', { will }, 1884);
+      await subscribe(whole, 'hall/+');
+      await subscribe(mounted, '$share/g/#');
+      for (const topic of ['hall/in', 'hall', 'outside']) await publish(whole, topic, 'x');
+      assert.deepEqual(mounted.take(), ['publish in q0 x']);
+      await publish(mounted, 'up', 'y');
+      await leave(mounted);
+      await whole.turn(100);
+      assert.deepEqual(whole.take(), ['publish hall/in q0 x', 'publish hall/up q0 y', 'publish hall/gone q0 w']);
+    }
+  });
+
+  it('have one bus topic for each topic, which every pattern of their filter matches', () => {
+    assert.equal(findBusTopic('$tenant/acme//a,b'), `/$tenant/acme/mqtt${findBusTopic('/a,b')?.slice(5)}`);
+    assert.equal(findMqttTopic(findBusTopic('$tenant/acme//a,b') ?? ''), '$tenant/acme//a,b');
+    assert.deepEqual(
+      [4, 2, 1, 0].map((levels) => filterToPattern('$tenant/acme/a/+/c', levels)),
+      ['/$tenant/acme/mqtt/a/*/**', '/$tenant/acme/mqtt/**', '/$tenant/*/mqtt/**', '/$tenant/*/mqtt/**'],
+    );
+  });
+});
