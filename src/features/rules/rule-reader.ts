@@ -16,6 +16,7 @@ import { alarmTopic, stateKeyOf } from './state/alarm-topic.js';
 import { to } from './steps/to.js';
 import type { FieldScope, FileField } from './fields/file-field.js';
 import { ruleFields } from './options.js';
+import { toClusterName } from '../../core/tenant-names.js';
 
 /** A rule that has been read and checked completely. */
 export interface CompiledRule extends RuleMemory {
@@ -52,6 +53,8 @@ export interface RuleReaderDeps {
   /** The names of all rules so far, with their files. */
   readonly names: Map<string, string>;
   readonly warn?: ((doubt: string) => void) | undefined;
+  /** The rules get the names that they have in the cluster for this tenant. */
+  readonly tenant?: string | undefined;
 }
 
 /** Reads the rules of one file. */
@@ -131,7 +134,7 @@ export class RuleReader {
     const { report, names, file } = this.#deps;
     const name = field.placed(expectedOf(ruleFields.shape.name));
     if (name === undefined) return '';
-    const { text } = name;
+    const text = toClusterName(this.#deps.tenant, name.text);
     if (!/^[A-Za-z0-9][\w.-]{0,62}$/.test(text)) {
       report(name.place(0), 'a name of up to 63 letters, digits, . _ or -', JSON.stringify(text.slice(0, 80)));
     }

@@ -23,6 +23,7 @@ import { RemovedDevices } from './state/removed-devices.js';
 import type { RuleCluster, RuleHost } from './state/rule-host.js';
 import { RuleJoins } from './state/rule-joins.js';
 import { WaitingEvents } from './state/waiting-events.js';
+import { toOwnName } from '../../core/tenant-names.js';
 
 /** One rule at this node, through all its versions. */
 export class RunningRule {
@@ -277,7 +278,7 @@ export class RunningRule {
       const request = readAlarmRequest(name, segmentToText(captures['key'] ?? ''), value);
       return this.keyed?.request(topic.endsWith('/clear') ? 'clear' : 'acknowledge', request);
     };
-    const patterns = [`/alarm/${name}/{key}/acknowledge`, `/alarm/${name}/{key}/clear`];
+    const patterns = ['acknowledge', 'clear'].map((wish) => `/alarm/${toOwnName(name)}/{key}/${wish}`);
     return this.#deps.bus.respond(patterns, answer, {
       id: `rule ${name} alarms`,
       group: { name: `alarm/${name}`, strategy: 'local-first' },

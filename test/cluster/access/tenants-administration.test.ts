@@ -1,0 +1,249 @@
+import assert from 'node:assert/strict';
+import { Caller } from '../../../src/console/access/caller.js';
+import { operations as ownOperations } from '../../../src/console/operations.js';
+import { toTenantDeps } from '../../../src/features/rules/cluster/tenant-rules.js';
+import type { HttpRequest, RuleServices } from '../../../src/features/rules/api/rule-services.js';
+import { loadDocumentKinds } from '../../../src/cli/file-schemas.js';
+import { loadOperations } from '../../../src/node/all-operations.js';
+import { CancelSource } from '../../../src/core/cancel.js';
+import { must } from '../../../src/core/assert.js';
+import type { RawClient } from '../../features/broker/gateway/mqtt-fixture.js';
+import { allRights, key, publish, subscribe, TenantSite } from './tenant-site.js';
+
+const tenants = ['acme', 'zeta'];
+const acme = 'admin@acme';
+
+/** Every operation that a tenant may run. A new one needs a row in the tests below too. */
+const openOperations = `
+  live tokens/create tokens tokens/revoke password relay node/host node/instances node/subscribe publish request request-all
+  resources/apply resources/diff resources resources/delete
+  streams streams/{stream} streams/{stream}/events streams/{stream}/append streams/{stream}/remove streams/{stream}/reset
+  clients clients/kick clients/end-session retained retained/remove
+  devices devices/count devices/live devices/get devices/read devices/log devices/history devices/command devices/command-all
+  devices/put devices/kick devices/remove products
+  rules rules/info rules/pause rules/live rules/diff rules/apply alarms alarms/acknowledge alarms/clear`;
+
+describe('the administrators of tenants', function suite() {
+  this.timeout(60_000);
+  let site: TenantSite;
+  const boilers = new Map<string, RawClient>();
+
+  // Both tenants and the operator have things of the same names. Each thing holds the name of its owner.
+  before(async () => {
+    site = await TenantSite.start();
+    for (const owner of [...tenants, 'root']) {
+      const user = owner === 'root' ? owner : `admin@${owner}`;
+      const applied = await site.apply(
+        user,
+        `{ kind: product, name: boiler, title: of-${owner} }`,
+        `{ kind: role, name: staff, subscribe: [/of-${owner}] }`,
+        `{ kind: account, name: anna, key: ${key}, roles: [staff] }`,
+        `{ kind: stream, name: reports, topics: ['/device/**', /of-${owner}] }`,
+        `{ kind: rule, name: hot, from: '/device/boiler/{device}/message/property/report', each: device, alarm: { raise: "value.properties.by == 'of-${owner}'" } }`,
+        `{ kind: rule, name: fan, from: /fan, command: { product: boiler, device: b1, name: of-${owner} } }`,
+      );
+      assert.equal(applied.status, 200, applied.text);
+      await site.plant.pass(3000);
+      await site.read(user, 'devices/put', { device: 'boiler/b1', entry: { labels: { by: `of-${owner}` } } });
+      await site.read(user, 'tokens/create', { label: `of-${owner}`, password: key });
+      const client = await site.connect(user, 'b1');
+      await subscribe(client, 'boiler/b1/command/#', `of-${owner}`);
+      await publish(client, 'boiler/b1/report', JSON.stringify({ by: `of-${owner}` }));
+      await publish(client, `kept/of-${owner}`, 'x', true);
+      boilers.set(owner, client);
+    }
+    await site.plant.pass(3000);
+  });
+
+  for (const address of [
+    'resources',
+    'resources?filter=role/staff',
+    'products',
+    'devices',
+    'devices?product=boiler',
+    'devices/get?device=boiler/b1',
+    'devices/read?device=boiler/b1',
+    'devices/history?device=boiler/b1',
+    'devices/history?device=boiler/b1&stream=reports',
+    'streams',
+    'streams/reports',
+    'streams/reports/events',
+    'clients',
+    'clients?clientId=b1',
+    'retained',
+    'rules/info?name=hot&key=b1',
+    'alarms',
+    'alarms?rule=hot',
+    'tokens',
+  ]) {
+    it(`get only their own from ${address}`, async () => {
+      for (const tenant of tenants) {
+        const text = await site.read(`admin@${tenant}`, address);
+        assert.deepEqual([...new Set(text.match(/of-\w+/g))], [`of-${tenant}`], text);
+        // The id of an alarm has the name of its rule in the cluster.
+        assert.doesNotMatch(text.replaceAll(/"(?:id|rule)":"tenant--\w+\.hot/g, ''), /tenant--|\$tenant/);
+      }
+    });
+  }
+
+  it('count and page only their own', async () => {
+    const read = async (address: string): Promise<Record<string, unknown>> =>
+      JSON.parse(await site.read(acme, address));
+    assert.deepEqual(await read('devices/count'), { online: 1, offline: 0, silent: 0, unknown: 0 });
+    assert.equal((await read('alarms'))['total'], 1);
+    assert.equal((await read('rules?limit=1'))['next'], 'fan');
+    const rest = await site.read(acme, 'rules?after=fan');
+    assert.deepEqual([rest.match(/"name":"[^"]+"/g), rest.includes('"next"')], [['"name":"hot"'], false]);
+    assert.match(await site.read('root', 'devices'), /tenant--acme\.boiler\/b1/);
+  });
+
+  it('get the same error for the thing of another tenant as for none', async () => {
+    for (const [address, field] of [
+      ['rules/pause', 'name'],
+      ['streams/NAME/remove', 'none'],
+      ['resources/delete', 'ids'],
+    ] as const) {
+      const [foreign, missing] = [await tryName('zeta'), await tryName('none')];
+      assert.deepEqual(foreign, missing);
+      async function tryName(tenant: string): Promise<string> {
+        const name = `tenant--${tenant}.${field === 'none' ? 'reports' : 'hot'}`;
+        const body = { name: { name, paused: true }, ids: { ids: [`rule/${name}`] }, none: {} }[field];
+        return JSON.stringify(await site.ask(acme, address.replace('NAME', name), body)).replaceAll(tenant, '');
+      }
+    }
+    await site.read('admin@zeta', 'streams/reports');
+  });
+
+  it('cannot widen the scope in the call of a command', async () => {
+    for (const input of [{ scope: ['*'] }, { product: 'tenant--zeta.boiler' }, undefined]) {
+      const { status, text } = await site.relay(acme, 'devices/list', input);
+      assert.equal(status, 200);
+      assert.doesNotMatch(Buffer.from(JSON.parse(text).base64, 'base64').toString(), /of-zeta|of-root/);
+    }
+    const device = { product: 'tenant--zeta.boiler', id: 'b1' };
+    assert.equal((await site.relay(acme, 'devices/get', { device })).status, 400);
+    assert.equal((await site.relay(acme, 'resources/history', {})).status, 403);
+  });
+
+  it('publish and subscribe on their own bus, without traces and broadcasts', async () => {
+    const live = await site.follow(acme, 'live?topic=/**');
+    for (const user of [acme, 'admin@zeta', 'root']) await site.read(user, 'publish', { topic: '/news', value: user });
+    site.node.bus.broadcast('/**', 'to all');
+    await site.plant.pass(100);
+    assert.deepEqual(live.join().match(/"topic":"[^"]*","value":"[^"]*"/g), ['"topic":"/news","value":"admin@acme"']);
+    assert.equal(live.filter((text) => text.includes('"topic"')).length, 1);
+  });
+
+  it('command only their own device, from a rule and from the console', async () => {
+    const commands = (): string[][] =>
+      [...boilers.values()].map((one) => one.take().map((text) => text.split(' ')[1] ?? ''));
+    commands();
+    await site.read(acme, 'publish', { topic: '/fan', value: 1 });
+    await site.plant.pass(100);
+    assert.deepEqual(commands(), [['boiler/b1/command/of-acme'], [], []]);
+    const asked = site.ask('admin@zeta', 'devices/command', { device: 'boiler/b1', name: 'stop', timeoutMs: 200 });
+    assert.doesNotMatch((await asked).text, /tenant--/);
+    await site.ask('root', 'request', { topic: '/device/tenant--acme.boiler/b1/command/stop', timeoutMs: 200 });
+    assert.deepEqual(commands(), [[], ['boiler/b1/command/stop'], []]);
+  });
+
+  it('have devices that nobody outside can speak for', async () => {
+    await publish(must(boilers.get('root'), 'a client'), 'tenant--acme.boiler/b1/report', '{"by":"of-root"}');
+    assert.doesNotMatch(await site.read(acme, 'devices/history?device=boiler/b1'), /of-root/);
+  });
+
+  it('give a device a login of its own', async () => {
+    await site.read(acme, 'devices/put', { device: 'boiler/b2', entry: { secrets: { password: key } } });
+    assert.notDeepEqual((await site.greet('tenant--zeta.boiler/b2', 'b2')).take(), ['connack 0x0']);
+    const client = await site.connect('tenant--acme.boiler/b2', 'b2');
+    assert.deepEqual(await subscribe(client, 'boiler/b1/#'), ['suback 135']);
+    await publish(client, 'boiler/b2/report', '{"level":7}');
+    await site.plant.pass(2000);
+    assert.match(await site.read(acme, 'devices/read?device=boiler/b2'), /"level":7/);
+    await site.read(acme, 'devices/remove', { device: 'boiler/b2' });
+    await site.plant.until(() => client.closed);
+  });
+
+  const rule = (more: string): string => `{ kind: rule, name: r, from: /a, ${more} }`;
+  for (const [document, why] of [
+    [`{ kind: account, name: x, tenant: zeta, key: ${key} }`, /give acme/],
+    [`{ kind: account, name: x@zeta, key: ${key} }`, /without @/],
+    [`{ kind: account, name: tenant--zeta.x, key: ${key} }`, /does not begin/],
+    ['{ kind: account, name: root, key: !hidden }', /!hidden/],
+    ["{ kind: account, name: x, key: '${ACCOUNT_KEY}' }", /variables/],
+    [`{ kind: account, name: x, key: ${key}, roles: [tenant--zeta.staff] }`, /no role of another/],
+    ['{ kind: role, name: x, nodes: [a] }', /selects nodes/],
+    ['{ kind: stream, name: x, sources: [{ stream: reports }] }', /only topics/],
+    [rule('call: { service: s, method: m }'), /call/],
+    [rule('bridge: cloud'), /bridge/],
+    [rule('set: { map: m, key: topic }'), /set/],
+    [rule('to: /b, with: { m: { map: m, key: topic } }'), /shared maps/],
+    [rule(`to: /b, where: "topic.matches('(?=a)')"`), /JavaScript/],
+    [rule('to: /b, where: "topic.matches(value.p)"'), /computed/],
+    [rule(`to: "/b/{topic.matches('(?=a)')}"`), /JavaScript/],
+    [rule(`each: topic, window: 1m, to: /b, select: { a: "key.matches('(?=a)')" }`), /JavaScript/],
+  ] as const) {
+    it(`cannot apply ${document}`, async () => {
+      const { status, text } = await site.apply(acme, document);
+      assert.equal(status, 400, text);
+      assert.match(text, why);
+    });
+  }
+
+  it('can apply only the kinds that keep tenants apart', async () => {
+    const open = [];
+    for (const kind of [...(await loadDocumentKinds()).keys(), 'unknown']) {
+      const { text } = await site.ask(acme, 'resources/diff', { text: `{ kind: ${kind}, name: x }` });
+      if (!text.includes('a kind that a tenant can have')) open.push(kind);
+    }
+    assert.deepEqual(open.toSorted(), ['account', 'product', 'role', 'rule', 'stream']);
+  });
+
+  it('are refused by every operation that does not say how it keeps tenants apart', async () => {
+    const caller = new Caller({ name: acme, account: acme }, site.node.parts.access);
+    const open = [];
+    for (const one of [...ownOperations, ...(await loadOperations())]) {
+      if (one.kind !== 'operation') continue;
+      const name = one.http?.replace(/^\w+ \/api\//, '') ?? `${one.wire?.service.name.slice(9)}/${one.wire?.name}`;
+      if (one.tenants !== undefined) open.push(name);
+      else assert.throws(() => one.admit({}, caller), /the login of a tenant cannot/, name);
+    }
+    assert.deepEqual(open.toSorted(), openOperations.trim().split(/\s+/).toSorted());
+    assert.deepEqual(caller.areas('manage'), ['devices', 'alarms', 'rules', 'clients', 'streams', 'resources']);
+    assert.deepEqual([caller.allows('call', 'any'), caller.allows('edge', acme)], [false, false]);
+  });
+
+  it('have no right at a way in that does not translate', () => {
+    const { access } = site.node.parts;
+    for (const action of ['publish', 'subscribe', 'request', 'follow', 'view', 'edge', 'mqtt-session'] as const) {
+      assert.deepEqual(
+        [access.principalOf('root').hasAny(action), access.principalOf(acme).hasAny(action)],
+        [true, false],
+      );
+    }
+    assert.equal(access.principalOfRoles('x', ['tenant--acme.staff']).hasAny('subscribe'), false);
+  });
+
+  it('have rules that reach only the servers that the operator allows', async () => {
+    await site.plant.apply(
+      "{ kind: tenant, name: web, allowedOrigins: ['https://a.example'] }",
+      `{ kind: account, name: x, tenant: web, ${allRights} }`,
+    );
+    const services = { fetch: async () => ({ status: 200, body: '' }) } as unknown as RuleServices;
+    const deps = { ...site.node.parts, bus: site.node.bus, services } as unknown as Parameters<typeof toTenantDeps>[0];
+    const own = must(toTenantDeps(deps, 'web', site.node.parts.access).services, 'services');
+    const send = (url: string, headers = {}): Promise<unknown> =>
+      own.fetch({ url, headers } as HttpRequest, new CancelSource());
+    await send('https://A.example:443/hook');
+    for (const url of [
+      'http://a.example/',
+      'https://a.example:8443/',
+      'https://a.example.b.example/',
+      'https://a.example@b.example/',
+    ]) {
+      await assert.rejects(send(url), { code: 'unauthorized' });
+    }
+    await assert.rejects(send('https://a.example/', { host: 'b.example' }), { code: 'unauthorized' });
+    await assert.rejects(own.readSecret('env', 'RULE_KEY'), { code: 'unauthorized' });
+  });
+});
