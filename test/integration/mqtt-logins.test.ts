@@ -162,6 +162,20 @@ describe('the logins of an MQTT broker', function logins() {
     assert.deepEqual(await publishCodes(posing, 'a', 'b', 'public'), [0x87, 0x87, 0]);
   });
 
+  it('of a listener can come with a resource, which attaches their files and hides their secrets', async () => {
+    const { node, broker } = await real.start({}, { registry: true });
+    await broker.stop();
+    const socket = real.file('socket');
+    real.file('users', anna);
+    real.file('acl.conf', '{allow, {user, "anna"}, all, ["a"]}.');
+    const own = `logins: [{ kind: password-file, file: !file users }, { kind: jwt, secret: planted }]`;
+    const text = `{ kind: mqtt-broker, name: b, slots: 4, listen: { url: 'unix:${socket}', aclFile: !file acl.conf, ${own} } }`;
+    await node.resources.wait((await node.resources.apply([real.file('b.yaml', text)])).revision);
+    const client = await real.connect(`mqtt+unix://${socket}`, { username: 'anna', password });
+    assert.deepEqual(await publishCodes(client, 'a', 'b'), [0, 0x87]);
+    assert.doesNotMatch(JSON.stringify(await node.resources.get('mqtt-broker')), /planted|4f0yRfYN89/);
+  });
+
   it('are named in a warning if they have no rules', async () => {
     const { node, broker } = await real.start();
     await broker.stop();

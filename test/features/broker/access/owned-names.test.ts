@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
+import { mock } from 'node:test';
 import * as fc from 'fast-check';
 import { OwnedNames } from '../../../../src/features/broker/access/owned-names.js';
-import { BrokerFixture, message } from '../broker-fixture.js';
+import { BrokerFixture, leave, message, subscribed } from '../broker-fixture.js';
 
 const own = `\${username}`;
 const authenticate = () => ({ kind: 'admitted' }) as const;
@@ -44,6 +45,18 @@ describe('names that belong to users', () => {
     await worker.say({ cmd: 'subscribe', messageId: 1, subscriptions: subscriptions.slice(0, 1) });
     for (const text of ['1', '2']) await eve.say(message('a', text, 0));
     assert.equal(worker.take().length, 2);
+  });
+
+  it('take a stored session out of a group that is no longer its own', async () => {
+    const fixture = await new BrokerFixture({ authenticate }).start();
+    const stored = { username: 'eve', clean: false, properties: { sessionExpiryInterval: 600 } };
+    await leave(await subscribed(fixture, 'e', { topic: '$share/jobs/a', qos: 1 }, stored));
+    // As after a restart with the option.
+    mock.method(fixture.gate, 'mayJoin', () => false);
+    const eve = await fixture.connect('e', stored);
+    await eve.turn(100);
+    assert.deepEqual(await eve.say(message('a', 'job', 0)), []);
+    assert.equal(fixture.broker.counters.subscriptions, 0);
   });
 
   it('match like a pattern with wildcards', () => {
