@@ -5,6 +5,7 @@ import type { MessageProperties, Properties, PublishPacket, Qos } from '../../io
 import { isPayloadAsSaid, readPublishStart } from '../../io/mqtt/machine/read-packet.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import type { ClientSession, Subscription } from './machine/session.js';
+import { findRetainer } from './machine/slot/retained-charges.js';
 import { IncomingAliases } from '../../io/mqtt/machine/topic-aliases.js';
 import { findTopicFault } from '../../io/mqtt/machine/topic-filter.js';
 import { writeAcknowledgement } from '../../io/mqtt/machine/write-packet.js';
@@ -182,15 +183,15 @@ export class IncomingMessages {
     return this.#findQuotaRefusal(packet, topic);
   }
 
-  #findQuotaRefusal({ qos, retain, payload: { length } }: PublishPacket, topic: string): number | undefined {
-    const { holding, entry, terms, context } = this.#deps;
+  #findQuotaRefusal({ qos, payload: { length } }: PublishPacket, topic: string): number | undefined {
+    const { holding, entry, terms } = this.#deps;
     const { usage, payer } = holding;
     if (usage.findSizeRefusal(payer, length) !== undefined) return codes.quota;
     // A login is stopped by its own queues first, and by those of others only when they are full.
     const isHeavy = qos > 0 && usage.hasHeavyQueues(payer.owner) && entry.mayBeQueued(topic);
     if (isHeavy) usage.refuseByHeap(payer);
     if (isHeavy || (qos > 0 && entry.isHeld(topic))) return terms.level === 5 ? codes.quota : codes.busy;
-    return retain && context.users.retain(payer, topic, length) !== undefined ? codes.quota : undefined;
+    return undefined;
   }
 
   #refuse({ qos, packetId }: PublishPacket, code: number, topic: string): 'more' | 'wait' {
@@ -216,6 +217,7 @@ export class IncomingMessages {
       properties: toMessageProperties(properties),
       expiresAt: messageExpiry === undefined ? undefined : after(context.clock.now(), messageExpiry * 1000),
       publisher: session.clientId,
+      retainer: retain ? findRetainer(this.#deps.holding.payer, this.#deps.user) : undefined,
     });
   }
 

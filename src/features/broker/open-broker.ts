@@ -62,7 +62,6 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
     usual: settings.options.quotas,
     verifiesUsers: gate.verifiesUsers,
   });
-  onStop(() => users.stop());
   const broker = new Broker({
     bus: node.bus,
     placement: await placementOf(node),

@@ -19,8 +19,6 @@ export class UserQuotas implements SlotUsage {
   readonly #sources: QuotaSources;
   /** By owner and client id, for owners with `connectionsMax`. */
   readonly #connected = new Map<string, number>();
-  /** By topic, for owners with `retainedBytesMax`. */
-  readonly #retained = new Map<string, { readonly holding: Holding; readonly bytes: number }>();
 
   constructor(usage: Usage, sources: QuotaSources) {
     this.usage = usage;
@@ -52,28 +50,6 @@ export class UserQuotas implements SlotUsage {
         this.#countConnected(key, -1);
       },
     };
-  }
-
-  /** Counts a retained message in place of the last one of its topic, unless that is above the quota. */
-  retain(payer: Payer, topic: string, payloadBytes: number): UsageRefusal | undefined {
-    const isCounted = payloadBytes > 0 && payer.quotas.retainedBytesMax !== undefined;
-    const bytes = topic.length + payloadBytes;
-    const earlier = this.#retained.get(topic);
-    const growth = bytes - (earlier?.holding.payer.owner === payer.owner ? earlier.bytes : 0);
-    const refusal = isCounted && growth > 0 ? this.usage.findRefusal(payer, 'retained', growth) : undefined;
-    if (refusal !== undefined) return refusal;
-    earlier?.holding.close();
-    this.#retained.delete(topic);
-    if (!isCounted) return undefined;
-    const holding = this.usage.open(payer);
-    holding.add('retained', bytes, heapCosts.message);
-    this.#retained.set(topic, { holding, bytes });
-    return undefined;
-  }
-
-  stop(): void {
-    for (const { holding } of this.#retained.values()) holding.close();
-    this.#retained.clear();
   }
 
   #countConnected(key: string | undefined, change: 1 | -1): void {

@@ -100,6 +100,24 @@ describe('the quotas of a broker', () => {
     assert.equal(await publish(client, 'b', '12345', true), true);
   });
 
+  it('give back retained bytes that expire or that an operator removes, and count a will', async () => {
+    const fixture = await start({ quotas: { retainedBytesMax: 10 } });
+    const client = await fixture.connect('one', ann);
+    await client.say({ ...message('a', '1234567', 1, true), properties: { messageExpiryInterval: 1 } });
+    assert.equal(await publish(client, 'b', '12345', true), false);
+    await fixture.simulator.runAsync(120_000);
+    const again = await fixture.connect('one', ann);
+    assert.equal(await publish(again, 'b', '1234567', true), true);
+    await fixture.simulator.settle(fixture.broker.admin.removeRetained('b').next(), 1000);
+    for (const topic of ['c', 'd']) {
+      await leave(
+        await fixture.connect(topic, { ...ann, will: { topic, payload: Buffer.from('12345'), retain: true } }),
+      );
+    }
+    await fixture.simulator.runAsync(1000);
+    assert.deepEqual([fixture.broker.counters.retained, await publish(again, 'e', '12345', true)], [1, false]);
+  });
+
   it('slow down all connections of a user together, and lose nothing', async () => {
     const fixture = await start({ quotas: { messagesPerSecondMax: 10 } });
     const clients = [await fixture.connect('one', ann), await fixture.connect('two', ann)];

@@ -13,6 +13,8 @@ export interface MessageFields {
   readonly expiresAt?: MonotonicMs | undefined;
   /** The client that published it; empty for a program. */
   readonly publisher?: string;
+  /** The user whose quota counts it while it is retained. */
+  readonly retainer?: string | undefined;
 }
 
 /** One message of a topic. The sessions that wait for it share one object. */
@@ -24,6 +26,7 @@ export class Message {
   readonly properties: MessageProperties | undefined;
   readonly expiresAt: MonotonicMs | undefined;
   readonly publisher: string;
+  readonly retainer: string | undefined;
   /** Packets for subscribers without wishes of their own, when there are several; see `write-publish.ts`. */
   templates: (Uint8Array | undefined)[] | undefined;
 
@@ -35,6 +38,7 @@ export class Message {
     this.properties = fields.properties;
     this.expiresAt = fields.expiresAt;
     this.publisher = fields.publisher ?? '';
+    this.retainer = fields.retainer;
   }
 
   isExpired(now: MonotonicMs): boolean {

@@ -1,10 +1,11 @@
-import type { Message } from '../../../../io/mqtt/machine/message.js';
+import type { Message, MessageFields } from '../../../../io/mqtt/machine/message.js';
 import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
 import { Session } from '../session.js';
 import { type Answer, done, type OfConnection, type OpenCommand } from './commands.js';
 import { encode } from './layout.js';
 import { SlotPacketUses } from './packet-uses.js';
 import { type ClientRecord, type Job, keyMarks, recordLayouts } from './records.js';
+import { findRetainer } from './retained-charges.js';
 import { findEndedClient, type SlotJournal } from './slot-journal.js';
 import { findClientOf, isOtherAccount, type SlotClient, SlotQueues } from './slot-queues.js';
 import { SlotSubscriptions } from './slot-subscriptions.js';
@@ -246,10 +247,11 @@ export class SlotClients {
     this.#update(client, { will: undefined });
     const plain = bytesToMessage(will.message, 0);
     if (plain === undefined) return;
-    const message = state === 'lost' ? withUserProperty(plain, 'will-id', connection.id) : plain;
+    const retainer = plain.retain ? findRetainer(client.holding?.payer, client.record.account) : undefined;
+    const message: MessageFields = state === 'lost' ? withUserProperty(plain, 'will-id', connection.id) : plain;
     this.#journal.addJob({
       kind: 'publish',
-      message: messageToBytes(message, this.#journal.now),
+      message: messageToBytes({ ...message, retainer }, this.#journal.now),
       willId: connection.id,
     });
   }

@@ -1,8 +1,10 @@
+import type { Message } from '../../../../io/mqtt/machine/message.js';
 import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
 import { matchesFilter } from '../../../../io/mqtt/machine/topic-filter.js';
 import type { Answer } from './commands.js';
 import { decode, encode } from './layout.js';
 import { keyMarks, recordLayouts } from './records.js';
+import { RetainedCharges } from './retained-charges.js';
 import type { SlotJournal } from './slot-journal.js';
 import { bytesToMessage } from './stored-message.js';
 import { heapCosts, noQuotas } from '../../../../cluster/access/machine/quotas.js';
@@ -18,16 +20,19 @@ export class SlotRetained {
   /** False if no message has an expiry: then a sweep has nothing to do. */
   #mayExpire = true;
   readonly #holding: Holding | undefined;
+  readonly #charges: RetainedCharges;
 
   constructor(journal: SlotJournal) {
     this.#journal = journal;
     this.#holding = journal.host.users?.usage.open(retainedPayer, 'stored');
+    this.#charges = new RetainedCharges(journal.host.users);
   }
 
   load(records: readonly (readonly [string, Uint8Array])[]): void {
     for (const [key, value] of records) {
       this.#records.push({ key, value });
       this.#count(value, 1);
+      this.#charges.set(key, valueToMessage(value));
     }
     this.#records.sort((left, right) => (left.key < right.key ? -1 : 1));
   }
@@ -35,6 +40,7 @@ export class SlotRetained {
   unload(): void {
     for (const { value } of this.#records) this.#count(value, -1);
     this.#holding?.close();
+    this.#charges.clear();
   }
 
   /** Replaces the message of a topic; an empty payload removes it. Returns a reason code. A repeated command changes nothing. */
@@ -50,7 +56,7 @@ export class SlotRetained {
       return codes.success;
     }
     const value = encode(recordLayouts.retained, { at: now, message: bytes });
-    if (!this.#hasSpace(value, earlier)) {
+    if (!this.#hasSpace(value, earlier) || !this.#charges.allows(key, message)) {
       host.onRetainRefused(message);
       return codes.quota;
     }
@@ -58,6 +64,7 @@ export class SlotRetained {
     if (earlier !== undefined) this.#count(earlier, -1);
     this.#records.splice(at, earlier === undefined ? 0 : 1, { key, value });
     this.#count(value, 1);
+    this.#charges.set(key, message);
     this.#journal.write(key, value);
     if (message.expiresAt !== undefined) this.#mayExpire = true;
     return codes.success;
@@ -109,8 +116,7 @@ export class SlotRetained {
     this.#mayExpire = false;
     for (let at = this.#records.length - 1; at >= 0; at -= 1) {
       const value = this.#records[at]?.value;
-      const record = value && decode(recordLayouts.retained, value);
-      const message = record && bytesToMessage(record.message, 0);
+      const message = value && valueToMessage(value);
       if (message?.isExpired(this.#journal.now) === true) this.#remove(at);
       else if (message?.expiresAt !== undefined) this.#mayExpire = true;
     }
@@ -128,6 +134,7 @@ export class SlotRetained {
   #remove(at: number): void {
     for (const { key, value } of this.#records.splice(at, 1)) {
       this.#count(value, -1);
+      this.#charges.set(key, undefined);
       this.#journal.write(key, undefined);
     }
   }
@@ -152,12 +159,17 @@ export class SlotRetained {
   }
 }
 
+function valueToMessage(value: Uint8Array): Message | undefined {
+  const record = decode(recordLayouts.retained, value);
+  return record && bytesToMessage(record.message, 0);
+}
+
 /** What the keys of all retained messages for a filter begin with. `a/#` also matches `a`. */
 export function filterToPrefix(filter: string): string {
   return keyMarks.retained + filter.replace(/(?:\+|\/?#).*/s, '');
 }
 
-/** A stored message does not name its user, so all of them are one owner for the heap. */
+/** Most stored messages do not name their user, so all of them are one owner for the heap. */
 const retainedPayer = { owner: 'publishers of retained messages', quotas: noQuotas };
 const pageBytes = 32_768;
 const pageTopicsMax = 1000;

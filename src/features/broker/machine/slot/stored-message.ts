@@ -19,6 +19,8 @@ const layout: Layout<MessageFields> = {
     writer.text(message.publisher ?? '');
     time.write(writer, message.expiresAt);
     writeProperties(writer, message.properties ?? noProperties);
+    // Earlier releases skip what follows the properties.
+    if (message.retainer !== undefined) writer.text(message.retainer);
   },
   read: (reader) => {
     const topic = text.read(reader);
@@ -29,9 +31,19 @@ const layout: Layout<MessageFields> = {
     const at = time.read(reader);
     // Headers of a program can have texts that MQTT forbids. Such a message goes on without its properties.
     const read = readProperties(reader, 'publish');
+    const retainer = typeof read === 'string' || reader.remaining === 0 ? undefined : text.read(reader);
     reader.rest();
     const properties = typeof read === 'string' || read === noProperties ? undefined : read;
-    return { topic, payload, qos, retain, publisher, properties, expiresAt: at === undefined ? at : toMonotonicMs(at) };
+    return {
+      topic,
+      payload,
+      qos,
+      retain,
+      publisher,
+      retainer,
+      properties,
+      expiresAt: at === undefined ? at : toMonotonicMs(at),
+    };
   },
 };
 
