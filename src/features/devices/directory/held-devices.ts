@@ -58,7 +58,7 @@ export class HeldDevices {
   constructor(context: DirectoryContext, owners: Owners) {
     this.#context = context;
     this.#owners = owners;
-    this.outbox = new NewsOutbox(context, owners, (eviction) => this.evict(eviction));
+    this.outbox = new NewsOutbox(context, owners, this);
     this.#log = new LimitedLog(context.logger, context.clock);
     this.#rounds = new Rounds(context, 500, () =>
       forEachAtOnce([...this.#slots], 16, (slot) => this.#compare(...slot)),

@@ -40,6 +40,13 @@ const activityMs = 1000;
 const activityGapMs = 250;
 const unsentMax = 500_000;
 const stopMsMax = 3000;
+const tooManyText = `a device has at most ${propertiesMax} latest values, with 16 KiB together`;
+
+/** What the outbox tells the devices of its node. */
+export interface OutboxHandlers {
+  evict(eviction: Eviction): void;
+  reportDrop(name: string, why: string): void;
+}
 
 /** Brings claims, values and log lines to the owners of the records. Only the newest of each device waits, and it is repeated until it arrives. */
 export class NewsOutbox {
@@ -47,7 +54,7 @@ export class NewsOutbox {
   backups: ValueBackups | undefined;
   readonly #context: DirectoryContext;
   readonly #owners: Owners;
-  readonly #evict: (eviction: Eviction) => void;
+  readonly #handlers: OutboxHandlers;
   readonly #unsent = new SplitMap<string, Unsent>(hashText);
   /** The names to send, for each slot that is being sent to. */
   readonly #due = new Map<number, Set<string>>();
@@ -56,10 +63,10 @@ export class NewsOutbox {
   #onIdle: (() => void) | undefined;
   #isStopped = false;
 
-  constructor(context: DirectoryContext, owners: Owners, evict: (eviction: Eviction) => void) {
+  constructor(context: DirectoryContext, owners: Owners, handlers: OutboxHandlers) {
     this.#context = context;
     this.#owners = owners;
-    this.#evict = evict;
+    this.#handlers = handlers;
     this.#leaving = new DelayedNames(context.clock, reconnectMs, 5, (name) => this.#send(name));
     this.#active = new DelayedNames(context.clock, activityMs, activityGapMs, (name) => this.#send(name));
   }
@@ -94,9 +101,10 @@ export class NewsOutbox {
       // A value that is too large still ends the one before it.
       const value = typeof given === 'number' || isSmall(property, given) ? given : undefined;
       const last = values.get(property);
-      if (value !== given) this.#context.count('dropped');
-      if (last === undefined && (values.size >= propertiesMax || property.length > 256)) this.#context.count('dropped');
-      else if (isPartial && hasFields(value)) values.set(property, joinValues(last, [property, timeMs, value, true]));
+      if (value !== given) this.#handlers.reportDrop(name, `${property.slice(0, 64)} is too large for a latest value`);
+      if (last === undefined && (values.size >= propertiesMax || property.length > 256)) {
+        this.#handlers.reportDrop(name, tooManyText);
+      } else if (isPartial && hasFields(value)) values.set(property, joinValues(last, [property, timeMs, value, true]));
       else if (last?.length === 3) replaceValue(last, timeMs, value);
       else values.set(property, joinValues(last, [property, timeMs, value]));
     }
@@ -141,7 +149,8 @@ export class NewsOutbox {
   #open(name: string, sizeMax: number): Unsent | undefined {
     let unsent = this.#unsent.get(name);
     if (unsent !== undefined) return unsent;
-    if (this.#unsent.size >= sizeMax || this.#isStopped) this.#context.count('dropped');
+    if (this.#isStopped) this.#context.count('dropped');
+    else if (this.#unsent.size >= sizeMax) this.#handlers.reportDrop(name, 'too much waits for the records of devices');
     else {
       this.#unsent.set(
         name,
@@ -171,7 +180,7 @@ export class NewsOutbox {
       try {
         const evictions = await this.#owners.call(slot, 'tell', news);
         for (const sent of news) this.#confirm(sent);
-        for (const eviction of evictions) this.#evict(eviction);
+        for (const eviction of evictions) this.#handlers.evict(eviction);
       } catch (error) {
         reportRetry(this.#context, error);
         // A value that cannot be encoded must not hold back the states of its slot.
@@ -193,18 +202,24 @@ export class NewsOutbox {
       if (unsent === undefined) continue;
       unsent.isChanged = false;
       this.#active.delete(name);
+      const activity = this.activityOf(name);
+      if (activity.values.length < (unsent.values?.size ?? 0)) this.#handlers.reportDrop(name, tooManyText);
       news.push({
         name,
         claim: this.#leaving.has(name) ? unsent.earlier : unsent.claim,
-        activity: this.activityOf(name),
+        activity,
       });
     }
     return news;
   }
 
   #dropValues(news: readonly DeviceNews[]): void {
-    for (const { name } of news) this.#unsent.get(name)?.values?.clear();
-    this.#context.count('dropped');
+    for (const { name } of news) {
+      const values = this.#unsent.get(name)?.values;
+      if (values === undefined || values.size === 0) continue;
+      values.clear();
+      this.#handlers.reportDrop(name, 'its latest values were sent with one that cannot be stored');
+    }
   }
 
   #confirm({ name, claim }: DeviceNews): void {

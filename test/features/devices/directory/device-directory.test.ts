@@ -138,8 +138,9 @@ describe('the device directory', () => {
     const log = await cluster.settle(devices.log('p/a'));
     assert.deepEqual(
       log.map(({ kind }) => kind),
-      ['connected', ...Array.from({ length: 8 }, () => 'unreadable'), 'disconnected'],
+      ['connected', 'dropped', 'dropped', ...Array.from({ length: 8 }, () => 'unreadable'), 'disconnected'],
     );
+    assert.match(`${log[1]?.text}; ${log[2]?.text}`, /^big is too large.*; a device has at most 256 latest values/);
   });
 
   it('reads history from a stream', async () => {
