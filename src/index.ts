@@ -145,7 +145,14 @@ export type {
   FrameMessage,
   ProtocolDefinition,
 } from './features/devices/api/device-definition.js';
-export type { Framing, LengthField } from './features/devices/api/device.js';
+export type {
+  DeviceRequest,
+  DirectoryAnswer,
+  DirectoryQuestion,
+  Framing,
+  LengthField,
+  RequestRoute,
+} from './features/devices/api/device.js';
 export { createMqttGateway, type MqttGateway } from './features/broker/mqtt-gateway.js';
 export { JsonLogger, type JsonLoggerOptions, type LogLevel } from './io/nodejs/json-logger.js';
 export type { NodeExtension } from './node/node-extension.js';

@@ -33,17 +33,18 @@ export function resolveMqttConfig(
       : [{ kind: 'password-file', file: passwords } as const, written?.logins ?? []].flat();
   const flags = withoutUndefined({ listen: mqtt === undefined ? undefined : toUrls(mqtt, from), logins, aclFile });
   const given = { devices: true, insecure, ...written, ...flags };
-  // JetLinks' protocol has its own login.
-  const options = devices?.includes('jetlinks') === true ? withJetLinksLogin(given) : given;
+  const options = withOwnLogins(given, devices ?? []);
   check(options, mqtt === undefined ? 'mqttBroker has a listener' : `${from} is ${JSON.stringify(mqtt)}`);
   return options;
 }
 
-function withJetLinksLogin(options: MqttBrokerOptions): MqttBrokerOptions {
+/** The protocols of other platforms have their own logins. */
+function withOwnLogins(options: MqttBrokerOptions, devices: readonly string[]): MqttBrokerOptions {
   const { insecure, logins } = options;
-  return insecure === true && logins === undefined
+  const own = (['jetlinks', 'thingsboard'] as const).filter((kind) => devices.includes(kind)).map((kind) => ({ kind }));
+  return own.length === 0 || (insecure === true && logins === undefined)
     ? options
-    : { ...options, logins: [{ kind: 'jetlinks' } as const, logins ?? []].flat() };
+    : { ...options, logins: [own, logins ?? []].flat() };
 }
 
 /** A mistake is reported before the node starts. */

@@ -117,7 +117,7 @@ function followEndedLogins(node: FeatureHost, { host: { held } }: NodeDevices): 
 /** Lets other nodes reach the devices of this one. */
 function serveHolder(
   rpc: RpcManager,
-  { host, queries }: NodeDevices,
+  { host, index, queries }: NodeDevices,
   revocations: Revocations,
   ended: EndedLogins,
 ): void {
@@ -135,6 +135,7 @@ function serveHolder(
         if (reason === 'was removed') held.outbox.forget(name);
       },
       activity: (name) => held.outbox.activityOf(name),
+      search: (keys) => index.find(keys),
       has: (name) => held.find(name) !== undefined,
       visit: (visit) => host.visits.receive(visit),
       list: (input) => queries.listOwned(input),

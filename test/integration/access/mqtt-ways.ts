@@ -61,7 +61,7 @@ function createRow(create: CreateUser): Row<Visitor> {
       return { ...user, client: await site.connect(user.options, user.url) };
     },
     rights: {
-      'mqtt-publish': ({ client, base }) => tryEach([`${base}/x`, 'boiler/other/x'], (to) => mayPublish(client, to)),
+      'mqtt-publish': tryPublish,
       'mqtt-subscribe': trySubscribe,
       'mqtt-read': async ({ client, base }, site) => {
         const got: string[] = [];
@@ -80,6 +80,10 @@ function createRow(create: CreateUser): Row<Visitor> {
 
 function createWay(create: CreateUser): Way {
   return defineWay(createRow(create));
+}
+
+function tryPublish({ client, base }: Visitor): Promise<boolean[]> {
+  return tryEach([`${base}/x`, 'boiler/other/x'], (to) => mayPublish(client, to));
 }
 
 function trySubscribe({ client, base }: Visitor): Promise<boolean[]> {
@@ -109,6 +113,13 @@ async function connectAs(
 
 const everything = { publish: ['/**'], subscribe: ['/**'] };
 const accountRow = createRow(account);
+const tokenRow = createRow(async (site, name) => {
+  const setToken = (accessToken: string): Promise<unknown> =>
+    site.node.devices.put(`lamp/${name}`, { secrets: { accessToken } });
+  await setToken(`token-${name}`);
+  const options = { username: `token-${name}`, password: '' };
+  return { name, base: 'v1/devices/me', options, revoke: () => setToken(`other-${name}`) };
+});
 
 /** A row for each login of the broker. */
 export const mqttWays: Readonly<Record<string, Way>> = {
@@ -175,6 +186,16 @@ export const mqttWays: Readonly<Record<string, Way>> = {
       options: { clientId: name, username, password },
       revoke: () => setKey('another'),
     };
+  }),
+  thingsboard: defineWay({
+    ...tokenRow,
+    // It reads only what the device gateway sends, so it has no queued messages and no topic to read.
+    rights: { 'mqtt-publish': tryPublish, 'mqtt-subscribe': trySubscribe },
+    revoke: async ({ client, revoke: end }) => {
+      const disconnected = nextDisconnect(client);
+      await end();
+      assert.equal((await disconnected).reasonCode, 0x87);
+    },
   }),
   'password-file': createWay(async (site, name) => {
     await site.setInPasswordFile(name, true);

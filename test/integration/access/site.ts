@@ -163,6 +163,7 @@ export class Site {
       { kind: 'accounts' },
       { kind: 'devices' },
       { kind: 'jetlinks' },
+      { kind: 'thingsboard' },
       { kind: 'password-file', file: this.file('passwords', '') },
       { kind: 'jwt', secret: jwtSecret },
       { kind: 'sql', database, query: 'users ${username}', aclQuery: 'rules ${username}' },

@@ -114,7 +114,8 @@ export class DeviceView implements DeviceClient {
   async send(command: TransportMessage): Promise<void> {
     const { topic, payload, qos, headers, retain = false, isPushed = false } = command;
     const filters = [...(this.#filters ?? [])].filter(([filter]) => matchesFilter(filter, topic));
-    if ((filters.length === 0 && !isPushed) || !this.#principal.allows('mqtt-read', this.#root + topic)) {
+    const mayRead = this.isPrivate(topic) || this.#principal.allows('mqtt-read', this.#root + topic);
+    if ((filters.length === 0 && !isPushed) || !mayRead) {
       throw new ClusterError('unavailable', `client ${this.clientId} did not subscribe to ${topic}`);
     }
     if (this.#client.isFull) throw new ClusterError('overloaded', `client ${this.clientId} does not read its messages`);
@@ -155,6 +156,11 @@ export class DeviceView implements DeviceClient {
   /** Says whether the client's own messages on a topic are kept from it. A device would mistake them for commands. */
   isEcho(topic: string): boolean {
     return this.#echoes?.has(this.#toOwn(topic)) === true;
+  }
+
+  /** All devices use the topic, so its messages are between one of them and the gateway. */
+  isPrivate(topic: string): boolean {
+    return this.tenant === undefined && this.#handlers?.isPrivateTopic?.(topic) === true;
   }
 
   /** Offers a message to the gateway. `topic-invalid` means that it is not the message of a device. */

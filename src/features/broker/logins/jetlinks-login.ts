@@ -52,15 +52,16 @@ export function isJetLinksSignature(
 
 /** Its own topics can name only itself and its children, and the directory checks the parent of those. */
 function admit({ product, id }: DeviceRef, products: Products): BrokerAdmission {
-  const base = `/${product}/${id}/`;
-  const isOwn = (topic: string): boolean => topic.startsWith(base);
+  const base = `${product}/${id}/`;
+  const isOwn = (topic: string): boolean => topic.startsWith(base, topic.startsWith('/') ? 1 : 0);
   return {
     kind: 'admitted',
     user: `${product}/${id}`,
     mayPublish: isOwn,
     maySubscribe: isOwn,
     // JetLinks never sends a device its own messages.
-    mayRead: (topic) => isOwn(topic) && /\/(?:read|write|invoke|upgrade|(?:time-sync|pull)\/reply)$/.test(topic),
+    mayRead: (topic) =>
+      isOwn(topic) && /\/(?:read|write|invoke|upgrade|state-check|disconnect|(?:time-sync|pull)\/reply)$/.test(topic),
     allows: (device) => products.find(device.product)?.model.login === 'jetlinks',
   };
 }

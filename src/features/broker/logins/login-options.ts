@@ -92,6 +92,7 @@ export const loginField = either([
     certificate: noFields,
     anonymous: noFields,
     jetlinks: noFields,
+    thingsboard: noFields,
     'password-file': fields({
       /** A password file in the format of mosquitto. */
       file: path({ required: true }),

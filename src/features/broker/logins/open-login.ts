@@ -6,6 +6,7 @@ import type { Access } from '../../../cluster/access/api.js';
 import type { Passwords } from '../../../cluster/access/passwords.js';
 import { passwordsOf } from '../../../host/node-passwords.js';
 import { createJetLinksLogin } from './jetlinks-login.js';
+import { createThingsBoardLogin } from './thingsboard-login.js';
 import { createHttpLogin } from './http-login.js';
 import type { ResolvedLogin } from './login-options.js';
 import { findPasswordCheck, isSameSecret, readPasswordFile, sha256 } from './password-hashes.js';
@@ -18,13 +19,14 @@ import { followLabels } from '../../devices/api/follow-labels.js';
 export async function openLogin(login: ResolvedLogin, deps: LoginDeps): Promise<Login> {
   const { parts, onStop, revoke } = deps;
   // A hook may ask the directory too.
-  if (typeof login === 'function' || login.kind === 'devices' || login.kind === 'jetlinks') {
+  if (typeof login === 'function' || ['devices', 'jetlinks', 'thingsboard'].includes(login.kind)) {
     onStop(deviceRevocationsOf(deps.node).listen(revoke));
   }
   if (typeof login === 'function') return login;
   if (login.kind === 'password-file') return openPasswordFile(login.file, deps);
   if (login.kind === 'jwt') return (await import('./jwt-login.js')).createJwtLogin(login, deps);
   if (login.kind === 'jetlinks') return createJetLinksLogin(deps.node);
+  if (login.kind === 'thingsboard') return createThingsBoardLogin(deps.node);
   if (login.kind === 'http') return createHttpLogin(login, deps);
   if (login.kind === 'sql') return (await import('./sql-login.js')).createSqlLogin(login, deps);
   if (login.kind === 'anonymous') return ({ user }) => (user === undefined ? { kind: 'admitted' } : nextLogin);

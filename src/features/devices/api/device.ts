@@ -85,7 +85,12 @@ export type Authenticate = (attempt: ConnectAttempt) => Admission | Promise<Admi
 
 /** The answer of the hook. `allows` is called for each device that the client names: it MUST be fast and MUST NOT throw. */
 export type Admission =
-  | { readonly kind: 'admitted'; readonly allows: (device: DeviceRef) => boolean }
+  | {
+      readonly kind: 'admitted';
+      readonly allows: (device: DeviceRef) => boolean;
+      /** HTTP and CoAP: the verified user, if the request does not name it. */
+      readonly user?: string;
+    }
   | {
       readonly kind: 'refused';
       readonly reason: 'bad-credentials' | 'not-authorized' | 'unavailable';
@@ -110,6 +115,8 @@ export interface DeviceClientHandlers {
    * from another client only after a message for it.
    */
   onSubscribe(filter: string, mayOnlyWatch?: boolean): SubscribeOutcome;
+  /** See `DeviceProtocol.isPrivateTopic`. */
+  isPrivateTopic?(topic: string): boolean;
   /** The client unsubscribes from a granted filter. */
   onUnsubscribe(filter: string): void;
   /** The connection has ended. Called exactly once, as the last event. A will, if it is due, comes before as a message. */
@@ -153,6 +160,8 @@ export interface TransportMessage {
   readonly headers: Readonly<Record<string, string>>;
   /** Set if the transport knows a repetition: it then has the same id, and no other message has it. */
   readonly id?: string | undefined;
+  /** Set if the transport says that the payload has one of these formats. */
+  readonly format?: 'cbor' | 'senml+json' | 'senml+cbor' | undefined;
   /** Set by transports with requests. The gateway fills in the protocol's answer, or the reason of a refusal. */
   readonly response?: { body?: Uint8Array; why?: string };
 }
@@ -165,6 +174,8 @@ export interface Framing {
   readonly length?: LengthField;
   /** Returns the size of the frame that the bytes begin with, or `undefined` if it needs more of them. It throws to end the connection. */
   readonly measure?: (bytes: Uint8Array) => number | undefined;
+  /** Each frame begins with these bytes. Others between frames, such as the heartbeat of a modem, are skipped. */
+  readonly start?: string | Uint8Array | readonly number[];
   /** A larger frame ends the connection. @defaultValue `messageBytesMax` of the listener */
   readonly max?: number;
 }
@@ -235,6 +246,7 @@ export interface DeviceLogin {
  * `send`: an answer to the client, such as an acknowledgement. It is sent only if the items before it were accepted.
  * `unreadable`: a part of the message cannot be used. The logs get the reason, and the message is accepted.
  * `more`: the rest of a large message. `read` is called in a later callback, before the client's next message. It needs its own copy of the payload.
+ * With `needs`, the gateway asks the directory first, and `read` gets the answer.
  */
 export type DeviceSignal =
   | (DeviceOrigin & { readonly kind: 'online' })
@@ -242,7 +254,48 @@ export type DeviceSignal =
   | (DeviceOrigin & { readonly kind: 'unreadable'; readonly why: string })
   | (DeviceLogin & { readonly kind: 'login'; readonly refusal?: TransportMessage | undefined })
   | { readonly kind: 'send'; readonly message: TransportMessage }
-  | { readonly kind: 'more'; readonly read: () => Decoded };
+  | { readonly kind: 'more'; readonly needs?: DirectoryQuestion; readonly read: (facts?: DirectoryAnswer) => Decoded };
+
+/** What a protocol asks the directory, about a device that its client may speak for. */
+export interface DirectoryQuestion {
+  readonly device: DeviceRef;
+  /** Asks for the products of these children of the device. Without it, the question is for settings and latest values. */
+  readonly children?: readonly string[];
+  /** The parent that asks. It learns nothing unless the entry of the device names it. */
+  readonly via?: DeviceRef | undefined;
+}
+
+/** The answer to a `DirectoryQuestion`. */
+export interface DirectoryAnswer {
+  /** By the id of a child. Unknown children are missing. */
+  readonly products?: ReadonlyMap<string, string>;
+  readonly settings?: Readonly<Record<string, unknown>>;
+  readonly properties?: Readonly<Record<string, unknown>>;
+}
+
+/** A request of HTTP or CoAP, before its login. */
+export interface DeviceRequest {
+  /** Without the first slash. */
+  readonly path: string;
+  /** `send` is POST or PUT. The others are GET. */
+  readonly method: 'send' | 'fetch' | 'observe';
+  readonly findQuery: (name: string) => string | undefined;
+}
+
+/** What a request means, for protocols whose paths are not just topics. */
+export interface RequestRoute {
+  readonly topic: string;
+  /** The user of a request that has only a password. */
+  readonly user?: string;
+  /** A secret in the path. The hook `authenticate` gets it as a password without a user. */
+  readonly token?: string;
+  /** A GET with this is a message, and does not wait for commands. */
+  readonly payload?: Uint8Array;
+  /** HTTP: longest wait for a command. The answer after it is 408. */
+  readonly waitMs?: number;
+  /** CoAP: a command is sent without its topic. */
+  readonly isOwnForm?: boolean;
+}
 
 /** One thing that a frame says. */
 export type DecodedItem = DeviceMessage | DeviceSignal;
@@ -307,6 +360,8 @@ export interface DeviceProtocol {
   readonly needsLogin?: boolean | undefined;
   /** It reads a message with what earlier ones have said, so a shared subscription cannot divide them. */
   readonly needsAllMessages?: boolean | undefined;
+  /** It reads and writes JSON, so HTTP and CoAP convert CBOR and SenML for it. */
+  readonly isJson?: boolean | undefined;
   /** For devices that send only while their host is online. */
   readonly hostState?: HostState | undefined;
   /** Reads a message. `client` is for transports on which the connection, not the topic, identifies the device. */
@@ -317,6 +372,12 @@ export interface DeviceProtocol {
   grantsFilter?(filter: string, client: DeviceClient): boolean;
   /** Among several protocols of a listener: the filter is for topics of this one, so that later ones do not take it for a device. */
   claimsFilter?(filter: string): boolean;
+  /** Among several protocols of a listener: the others are asked first about this topic or filter. */
+  yieldsTopic?(topic: string): boolean;
+  /** All devices use this topic, each for itself. A broker gives its messages to no subscriber, and sends commands on it whatever the client may read. */
+  isPrivateTopic?(topic: string): boolean;
+  /** Finds topic and login in a request of HTTP or CoAP. Without a result, the path is the topic. */
+  findRoute?(request: DeviceRequest): RequestRoute | undefined;
   /** Writes a command as a message for the client that carries the device. Returns a fault if it cannot carry the name or input. */
   encode(device: DeviceRef, command: DeviceCommand, client?: DeviceClient): EncodedCommand | DeviceFault;
 }

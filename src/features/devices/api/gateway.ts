@@ -178,6 +178,7 @@ export async function openGateway(
       logger,
       host: devices.host,
       login,
+      ask: (question) => devices.answer(question),
       revocations: deviceRevocationsOf(node),
       products: productsOf(node),
       usage: usageOf(node),

@@ -1,4 +1,5 @@
 import { ClusterError } from '../../../core/errors.js';
+import type { Secrets } from '../../../core/secrets.js';
 import { applyClaim, type Claim, ruleOn } from '../machine/presence.js';
 import type { CallResult, OwnedCall, Placement } from '../../../state/placement/api.js';
 import { mergeActivity } from './activity.js';
@@ -13,6 +14,7 @@ import { KeptCommands } from './kept-commands.js';
 import { OwnedRecords, type RecordUpdate } from './owned-records.js';
 import { OwnedSecrets } from './owned-secrets.js';
 import { openEntry } from './sealed-secrets.js';
+import { RecordIndex } from './record-index.js';
 import { RecordSweeper } from './record-sweeper.js';
 import { SlotQueries } from './slot-queries.js';
 
@@ -21,6 +23,7 @@ export interface OwnerDeps {
   readonly placement: Placement;
   readonly wire: DirectoryWire;
   readonly holders: Holders;
+  readonly secrets: Secrets;
   readonly slots: number;
   /** A merge would drop one of two changes of an entry, and both halves would send a kept command. */
   readonly isStrict: boolean;
@@ -34,6 +37,7 @@ type Handlers = {
 export class DirectoryOwner implements Owners {
   readonly slots: readonly number[];
   readonly queries: SlotQueries;
+  readonly index: RecordIndex;
   readonly #context: DirectoryContext;
   readonly #deps: OwnerDeps;
   readonly #records: OwnedRecords;
@@ -71,6 +75,7 @@ export class DirectoryOwner implements Owners {
       loaded: (slot) => {
         if (!isJoined) return;
         this.#records.names.forget(slot);
+        this.index.onLoaded(slot);
         this.#sweeper.onLoaded(slot);
         this.#secrets.onLoaded(slot);
       },
@@ -78,6 +83,7 @@ export class DirectoryOwner implements Owners {
     });
     isJoined = true;
     this.#records = new OwnedRecords(context, role, wire);
+    this.index = new RecordIndex(context, deps.secrets, this.#records);
     this.#secrets = new OwnedSecrets(context, this.#records);
     context.dataKeys.holders.add(this.#secrets);
     this.queries = new SlotQueries(this.#records, context.pacer);

@@ -6,6 +6,7 @@ import type { Activity } from './activity.js';
 import type { Order } from './device-record.js';
 import type { Visit } from './device-visits.js';
 import type { Eviction, NodeCalls } from './directory-calls.js';
+import type { IndexAnswer } from './record-index.js';
 
 /** Why the logins of a device end. */
 export type LoginEnd = 'has a new secret' | 'is disabled' | 'was removed';
@@ -29,6 +30,7 @@ export const holderContract = defineService('scalebus.device-holder', {
     endedSince: call<number, readonly EndedLogin[]>({ idempotent: true }),
     activity: call<string, Activity>(),
     has: call<string, boolean>(),
+    search: call<readonly string[], IndexAnswer>(),
     visit: call<Visit, boolean>(),
     list: call<NodeCalls['list'][0], NodeCalls['list'][1]>(),
     count: call<NodeCalls['count'][0], NodeCalls['count'][1]>(),
@@ -92,6 +94,13 @@ export class Holders {
     const instance = this.#node.rpc.instances(holderContract.name).find((one) => one.node === node);
     if (instance === undefined) return undefined;
     return 'endedSince' in instance.service.methods ? this.#client.endedSince(sinceMs, { node }) : [];
+  }
+
+  /** Asks each node that can for its records with these keys. */
+  search(keys: readonly string[]): { readonly asked: readonly Promise<IndexAnswer>[]; readonly hasOldNodes: boolean } {
+    const nodes = this.#nodesWith('search');
+    const asked = nodes.map((node) => this.#client.search(keys, { node, timeoutMs: 5 * answerMs }));
+    return { asked, hasOldNodes: nodes.length < this.#nodesWith('has').length };
   }
 
   /** What the node has not told the owner yet. */

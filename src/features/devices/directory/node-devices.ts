@@ -3,7 +3,7 @@ import { ClusterError } from '../../../core/errors.js';
 import { bytesToText, textToBytes } from '../../../core/text.js';
 import type { RpcManager } from '../../../cluster/rpc/rpc-manager.js';
 import type { BusSubscription } from '../../../cluster/bus/api.js';
-import type { Admission, ConnectAttempt, DeviceLogin } from '../api/device.js';
+import type { Admission, ConnectAttempt, DeviceLogin, DirectoryAnswer, DirectoryQuestion } from '../api/device.js';
 import type {
   DeviceCommandOptions,
   DeviceCommandResult,
@@ -19,7 +19,6 @@ import type {
   DeviceValues,
   DeviceVerdict,
 } from '../api.js';
-import type { Secrets } from '../../../core/secrets.js';
 import { type Activity, mergeActivity, noActivity } from './activity.js';
 import { checkNotAborted, ClusterCommands, type NamedOutcome, planCommand } from './cluster-commands.js';
 import { outcomeToResult } from './command-outcome.js';
@@ -29,19 +28,20 @@ import { type ScopedFilter, type ScopedQuery, toInfo } from './device-info.js';
 import { checkFilter, countDevices, listDevices, type ListSources } from './device-lists.js';
 import { findName, nameToRef, refToName, toName } from './device-name.js';
 import type { DeviceRecord } from './device-record.js';
+import { DeviceSearch } from './device-search.js';
 import { DeviceWatch } from './device-watch.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
 import { DirectoryOwner, type OwnerDeps } from './directory-owner.js';
 import { type DeviceEdge, EdgeDevices } from './edge-devices.js';
 import { followOldNodes } from './follow-old-nodes.js';
 import { GatewayHost } from './gateway-host.js';
+import { type RecordIndex, tokenSecret } from './record-index.js';
 import { ValueBackups } from './value-backups.js';
 import type { SlotQueries } from './slot-queries.js';
 
 /** What `node.devices` needs. */
 export interface NodeDevicesDeps extends OwnerDeps {
   readonly history: HistorySources;
-  readonly secrets: Secrets;
   readonly rpc: RpcManager;
 }
 
@@ -51,6 +51,8 @@ export class NodeDevices implements Devices {
   /** Answers other nodes about the records of this one. */
   readonly queries: SlotQueries;
   readonly #sources: ListSources;
+  readonly index: RecordIndex;
+  readonly #search: DeviceSearch;
   readonly #context: DirectoryContext;
   readonly #deps: NodeDevicesDeps;
   readonly #owner: DirectoryOwner;
@@ -72,6 +74,8 @@ export class NodeDevices implements Devices {
     this.#commands = new ClusterCommands(context, this.#owner, deps.holders, this.host.held);
     const { outbox } = this.host.held;
     if (deps.isStrict) outbox.backups = new ValueBackups(context, deps.rpc, this.#owner, outbox);
+    this.index = this.#owner.index;
+    this.#search = new DeviceSearch(context, deps);
     this.#oldNodes = followOldNodes(context, this.host.held);
   }
 
@@ -171,16 +175,21 @@ export class NodeDevices implements Devices {
       return this.host.login(device, (secrets) => verify(secrets, this.#context.clock.wallMs()));
     }
     if (secret === undefined) return this.host.identify(device);
-    const { secrets } = this.#deps;
-    // Hashes have one length, so the comparison does not show the length of the secret.
-    const hash = (text: string): Uint8Array => secrets.hmac(textToBytes(device.id), textToBytes(text));
-    return this.host.login(
-      device,
-      ({ password }) => password !== undefined && secrets.isEqual(hash(password), hash(secret)),
-    );
+    return this.host.login(device, ({ password }) => this.#isSame(password, secret));
+  }
+
+  /** Answers a protocol. Rejects if records are out of reach. */
+  async answer({ device, children, via }: DirectoryQuestion): Promise<DirectoryAnswer> {
+    if (children !== undefined) return { products: await this.#search.findProducts(device, children) };
+    const [{ settings = {}, parent, registered }, { properties }] = await Promise.all([
+      this.get(device),
+      this.read(device),
+    ]);
+    return via !== undefined && registered && parent !== refToName(via) ? {} : { settings, properties };
   }
 
   async authenticate({ user, password = emptyBytes }: ConnectAttempt): Promise<Admission> {
+    if (user === undefined && password.length > 0) return this.#admitByToken(bytesToText(password));
     const name = findName(user);
     if (name === undefined) return { kind: 'refused', reason: 'not-authorized' };
     const verdict = await this.login({ device: nameToRef(name), secret: bytesToText(password) });
@@ -208,6 +217,35 @@ export class NodeDevices implements Devices {
     this.host.held.outbox.backups?.stop();
     for (const watch of this.#watches) watch.stop();
     this.#owner.stop();
+  }
+
+  async #admitByToken(token: string): Promise<Admission> {
+    const found = await this.#search.findByToken(token).catch((error: unknown) => reportRetry(this.#context, error));
+    if (found === undefined) return { kind: 'refused', reason: 'unavailable' };
+    const [device, other] = found;
+    if (device === undefined) return { kind: 'refused', reason: 'bad-credentials' };
+    if (other !== undefined) {
+      for (const one of found) this.host.log(one, 'refused', `another device has the same ${tokenSecret}`);
+      return { kind: 'refused', reason: 'not-authorized' };
+    }
+    // An open product would also admit a device whose secrets have just been removed.
+    const proof = { isGiven: false };
+    const verdict = await this.host.login(
+      device,
+      (secrets) => (proof.isGiven = this.#isSame(secrets[tokenSecret], token)),
+    );
+    if (verdict !== 'admitted') return { kind: 'refused', reason: verdict };
+    const user = refToName(device);
+    return proof.isGiven
+      ? { kind: verdict, user, allows: (one) => refToName(one) === user }
+      : { kind: 'refused', reason: 'bad-credentials' };
+  }
+
+  /** Hashes have one length, so the comparison does not show the length of the secret. */
+  #isSame(stored: string | undefined, given: string): boolean {
+    const { secrets } = this.#deps;
+    const hash = (text: string): Uint8Array => secrets.hmac(textToBytes('secret'), textToBytes(text));
+    return stored !== undefined && secrets.isEqual(hash(stored), hash(given));
   }
 
   async #record(name: string): Promise<DeviceRecord> {

@@ -22,6 +22,8 @@ export class OwnedRecords {
   readonly role: PlacedRole;
   readonly wire: DirectoryWire;
   readonly names: SortedNames;
+  /** Hears each change, also one that then fails. */
+  onWrite: (update: RecordUpdate) => void = () => undefined;
   readonly #context: DirectoryContext;
 
   constructor(context: DirectoryContext, role: PlacedRole, wire: DirectoryWire) {
@@ -53,6 +55,7 @@ export class OwnedRecords {
     const changes = revised.map(({ name, after }) => ({ key: name, value: this.wire.writeRecord(name, after) }));
     const slot = this.role.slotOf(updates[0].name);
     for (const { name } of updates) this.names.add(slot, name);
+    for (const update of updates) this.onWrite(update);
     await this.role.writeSlot(slot, changes);
     await context.pacer.take(updates.length / 2);
     for (const { name, before, after } of revised) {

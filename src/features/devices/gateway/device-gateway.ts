@@ -23,6 +23,7 @@ import type { Startable } from '../../../core/life-cycle.js';
 import { DeviceCommands } from './device-commands.js';
 import { DeviceInbox } from './device-inbox.js';
 import type { CheckLogin, InboxDeps } from './inbox-deps.js';
+import type { AskDirectory } from './directory-questions.js';
 import { DevicePublisher } from './device-publisher.js';
 import {
   createGatewayCounters,
@@ -62,6 +63,8 @@ export interface GatewayDeps {
   readonly products?: Products;
   /** Checks the `login` items of the protocol. Without it every login is accepted. */
   readonly login?: CheckLogin;
+  /** Without it the directory knows nothing that a protocol asks. */
+  readonly ask?: AskDirectory;
   /** By `product/id`. Without it a login lasts as long as its connection. */
   readonly revocations?: Revocations;
   /** Without it the gateway counts by itself. */
@@ -88,6 +91,7 @@ export class DeviceGateway implements Startable {
   /** When a fault of each client was last logged. */
   readonly #warnedAt = new WeakMap<DeviceClient, number>();
   readonly #log: LimitedLog;
+  readonly #isPrivateTopic = (topic: string): boolean => this.#deps.protocol.isPrivateTopic?.(topic) === true;
   #lastRefused: RefusedMessage | undefined;
   #started = false;
   #stopping: Promise<void> | undefined;
@@ -154,6 +158,7 @@ export class DeviceGateway implements Startable {
       host,
       products: deps.products,
       login: deps.login,
+      ask: deps.ask,
       revocations: deps.revocations ?? new Revocations(),
       refuse: (client, ...refused) => this.#refuse({ client }, ...refused),
     };
@@ -196,6 +201,7 @@ export class DeviceGateway implements Startable {
     const inbox = new DeviceInbox(this.#inboxes, client);
     client.listen({
       onMessage: (message) => inbox.onMessage(message),
+      isPrivateTopic: this.#isPrivateTopic,
       isChecking: () => inbox.isWaiting,
       isDevice: (device) => this.#devices.isDevice(device),
       onSubscribe: (filter, mayOnlyWatch = false) => this.#onSubscribe(client, inbox, filter, mayOnlyWatch),

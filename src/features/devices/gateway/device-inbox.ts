@@ -15,6 +15,7 @@ import type {
 import type { ChildCheck, DeviceVerdict } from '../api.js';
 import { checkByModel } from './device-publisher.js';
 import { orderKeyOf } from './online-devices.js';
+import { askFor } from './directory-questions.js';
 import type { InboxDeps } from './inbox-deps.js';
 import { RetainedDevices } from './retained-devices.js';
 import { ClientRights } from './client-rights.js';
@@ -220,7 +221,7 @@ export class DeviceInbox {
     if (this.isRevoked) return this.#refuse(message, 'not-authorized', 'its login has ended');
     if (this.#isClosed) return this.#refuse(message, 'retry', 'the connection ended before the message was handled');
     if (item.kind === 'send') return this.#send(item.message, message);
-    if (item.kind === 'more') return this.#readMore(item.read, message);
+    if (item.kind === 'more') return this.#readMore(item, message);
     if (item.kind === 'login') return this.#logIn(item, message);
     if (item.kind === 'unreadable') return this.#onUnreadablePart(item, message);
     const source = item.retainedAs ?? (message.isRetained === true ? message.topic : undefined);
@@ -272,9 +273,12 @@ export class DeviceInbox {
     return (this.#retained ??= new RetainedDevices(this.#deps, this.#client, this.#sinceMs));
   }
 
-  async #readMore(read: () => Decoded, message: TransportMessage): Promise<MessageOutcome> {
-    await this.#deps.pause();
-    const decoded = this.#deps.protocol.readMore(read, this.#client);
+  async #readMore({ read, needs }: DecodedItem & { kind: 'more' }, message: TransportMessage): Promise<MessageOutcome> {
+    const { sessions, ask, pause, protocol } = this.#deps;
+    const asker = { client: this.#client, sessions, allows: (device: DeviceRef) => this.allows({ device }) };
+    const facts = needs === undefined ? await pause().then(() => undefined) : await askFor(asker, ask, needs);
+    if (facts !== undefined && 'outcome' in facts) return this.#refuse(message, facts.outcome, facts.why);
+    const decoded = protocol.readMore(() => read(facts), this.#client);
     if ('fault' in decoded) return this.#onDecoded(decoded, message);
     return this.#onItems([decoded].flat(), message, 0, 'taken');
   }

@@ -6,6 +6,7 @@ import type { GatewayHost } from '../directory/gateway-host.js';
 import type { ClientShares } from './client-shares.js';
 import type { DeviceCommands } from './device-commands.js';
 import type { DevicePublisher } from './device-publisher.js';
+import type { AskDirectory } from './directory-questions.js';
 import type { GatewayCounters } from './gateway-counters.js';
 import type { GuardedProtocol } from './guarded-protocol.js';
 import type { OnlineDevices } from './online-devices.js';
@@ -32,6 +33,7 @@ export interface InboxDeps {
   readonly counters: GatewayCounters;
   readonly shares: ClientShares;
   readonly login: CheckLogin | undefined;
+  readonly ask?: AskDirectory | undefined;
   readonly revocations: Revocations;
   readonly onAnswerFailed: (client: DeviceClient, error: unknown) => void;
   /** Counts and reports a message that was not accepted; returns `outcome`. */

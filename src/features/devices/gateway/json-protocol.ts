@@ -24,6 +24,7 @@ import { isJsonTooDense, tooDenseText } from '../../../core/json-size.js';
 export class JsonProtocol implements DeviceProtocol {
   readonly name = 'json';
   readonly filters: readonly string[] = ['+/+/report', '+/+/event/+', '+/+/reply'];
+  readonly isJson = true;
 
   decode({ topic, payload }: TransportMessage): DeviceMessage | DeviceFault {
     const productEnd = topic.indexOf('/');

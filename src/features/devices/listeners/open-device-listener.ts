@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
+import { LimitedLog } from '../../../core/limited-log.js';
 import { ComponentContext, type ComponentSettings } from '../network/clients/component-context.js';
 import { copiesOf } from '../../../host/copies.js';
 import type { Authenticate, Decoded, DecodedItem, DeviceProtocol } from '../api/device.js';
@@ -27,7 +28,16 @@ export async function openDeviceListener(node: HostNode, first: ListenerPlan): P
   let plan = first;
   const context = new ComponentContext(node.parts, toSettings(node, plan));
   const connections = new ListenerSockets(node.parts);
-  const protocol = followProtocol(() => plan);
+  // Only these transports name the format of a body.
+  const hasFormats = plan.transport.kind === 'coap' || plan.transport.kind === 'http';
+  const formats = hasFormats ? await import('../formats/decode-formats.js') : undefined;
+  const protocol = followProtocol(
+    () => plan,
+    (message, client) =>
+      message.format === undefined || plan.protocol.isJson !== true || formats === undefined
+        ? plan.protocol.decode(message, client)
+        : formats.decodeFormats((json) => plan.protocol.decode(json, client), message, node.parts.clock.wallMs()),
+  );
   const gateway = createGateway(node, {
     ...Object.fromEntries(Object.entries(plan.options).filter(([name]) => name in gatewayLimits.shape)),
     protocol,
@@ -96,7 +106,22 @@ function toSettings(node: HostNode, { options, protocol, transport }: ListenerPl
     needsLogin: protocol.needsLogin === true,
     proxies: proxiesToRanges(options.trustedProxies ?? []),
     hasTopics: protocol.filters !== undefined,
+    isJson: protocol.isJson === true,
+    findRoute: protocol.findRoute && guardRoutes(node, protocol),
     authenticate: check && limitGuesses(guessesOf(node), 'devices', check),
+  };
+}
+
+/** A path comes from anybody, and the function may come from a program. */
+function guardRoutes({ parts }: HostNode, protocol: DeviceProtocol): DeviceProtocol['findRoute'] {
+  const log = new LimitedLog(parts.logger, parts.clock);
+  return (request) => {
+    try {
+      return protocol.findRoute?.(request);
+    } catch (error) {
+      log.error('a device protocol failed', { protocol: protocol.name, method: 'findRoute', error });
+      return undefined;
+    }
   };
 }
 
@@ -113,12 +138,12 @@ function lacksSecret(item: DecodedItem): boolean {
   return item.kind === 'login' && item.secret === undefined && item.verify === undefined;
 }
 
-function followProtocol(plan: () => ListenerPlan): DeviceProtocol {
+function followProtocol(plan: () => ListenerPlan, decode: DeviceProtocol['decode']): DeviceProtocol {
   const current = (): DeviceProtocol => plan().protocol;
   return {
     name: current().name,
     needsLogin: current().needsLogin,
-    decode: (message, client) => checkSecrets(current().decode(message, client), plan()),
+    decode: (message, client) => checkSecrets(decode(message, client), plan()),
     encode: (device, command, client) => current().encode(device, command, client),
     findCommandTarget: (filter, client) => current().findCommandTarget(filter, client),
     grantsFilter: (filter, client) => current().grantsFilter?.(filter, client) === true,

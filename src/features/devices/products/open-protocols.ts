@@ -8,6 +8,7 @@ import { CombinedProtocol } from '../protocols/combined-protocol.js';
 import { HomeAssistantProtocol } from '../protocols/home-assistant/home-assistant-protocol.js';
 import { JetLinksProtocol } from '../protocols/jetlinks-protocol.js';
 import { SparkplugProtocol } from '../protocols/sparkplug/sparkplug-protocol.js';
+import { ThingsBoardProtocol } from '../protocols/thingsboard/thingsboard-protocol.js';
 import type { DeviceProtocol } from '../api/device.js';
 import type { ResourceDocument } from '../../../host/resource-kind.js';
 import type { ResourceSource } from '../../../state/resources/api.js';
@@ -21,6 +22,7 @@ const inCode = new Map<string, (clock: WallClock) => DeviceProtocol>([
   ['homeassistant', (clock) => new HomeAssistantProtocol(clock)],
   ['jetlinks', (clock) => new JetLinksProtocol(clock)],
   ['sparkplug', (clock) => new SparkplugProtocol(clock)],
+  ['thingsboard', () => new ThingsBoardProtocol()],
   ['json', () => new JsonProtocol()],
 ]);
 const names = [...readyProfiles.keys(), ...inCode.keys()];

@@ -7,8 +7,10 @@ import type {
   DeviceFault,
   DeviceProtocol,
   DeviceRef,
+  DeviceRequest,
   EncodedCommand,
   HostState,
+  RequestRoute,
   TransportMessage,
 } from '../api/device.js';
 import { ClientMemory } from './client-memory.js';
@@ -19,8 +21,11 @@ export class CombinedProtocol implements DeviceProtocol {
   readonly filters: readonly string[];
   readonly needsLogin: boolean;
   readonly needsAllMessages: boolean;
+  readonly isJson: boolean;
   readonly hostState: HostState | undefined;
   readonly #protocols: readonly DeviceProtocol[];
+  /** The same, with those last that give way for some topics. */
+  readonly #yielded: readonly DeviceProtocol[];
   readonly #unknownTopic: DeviceFault;
   /** Most clients speak one protocol, and need no entry for each device. */
   readonly #usual = new WeakMap<DeviceClient, DeviceProtocol>();
@@ -32,12 +37,14 @@ export class CombinedProtocol implements DeviceProtocol {
     this.needsLogin = protocols.some(({ needsLogin }) => needsLogin === true);
     this.needsAllMessages = protocols.some(({ needsAllMessages }) => needsAllMessages === true);
     this.hostState = protocols.find(({ hostState }) => hostState !== undefined)?.hostState;
+    this.isJson = protocols.every(({ isJson }) => isJson === true);
     this.#protocols = protocols;
+    this.#yielded = protocols.toSorted((one, other) => Number('yieldsTopic' in one) - Number('yieldsTopic' in other));
     this.#unknownTopic = { fault: 'topic-invalid', why: `it is no topic of ${this.name}` };
   }
 
   decode(message: TransportMessage, client: DeviceClient): Decoded {
-    for (const protocol of this.#protocols) {
+    for (const protocol of this.#inOrder(message.topic)) {
       const decoded = protocol.decode(message, client);
       if (!('fault' in decoded) || decoded.fault !== 'topic-invalid') {
         return this.#rememberAll(client, decoded, protocol);
@@ -47,7 +54,7 @@ export class CombinedProtocol implements DeviceProtocol {
   }
 
   findCommandTarget(filter: string, client: DeviceClient): DeviceRef | undefined {
-    for (const protocol of this.#protocols) {
+    for (const protocol of this.#inOrder(filter)) {
       const device = protocol.findCommandTarget(filter, client);
       if (device !== undefined) this.#remember(client, device, protocol);
       if (device !== undefined || protocol.claimsFilter?.(filter) === true) return device;
@@ -63,6 +70,19 @@ export class CombinedProtocol implements DeviceProtocol {
     return this.#protocols.some((protocol) => protocol.grantsFilter?.(filter, client) === true);
   }
 
+  isPrivateTopic(topic: string): boolean {
+    for (const protocol of this.#protocols) if (protocol.isPrivateTopic?.(topic) === true) return true;
+    return false;
+  }
+
+  findRoute(request: DeviceRequest): RequestRoute | undefined {
+    for (const protocol of this.#inOrder(request.path)) {
+      const route = protocol.findRoute?.(request);
+      if (route !== undefined) return route;
+    }
+    return undefined;
+  }
+
   encode(device: DeviceRef, command: DeviceCommand, client?: DeviceClient): EncodedCommand | DeviceFault {
     const protocol = this.#others.find(client, `${device.product}/${device.id}`) ?? (client && this.#usual.get(client));
     return (
@@ -73,10 +93,16 @@ export class CombinedProtocol implements DeviceProtocol {
     );
   }
 
+  #inOrder(topic: string): readonly DeviceProtocol[] {
+    return this.#yielded.at(-1)?.yieldsTopic?.(topic) === true ? this.#yielded : this.#protocols;
+  }
+
   #rememberAll(client: DeviceClient, decoded: Decoded, protocol: DeviceProtocol): Decoded {
     if ('fault' in decoded || this.#usual.get(client) === protocol) return decoded;
     const remember = (item: DecodedItem): DecodedItem => {
-      if (item.kind === 'more') return { kind: 'more', read: () => this.#rememberAll(client, item.read(), protocol) };
+      if (item.kind === 'more') {
+        return { ...item, read: (facts) => this.#rememberAll(client, item.read(facts), protocol) };
+      }
       if ('device' in item) this.#remember(client, item.device, protocol);
       if ('via' in item && item.via !== undefined) this.#remember(client, item.via, protocol);
       return item;

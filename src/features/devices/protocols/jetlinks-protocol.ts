@@ -10,83 +10,122 @@ import type {
   DeviceOrigin,
   DeviceProtocol,
   DeviceRef,
+  DeviceRequest,
   EncodedCommand,
+  RequestRoute,
   TransportMessage,
 } from '../api/device.js';
+import { orderKeyOf } from '../gateway/online-devices.js';
+import { ChildProducts } from './child-products.js';
 import { ClientMemory } from './client-memory.js';
 import { findJsonBody, isName, payloadFault, valueToPayload } from './payloads.js';
 
 type Body = Readonly<Record<string, unknown>>;
 
-/** The topics and JSON messages of JetLinks' official protocol, below `/{product}/{device}`. */
+/** The topics and JSON messages of JetLinks' official protocol, below `/{product}/{device}`. The first slash may be missing. */
 export class JetLinksProtocol implements DeviceProtocol {
   readonly name = 'jetlinks';
-  readonly filters: readonly string[] = ['/+/+/#'];
+  /** Without the first slash, one filter for all would have every topic of a broker. */
+  readonly filters: readonly string[] = ['/+/+/#', ...fromDevice.map((what) => `+/+/${what}`)];
+  readonly isJson = true;
   readonly #clock: { wallMs(): number };
-  /** A topic does not name the product of a child. Its registration does. */
-  readonly #childProducts = new ClientMemory<string>();
+  readonly #children = new ChildProducts();
+  /** The devices that have subscribed without the first slash. All others get it, as from JetLinks. */
+  readonly #isBare = new ClientMemory<boolean>();
 
   constructor(clock: { wallMs(): number }) {
     this.#clock = clock;
   }
 
-  decode({ topic, payload }: TransportMessage, client: DeviceClient): Decoded {
-    const place = findPlace(topic);
+  decode(message: TransportMessage, client: DeviceClient): Decoded {
+    const place = findPlace(message.topic);
     if (place === undefined) return unknownTopic;
-    const { what } = place;
+    const { what, device } = place;
     // Another broker also delivers what we have sent.
     if (toDevice.has(what)) return [];
-    if (what === 'direct') {
-      return { kind: 'event', ...this.#originOf(place, {}, client), event: what, data: Uint8Array.from(payload) };
-    }
     const read = readers.get(/^event\/[^/]{1,128}$/.test(what) ? 'event/+' : what);
     if (read === undefined && what !== 'time-sync') return unknownTopic;
-    const body = findJsonBody(payload);
-    if (!isRecord(body)) return payloadFault('a message of JetLinks is a JSON object');
-    if (read !== undefined) return read(this.#originOf(place, body, client), body, what);
-    const time = textToBytes(
-      JSON.stringify({ messageId: body['messageId'], timestamp: Math.floor(this.#clock.wallMs()) }),
-    );
-    return { kind: 'send', message: { topic: `${topic}/reply`, payload: time, qos: 0, headers: {}, isPushed: true } };
+    const isRequest = message.response !== undefined;
+    const body = what === 'direct' ? { data: Uint8Array.from(message.payload) } : findJsonBody(message.payload);
+    if (!isRecord(body)) {
+      // Such a topic is common on a broker, as in `home/door/online`.
+      if (place.isBare && !isRequest) return unknownTopic;
+      return { ...payloadFault('a message of JetLinks is a JSON object'), sender: device };
+    }
+    if (read === undefined) return this.#tellTime(place, body, client);
+    return this.#withOrigin(place, body, client, (origin) => {
+      const decoded = read(origin, body, what);
+      if ('fault' in decoded) return { ...decoded, sender: origin.device };
+      return isRequest ? [decoded, accepted].flat() : decoded;
+    });
   }
 
   /** The client id of a device is its id. Other clients only watch. */
   findCommandTarget(filter: string, client: DeviceClient): DeviceRef | undefined {
-    const device = findPlace(filter)?.device;
-    return device?.id === client.clientId && device.product !== '+' ? device : undefined;
+    const place = findPlace(filter);
+    if (place === undefined || place.device.product === '+' || !hasCommands(place)) return undefined;
+    const { device, isBare } = place;
+    // A pool serves requests, each of which is that of a device.
+    if (device.id !== client.clientId && (client.isPooled !== true || device.id === '+')) return undefined;
+    this.#isBare.set(client, orderKeyOf(device), isBare);
+    return device;
   }
 
   grantsFilter(filter: string): boolean {
     return filter.startsWith('/') || filter === '#';
   }
 
-  encode(device: DeviceRef, command: DeviceCommand): EncodedCommand | DeviceFault {
+  yieldsTopic(topic: string): boolean {
+    return !topic.startsWith('/');
+  }
+
+  findRoute({ path }: DeviceRequest): RequestRoute | undefined {
+    const place = findPlace(path);
+    if (place === undefined || !(isOwn(place.what) || commandPaths.has(place.what))) return undefined;
+    // JetLinks takes the device from the path, and its secret from `Authorization: Bearer`.
+    return { topic: path, user: orderKeyOf(place.device) };
+  }
+
+  encode(device: DeviceRef, command: DeviceCommand, client?: DeviceClient): EncodedCommand | DeviceFault {
     const request = toRequest(command);
     if ('fault' in request) return request;
     const { via, id: messageId } = command;
     const payload = valueToPayload({
       timestamp: Math.floor(this.#clock.wallMs()),
-      messageId,
-      deviceId: device.id,
       ...request.body,
+      messageId: request.isAnswer === true ? request.body['messageId'] : messageId,
+      deviceId: device.id,
     });
     if ('fault' in payload) return payload;
-    const base = via === undefined ? `/${device.product}` : `/${via.product}/${via.id}/child`;
-    return { topic: `${base}/${device.id}/${request.what}`, payload, qos: 1, headers: {}, isPushed: true };
+    const topic = this.#toTopic({ device: via ?? device, child: via && device.id }, request.what, client);
+    return { topic, payload, qos: 1, headers: {}, isPushed: true, reply: request.isAnswer === true ? 'none' : 'id' };
   }
 
-  #originOf({ device, child }: Place, { timestamp, headers }: Body, client: DeviceClient): DeviceOrigin {
+  #toTopic({ device, child }: Pick<Place, 'device' | 'child'>, what: string, client?: DeviceClient): string {
+    const name = orderKeyOf(device);
+    // The paths of HTTP and CoAP never have the first slash.
+    const isBare = this.#isBare.find(client, name) ?? (client?.isPooled === true && client.hasOtherTopics !== true);
+    return `${isBare ? '' : '/'}${name}/${child === undefined ? '' : `child/${child}/`}${what}`;
+  }
+
+  #tellTime(place: Place, { messageId }: Body, client: DeviceClient): Decoded {
+    const payload = textToBytes(JSON.stringify({ messageId, timestamp: Math.floor(this.#clock.wallMs()) }));
+    const topic = this.#toTopic(place, 'time-sync/reply', client);
+    return { kind: 'send', message: { topic, payload, qos: 0, headers: {}, isPushed: true } };
+  }
+
+  #withOrigin(place: Place, body: Body, client: DeviceClient, read: (origin: DeviceOrigin) => Decoded): Decoded {
+    const { device, child } = place;
+    const { timestamp, headers } = body;
     const timeMs = findNumber(timestamp);
     // Devices without a clock send 0.
     const time = timeMs !== undefined && timeMs > 0 ? { timeMs } : {};
-    if (child === undefined) return { device, ...time };
-    const named = isRecord(headers) ? headers['productId'] : undefined;
-    if (isName(named) && !named.includes('/')) this.#childProducts.set(client, child, named);
-    return {
-      device: { product: this.#childProducts.find(client, child) ?? device.product, id: child },
-      via: device,
-      ...time,
-    };
+    if (child === undefined) return read({ device, ...time });
+    const product = isRecord(headers) ? headers['productId'] : undefined;
+    if (isName(product) && !product.includes('/')) this.#children.set(client, device, { product, id: child });
+    return this.#children.resolve(client, device, [child], (findProduct) =>
+      read({ device: { product: findProduct(child) ?? device.product, id: child }, via: device, ...time }),
+    );
   }
 }
 
@@ -94,21 +133,56 @@ interface Place {
   readonly device: DeviceRef;
   readonly child: string | undefined;
   readonly what: string;
+  /** The first slash is missing. */
+  readonly isBare: boolean;
 }
 
 function findPlace(topic: string): Place | undefined {
-  const [, product, id, child, what] =
-    /^\/([^/]+)\/([^/]+)\/(?:child(?:-reply)?\/([^/]{1,128})\/)?(.+)$/.exec(topic) ?? [];
+  const [, slash, product, id, child, what] =
+    /^(\/?)([^/]+)\/([^/]+)\/(?:child(?:-reply)?\/([^/]{1,128})\/)?(.+)$/.exec(topic) ?? [];
   if (!isName(product) || !isName(id) || what === undefined) return undefined;
-  return { device: { product, id }, child, what };
+  return { device: { product, id }, child, what, isBare: slash === '' };
 }
+
+function isOwn(what: string): boolean {
+  return readers.has(what) || what === 'time-sync' || what.startsWith('event/');
+}
+
+/** Without the first slash a filter may belong to another protocol, so it must show that it is for commands of JetLinks. */
+function hasCommands({ isBare, child, what }: Place): boolean {
+  return !isBare || child !== undefined || what === '#' || commandPaths.has(what.split('/')[0] ?? '');
+}
+
+const accepted: DecodedItem = {
+  kind: 'send',
+  message: { topic: '', payload: textToBytes('{"success":true}'), qos: 0, headers: {} },
+};
 
 const unknownTopic: DeviceFault = {
   fault: 'topic-invalid',
   why: 'it is no topic of JetLinks, such as /{product}/{device}/properties/report',
 };
 
-const toDevice = new Set(['properties/read', 'properties/write', 'function/invoke', 'time-sync/reply']);
+/** Requests with a topic of their own, which is also the name of their command. */
+const messageTypes: ReadonlyMap<string, string> = new Map([
+  ['firmware/upgrade', 'UPGRADE_FIRMWARE'],
+  ['firmware/read', 'READ_FIRMWARE'],
+  ['firmware/pull/reply', 'REQUEST_FIRMWARE_REPLY'],
+  ['state-check/request', 'STATE_CHECK'],
+  ['disconnect/request', 'DISCONNECT'],
+]);
+const toDevice: ReadonlySet<string> = new Set([
+  'properties/read',
+  'properties/write',
+  'function/invoke',
+  'time-sync/reply',
+  ...[...messageTypes.keys()].map(nameToTopic),
+]);
+const commandPaths: ReadonlySet<string> = new Set([
+  'child',
+  ...[...toDevice].flatMap((what) => [what, what.split('/')[0] ?? '']),
+]);
+const withReplies = ['firmware/upgrade', 'firmware/read', 'state-check', 'disconnect'];
 const asEvents = [
   'register',
   'tags',
@@ -125,11 +199,20 @@ const readers = new Map<string, (origin: DeviceOrigin, body: Body, what: string)
   ['properties/write/reply', readReply],
   ['function/invoke/reply', readReply],
   ['event/+', (origin, { data }, what) => ({ kind: 'event', ...origin, event: what.slice('event/'.length), data })],
+  ['direct', (origin, { data }) => ({ kind: 'event', ...origin, event: 'direct', data })],
+  ...withReplies.map((what) => [`${what}/reply`, readOtherReply] as const),
   ['online', (origin) => ({ kind: 'online', ...origin })],
   ['offline', (origin) => ({ kind: 'offline', ...origin })],
   ['unregister', (origin) => ({ kind: 'offline', ...origin })],
   ...asEvents.map((what) => [what, readAsEvent] as const),
 ]);
+
+const fromDevice = [...readers.keys(), 'time-sync', 'child/+/#', 'child-reply/+/#'];
+
+/** The slash in the name keeps these commands apart from a function such as `disconnect`. */
+function nameToTopic(name: string): string {
+  return name.replace(/\/request$/, '');
+}
 
 function readReport(origin: DeviceOrigin, { properties }: Body): Decoded {
   if (!isRecord(properties)) {
@@ -138,7 +221,7 @@ function readReport(origin: DeviceOrigin, { properties }: Body): Decoded {
   return { kind: 'report', ...origin, properties };
 }
 
-function readAsEvent(origin: DeviceOrigin, data: Body, what: string): Decoded {
+function readAsEvent(origin: DeviceOrigin, data: Body, what: string): DecodedItem {
   return { kind: 'event', ...origin, event: what.replaceAll('/', '-'), data };
 }
 
@@ -156,7 +239,25 @@ function readReply(origin: DeviceOrigin, body: Body): Decoded {
   return success && isRecord(properties) ? [{ kind: 'report', ...origin, properties }, reply] : reply;
 }
 
-function toRequest({ name, input }: DeviceCommand): { readonly what: string; readonly body: Body } | DeviceFault {
+/** Its values stand beside the fields of every message. It is an event too, because a device also sends it after a restart, when nobody waits. */
+function readOtherReply(origin: DeviceOrigin, body: Body, what: string): Decoded {
+  const event = readAsEvent(origin, body, what);
+  if (!isName(body['messageId'])) return event;
+  const output = Object.fromEntries(Object.entries(body).filter(([name]) => !usualFields.has(name)));
+  const reply = readReply(origin, { ...body, properties: undefined, output });
+  return 'fault' in reply ? reply : [event, reply].flat();
+}
+
+const usualFields = new Set(['messageId', 'messageType', 'deviceId', 'timestamp', 'headers', 'success']);
+
+interface Request {
+  readonly what: string;
+  readonly body: Body;
+  /** It answers the device, so it has the device's `messageId` and gets no reply. */
+  readonly isAnswer?: boolean;
+}
+
+function toRequest({ name, input }: DeviceCommand): Request | DeviceFault {
   if (name === 'read') {
     return { what: 'properties/read', body: { messageType: 'READ_PROPERTY', properties: [input ?? []].flat() } };
   }
@@ -164,6 +265,11 @@ function toRequest({ name, input }: DeviceCommand): { readonly what: string; rea
   if (!isRecord(fields)) return payloadFault(`the input of ${name} is an object of names and values`);
   if (name === 'write') {
     return { what: 'properties/write', body: { messageType: 'WRITE_PROPERTY', properties: fields } };
+  }
+  const messageType = messageTypes.get(name);
+  if (messageType !== undefined) {
+    const isAnswer = name.endsWith('/reply');
+    return { what: nameToTopic(name), body: { ...(isAnswer && { success: true }), ...fields, messageType }, isAnswer };
   }
   const inputs = Object.entries(fields).map(([key, value]) => ({ name: key, value }));
   return { what: 'function/invoke', body: { messageType: 'INVOKE_FUNCTION', functionId: name, inputs } };

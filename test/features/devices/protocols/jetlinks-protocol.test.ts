@@ -39,6 +39,37 @@ describe("JetLinks' protocol", () => {
     });
   });
 
+  it('reads topics without the first slash, unless another protocol knows them', async () => {
+    const { hear, command, protocol, client } = await speak(['jetlinks', 'json']);
+    deepEqual(hear('p/d1/properties/report', { properties: { t: 1 } }), [['report', 'p/d1', { t: 1 }]]);
+    equal(command('p/d1', 'read')[0], '/p/d1/properties/read');
+    deepEqual(protocol.findCommandTarget('p/d1/properties/+', client), { product: 'p', id: 'd1' });
+    equal(command('p/d1', 'read')[0], 'p/d1/properties/read');
+    deepEqual(hear('p/d2/event/fire', { data: 2 }), [['event', 'p/d2', 'fire', { data: 2 }]]);
+    equal(hear('home/door/online', 'true')[0]?.[0], 'topic-invalid');
+  });
+
+  it('sends the other requests of JetLinks, and reads their replies', async () => {
+    const { hear, command } = await speak('jetlinks');
+    for (const [name, what, messageType] of [
+      ['firmware/upgrade', 'firmware/upgrade', 'UPGRADE_FIRMWARE'],
+      ['firmware/read', 'firmware/read', 'READ_FIRMWARE'],
+      ['state-check/request', 'state-check', 'STATE_CHECK'],
+      ['disconnect/request', 'disconnect', 'DISCONNECT'],
+    ] as const) {
+      const [topic = '', text = ''] = command('p/d1', name, { version: '2' });
+      const sent = { timestamp: 1_767_607_200_000, version: '2', messageType, messageId: 'c1', deviceId: 'd1' };
+      deepEqual([topic, JSON.parse(text), hear(topic, text)], [`/p/d1/${what}`, sent, []]);
+      deepEqual(hear(`${topic}/reply`, { messageId: 'c1', version: '2' }), [
+        ['event', 'p/d1', `${what.replace('/', '-')}-reply`, { messageId: 'c1', version: '2' }],
+        ['reply', 'p/d1', 'c1', true, { version: '2' }],
+      ]);
+    }
+    const [topic, text = '', reply] = command('p/d1', 'firmware/pull/reply', { messageId: 'm7' });
+    deepEqual([topic, text.includes('"messageId":"m7"'), reply], ['/p/d1/firmware/pull/reply', true, 'none']);
+    equal(command('p/d1', 'disconnect')[0], '/p/d1/function/invoke');
+  });
+
   it('takes a subscriber for the device only if it has its id', async () => {
     const { protocol, client } = await speak('jetlinks');
     deepEqual(protocol.findCommandTarget('/p/d1/#', client), { product: 'p', id: 'd1' });

@@ -5,7 +5,14 @@ import { LimitedLog } from '../../../../core/limited-log.js';
 import { Listeners } from '../../../../core/listeners.js';
 import { forkNext, type Random } from '../../../../core/random.js';
 import { within } from '../../../../core/time/waiting.js';
-import type { Admission, Authenticate, ConnectAttempt, DeviceClient, MessageOutcome } from '../../api/device.js';
+import type {
+  Admission,
+  Authenticate,
+  ConnectAttempt,
+  DeviceClient,
+  DeviceProtocol,
+  MessageOutcome,
+} from '../../api/device.js';
 import type { Resolved } from '../../../../config/field.js';
 import type { listenerLimits } from '../../listeners/options.js';
 import type { Connection } from '../../../../io/transport/connections.js';
@@ -16,6 +23,9 @@ export interface ComponentSettings extends Resolved<typeof listenerLimits> {
   readonly paused: boolean;
   /** The protocol needs topics. */
   readonly hasTopics: boolean;
+  /** The protocol reads and writes JSON. */
+  readonly isJson?: boolean;
+  readonly findRoute?: DeviceProtocol['findRoute'];
   /** An acknowledgement must mean that the message is kept, also one that carries an error. @defaultValue false */
   readonly withholdsAcks?: boolean;
   readonly authenticate: Authenticate | undefined;
@@ -122,7 +132,7 @@ export class ComponentContext {
     try {
       const asked = Promise.resolve(authenticate(attempt));
       const admission = await within(this.clock, connectTimeoutMs, asked, () => new Error('it took too long'));
-      if (admission.kind === 'admitted') return { kind: 'admitted', allows: this.#guard(admission.allows, attempt) };
+      if (admission.kind === 'admitted') return { ...admission, allows: this.#guard(admission.allows, attempt) };
       this.report('notAuthorized', attempt.remote, admission.reason);
       return { kind: 'refused', reason: admission.reason };
     } catch (error) {

@@ -57,7 +57,10 @@ export class RequestClients {
       if (admission.reason !== 'unavailable') this.#clients.get(key)?.end('not-authorized');
       return refusalToOutcome(admission);
     }
-    const client = this.#open(key, credentials);
+    const { user = credentials.user } = admission;
+    // A token may have gone to another device.
+    if (this.#clients.get(key)?.user !== user) this.#clients.get(key)?.end('not-authorized');
+    const client = this.#open(key, { ...credentials, user });
     if (typeof client === 'string') return client;
     client.allows = admission.allows;
     client.admittedUntil = this.#context.clock.now() + admissionMs;

@@ -7,6 +7,8 @@ import { RecentMap } from './recent-map.js';
 export interface Download {
   readonly code: string;
   readonly body: Uint8Array;
+  /** Its Content-Format. */
+  readonly format: number;
   /** The last block is on its way. */
   readonly onFetched?: () => void;
 }
@@ -46,7 +48,11 @@ export class BlockTransfers {
   offer(key: string, download: Download, size: number): CoapAnswer {
     if (download.body.length <= size) {
       download.onFetched?.();
-      return { code: download.code, payload: download.body };
+      return {
+        code: download.code,
+        options: [numberOption('Content-Format', download.format)],
+        payload: download.body,
+      };
     }
     this.#lastTag += 1;
     this.#downloads.set(key, { ...download, tag: this.#lastTag });
@@ -56,7 +62,7 @@ export class BlockTransfers {
   download(key: string, { index, size }: Block): CoapAnswer {
     const download = this.#downloads.get(key);
     if (download === undefined || index * size >= download.body.length) return { code: '4.08' };
-    const { code, body, tag } = download;
+    const { code, body, tag, format } = download;
     const end = (index + 1) * size;
     const hasMore = end < body.length;
     if (hasMore) this.#downloads.set(key, download);
@@ -66,6 +72,7 @@ export class BlockTransfers {
     }
     const options = [
       numberOption('ETag', tag),
+      numberOption('Content-Format', format),
       blockOption('Block2', { index, hasMore, size }),
       numberOption('Size2', body.length),
     ];

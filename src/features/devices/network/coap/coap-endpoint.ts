@@ -19,6 +19,7 @@ export class CoapEndpoint {
   readonly #serve: ServeCoap;
   /** A repeated request gets the first answer again. */
   readonly #answers: RecentMap<CoapAnswer | 'open'>;
+  #isStopped = false;
   readonly #unconfirmed = new Map<string, (confirmation: Confirmation) => void>();
   #lastId: number;
 
@@ -65,6 +66,7 @@ export class CoapEndpoint {
   }
 
   stop(): void {
+    this.#isStopped = true;
     for (const finish of this.#unconfirmed.values()) finish('silent');
   }
 
@@ -85,17 +87,46 @@ export class CoapEndpoint {
     const answer = this.#serve(from, request);
     if (!(answer instanceof Promise)) return finish(answer);
     this.#answers.set(key, 'open');
-    void answer.then(finish);
+    if (!request.confirmable || this.#mustKeepFirst(request)) return void answer.then(finish);
+    // An empty ACK stops the repetitions of the device, and the response then follows by itself (section 5.2.2).
+    const { clock } = this.#context;
+    let onAnswer = finish;
+    const cancel = clock.setTimer(after(clock.now(), piggybackMs), () => {
+      if (this.#isStopped) return;
+      onAnswer = (late) => this.#respondSeparately(from, request, late);
+      finish(emptyAck);
+    });
+    void answer.then((given) => {
+      cancel();
+      return onAnswer(given);
+    });
+  }
+
+  #respondSeparately(to: string, request: ParsedPacket, answer: CoapAnswer): void {
+    if (this.#isStopped) return;
+    // The address of a stranger can be forged, so it gets no repetitions.
+    if (answer.code === '4.01' || this.#unconfirmed.size >= this.#context.settings.clientsMax) {
+      return this.#respond(to, { ...request, confirmable: false }, answer);
+    }
+    void this.confirm(to, request.token, answer).then((confirmation) => {
+      if (confirmation !== 'silent' || this.#isStopped) return undefined;
+      return this.#context.report('timedOut', to, 'it did not acknowledge a late response');
+    });
+  }
+
+  /** With copies, every ACK of a report must mean that the report is kept, also an empty one. */
+  #mustKeepFirst({ code }: ParsedPacket): boolean {
+    return code !== '0.01' && this.#context.settings.withholdsAcks === true;
   }
 
   /** Without an ACK the device repeats its message by itself. The last block of a transfer cannot be repeated alone. */
   #withholds(request: ParsedPacket, { code }: CoapAnswer): boolean {
-    const isReport = request.confirmable && request.code !== '0.01' && findBlock(request, 'Block1') === undefined;
-    return code === '5.03' && isReport && this.#context.settings.withholdsAcks === true;
+    const isReport = request.confirmable && findBlock(request, 'Block1') === undefined;
+    return code === '5.03' && isReport && this.#mustKeepFirst(request);
   }
 
   #respond(to: string, { confirmable, messageId, token }: ParsedPacket, answer: CoapAnswer): void {
-    const packet = toPacket(answer, token, confirmable ? messageId : this.#nextId());
+    const packet = toPacket(answer, answer === emptyAck ? noPayload : token, confirmable ? messageId : this.#nextId());
     packet.ack = confirmable;
     this.#socket.send(to, generate(packet));
   }
@@ -108,6 +139,9 @@ export class CoapEndpoint {
 
 /** EXCHANGE_LIFETIME of the standard. */
 const exchangeLifeMs = 247_000;
+/** A device repeats its request after two seconds at the earliest. */
+const piggybackMs = 1000;
+const emptyAck: CoapAnswer = { code: '0.00' };
 const noPayload = Buffer.alloc(0);
 
 function toPacket({ code, options = [], payload }: CoapAnswer, token: Buffer, messageId: number): Packet {

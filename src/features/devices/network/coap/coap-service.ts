@@ -1,14 +1,16 @@
 import type { NamedOption, ParsedPacket } from 'coap-packet';
 import type { DatagramSocket } from '../../../../io/transport/datagrams.js';
-import type { MessageOutcome } from '../../api/device.js';
+import type { MessageOutcome, RequestRoute } from '../../api/device.js';
 import type { WaitingCommand } from '../clients/command-box.js';
 import { type Accept, type ComponentContext, isAccepted } from '../clients/component-context.js';
 import type { RequestClient } from '../clients/request-client.js';
 import { type FoundClient, RequestClients } from '../clients/request-clients.js';
+import { withRouteLogin } from '../clients/request-route.js';
 import type { DatagramService } from '../clients/socket-component.js';
-import { messageToLine, noHeaders } from '../framing/topic-line.js';
+import { noHeaders } from '../framing/topic-line.js';
 import { BlockTransfers } from './block-transfers.js';
 import { CoapEndpoint } from './coap-endpoint.js';
+import { type BodyKind, chooseFormat, findFormat, isReadable, writeBody } from './coap-formats.js';
 import { CoapObserver } from './coap-observer.js';
 import {
   blockBytesMax,
@@ -25,11 +27,17 @@ interface Request {
   readonly from: string;
   readonly packet: ParsedPacket;
   readonly client: RequestClient;
-  readonly path: string;
+  readonly route: RequestRoute;
   /** Sender, credentials and resource. */
   readonly key: string;
   /** The size of the blocks that the client takes. */
   readonly size: number;
+}
+
+/** How the bodies of responses are written. */
+interface Offer extends Pick<Request, 'key' | 'size'> {
+  readonly format: number;
+  readonly kind: BodyKind;
 }
 
 /** Serves devices by CoAP. The path is the topic: POST and PUT send a message, and GET fetches or observes commands. */
@@ -63,25 +71,28 @@ export class CoapService implements DatagramService {
     if (packet.code > put) return { code: '4.05' };
     const query = readTexts(packet, 'Uri-Query');
     const find = (name: string): string | undefined => query.find((one) => one.startsWith(name))?.slice(name.length);
+    const { settings } = this.#context;
+    const path = readTexts(packet, 'Uri-Path').join('/');
+    const fetch = findNumber(packet, 'Observe') === undefined ? 'fetch' : 'observe';
+    const method = packet.code === get ? fetch : 'send';
+    const route = settings.findRoute?.({ path, method, findQuery: (name) => find(`${name}=`) }) ?? { topic: path };
     const serve = (client: FoundClient): CoapAnswer | Promise<CoapAnswer> => {
       if (typeof client === 'string') return refuse(client);
-      const path = readTexts(packet, 'Uri-Path').join('/');
       const key = `${from} ${path}?${query.join('&')}`;
       const block = findBlock(packet, 'Block2');
       if (block !== undefined && block.index > 0) return this.#blocks.download(key, block);
-      const request = { from, packet, client, path, key, size: block?.size ?? blockBytesMax };
-      return packet.code === get ? this.#poll(request) : this.#push(request);
+      const request = { from, packet, client, route, key, size: block?.size ?? blockBytesMax };
+      return method === 'send' || route.payload !== undefined ? this.#push(request) : this.#poll(request);
     };
-    const found = this.#clients.find({
-      remote: from,
-      user: find('user='),
-      password: find('password='),
-      certificate: undefined,
-    });
+    const credentials = { remote: from, user: find('user='), password: find('password='), certificate: undefined };
+    const found = this.#clients.find(withRouteLogin(credentials, route, settings));
     return found instanceof Promise ? found.then(serve) : serve(found);
   }
 
-  #push({ packet, client, path, key, size }: Request): CoapAnswer | Promise<CoapAnswer> {
+  #push(request: Request): CoapAnswer | Promise<CoapAnswer> {
+    const { packet, client, route, key } = request;
+    const { topic } = route;
+    const format = findNumber(packet, 'Content-Format');
     const block = findBlock(packet, 'Block1');
     const bytes = new Uint8Array(packet.payload.buffer, packet.payload.byteOffset, packet.payload.length);
     const payload = block === undefined ? bytes : this.#blocks.upload(key, block, bytes);
@@ -89,17 +100,20 @@ export class CoapService implements DatagramService {
     if (payload.length > this.#context.settings.messageBytesMax) return this.#blocks.refuseSize();
     const response: { body?: Uint8Array; why?: string } = {};
     const finish = (outcome: MessageOutcome): CoapAnswer => {
-      // The address of a sender can be forged, so a refusal is never much larger than its request.
       if (!isAccepted(outcome)) {
-        return refuse(outcome, response.why?.slice(0, Math.min(200, 2 * (path.length + bytes.length))));
+        // The address of a sender can be forged, so a refusal is never much larger than its request.
+        const answer = refuse(outcome, response.why?.slice(0, Math.min(200, 2 * (topic.length + bytes.length))));
+        const isForeign =
+          outcome === 'payload-invalid' && this.#context.settings.isJson === true && !isReadable(format);
+        return isForeign ? { code: '4.15' } : answer;
       }
-      const answer =
-        response.body === undefined ? changed : this.#blocks.offer(key, { ...changed, body: response.body }, size);
+      const answer = this.#toResponse(request, response.body);
       return block === undefined ? answer : withOptions(answer, blockOption('Block1', block));
     };
     const outcome = client.onMessage({
-      topic: path,
-      payload,
+      topic,
+      payload: route.payload ?? payload,
+      format: findFormat(format),
       qos: packet.confirmable ? 1 : 0,
       headers: noHeaders,
       response,
@@ -107,37 +121,56 @@ export class CoapService implements DatagramService {
     return typeof outcome === 'string' ? finish(outcome) : outcome.then(finish);
   }
 
+  #toResponse(request: Request, payload: Uint8Array | undefined): CoapAnswer {
+    const code = request.packet.code === get ? content : '2.04';
+    if (payload === undefined || payload.length === 0) return { code };
+    const offer = this.#findOffer(request, false);
+    if (offer === undefined) return notAcceptable;
+    const { key, size, format, kind } = offer;
+    const body = writeBody({ topic: '', payload, qos: 0, headers: noHeaders }, format, kind);
+    return this.#blocks.offer(key, { code, body, format }, size);
+  }
+
+  #findOffer({ packet, key, size }: Request, hasTopic: boolean): Offer | undefined {
+    const kind = { isJson: this.#context.settings.isJson === true, hasTopic };
+    const format = chooseFormat(findNumber(packet, 'Accept'), kind);
+    return format === undefined ? undefined : { key, size, format, kind };
+  }
+
   #poll(request: Request): CoapAnswer {
-    const { packet, client, path, key, from } = request;
+    const { packet, client, route, key, from } = request;
+    const { topic: path } = route;
     const observe = findNumber(packet, 'Observe');
     if (observe !== undefined) this.#observers.get(key)?.end();
     if (observe === 1) return noCommand;
+    const offer = this.#findOffer(request, this.#context.settings.hasTopics && route.isOwnForm !== true);
+    if (offer === undefined) return notAcceptable;
     const outcome = client.onPoll(path);
     if (outcome !== 'taken') return refuse(outcome);
     if (observe === 0) {
-      return this.#context.hasRoom(this.#observers.size, from) ? this.#observe(request) : refuse('overloaded');
+      return this.#context.hasRoom(this.#observers.size, from) ? this.#observe(request, offer) : refuse('overloaded');
     }
     const command = client.box.take(path);
-    return command === undefined ? noCommand : withOptions(this.#offer(request, command, command.resolve), notCached);
+    return command === undefined ? noCommand : withOptions(this.#offer(offer, command, command.resolve), notCached);
   }
 
-  #observe({ from, packet, client, path, key, size }: Request): CoapAnswer {
+  #observe({ from, packet, client, route, key }: Request, offer: Offer): CoapAnswer {
     // The packet is a part of a large buffer, which an observer must not keep.
     const token = Buffer.from(Uint8Array.from(packet.token).buffer);
     const observer = new CoapObserver(this.#context, {
       box: client.box,
-      path,
+      path: route.topic,
       notify: (command, onFetched) =>
-        this.#endpoint.confirm(from, token, this.#toNotification(this.#offer({ key, size }, command, onFetched))),
+        this.#endpoint.confirm(from, token, this.#toNotification(this.#offer(offer, command, onFetched))),
       onEnd: () => void this.#observers.delete(key),
     });
     this.#observers.set(key, observer);
-    return this.#toNotification({ code: content });
+    // All notifications have the format of the first response (RFC 7641, section 4.2).
+    return this.#toNotification({ code: content, options: [numberOption('Content-Format', offer.format)] });
   }
 
-  #offer({ key, size }: Pick<Request, 'key' | 'size'>, { message }: WaitingCommand, onFetched: () => void): CoapAnswer {
-    const body = this.#context.settings.hasTopics ? messageToLine(message) : message.payload;
-    return this.#blocks.offer(key, { code: content, body, onFetched }, size);
+  #offer({ key, size, format, kind }: Offer, { message }: WaitingCommand, onFetched: () => void): CoapAnswer {
+    return this.#blocks.offer(key, { code: content, body: writeBody(message, format, kind), format, onFetched }, size);
   }
 
   /** A client registers again when Max-Age has passed, which keeps its device online. */
@@ -149,7 +182,7 @@ export class CoapService implements DatagramService {
 }
 
 const [get, put, content] = ['0.01', '0.03', '2.05'];
-const changed: CoapAnswer = { code: '2.04' };
+const notAcceptable: CoapAnswer = { code: '4.06' };
 const notCached = numberOption('Max-Age', 0);
 const noCommand: CoapAnswer = { code: content, options: [notCached] };
 const codes: Readonly<Record<string, string>> = {

@@ -1,4 +1,4 @@
-import { emptyBytes } from '../../../../core/bytes.js';
+import { emptyBytes, sameBytes } from '../../../../core/bytes.js';
 import { errorText } from '../../../../core/errors.js';
 import { textToBytes } from '../../../../core/text.js';
 import type { Framing, LengthField } from '../../api/device.js';
@@ -6,19 +6,23 @@ import { ByteWindow, joinBytes } from './byte-window.js';
 
 /** Cuts the bytes of one connection into frames. Between calls it keeps less than one frame. */
 export class Framer {
+  /** Bytes that stood before the `start` of a frame. */
+  skippedBytes = 0;
   readonly #framing: Framing;
   readonly #max: number;
   readonly #delimiter: Uint8Array;
+  readonly #start: Uint8Array;
   readonly #rest = new ByteWindow();
   /** Bytes of the rest that were searched for the delimiter already. */
   #searched = 0;
 
   /** `framing` was read by `framingField`. */
   constructor(framing: Framing, max = 65_536) {
-    const { delimiter = emptyBytes } = framing;
+    const { delimiter = emptyBytes, start = emptyBytes } = framing;
     this.#framing = framing;
     this.#max = framing.max ?? framing.size ?? max;
     this.#delimiter = typeof delimiter === 'string' ? textToBytes(delimiter) : Uint8Array.from(delimiter);
+    this.#start = typeof start === 'string' ? textToBytes(start) : Uint8Array.from(start);
   }
 
   /** Bytes of a frame that is not complete. */
@@ -34,6 +38,8 @@ export class Framer {
     const trailer = this.#delimiter.length;
     let start = 0;
     while (start < bytes.length) {
+      if (this.#start.length > 0) start = this.#skip(bytes, start);
+      if (bytes.length - start < this.#start.length) break;
       const size = this.#measure(bytes, start);
       if (typeof size === 'string') return size;
       if ((size ?? bytes.length - start + 1) - trailer > this.#max) return `a frame has more than ${this.#max} bytes`;
@@ -50,6 +56,15 @@ export class Framer {
   wrap(frame: Uint8Array): Uint8Array | undefined {
     const bytes = joinBytes(frame, this.#delimiter);
     return this.#delimiter.length === 0 || findEnd(bytes, this.#delimiter, 0) === bytes.length ? bytes : undefined;
+  }
+
+  /** Finds the next start of a frame. At the end of the bytes, a part of it counts. */
+  #skip(bytes: Uint8Array, from: number): number {
+    const whole = findEnd(bytes, this.#start, from);
+    let at = whole === undefined ? Math.max(from, bytes.length - this.#start.length + 1) : whole - this.#start.length;
+    if (whole === undefined) while (!sameBytes(bytes.subarray(at), this.#start.subarray(0, bytes.length - at))) at += 1;
+    this.skippedBytes += at - from;
+    return at;
   }
 
   #measure(bytes: Uint8Array, start: number): number | string | undefined {

@@ -59,6 +59,8 @@ const framingFields = fields({
   length,
   /** Returns the size of the frame that the bytes begin with, or `undefined` if it needs more of them. It throws to end the connection. */
   measure: callback<NonNullable<Framing['measure']>>(),
+  /** Each frame begins with these bytes. Others between frames, such as the heartbeat of a modem, are skipped. */
+  start: delimiter,
   /** A larger frame ends the connection. @defaultValue `messageMax` of the listener */
   max: size({ most: deviceFrameBytesMax, takesNull: true }),
 });
@@ -66,7 +68,7 @@ const framingFields = fields({
 /** How a stream of bytes is cut into frames. */
 export const framingField = converted(framingFields, (given): Framing => {
   const { max, ...ways } = given;
-  if (Object.keys(ways).length !== 1) {
+  if (Object.keys(ways).filter((way) => way !== 'start').length !== 1) {
     throw new Error('give exactly one of size, delimiter, length and measure, such as { size: 12 }');
   }
   if (max === undefined || max >= (given.size ?? 1)) return given;

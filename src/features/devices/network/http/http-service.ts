@@ -1,10 +1,16 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { after } from '../../../../core/clock.js';
 import type { Connection } from '../../../../io/transport/connections.js';
-import type { MessageOutcome } from '../../api/device.js';
-import { type Accept, type ComponentContext, isAccepted } from '../clients/component-context.js';
+import type { MessageOutcome, RequestRoute, TransportMessage } from '../../api/device.js';
+import {
+  type Accept,
+  type ComponentContext,
+  type ComponentSettings,
+  isAccepted,
+} from '../clients/component-context.js';
 import type { RequestClient } from '../clients/request-client.js';
 import { RequestClients } from '../clients/request-clients.js';
+import { withRouteLogin } from '../clients/request-route.js';
 import type { ConnectionService } from '../clients/socket-component.js';
 import { ByteWindow } from '../framing/byte-window.js';
 import { noHeaders } from '../framing/topic-line.js';
@@ -78,30 +84,52 @@ export class HttpService implements ConnectionService {
     if (headers.origin !== undefined || headers['sec-fetch-site']?.endsWith('-site') === true) {
       return refuse(response, 'not-authorized', 'web pages cannot use this listener');
     }
-    const topic = findTopic(url);
-    if (topic === undefined) return refuse(response, 'topic-invalid', 'the path has a wrong escape');
-    const found = this.#clients.find(readCredentials(request, stream.connection, this.#context.settings.proxies));
+    const path = findTopic(url);
+    if (path === undefined) return refuse(response, 'topic-invalid', 'the path has a wrong escape');
+    const { settings } = this.#context;
+    const route = findRoute(request, path, settings);
+    const credentials = readCredentials(request, stream.connection, settings.proxies);
+    const found = this.#clients.find(withRouteLogin(credentials, route, settings));
     const client = found instanceof Promise ? await found : found;
     if (typeof client === 'string') return refuse(response, client);
     stream.stranger.leave();
-    return method === 'GET' ? this.#poll(exchange, client, topic) : push(response, client, topic, payload);
+    if (method === 'GET' && route.payload === undefined) return this.#poll(exchange, client, route);
+    const format = findFormat(request);
+    return this.#push(response, client, { topic: route.topic, payload: route.payload ?? payload, format });
   }
 
-  #poll({ stream, request, response }: Exchange, client: RequestClient, path: string): void {
+  async #push(
+    response: ServerResponse,
+    client: RequestClient,
+    { topic, payload, format }: Pick<TransportMessage, 'topic' | 'payload' | 'format'>,
+  ): Promise<void> {
+    const answer: { body?: Uint8Array; why?: string } = {};
+    const outcome = await client.onMessage({ topic, payload, format, qos: 1, headers: noHeaders, response: answer });
+    if (!isAccepted(outcome)) return refuse(response, outcome, answer.why);
+    response.statusCode = answer.body === undefined ? 204 : 200;
+    if ((answer.body?.length ?? 0) > 0) this.#nameFormat(response);
+    response.end(answer.body);
+  }
+
+  #nameFormat(response: ServerResponse): void {
+    if (this.#context.settings.isJson === true) response.setHeader('content-type', 'application/json');
+  }
+
+  #poll({ stream, request, response }: Exchange, client: RequestClient, { topic: path, waitMs }: RequestRoute): void {
     const { clock, settings } = this.#context;
     if (!stream.writable) return;
     const outcome = client.onPoll(path);
     if (outcome !== 'taken') {
       return refuse(response, outcome, 'ask for the commands of your device: /{product}/{device}/command');
     }
-    const askedMs = 1000 * Number(findQuery(request)?.get('wait') ?? Infinity);
+    const askedMs = waitMs ?? 1000 * Number(findQuery(request)?.get('wait') ?? Infinity);
     const release = (): void => {
       cancelTimer();
       unwatch();
     };
     const giveUp = (): void => {
       release();
-      response.writeHead(204, { 'cache-control': 'no-store' }).end();
+      response.writeHead(waitMs === undefined ? 204 : 408, { 'cache-control': 'no-store' }).end();
     };
     const onCommand = (): void => {
       const command = stream.writable ? client.box.take(path) : undefined;
@@ -110,6 +138,7 @@ export class HttpService implements ConnectionService {
       const { topic, payload } = command.message;
       // `Buffer` replaces halves of characters, which `encodeURI` refuses.
       const location = encodeURI(Buffer.from(`/${topic}`).toString());
+      this.#nameFormat(response);
       response.writeHead(200, {
         'cache-control': 'no-store',
         'content-location': location,
@@ -128,25 +157,25 @@ export class HttpService implements ConnectionService {
   }
 }
 
-async function push(
-  response: ServerResponse,
-  client: RequestClient,
-  topic: string,
-  payload: Uint8Array,
-): Promise<void> {
-  const answer: { body?: Uint8Array; why?: string } = {};
-  const outcome = await client.onMessage({ topic, payload, qos: 1, headers: noHeaders, response: answer });
-  if (!isAccepted(outcome)) return refuse(response, outcome, answer.why);
-  response.statusCode = answer.body === undefined ? 204 : 200;
-  response.end(answer.body);
-}
-
 function refuse(response: ServerResponse, outcome: MessageOutcome | 'bad-credentials', why?: string): void {
   response.statusCode = statuses[outcome] ?? 503;
   response.setHeader('content-type', 'text/plain; charset=utf-8');
   if (response.statusCode === 401) response.setHeader('www-authenticate', 'Basic realm="devices"');
   if (response.statusCode === 503) response.setHeader('retry-after', '5');
   response.end(why === undefined ? `${outcome}\n` : `${outcome}: ${why}\n`);
+}
+
+function findRoute(request: IncomingMessage, path: string, settings: ComponentSettings): RequestRoute {
+  const route = settings.findRoute?.({
+    path,
+    method: request.method === 'GET' ? 'fetch' : 'send',
+    findQuery: (name) => findQuery(request)?.get(name) ?? undefined,
+  });
+  return route ?? { topic: path };
+}
+
+function findFormat({ headers }: IncomingMessage): TransportMessage['format'] {
+  return formats.get(headers['content-type']?.split(';')[0]?.trim().toLowerCase());
 }
 
 function findTopic(url: string): string | undefined {
@@ -163,6 +192,11 @@ function findTopic(url: string): string | undefined {
 
 const pipelinedMax = 64;
 const methods = ['GET', 'POST', 'PUT'];
+const formats = new Map<string | undefined, TransportMessage['format']>([
+  ['application/cbor', 'cbor'],
+  ['application/senml+json', 'senml+json'],
+  ['application/senml+cbor', 'senml+cbor'],
+]);
 const statuses: Readonly<Record<string, number>> = {
   'payload-invalid': 400,
   'bad-credentials': 401,

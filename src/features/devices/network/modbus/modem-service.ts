@@ -69,7 +69,8 @@ export class ModemService implements ConnectionService {
         handlers?.onClosed(end);
       },
     });
-    if (first?.length === 0) greet(first);
+    // A modem without a greeting is polled at once.
+    greet(emptyBytes);
   }
 
   stop(): void {

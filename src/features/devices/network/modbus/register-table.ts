@@ -58,8 +58,9 @@ export function resolveRegisters(
   const registers = entries.map(([name, given]) => resolveRegister(name, given));
   // The parts of a value from two requests may belong to different measurements.
   const long = registers.find((register) => register.count > blockMax);
-  if (long !== undefined)
+  if (long !== undefined) {
     throw optionError('option blockMax', `give at least ${long.count} for ${long.name}`, blockMax);
+  }
   return registers;
 }
 
@@ -76,12 +77,16 @@ function resolveRegister(name: string, given: ModbusRegister): Register {
     throw optionError(`${option}.order`, 'give ABCD or BADC for a text', order);
   }
   checkInteger(`${option}.${area}`, given[area], 0, 65_536 - size);
-  const codes = area === 'coil' ? ([5, 15] as const) : size === 1 ? ([6, 16] as const) : ([16] as const);
-  const { function: writeCode = codes[0] } = given;
-  if (!codes.some((code) => code === writeCode)) {
-    throw optionError(`${option}.function`, `give ${codes.join(' or ')}`, writeCode);
-  }
+  const writeCode = toWriteCode(`${option}.function`, given, size);
   return { name, area, address: Number(given[area]), count: size, type, order, scale, offset, bit, write, writeCode };
+}
+
+function toWriteCode(option: string, given: ModbusRegister, size: number): Register['writeCode'] {
+  const ofRegisters = size === 1 ? ([6, 16] as const) : ([16] as const);
+  const codes = given.coil === undefined ? ofRegisters : ([5, 15] as const);
+  const { function: code = codes[0] } = given;
+  if (codes.some((one) => one === code)) return code;
+  throw optionError(option, `give ${codes.join(' or ')}`, code);
 }
 
 function fieldsOf(area: ModbusArea, { bit, type }: ModbusRegister): readonly string[] {
@@ -114,11 +119,14 @@ export function registersToBlocks(registers: readonly Register[], blockMax = cou
 
 /** The halves of a block that a unit has refused; `undefined` if all its properties need the same registers. */
 export function splitBlock({ registers }: RegisterBlock): readonly RegisterBlock[] | undefined {
-  const placeOf = ({ address, count: size }: Register): string => `${address}+${size}`;
   const places = [...new Set(registers.map(placeOf))];
   if (places.length < 2) return undefined;
   const first = new Set(places.slice(0, places.length >> 1));
   return [true, false].flatMap((isFirst) =>
     registersToBlocks(registers.filter((register) => first.has(placeOf(register)) === isFirst)),
   );
+}
+
+function placeOf({ address, count: size }: Register): string {
+  return `${address}+${size}`;
 }

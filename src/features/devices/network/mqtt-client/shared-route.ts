@@ -61,7 +61,10 @@ export function createSharedRoute(
   return {
     ...gateway,
     onMessage: (message) => {
-      const item = [protocol.decode({ ...message, isPreview: true }, client)].flat().find((one) => 'device' in one);
+      const item = [protocol.decode({ ...message, isPreview: true }, client)]
+        .flat()
+        .map((one) => ('needs' in one ? one.needs : one))
+        .find((one) => 'device' in one);
       if (item === undefined) return gateway.onMessage(message);
       const { product, id } = ('via' in item ? item.via : undefined) ?? item.device;
       return forward(message, `${product}/${id}`).catch(() => 'retry');

@@ -48,7 +48,12 @@ export function frameConnection(
     onBytes: (bytes) => {
       if (isOver) return;
       stranger?.hear(bytes.length);
+      const { skippedBytes } = framer;
       const fault = framer.push(bytes, client.onFrame);
+      if (framer.skippedBytes > skippedBytes) {
+        context.counters.dropped += 1;
+        client.onAlive();
+      }
       if (fault === undefined) return client.proceed();
       isOver = true;
       context.report('malformed', remote, fault);

@@ -18,6 +18,17 @@ const cases: readonly (readonly [Framing, string, readonly string[]])[] = [
 ];
 
 describe('a framer', () => {
+  it('finds the start of each frame behind other bytes, wherever they are cut', () => {
+    const bytes = Buffer.from('ping#?##2abpong#!##1c#');
+    for (let step = 1; step <= bytes.length; step += 1) {
+      const framer = new Framer(readOption(framingField, { start: '##', length: { at: 2, digits: 1 } }));
+      const frames: string[] = [];
+      const take = (frame: Uint8Array): void => void frames.push(Buffer.from(frame).toString());
+      for (let at = 0; at < bytes.length; at += step) framer.push(bytes.subarray(at, at + step), take);
+      assert.deepEqual([frames, framer.skippedBytes, framer.waitingBytes], [['##2ab', '##1c'], 12, 1]);
+    }
+  });
+
   it('gives the same frames when the bytes are cut at any two positions', () => {
     for (const [framing, text, frames] of cases) {
       readOption(framingField, framing);

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { must } from '../../../../../src/core/assert.js';
 import { planListener } from '../../../../../src/features/devices/listeners/listener-plan.js';
 import { rtuFrames, tcpFrames } from '../../../../../src/features/devices/network/modbus/modbus-frames.js';
@@ -141,7 +141,7 @@ describe('Modbus frames and values', () => {
       [{ ...modems, modems: { m1: { 1: 'a/b' }, m2: { 1: 'a/b' } } }, /its own device/],
       [{ ...modems, listen: 'modbus://0.0.0.0:1', units: plc.units }, /could speak for any device/],
     ] as const) {
-      assert.throws(() => planListener(options as never), message);
+      assert.throws(() => planListener(options), message);
     }
   });
 });

@@ -1,0 +1,31 @@
+import { textToBytes } from '../../../core/text.js';
+import type { HostNode } from '../../../host/host-node.js';
+import { guessesOf } from '../../../host/node-guesses.js';
+import { devicesOf } from '../../devices/api/directory.js';
+import { type BrokerAuthenticate, type BrokerLoginAnswer, nextLogin } from '../access.js';
+
+/** The MQTT login of ThingsBoard's devices: the user name is the secret `accessToken` of a device, and there is no password. */
+export function createThingsBoardLogin(node: HostNode): BrokerAuthenticate {
+  return (attempt) => {
+    const { user = '', password, remote, clientId, certificate } = attempt;
+    if (user === '' || (password?.length ?? 0) > 0) return nextLogin;
+    const secret = textToBytes(user);
+    const check = async (): Promise<BrokerLoginAnswer> => {
+      const admission = await devicesOf(node).authenticate({ ...attempt, user: undefined, password: secret });
+      if (admission.kind === 'admitted') return { ...admission, ...rights };
+      return admission.reason === 'bad-credentials' ? nextLogin : admission;
+    };
+    // The broker limits wrong passwords, but cannot know that this user name is one.
+    return guessesOf(node).guard({ way: 'mqtt', remote, account: '', client: clientId, secret }, check, {
+      // With a certificate, the name may be meant for the next login.
+      isRight: ({ kind }) =>
+        kind === 'admitted' || (kind === 'next' && certificate?.authorized !== true ? false : undefined),
+      held: () => ({ kind: 'refused', reason: 'unavailable' }),
+    });
+  };
+}
+
+const isOwn = (topic: string): boolean => /^(?:v1\/(?:devices\/me|gateway)\/|v2\/(?:[tar]|fw)(?:\/|$))/.test(topic);
+
+/** All devices have the same topics, so a device reads nothing but what the device gateway sends to it. */
+const rights = { mayPublish: isOwn, maySubscribe: isOwn, mayRead: () => false };

@@ -1,0 +1,139 @@
+import { bytesToBase64 } from '../../../core/base64.js';
+import type { Secrets } from '../../../core/secrets.js';
+import { textToBytes } from '../../../core/text.js';
+import { nameToRef } from './device-name.js';
+import type { DeviceRecord } from './device-record.js';
+import type { DirectoryContext } from './directory-context.js';
+import type { OwnedRecords, RecordUpdate } from './owned-records.js';
+import { forEachAtOnce } from './pacer.js';
+import { openEntry, secretNamesOf } from './sealed-secrets.js';
+
+/** A record that has one of the keys of a question. */
+export interface IndexHit {
+  readonly key: string;
+  readonly name: string;
+  /** Its entry says so. Otherwise only its last connection does. */
+  readonly isEntered: boolean;
+  readonly revision: number;
+}
+
+/** What one node finds in its records. */
+export interface IndexAnswer {
+  readonly hits: readonly IndexHit[];
+  /** How many slots it has searched. */
+  readonly slots: number;
+}
+
+/** The secret that logs a device in without its name. */
+export const tokenSecret = 'accessToken';
+
+/** The key of a child whose product is not known. `parent` is `product/id`. */
+export function childKey(parent: string, id: string): string {
+  return JSON.stringify([parent, id]);
+}
+
+/** The key of a token. It is a hash, so that no token travels or stays in memory. */
+export function tokenKey(secrets: Secrets, token: string): string {
+  return bytesToBase64(secrets.hmac(textToBytes(tokenSecret), textToBytes(token)));
+}
+
+/** Finds the records of this node by something else than their name. It costs nothing until the first question. */
+export class RecordIndex {
+  readonly #context: DirectoryContext;
+  readonly #secrets: Secrets;
+  readonly #records: OwnedRecords;
+  /** A name may be out of date, so each is checked against its record. */
+  readonly #names = new Map<string, readonly string[]>();
+  readonly #walks = new Map<number, Promise<void>>();
+  readonly #walked = new Set<number>();
+  #changes = 0;
+
+  constructor(context: DirectoryContext, secrets: Secrets, records: OwnedRecords) {
+    this.#context = context;
+    this.#secrets = secrets;
+    this.#records = records;
+    records.onWrite = (update) => this.#onWrite(update);
+  }
+
+  /** The slot has other records now. */
+  onLoaded(slot: number): void {
+    this.#walks.delete(slot);
+    this.#walked.delete(slot);
+  }
+
+  /** Rejects with `unavailable` if a slot moves meanwhile. */
+  async find(keys: readonly string[]): Promise<IndexAnswer> {
+    const { role } = this.#records;
+    const open = [...role.owned()].filter((slot) => !this.#walked.has(slot));
+    await forEachAtOnce(open, 32, (slot) => this.#walk(slot));
+    const hits = keys.flatMap((key) => (this.#names.get(key) ?? []).flatMap((name) => this.#check(key, name)));
+    return { hits, slots: [...role.owned()].filter((slot) => this.#walked.has(slot)).length };
+  }
+
+  /** The write may fail, so no key is removed here. */
+  #onWrite({ name, before, after }: RecordUpdate): void {
+    const hasOtherKeys = before.entry !== after.entry || before.claim?.via !== after.claim?.via;
+    if (this.#walks.size === 0 || !hasOtherKeys) return;
+    this.#add(name, after);
+    this.#changes += 1;
+    // Old keys would pile up, so the index starts again when they could be half of it.
+    if (this.#changes < Math.max(changesMin, this.#names.size / 2)) return;
+    this.#changes = 0;
+    for (const all of [this.#names, this.#walks, this.#walked]) all.clear();
+  }
+
+  #check(key: string, name: string): readonly IndexHit[] {
+    if (!this.#records.role.owns(name)) return [];
+    const record = this.#records.read(name);
+    const isEntered = this.#keysOf(name, record).get(key);
+    return isEntered === undefined ? [] : [{ key, name, isEntered, revision: record.revision }];
+  }
+
+  async #walk(slot: number): Promise<void> {
+    const walk = this.#walks.get(slot) ?? this.#addAll(slot);
+    this.#walks.set(slot, walk);
+    try {
+      await walk;
+      if (this.#walks.get(slot) === walk) this.#walked.add(slot);
+    } catch (error) {
+      if (this.#walks.get(slot) === walk) this.#walks.delete(slot);
+      throw error;
+    }
+  }
+
+  async #addAll(slot: number): Promise<void> {
+    let visited = 0;
+    for (const [name, bytes] of this.#records.role.records(slot)) {
+      this.#add(name, this.#records.wire.readRecord(bytes));
+      if (visited % 8 === 0) await this.#context.pacer.take(2);
+      visited += 1;
+    }
+  }
+
+  #add(name: string, record: DeviceRecord): void {
+    for (const key of this.#keysOf(name, record).keys()) {
+      const names = this.#names.get(key) ?? [];
+      if (!names.includes(name)) this.#names.set(key, [...names.slice(1 - namesMax), name]);
+    }
+  }
+
+  /** Each key, and whether it comes from the entry. */
+  #keysOf(name: string, { entry, claim }: DeviceRecord): ReadonlyMap<string, boolean> {
+    const keys = new Map<string, boolean>();
+    const parent = entry?.parent ?? claim?.via;
+    if (parent !== undefined) keys.set(childKey(parent, nameToRef(name).id), entry?.parent !== undefined);
+    if (entry?.secrets === undefined || !secretNamesOf(entry.secrets).includes(tokenSecret)) return keys;
+    try {
+      const token = openEntry(this.#context.dataKeys, name, entry).secrets?.[tokenSecret];
+      if (token !== undefined) keys.set(tokenKey(this.#secrets, token), true);
+    } catch (error) {
+      // The keys report a missing key themselves, and the other records must still be found.
+      this.#context.logger.debug('the token of a device cannot be decrypted', { device: name, error });
+    }
+    return keys;
+  }
+}
+
+/** Names with one key. The oldest gives way; two are enough to see that a key is not unique. */
+const namesMax = 16;
+const changesMin = 10_000;

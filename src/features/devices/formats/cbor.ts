@@ -1,0 +1,95 @@
+import { encode, type Token, Tokenizer, Type } from 'cborg';
+import { bytesToBase64 } from '../../../core/base64.js';
+import { isBytes } from '../../../core/data.js';
+import { errorText } from '../../../core/errors.js';
+
+/** As for JSON. */
+const depthMax = 32;
+/** One byte can be an object, which costs about 64 bytes of memory. */
+const itemsMax = 65_536;
+
+/**
+ * Reads CBOR (RFC 8949) as the value that JSON would give, or says why not. Bytes become base64, numbers as keys become texts, integers
+ * above 2^53 become texts, and NaN becomes `null`. Tags are left out, except for long integers and decimal fractions.
+ */
+export function readCbor(bytes: Uint8Array): { readonly value: unknown } | string {
+  try {
+    const reader = new CborReader(bytes);
+    const value = reader.read(reader.next(), 0);
+    return reader.isDone ? { value } : 'not CBOR: bytes follow its end';
+  } catch (error) {
+    return `not CBOR: ${errorText(error).replace('CBOR decode error: ', '')}`;
+  }
+}
+
+/** Writes a value of JSON. */
+export function valueToCbor(value: unknown): Uint8Array {
+  return encode(value);
+}
+
+/** The library has no limits of its own, so it only cuts the bytes into tokens. */
+class CborReader {
+  readonly #tokens: Tokenizer;
+  #left = itemsMax;
+
+  constructor(bytes: Uint8Array) {
+    this.#tokens = new Tokenizer(bytes, { allowBigInt: true, allowIndefinite: true, allowUndefined: true });
+  }
+
+  get isDone(): boolean {
+    return this.#tokens.done();
+  }
+
+  next(): Token {
+    this.#left -= 1;
+    if (this.#left < 0) throw new RangeError(`it has more than ${itemsMax} items`);
+    if (this.isDone) throw new RangeError('it ends too early');
+    return this.#tokens.next();
+  }
+
+  read(token: Token, depth: number): unknown {
+    const value: unknown = token.value;
+    const { type } = token;
+    if (type === Type.break) throw new RangeError('an end mark is out of place');
+    if (type.terminal) return toPlain(value);
+    if (depth >= depthMax) throw new RangeError(`it is nested deeper than ${depthMax}`);
+    if (type === Type.tag) return this.#readTagged(Number(value), depth + 1);
+    if (type === Type.array) return this.#readItems(Number(value), (item) => this.read(item, depth + 1));
+    return Object.fromEntries(this.#readItems(Number(value), (key) => this.#readEntry(key, depth + 1)));
+  }
+
+  #readItems<Item>(count: number, read: (first: Token) => Item): Item[] {
+    const items: Item[] = [];
+    while (items.length < count) {
+      const token = this.next();
+      if (token.type === Type.break && count === Infinity) break;
+      items.push(read(token));
+    }
+    return items;
+  }
+
+  #readEntry(token: Token, depth: number): readonly [string, unknown] {
+    const key = this.read(token, depth);
+    if (typeof key !== 'string' && typeof key !== 'number') throw new RangeError('a key is no text or number');
+    return [String(key), this.read(this.next(), depth)];
+  }
+
+  #readTagged(tag: number, depth: number): unknown {
+    const token = this.next();
+    const bytes: unknown = token.value;
+    if ((tag === 2 || tag === 3) && isBytes(bytes)) {
+      if (bytes.length > 32) throw new RangeError('an integer has more than 32 bytes');
+      const whole = bytes.reduce((sum, byte) => sum * 256n + BigInt(byte), 0n);
+      return toPlain(tag === 2 ? whole : -1n - whole);
+    }
+    const value = this.read(token, depth);
+    if (tag !== 4 || !Array.isArray(value)) return value;
+    return toPlain(Number(`${String(value[1])}e${String(value[0])}`));
+  }
+}
+
+function toPlain(value: unknown): unknown {
+  if (typeof value === 'bigint') return Number.isSafeInteger(Number(value)) ? Number(value) : String(value);
+  if (typeof value === 'number') return Number.isFinite(value) ? value : null;
+  return isBytes(value) ? bytesToBase64(value) : (value ?? null);
+}

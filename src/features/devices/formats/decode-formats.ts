@@ -1,0 +1,42 @@
+import { textToBytes } from '../../../core/text.js';
+import type { Decoded, DecodedItem, TransportMessage } from '../api/device.js';
+import { findJsonBody, payloadFault } from '../protocols/payloads.js';
+import { readCbor } from './cbor.js';
+import { readSenml, type SenmlReport } from './senml.js';
+
+type Decode = (message: TransportMessage) => Decoded;
+
+/** Gives CBOR and SenML to a protocol that reads JSON. */
+export function decodeFormats(decode: Decode, message: TransportMessage, nowMs: number): Decoded {
+  const { format, payload } = message;
+  const read = format === 'senml+json' ? { value: findJsonBody(payload) } : readCbor(payload);
+  if (typeof read === 'string' || read.value === undefined) {
+    // Some devices send JSON, or nothing, under any format.
+    const plain = decode(message);
+    const isUnread = typeof read === 'string' && 'fault' in plain && plain.fault === 'payload-invalid';
+    return isUnread ? { ...plain, why: read } : plain;
+  }
+  const decodeValue = (value: unknown): Decoded => decode({ ...message, payload: textToBytes(JSON.stringify(value)) });
+  // Only a report has named values. An event gets the pack as it is.
+  if (format === 'cbor' || !Array.isArray(read.value) || !hasReport(decodeValue({}))) return decodeValue(read.value);
+  const reports = readSenml(read.value, nowMs);
+  return typeof reports === 'string' ? payloadFault(reports) : decodeReports(decodeValue, reports);
+}
+
+/** An answer to the device is given once, after the last report. */
+function decodeReports(decodeValue: (value: unknown) => Decoded, reports: readonly SenmlReport[]): Decoded {
+  const items: DecodedItem[] = [];
+  for (const [index, { timeMs, properties }] of reports.entries()) {
+    const decoded = decodeValue(properties);
+    if ('fault' in decoded) return decoded;
+    for (const item of [decoded].flat()) {
+      if (item.kind === 'report') items.push({ ...item, timeMs });
+      else if (index === reports.length - 1) items.push(item);
+    }
+  }
+  return items;
+}
+
+function hasReport(decoded: Decoded): boolean {
+  return !('fault' in decoded) && [decoded].flat().some(({ kind }) => kind === 'report');
+}

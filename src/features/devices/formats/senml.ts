@@ -1,0 +1,90 @@
+import { isRecord } from '../../../config/faults.js';
+
+/** The values of a pack that were measured at one time. */
+export interface SenmlReport {
+  /** `undefined`: now. */
+  readonly timeMs: number | undefined;
+  readonly properties: Readonly<Record<string, unknown>>;
+}
+
+type Fields = Readonly<Record<string, unknown>>;
+
+const recordsMax = 10_000;
+const timesMax = 1000;
+/** Each record repeats the base name, so without a limit a small pack could become huge. */
+const nameLengthMax = 256;
+/** Smaller times count from now (section 4.5.3). */
+const absoluteS = 2 ** 28;
+
+/** CBOR has numbers for these, from -6 on (section 6). */
+const labels = ['bs', 'bv', 'bu', 'bt', 'bn', 'bver', 'n', 'u', 'v', 'vs', 'vb', 's', 't', 'ut', 'vd'];
+const byNumber: ReadonlyMap<string, string> = new Map(labels.map((label, index) => [String(index - 6), label]));
+
+/** Reads a pack of SenML (RFC 8428) as reports, oldest first, or says why not. Units are left out. */
+export function readSenml(pack: unknown, nowMs: number): readonly SenmlReport[] | string {
+  if (!Array.isArray(pack) || pack.length > recordsMax || !pack.every(isRecord)) {
+    return `a pack of SenML is a list of up to ${recordsMax} objects`;
+  }
+  const records = pack.map(withLabels);
+  const bases = new Set(records.flatMap(({ bn }) => (bn === undefined ? [] : [bn])));
+  const byTime = new Map<number, [string, unknown][]>();
+  let base: Fields = {};
+  for (const record of records) {
+    const fault = findFault(record);
+    if (fault !== undefined) return fault;
+    base = toBase(base, record);
+    const values = toValues(record, base, bases.size === 1);
+    if (typeof values === 'string') return values;
+    if (values.length === 0) continue;
+    const timeS = Number(base['bt'] ?? 0) + Number(record['t'] ?? 0);
+    const known = byTime.get(timeS) ?? [];
+    known.push(...values);
+    if (byTime.set(timeS, known).size > timesMax) return `a pack of SenML has at most ${timesMax} times`;
+  }
+  return [...byTime]
+    .map(([timeS, values]) => ({
+      timeMs: timeS === 0 ? undefined : Math.round(1000 * timeS + (timeS < absoluteS ? nowMs : 0)),
+      properties: Object.fromEntries(values),
+    }))
+    .toSorted((one, other) => (one.timeMs ?? nowMs) - (other.timeMs ?? nowMs));
+}
+
+function withLabels(record: Fields): Fields {
+  return Object.fromEntries(Object.entries(record).map(([key, value]) => [byNumber.get(key) ?? key, value]));
+}
+
+/** A base field holds until a later record has it. */
+function toBase(before: Fields, record: Fields): Fields {
+  const { bn = before['bn'], bt = before['bt'], bv = before['bv'], bs = before['bs'] } = record;
+  return { bn, bt, bv, bs };
+}
+
+function findFault(record: Fields): string | undefined {
+  const needed = Object.keys(record).find((label) => label.endsWith('_'));
+  if (needed !== undefined) return `the SenML field ${needed.slice(0, 64)} must be understood, and is not known here`;
+  if (Number(record['bver'] ?? 10) > 10) return 'SenML is read up to version 10';
+  const isWrong = (label: string, type: string): boolean => label in record && typeof record[label] !== type;
+  const wrong =
+    ['bt', 'bv', 'bs', 't'].find((label) => isWrong(label, 'number')) ??
+    ['bn', 'n', 'vs', 'vd'].find((label) => isWrong(label, 'string'));
+  return wrong === undefined ? undefined : `the SenML field ${wrong} has a wrong type`;
+}
+
+function toValues(record: Fields, { bn = '', bv, bs }: Fields, hasOneBase: boolean): [string, unknown][] | string {
+  const { n = '', v, vs, vb, vd, s } = record;
+  // A single URN names the device, as the path does already.
+  const name = hasOneBase && n !== '' && String(bn).startsWith('urn:') ? String(n) : String(bn) + String(n);
+  const found = [v === undefined ? (vs ?? vb ?? vd) : withBase(v, bv), withBase(s, bs)];
+  const values = found.filter((value) => value !== undefined);
+  if (values.length > 0 && (name === '' || name.length > nameLengthMax)) {
+    return `a record of SenML needs a name of 1 to ${nameLengthMax} characters`;
+  }
+  return values.map((value, index) => [index === 0 ? name : `${name}_sum`, value]);
+}
+
+/** Without rounding, 0.1 and 0.2 give 0.30000000000000004. */
+function withBase(value: unknown, base: unknown): unknown {
+  if (typeof value !== 'number' || typeof base !== 'number') return value;
+  const sum = value + base;
+  return Number.isInteger(sum) ? sum : Number(sum.toPrecision(15));
+}

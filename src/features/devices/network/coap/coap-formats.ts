@@ -1,0 +1,50 @@
+import { isRecord } from '../../../../config/faults.js';
+import { textToBytes } from '../../../../core/text.js';
+import type { TransportMessage } from '../../api/device.js';
+import { valueToCbor } from '../../formats/cbor.js';
+import { findJsonBody } from '../../protocols/payloads.js';
+import { messageToLine } from '../framing/topic-line.js';
+
+/** Numbers of IANA's registry of CoAP Content-Formats. */
+const [text, octets, json, cbor] = [0, 42, 50, 60];
+
+const converted: ReadonlyMap<number, TransportMessage['format']> = new Map([
+  [cbor, 'cbor'],
+  [110, 'senml+json'],
+  [112, 'senml+cbor'],
+] as const);
+
+/** What the protocol of a listener writes. */
+export interface BodyKind {
+  readonly isJson: boolean;
+  /** The body must say the topic too. */
+  readonly hasTopic: boolean;
+}
+
+/** The format of a request, if it must become JSON. */
+export function findFormat(contentFormat: number | undefined): TransportMessage['format'] {
+  return contentFormat === undefined ? undefined : converted.get(contentFormat);
+}
+
+/** Whether a body in this format can be read as JSON. */
+export function isReadable(contentFormat: number = json): boolean {
+  return [text, octets, json].includes(contentFormat) || converted.has(contentFormat);
+}
+
+/** The Content-Format of a response; `undefined` if there is none that the client accepts. */
+export function chooseFormat(accept: number | undefined, { isJson, hasTopic }: BodyKind): number | undefined {
+  // Only the author of a protocol knows what its bytes are.
+  if (!isJson) return accept ?? octets;
+  if (accept === undefined) return hasTopic ? text : json;
+  return [text, octets, json, cbor].includes(accept) ? accept : undefined;
+}
+
+/** The body of a response. In JSON and CBOR, the topic is a field. */
+export function writeBody(message: TransportMessage, format: number, { isJson, hasTopic }: BodyKind): Uint8Array {
+  const { topic, payload } = message;
+  if (!isJson || (format !== json && format !== cbor)) return hasTopic ? messageToLine(message) : payload;
+  if (format === json && !hasTopic) return payload;
+  const given = findJsonBody(payload) ?? null;
+  const value = hasTopic ? { topic, ...(isRecord(given) ? given : { input: given }) } : given;
+  return format === json ? textToBytes(JSON.stringify(value)) : valueToCbor(value);
+}

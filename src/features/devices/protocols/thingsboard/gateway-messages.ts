@@ -1,0 +1,94 @@
+import { isRecord } from '../../../../config/faults.js';
+import { textToBytes } from '../../../../core/text.js';
+import type { Decoded, DecodedItem, DeviceClient, DeviceOrigin, DeviceRef } from '../../api/device.js';
+import { ChildProducts } from '../child-products.js';
+import { isName, payloadFault } from '../payloads.js';
+import { type Body, findKeys, findReports, pickKeys, reportsMax } from './thingsboard-payloads.js';
+
+/** The product of devices for which nobody names one. */
+export const usualProduct = 'thingsboard';
+
+/** The levels before each topic of a gateway. */
+export const gatewayBase = 'v1/gateway/';
+
+/** A message to the client that has asked. */
+export function answerWith(topic: string, value: unknown): DecodedItem {
+  return { kind: 'send', message: { topic, payload: textToBytes(JSON.stringify(value)), qos: 1, headers: {} } };
+}
+
+const childrenMax = 1000;
+
+/** The gateway API of ThingsBoard. Its payloads name the children. */
+export class GatewayMessages {
+  readonly #children = new ChildProducts();
+
+  /** `what` is the topic behind `v1/gateway/`. */
+  decode(client: DeviceClient, via: DeviceRef, what: string, body: unknown): Decoded {
+    const [readOne, readEach] = [ofOneChild.get(what), ofEachChild.get(what)];
+    if (readOne === undefined && readEach === undefined) return payloadFault(`the gateway API has no topic ${what}`);
+    if (!isRecord(body)) return payloadFault('a message of a gateway is a JSON object');
+    const ids = readOne === undefined ? Object.keys(body) : [body['device']];
+    if (ids.length > childrenMax || !ids.every(isName)) {
+      return payloadFault(`a message of a gateway names up to ${childrenMax} devices, with 1 to 128 characters each`);
+    }
+    return this.#children.resolve(client, via, ids, (findProduct) => {
+      const items: DecodedItem[] = [];
+      for (const id of ids) {
+        // As in ThingsBoard, the type counts only for a device that is not known yet.
+        const type =
+          what === 'connect' && isName(body['type']) && body['type'] !== 'default' ? body['type'] : undefined;
+        const device = { product: findProduct(id) ?? type ?? usualProduct, id };
+        if (type !== undefined) this.#children.set(client, via, device);
+        const read = readOne?.({ device, via }, body) ?? readEach?.({ device, via }, body[id]);
+        if (read === undefined) return payloadFault(`${gatewayBase}${what} has a wrong form for ${id}`);
+        if (items.push(...read) > reportsMax) return payloadFault(`a message has at most ${reportsMax} reports`);
+      }
+      return items;
+    });
+  }
+}
+
+type Read<Value> = (origin: DeviceOrigin, value: Value) => readonly DecodedItem[] | undefined;
+
+const ofOneChild = new Map<string, Read<Body>>([
+  ['connect', (origin) => [{ kind: 'online', ...origin }]],
+  ['disconnect', (origin) => [{ kind: 'offline', ...origin }]],
+  ['rpc', readReply],
+  ['attributes/request', readRequest],
+]);
+
+const ofEachChild = new Map<string, Read<unknown>>([
+  ['telemetry', findReports],
+  [
+    'attributes',
+    (origin, properties) => (isRecord(properties) ? [{ kind: 'report', ...origin, properties }] : undefined),
+  ],
+  ['claim', (origin, data) => [{ kind: 'event', ...origin, event: 'claim', data }]],
+]);
+
+function readReply(origin: DeviceOrigin, { id, data }: Body): readonly DecodedItem[] | undefined {
+  if (typeof id !== 'number' && !isName(id)) return undefined;
+  return [{ kind: 'reply', ...origin, commandId: String(id), success: true, output: data }];
+}
+
+/** Older gateways send `key` or `keys`, and `client` as a boolean. Newer ones send the lists `client` and `shared`. */
+function readRequest(origin: DeviceOrigin, { id, key, keys, client, shared }: Body): readonly DecodedItem[] {
+  const named = typeof key === 'string' ? [key] : findKeys(keys);
+  const clientKeys = client === true ? named : (findKeys(client) ?? []);
+  const sharedKeys = client === false ? named : (findKeys(shared) ?? (client === true ? [] : (named ?? [])));
+  const isSingle = (clientKeys?.length ?? Infinity) + (sharedKeys?.length ?? Infinity) === 1;
+  const { device, via } = origin;
+  return [
+    { kind: 'online', ...origin },
+    {
+      kind: 'more',
+      needs: { device, via },
+      read: (facts) => {
+        const values = { ...pickKeys(facts?.properties, clientKeys), ...pickKeys(facts?.settings, sharedKeys) };
+        const [value] = Object.values(values);
+        const found = isSingle || value === undefined ? { value } : { values };
+        return answerWith(`${gatewayBase}attributes/response`, { id, device: device.id, ...found });
+      },
+    },
+  ];
+}

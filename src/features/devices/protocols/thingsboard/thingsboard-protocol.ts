@@ -1,0 +1,158 @@
+import { isRecord } from '../../../../config/faults.js';
+import { emptyBytes } from '../../../../core/bytes.js';
+import { bytesToText } from '../../../../core/text.js';
+import type {
+  Decoded,
+  DecodedItem,
+  DeviceClient,
+  DeviceCommand,
+  DeviceFault,
+  DeviceProtocol,
+  DeviceRef,
+  DeviceRequest,
+  EncodedCommand,
+  RequestRoute,
+  TransportMessage,
+} from '../../api/device.js';
+import { findName, nameToRef } from '../../directory/device-name.js';
+import { isName, payloadFault, valueToPayload } from '../payloads.js';
+import { answerWith, gatewayBase, GatewayMessages, usualProduct } from './gateway-messages.js';
+import { type Body, findKeys, findLooseJson, findReports, pickKeys } from './thingsboard-payloads.js';
+import {
+  type DeviceTopic,
+  findDeviceTopic,
+  findThingsBoardRoute,
+  isThingsBoardTopic,
+  longForm,
+  type TopicForm,
+} from './thingsboard-topics.js';
+
+/** The device API and the gateway API of ThingsBoard, with JSON. All devices have the same topics, so the user of a client is its device. */
+export class ThingsBoardProtocol implements DeviceProtocol {
+  readonly name = 'thingsboard';
+  readonly filters: readonly string[] = ['v1/devices/me/#', 'v1/gateway/#', 'v2/t/#', 'v2/a/#', 'v2/r/#'];
+  readonly isJson = true;
+  readonly #gateways = new GatewayMessages();
+  /** A client gets each kind of message in the form in which it has subscribed. */
+  readonly #forms = new WeakMap<DeviceClient, Partial<Record<keyof TopicForm, TopicForm>>>();
+
+  decode({ topic, payload, response }: TransportMessage, client: DeviceClient): Decoded {
+    if (!isThingsBoardTopic(topic) || client.hasOtherTopics === true) return unknownTopic;
+    const device = findDevice(client);
+    if (device === undefined) return payloadFault('a device of ThingsBoard gives its access token as the user name');
+    const body = findLooseJson(payload);
+    const decoded = topic.startsWith(gatewayBase)
+      ? this.#gateways.decode(client, device, topic.slice(gatewayBase.length), body)
+      : this.#decodeOwn(client, device, topic, body ?? bytesToText(payload));
+    if ('fault' in decoded) return { ...decoded, sender: device };
+    return response === undefined ? decoded : [decoded, accepted].flat();
+  }
+
+  findCommandTarget(filter: string, client: DeviceClient): DeviceRef | undefined {
+    if (!isThingsBoardTopic(filter)) return undefined;
+    const found = findDeviceTopic(filter);
+    if (found !== undefined) this.#forms.set(client, { ...this.#forms.get(client), [found.what]: found.form });
+    return findDevice(client);
+  }
+
+  claimsFilter(filter: string): boolean {
+    return isThingsBoardTopic(filter);
+  }
+
+  isPrivateTopic(topic: string): boolean {
+    return isThingsBoardTopic(topic);
+  }
+
+  findRoute(request: DeviceRequest): RequestRoute | undefined {
+    return findThingsBoardRoute(request);
+  }
+
+  encode(device: DeviceRef, command: DeviceCommand, client?: DeviceClient): EncodedCommand | DeviceFault {
+    const { name, input, via, sequence = 1 } = command;
+    if (name === 'write') {
+      if (!isRecord(input)) return payloadFault('the input of write is an object of shared attributes');
+      return via === undefined
+        ? toCommand(this.#topicOf(client, 'attributes'), input)
+        : toCommand(`${gatewayBase}attributes`, { device: device.id, data: input });
+    }
+    if (name === 'rpc/response') {
+      const { id, output = {} } = isRecord(input) ? input : {};
+      if (!Number.isSafeInteger(id) || via !== undefined) {
+        return payloadFault('give the id of the event rpc, and output');
+      }
+      return toCommand(this.#topicOf(client, 'rpcResponse') + String(id), output);
+    }
+    // Firmware reads the id as an integer of 32 bits.
+    const id = sequence % 2 ** 31;
+    const request = { method: name, params: input ?? {} };
+    if (via !== undefined) return toCommand(`${gatewayBase}rpc`, { device: device.id, data: { id, ...request } }, id);
+    const topic = this.#topicOf(client, 'rpcRequest') + String(id);
+    return toCommand(topic, client?.isPooled === true ? { id, ...request } : request, id);
+  }
+
+  #decodeOwn(client: DeviceClient, device: DeviceRef, topic: string, body: unknown): Decoded {
+    if (topic === 'v1/devices/me/claim') return { kind: 'event', device, event: 'claim', data: body };
+    const found = findDeviceTopic(topic);
+    if (found === undefined || found.what === 'attributesResponse') {
+      return payloadFault(`${topic} is not served here; protobuf and firmware files are missing`);
+    }
+    const { what, id } = found;
+    if (what === 'rpcResponse') return { kind: 'reply', device, commandId: id, success: true, output: body };
+    if (what === 'telemetry') {
+      return findReports({ device }, body) ?? payloadFault('telemetry is a JSON object, or a list of objects');
+    }
+    if (!isRecord(body)) return payloadFault('a message of ThingsBoard is a JSON object');
+    if (what === 'attributes') return { kind: 'report', device, properties: body };
+    return what === 'rpcRequest' ? this.#onCall(client, device, found, body) : this.#onAsk(client, device, found, body);
+  }
+
+  #onCall(client: DeviceClient, device: DeviceRef, { id, form }: DeviceTopic, { method, params }: Body): Decoded {
+    if (!isName(method)) return payloadFault('a call needs a method');
+    if (method !== 'getSessionLimits') {
+      return { kind: 'event', device, event: 'rpc', data: { id: Number(id), method, params: params ?? null } };
+    }
+    // The clients of ThingsBoard send nothing until this is answered. After an error they use their own defaults.
+    return answerWith(this.#topicOf(client, 'rpcResponse', form) + id, { error: 'this server names no limits' });
+  }
+
+  /** Shared attributes are the settings of the device, and client attributes are its latest values. */
+  #onAsk(client: DeviceClient, device: DeviceRef, { id, form }: DeviceTopic, body: Body): Decoded {
+    const [clientKeys, sharedKeys] = [findKeys(body['clientKeys']), findKeys(body['sharedKeys'])];
+    const unnamed = (clientKeys ?? sharedKeys) === undefined ? undefined : [];
+    return {
+      kind: 'more',
+      needs: { device },
+      read: (facts) => {
+        const parts = Object.entries({
+          client: pickKeys(facts?.properties, clientKeys ?? unnamed),
+          shared: pickKeys(facts?.settings, sharedKeys ?? unnamed),
+        }).filter(([, values]) => Object.keys(values).length > 0);
+        return answerWith(this.#topicOf(client, 'attributesResponse', form) + id, Object.fromEntries(parts));
+      },
+    };
+  }
+
+  #topicOf(client: DeviceClient | undefined, what: keyof TopicForm, usual = longForm): string {
+    return ((client && this.#forms.get(client)?.[what]) ?? usual)[what];
+  }
+}
+
+const unknownTopic: DeviceFault = {
+  fault: 'topic-invalid',
+  why: 'it is no topic of ThingsBoard, such as v1/devices/me/telemetry',
+};
+
+/** Firmware expects the status 200, not 204. */
+const accepted: DecodedItem = { kind: 'send', message: { topic: '', payload: emptyBytes, qos: 0, headers: {} } };
+
+function findDevice({ user = '' }: DeviceClient): DeviceRef | undefined {
+  const name = findName(user.includes('/') ? user : { product: usualProduct, id: user });
+  return name === undefined ? undefined : nameToRef(name);
+}
+
+function toCommand(topic: string, value: unknown, id?: number): EncodedCommand | DeviceFault {
+  const payload = valueToPayload(value);
+  if ('fault' in payload) return payload;
+  const reply = id === undefined ? ({ reply: 'none' } as const) : { commandId: String(id) };
+  return { topic, payload, qos: 1, headers: {}, ...reply };
+}

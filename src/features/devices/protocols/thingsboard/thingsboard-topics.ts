@@ -1,0 +1,84 @@
+import { textToBytes } from '../../../../core/text.js';
+import type { DeviceRequest, RequestRoute } from '../../api/device.js';
+
+/** The topics of one form of the device API. Those that end with a slash get the id of a request. */
+export interface TopicForm {
+  readonly telemetry: string;
+  readonly attributes: string;
+  readonly attributesRequest: string;
+  readonly attributesResponse: string;
+  readonly rpcRequest: string;
+  readonly rpcResponse: string;
+}
+
+/** What a topic of the device API is for. */
+export interface DeviceTopic {
+  readonly what: keyof TopicForm;
+  readonly form: TopicForm;
+  readonly id: string;
+}
+
+const me = 'v1/devices/me';
+
+/** The form of the first release of ThingsBoard, which most devices use. */
+export const longForm: TopicForm = {
+  telemetry: `${me}/telemetry`,
+  attributes: `${me}/attributes`,
+  attributesRequest: `${me}/attributes/request/`,
+  attributesResponse: `${me}/attributes/response/`,
+  rpcRequest: `${me}/rpc/request/`,
+  rpcResponse: `${me}/rpc/response/`,
+};
+
+const shortForms = ['', '/j'].map((json): TopicForm => ({
+  telemetry: `v2/t${json}`,
+  attributes: `v2/a${json}`,
+  attributesRequest: `v2/a/req${json}/`,
+  attributesResponse: `v2/a/res${json}/`,
+  rpcRequest: `v2/r/req${json}/`,
+  rpcResponse: `v2/r/res${json}/`,
+}));
+
+const uses = [
+  'telemetry',
+  'attributes',
+  'attributesRequest',
+  'attributesResponse',
+  'rpcRequest',
+  'rpcResponse',
+] as const;
+const byStart = new Map(
+  [longForm, ...shortForms].flatMap((form) => uses.map((what) => [form[what], { what, form }] as const)),
+);
+
+/** Whether a topic or filter belongs to the device API or the gateway API. */
+export function isThingsBoardTopic(topic: string): boolean {
+  return /^(?:v1\/(?:devices\/me|gateway)\/|v2\/(?:[ta](?:\/[jp])?$|(?:[ar]\/re[qs]|fw\/(?:request|response))\/))/.test(
+    topic,
+  );
+}
+
+/** Reads a topic of the device API, or a filter with a wildcard for the id. */
+export function findDeviceTopic(topic: string): DeviceTopic | undefined {
+  const [, start = topic, id = ''] = /^(.*\/)(-?\d{1,16}|[+#])$/.exec(topic) ?? [];
+  const found = byStart.get(start);
+  return found === undefined || (id === '' && start.endsWith('/')) ? undefined : { ...found, id };
+}
+
+/** The HTTP and CoAP API has the token in its paths, and otherwise says the same as the topics. */
+export function findThingsBoardRoute({ path, method, findQuery }: DeviceRequest): RequestRoute | undefined {
+  const [, token, what = ''] = /^api\/v1\/([^/]+)\/(.+)$/.exec(path) ?? [];
+  if (token === undefined) return undefined;
+  const route = { token, isOwnForm: true };
+  if (method === 'send') {
+    const [, reply] = /^rpc\/(.+)$/.exec(what) ?? [];
+    const topic = what === 'rpc' ? `${longForm.rpcRequest}0` : `${me}/${what}`;
+    return { ...route, topic: reply === undefined ? topic : longForm.rpcResponse + reply };
+  }
+  if (what === 'attributes' && method === 'fetch') {
+    const keys = { clientKeys: findQuery('clientKeys'), sharedKeys: findQuery('sharedKeys') };
+    return { ...route, topic: `${longForm.attributesRequest}0`, payload: textToBytes(JSON.stringify(keys)) };
+  }
+  const topic = what === 'rpc' ? `${me}/rpc/request` : `${me}/${what.replace(/\/updates$/, '')}`;
+  return { ...route, topic, waitMs: Number(findQuery('timeout') ?? 0) || Infinity };
+}
