@@ -1,5 +1,6 @@
 import { ClusterError, readField } from '../core/errors.js';
 import { escapeControls } from '../core/log-text.js';
+import type { Logger } from '../core/logger.js';
 import type { ClusterNode } from '../node/cluster-node.js';
 import { createNode } from '../node/create-node.js';
 import { readRegistryConfig } from '../state/registry/registry-config.js';
@@ -33,9 +34,8 @@ export async function runNode(given: NodeConfig, shared: Terminal, json: boolean
   const own = isSupervised() ? { process: Number(terminal.env['SCALEBUS_PROCESS']) } : {};
   const say: Say = (kind, fields) =>
     terminal.line(escapeControls(json ? toJson({ kind, ...fields, ...own }) : `${kind} ${describe(fields)}`));
-  // The hooks of certbot and logrotate send SIGHUP. A supervisor replaces its processes instead.
-  if (!isSupervised())
-    terminal.onReload?.(() => void WatchedFiles.readAllNow().then((files) => say('reloaded', { files })));
+  // A supervisor replaces its processes instead.
+  if (!isSupervised()) reloadAtSignal(terminal, options.logger, say);
   const extensions = await withDevices(await loadExtensions(config.load), config);
   const { steps, functions, protocol } = extensions;
   const resources = { ...options.resources, steps, functions, protocol };
@@ -43,6 +43,16 @@ export async function runNode(given: NodeConfig, shared: Terminal, json: boolean
   if (!isSupervised()) return runUntilStopped(createNode({ ...options, resources }), run);
   const { runSupervised } = await import('../node/processes/supervised-process.js');
   return runSupervised({ ...options, resources }, (node, progress) => runUntilStopped(node, run, progress));
+}
+
+/** The hooks of certbot and logrotate send SIGHUP. */
+function reloadAtSignal(terminal: Terminal, logger: Logger, say: Say): void {
+  terminal.onReload?.(() => {
+    logger.info('SIGHUP reads certificates, passwords and ACL files; the config file needs a restart', {
+      requested: true,
+    });
+    void WatchedFiles.readAllNow().then((files) => say('reloaded', { files }));
+  });
 }
 
 /** All processes write their warnings to one terminal. */

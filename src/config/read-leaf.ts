@@ -94,7 +94,7 @@ function toMs(form: LeafForm & { kind: 'duration' }, { value, needsUnit }: Readi
   const bare = form.bare ?? (needsUnit === true ? 'refused' : 'ms');
   const amount = isCode ? value : (findNumber(value) ?? value);
   if (typeof amount === 'string') return findDurationMs(amount);
-  if (typeof amount !== 'number' || amount === 0 || bare === 'ms') return amount;
+  if (typeof amount !== 'number' || amount === 0 || amount === -1 || bare === 'ms') return amount;
   return bare === 's' ? Math.round(amount * 1000) : undefined;
 }
 

@@ -10,7 +10,15 @@ export function isReportTopic(topic: string): boolean {
 
 /** Says whether only the broker may publish on an MQTT topic. */
 export function isSystemMqttTopic(topic: string): boolean {
-  return topic.charCodeAt(0) === 0x24 && /^\$(?:SYS|share|queue|tenant)\//.test(topic);
+  return topic.charCodeAt(0) === 0x24 && /^\$(?:SYS|share|queue|tenant)\//.test(topic) && !isBridgeStateTopic(topic);
+}
+
+/** The filter of the topics on which the bridges of mosquitto say whether they are connected. */
+export const bridgeStateFilter = '$SYS/broker/connection/+/state';
+
+/** Says whether a topic matches `bridgeStateFilter`. */
+export function isBridgeStateTopic(topic: string): boolean {
+  return /^\$SYS\/broker\/connection\/[^/]*\/state$/.test(topic);
 }
 
 /** The built-in services check no rights, so they would open everything. */

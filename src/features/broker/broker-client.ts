@@ -120,6 +120,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   }
 
   onPacket(bytes: Uint8Array): 'more' | 'wait' | 'stop' {
+    this.#deps.context.traffic.bytesIn += bytes.length;
     const answer = this.#carryOut(bytes);
     const type = (bytes[0] ?? 0) >> 4;
     // The types 4 to 7 are acknowledgements: a client does not choose how many of them it sends.
@@ -274,7 +275,8 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     }
     if (dup) context.counters.repeated += 1;
     else context.counters.messagesOut += 1;
-    this.#deps.connection.send(packet);
+    context.traffic.payloadOut += message.payload.length;
+    this.#send(packet);
     return true;
   }
 
@@ -378,7 +380,8 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   }
 
   #send(packet: Uint8Array): 'more' {
-    const { connection, terms } = this.#deps;
+    const { connection, terms, context } = this.#deps;
+    context.traffic.bytesOut += packet.length;
     // Nothing above the client's limit may be sent (3.1.2.11.4), and without the answer it would wait for ever.
     if (packet.length <= terms.packetBytesMax) connection.send(packet);
     else this.close(codes.tooLarge, 'it accepts no packet as large as its answer');

@@ -10,6 +10,7 @@ import type { ResolvedBrokerLimits } from './options.js';
 import type { OnOpened, SessionWish } from './broker-sessions.js';
 import type { SessionClient, SessionEntry } from './session-entry.js';
 import type { Revocation } from '../../cluster/access/revocations.js';
+import type { Traffic } from './sys/sys-values.js';
 import type { UserQuotas } from './user-quotas.js';
 
 /** What the client of a connection gets from its broker. */
@@ -18,6 +19,7 @@ export interface BrokerContext {
   readonly log: LimitedLog;
   readonly limits: ResolvedBrokerLimits;
   readonly counters: BrokerCounters;
+  readonly traffic: Traffic;
   readonly reports: ClientReports;
   /** Largest packet that clients may send. */
   readonly packetBytesMax: number;

@@ -10,6 +10,10 @@ export interface BrokerCounters {
   retained: number;
   /** Bytes of the retained messages, with their topics. */
   retainedBytes: number;
+  /** Messages on `$delayed/…` that wait for their time. */
+  delayed: number;
+  /** Bytes of these messages. */
+  delayedBytes: number;
   /** Sessions whose client is away. */
   sessionsAway: number;
   /** Clients that were admitted. */
@@ -54,6 +58,8 @@ export interface BrokerCounters {
   retainRefused: number;
   /** Sessions that ended because their time was over. */
   sessionsExpired: number;
+  /** Wills that were dropped at CONNECT, because their client may not publish on their topic. */
+  willsDropped: number;
   /** Wills that were published. */
   wills: number;
   /** Messages for a client that had gone without a session, or for a shared subscription without another member. */
@@ -107,6 +113,9 @@ export function createBrokerCounters(): BrokerCounters {
     retainRefused: 0,
     sessionsExpired: 0,
     wills: 0,
+    willsDropped: 0,
+    delayed: 0,
+    delayedBytes: 0,
     retainedBytes: 0,
     sessionsAway: 0,
     droppedNotConnected: 0,

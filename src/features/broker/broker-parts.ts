@@ -1,4 +1,5 @@
 import type { BusApi } from '../../cluster/bus/api.js';
+import type { Logger } from '../../core/logger.js';
 import type { Keeper } from '../../state/takers/api.js';
 import { BrokerSessions } from './broker-sessions.js';
 import { BusRoutes } from './bus-routes.js';
@@ -9,6 +10,7 @@ import { MessageRoutes } from './cluster/message-routes.js';
 import { Resends } from './cluster/resends.js';
 import { RetainedReader } from './cluster/retained-reader.js';
 import { SharedRoutes } from './cluster/shared-routes.js';
+import { SysClientEvents } from './sys/sys-client-events.js';
 
 /** The parts of a broker that carry messages and keep sessions. */
 export interface BrokerParts {
@@ -19,16 +21,17 @@ export interface BrokerParts {
   readonly resends: Resends;
 }
 
+interface PartsDeps extends BrokerClusterDeps {
+  readonly bus: BusApi & DirectTopicsDeps['bus'];
+  readonly logger: Logger;
+  readonly keeper?: Keeper | undefined;
+  readonly isAlone: () => boolean;
+}
+
 /** Creates the parts, connects them with each other, and joins the cluster. */
-export function startBrokerParts(
-  deps: BrokerClusterDeps & {
-    readonly bus: BusApi & DirectTopicsDeps['bus'];
-    readonly keeper?: Keeper | undefined;
-    readonly isAlone: () => boolean;
-  },
-): BrokerParts {
-  const { clock, random, limits, counters, log, reports, bus, isAlone } = deps;
-  const events = new ClientEvents(bus, log);
+export function startBrokerParts(deps: PartsDeps): BrokerParts {
+  const { clock, random, limits, counters, reports, bus, isAlone } = deps;
+  const { events, sysEvents } = createEvents(deps, () => ({ cluster, busRoutes, shared }));
   const cluster: BrokerCluster = new BrokerCluster(deps, {
     chooseMember: (text, message, except) => shared.choose(text, message, [except]),
     runJob: (job) => routes.runJob(job),
@@ -48,6 +51,7 @@ export function startBrokerParts(
     confirm: limits.confirm,
     p2p: limits.p2p,
     onRetained: (topic) => retained.onReplaced(topic),
+    onFilter: (filter, change) => sysEvents.onFilter(filter, change),
     onProgramMessage: (message) => void routes.takeFromBus(message),
   });
   const sessions: BrokerSessions = new BrokerSessions({
@@ -73,10 +77,8 @@ export function startBrokerParts(
   const shared = new SharedRoutes({ cluster, sessions, random, strategy: limits.sharedStrategy, reports });
   const direct = new DirectTopics({ bus, clock, reports, routes: cluster.routes, p2p: limits.p2p });
   const routes = new MessageRoutes({
-    clock,
-    log,
-    reports,
-    counters,
+    ...deps,
+    queueQos0: limits.queueQos0,
     cluster,
     busRoutes,
     shared,
@@ -88,4 +90,30 @@ export function startBrokerParts(
   void cluster.ready.then(() => busRoutes.start());
   cluster.start();
   return { cluster, busRoutes, sessions, retained, resends };
+}
+
+/** What clients do goes to the bus, to `$SYS` and on request to the log. The other parts are made later. */
+function createEvents(
+  { bus, clock, log, logger, limits }: PartsDeps,
+  parts: () => Pick<BrokerParts, 'cluster' | 'busRoutes'> & { readonly shared: SharedRoutes },
+): { readonly events: ClientEvents; readonly sysEvents: SysClientEvents } {
+  const sysEvents = new SysClientEvents({
+    bus,
+    clock,
+    isOn: limits.sysPeriodMs > 0,
+    publishHere: (message) => parts().busRoutes.publishHere(message),
+    hasGroups: () => parts().cluster.routes.hasGroups,
+    publishShared: (message) => {
+      const { cluster, shared } = parts();
+      for (const { text } of cluster.routes.findGroups(message.topic)) void shared.route(text, message, []);
+    },
+  });
+  const events = new ClientEvents(bus, log, (isOnline, hasTenant, createFields) => {
+    // The events of a tenant stay inside of it.
+    if (!hasTenant) sysEvents.onOwnEvent(isOnline, createFields);
+    if (!limits.logConnections) return;
+    const { node: _node, ...fields } = createFields();
+    logger.info(`an MQTT client ${isOnline ? 'connected' : 'disconnected'}`, { ...fields, requested: true });
+  });
+  return { events, sysEvents };
 }

@@ -18,7 +18,7 @@ import type { BrokerCounters } from './broker-counters.js';
 import type { ResolvedBrokerLimits } from './options.js';
 import { ClientHandshake } from './client-handshake.js';
 import { ClientReports } from './client-reports.js';
-import { SysTopics } from './sys-topics.js';
+import { SysTopics } from './sys/sys-topics.js';
 import { type BrokerParts, startBrokerParts } from './broker-parts.js';
 import { BrokerAdmin } from './cluster/broker-admin.js';
 import type { BrokerLinks } from './cluster/broker-peers.js';
@@ -92,6 +92,8 @@ export class Broker implements PacketOwner {
     this.#sysTopics = new SysTopics({
       clock,
       counters: this.counters,
+      traffic: this.#context.traffic,
+      peers: cluster.peers,
       periodMs: limits.sysPeriodMs,
       publish: (message) => {
         retained.local.set(message.topic, message);
@@ -176,6 +178,7 @@ export class Broker implements PacketOwner {
       reports,
       limits,
       counters: this.counters,
+      traffic: { bytesIn: 0, bytesOut: 0, payloadIn: 0, payloadOut: 0 },
       packetBytesMax,
       gate: this.#deps.gate,
       users,

@@ -32,6 +32,8 @@ export interface BusRoutesDeps {
   readonly p2p: boolean;
   /** The clients of this node get a new retained message. */
   readonly onRetained: (topic: string) => void;
+  /** A subscription that is not shared has begun or ended. */
+  readonly onFilter: (filter: string, change: 1 | -1) => void;
   /** A program has published a message. One broker of the cluster gets this call. */
   readonly onProgramMessage: (message: Message) => void;
 }
@@ -108,6 +110,7 @@ export class BusRoutes {
   /** Adds or replaces a subscription that is not shared. Resolves when every node knows it; `undefined` if that is so already. */
   subscribe(session: ClientSession, subscription: Subscription, isNew: boolean): Promise<void> | undefined {
     this.#router.add(session, subscription);
+    if (isNew) this.#deps.onFilter(subscription.filter, 1);
     if (isNew) this.#interest.add(subscription.filter);
     return this.#deps.isAlone() ? undefined : this.#interest.whenKnown();
   }
@@ -135,6 +138,7 @@ export class BusRoutes {
 
   unsubscribe(session: ClientSession, filter: string): void {
     this.#router.delete(session, filter);
+    this.#deps.onFilter(filter, -1);
     this.#interest.delete(filter);
   }
 

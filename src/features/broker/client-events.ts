@@ -5,14 +5,21 @@ import type { ConnectionRecord } from './machine/slot/records.js';
 import type { BusApi } from '../../cluster/bus/api.js';
 import { busRootOf, findTenant, toOwnName, toOwnText } from '../../core/tenant-names.js';
 
+type ClientFields = Readonly<Record<string, unknown>>;
+
+/** Learns that a client has come or gone. */
+export type OnPresence = (isOnline: boolean, hasTenant: boolean, createFields: () => ClientFields) => void;
+
 /** Publishes what clients do on `/mqtt-client/{clientId}/{event}`. For the client of a tenant, that topic and the names are the tenant's. */
 export class ClientEvents {
   readonly #bus: BusApi;
   readonly #log: LimitedLog;
+  readonly #onPresence: OnPresence;
 
-  constructor(bus: BusApi, log: LimitedLog) {
+  constructor(bus: BusApi, log: LimitedLog, onPresence: OnPresence) {
     this.#bus = bus;
     this.#log = log;
+    this.#onPresence = onPresence;
   }
 
   publish(
@@ -31,6 +38,10 @@ export class ClientEvents {
         ? whole
         : topicSegment(Array.from(clientId).slice(0, 64).join(''));
     const { filter } = details;
+    if (event === 'online' || event === 'offline') {
+      const createFields = (): ClientFields => ({ clientId: clusterId, node, remote, user, ...details });
+      this.#onPresence(event === 'online', tenant !== undefined, createFields);
+    }
     try {
       this.#bus.publish(`${root}/mqtt-client/${segment}/${event}`, () => ({
         clientId,

@@ -11,10 +11,13 @@ import { AskingConnection } from './access/asking-connection.js';
 import { AuthExchange } from './auth-exchange.js';
 import { BrokerClient } from './broker-client.js';
 import type { BrokerContext } from './broker-context.js';
+import { findWillFault, judgeWill } from './client-offer.js';
 import { connackProperties, findConnectFault, findTerms } from './client-terms.js';
+import { findDelayedTopic, isDelayedTopic } from './machine/delayed-topic.js';
 import { isPassing } from './gateway/mqtt-reasons.js';
 import type { SessionEntry } from './session-entry.js';
 import { findPacketFiltersMax } from './subscription-requests.js';
+import type { Principal } from '../../cluster/access/principal.js';
 import type { Holding } from '../../cluster/access/usage.js';
 import { findTenant, toClusterName } from '../../core/tenant-names.js';
 import { TopicMount } from './topic-mount.js';
@@ -87,6 +90,11 @@ export class ClientHandshake implements PacketHandlers {
       this.#refuse(connect, fault, 'its client id or its will is not valid');
       return;
     }
+    const unoffered = will && findWillFault(will, this.#context.limits);
+    if (unoffered !== undefined) {
+      this.#refuse(connect, unoffered.code, unoffered.why);
+      return;
+    }
     if (connect.clientId === '' && !this.#context.limits.assignClientIds) {
       this.#refuse(connect, codes.clientIdInvalid, 'it has no client id, and assignClientIds is false');
       return;
@@ -144,7 +152,7 @@ export class ClientHandshake implements PacketHandlers {
   /** From here on, the will has its topic in the broker. */
   #obey(given: ConnectPacket, admission: Verdict, told: Properties = noProperties): void {
     const tenant = admission.kind === 'admitted' ? admission.principal.scope.tenant?.name : undefined;
-    this.#mount = TopicMount.find(tenant, this.#context.mountPoint);
+    this.#mount = TopicMount.find(tenant, this.#context.mountPoint, this.#context.limits.delayed);
     const connect = this.#mount?.mountWill(given) ?? given;
     const asked = admission.kind === 'admitted' ? admission.asked : undefined;
     const answered = connect.will && asked?.preparePublish(connect.will);
@@ -160,7 +168,10 @@ export class ClientHandshake implements PacketHandlers {
       this.#refuse(connect, codes.clientIdInvalid, 'its client id or its user has a name that only tenants get');
     } else if (this.#mount !== undefined && findConnectFault(connect) !== undefined) {
       this.#refuse(connect, codes.topicInvalid, 'the topic of its will is too long');
-    } else if (connect.will !== undefined && !admission.principal.allows('mqtt-publish', connect.will.topic)) {
+    } else if (
+      connect.will !== undefined &&
+      judgeWill(connect.will.topic, admission.principal, this.#context.limits) === 'refuse'
+    ) {
       this.#refuse(connect, codes.notAuthorized, 'it may not publish on the topic of its will');
     } else if (
       connect.clientId !== '' &&
@@ -170,7 +181,17 @@ export class ClientHandshake implements PacketHandlers {
     } else this.#admit(admission.user === undefined ? connect : { ...connect, user: admission.user }, admission, told);
   }
 
-  #admit(connect: ConnectPacket, { principal, untilMs, asked }: Admitted, told: Properties): void {
+  /** Only a will that does not refuse its client can still be a forbidden one. */
+  #dropForbiddenWill(connect: ConnectPacket, principal: Principal): ConnectPacket {
+    const { will } = connect;
+    const { limits, reports } = this.#context;
+    if (will === undefined || judgeWill(will.topic, principal, limits) === 'keep') return connect;
+    reports.add('willsDropped', this.#clientId, 'it may not publish on the topic of its will', will.topic);
+    return { ...connect, will: undefined };
+  }
+
+  #admit(given: ConnectPacket, { principal, untilMs, asked }: Admitted, told: Properties): void {
+    const connect = this.#dropForbiddenWill(given, principal);
     const context = this.#context;
     const connection = this.#connection;
     const { limits, packetBytesMax } = context;
@@ -236,7 +257,9 @@ export class ClientHandshake implements PacketHandlers {
   }
 
   #createAsking(asked: AskedRights, level: MqttLevel): AskingConnection {
-    const { limits } = this.#context;
+    const { limits, clock } = this.#context;
+    const toRealTopic = (topic: string): string =>
+      (limits.delayed && isDelayedTopic(topic) ? findDelayedTopic(topic, clock.wallMs())?.topic : undefined) ?? topic;
     const topicAliasMax = level === 5 ? limits.topicAliasMax : 0;
     const filtersMax = findPacketFiltersMax(limits);
     return new AskingConnection({
@@ -245,6 +268,7 @@ export class ClientHandshake implements PacketHandlers {
       level,
       topicAliasMax,
       filtersMax,
+      toRealTopic,
       mount: this.#mount,
     });
   }

@@ -2,6 +2,7 @@ import type { ConnectPacket, MqttLevel, Properties } from '../../io/mqtt/machine
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import { findReasonText } from '../../io/mqtt/machine/reason-texts.js';
 import { findTopicFault } from '../../io/mqtt/machine/topic-filter.js';
+import { offerToProperties } from './client-offer.js';
 import type { ResolvedBrokerLimits } from './options.js';
 import { findBusTopic } from '../../io/mqtt/machine/topic-map.js';
 import { variableLength } from '../../io/mqtt/machine/write-packet.js';
@@ -88,6 +89,7 @@ export function connackProperties(
   const askedMs = expiryToMs(properties.sessionExpiry ?? 0);
   return {
     receiveMax: limits.inFlightMax,
+    ...offerToProperties(limits),
     // The Maximum Packet Size of MQTT includes the header; the limit of the listener does not.
     packetBytesMax: packetBytesMax + 1 + variableLength(packetBytesMax),
     ...(limits.topicAliasMax === 0 ? {} : { topicAliasMax: limits.topicAliasMax }),

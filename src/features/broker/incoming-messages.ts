@@ -12,6 +12,8 @@ import { writeAcknowledgement } from '../../io/mqtt/machine/write-packet.js';
 import type { Principal } from '../../cluster/access/principal.js';
 import type { BrokerContext } from './broker-context.js';
 import { type ClientTerms, withReason } from './client-terms.js';
+import { findOfferFault } from './client-offer.js';
+import { findDelayedTopic, isDelayedTopic } from './machine/delayed-topic.js';
 import type { Outcome } from './cluster/outcome.js';
 import type { SessionEntry } from './session-entry.js';
 import type { DeviceView } from './devices/device-view.js';
@@ -76,6 +78,8 @@ export class IncomingMessages {
     if (topic === undefined) return 'stop';
     const fault = topic === this.#validTopic ? undefined : findTopicFault(topic);
     if (fault === 'violation') return violate(codes.topicInvalid, 'the topic of a message has a wildcard');
+    const unoffered = findOfferFault(packet, context.limits);
+    if (unoffered !== undefined) return violate(unoffered.code, unoffered.why);
     if (qos === 2 && session.hasIncoming(packetId)) return this.#answer(qos, packetId, 0);
     if (qos > 0 && terms.level === 5 && this.#open >= context.limits.inFlightMax) {
       return violate(codes.receiveMaximum, 'it sent more messages than it may without an acknowledgement');
@@ -85,6 +89,8 @@ export class IncomingMessages {
       session.openIncoming(packetId);
     }
     context.counters.messagesIn += 1;
+    context.traffic.payloadIn += packet.payload.length;
+    if (fault === undefined && context.limits.delayed && isDelayedTopic(topic)) return this.#delay(packet, topic);
     const refusal = fault === undefined ? this.#findRefusal(packet, topic) : codes.topicInvalid;
     if (refusal !== undefined) return this.#refuse(packet, refusal, topic);
     return this.#accept(packet, topic);
@@ -102,6 +108,19 @@ export class IncomingMessages {
       return outcome < 0x80 ? this.#answer(qos, packetId, outcome) : this.#refuse(packet, outcome, topic);
     }
     this.#answerLater({ qos, packetId, code: undefined, topic, retain, isPlain }, outcome);
+    return this.isFull ? 'wait' : 'more';
+  }
+
+  /** Rights and limits are those of the topic on which the message will be published. */
+  #delay(packet: PublishPacket, whole: string): 'more' | 'wait' {
+    const { context, entry } = this.#deps;
+    const { qos, packetId, retain } = packet;
+    const delayed = findDelayedTopic(whole, context.clock.wallMs());
+    if (delayed === undefined) return this.#refuse(packet, codes.topicInvalid, whole);
+    const { topic, delayMs } = delayed;
+    const outcome = this.#findRefusal(packet, topic) ?? entry.delay(this.#toMessage(packet, topic), delayMs, packetId);
+    if (typeof outcome === 'number') return this.#refuse(packet, outcome, whole);
+    this.#answerLater({ qos, packetId, code: undefined, topic: whole, retain, isPlain: false }, outcome);
     return this.isFull ? 'wait' : 'more';
   }
 
@@ -177,6 +196,7 @@ export class IncomingMessages {
   #findRefusal(packet: PublishPacket, topic: string): number | undefined {
     this.#validTopic = topic;
     if (!this.#deps.principal.allows('mqtt-publish', topic)) return codes.notAuthorized;
+    if (packet.payload.length > this.#deps.context.limits.payloadBytesMax) return codes.implementation;
     const { responseTopic } = packet.properties;
     if (responseTopic !== undefined && findTopicFault(responseTopic) !== undefined) return codes.topicInvalid;
     if (!isPayloadAsSaid(packet)) return codes.payloadInvalid;

@@ -144,12 +144,14 @@ async function openDevices(
 
 function showBroker({ node, counters }: BrokerPlan): CounterMetrics {
   return new CounterMetrics(node.parts, () => {
-    const { clients, sessions, subscriptions, retained, retainedBytes, sessionsAway, ...events } = counters;
+    const { clients, sessions, subscriptions, retained, retainedBytes, sessionsAway, ...others } = counters;
+    const { delayed, delayedBytes: _delayedBytes, ...events } = others;
     return [
       { name: 'scalebus_mqtt_events_total', help: 'What the MQTT broker did, by event', labels: {}, events },
       { name: 'scalebus_mqtt_clients', help: 'Connected clients of the MQTT broker', labels: {}, value: clients },
       { name: 'scalebus_mqtt_sessions', help: 'Sessions, also without a client', labels: {}, value: sessions },
       { name: 'scalebus_mqtt_subscriptions', help: 'Subscriptions of clients', labels: {}, value: subscriptions },
+      { name: 'scalebus_mqtt_delayed', help: 'Delayed messages', labels: {}, value: delayed },
       { name: 'scalebus_mqtt_retained', help: 'Retained messages', labels: {}, value: retained },
       { name: 'scalebus_mqtt_retained_bytes', help: 'Bytes of retained messages', labels: {}, value: retainedBytes },
       { name: 'scalebus_mqtt_sessions_away', help: 'Sessions without a client', labels: {}, value: sessionsAway },

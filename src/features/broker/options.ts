@@ -16,6 +16,7 @@ import {
   size,
   text,
 } from '../../config/kinds.js';
+import { orNoLimit } from '../../config/no-limit.js';
 import { serverTls } from '../../io/tls/tls-fields.js';
 import type { Authenticate } from '../devices/api/device.js';
 import { gatewayFields, moduleFields } from '../devices/api/gateway-options.js';
@@ -25,40 +26,61 @@ import { loginField } from './logins/login-options.js';
 import { quotaFields } from '../../cluster/access/quota-fields.js';
 import { proxiesField } from '../../io/transport/proxies-field.js';
 
+/** The longest time that MQTT can name. It stands for no end. */
+const foreverMs = 0xffff_ffff * 1000;
+
 /** Limits of a broker. Limits of a session count for each client. */
 export const brokerLimits = fields({
-  /** Sessions that this node owns, with those whose client is away. Further clients are refused. */
-  sessionsMax: count({ usual: 100_000 }),
+  /** Sessions that this node owns, with those whose client is away. Further clients are refused. 0 and -1 mean no limit. */
+  sessionsMax: orNoLimit(count({ usual: 100_000, least: -1 })),
   /** Gives an id to a client that connects without one. With `false` such a client is refused, so that every session has a name that people know. */
   assignClientIds: boolean({ usual: true }),
-  /** Longest time that a session is kept without its client. */
-  sessionExpiryMaxMs: duration({ usual: '7d', least: 0 }),
-  /** Subscriptions of a session. Home Assistant needs up to three for each entity. */
-  subscriptionsMax: count({ usual: 20_000 }),
-  /** Messages that wait for an acknowledgement, in each direction. MQTT calls it Receive Maximum. */
-  inFlightMax: count({ usual: 64, most: 32_767 }),
-  /** Messages that can wait for a client. */
-  queueMax: count({ usual: 1000 }),
-  /** The size of the payloads that can wait for a client. */
-  queueBytesMax: size({ usual: '4MiB' }),
-  /** Longest time that a message waits in the queue of a persistent session. */
-  queueAgeMaxMs: duration({ usual: '7d' }),
+  /** Longest time that a session is kept without its client. 0 keeps none, and -1 means no limit. */
+  sessionExpiryMaxMs: orNoLimit(duration({ usual: '7d', least: -1 }), { highest: foreverMs, keepsZero: true }),
+  /** Subscriptions of a session. Home Assistant needs up to three for each entity. 0 and -1 mean no limit. */
+  subscriptionsMax: orNoLimit(count({ usual: 20_000, least: -1 })),
+  /** Messages that wait for an acknowledgement, in each direction. MQTT calls it Receive Maximum. 0 and -1 mean no limit. */
+  inFlightMax: orNoLimit(count({ usual: 64, most: 32_767, least: -1 })),
+  /** Messages that can wait for a client. 0 and -1 mean no limit. */
+  queueMax: orNoLimit(count({ usual: 1000, least: -1 })),
+  /** The size of the payloads that can wait for a client. 0 and -1 mean no limit. */
+  queueBytesMax: orNoLimit(size({ usual: '4MiB', least: -1 })),
+  /** Longest time that a message waits in the queue of a persistent session. 0 and -1 mean no limit. */
+  queueAgeMaxMs: orNoLimit(duration({ usual: '7d', least: -1 }), { highest: foreverMs }),
+  /** Messages at QoS 0 also wait for persistent clients that are away. The same on every node. */
+  queueQos0: boolean({ usual: false }),
   /** Which message is dropped when a queue is full. */
   whenFull: choice(['drop-oldest', 'drop-newest'], { usual: 'drop-oldest' }),
-  /** Retained messages that this node owns. */
-  retainedMax: count({ usual: 1_000_000 }),
-  /** The size of these messages, with their topics. */
-  retainedBytesMax: size({ usual: '256MiB' }),
+  /** Retained messages that this node owns. 0 and -1 mean no limit. */
+  retainedMax: orNoLimit(count({ usual: 1_000_000, least: -1 })),
+  /** The size of these messages, with their topics. 0 and -1 mean no limit. */
+  retainedBytesMax: orNoLimit(size({ usual: '256MiB', least: -1 })),
+  /** With `false`, a client that sends a retained message is disconnected, and one with a retained will is refused. */
+  retainAvailable: boolean({ usual: true }),
+  /** The highest QoS. Subscriptions get at most this one. A client that publishes above it is disconnected, and one with such a will is refused. */
+  qosMax: choice([0, 1, 2], { usual: 2 }),
+  /** Largest payload of a message or a will. A larger message is refused, and its client stays. 0 and -1 mean that only `packetMax` counts. */
+  payloadBytesMax: orNoLimit(size({ usual: 0, least: -1 })),
+  /** What happens if a client may not publish on the topic of its will: the client is refused, or the will is dropped and logged. */
+  forbiddenWill: choice(['refuse', 'drop'], { usual: 'refuse' }),
+  /** A message of a client on `$delayed/{seconds}/{topic}` is published on that topic later. With `false` these are ordinary topics. */
+  delayed: boolean({ usual: true }),
+  /** Delayed messages that this node owns. Further ones are refused. 0 and -1 mean no limit. */
+  delayedMax: orNoLimit(count({ usual: 100_000, least: -1 })),
+  /** The size of these messages. 0 and -1 mean no limit. */
+  delayedBytesMax: orNoLimit(size({ usual: '64MiB', least: -1 })),
+  /** Logs a line for each client that connects or disconnects, at the level `info`. */
+  logConnections: boolean({ usual: false }),
   /** Topic aliases that a client may use, and that the broker uses towards a client. */
   topicAliasMax: count({ usual: 32, least: 0, most: 65_535 }),
   /** Longest keep-alive period of MQTT 5 clients. The default is the most that MQTT allows. */
   keepAliveMaxMs: duration({ usual: '65535s' }),
   /** Longest silence of a client without keep-alive. */
   idleMs: duration({ usual: '1h' }),
-  /** Packets that a client may send in a second, without acknowledgements. A faster client is read more slowly. 0 means no limit. */
-  packetsPerSecondMax: count({ usual: 0, least: 0 }),
-  /** Bytes that a client may send in a second. A faster client is read more slowly. 0 means no limit. */
-  bytesPerSecondMax: size({ usual: 0, least: 0 }),
+  /** Packets that a client may send in a second, without acknowledgements. A faster client is read more slowly. 0 and -1 mean no limit. */
+  packetsPerSecondMax: orNoLimit(count({ usual: 0, least: -1 }), { highest: 0 }),
+  /** Bytes that a client may send in a second. A faster client is read more slowly. 0 and -1 mean no limit. */
+  bytesPerSecondMax: orNoLimit(size({ usual: 0, least: -1 }), { highest: 0 }),
   /** How much each user may use on a node, whichever login admits it. An account with quotas has those instead. */
   quotas: quotaFields,
   /** Connections of one client id from one host in a minute. Further ones wait up to 3 s; 0 turns this off. */
@@ -157,14 +179,14 @@ export const mqttBrokerFields = fields({
   ),
   /** Allows a broker without logins on addresses that other machines can reach. @defaultValue false */
   insecure: boolean(),
-  /** Open connections of each listener. A further one takes the place of a connection without a login, or is closed. */
-  clientsMax: count({ usual: 100_000 }),
+  /** Open connections of each listener. A further one takes the place of a connection without a login, or is closed. 0 and -1 mean no limit. */
+  clientsMax: orNoLimit(count({ usual: 100_000, least: -1 })),
   /** Connections in their CONNECT phase; four times as many can wait. */
   connectingMax: count({ usual: 4096 }),
   /** Longest time for CONNECT and authentication. */
   connectTimeoutMs: duration({ usual: '10s' }),
-  /** Largest accepted packet. */
-  packetBytesMax: size({ usual: '1MiB' }),
+  /** Largest accepted packet. 0 and -1 mean the most that MQTT allows, 256 MiB. */
+  packetBytesMax: orNoLimit(size({ usual: '1MiB', least: -1 }), { highest: 268_435_455 }),
   /** Largest accepted CONNECT packet: the memory that a client can use before authentication. */
   connectBytesMax: size({ usual: '64KiB' }),
   /** Bytes that can wait to be sent to a client. Above it, its QoS 0 messages are dropped and the others wait. */

@@ -1,11 +1,12 @@
 import { after, type Clock } from '../../core/clock.js';
 import { Delivery } from './machine/delivery.js';
-import type { Message } from '../../io/mqtt/machine/message.js';
+import { Message } from '../../io/mqtt/machine/message.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import { RemoteSession } from './machine/remote-session.js';
 import { Session, type SessionKeeper, type Subscription } from './machine/session.js';
 import type { Answer, OfConnection, OpenCommand } from './machine/slot/commands.js';
 import { countRelease, nameMessage } from './machine/slot/packet-uses.js';
+import { toEnvelope } from './machine/slot/slot-delayed.js';
 import type { DeliveryTerms, PacketUses } from './machine/slot/records.js';
 import type { BrokerCounters } from './broker-counters.js';
 import type { ClientReports } from './client-reports.js';
@@ -109,6 +110,28 @@ export class SessionEntry implements OfConnection {
     return this.#deps.cluster.held.has(topic);
   }
 
+  /** Stores a message of the client in its slot, which publishes it later. A number is a refusal. */
+  delay(message: Message, delayMs: number, packetId: number): Outcome {
+    const { cluster, busRoutes, clock, limits } = this.#deps;
+    const { clientId, connection } = this;
+    const refusal = cluster.outbox.isFull ? codes.busy : busRoutes.findRefusal(message);
+    if (refusal !== undefined) return refusal;
+    if (message.payload.length > Math.min(limits.delayedBytesMax / 2, delayedPayloadMax)) return codes.implementation;
+    // Its expiry counts from the time when it is published.
+    const expiresAt = message.expiresAt === undefined ? undefined : after(message.expiresAt, delayMs);
+    const inner = cluster.toBytes(new Message({ ...message, expiresAt }));
+    const envelope = cluster.toBytes(toEnvelope(inner, clock.wallMs() + delayMs, cluster.nextId()));
+    const asked = cluster.ask(
+      clientId,
+      message.qos === 2 && this.isStored
+        ? { kind: 'receive', clientId, connection, packetId, message: envelope }
+        : { kind: 'retain', message: envelope, job: undefined },
+    );
+    // MQTT 3.1.1 cannot refuse. There will be room again, so such a client gets no acknowledgement.
+    const mustRepeat = this.#opening.connection.level < 5;
+    return asked.then(answerToCode).then((code) => (code === codes.quota && mustRepeat ? codes.busy : code));
+  }
+
   /** Says whether a stored session may take a message of this topic. */
   mayBeQueued(topic: string): boolean {
     const { cluster, clock } = this.#deps;
@@ -207,7 +230,7 @@ export class SessionEntry implements OfConnection {
     const count = session.givenCount;
     const answer = await cluster.ask(clientId, { kind: 'list', clientId });
     if (this.#hasEnded) return;
-    if (answer.kind !== 'clients' || (answer.clients[0]?.queued ?? 0) > limits.queueMax / 4) {
+    if (answer.kind !== 'clients' || (answer.clients[0]?.queued ?? 0) > Math.min(limits.queueMax / 4, givenMax)) {
       clock.setTimer(after(clock.now(), spaceCheckMs), () => void this.#awaitSpace(session));
       return;
     }
@@ -260,3 +283,7 @@ export class SessionEntry implements OfConnection {
 }
 
 const spaceCheckMs = 100;
+/** A queue without a limit of its length may still have one of its size. */
+const givenMax = 1000;
+/** With its envelope it fits into one write of its slot. */
+const delayedPayloadMax = 7 * 1024 * 1024;

@@ -1,6 +1,7 @@
 import type { SubscribeFilter, SubscribePacket, UnsubscribePacket } from '../../io/mqtt/machine/packets.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import { findReasonText } from '../../io/mqtt/machine/reason-texts.js';
+import { lesserQos } from './machine/router.js';
 import type { Subscription } from './machine/session.js';
 import { parseFilter } from '../../io/mqtt/machine/topic-filter.js';
 import { writeSuback, writeUnsuback } from '../../io/mqtt/machine/write-packet.js';
@@ -158,7 +159,8 @@ export class SubscriptionRequests {
     // A bridge would send its own messages in a circle, and it must pass retained messages on as such.
     const { qos, noLocal, retainAsPublished } =
       this.#deps.terms.isBridge && group === undefined ? { ...wanted, noLocal: true, retainAsPublished: true } : wanted;
-    return { text: wanted.filter, filter, group, qos, noLocal, retainAsPublished, id, mayRead };
+    const granted = lesserQos(qos, context.limits.qosMax);
+    return { text: wanted.filter, filter, group, qos: granted, noLocal, retainAsPublished, id, mayRead };
   }
 
   #sendRetained(subscription: Subscription, handling: 0 | 1 | 2, isNew: boolean): void {

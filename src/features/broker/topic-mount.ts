@@ -10,13 +10,16 @@ import { parseFilter } from '../../io/mqtt/machine/topic-filter.js';
 export class TopicMount {
   readonly #tenant: string | undefined;
   readonly #root: string;
+  /** The option `delayed`. Without it `$delayed/…` is an ordinary topic, which must not leave the mount. */
+  readonly #delays: boolean;
 
   /** `undefined` if there is nothing to translate. */
-  static find(tenant: string | undefined, mountPoint = ''): TopicMount | undefined {
-    return tenant === undefined && mountPoint === '' ? undefined : new TopicMount(tenant, mountPoint);
+  static find(tenant: string | undefined, mountPoint = '', delays = true): TopicMount | undefined {
+    return tenant === undefined && mountPoint === '' ? undefined : new TopicMount(tenant, mountPoint, delays);
   }
 
-  private constructor(tenant: string | undefined, mountPoint: string) {
+  private constructor(tenant: string | undefined, mountPoint: string, delays: boolean) {
+    this.#delays = delays;
     this.#tenant = tenant;
     this.#root = mqttRootOf(tenant) + mountPoint;
   }
@@ -55,7 +58,7 @@ export class TopicMount {
 
   /** The request for a delay is no part of the topic. */
   #toTopic(topic: string): string {
-    const delay = topic.charCodeAt(0) === 0x24 ? (/^\$delayed\/\d+\//.exec(topic)?.[0] ?? '') : '';
+    const delay = this.#delays && topic.charCodeAt(0) === 0x24 ? (/^\$delayed\/\d+\//.exec(topic)?.[0] ?? '') : '';
     return delay + this.#root + topic.slice(delay.length);
   }
 

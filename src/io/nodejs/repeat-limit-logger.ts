@@ -5,7 +5,7 @@ import type { LogFields, Logger } from '../../core/logger.js';
 
 /** Something that a person must know. */
 export interface Notice {
-  readonly level: 'error' | 'warn';
+  readonly level: 'error' | 'warn' | 'info';
   readonly text: string;
   readonly fields: LogFields;
   /** How many more notices of the same text came since the last one that was printed. */
@@ -20,7 +20,7 @@ const repeatPeriodMs = 60_000;
 const textsMax = 256;
 
 /**
- * Prints `error` and `warn` for a person, and drops the rest. A fault that repeats prints one line, or up to five if they differ, and then one
+ * Prints `error` and `warn` for a person, and drops nearly all the rest. A fault that repeats prints one line, or up to five if they differ, and then one
  * line each minute that says how often it came.
  */
 export class RepeatLimitLogger implements Logger {
@@ -41,8 +41,11 @@ export class RepeatLimitLogger implements Logger {
     this.#take({ level: 'warn', text, fields, repeats: 0 });
   }
 
-  info(): void {
-    // For loggers that a program gives.
+  /** Prints only lines that an option has asked for, and each of them. They have the field `requested: true`. */
+  info(text: string, fields: LogFields = {}): void {
+    if (fields['requested'] !== true) return;
+    const { requested: _requested, ...shown } = fields;
+    this.#print({ level: 'info', text, fields: shown, repeats: 0 });
   }
 
   debug(): void {

@@ -14,9 +14,18 @@ describe('the logger of a node without a logger of its program', () => {
     const { logger, lines } = make();
     logger.warn('another key', { address: '10.0.0.1:7700', count: 2, absent: undefined });
     logger.error('alone');
-    logger.info();
+    logger.info('a change');
     logger.debug();
     assert.deepEqual(lines, ['warning  another key  address=10.0.0.1:7700  count=2', 'error  alone']);
+  });
+
+  it('prints each line that an option has asked for', () => {
+    const { logger, lines } = make();
+    for (let count = 0; count < 9; count += 1) logger.info('connected', { id: 'a', requested: true });
+    assert.deepEqual(
+      lines,
+      Array.from({ length: 9 }, () => 'info  connected  id=a'),
+    );
   });
 
   it('prints five of one kind at once, then one line a minute with the count', async () => {

@@ -14,6 +14,8 @@ export interface AskingDeps {
   readonly topicAliasMax: number;
   /** The filters of one SUBSCRIBE that the broker carries out. */
   readonly filtersMax: number;
+  /** The topic whose right a message needs. It differs for a delayed one. */
+  readonly toRealTopic: (topic: string) => string;
   readonly mount?: TopicMount | undefined;
 }
 
@@ -172,7 +174,11 @@ export class AskingConnection implements PacketConnection {
     if (packet.kind !== 'publish') return undefined;
     const resolved = this.#aliases.resolve(packet);
     if (typeof resolved === 'string' || findTopicFault(resolved.topic) !== undefined) return undefined;
-    return asked.preparePublish({ topic: resolved.topic, qos: packet.qos, retain: packet.retain });
+    return asked.preparePublish({
+      topic: this.#deps.toRealTopic(resolved.topic),
+      qos: packet.qos,
+      retain: packet.retain,
+    });
   }
 }
 

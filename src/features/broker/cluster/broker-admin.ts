@@ -70,7 +70,7 @@ export class BrokerAdmin {
   /** Yields how many messages each step has removed. Subscribers get no message. */
   async *removeRetained(filter: string): AsyncGenerator<number, void> {
     const cluster = this.#cluster;
-    if (filter.startsWith('$SYS/')) {
+    if (filter.startsWith('$SYS/') && !filter.startsWith('$SYS/broker/connection/')) {
       throw new ClusterError('invalid-topic', 'the broker writes the topics below $SYS itself');
     }
     for await (const page of this.#retained.read(checkFilter(filter), 'operator')) {

@@ -28,6 +28,7 @@ export interface MessageRoutesDeps {
   readonly shared: SharedRoutes;
   readonly resends: Resends;
   readonly events: ClientEvents;
+  readonly queueQos0: boolean;
   readonly direct: DirectTopics;
 }
 
@@ -97,8 +98,8 @@ export class MessageRoutes {
   }
 
   #toSlots(message: Message, job: Serial | undefined): Outcome {
-    const { cluster, shared, clock } = this.#deps;
-    const slots = message.qos === 0 ? none : cluster.findSlots(message.topic, clock.now());
+    const { cluster, shared, clock, queueQos0 } = this.#deps;
+    const slots = message.qos === 0 && !queueQos0 ? none : cluster.findSlots(message.topic, clock.now());
     let outcome = slots.length > 0 || message.retain ? this.#store(message, slots, job) : codes.noSubscribers;
     const groups = cluster.routes.findGroups(message.topic);
     if (slots.length > 0 && typeof outcome !== 'number') outcome = this.#toLateGroups(message, groups, outcome);

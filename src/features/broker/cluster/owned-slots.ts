@@ -148,6 +148,7 @@ export class OwnedSlots {
       owned.checked = revoked.version;
       owned.slot.clients.tick(isGone);
       owned.slot.gaps.tick();
+      owned.slot.delayed.tick();
       if (owned.index === this.#sweepAt) owned.slot.sweep();
       this.#commit(owned);
     }

@@ -2,7 +2,8 @@ import type { Clock } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { Message } from '../../../io/mqtt/machine/message.js';
 import type { Answer } from '../machine/slot/commands.js';
-import { matchesFilter } from '../../../io/mqtt/machine/topic-filter.js';
+import { bridgeStateFilter } from '../../../cluster/access/system-names.js';
+import { filtersOverlap, matchesFilter } from '../../../io/mqtt/machine/topic-filter.js';
 import type { BrokerCluster } from './broker-cluster.js';
 import { readSorted } from './sorted-lists.js';
 
@@ -32,10 +33,14 @@ export class RetainedReader {
 
   /** Yields pages. A subscriber does not get topics whose new message it has got meanwhile. Throws `unavailable` if a slot does not answer. */
   async *read(filter: string, reader: 'subscriber' | 'operator'): AsyncGenerator<Iterable<Message>, void> {
-    if (filter.startsWith('$SYS/')) {
-      yield [...this.local.values()].filter(({ topic }) => matchesFilter(filter, topic));
-      return;
-    }
+    if (!filter.startsWith('$SYS/')) return yield* this.#readSlots(filter, reader);
+    yield keepMatching([...this.local.values()], filter);
+    // The states of bridges belong to the cluster.
+    if (!filtersOverlap(filter, bridgeStateFilter)) return;
+    for await (const page of this.#readSlots(bridgeStateFilter, reader)) yield keepMatching(page, filter);
+  }
+
+  async *#readSlots(filter: string, reader: 'subscriber' | 'operator'): AsyncGenerator<Iterable<Message>, void> {
     const since = reader === 'subscriber' ? this.#replacedCount : Number.POSITIVE_INFINITY;
     this.#readerCount += 1;
     try {
@@ -62,7 +67,9 @@ export class RetainedReader {
   /** The messages that follow the topic `last`, sorted by topic. */
   async *readInOrder(filter: string, last: string): AsyncGenerator<Message, void> {
     if (filter.startsWith('$SYS/')) {
-      const messages = [...this.local.values()].filter(({ topic }) => topic > last && matchesFilter(filter, topic));
+      const messages: Message[] = [];
+      for await (const page of this.read(filter, 'operator'))
+        messages.push(...[...page].filter(({ topic }) => topic > last));
       yield* messages.toSorted((left, right) => (left.topic < right.topic ? -1 : 1));
       return;
     }
@@ -97,6 +104,10 @@ export class RetainedReader {
       }
     }
   }
+}
+
+function* keepMatching(messages: Iterable<Message>, filter: string): Generator<Message, void> {
+  for (const message of messages) if (matchesFilter(filter, message.topic)) yield message;
 }
 
 /** The error for a slot without an answer. */

@@ -123,13 +123,15 @@ export class RemoteSession implements ClientSession {
       link.release(packetId);
       return;
     }
-    const packet = terms.qos === 1 ? 'puback' : 'pubrec';
+    const packet = terms.qos === 2 ? 'pubrec' : 'puback';
     const delivery = new Delivery(message, terms.qos, terms);
-    delivery.packetId = packetId;
+    delivery.packetId = terms.qos === 0 ? 0 : packetId;
     const { topic, publisher } = message;
     const isAllowed = this.#effects.mayRead(topic, publisher);
-    if (isAllowed && link.publish(delivery, dup)) {
-      this.#owed.set(packetId, { place, packet });
+    // A queued message at QoS 0 has no acknowledgement, and is not sent a second time.
+    if (isAllowed && ((terms.qos === 0 && dup) || link.publish(delivery, dup))) {
+      if (terms.qos === 0) this.#effects.acknowledge(packet, packetId, codes.success);
+      else this.#owed.set(packetId, { place, packet });
       return;
     }
     if (isAllowed) this.#effects.onDropped('too-large', topic);

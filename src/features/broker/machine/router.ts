@@ -115,7 +115,8 @@ function toTarget(session: ClientSession, subscriptions: readonly Subscription[]
   };
 }
 
-function bestQos(subscriptions: readonly Subscription[]): Qos {
+/** The highest quality of service of these subscriptions. */
+export function bestQos(subscriptions: readonly Subscription[]): Qos {
   let best: Qos = 0;
   for (const { qos } of subscriptions) if (qos > best) best = qos;
   return best;

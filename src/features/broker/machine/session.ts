@@ -161,7 +161,8 @@ export class Session {
   /** Takes a message for the client. */
   deliver(delivery: Delivery, now: MonotonicMs): void {
     const link = this.#link;
-    if (delivery.qos === 0) {
+    // A slot gives a message at QoS 0 only to queue it. The node of the connection then acknowledges it for the client.
+    if (delivery.qos === 0 && delivery.stored === undefined) {
       if (delivery.message.retain && this.#held?.hold(delivery) === true) return;
       if (link === undefined) this.#keeper.onDropped(this, delivery, 'not-connected');
       else if (link.isFull) this.#keeper.onDropped(this, delivery, 'not-reading');
@@ -191,7 +192,7 @@ export class Session {
   /** PUBACK. Returns false for an unknown packet identifier. */
   onPuback(packetId: number, code: number, now: MonotonicMs): boolean {
     const delivery = this.#sent.get(packetId);
-    if (delivery?.qos !== 1) return false;
+    if (delivery === undefined || delivery.qos === 2) return false;
     this.#finish(delivery, code);
     this.proceed(now);
     return true;
@@ -377,7 +378,9 @@ export class Session {
     const countBefore = this.queuedCount;
     const bytesBefore = this.#queueBytes;
     while (this.queuedCount >= queueMax || (this.#queueBytes + size > queueBytesMax && this.queuedCount > 0)) {
-      const oldest = whenFull === 'drop-oldest' ? this.#shift() : undefined;
+      // A message that nobody has acknowledged does not take the place of an acknowledged one.
+      const mayReplace = whenFull === 'drop-oldest' && (delivery.qos > 0 || this.#queue[this.#queueAt]?.qos === 0);
+      const oldest = mayReplace ? this.#shift() : undefined;
       if (oldest === undefined) {
         this.#keeper.onDropped(this, delivery, 'queue-full');
         return;

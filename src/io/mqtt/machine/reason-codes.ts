@@ -31,6 +31,8 @@ export const codes = {
   quota: 0x97,
   administrative: 0x98,
   payloadInvalid: 0x99,
+  retainUnsupported: 0x9a,
+  qosUnsupported: 0x9b,
   useAnotherServer: 0x9c,
   connectTime: 0xa0,
 } as const;

@@ -13,6 +13,7 @@ const texts: ReadonlyMap<number, string> = new Map([
     codes.topicInvalid,
     `a topic has at most ${topicLevelsMax} levels and ${topicCharactersMax} characters, and no wildcards`,
   ],
+  [codes.implementation, 'the payload is larger than the broker accepts'],
   [codes.quota, 'a limit of the broker is reached'],
   [
     codes.payloadInvalid,

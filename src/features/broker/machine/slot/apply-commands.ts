@@ -61,12 +61,15 @@ function publish(
     const slot = slots.get(subscribers[0].slot);
     if (slot === undefined || !isNew(slot)) continue;
     const subscriptions = subscribers.map(({ subscription }) => subscription);
-    slot.clients.queues.deliver(session, message, stored, findTerms(session, subscriptions, message));
+    const terms = findTerms(session, subscriptions, message);
+    // A connected client gets a message at QoS 0 from its own node.
+    if (terms.qos === 0 && slot.clients.all.get(session.clientId)?.record.state === 'connected') continue;
+    slot.clients.queues.deliver(session, message, stored, terms);
     if (message.retain) slot.newSubscribers.onReplaced(session.clientId, message.topic);
     changed.add(slot);
   }
   for (const slot of slots.values()) {
-    if (!slot.gaps.isKeeping || !isNew(slot)) continue;
+    if (!slot.gaps.isKeeping || message.qos === 0 || !isNew(slot)) continue;
     slot.gaps.keep(message, stored);
     changed.add(slot);
   }

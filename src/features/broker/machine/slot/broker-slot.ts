@@ -14,6 +14,7 @@ import {
 import { NewSubscribers } from './new-subscribers.js';
 import { keyMarks, type Serial } from './records.js';
 import { hasSession, SlotClients } from './slot-clients.js';
+import { delayedKeyPrefix, type Envelope, findEnvelope, SlotDelayed } from './slot-delayed.js';
 import { type Absence, SlotGaps } from './slot-gaps.js';
 import type { SlotHost } from './slot-host.js';
 import { serialToText, SlotJournal } from './slot-journal.js';
@@ -33,6 +34,7 @@ export class BrokerSlot {
   readonly journal: SlotJournal;
   readonly clients: SlotClients;
   readonly retained: SlotRetained;
+  readonly delayed: SlotDelayed;
   readonly gaps: SlotGaps;
   readonly newSubscribers: NewSubscribers = new NewSubscribers();
 
@@ -40,6 +42,7 @@ export class BrokerSlot {
     this.journal = new SlotJournal(index, host);
     this.clients = new SlotClients(this.journal);
     this.retained = new SlotRetained(this.journal);
+    this.delayed = new SlotDelayed(this.journal);
     this.gaps = new SlotGaps(this.journal, this.clients);
     this.setTime(wallMs);
     const all = [...records];
@@ -48,7 +51,8 @@ export class BrokerSlot {
     this.gaps.load(others);
     this.clients.load(others);
     this.gaps.start(others, absence);
-    this.retained.load(all.filter(([key]) => key.startsWith(keyMarks.retained)));
+    this.retained.load(all.filter(([key]) => key.startsWith(keyMarks.retained) && !key.startsWith(delayedKeyPrefix)));
+    this.delayed.load(all.filter(([key]) => key.startsWith(delayedKeyPrefix)));
   }
 
   /** The driver calls it before other methods. */
@@ -60,6 +64,7 @@ export class BrokerSlot {
   unload(): void {
     this.clients.unload();
     this.retained.unload();
+    this.delayed.unload();
   }
 
   /** Removes what is too old. */
@@ -82,6 +87,8 @@ export class BrokerSlot {
     if (command.kind === 'open') return this.#mustWait(command) ? done(codes.busy) : clients.open(command, isRepeated);
     if ('connection' in command) return done(this.#applyOfClient(command, isRepeated));
     if (command.kind === 'give') return done(isRepeated ? codes.success : this.#give(command, job ?? serial));
+    const envelope = command.kind === 'retain' ? findEnvelope(command.message) : undefined;
+    if (envelope !== undefined) return done(this.delayed.add(envelope, isRepeated));
     if (command.kind === 'retain') return done(retained.set(command.message, isRepeated));
     if (command.kind === 'read') return retained.read(command.filter, command.after);
     if (command.kind === 'list') return { kind: 'clients', clients: this.list(command.clientId) };
@@ -101,6 +108,10 @@ export class BrokerSlot {
     const { clients, journal } = this;
     const client = clients.findConnected(command);
     if (client === undefined) return codes.busy;
+    const envelope = command.kind === 'receive' ? findEnvelope(command.message) : undefined;
+    if (command.kind === 'receive' && envelope !== undefined) {
+      return this.#receiveDelayed(clients.sessionOf(client), command.packetId, envelope);
+    }
     if (isRepeated) return codes.success;
     if (command.kind === 'close') {
       clients.close(client, { expiryMs: command.expiryMs, will: command.keepsWill ? client.record.will : undefined });
@@ -154,6 +165,14 @@ export class BrokerSlot {
     session.openIncoming(packetId);
     this.journal.addJob({ kind: 'publish', message, willId: undefined });
     return codes.success;
+  }
+
+  /** The packet identifier tells a repetition: it is stored with the message, and released only after the answer. */
+  #receiveDelayed(session: Session, packetId: number, envelope: Envelope): number {
+    if (session.hasIncoming(packetId)) return codes.success;
+    const code = this.delayed.add(envelope, false);
+    if (code === codes.success) session.openIncoming(packetId);
+    return code;
   }
 
   #give({ clientId, message: bytes, terms: given }: GiveCommand, serial: Serial): number {

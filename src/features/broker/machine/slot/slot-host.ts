@@ -18,6 +18,9 @@ export interface SlotLimits extends SessionLimits {
   readonly sessionsMax: number;
   readonly queueAgeMaxMs: number;
   readonly missingQueueMax: number;
+  readonly queueQos0: boolean;
+  readonly delayedMax: number;
+  readonly delayedBytesMax: number;
   readonly retainedMax: number;
   readonly retainedBytesMax: number;
 }
@@ -29,6 +32,8 @@ export interface SlotCounters {
   subscriptions: number;
   retained: number;
   retainedBytes: number;
+  delayed: number;
+  delayedBytes: number;
   sessionsExpired: number;
   unreadable: number;
 }

@@ -19,6 +19,11 @@ export class SlotRoutes {
     return this.#routes.size;
   }
 
+  /** Some shared subscription exists. */
+  get hasGroups(): boolean {
+    return this.#groups.size > 0;
+  }
+
   /** The slot may have another owner. After a partition its stamps may be lower. */
   doubt(slot: number): void {
     const known = this.#routes.get(slot);

@@ -84,7 +84,7 @@ export class SlotSubscriptions {
     if (plain.group !== undefined) {
       this.members.set(subscription, client);
       this.renewRoute();
-    } else if (plain.qos > 0) {
+    } else if (plain.qos > 0 || host.limits.queueQos0) {
       const subscriber = { slot, session, subscription };
       this.#subscribers.set(subscription, subscriber);
       host.subscribers.add(plain.filter, subscriber);

@@ -1,0 +1,15 @@
+import { type Field, formOf, type Given, type PresenceIn } from './field.js';
+import { converted } from './kinds.js';
+
+/**
+ * A limit that also takes 0 and -1 for "no limit", as other brokers do. They are read as `highest`, or as the most that the field takes, so that
+ * the code needs no special case. The field MUST have `least: -1`. With `keepsZero`, 0 stays 0.
+ */
+export function orNoLimit<F extends Field>(
+  field: F,
+  { highest, keepsZero = false }: { readonly highest?: number; readonly keepsZero?: boolean } = {},
+): Field<Given<F>, number, PresenceIn<F>> {
+  const form = formOf(field);
+  const most = highest ?? ('most' in form ? form.most : Number.MAX_SAFE_INTEGER);
+  return converted(field, (value) => (value === -1 || (value === 0 && !keepsZero) ? most : Number(value)));
+}

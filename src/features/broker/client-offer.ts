@@ -1,0 +1,54 @@
+import type { Principal } from '../../cluster/access/principal.js';
+import { isBridgeStateTopic } from '../../cluster/access/system-names.js';
+import type { MessageFields } from '../../io/mqtt/machine/message.js';
+import type { Properties, WillFields } from '../../io/mqtt/machine/packets.js';
+import { codes } from '../../io/mqtt/machine/reason-codes.js';
+import type { ResolvedBrokerLimits } from './options.js';
+
+/** The parts of MQTT that a broker can turn off. */
+type Offer = Pick<ResolvedBrokerLimits, 'qosMax' | 'retainAvailable'>;
+
+/** Why a message or a will ends its connection. */
+export interface OfferFault {
+  readonly code: number;
+  readonly why: string;
+}
+
+/** Finds what a message or a will uses although the broker does not offer it (MQTT 5, 3.2.2.3.4 and 3.2.2.3.5). */
+export function findOfferFault(
+  { qos, retain }: Pick<MessageFields, 'qos' | 'retain'>,
+  { qosMax, retainAvailable }: Offer,
+): OfferFault | undefined {
+  if (qos > qosMax) return qosFault;
+  return retain && !retainAvailable ? retainFault : undefined;
+}
+
+const qosFault = { code: codes.qosUnsupported, why: 'its message or will has a QoS above qosMax' };
+const retainFault = {
+  code: codes.retainUnsupported,
+  why: 'its message or will is retained, and retainAvailable is false',
+};
+
+/** Finds why a will refuses its client. */
+export function findWillFault(
+  will: WillFields,
+  limits: Offer & Pick<ResolvedBrokerLimits, 'payloadBytesMax'>,
+): OfferFault | undefined {
+  if (will.payload.length <= limits.payloadBytesMax) return findOfferFault(will, limits);
+  return { code: codes.tooLarge, why: 'the payload of its will is larger than payloadMax' };
+}
+
+/** What CONNACK says about the parts that are off. */
+export function offerToProperties({ qosMax, retainAvailable }: Offer): Properties {
+  return { ...(qosMax < 2 && { qosMax }), ...(!retainAvailable && { retainAvailable: 0 }) };
+}
+
+/** A mosquitto bridge has its will without anybody asking for it, so that one never costs it the connection. */
+export function judgeWill(
+  topic: string,
+  principal: Principal,
+  { forbiddenWill }: Pick<ResolvedBrokerLimits, 'forbiddenWill'>,
+): 'keep' | 'drop' | 'refuse' {
+  if (principal.allows('mqtt-publish', topic)) return 'keep';
+  return isBridgeStateTopic(topic) ? 'drop' : forbiddenWill;
+}

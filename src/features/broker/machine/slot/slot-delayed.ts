@@ -1,0 +1,118 @@
+import { heapCosts, noQuotas } from '../../../../cluster/access/machine/quotas.js';
+import type { Holding } from '../../../../cluster/access/usage.js';
+import type { MessageFields } from '../../../../io/mqtt/machine/message.js';
+import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
+import { decode, encode } from './layout.js';
+import { keyMarks, recordLayouts } from './records.js';
+import type { SlotJournal } from './slot-journal.js';
+import { bytesToMessage } from './stored-message.js';
+
+/** No client or program can publish on such a topic, because it has a wildcard. */
+const envelopePrefix = '$SYS/delayed#/';
+
+/** What the keys of delayed messages begin with. */
+export const delayedKeyPrefix: string = keyMarks.retained + envelopePrefix;
+
+/**
+ * Wraps a delayed message into a retained one, which a broker of an earlier release can take and keep. The topics sort by `dueAt`, a wall time,
+ * and then by `id`. Ids of one source MUST grow in length or in value.
+ */
+export function toEnvelope(message: Uint8Array, dueAt: number, id: string): MessageFields {
+  const topic = `${envelopePrefix}${String(Math.ceil(dueAt)).padStart(timeDigits, '0')}/${id.padStart(32, '-')}`;
+  return { topic, payload: message, qos: 1, retain: true };
+}
+
+/** The result of `toEnvelope`, with its bytes. */
+export interface Envelope extends Pick<MessageFields, 'topic' | 'payload'> {
+  readonly bytes: Uint8Array;
+}
+
+/** Reads the bytes of a message, if it is an envelope. */
+export function findEnvelope(bytes: Uint8Array): Envelope | undefined {
+  const message = bytesToMessage(bytes, 0);
+  return message?.topic.startsWith(envelopePrefix) === true
+    ? { topic: message.topic, payload: message.payload, bytes }
+    : undefined;
+}
+
+/** The messages of one slot that wait for their time. Each then becomes a job, in the same write that removes it. */
+export class SlotDelayed {
+  readonly #journal: SlotJournal;
+  readonly #holding: Holding | undefined;
+  /** Sorted by key, so the first one is due first. */
+  readonly #records: { readonly key: string; readonly value: Uint8Array }[] = [];
+
+  constructor(journal: SlotJournal) {
+    this.#journal = journal;
+    this.#holding = journal.host.users?.usage.open(delayedPayer, 'stored');
+  }
+
+  load(records: readonly (readonly [string, Uint8Array])[]): void {
+    for (const [key, value] of records) {
+      this.#records.push({ key, value });
+      this.#count(value, 1);
+    }
+    this.#records.sort((left, right) => (left.key < right.key ? -1 : 1));
+  }
+
+  unload(): void {
+    for (const { value } of this.#records) this.#count(value, -1);
+    this.#holding?.close();
+  }
+
+  /** Keeps an envelope. Returns a reason code. */
+  add({ topic, bytes }: Envelope, isRepeated: boolean): number {
+    const { host, now } = this.#journal;
+    const key = keyMarks.retained + topic;
+    const at = this.#findPlace(key);
+    // A repeated message that is neither here nor due was refused the first time.
+    if (this.#records[at]?.key === key || (isRepeated && keyToTime(key) <= now)) return codes.success;
+    const value = encode(recordLayouts.retained, { at: now, message: bytes });
+    const { counters, limits } = host;
+    const isFull =
+      counters.delayed >= limits.delayedMax || counters.delayedBytes + value.length > limits.delayedBytesMax;
+    if (isFull || this.#holding?.findRefusal('retained') !== undefined) return codes.quota;
+    this.#records.splice(at, 0, { key, value });
+    this.#count(value, 1);
+    this.#journal.write(key, value);
+    return codes.success;
+  }
+
+  /** Publishes what is due. The rest follows at the next call, if there is much. */
+  tick(): void {
+    const journal = this.#journal;
+    let count = 0;
+    for (const { key, value } of this.#records) {
+      if (keyToTime(key) > journal.now || journal.isBusy || count === tickMessagesMax) break;
+      count += 1;
+      this.#count(value, -1);
+      journal.write(key, undefined);
+      const record = decode(recordLayouts.retained, value);
+      const message = record && findEnvelope(record.message)?.payload;
+      if (message === undefined) journal.host.counters.unreadable += 1;
+      else journal.addJob({ kind: 'publish', message, willId: undefined });
+    }
+    if (count > 0) this.#records.splice(0, count);
+  }
+
+  #count({ length }: Uint8Array, sign: 1 | -1): void {
+    const { counters } = this.#journal.host;
+    counters.delayed += sign;
+    counters.delayedBytes += sign * length;
+    this.#holding?.add('retained', 0, sign * heapCosts.message);
+  }
+
+  /** The place of the first key that is not smaller. Most messages are due after all others. */
+  #findPlace(key: string): number {
+    return this.#records.findLastIndex((record) => record.key < key) + 1;
+  }
+}
+
+function keyToTime(key: string): number {
+  return Number(key.slice(delayedKeyPrefix.length, delayedKeyPrefix.length + timeDigits));
+}
+
+const timeDigits = 15;
+const tickMessagesMax = 500;
+/** A stored message does not name its user, so all of them are one owner for the heap. */
+const delayedPayer = { owner: 'publishers of delayed messages', quotas: noQuotas };

@@ -1,0 +1,97 @@
+import type { BusApi, BusSubscription } from '../../../cluster/bus/api.js';
+import type { Clock } from '../../../core/clock.js';
+import { readField } from '../../../core/errors.js';
+import { remoteToHost } from '../../../core/ip-range.js';
+import { textToBytes } from '../../../core/text.js';
+import { Message } from '../../../io/mqtt/machine/message.js';
+import { filtersOverlap } from '../../../io/mqtt/machine/topic-filter.js';
+import { toLevel } from './sys-values.js';
+
+/** What the events need. */
+export interface SysClientEventsDeps {
+  readonly bus: BusApi;
+  readonly clock: Clock;
+  /** False if the broker publishes nothing below `$SYS`. */
+  readonly isOn: boolean;
+  /** Gives a message to the subscribers on this node. */
+  readonly publishHere: (message: Message) => void;
+  /** Some shared subscription of the cluster may want such a message. */
+  readonly hasGroups: () => boolean;
+  /** Gives a message to one member of each shared subscription. */
+  readonly publishShared: (message: Message) => void;
+}
+
+/**
+ * The messages of EMQX on `$SYS/brokers/{node}/clients/{clientId}/connected` and `disconnected`. A node makes them from the events on
+ * `/mqtt-client` while one of its clients wants them. Shared subscriptions get them from the node that publishes the event, so only once.
+ */
+export class SysClientEvents {
+  readonly #deps: SysClientEventsDeps;
+  #filterCount = 0;
+  #subscription: BusSubscription | undefined;
+
+  constructor(deps: SysClientEventsDeps) {
+    this.#deps = deps;
+  }
+
+  /** A client of this node has a new filter, or one less. */
+  onFilter(filter: string, change: 1 | -1): void {
+    if (!this.#deps.isOn || !filter.startsWith('$SYS/') || !clientFilters.some((own) => filtersOverlap(filter, own)))
+      return;
+    this.#filterCount += change;
+    if (this.#filterCount === 0) this.stop();
+    else {
+      this.#subscription ??= this.#deps.bus.subscribe(
+        ['/mqtt-client/*/online', '/mqtt-client/*/offline'],
+        ({ topic, value }) => this.#deps.publishHere(this.#toMessage(topic.endsWith('/online'), value)),
+        { id: 'mqtt-sys' },
+      );
+    }
+  }
+
+  /** This node publishes an event of a client. */
+  onOwnEvent(isOnline: boolean, createValue: () => unknown): void {
+    if (this.#deps.isOn && this.#deps.hasGroups()) this.#deps.publishShared(this.#toMessage(isOnline, createValue()));
+  }
+
+  stop(): void {
+    this.#subscription?.stop();
+    this.#subscription = undefined;
+  }
+
+  #toMessage(isOnline: boolean, value: unknown): Message {
+    const read = (name: string): string | undefined => {
+      const field = readField(value, name);
+      return typeof field === 'string' ? field : undefined;
+    };
+    const ts = Math.floor(this.#deps.clock.wallMs());
+    const clientid = read('clientId') ?? '';
+    const reason = read('reason') ?? '';
+    const body = {
+      clientid,
+      username: read('user') ?? 'undefined',
+      ipaddress: remoteToHost(read('remote') ?? ''),
+      ts,
+      ...(isOnline ? { connack: 0, connected_at: ts } : { reason: reasons.get(reason) ?? reason, disconnected_at: ts }),
+    };
+    // The payload has the whole id.
+    const client = toLevel(Array.from(clientid).slice(0, 256).join(''));
+    return new Message({
+      topic: `$SYS/brokers/${toLevel(read('node') ?? '')}/clients/${client}/${isOnline ? 'connected' : 'disconnected'}`,
+      payload: textToBytes(JSON.stringify(body)),
+      qos: 0,
+      retain: false,
+    });
+  }
+}
+
+const clientFilters = ['$SYS/brokers/+/clients/+/connected', '$SYS/brokers/+/clients/+/disconnected'];
+
+/** The words of EMQX, which programs compare. */
+const reasons: ReadonlyMap<string, string> = new Map([
+  ['it disconnected', 'normal'],
+  ['the connection was lost', 'tcp_closed'],
+  ['it sent nothing for too long', 'keepalive_timeout'],
+  ['another connection has its client id', 'takenover'],
+  ['an operator disconnected it', 'kicked'],
+]);

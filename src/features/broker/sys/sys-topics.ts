@@ -1,0 +1,48 @@
+import type { CancelTimer, Clock, MonotonicMs } from '../../../core/clock.js';
+import { textToBytes } from '../../../core/text.js';
+import { every } from '../../../core/time/every.js';
+import { Message } from '../../../io/mqtt/machine/message.js';
+import type { BrokerPeers } from '../cluster/broker-peers.js';
+import { type SysFacts, SysValues } from './sys-values.js';
+
+/** What the topics need. */
+export interface SysTopicsDeps extends Pick<SysFacts, 'counters' | 'traffic'> {
+  readonly clock: Clock;
+  readonly peers: Pick<BrokerPeers, 'self' | 'others'>;
+  readonly periodMs: number;
+  /** Keeps a message and gives it to the subscribers on this node. */
+  readonly publish: (message: Message) => void;
+}
+
+/** Publishes the state of the broker below `$SYS`, under the names that mosquitto and EMQX have. Only what has changed is published again. */
+export class SysTopics {
+  readonly #deps: SysTopicsDeps;
+  readonly #startedAt: MonotonicMs;
+  readonly #values = new SysValues();
+  readonly #published = new Map<string, string>();
+  readonly #cancelTimer: CancelTimer | undefined;
+
+  constructor(deps: SysTopicsDeps) {
+    const { clock, periodMs } = deps;
+    this.#deps = deps;
+    this.#startedAt = clock.now();
+    if (periodMs === 0) return;
+    this.#publishAll();
+    this.#cancelTimer = every(clock, periodMs, () => this.#publishAll());
+  }
+
+  stop(): void {
+    this.#cancelTimer?.();
+  }
+
+  #publishAll(): void {
+    const { clock, counters, traffic, peers, publish } = this.#deps;
+    const names = { node: peers.self, nodes: [peers.self, ...peers.others.keys()] };
+    const times = { uptimeMs: clock.now() - this.#startedAt, wallMs: clock.wallMs() };
+    for (const [topic, value] of this.#values.read({ counters, traffic, ...names, ...times })) {
+      if (this.#published.get(topic) === value) continue;
+      this.#published.set(topic, value);
+      publish(new Message({ topic, payload: textToBytes(value), qos: 0, retain: true }));
+    }
+  }
+}
