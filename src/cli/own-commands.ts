@@ -6,6 +6,7 @@ import { anyText, flag, json, toggle } from '../host/operations/inputs.js';
 import type { Entry } from '../host/operations/operation.js';
 import { createRegistryCommands } from '../state/registry/commands/registry-commands.js';
 import { fileCommands } from './file-commands.js';
+import { importCommands } from './import/import-commands.js';
 import { loadExtensions } from './load-extensions.js';
 import { accountCommands } from './login/account-commands.js';
 import { loginCommands } from './login/login-commands.js';
@@ -36,6 +37,7 @@ export const ownCommands: readonly Entry[] = [
     },
   }),
   ...fileCommands,
+  ...importCommands,
   ...loginCommands,
   ...accountCommands,
   ...createRegistryCommands(withRegistry),

@@ -1,0 +1,148 @@
+import type { Clock } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import { Listeners } from '../../core/listeners.js';
+import { waitFor } from '../../core/time/waiting.js';
+import { ClientConnection } from '../../io/mqtt/client-connection.js';
+import { type ClientLogin, type ClientMessage, serverCodeToText } from '../../io/mqtt/machine/client/client-packets.js';
+import type { PublishPacket } from '../../io/mqtt/machine/packets.js';
+import type { Connection } from '../../io/transport/connections.js';
+
+/** What a visit needs. */
+export interface VisitDeps {
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+  /** Names the broker in errors. It has no password. */
+  readonly name: string;
+  readonly login: ClientLogin;
+}
+
+/** One connection to a broker, which reads or writes retained messages. Every method rejects when the connection fails. */
+export class BrokerVisit {
+  /** The messages that the broker has refused, or that were too large to read, each with the reason. */
+  readonly failed: { readonly topic: string; readonly why: string }[] = [];
+  readonly #deps: VisitDeps;
+  readonly #client: ClientConnection<string>;
+  readonly #changes = new Listeners<void>();
+  readonly #retained = new Map<string, ClientMessage>();
+  readonly #onAbort = (): void => this.#fail(new ClusterError('cancelled', 'the command was interrupted'));
+  #bytes = 0;
+  #retainedAt = 0;
+  #granted: readonly number[] = [];
+  #error: ClusterError | undefined;
+  /** False if the broker has said that it keeps no retained messages, or acknowledges none. */
+  mayRetain = true;
+
+  constructor(connection: Connection, deps: VisitDeps) {
+    const { clock, name, login, signal } = deps;
+    this.#deps = deps;
+    const limits = { login, answerMs, inFlightMax: 16, packetBytesMax: 64 * 1024 * 1024 };
+    this.#client = new ClientConnection<string>(clock, connection, limits, {
+      connected: ({ properties }) => {
+        this.mayRetain = properties.retainAvailable !== 0 && properties.qosMax !== 0;
+      },
+      message: (packet) => this.#onMessage(packet),
+      skipped: ({ topic }) => void this.failed.push({ topic, why: 'it is larger than 64 MiB' }),
+      published: (topic, code) => {
+        if (code >= 0x80) this.failed.push({ topic, why: serverCodeToText(code) });
+      },
+      subscribed: (_packetId, codes) => {
+        this.#granted = codes;
+      },
+      failed: (kind, reason) =>
+        this.#fail(new ClusterError(kind === 'refused' ? 'rejected' : 'link-lost', `${name}: ${reason}`)),
+      proceed: () => {
+        this.#client.flush();
+        this.#changes.tell();
+      },
+      onClosed: () => this.#fail(new ClusterError('link-lost', `${name} has closed the connection`)),
+    });
+    signal.addEventListener('abort', this.#onAbort);
+  }
+
+  /** Logs in. */
+  open(): Promise<void> {
+    this.#client.start();
+    return this.#until(() => !this.#client.machine.isWaiting);
+  }
+
+  /**
+   * The retained messages of these filters, by topic. MQTT does not mark the last one, so it ends when none has come for `quietMs`. It subscribes
+   * at QoS 0, because mosquitto would drop what does not fit into the queue of a session. Rejects with `unauthorized` if a filter is refused.
+   */
+  async read(filters: readonly string[], quietMs: number): Promise<ReadonlyMap<string, ClientMessage>> {
+    const { clock, name } = this.#deps;
+    const { machine } = this.#client;
+    const flags = { qos: 0, noLocal: false, retainAsPublished: false, retainHandling: 0 } as const;
+    machine.subscribe(
+      clock.now(),
+      filters.map((filter) => ({ filter, ...flags })),
+    );
+    await this.#until(() => !machine.isWaiting);
+    const refused = filters.find((_filter, at) => (this.#granted[at] ?? 0x80) >= 0x80);
+    if (refused !== undefined) {
+      throw new ClusterError('unauthorized', `${name} refuses the filter ${refused}; give another user, or --filter`);
+    }
+    this.#retainedAt = clock.now();
+    for (let seenAt = -1; seenAt !== this.#retainedAt;) {
+      seenAt = this.#retainedAt;
+      await this.#until(() => clock.now() >= seenAt + quietMs, quietMs);
+      // The answer comes behind a large message that is still on its way.
+      machine.ping(clock.now());
+      await this.#until(() => !machine.isWaiting);
+    }
+    return this.#retained;
+  }
+
+  /** Resolves when the broker has answered each message. */
+  async write(messages: Iterable<ClientMessage>): Promise<void> {
+    const { machine } = this.#client;
+    for (const message of messages) {
+      if (machine.room <= 0) await this.#until(() => machine.room > 0);
+      machine.publish(this.#deps.clock.now(), message, message.topic);
+    }
+    await this.#until(() => machine.inFlight === 0);
+  }
+
+  close(): void {
+    this.#deps.signal.removeEventListener('abort', this.#onAbort);
+    this.#client.machine.disconnect();
+    if (this.#error === undefined) this.#client.end();
+    else this.#client.destroy();
+  }
+
+  #onMessage(packet: PublishPacket): void {
+    const { topic, payload, retain } = packet;
+    this.#client.machine.acknowledge(packet);
+    if (!retain) return;
+    const { correlationData } = packet.properties;
+    // The packet shares memory with what comes next.
+    const properties = {
+      ...packet.properties,
+      ...(correlationData && { correlationData: new Uint8Array(correlationData) }),
+    };
+    this.#retainedAt = this.#deps.clock.now();
+    this.#bytes += topic.length + payload.length + 256;
+    this.#retained.set(topic, { topic, payload: new Uint8Array(payload), qos: 1, retain, properties });
+    if (this.#bytes <= bytesMax) return;
+    this.#fail(
+      new ClusterError('too-large', `${this.#deps.name} has more than 512 MiB; copy them in parts with --filter`),
+    );
+  }
+
+  /** The machine of the client has the deadline for answers. */
+  async #until(holds: () => boolean, checkMs = answerMs): Promise<void> {
+    this.#client.flush();
+    while (this.#error === undefined && !holds()) {
+      await waitFor(this.#deps.clock, checkMs, (wake) => this.#changes.add(wake));
+    }
+    if (this.#error !== undefined) throw this.#error;
+  }
+
+  #fail(error: ClusterError): void {
+    this.#error ??= error;
+    this.#changes.tell();
+  }
+}
+
+const answerMs = 30_000;
+const bytesMax = 512 * 1024 * 1024;

@@ -1,0 +1,152 @@
+import { type Address, addressToText, findAddress } from '../../core/address.js';
+import { ClusterError } from '../../core/errors.js';
+import { withoutUndefined } from '../../core/option-checks.js';
+import { bytesToText, textToBytes } from '../../core/text.js';
+import type { Work } from '../../host/commands/command.js';
+import { CommandFailure, exitCodes } from '../../host/commands/exit-code.js';
+import type { ClientMessage } from '../../io/mqtt/machine/client/client-packets.js';
+import { parseFilter, widestFilters } from '../../io/mqtt/machine/topic-filter.js';
+import { holdProcess, NodeClock } from '../../io/nodejs/node-clock.js';
+import { readCertificates } from '../../io/tls/certificates.js';
+import { TcpConnections } from '../../io/transport/tcp-connections.js';
+import { createTlsDialer } from '../../io/transport/tls-connections.js';
+import { BrokerVisit } from './broker-visit.js';
+
+/** The arguments and flags of `scalebus retained copy`. */
+export interface CopyInput {
+  readonly from: string;
+  readonly to: string;
+  readonly filters?: readonly string[] | undefined;
+  readonly replaces: boolean;
+  readonly ca?: string | undefined;
+  readonly cert?: string | undefined;
+  readonly certKey?: string | undefined;
+  readonly quietMs: number;
+}
+
+interface BrokerPlace {
+  readonly address: Address;
+  readonly isSecure: boolean;
+  readonly user: string | undefined;
+  readonly password: string | undefined;
+}
+
+type Messages = ReadonlyMap<string, ClientMessage>;
+
+/** `scalebus retained copy`. It fails if a message was not copied. */
+export async function copyRetained(work: Work, input: CopyInput): Promise<void> {
+  const { filters: given = ['#'], replaces, quietMs } = input;
+  const wrong = given.find((filter) => parseFilter(filter)?.filter !== filter || filter.startsWith('$SYS'));
+  if (wrong !== undefined)
+    throw new ClusterError('invalid-topic', `--filter is ${wrong}; give a filter such as room/#`);
+  const filters = widestFilters(given);
+  const from = readPlace(input.from, work.variable('SCALEBUS_FROM_PASSWORD'));
+  const to = readPlace(input.to, work.variable('SCALEBUS_TO_PASSWORD'));
+  const visit = <Result>(place: BrokerPlace, use: (broker: BrokerVisit) => Promise<Result>): Promise<Result> =>
+    withVisit(place, { work, input }, use);
+  const [found, unread] = await visit(from, async (one) => [await one.read(filters, quietMs), one.failed] as const);
+  const counted = filters.includes('#') ? await visit(from, (one) => findCount(one, quietMs)) : undefined;
+  // As late as possible, because devices that have moved write there meanwhile.
+  const known: Messages = replaces ? new Map() : await visit(to, (one) => one.read(filters, quietMs));
+  const wanted = [...found.values()].filter(({ topic }) => !known.has(topic));
+  const refused = await visit(to, async (one) => {
+    if (!one.mayRetain) throw new ClusterError('rejected', 'the target offers no retained messages at QoS 1');
+    await one.write(wanted);
+    return one.failed;
+  });
+  const [copied, kept, failed] = [wanted.length - refused.length, found.size - wanted.length, [...unread, ...refused]];
+  work.print({ copied, kept, failed }, [
+    ...failed.map(({ topic, why }) => `not copied: ${topic}: ${why}`),
+    `retained messages copied: ${copied}${kept === 0 ? '' : `; kept as the target has them: ${kept}`}`,
+  ]);
+  if (counted !== undefined && counted > found.size + unread.length) {
+    const todo = 'the others begin with $, are hidden from this user, or were dropped; copy them with --filter';
+    work.terminal.note(`warning: the source counts ${counted} retained messages and has sent ${found.size}; ${todo}`);
+  }
+  if (failed.length > 0) throw new CommandFailure(exitCodes.failed);
+}
+
+/** How many retained messages a mosquitto says that it has, without its own. */
+async function findCount(broker: BrokerVisit, quietMs: number): Promise<number | undefined> {
+  try {
+    const own = await broker.read(['$SYS/#'], quietMs);
+    const [version, count] = ['version', 'retained messages/count'].map((name) => {
+      const payload = own.get(`$SYS/broker/${name}`)?.payload;
+      return payload && bytesToText(payload);
+    });
+    return version?.startsWith('mosquitto') === true && count !== undefined ? Number(count) - own.size : undefined;
+  } catch (error) {
+    // Many users may not read `$SYS`, and the copy does not need it.
+    if (error instanceof ClusterError && (error.code === 'unauthorized' || error.code === 'link-lost'))
+      return undefined;
+    throw error;
+  }
+}
+
+function readPlace(url: string, variable: string | undefined): BrokerPlace {
+  const [, scheme, user, password, host = ''] =
+    /^(?:(mqtts?):\/\/)?(?:([^:/]*)(?::(.*))?@)?([^@/]+)\/?$/.exec(url) ?? [];
+  const address = findAddress(host, scheme === 'mqtts' ? 8883 : 1883);
+  if (address === undefined || password?.startsWith('//') === true) {
+    // The text may have a password.
+    throw new ClusterError(
+      'invalid-options',
+      'give each broker as HOST:PORT, mqtt://USER@HOST:PORT or mqtts://USER@HOST:PORT',
+    );
+  }
+  if (password !== undefined) {
+    throw new ClusterError('invalid-options', 'give the passwords in SCALEBUS_FROM_PASSWORD and SCALEBUS_TO_PASSWORD');
+  }
+  return { address, isSecure: scheme === 'mqtts', user, password: user === undefined ? undefined : variable };
+}
+
+/** It tries MQTT 5 first, which has the properties of messages and tells refusals. */
+async function withVisit<Result>(
+  { address, isSecure, user, password }: BrokerPlace,
+  { work, input: { ca, cert, certKey: key } }: { readonly work: Work; readonly input: CopyInput },
+  use: (broker: BrokerVisit) => Promise<Result>,
+): Promise<Result> {
+  const clock = holdProcess(new NodeClock());
+  const dialer = isSecure
+    ? createTlsDialer(clock, await readCertificates(withoutUndefined({ ca, cert, key })))
+    : new TcpConnections({ clock });
+  const open = async (level: 4 | 5): Promise<BrokerVisit> => {
+    const secret = password === undefined ? undefined : textToBytes(password);
+    const clientId = `scalebus-copy-${process.pid}`;
+    const login = {
+      level,
+      cleanStart: true,
+      keepAlive: 60,
+      clientId,
+      will: undefined,
+      user,
+      password: secret,
+      properties: {},
+    };
+    const connection = await dialer.dial(address, { timeoutMs: 10_000 });
+    const broker = new BrokerVisit(connection, {
+      clock,
+      signal: work.terminal.signal,
+      name: addressToText(address),
+      login,
+    });
+    try {
+      await broker.open();
+      return broker;
+    } catch (error) {
+      broker.close();
+      throw error;
+    }
+  };
+  const broker = await open(5).catch((error: unknown) => {
+    const isOld =
+      error instanceof ClusterError && /does not speak this version|has closed the connection/.test(error.message);
+    if (isOld) return open(4);
+    throw error;
+  });
+  try {
+    return await use(broker);
+  } finally {
+    broker.close();
+  }
+}

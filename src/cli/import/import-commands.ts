@@ -1,0 +1,34 @@
+import { duration, fields, list, path } from '../../config/kinds.js';
+import { defineLocalCommand } from '../../host/commands/command.js';
+import { anyText, flag, json, toggle } from '../../host/operations/inputs.js';
+
+/** The commands for a move from another system. */
+export const importCommands = [
+  defineLocalCommand({
+    usage: 'import <file>',
+    summary: 'write our files from the config of another system, such as mosquitto.conf, and name what is left out',
+    flags: fields({
+      as: flag('--as <FORMAT>', 'what the file is, such as mosquitto; by default its name and content show it'),
+      out: flag('--out <DIR>', 'folder for the new files', path({ usual: '.' })),
+      force: flag('--force', 'replace files that exist', toggle),
+      json,
+    }),
+    noAddress: 'It needs no node.',
+    run: async (work, input) => (await import('./import-file.js')).importFile(work, input),
+  }),
+  defineLocalCommand({
+    usage: 'retained copy <from> <to>',
+    summary: 'copy retained messages between two running brokers, each given as mqtt://USER@HOST:PORT or mqtts://',
+    flags: fields({
+      filters: flag('--filter <FILTER>', 'MQTT topic filter, by default #; can be repeated', list(anyText)),
+      replaces: flag('--replace', 'also copy topics that the target has already', toggle),
+      ca: flag('--ca <FILE>', 'authority of the certificates of the brokers', path()),
+      cert: flag('--cert <FILE>', 'client certificate', path()),
+      certKey: flag('--cert-key <FILE>', 'private key of --cert', path()),
+      quietMs: flag('--quiet-time <TIME>', 'a broker has sent all after this silence', duration({ usual: '2s' })),
+      json,
+    }),
+    noAddress: 'It talks to the brokers as an MQTT client.',
+    run: async (work, input) => (await import('./copy-retained.js')).copyRetained(work, input),
+  }),
+];

@@ -1,0 +1,63 @@
+import { existsSync } from 'node:fs';
+import { mkdir, readdir, writeFile } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
+import { stringify } from 'yaml';
+import { ClusterError, errorText } from '../../core/errors.js';
+import type { Work } from '../../host/commands/command.js';
+import { readFiles } from '../../io/nodejs/watched-files.js';
+import type { ImportFormat, SourceFile, SourceFiles } from './import-format.js';
+import { mosquittoFormat } from './mosquitto-format.js';
+
+/** A new format is one more entry. */
+const formats: readonly ImportFormat[] = [mosquittoFormat];
+
+/** The arguments and flags of `scalebus import`. */
+export interface ImportInput {
+  readonly file: string;
+  readonly as?: string | undefined;
+  readonly out: string;
+  readonly force: boolean;
+}
+
+/** `scalebus import`. It writes nothing if the source has a mistake, or if one of the files exists. */
+export async function importFile({ print }: Work, { file, as, out, force }: ImportInput): Promise<void> {
+  const source = await diskFiles.read(resolve(file));
+  const format = chooseFormat(source, as);
+  const { files, leftOut, notes } = await format.convert(source, diskFiles);
+  const written = Array.from(files.keys(), (name) => join(out, name));
+  const taken = force ? undefined : written.find((path) => existsSync(path));
+  if (taken !== undefined) {
+    throw new ClusterError('invalid-options', `${taken} exists; give another folder with --out, or --force`);
+  }
+  try {
+    await mkdir(out, { recursive: true });
+    for (const [name, documents] of files) await writeFile(join(out, name), documentsToYaml(documents));
+  } catch (cause) {
+    throw new ClusterError('invalid-options', `${out} cannot be written: ${errorText(cause)}`, { cause });
+  }
+  print({ format: format.name, written, leftOut, notes }, [
+    ...written.map((path) => `wrote ${path}`),
+    ...leftOut.map((one) => `left out: ${one.file}:${one.line}: ${one.option}: ${one.why}`),
+    ...notes.map((note) => `note: ${note}`),
+  ]);
+}
+
+/** The text of a file with these documents. */
+export function documentsToYaml(documents: readonly object[]): string {
+  return documents.map((one) => stringify(one, { lineWidth: 0, aliasDuplicateObjects: false })).join('---\n');
+}
+
+function chooseFormat(source: SourceFile, name: string | undefined): ImportFormat {
+  const format = formats.find((one) => (name === undefined ? one.recognizes(source) : one.name === name));
+  if (format !== undefined) return format;
+  const why = name === undefined ? `${source.path} has no known format` : `there is no format ${name}`;
+  throw new ClusterError('invalid-options', `${why}; --as takes ${formats.map((one) => one.name).join(', ')}`);
+}
+
+const diskFiles: SourceFiles = {
+  read: (path) => readFiles([path], (text) => ({ path, text })),
+  list: (folder) =>
+    readdir(folder).catch((cause: unknown) => {
+      throw new ClusterError('invalid-options', `${folder} cannot be read: ${errorText(cause)}`, { cause });
+    }),
+};

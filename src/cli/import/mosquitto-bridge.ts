@@ -1,0 +1,123 @@
+import { basename } from 'node:path';
+import { Scalar } from 'yaml';
+import { addressToText, findAddress } from '../../core/address.js';
+import { withoutUndefined } from '../../core/option-checks.js';
+import { parseFilter } from '../../io/mqtt/machine/topic-filter.js';
+import type { ConfLine, ConfSection } from './mosquitto-lines.js';
+
+type Note = (text: string) => void;
+
+/** Converts a `connection` to a resource, with a name that `names` does not have yet. `undefined` if it is left out. */
+export function convertBridge(section: ConfSection, names: Set<string>, note: Note): object | undefined {
+  const routes = section.takeAll('topic').flatMap(readRoute);
+  const addresses = section.take('address', 'addresses');
+  const usesKeys = section.take('bridge_psk', 'bridge_identity') !== undefined;
+  if (addresses === undefined || routes.length === 0 || usesKeys) {
+    section.leaveOut(`its bridge ${usesKeys ? 'needs pre-shared keys' : 'has no address or no topic'}`);
+    return undefined;
+  }
+  const name = drawName(section.take('connection')?.value() ?? '', names);
+  const tls = readTls(section, name, note);
+  const [server, ...others] = readServers(addresses, tls === undefined ? 'mqtt' : 'mqtts');
+  const retain = section.take('bridge_outgoing_retain')?.flag() === false ? { retain: false } : {};
+  const forwards = routes.filter(({ direction }) => direction !== 'in').map(({ item }) => ({ ...item, ...retain }));
+  const subscription = routes.filter(({ direction }) => direction !== 'out').map(({ item }) => item);
+  return withoutUndefined({
+    kind: 'bridge',
+    name,
+    server,
+    backupServer: unlessEmpty(others),
+    tls: tls === undefined || Object.keys(tls).length === 0 ? undefined : tls,
+    ...readLogin(section, name, note),
+    ...readConnection(section),
+    forwards: unlessEmpty(forwards),
+    subscription: unlessEmpty(subscription),
+  });
+}
+
+function unlessEmpty<Item>(items: readonly Item[]): readonly Item[] | undefined {
+  return items.length === 0 ? undefined : items;
+}
+
+function drawName(given: string, names: Set<string>): string {
+  const stem = given.replaceAll(/[^\w-]|^-/g, '_').slice(0, 56);
+  let name = stem;
+  for (let count = 2; names.has(name); count += 1) name = `${stem}-${count}`;
+  names.add(name);
+  return name;
+}
+
+function readServers(line: ConfLine, scheme: string): readonly string[] {
+  if (line.words.length === 0) throw line.fault('HOST:PORT');
+  return line.words.map((word) => {
+    // mosquitto writes an IPv6 address without brackets, and always with a port.
+    const address = findAddress(word.replace(/^([\da-f]*:[\da-f:.]*):(\d+)$/i, '[$1]:$2'), 1883);
+    if (address === undefined || !/^[\w.:-]+$/.test(address.host)) throw line.fault('HOST:PORT');
+    return `${scheme}://${addressToText(address)}`;
+  });
+}
+
+/** `topic PATTERN [[[out | in | both] QOS] LOCAL-PREFIX REMOTE-PREFIX]` */
+function readRoute(line: ConfLine): readonly { readonly direction: string; readonly item: object }[] {
+  const words = line.words.map((word) => (word === '""' ? '' : word));
+  const [pattern = '', given = 'out', level, localPrefix = '', remotePrefix = ''] = words;
+  const direction = given.toLowerCase();
+  if (!['out', 'in', 'both'].includes(direction)) throw line.fault('out, in or both after the topic');
+  const qos = level === undefined ? 0 : line.number(0, 2, 2);
+  const [localTopic = '', remoteTopic = ''] = [localPrefix, remotePrefix].map((prefix) => prefix + pattern);
+  const isFilter = (topic: string): boolean => parseFilter(topic)?.filter === topic;
+  if (/[+#]/.test(localPrefix + remotePrefix) || localTopic === '' || remoteTopic === '') {
+    throw line.fault('a topic filter, and prefixes without wildcards');
+  }
+  if (localTopic.startsWith('$SYS/')) line.leaveOut('bridges do not carry the topics below $SYS of their own broker');
+  else if (/[{}]/.test(localTopic + remoteTopic)) line.leaveOut('a brace in a topic would begin an expression');
+  else if (!isFilter(localTopic) || !isFilter(remoteTopic)) line.leaveOut('a bridge cannot use this topic filter');
+  else return [{ direction, item: { localTopic, remoteTopic, qos } }];
+  return [];
+}
+
+function readTls(section: ConfSection, name: string, note: Note): object | undefined {
+  const [ca, cert, key] = ['bridge_cafile', 'bridge_certfile', 'bridge_keyfile'].map((one) =>
+    section.take(one)?.path(),
+  );
+  const insecure = section.take('bridge_insecure');
+  if (insecure?.flag() === true) insecure.leaveOut('give the name in the certificate of the server as tls.servername');
+  if (ca === undefined && !section.lines.some(({ option }) => option === 'bridge_capath')) {
+    for (const line of section.takeAll('bridge_certfile', 'bridge_keyfile')) line.leaveOut('its bridge has no TLS');
+    return undefined;
+  }
+  if (key !== undefined) note(`bridge ${name}: copy ${key} into /run/secrets/bridges on the node`);
+  return withoutUndefined({
+    ca: ca === undefined ? undefined : attach(ca),
+    cert: cert === undefined ? undefined : attach(cert),
+    key: key === undefined ? undefined : { file: basename(key) },
+  });
+}
+
+function attach(path: string): Scalar {
+  return Object.assign(new Scalar(path), { tag: '!file' });
+}
+
+function readLogin(section: ConfSection, name: string, note: Note): object {
+  const clientId = section.take('remote_clientid', 'clientid')?.value();
+  const hasPassword = section.take('remote_password', 'password') !== undefined;
+  const env = `BRIDGE_${name.toUpperCase().replaceAll('-', '_')}_PASSWORD`;
+  if (hasPassword) note(`bridge ${name}: give the node its password in the variable ${env}`);
+  if (clientId === undefined) note(`bridge ${name}: it gets a new client id; set clientId if the server checks it`);
+  const username = section.take('remote_username', 'username')?.value();
+  return { clientId, username, password: hasPassword ? { env } : undefined };
+}
+
+function readConnection(section: ConfSection): object {
+  const version = section.take('bridge_protocol_version')?.choice('mqttv31', 'mqttv311', 'mqttv50') ?? 'mqttv311';
+  const restart = section.take('restart_timeout');
+  const first = restart?.number(1, 86_400);
+  const longest = restart?.words[1] === undefined ? first : restart.number(first ?? 1, 86_400, 1);
+  return {
+    protoVer: { mqttv31: 3, mqttv311: 4, mqttv50: 5 }[version],
+    cleanStart: section.take('cleansession')?.flag(),
+    keepalive: `${section.take('keepalive_interval')?.number(0, 65_535) ?? 60}s`,
+    noLocalV4: section.take('try_private')?.flag(),
+    ...(first !== undefined && { backoff: `${first}s`, backoffMax: `${longest}s` }),
+  };
+}

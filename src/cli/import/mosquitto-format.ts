@@ -1,0 +1,168 @@
+import { basename } from 'node:path';
+import { ClusterError } from '../../core/errors.js';
+import { withoutUndefined } from '../../core/option-checks.js';
+import { readLines } from '../../features/broker/access/file-lines.js';
+import type { Imported, ImportFormat } from './import-format.js';
+import { convertBridge } from './mosquitto-bridge.js';
+import { type ConfLine, ConfSection, readConfLines } from './mosquitto-lines.js';
+import { convertListener, type ImportedListener } from './mosquitto-listener.js';
+import { accessOptions, findReason, isBridgeOption, listenerOptions } from './mosquitto-options.js';
+
+/** The config file of mosquitto 2. */
+export const mosquittoFormat: ImportFormat = {
+  name: 'mosquitto',
+  recognizes: ({ path, text }) =>
+    /^mosquitto.*\.conf/i.test(basename(path)) || [...readLines(text)].some(([, line]) => typicalLine.test(line)),
+  convert: async (source, files) => convert(await readConfLines(source, files)),
+};
+
+const typicalLine = /^(?:listener|port|connection|persistence|allow_anonymous|password_file|include_dir)\s+[^\s=:{]/;
+
+interface Sections {
+  readonly all: ConfSection;
+  readonly listeners: readonly ConfSection[];
+  readonly bridges: readonly ConfSection[];
+  readonly isPerListener: boolean;
+}
+
+function convert(lines: readonly ConfLine[]): Imported {
+  const notes = new Set<string>();
+  const note = (text: string): void => void notes.add(text);
+  const sections = toSections(lines);
+  const { all, isPerListener } = sections;
+  const listeners = sections.listeners.flatMap((one) => convertListener(one, isPerListener ? one : all, note) ?? []);
+  const names = new Set<string>();
+  const bridges = sections.bridges.flatMap((one) => convertBridge(one, names, note) ?? []);
+  const isPersistent = all.take('persistence')?.flag() === true;
+  const mqttBroker = withoutUndefined({
+    ...toListen(listeners, note),
+    ...likeMosquitto,
+    ...readListenerLimits(listeners, isPerListener ? undefined : all),
+    ...readLimits(all, note),
+    logConnections: logsConnections(all),
+  });
+  const hasBridges = bridges.length > 0;
+  // Bridges and accounts are resources, which need a registry, and that needs a data folder.
+  const hasRegistry = hasBridges || JSON.stringify(mqttBroker).includes('{"kind":"accounts"}');
+  const config = {
+    ...((isPersistent || hasRegistry) && { data: 'data' }),
+    ...(hasRegistry && { registry: true }),
+    mqttBroker,
+  };
+  if (isPersistent) note('mosquitto.db is not read; copy the retained messages with scalebus retained copy');
+  note(
+    `start the node with scalebus node --config scalebus.yaml${hasBridges ? ', then run scalebus apply bridges.yaml' : ''}`,
+  );
+  const files = new Map<string, readonly object[]>([['scalebus.yaml', [config]]]);
+  if (hasBridges) files.set('bridges.yaml', bridges);
+  const leftOut = lines.flatMap((line) => {
+    const { outcome, option } = line;
+    return outcome === 'taken' ? [] : line.toLeftOut(outcome?.why ?? findReason(option) ?? 'this option is not known');
+  });
+  return { files, leftOut, notes: [...notes] };
+}
+
+/** Where the defaults of mosquitto differ from ours. */
+const likeMosquitto = { devices: false, p2p: false, delayed: false, whenFull: 'drop-newest', forbiddenWill: 'drop' };
+
+function toSections(lines: readonly ConfLine[]): Sections {
+  const all = new ConfSection();
+  const isPerListener = lines.findLast(({ option }) => option === 'per_listener_settings')?.flag() === true;
+  // What stands before the first `listener` belongs to the listener of `port` and `bind_address`.
+  const first = new ConfSection();
+  const listeners: ConfSection[] = [];
+  const bridges: ConfSection[] = [];
+  for (const line of lines) {
+    const { option } = line;
+    if (option === 'listener') listeners.push(new ConfSection());
+    if (option === 'connection') bridges.push(new ConfSection());
+    if (option === 'port' || option === 'bind_address') first.lines.push(line);
+    else if (option === 'listener' || listenerOptions.has(option) || (isPerListener && accessOptions.has(option))) {
+      (listeners.at(-1) ?? first).lines.push(line);
+    } else if (option !== 'connection' && !isBridgeOption(option)) all.lines.push(line);
+    else if (bridges.at(-1)?.lines.push(line) === undefined) line.leaveOut('it stands before the first connection');
+  }
+  all.take('per_listener_settings');
+  if (listeners.length === 0 || first.take('port', 'bind_address') !== undefined) listeners.unshift(first);
+  else
+    first.leaveOut('it stands before the first listener; mosquitto may open port 1883 for it, and this file does not');
+  return { all, listeners, bridges, isPerListener };
+}
+
+/** Logins that all listeners share are written once. */
+function toListen(listeners: readonly ImportedListener[], note: (text: string) => void): object {
+  const [first] = listeners;
+  if (first === undefined) {
+    note('no listener could be taken over, so the broker listens only on 127.0.0.1:1883, for accounts');
+    return { logins: [{ kind: 'accounts' }] };
+  }
+  if (new Set(listeners.map(({ place }) => place.url)).size < listeners.length) {
+    throw new ClusterError('invalid-options', 'two listeners have the same address; give each its own port or host');
+  }
+  const isShared = listeners.every(({ access }) => JSON.stringify(access) === JSON.stringify(first.access));
+  if (!isShared) return { listen: listeners.map(({ place, access }) => ({ ...place, ...access })) };
+  return {
+    listen: listeners.map(({ place }) => (Object.keys(place).length === 1 ? place.url : place)),
+    ...first.access,
+  };
+}
+
+/** Here these count for all listeners, so they are taken only if all agree. */
+function readListenerLimits(listeners: readonly ImportedListener[], shared: ConfSection | undefined): object {
+  const agree = <Value>(option: string, read: (line: ConfLine) => Value, owner?: ConfSection): Value | undefined => {
+    const lines = listeners.map(({ section }) => (owner ?? section).take(option));
+    const values = lines.map((line) => line && read(line));
+    if (new Set(values).size <= 1) return values[0];
+    for (const line of lines) line?.leaveOut('here it would count for all listeners, and they differ in it');
+    return undefined;
+  };
+  return {
+    clientsMax: agree('max_connections', (line) => line.number(-1)),
+    qosMax: agree('max_qos', (line) => line.number(0, 2)),
+    topicAliasMax: agree('max_topic_alias', (line) => line.number(0, 65_535)),
+    assignClientIds: agree('allow_zero_length_clientid', (line) => line.flag(), shared),
+  };
+}
+
+function readLimits(all: ConfSection, note: (text: string) => void): object {
+  const inFlight = all.take('max_inflight_messages')?.number(0, 65_535);
+  const keepAlive = all.take('max_keepalive')?.number(0, 65_535);
+  const sysPeriod = all.take('sys_interval')?.number(0, 65_535);
+  const payload = all.take('message_size_limit')?.number(0, packetBytesMost);
+  const withHeader = payload === undefined || payload === 0 ? payload : Math.max(payload + 65_536, 1_048_576);
+  const packet = all.take('max_packet_size')?.number(0) ?? withHeader;
+  if (packet === undefined) note('a packet has at most 1 MiB; raise packetMax if clients send more');
+  return {
+    sessionExpiryMax: readExpiry(all.take('persistent_client_expiration')),
+    inFlightMax: inFlight === undefined ? undefined : Math.min(inFlight, 32_767),
+    queueMax: all.take('max_queued_messages')?.number(-1),
+    queueBytesMax: all.take('max_queued_bytes')?.number(0) ?? 0,
+    queueAgeMax: 0,
+    queueQos0: all.take('queue_qos0_messages')?.flag(),
+    retainAvailable: all.take('retain_available')?.flag(),
+    packetMax: packet === undefined ? undefined : Math.min(packet, packetBytesMost),
+    payloadMax: payload,
+    keepAliveMax: keepAlive === undefined || keepAlive === 0 ? undefined : `${keepAlive}s`,
+    sysPeriod: sysPeriod === undefined ? undefined : `${sysPeriod}s`,
+  };
+}
+
+const packetBytesMost = 268_435_455;
+
+function readExpiry(line: ConfLine | undefined): string | number {
+  if (line === undefined) return -1;
+  const [, amount, unit = ''] = /^([1-9]\d{0,3})([hdwmy])$/.exec(line.words[0] ?? '') ?? [];
+  if (amount === undefined) throw line.fault('a number with h, d, w, m or y, such as 14d');
+  const days = Number(amount) * ({ w: 7, m: 30, y: 365 }[unit] ?? 1);
+  if (unit === 'h') return `${amount}h`;
+  return days > 36_500 ? -1 : `${days}d`;
+}
+
+/** mosquitto writes these lines as notices, unless it is told not to. */
+function logsConnections(all: ConfSection): boolean {
+  const wordsOf = (name: string): readonly string[] =>
+    all.lines.flatMap(({ option, words }) => (option === name ? words.slice(0, 1) : []));
+  const types = wordsOf('log_type');
+  const hasNotices = types.length === 0 || types.includes('notice') || types.includes('all');
+  return all.take('connection_messages')?.flag() !== false && hasNotices && !wordsOf('log_dest').includes('none');
+}

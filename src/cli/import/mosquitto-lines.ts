@@ -1,0 +1,119 @@
+import { dirname, join, resolve } from 'node:path';
+import { ClusterError } from '../../core/errors.js';
+import { readLines } from '../../features/broker/access/file-lines.js';
+import type { LeftOut, SourceFile, SourceFiles } from './import-format.js';
+
+/** One option of a mosquitto.conf. Each method that reads its value throws `invalid-options` with the place. */
+export class ConfLine {
+  readonly option: string;
+  /** The rest of the line. */
+  readonly text: string;
+  readonly #file: string;
+  readonly #number: number;
+  /** Where relative paths begin. */
+  readonly #folder: string;
+  /** `undefined` until somebody has decided about it. */
+  outcome: 'taken' | { readonly why: string } | undefined;
+
+  constructor(content: string, place: { readonly file: string; readonly number: number; readonly folder: string }) {
+    this.option = /^\S*/.exec(content)?.[0] ?? '';
+    this.text = content.slice(this.option.length).trim();
+    this.#file = place.file;
+    this.#number = place.number;
+    this.#folder = place.folder;
+  }
+
+  /** Its words up to a comment. The first one is never a comment, because `#` is also a topic filter. */
+  get words(): readonly string[] {
+    const all = this.text === '' ? [] : this.text.split(/\s+/);
+    const end = all.findIndex((word, at) => at > 0 && word.startsWith('#'));
+    return end < 0 ? all : all.slice(0, end);
+  }
+
+  choice<const Word extends string>(...allowed: readonly Word[]): Word {
+    const found = allowed.find((word) => word === this.words[0]);
+    if (found === undefined) throw this.fault(allowed.join(' or '));
+    return found;
+  }
+
+  flag(): boolean {
+    return ['true', '1'].includes(this.choice('true', 'false', '1', '0'));
+  }
+
+  number(least: number, most = 0xffff_ffff, at = 0): number {
+    const word = this.words[at] ?? '';
+    if (/^-?\d+$/.test(word) && Number(word) >= least && Number(word) <= most) return Number(word);
+    throw this.fault(`a whole number from ${least} to ${most}`);
+  }
+
+  /** The whole rest of the line, as mosquitto reads names and paths. */
+  value(): string {
+    if (this.text === '') throw this.fault('a value');
+    return this.text;
+  }
+
+  path(text = this.value()): string {
+    return resolve(this.#folder, text);
+  }
+
+  leaveOut(why: string): void {
+    this.outcome = { why };
+  }
+
+  toLeftOut(why: string): LeftOut {
+    // A line without a known form may be the second half of a password.
+    const option = /^[a-z][a-z\d_.]{0,63}$/.test(this.option) ? this.option : 'this line';
+    return { file: this.#file, line: this.#number, option, why };
+  }
+
+  fault(expected: string): ClusterError {
+    return new ClusterError('invalid-options', `${this.#file}:${this.#number}: ${this.option}: expected ${expected}`);
+  }
+}
+
+/** The lines of the whole file, of one listener, or of one bridge. Asking for an option marks it as taken. */
+export class ConfSection {
+  readonly lines: ConfLine[] = [];
+
+  /** The last line with one of these names, because it replaces earlier ones. */
+  take(...options: readonly string[]): ConfLine | undefined {
+    return this.takeAll(...options).at(-1);
+  }
+
+  takeAll(...options: readonly string[]): readonly ConfLine[] {
+    const found = this.lines.filter(({ option }) => options.includes(option));
+    for (const line of found) line.outcome ??= 'taken';
+    return found;
+  }
+
+  leaveOut(why: string): void {
+    for (const line of this.lines) line.leaveOut(why);
+  }
+}
+
+/** The lines of a file, with those of `include_dir` in its place. */
+export async function readConfLines(source: SourceFile, files: SourceFiles): Promise<readonly ConfLine[]> {
+  const folder = dirname(source.path);
+  const toLines = ({ path: file, text }: SourceFile): ConfLine[] =>
+    Array.from(readLines(text), ([number, content]) => new ConfLine(content, { file, number, folder }));
+  const lines: ConfLine[] = [];
+  for (const line of toLines(source)) {
+    if (line.option !== 'include_dir') {
+      lines.push(line);
+      continue;
+    }
+    const names = (await files.list(line.path())).filter((name) => name.endsWith('.conf'));
+    for (const name of names.toSorted(compareNames)) {
+      const path = join(line.path(), name);
+      if (path === source.path) throw line.fault('a folder without this file');
+      for (const included of toLines(await files.read(path))) lines.push(included);
+    }
+  }
+  return lines;
+}
+
+/** The order of mosquitto: by the alphabet, and each capital before its small letter. */
+function compareNames(left: string, right: string): number {
+  const toKey = (name: string): string => name.replaceAll(/./gs, (letter) => letter.toLowerCase() + letter);
+  return toKey(left) < toKey(right) ? -1 : 1;
+}

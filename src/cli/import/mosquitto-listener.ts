@@ -1,0 +1,116 @@
+import { addressToText, findAddress } from '../../core/address.js';
+import { withoutUndefined } from '../../core/option-checks.js';
+import type { ConfLine, ConfSection } from './mosquitto-lines.js';
+
+/** A listener as our config file has it. */
+export interface ImportedListener {
+  readonly section: ConfSection;
+  /** Its address, its certificates and its mount point. */
+  readonly place: { readonly url: string };
+  /** Who may connect, and with which rights. */
+  readonly access: object;
+}
+
+/**
+ * Converts a listener. `shared` has its logins: the whole file, or the listener itself. It is `undefined`, with its lines left out, if it would
+ * admit other clients here than there.
+ */
+export function convertListener(
+  section: ConfSection,
+  shared: ConfSection,
+  note: (text: string) => void,
+): ImportedListener | undefined {
+  const needsCertificate = section.take('require_certificate')?.flag() === true;
+  const tls = readTls(section, needsCertificate);
+  if (typeof tls === 'string') {
+    section.leaveOut(tls);
+    return undefined;
+  }
+  const isWebSocket = section.take('protocol')?.choice('mqtt', 'websockets') === 'websockets';
+  const url = readUrl(section, `${isWebSocket ? 'ws' : 'mqtt'}${tls === undefined ? '' : 's'}`);
+  if (url.startsWith('unix:') && (isWebSocket || tls !== undefined)) {
+    section.leaveOut('a Unix socket has neither TLS nor WebSocket here');
+    return undefined;
+  }
+  const mountPoint = readMountPoint(section.take('mount_point'), note);
+  const isLocalOnly = section.take('listener', 'port', 'bind_address') === undefined;
+  if (isLocalOnly) note('the file has no listener, so only clients on this machine can connect');
+  const byCertificate = usesIdentity(section) && needsCertificate && tls !== undefined;
+  const aclFile = shared.take('acl_file')?.path();
+  const logins = readLogins(shared, isLocalOnly, byCertificate ? () => undefined : note);
+  return {
+    section,
+    place: { url, ...withoutUndefined({ tls, mountPoint }) },
+    access: { ...(byCertificate ? { logins: [{ kind: 'certificate' }] } : logins), ...withoutUndefined({ aclFile }) },
+  };
+}
+
+/** A text says why the listener is left out. */
+function readTls(section: ConfSection, needsCertificate: boolean): object | string | undefined {
+  const [cert, key, ca, crl] = ['certfile', 'keyfile', 'cafile', 'crlfile'].map((name) => section.take(name));
+  if (cert === undefined || key === undefined) {
+    if (section.take('psk_hint') !== undefined) return 'its listener needs pre-shared keys, which are not available';
+    const isPlain = (cert ?? key) === undefined && !needsCertificate;
+    for (const line of [ca, crl]) line?.leaveOut('its listener has no certfile');
+    return isPlain ? undefined : 'its listener lacks certfile or keyfile';
+  }
+  const own = { cert: cert.path(), key: key.path() };
+  if (!needsCertificate) {
+    for (const line of [ca, crl]) line?.leaveOut('without require_certificate no client is asked for a certificate');
+    return own;
+  }
+  if (ca === undefined) return 'its listener needs the authorities of its clients in one file, as cafile';
+  return { ...own, ca: ca.path(), ...withoutUndefined({ crl: crl?.path() }) };
+}
+
+function readUrl(section: ConfSection, scheme: string): string {
+  const listener = section.take('listener');
+  const portLine = listener ?? section.take('port');
+  const hostLine = listener ?? section.take('bind_address');
+  const given = hostLine?.words[listener === undefined ? 0 : 1];
+  const port = portLine?.number(listener === undefined ? 1 : 0, 65_535) ?? 1883;
+  if (listener !== undefined && port === 0) {
+    if (given === undefined) throw listener.fault('the path of a socket after the port 0');
+    return `unix:${listener.path(given)}`;
+  }
+  const isIpv6 = section.take('socket_domain')?.choice('ipv4', 'ipv6') === 'ipv6';
+  const device = section.take('bind_interface');
+  device?.leaveOut('ITS LISTENER IS ON LOOPBACK NOW; put the address of this interface into its url');
+  const isLocal = device !== undefined || (portLine ?? hostLine) === undefined;
+  const address = addressToText({ host: isLocal ? '127.0.0.1' : (given ?? (isIpv6 ? '::' : '0.0.0.0')), port });
+  const isValid = /^[\w.:%[\]-]+$/.test(address) && findAddress(address) !== undefined;
+  if (hostLine !== undefined && !isValid) throw hostLine.fault('a host name or an IP address');
+  return `${scheme}://${address}`;
+}
+
+function readMountPoint(line: ConfLine | undefined, note: (text: string) => void): string | undefined {
+  const prefix = line?.value();
+  if (line === undefined || prefix === undefined) return undefined;
+  if (/[+#]|^\$/.test(prefix)) throw line.fault('the beginning of a topic, without wildcards and $');
+  if (prefix.endsWith('/')) return prefix;
+  note(`a mount point must end with a slash, so the topics of mount_point ${prefix} now begin with ${prefix}/`);
+  return `${prefix}/`;
+}
+
+function usesIdentity(section: ConfSection): boolean {
+  if (section.take('use_identity_as_username')?.flag() === true) return true;
+  const subject = section.take('use_subject_as_username');
+  if (subject?.flag() !== true) return false;
+  subject.leaveOut('the user is now the common name of the certificate; change the users in the ACL file');
+  return true;
+}
+
+function readLogins(shared: ConfSection, isLocalOnly: boolean, note: (text: string) => void): object {
+  const file = shared.take('password_file')?.path();
+  // A plugin may have refused clients and topics, which nothing does now.
+  const hasPlugin = shared.lines.some(({ option }) => /^(?:auth_|global_)?plugin$/.test(option));
+  const anonymous = shared.take('allow_anonymous');
+  const isWanted = anonymous?.flag() ?? isLocalOnly;
+  if (hasPlugin) note('WHAT A PLUGIN HAS REFUSED IS NOW ALLOWED to users with a password; give its rules as aclFile');
+  if (hasPlugin && isWanted) anonymous?.leaveOut('the plugin that limited such clients is missing');
+  const open = isWanted && !hasPlugin ? { allowAnonymous: true } : undefined;
+  if (file !== undefined) return { logins: [{ kind: 'password-file', file }], ...open };
+  if (open !== undefined) return open;
+  note('a listener has neither passwords nor anonymous clients, so it admits only accounts; see scalebus account add');
+  return { logins: [{ kind: 'accounts' }] };
+}

@@ -1,0 +1,64 @@
+/** A move from a real mosquitto. */
+import assert from 'node:assert/strict';
+import { type ChildProcess, spawn } from 'node:child_process';
+import { createServer } from 'node:net';
+import { once } from 'node:events';
+import type { MqttClient } from 'mqtt';
+import { readField } from '../../src/core/errors.js';
+import { makeCommandLine } from '../cli/cli-fixture.js';
+import { eventually } from '../integration/process-fixture.js';
+import { RealBrokers } from '../integration/real-brokers.js';
+import { skipWithout } from './needs.js';
+
+describe('a move from mosquitto', function move() {
+  this.timeout(120_000);
+  const real = new RealBrokers();
+
+  before(function mosquitto() {
+    skipWithout(this, ['sh', '-c', 'command -v mosquitto']);
+  });
+
+  async function startMosquitto(lines: string): Promise<{ server: ChildProcess; client: MqttClient; url: string }> {
+    const probe = createServer().listen(0, '127.0.0.1');
+    await once(probe, 'listening');
+    const port = String(readField(probe.address(), 'port'));
+    await once(probe.close(), 'close');
+    const config = real.file('mosquitto.conf', `listener ${port} 127.0.0.1\nallow_anonymous true\n${lines}\n`);
+    const server = spawn('mosquitto', ['-c', config]);
+    real.onEnd(() => server.kill('SIGKILL'));
+    let log = '';
+    server.stderr.on('data', (text) => (log += String(text)));
+    await eventually('mosquitto runs', () => log.includes('running'));
+    const url = `mqtt://127.0.0.1:${port}`;
+    return { server, client: await real.connect(url), url };
+  }
+
+  it('lets the bridge of a site connect, with its state and its will', async () => {
+    const { broker, url } = await real.start();
+    const watcher = await real.connect(url);
+    const seen: string[] = [];
+    watcher.on('message', (topic, payload) => seen.push(`${topic} ${String(payload)}`));
+    await watcher.subscribeAsync(['$SYS/broker/connection/#', 'site/#']);
+    const { server, client } = await startMosquitto(
+      `connection up\naddress ${broker.address}\nremote_clientid site\ntopic # out 1`,
+    );
+    await eventually('the bridge connects', () => seen.includes('$SYS/broker/connection/site/state 1'));
+    await client.publishAsync('site/a', '21', { qos: 1 });
+    await eventually('its message comes', () => seen.at(-1) === 'site/a 21');
+    server.kill('SIGKILL');
+    await eventually('its will comes', () => seen.at(-1) === '$SYS/broker/connection/site/state 0');
+  });
+
+  it('copies more retained messages than a queue of mosquitto holds', async () => {
+    const { client, url: from } = await startMosquitto('sys_interval 1');
+    const topics = Array.from({ length: 3000 }, (_, number) => `room/${number}`);
+    for (const topic of topics) await client.publishAsync(topic, topic, { qos: 1, retain: true });
+    const { broker, url } = await real.start();
+    const { run, terminal } = makeCommandLine();
+    assert.equal(await run('retained', 'copy', from, url), 0);
+    assert.deepEqual(
+      [terminal.lines, terminal.notes, broker.stats().retained],
+      [['retained messages copied: 3000'], [], 3000],
+    );
+  });
+});
