@@ -98,6 +98,8 @@ export interface AppendReceipt {
 export interface ReadOptions {
   /** @defaultValue 'start' */
   readonly from?: StreamStart;
+  /** In place of `from`: goes on behind this event. If a merge or a restore has given its sequence to another record, a gap `merged` comes first. */
+  readonly after?: Pick<StreamEvent, 'sequence' | 'timeMs'>;
   /** Only events on these patterns. @defaultValue all */
   readonly topics?: string | readonly string[];
   /** Ends with the last record that is there when reading begins, instead of waiting for more. @defaultValue false */

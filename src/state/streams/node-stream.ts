@@ -16,6 +16,7 @@ import { AppendLine } from './append-line.js';
 import { checkAppendOptions } from './append-options.js';
 import { toSettings } from './consumers/consumer-options.js';
 import { checkStreamName } from './definition.js';
+import { checkAfter, findMergeGap } from './reading/check-last-event.js';
 import { EventReader } from './reading/event-reader.js';
 import type { NodeStreamParts } from './stream-context.js';
 import { NodeConsumer } from './consumers/node-consumer.js';
@@ -53,15 +54,21 @@ export class NodeStream implements EventStream {
     const { hostOf, canMerge, logger } = this.#parts;
     const warn = (gap: StreamGap): void =>
       logger.warn('a reader of a stream misses events', { stream: this.name, ...gap });
-    const { onGap = warn, signal, untilNow = false } = options;
+    const { onGap = warn, signal, after, untilNow = false } = options;
+    checkAfter(options);
     const request = {
       stream: this.name,
-      from: toStartPoint(options.from ?? 'start'),
+      from: toStartPoint(after === undefined ? (options.from ?? 'start') : { sequence: after.sequence + 1 }),
       patterns: toPatterns(options.topics),
       untilNow,
     };
     const open = async (): Promise<ChunkSource> => {
       const host = hostOf(this.name);
+      if (after !== undefined) {
+        const gap = await findMergeGap(host, this.name, after);
+        if (gap !== undefined) onGap(gap);
+        return host.read(request);
+      }
       return canMerge(this.name) ? (this.#past ??= new PastReadings()).open(host, request, onGap) : host.read(request);
     };
     return new Reading({

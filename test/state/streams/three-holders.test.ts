@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { concernsOf } from '../../../src/host/concerns.js';
 import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
-import type { StreamSettings } from '../../../src/state/streams/api.js';
+import type { ReadOptions, StreamEvent, StreamGap, StreamSettings } from '../../../src/state/streams/api.js';
 import { HolderCluster } from './holder-cluster.js';
 
 let nodes: HolderCluster;
@@ -161,6 +161,29 @@ describe('a stream with three holders', () => {
       for await (const { value } of stream.read(options)) seen.push(value);
     });
     assert.deepEqual(seen, [{ from: 2, to: 3, reason: 'merged' }, 'at a']);
+  });
+
+  it('tells such a reader also at another node, if it names its last event', async () => {
+    await begin(['a', 'b', 'c'], { copies: 3 });
+    await nodes.start('d');
+    const read = (node: string, options: ReadOptions): Promise<(StreamEvent | StreamGap)[]> =>
+      nodes.use(node, async (stream) => {
+        const seen: (StreamEvent | StreamGap)[] = [];
+        for await (const event of stream.read({ ...options, untilNow: true, onGap: (gap) => seen.push(gap) }))
+          seen.push(event);
+        return seen;
+      });
+    nodes.cluster.network.faults.partition(['a', 'b'], ['c', 'd']);
+    await nodes.cluster.pass(12_000);
+    for (const name of ['a', 'c']) await nodes.append(name, `at ${name}`);
+    const lasts = [(await read('a', {})).at(-1), (await read('c', {})).at(-1)] as StreamEvent[];
+    nodes.cluster.network.faults.heal();
+    await nodes.cluster.pass(15_000);
+    const rests: unknown[] = [];
+    for (const after of lasts)
+      rests.push((await read('b', { after })).map((one) => ('value' in one ? one.value : one)));
+    assert.deepEqual(rests, [[{ from: 1, to: 3, reason: 'merged' }, 'at a'], ['at a']]);
+    await assert.rejects(read('b', { after: { sequence: 0, timeMs: 0 } }), { code: 'invalid-options' });
   });
 
   describe('gives receipts again', () => {

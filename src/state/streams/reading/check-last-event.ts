@@ -1,0 +1,35 @@
+import { checkObject, optionError } from '../../../core/option-checks.js';
+import { RecordCursor } from '../../../io/storage/machine/record-cursor.js';
+import type { ReadOptions, StreamGap } from '../api.js';
+import type { StreamHost } from '../stream-host.js';
+
+/** The last event that a reader has got. */
+type LastEvent = NonNullable<ReadOptions['after']>;
+
+/** Checks the option `after`. Throws `invalid-options`. */
+export function checkAfter({ after, from }: ReadOptions): void {
+  if (after === undefined) return;
+  const todo = 'give the sequence and timeMs of an event';
+  checkObject('after', todo, after);
+  if (!Number.isSafeInteger(after.sequence) || after.sequence < 1 || !Number.isFinite(after.timeMs)) {
+    throw optionError('after', todo, { sequence: after.sequence, timeMs: after.timeMs });
+  }
+  if (from !== undefined) throw optionError('from', 'leave it out if you give after', from);
+}
+
+/**
+ * The gap of a reader whose last event is not at its sequence any more. Nobody knows where the two histories part, so it begins at 1. A record
+ * that is deleted or damaged proves nothing.
+ */
+export async function findMergeGap(host: StreamHost, stream: string, last: LastEvent): Promise<StreamGap | undefined> {
+  const { sequence, timeMs } = last;
+  const source = await host.read({ stream, from: { kind: 'sequence', sequence }, patterns: undefined, untilNow: true });
+  const chunk = await source.next().finally(() => source.close());
+  const gap = { from: 1, to: sequence + 1, reason: 'merged' } as const;
+  if (chunk === undefined) return gap;
+  const [batch] = chunk.batches;
+  if (batch?.kind !== 'records') return undefined;
+  const cursor = new RecordCursor();
+  cursor.open(batch);
+  return cursor.move() && cursor.sequence === sequence && cursor.timeMs !== timeMs ? gap : undefined;
+}
