@@ -47,6 +47,13 @@ export const others: readonly Other[] = [
     run: (_options, args) => runProgram('bench/console/main.ts', args),
   },
   {
+    name: 'tenants',
+    summary: 'the delay of the MQTT messages of one tenant while another one floods the broker',
+    smoke: true,
+    ownArguments: true,
+    run: (_options, args) => runProgram('bench/tenants/main.ts', args),
+  },
+  {
     name: 'devices',
     summary: '100,000 simulated devices on three nodes, of which one dies: reports, and CPU time of each callback',
     smoke: false,

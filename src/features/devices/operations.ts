@@ -7,19 +7,9 @@ import { readSecretPairs } from '../../host/commands/read-pairs.js';
 import { ask } from '../../host/operations/ask-nodes.js';
 import { errorToBody, itemEvents } from '../../host/operations/live.js';
 import type { OperationRequest } from '../../host/operations/operation-request.js';
-import { choice, data, duration, fields } from '../../config/kinds.js';
+import { choice, duration, fields } from '../../config/kinds.js';
 import { defineCommand, defineGroup } from '../../host/commands/command.js';
-import {
-  anyText,
-  flag,
-  names,
-  optional,
-  pairs,
-  repeated,
-  required,
-  toggle,
-  unchecked,
-} from '../../host/operations/inputs.js';
+import { anyText, flag, optional, pairs, repeated, required, toggle, unchecked } from '../../host/operations/inputs.js';
 import { defineOperation } from '../../host/operations/operation.js';
 import { eachPage, page } from '../../host/operations/paging.js';
 import { contractOf, defineWire, idempotent, type WireInput, type WireOutput } from '../../host/operations/wire.js';
@@ -43,6 +33,7 @@ import type { ProductModel } from './api/product.js';
 import { infoToLines, outcomeToText, statusToLine } from './commands/device-lines.js';
 import { protocolOperations } from './commands/protocol-commands.js';
 import { callInScope, followInScope, inScope, type Scoped, toFilter } from './caller-scope.js';
+import { commandFields, filter, labels, product } from './operation-inputs.js';
 import { escapeControls } from '../../core/log-text.js';
 import { unchanged } from '../../host/operations/tenant-call.js';
 import {
@@ -105,23 +96,9 @@ const changeOne = {
   input: fields({ device }),
   send: inScope<{ device: string }>,
   relay: callInScope,
+  tenants: deviceOfTenant,
   audit: ['device'],
 } as const;
-const product = flag('--product <NAME>', 'only devices of this product');
-const labels = flag('--label <NAME=VALUE>', 'only devices with this label; can be repeated', pairs('label'));
-const filter = {
-  product,
-  parent: optional('only devices behind this one'),
-  label: optional('each as name=value', names),
-};
-const commandFields = {
-  name: required('the command'),
-  input: optional('its input', data()),
-  timeoutMs: optional('longest wait for the device, such as 30s', duration({ least: 0 })),
-  wait: optional('replied or sent', unchecked<'replied' | 'sent'>(anyText)),
-  ifOffline: optional('fail or keep', unchecked<'fail' | 'keep'>(anyText)),
-  keepMs: optional('how long a command is kept, such as 1h', duration({ least: 0 })),
-};
 
 /** What people and tools can ask about devices. */
 export const operations = [
@@ -373,7 +350,6 @@ export const operations = [
     summary: 'disconnect a device',
     wire: defineWire(service, 'kick', call<AboutDevice, boolean>()),
     http: 'POST /api/devices/kick',
-    tenants: deviceOfTenant,
     cli: {
       usage: 'device kick <device>',
       show: ({ print }, wasOnline, one) => {
@@ -387,7 +363,6 @@ export const operations = [
     summary: 'forget a device and disconnect it',
     wire: defineWire(service, 'remove', call<AboutDevice, boolean>()),
     http: 'POST /api/devices/remove',
-    tenants: deviceOfTenant,
     cli: {
       usage: 'device rm <device>',
       show: ({ print }, wasKnown, one) => {

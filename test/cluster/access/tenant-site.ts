@@ -86,8 +86,10 @@ export class TenantSite {
     return text;
   }
 
-  apply(user: string, ...documents: readonly string[]): Promise<Reply> {
-    return this.ask(user, 'resources/apply', { text: documents.join('\n---\n') }).finally(() => this.plant.pass(500));
+  async apply(user: string, ...documents: readonly string[]): Promise<Reply> {
+    const reply = await this.ask(user, 'resources/apply', { text: documents.join('\n---\n') });
+    await this.plant.pass(500);
+    return reply;
   }
 
   /** Calls a method as a command with a login does. */

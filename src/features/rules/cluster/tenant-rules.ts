@@ -28,8 +28,8 @@ export function toTenantDeps(deps: NodeDeps, tenant: string, access: Pick<Access
 function toTenantServices(services: RuleServices, tenant: string, access: Pick<Access, 'findTenant'>): RuleServices {
   const checkOrigin = (url: string): void => {
     const origin = toOrigin(url);
-    if (origin !== undefined && access.findTenant(tenant)?.allowedOrigins?.some((one) => toOrigin(one) === origin))
-      return;
+    const allowed = access.findTenant(tenant)?.allowedOrigins ?? [];
+    if (origin !== undefined && allowed.some((one) => toOrigin(one) === origin)) return;
     refuse(`reach ${origin ?? 'this address'}, unless the operator adds it to allowedOrigins`);
   };
   return {
