@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
+import { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -93,7 +94,7 @@ async function flood(): Promise<void> {
 /** Sends itself a message every 2 ms, on the topic of the flood. The first half of them only warms up. */
 async function probe(): Promise<void> {
   const client = await connect('quiet', 'c0');
-  if ('setNoDelay' in client.stream) client.stream.setNoDelay(true);
+  if (client.stream instanceof Socket) client.stream.setNoDelay(true);
   await client.subscribeAsync('#');
   const delays: number[] = [];
   client.on('message', (_topic, payload) => {

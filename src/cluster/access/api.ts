@@ -47,6 +47,8 @@ export interface Access extends FixedAccess {
   findTenant(name: string): Tenant | undefined;
   /** The tenant of a verified user: of an account, or of a device. */
   findTenantOf(user: string): Tenant | undefined;
+  /** Calls `handle` at once if there is a tenant, and after each change of one. Until then no subscription needs the topics of tenants. */
+  whenTenants(handle: () => void): Unlisten;
   /** Ends with the next change of a tenant. */
   signalOfTenant(name: string): RevokedSignal;
   /** Somebody without an account who has these roles as they are now. Each change of a role revokes it. An unknown role gives no right. */

@@ -74,6 +74,11 @@ export class LiveAccess implements Access {
     return name === undefined ? undefined : this.#tenants.get(name);
   }
 
+  whenTenants(handle: () => void): Unlisten {
+    if (this.#tenants.size > 0) handle();
+    return this.#tenantChanges.listen(handle);
+  }
+
   signalOfTenant(name: string): RevokedSignal {
     return this.#tenantChanges.signalOf(name);
   }

@@ -37,8 +37,7 @@ export class TopicMount {
   /** A packet of the client with the topics of the broker. */
   mount(packet: ClientPacket): ClientPacket {
     // An empty topic stands for an alias, which was set with the whole topic.
-    if (packet.kind === 'publish')
-      return packet.topic === '' ? packet : { ...packet, topic: this.#toTopic(packet.topic) };
+    if (packet.kind === 'publish' && packet.topic !== '') return { ...packet, topic: this.#toTopic(packet.topic) };
     if (packet.kind === 'unsubscribe') return { ...packet, filters: packet.filters.map((one) => this.#toFilter(one)) };
     if (packet.kind !== 'subscribe') return packet;
     return { ...packet, filters: packet.filters.map((one) => ({ ...one, filter: this.#toFilter(one.filter) })) };

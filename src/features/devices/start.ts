@@ -76,11 +76,13 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
   const ended = followEndedLogins(node, devices);
   serveHolder(rpc, devices, deviceRevocationsOf(node), ended);
   rpc.register(devicesContract, devicesHandlers(devices, productsOf(node)), { id: 'node' });
+  const unlistenTenants = parts.access.whenTenants(() => devices.host.followTenants());
   const metrics = showDevices(node, devices, events);
   const stop = async (): Promise<void> => {
     await devices.stop();
     following.unsubscribe();
     unlisten();
+    unlistenTenants();
     ended.stop();
     metrics.stop();
   };

@@ -45,6 +45,8 @@ export class GatewayHost {
   readonly #logins: DeviceLogins;
   readonly #gateways = new Set<object>();
   #subscriptions: readonly BusSubscription[] = [];
+  /** What stands before the patterns. */
+  #roots: readonly string[] = [''];
 
   constructor(context: DirectoryContext, owners: Owners, peers: HostPeers) {
     this.#context = context;
@@ -66,8 +68,8 @@ export class GatewayHost {
         [hasTopic]: (topic: string) => this.#findCommanded(topic) !== undefined,
       };
       this.#subscriptions = [
-        bus.respond(withTenants(commandPattern), (event, { cancel }) => this.#onRequest(event, cancel), options),
-        bus.subscribe(withTenants(onlinePattern), (event) => this.#onOnline(event), {
+        bus.respond(this.#withRoots(commandPattern), (event, { cancel }) => this.#onRequest(event, cancel), options),
+        bus.subscribe(this.#withRoots(onlinePattern), (event) => this.#onOnline(event), {
           id: 'device takeover',
           local: false,
         }),
@@ -79,6 +81,19 @@ export class GatewayHost {
       this.#gateways.delete(gateway);
       if (this.#gateways.size === 0) for (const subscription of this.#subscriptions) subscription.stop();
     };
+  }
+
+  /** Also takes the topics of tenants from now on. */
+  followTenants(): void {
+    this.#roots = ['', busRootOf('{tenant}')];
+    if (this.#gateways.size === 0) return;
+    const [commands, takeovers] = this.#subscriptions;
+    commands?.update(this.#withRoots(commandPattern));
+    takeovers?.update(this.#withRoots(onlinePattern));
+  }
+
+  #withRoots(pattern: string): readonly string[] {
+    return this.#roots.map((root) => root + pattern);
   }
 
   /** Says whether a device may come online; at once if its product accepts every device and there is no `check`. Logs a refusal. Never rejects. */
@@ -220,10 +235,6 @@ function findNamed({
 }: Readonly<Record<string, string | undefined>>): string | undefined {
   const name = toClusterName(tenant, capturedName({ captures: { product, device } }));
   return findTenant(name) === tenant ? name : undefined;
-}
-
-function withTenants(pattern: string): readonly string[] {
-  return [pattern, busRootOf('{tenant}') + pattern];
 }
 
 function noAnswers(): AsyncIterable<never> {
