@@ -85,7 +85,7 @@ describe('listeners with real clients', function suite() {
     const post = `coap-client-notls -v 7 -m post BODY coap://${address}/boiler/b1/report`;
     await shell.run(`stdbuf -o0 ${post.replace('BODY', "-t application/cbor -e '%a1%61%74%01'")}`);
     assert.match(shell.output, /t:CON c:2.04/);
-    await shell.run(post.replace('BODY', `-t application/senml+json -e '[{"n":"t","v":2}]'`));
+    await shell.run(post.replace('BODY', `-t 110 -e '[{"n":"t","v":2}]'`));
     assert.deepEqual(reports, [{ t: 1 }, { t: 2 }]);
     const result = node.devices.command('boiler/b1', 'fan', true, { ...patient, wait: 'sent' });
     shell.start(`coap-client-notls -s 60 -A application/json coap://${address}/boiler/b1/command`);

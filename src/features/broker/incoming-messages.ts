@@ -130,8 +130,12 @@ export class IncomingMessages {
 
   /** The message of a device goes to the gateway, and also to the subscribers of its topic. */
   #publishDecoded(message: Message, packetId: number, decoded: MessageOutcome | Promise<MessageOutcome>): Outcome {
-    const { entry, terms } = this.#deps;
+    const { entry, terms, device } = this.#deps;
     if (decoded === 'not-authorized') return codes.notAuthorized;
+    if (device?.isPrivate(message.topic) === true) {
+      const toCode = (outcome: MessageOutcome): number => joinOutcomes(outcome, codes.noSubscribers, terms);
+      return typeof decoded === 'string' ? toCode(decoded) : decoded.then(toCode);
+    }
     if (this.#mustTakeTurns) return this.#publishInTurn(message, packetId, decoded);
     const published = entry.publish(message, packetId);
     if (typeof decoded === 'string' && typeof published === 'number') return joinOutcomes(decoded, published, terms);

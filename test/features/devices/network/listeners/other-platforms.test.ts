@@ -75,7 +75,7 @@ describe('devices of ThingsBoard', function suite() {
     const site = await Site.open('b');
     for (const node of ['a', 'b']) {
       const devices = { protocol: await loadDeviceProtocol('thingsboard') };
-      const logins = [{ kind: 'thingsboard' } as const];
+      const logins = [{ kind: 'thingsboard' }, { kind: 'anonymous' }] as const;
       await site.load(
         createMqttBroker(site.node(node), { listen: `mqtt://${node}:1883`, devices, logins, slots: 4 }).start(),
       );
@@ -108,6 +108,9 @@ describe('devices of ThingsBoard', function suite() {
       ['connected', 'connected', 'away', 'away'],
     );
     const [lamp, hub] = all;
+    const reader = new SimMqttClient(site, { clientId: 'reader', clean: true, filters: ['v1/#'] });
+    reader.connect('a');
+    await site.pass(2000);
     assert.deepEqual(await say(lamp, 'v1/devices/me/attributes', '{"fw":"1.0"}'), []);
     assert.deepEqual(
       await say(lamp, 'v1/devices/me/attributes/request/4', '{"clientKeys":"fw","sharedKeys":"level"}'),
@@ -125,6 +128,7 @@ describe('devices of ThingsBoard', function suite() {
       'v1/gateway/rpc {"device":"Meter A","data":{"id":1,"method":"reset","params":{}}}',
     ]);
     assert.deepEqual([await dim(), await reset()], [{ ok: 1 }, 'done']);
+    assert.deepEqual([reader.state, reader.payloads], ['connected', []]);
     await put(site, 'lamp/l1', { secrets: { accessToken: 'T4' } });
     const later = [await join('T1', 'b'), await join('T4', 'b')];
     assert.deepEqual(
