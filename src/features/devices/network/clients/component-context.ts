@@ -43,6 +43,9 @@ export type Refusal = 'malformed' | 'timedOut' | 'notAuthorized' | 'overloaded' 
 
 type Counter = Refusal | 'connections' | 'clients' | 'accepted' | 'received' | 'sent' | 'dropped' | 'repeated';
 
+/** The reason of a drop while `paused` is set. */
+export const pausedText = 'the listener is paused';
+
 /** More than on other ports, because the first request of an HTTP device has its report too. */
 const strangerBytesMax = 64 * 1024 * 1024;
 
@@ -100,6 +103,13 @@ export class ComponentContext {
   report(refusal: Refusal, remote: string, reason: string): void {
     this.counters[refusal] += 1;
     this.#log.warn(texts[refusal], { remote, reason });
+  }
+
+  /** Counts and logs messages that do not reach the gateway. */
+  reportDrop(remote: string, reason: string, count = 1): void {
+    if (count === 0) return;
+    this.counters.dropped += count;
+    this.#log.warn('a listener dropped what a device sent', { remote, reason, count });
   }
 
   /** Says whether one more fits beside `count` others, and reports if not. */

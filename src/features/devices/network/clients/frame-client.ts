@@ -103,7 +103,7 @@ export class FrameClient implements DeviceClient {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#idle.stop();
-    this.#context.counters.dropped += this.#backlogCount;
+    this.#context.reportDrop(this.remote, `its connection has ended: ${end}`, this.#backlogCount);
     this.#backlog.drop(this.#backlog.length);
     this.#wire.close(end);
     if (this.#handlers === undefined) return;
@@ -116,7 +116,8 @@ export class FrameClient implements DeviceClient {
     const { counters, settings } = this.#context;
     counters.received += 1;
     const isFull = this.#backlog.length > settings.bufferedBytesMax && this.#wire.setReading === undefined;
-    if (this.#isClosed || isFull) counters.dropped += 1;
+    if (this.#isClosed) this.#context.reportDrop(this.remote, 'its connection has ended');
+    else if (isFull) this.#context.reportDrop(this.remote, 'more than bufferedBytesMax wait');
     else if (!this.#isBusy && !settings.paused && this.#backlogCount === 0) this.#deliver(frame);
     else {
       this.#backlog.add(new Uint8Array(Uint32Array.of(frame.length).buffer));

@@ -1,7 +1,7 @@
 import { textToBytes } from '../../../../core/text.js';
 import type { PeerCertificate } from '../../../../io/transport/connections.js';
 import type { Admission, ConnectAttempt } from '../../api/device.js';
-import type { Accept, ComponentContext } from './component-context.js';
+import { type Accept, type ComponentContext, pausedText } from './component-context.js';
 import { RequestClient } from './request-client.js';
 
 /** What a request says about its sender. */
@@ -29,13 +29,16 @@ export class RequestClients {
   }
 
   find(credentials: Credentials): FoundClient | Promise<FoundClient> {
-    const { settings, clock, counters } = this.#context;
+    const { settings, clock } = this.#context;
     const { remote, user, password, certificate } = credentials;
     if (settings.paused) {
-      counters.dropped += 1;
+      this.#context.reportDrop(remote, pausedText);
       return 'retry';
     }
-    if ((user?.length ?? 0) > userLengthMax) return 'bad-credentials';
+    if ((user?.length ?? 0) > userLengthMax) {
+      this.#context.report('notAuthorized', remote, `a user name has more than ${userLengthMax} characters`);
+      return 'bad-credentials';
+    }
     if (settings.authenticate === undefined) return this.#open(user ?? '', credentials);
     // A hook can decide by the address, so an admission holds only for the host that got it.
     const key = JSON.stringify([user, password, certificate, remote.slice(0, remote.lastIndexOf(':'))]);

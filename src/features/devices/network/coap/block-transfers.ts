@@ -27,20 +27,27 @@ export class BlockTransfers {
   }
 
   /** Returns the whole body with its last block, and else the answer to this block. */
-  upload(key: string, block: Block, payload: Uint8Array): Uint8Array | CoapAnswer {
+  upload(
+    { key, from }: { readonly key: string; readonly from: string },
+    block: Block,
+    payload: Uint8Array,
+  ): Uint8Array | CoapAnswer {
     const body = block.index === 0 ? new ByteWindow() : this.#uploads.get(key);
     const offset = block.index * block.size;
-    if (body?.length !== offset) return { code: '4.08' };
+    if (body?.length !== offset) {
+      this.#context.reportDrop(from, 'an earlier block of its body is missing');
+      return { code: '4.08' };
+    }
     this.#uploads.delete(key);
-    if (offset + payload.length > this.#context.settings.messageBytesMax) return this.refuseSize();
+    if (offset + payload.length > this.#context.settings.messageBytesMax) return this.refuseSize(from);
     body.add(payload);
     if (!block.hasMore) return body.view();
     this.#uploads.set(key, body);
     return { code: '2.31', options: [blockOption('Block1', block)] };
   }
 
-  refuseSize(): CoapAnswer {
-    this.#context.counters.malformed += 1;
+  refuseSize(from: string): CoapAnswer {
+    this.#context.report('malformed', from, `a body has more than ${this.#context.settings.messageBytesMax} bytes`);
     return { code: '4.13', options: [numberOption('Size1', this.#context.settings.messageBytesMax)] };
   }
 

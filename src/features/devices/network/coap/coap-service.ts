@@ -90,14 +90,14 @@ export class CoapService implements DatagramService {
   }
 
   #push(request: Request): CoapAnswer | Promise<CoapAnswer> {
-    const { packet, client, route, key } = request;
+    const { packet, client, route } = request;
     const { topic } = route;
     const format = findNumber(packet, 'Content-Format');
     const block = findBlock(packet, 'Block1');
     const bytes = new Uint8Array(packet.payload.buffer, packet.payload.byteOffset, packet.payload.length);
-    const payload = block === undefined ? bytes : this.#blocks.upload(key, block, bytes);
+    const payload = block === undefined ? bytes : this.#blocks.upload(request, block, bytes);
     if ('code' in payload) return payload;
-    if (payload.length > this.#context.settings.messageBytesMax) return this.#blocks.refuseSize();
+    if (payload.length > this.#context.settings.messageBytesMax) return this.#blocks.refuseSize(request.from);
     const response: { body?: Uint8Array; why?: string } = {};
     const finish = (outcome: MessageOutcome): CoapAnswer => {
       if (!isAccepted(outcome)) {

@@ -82,10 +82,14 @@ export class HttpService implements ConnectionService {
     if (!methods.includes(method)) return void response.writeHead(405, { allow: methods.join(', ') }).end();
     // Any page that a person opens can reach a listener on the same network.
     if (headers.origin !== undefined || headers['sec-fetch-site']?.endsWith('-site') === true) {
+      this.#context.reportDrop(stream.connection.remote, 'the request comes from a web page');
       return refuse(response, 'not-authorized', 'web pages cannot use this listener');
     }
     const path = findTopic(url);
-    if (path === undefined) return refuse(response, 'topic-invalid', 'the path has a wrong escape');
+    if (path === undefined) {
+      this.#context.reportDrop(stream.connection.remote, 'the path has a wrong escape');
+      return refuse(response, 'topic-invalid', 'the path has a wrong escape');
+    }
     const { settings } = this.#context;
     const route = findRoute(request, path, settings);
     const credentials = readCredentials(request, stream.connection, settings.proxies);

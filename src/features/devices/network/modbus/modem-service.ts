@@ -4,7 +4,7 @@ import { bytesToText } from '../../../../core/text.js';
 import { whenOverdue } from '../../../../core/time/when-overdue.js';
 import type { Connection, ConnectionHandlers } from '../../../../io/transport/connections.js';
 import type { Stranger } from '../../../../io/transport/stranger-limit.js';
-import { type Accept, admitAll, type ComponentContext } from '../clients/component-context.js';
+import { type Accept, admitAll, type ComponentContext, pausedText } from '../clients/component-context.js';
 import type { ConnectionService } from '../clients/socket-component.js';
 import { joinBytes } from '../framing/byte-window.js';
 import { greetingBytesMax, type Modem, type ModbusPlan } from './modbus-plan.js';
@@ -32,7 +32,7 @@ export class ModemService implements ConnectionService {
   onConnection(connection: Connection, stranger: Stranger): void {
     const { clock, settings, counters } = this.#context;
     if (settings.paused) {
-      counters.dropped += 1;
+      this.#context.reportDrop(connection.remote, pausedText);
       stranger.leave();
       return connection.destroy();
     }

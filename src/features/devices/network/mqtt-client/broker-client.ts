@@ -204,6 +204,7 @@ export class BrokerClient implements DeviceClient {
   #handle(arrival: Arrival): void {
     const { topic, payload, qos, retain: isRetained } = arrival;
     if (this.#isEnded) return;
+    if (payload === undefined) this.#context.reportDrop(this.remote, `${topic} is above messageBytesMax`);
     const outcome =
       payload === undefined
         ? 'payload-invalid'
@@ -218,7 +219,7 @@ export class BrokerClient implements DeviceClient {
     if (outcome === 'retry' && entry.arrival.qos > 0) {
       return this.#end('overloaded', 'a message was not accepted, so the broker must send it again');
     }
-    if (outcome === 'retry') this.#context.counters.dropped += 1;
+    if (outcome === 'retry') this.#context.reportDrop(this.remote, `${entry.arrival.topic} was not accepted`);
     entry.isDone = true;
     for (let first = this.#handling[0]; first?.isDone === true; first = this.#handling[0]) {
       this.#handling.shift();
@@ -265,7 +266,7 @@ export class BrokerClient implements DeviceClient {
     this.#client.end();
     this.#retainedReader?.stop();
     counters.clients = 0;
-    counters.dropped += this.#backlog.splice(0).filter(({ qos }) => qos === 0).length;
+    this.#context.reportDrop(this.remote, why, this.#backlog.splice(0).filter(({ qos }) => qos === 0).length);
     this.#handlers?.onClosed(end);
     for (const message of this.#unsent.keys()) this.withdraw(message);
     for (const { reject } of this.#unconfirmed) reject(new ClusterError('link-lost', why));

@@ -1,5 +1,5 @@
 import type { Framing } from '../../api/device.js';
-import type { Accept, ComponentContext } from '../clients/component-context.js';
+import { type Accept, type ComponentContext, pausedText } from '../clients/component-context.js';
 import type { FrameClient } from '../clients/frame-client.js';
 import type { ConnectionService } from '../clients/socket-component.js';
 import { frameConnection } from './framed-connection.js';
@@ -15,7 +15,7 @@ export function createTcpService(context: ComponentContext, accept: Accept, fram
     clients,
     onConnection: (connection, stranger) => {
       if (context.settings.paused) {
-        counters.dropped += 1;
+        context.reportDrop(connection.remote, pausedText);
         stranger.leave();
         return connection.destroy();
       }
