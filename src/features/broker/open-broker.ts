@@ -4,6 +4,7 @@ import { openGates } from './access/open-gates.js';
 import { Broker } from './broker.js';
 import type { BrokerCounters } from './broker-counters.js';
 import { otherNodesOf } from './cluster/other-nodes.js';
+import { createBrokerDevices } from './devices/broker-devices.js';
 import type { BrokerDevices } from './devices/device-view.js';
 import type { NetworkComponent } from '../devices/api/device.js';
 import { concernsOf } from '../../host/concerns.js';
@@ -110,28 +111,13 @@ async function openDevices(
   const { devices: given = false } = settings.options;
   if (given === false) return undefined;
   const options: Omit<NodeGatewayOptions, 'component'> = given === true ? {} : given;
-  const { protocol } = options;
-  const hasJson = protocol === undefined || protocol.name.split('+').includes('json');
-  const findCommandsIn = (filter: string): string | undefined =>
-    hasJson && /^[^/]+\/[^/]+\/#$/.test(filter) && protocol?.claimsFilter?.(filter) !== true
-      ? `${filter.slice(0, -1)}command/#`
-      : undefined;
-  // Only once, because a message without a subscriber is normal for a broker.
-  let hasReported = false;
-  const reportUnwanted = (topic: string): void => {
-    if (hasReported) return;
-    hasReported = true;
-    const form = options.protocol === undefined ? '{product}/{device}/report' : 'a topic of its protocol';
-    const text = `an MQTT message had no subscriber; if it comes from a device, send it to ${form}`;
-    node.parts.logger.warn(text, { topic: topic.slice(0, 200) });
-  };
   let devices: BrokerDevices | undefined;
   const component: NetworkComponent = {
     kind: 'mqtt',
     local: settings.listeners[0].address,
     isShared: true,
     start: async (accept) => {
-      devices = { accept, findCommandsIn, reportUnwanted };
+      devices = createBrokerDevices(accept, options.protocol, node.parts.logger);
     },
     // The broker has disconnected its clients by then.
     stop: () => Promise.resolve(),
