@@ -152,7 +152,8 @@ describe(`the parsers on the ports (seed ${runs.seed})`, function suite() {
     const context = {
       clock,
       settings: { messageBytesMax: 1000 },
-      counters: { malformed: 0 },
+      report: () => undefined,
+      reportDrop: () => undefined,
     } as unknown as ComponentContext;
     const property = fc.property(
       fc.nat(100),
@@ -164,7 +165,11 @@ describe(`the parsers on the ports (seed ${runs.seed})`, function suite() {
         assertLinear((last + 1) * size, () => {
           for (let at = 0; at <= last; at += 1) {
             const index = at === wrong[0] ? (wrong[1] ?? 0) : at;
-            answer = transfers.upload('key', { index, hasMore: at < last, size }, new Uint8Array(size));
+            answer = transfers.upload(
+              { key: 'key', from: 'a:1' },
+              { index, hasMore: at < last, size },
+              new Uint8Array(size),
+            );
             if (answer instanceof Uint8Array) assert.ok(answer.length <= 1000);
           }
         });

@@ -303,7 +303,6 @@ export class DeviceInbox {
     const session = found === 'overloaded' && this.#goesWithoutState(item.device) ? undefined : found;
     if (typeof session === 'string') return this.#refuseDevice(item.device, message, session);
     if (session !== undefined) this.#onHeard(session, item);
-    if (item.kind === 'reply' && session !== undefined) devices.find(session)?.answer(item);
     if (item.kind === 'reply' || item.kind === 'online') return 'taken';
     const checked = checkByModel(this.#deps.products?.find(item.device.product), item);
     if (typeof checked === 'string') {
@@ -314,9 +313,11 @@ export class DeviceInbox {
     return publisher.publish({ device: item.device, client: this.#client }, known, checked, message);
   }
 
-  #onHeard(session: DeviceSession, origin: DeviceOrigin): void {
-    this.#deps.devices.heard(session, origin);
+  #onHeard(session: DeviceSession, origin: DeviceOrigin | DeviceItem): void {
+    const { devices } = this.#deps;
+    devices.heard(session, origin);
     this.#retained?.onHeard(origin);
+    if ('kind' in origin && origin.kind === 'reply') devices.find(session)?.answer(origin);
   }
 
   /** A bridge may bring more topics that look like devices than a client can carry. Their messages go on, without a state. */
