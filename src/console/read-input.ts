@@ -4,6 +4,7 @@ import { read } from '../config/read.js';
 import { bothCases } from '../config/similar-names.js';
 import { findDataFault } from '../core/data.js';
 import { ClusterError, errorText, withoutCode } from '../core/errors.js';
+import { parseExactJson } from '../core/parse-json.js';
 import { bytesToText } from '../core/text.js';
 import type { ConsoleRequest } from './http-message.js';
 import { isJsonTooDense, tooDenseText } from '../core/json-size.js';
@@ -67,7 +68,7 @@ function parseJson(body: Uint8Array): unknown {
   const text = bytesToText(body);
   if (isJsonTooDense(text)) throw new ClusterError('too-large', `the body is refused: ${tooDenseText}`, { ran: false });
   try {
-    return JSON.parse(text);
+    return parseExactJson(text);
   } catch (error) {
     throw new ClusterError('invalid-value', 'the body is not valid JSON', { cause: error });
   }

@@ -1,21 +1,24 @@
-/**
- * Reads JSON of devices and of other systems. An integer above 2^53 becomes a text, because a number would have other digits. `NaN` and
- * `Infinity`, which C and Python write, become `null`. Throws a `SyntaxError` for other text, and a `RangeError` above `depthMax` levels.
- */
+/** Reads JSON of devices and of other systems, like `parseExactJson`. `NaN` and `Infinity`, which C and Python write, become `null`. */
 export function parseJson(text: string, depthMax = 1000): unknown {
-  let value: unknown;
-  let source = text;
   try {
-    value = JSON.parse(text);
+    return parseExactJson(text, depthMax);
   } catch (error) {
     // Alone, `nan` is a word like others.
-    if (!/^\s*[[{]/.test(text) || !/nan|inf/i.test(text)) throw error;
-    source = replaceWords(text, (word) => (/^-?(?:nan|inf|infinity)$/i.test(word) ? 'null' : word));
-    value = JSON.parse(source);
+    if (error instanceof RangeError || !/^\s*[[{]/.test(text) || !/nan|inf/i.test(text)) throw error;
+    const mended = replaceWords(text, (word) => (/^-?(?:nan|inf|infinity)$/i.test(word) ? 'null' : word));
+    return parseExactJson(mended, depthMax);
   }
+}
+
+/**
+ * Reads JSON. An integer above 2^53 becomes a text, because a number would have other digits. Throws a `SyntaxError` for other text, and a
+ * `RangeError` above `depthMax` levels.
+ */
+export function parseExactJson(text: string, depthMax = 1000): unknown {
+  const value: unknown = JSON.parse(text);
   if (!hasLargeNumber(value, depthMax)) return value;
   // The first reading has shown that the text is JSON, so each of these words is a value.
-  return JSON.parse(replaceWords(source, (word) => (isLongInteger(word) ? `"${word}"` : word)));
+  return JSON.parse(replaceWords(text, (word) => (isLongInteger(word) ? `"${word}"` : word)));
 }
 
 /** Whether a text is a whole number that a `number` cannot hold exactly. */

@@ -114,6 +114,18 @@ for (const [type, database] of [
       ]);
     });
 
+    it('reads a time in seconds, refuses one of 1970, and stores a row that has NaN', async () => {
+      const table = await newTable(`at ${type === 'mysql' ? 'datetime' : 'timestamptz'}, n float8`);
+      await rig.start({ ...login, forwards: [{ from: '/out/**', table, columns: { at: 'value.at', n: 'value.n' } }] });
+      await rig.send('/out/a', { at: 1_781_000_000, n: Number.NaN }, { at: 4711, n: 1 });
+      await rig.settled(1, 1);
+      const rows = await query(`SELECT EXTRACT(YEAR FROM at) AS y, n FROM ${table}`);
+      assert.deepEqual(
+        rows.map(({ y, n }) => [Number(y), n]),
+        [[2026, type === 'mysql' ? null : Number.NaN]],
+      );
+    });
+
     it('reads bytes as a text, except for a binary column', async () => {
       const table = await newTable(`n float8, raw ${type === 'mysql' ? 'blob' : 'bytea'}`);
       await rig.start({

@@ -1,3 +1,5 @@
+import { parseExactJson } from '../../core/parse-json.js';
+
 /**
  * Reads a value given on the command line: JSON if it is valid JSON, otherwise the text itself, as in `scalebus pub /greeting hello`. A text that
  * looks like JSON is probably a mistake, so `note` gets a warning.
@@ -5,7 +7,7 @@
 export function textToValue(text: string | undefined, note: (warning: string) => void): unknown {
   if (text === undefined) return undefined;
   try {
-    return JSON.parse(text) as unknown;
+    return parseExactJson(text);
   } catch (fault) {
     if (/^\s*[[{"]/.test(text)) note(`the value is sent as a text, because it is not valid JSON: ${String(fault)}`);
     return text;

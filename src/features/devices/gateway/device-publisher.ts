@@ -114,7 +114,9 @@ export class DevicePublisher {
   #keep(known: ReportingDevice | undefined, decoded: PublishedMessage, timeMs: number): void {
     if (decoded.kind !== 'report') return;
     // A device whose clock is ahead must not hide its later values.
-    const keptMs = decoded.timeMs === undefined ? timeMs : Math.min(timeMs, this.#deps.clock.wallMs());
+    // A time in whole seconds can mean the end of its second, so it must not lose against a value of that second.
+    const endMs = decoded.timeMs === timeMs / 1000 && timeMs % 1000 === 0 ? timeMs + 999 : timeMs;
+    const keptMs = decoded.timeMs === undefined ? timeMs : Math.min(endMs, this.#deps.clock.wallMs());
     known?.attached.report(goodValues(decoded.properties, decoded.quality), keptMs, decoded.partial);
   }
 

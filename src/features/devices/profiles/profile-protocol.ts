@@ -221,8 +221,13 @@ function toName(field: string, value: unknown): string {
 
 function toTime(value: unknown): number | undefined {
   if (value === undefined) return undefined;
-  const count = findNumber(value) ?? (typeof value === 'string' ? findIsoTimeMs(value) : undefined);
-  if (count === undefined) throw wrong('time', 'milliseconds or a timestamp()', value);
+  const count = findNumber(value);
+  if (count === undefined) {
+    const timeMs = typeof value === 'string' ? findIsoTimeMs(value) : undefined;
+    if (timeMs === undefined) throw wrong('time', 'milliseconds or a timestamp()', value);
+    // A day of 1970 must not pass for seconds.
+    return timeMs < 1e12 ? 0 : timeMs;
+  }
   // The gateway finds the unit of a smaller count, and reports one that is no time.
   return count < 1e12 ? count : Math.round(count);
 }

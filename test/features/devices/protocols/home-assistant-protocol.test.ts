@@ -73,6 +73,14 @@ describe('Home Assistant discovery', () => {
     ]);
   });
 
+  it('does not take the availability of an earlier connection for a confirmation', async () => {
+    const { hear, protocol, client } = await speak('homeassistant');
+    hear('homeassistant/sensor/s/config', { stat_t: 's', avty: [{ t: 'hub' }, { t: 'up' }] });
+    deepEqual([hear('up', 'online', true), hear('hub', 'online', true)], [[], [['online', 'homeassistant/s']]]);
+    const message = { topic: 'hub', payload: Buffer.from('online'), qos: 0, headers: {}, isRetained: true } as const;
+    deepEqual(protocol.decode(message, { ...client }), []);
+  });
+
   it('gives no client the state that another one has sent', async () => {
     const { hear, protocol, client } = await speak('homeassistant');
     protocol.decode({ topic: 'safe', payload: Buffer.from('1234'), qos: 0, headers: {} }, { ...client });

@@ -3,20 +3,27 @@ import type { Binding } from './discovery.js';
 /** The entities of one device. What it decides depends on their set, and not on the order of their announcements. */
 export class AnnouncedDevice {
   readonly bindings: Set<Binding> = new Set();
-  /** What each topic of availability has said. */
-  readonly #states = new Map<Binding, boolean>();
+  /** What each topic of availability has said, and on which connection. */
+  readonly #states = new Map<Binding, { readonly isAvailable: boolean; readonly connection: number }>();
+  /** The topics of availability of each entity. */
+  readonly #topics = new Map<string, Binding[]>();
   /** By object id: how many bindings each platform has. */
   readonly #platforms = new Map<string, Map<string, number>>();
 
   add(binding: Binding): void {
     this.bindings.add(binding);
     this.#count(binding, 1);
+    if (binding.kind !== 'availability') return;
+    this.#topics.set(keyOf(binding), [...(this.#topics.get(keyOf(binding)) ?? []), binding]);
   }
 
   delete(binding: Binding): void {
     this.bindings.delete(binding);
     this.#states.delete(binding);
     this.#count(binding, -1);
+    const others = this.#topics.get(keyOf(binding))?.filter((other) => other !== binding) ?? [];
+    if (others.length > 0) this.#topics.set(keyOf(binding), others);
+    else this.#topics.delete(keyOf(binding));
   }
 
   /** Of two entities with one object id, one gets its platform as a suffix: a sensor, or else the later one in the alphabet. */
@@ -32,27 +39,26 @@ export class AnnouncedDevice {
     return (this.#platforms.get(entity)?.size ?? 0) > 1;
   }
 
-  setAvailable(binding: Binding, isAvailable: boolean): void {
-    this.#states.set(binding, isAvailable);
+  setAvailable(binding: Binding, isAvailable: boolean, connection: number): void {
+    this.#states.set(binding, { isAvailable, connection });
   }
 
   /**
    * A device is available while one of its entities is. After a live message, an entity is available unless one of its topics denies it.
-   * Retained messages must all confirm it, because a denial may still come. `undefined` if nothing is certain.
+   * Retained messages must all confirm it on this connection, because a denial may still come. `undefined` if nothing is certain.
    */
-  findAvailability(isLive: boolean): boolean | undefined {
-    const entities = new Map<string, Binding[]>();
-    for (const binding of this.bindings) {
-      if (binding.kind !== 'availability') continue;
-      const key = `${binding.platform} ${binding.entity}`;
-      entities.set(key, [...(entities.get(key) ?? []), binding]);
+  findAvailability(isLive: boolean, connection: number): boolean | undefined {
+    const find = (topic: Binding): boolean | undefined => {
+      const state = this.#states.get(topic);
+      return isLive || state?.connection === connection ? state?.isAvailable : undefined;
+    };
+    let isDenied = false;
+    for (const topics of this.#topics.values()) {
+      const states = topics.map(find);
+      if (topics[0]?.needsOne === true ? states.includes(true) : states.every((state) => state ?? isLive)) return true;
+      isDenied ||= states.includes(false);
     }
-    const isAvailable = (topics: readonly Binding[]): boolean =>
-      topics[0]?.needsOne === true
-        ? topics.some((topic) => this.#states.get(topic) === true)
-        : topics.every((topic) => this.#states.get(topic) ?? isLive);
-    if ([...entities.values()].some(isAvailable)) return true;
-    return [...this.#states.values()].includes(false) ? false : undefined;
+    return isDenied ? false : undefined;
   }
 
   #count({ kind, entity, platform }: Binding, change: number): void {
@@ -64,6 +70,10 @@ export class AnnouncedDevice {
     if (platforms.size > 0) this.#platforms.set(entity, platforms);
     else this.#platforms.delete(entity);
   }
+}
+
+function keyOf({ platform, entity }: Binding): string {
+  return `${platform} ${entity}`;
 }
 
 function rankOf(platform: string): string {

@@ -13,11 +13,17 @@ import type {
   EncodedCommand,
   TransportMessage,
 } from '../../api/device.js';
-import { findJsonBody, payloadFault, valueToPayload } from '../payloads.js';
+import { findJson, payloadFault, valueToPayload } from '../payloads.js';
 import { AnnouncedDevice } from './announced-device.js';
 import { type Binding, type Discovery, readDiscovery } from './discovery.js';
 import { type LastPayload, LastPayloads } from './last-payloads.js';
 import { StateReading } from './state-reading.js';
+
+/** A discovery message, and what it has announced. */
+interface Announced extends Discovery {
+  readonly text: string;
+  readonly connection: number;
+}
 
 /** Devices that announce their topics by the MQTT discovery of Home Assistant. Each entity is a property, and a command if it can be set. */
 export class HomeAssistantProtocol implements DeviceProtocol {
@@ -29,7 +35,7 @@ export class HomeAssistantProtocol implements DeviceProtocol {
   readonly #prefix: string;
   readonly #statusTopic: string;
   /** By discovery topic. They outlive connections, because many devices announce themselves only once. */
-  readonly #announced = new Map<string, Discovery & { readonly bytes: number }>();
+  readonly #announced = new Map<string, Announced & { readonly bytes: number }>();
   readonly #byTopic = new Map<string, Set<Binding>>();
   readonly #devices = new Map<string, AnnouncedDevice>();
   readonly #payloads = new LastPayloads();
@@ -99,17 +105,29 @@ export class HomeAssistantProtocol implements DeviceProtocol {
     bytesMax: number,
   ): LastPayload | undefined {
     const arrivedMs = isRetained === true ? undefined : this.#clock.wallMs();
-    const last = payload.length > bytesMax ? undefined : { text: bytesToText(payload), arrivedMs };
+    const connection = this.#payloads.numberOf(client);
+    const last = payload.length > bytesMax ? undefined : { text: bytesToText(payload), connection, arrivedMs };
     if (topic.length <= 256) this.#payloads.set(client, topic, payload.length === 0 ? undefined : last);
     return last;
   }
 
   /** `place` is the topic after the prefix. */
   #announce(place: string, { payload, isRetained = false }: TransportMessage, client: DeviceClient): Decoded {
-    const config = payload.length > payloadBytesMax ? undefined : findJsonBody(payload);
-    if (!isRecord(config)) return payloadFault('a discovery message is a JSON object of up to 64 KiB');
+    const text = payload.length > payloadBytesMax ? undefined : bytesToText(payload);
+    const [before, connection] = [this.#announced.get(place), this.#payloads.numberOf(client)];
+    // A listener can read the retained messages twice.
+    if (isRetained && before?.connection === connection && before.text === text) return [];
+    const config = text === '' ? {} : findJson(text ?? '');
+    if (text === undefined || !isRecord(config)) {
+      return payloadFault('a discovery message is a JSON object of up to 64 KiB');
+    }
+    const next =
+      text === '' ? undefined : { ...readDiscovery(place.split('/').slice(0, -1), config), text, connection };
+    return this.#replace(place, next, client, before === undefined && !isRetained);
+  }
+
+  #replace(place: string, next: Announced | undefined, client: DeviceClient, isNew: boolean): Decoded {
     const before = this.#announced.get(place);
-    const next = payload.length === 0 ? undefined : readDiscovery(place.split('/').slice(0, -1), config);
     if ([before, next].some((one) => one !== undefined && !client.allows(toRef(one.device)))) {
       return payloadFault('the client may not speak for the device of this discovery message');
     }
@@ -119,18 +137,18 @@ export class HomeAssistantProtocol implements DeviceProtocol {
       const isLast = before !== undefined && !this.#devices.has(before.device);
       return isLast ? { kind: 'offline', device: toRef(before.device) } : [];
     }
-    const refusal = this.#add(place, next, payload.length);
+    const refusal = this.#add(place, next);
     if (refusal !== undefined) return payloadFault(refusal);
-    const items = this.#catchUp(next, client, before === undefined && !isRetained);
+    const items = this.#catchUp(next, client, isNew);
     const why = next.faults.slice(0, 3).join('; ');
     return why === '' ? items : [...items, { kind: 'unreadable', device: toRef(next.device), why }];
   }
 
   /** Returns why there is no room. */
-  #add(place: string, discovery: Discovery, payloadBytes: number): string | undefined {
+  #add(place: string, discovery: Announced): string | undefined {
     const { bindings, device: id } = discovery;
     const device = this.#devices.get(id) ?? new AnnouncedDevice();
-    const bytes = payloadBytes + 500 * (bindings.length + 1);
+    const bytes = discovery.text.length + 500 * (bindings.length + 1);
     if (this.#bytes + bytes > announcedBytesMax) return 'the discovery messages take more than 64 MiB; remove old ones';
     if (device.bindings.size + bindings.length > bindingsMax) return `${id} announces more than ${bindingsMax} topics`;
     this.#bytes += bytes;

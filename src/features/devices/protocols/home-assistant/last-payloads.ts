@@ -3,6 +3,8 @@ import type { DeviceClient } from '../../api/device.js';
 /** A message that an entity can read later. */
 export interface LastPayload {
   readonly text: string;
+  /** The result of `numberOf` for its connection. */
+  readonly connection: number;
   /** When it arrived; `undefined` for a retained one, whose age nobody knows. */
   readonly arrivedMs: number | undefined;
 }
@@ -35,9 +37,15 @@ export class LastPayloads {
     if (this.#youngBytes > bytesMax / 2) [this.#old, this.#young, this.#youngBytes] = [this.#young, new Map(), 0];
   }
 
+  /** Stands for a client, without keeping it in memory. */
+  numberOf(client: DeviceClient): number {
+    const number = this.#numbers.get(client) ?? (this.#clients += 1);
+    this.#numbers.set(client, number);
+    return number;
+  }
+
   #keyOf(client: DeviceClient, topic: string): string {
-    if (!this.#numbers.has(client)) this.#numbers.set(client, (this.#clients += 1));
-    return `${this.#numbers.get(client)} ${topic}`;
+    return `${this.numberOf(client)} ${topic}`;
   }
 }
 

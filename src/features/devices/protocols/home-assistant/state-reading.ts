@@ -14,7 +14,8 @@ interface News {
   readonly values: Map<string, unknown>;
   readonly events: [name: string, data: unknown][];
   readonly faults: string[];
-  hasAvailability: boolean;
+  /** The connection that has said something about its availability. */
+  connection: number | undefined;
 }
 
 /** Collects what entities read from payloads, as one report for each device. */
@@ -41,8 +42,8 @@ export class StateReading {
     if (binding.kind === 'property') news.values.set(device.nameOf(binding), value);
     else if (binding.kind === 'event') news.events.push([device.nameOf(binding), value]);
     else {
-      device.setAvailable(binding, value === true);
-      news.hasAvailability = true;
+      device.setAvailable(binding, value === true, payload.connection);
+      news.connection = payload.connection;
     }
   }
 
@@ -57,13 +58,14 @@ export class StateReading {
 
   toItems(product: string): DecodedItem[] {
     const items: DecodedItem[] = [];
-    for (const [id, { values, events, faults, hasAvailability }] of this.#news) {
+    for (const [id, { values, events, faults, connection }] of this.#news) {
       const device = { product, id };
       // All of it has one source, so that a later result replaces an earlier one.
       const origin: DeviceOrigin = this.#isLive ? { device } : { device, retainedAs: product };
       for (const [event, data] of events) items.push({ kind: 'event', ...origin, event, data });
       if (values.size > 0) items.push({ kind: 'report', ...origin, properties: Object.fromEntries(values) });
-      const isOnline = hasAvailability ? this.#devices.get(id)?.findAvailability(this.#isLive) : undefined;
+      const isOnline =
+        connection === undefined ? undefined : this.#devices.get(id)?.findAvailability(this.#isLive, connection);
       if (isOnline !== undefined) items.push({ kind: isOnline ? 'online' : 'offline', ...origin });
       if (faults.length > 0) items.push({ kind: 'unreadable', device, why: faults.slice(0, 3).join('; ') });
     }
@@ -93,7 +95,7 @@ export class StateReading {
   }
 
   #newsOf({ device }: Binding): News {
-    const news = this.#news.get(device) ?? { values: new Map(), events: [], faults: [], hasAvailability: false };
+    const news = this.#news.get(device) ?? { values: new Map(), events: [], faults: [], connection: undefined };
     this.#news.set(device, news);
     return news;
   }

@@ -154,7 +154,7 @@ describe('retained messages of another broker', function suite() {
     });
 
     it(`are followed by partial reports and odd times, on ${others.length + 1} nodes`, async () => {
-      const { site, listen, look, send } = await open(...others);
+      const { site, broker, listen, look, send } = await open(...others);
       await listen('shelly jetlinks', [['s/status/switch:0', { output: false, energy: { total: 1, today: 1 } }]]);
       for (const change of [{ output: true }, { energy: { total: 2 } }]) {
         await send(['s/events/rpc', { method: 'NotifyStatus', params: { 'switch:0': change } }]);
@@ -167,6 +167,9 @@ describe('retained messages of another broker', function suite() {
         await send(['/p/d/properties/report', { timestamp: timeOf(), properties: { t } }]);
         deepEqual(await look('p/d'), ['online', { t }]);
       }
+      broker.publish(['/p/d/properties/report', { properties: { t: 8 } }]);
+      await send(['/p/d/properties/report', { timestamp: Math.floor((nowMs() + 5) / 1000), properties: { t: 9 } }]);
+      deepEqual(await look('p/d'), ['online', { t: 9 }]);
       match(JSON.stringify(await site.settle(site.node('a').devices.log('p/d'))), /its clock is not set/);
     });
   }
