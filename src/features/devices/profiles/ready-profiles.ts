@@ -232,9 +232,15 @@ commands:
         - 'merge(merge({"f_port": 1}, input), {"correlation_ids": ["scalebus:" + id]})'
 `;
 
+/** These topics can begin with anything, so only Tasmota's own words count. */
+const tasmotaWords = 'what.matches("^(RESULT|INFO[1-3]|UPTIME|MARGINS)$")';
+
 /** The YAML of the profiles that come with scalebus. `scalebus protocol show` prints it, as a start for a user's own. */
 export const readyProfiles: ReadonlyMap<string, string> = new Map([
-  ['tasmota', tasmota('%prefix%/%topic%/')],
+  [
+    'tasmota',
+    `${tasmota('%prefix%/%topic%/')}---\n# The other usual FullTopic\n${tasmota('%topic%/%prefix%/', tasmotaWords)}`,
+  ],
   ['zigbee2mqtt', zigbee2mqtt('zigbee2mqtt')],
   ['shelly', shelly],
   ['things-stack', thingsStack],

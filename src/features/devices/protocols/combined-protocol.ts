@@ -30,6 +30,10 @@ export class CombinedProtocol implements DeviceProtocol {
   /** Most clients speak one protocol, and need no entry for each device. */
   readonly #usual = new WeakMap<DeviceClient, DeviceProtocol>();
   readonly #others = new ClientMemory<DeviceProtocol>();
+  /** Clients with entries in `#others`. A device of theirs can return to the usual protocol. */
+  readonly #mixed = new WeakSet<DeviceClient>();
+  /** If all are forms of one protocol: the first, for a device that has sent nothing. */
+  readonly #first: DeviceProtocol | undefined;
 
   constructor(protocols: readonly DeviceProtocol[]) {
     this.name = [...new Set(protocols.map(({ name }) => name))].join('+');
@@ -39,6 +43,7 @@ export class CombinedProtocol implements DeviceProtocol {
     this.hostState = protocols.find(({ hostState }) => hostState !== undefined)?.hostState;
     this.isJson = protocols.every(({ isJson }) => isJson === true);
     this.#protocols = protocols;
+    this.#first = protocols.every(({ name }) => name === this.name) ? protocols[0] : undefined;
     this.#yielded = protocols.toSorted((one, other) => Number('yieldsTopic' in one) - Number('yieldsTopic' in other));
     this.#unknownTopic = { fault: 'topic-invalid', why: `it is no topic of ${this.name}` };
   }
@@ -86,7 +91,7 @@ export class CombinedProtocol implements DeviceProtocol {
   encode(device: DeviceRef, command: DeviceCommand, client?: DeviceClient): EncodedCommand | DeviceFault {
     const protocol = this.#others.find(client, `${device.product}/${device.id}`) ?? (client && this.#usual.get(client));
     return (
-      protocol?.encode(device, command, client) ?? {
+      (protocol ?? this.#first)?.encode(device, command, client) ?? {
         fault: 'topic-invalid',
         why: 'the device has sent no message that shows its protocol',
       }
@@ -98,11 +103,13 @@ export class CombinedProtocol implements DeviceProtocol {
   }
 
   #rememberAll(client: DeviceClient, decoded: Decoded, protocol: DeviceProtocol): Decoded {
-    if ('fault' in decoded || this.#usual.get(client) === protocol) return decoded;
+    if ('fault' in decoded || (this.#usual.get(client) === protocol && !this.#mixed.has(client))) return decoded;
     const remember = (item: DecodedItem): DecodedItem => {
       if (item.kind === 'more') {
         return { ...item, read: (facts) => this.#rememberAll(client, item.read(facts), protocol) };
       }
+      // A broker keeps the last will on topics that the device no longer uses.
+      if (item.kind === 'offline') return item;
       if ('device' in item) this.#remember(client, item.device, protocol);
       if ('via' in item && item.via !== undefined) this.#remember(client, item.via, protocol);
       return item;
@@ -113,6 +120,9 @@ export class CombinedProtocol implements DeviceProtocol {
   #remember(client: DeviceClient, { product, id }: DeviceRef, protocol: DeviceProtocol): void {
     const usual = this.#usual.get(client);
     if (usual === undefined) this.#usual.set(client, protocol);
-    else if (usual !== protocol) this.#others.set(client, `${product}/${id}`, protocol);
+    else if (usual !== protocol || this.#others.find(client, `${product}/${id}`) !== undefined) {
+      this.#others.set(client, `${product}/${id}`, protocol);
+      this.#mixed.add(client);
+    }
   }
 }

@@ -141,11 +141,31 @@ describe('ready profiles', () => {
     ]);
   });
 
-  it('tasmota reads any FullTopic that it is given', async () => {
+  it('tasmota reads the other usual FullTopic, and any that it is given', async () => {
+    const usual = await speak('tasmota');
+    deepEqual(usual.hear('t/tele/LWT', 'Connecté'), [['online', 'tasmota/t']]);
+    equal(usual.command('tasmota/t', 'Power', 'ON')[0], 't/cmnd/Power');
+    for (const topic of ['boiler/tele/report', 'home/stat/door']) {
+      match(usual.hear(topic, '{}').join(), /^topic-invalid/);
+    }
     const own = await speak('tasmota:home/%topic%/%prefix%/');
     deepEqual(own.hear('home/t/tele/SENSOR', '{"T":nan,"H":4}'), [['report', 'tasmota/t', { T: null, H: 4 }]]);
     equal(own.command('tasmota/t', 'read')[0], 'home/t/cmnd/Status');
     for (const name of ['tasmota:%topic%', 'zigbee2mqtt:a/#', "shelly:a'b"]) await rejects(speak(name), /give levels/);
+  });
+
+  it('tasmota commands a device on the FullTopic of its latest message, but not on that of an old will', async () => {
+    const { hear, command } = await speak('tasmota');
+    const topicAfter = (topic: string, text: string) => (hear(topic, text), command('tasmota/t', 'Power')[0]);
+    deepEqual(
+      [
+        topicAfter('tele/t/LWT', 'Online'),
+        topicAfter('t/tele/LWT', 'Offline'),
+        topicAfter('t/tele/LWT', 'Online'),
+        topicAfter('stat/t/POWER', 'ON'),
+      ],
+      ['cmnd/t/Power', 'cmnd/t/Power', 't/cmnd/Power', 'cmnd/t/Power'],
+    );
   });
 
   it('zigbee2mqtt has a bridge for each base topic, and reads its list of devices', async () => {

@@ -18,7 +18,7 @@ const examples: Readonly<Record<string, Example>> = {
       ['stat/dead@/POWER', 'ON'],
       ['tele/dead@/STATE', { POWER: 'OFF', Dimmer: 4 }],
       ['tele/dead@/INFO1', { Module: 'plug' }],
-      ['tele/up@/LWT', 'Online'],
+      ['up@/tele/LWT', 'Online'],
       ['stat/quiet@/POWER', 'ON'],
     ],
     devices: {
