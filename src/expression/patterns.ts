@@ -31,6 +31,15 @@ function compile(source: string): Pattern {
   throw new Error(`Invalid regular expression: ${source}`);
 }
 
+/** A pattern of RE2, which also gives the groups of its matches. */
+export type LinearPattern = Pick<RE2JS, 'matcher' | 'programSize'>;
+
+/** Compiles a pattern from a stranger, which must never run in the engine of JavaScript. Returns the reason if RE2 rejects it. */
+export function toLinearPattern(source: string): LinearPattern | string {
+  const linear = attempt(() => RE2JS.compile(source));
+  return linear instanceof RE2JS ? linear : linear.why;
+}
+
 interface Refusal {
   readonly why: string;
 }

@@ -1,6 +1,5 @@
-import { RE2JS } from 're2js';
 import { BoundedMap } from '../../../../../core/collections/bounded-map.js';
-import { errorText } from '../../../../../core/errors.js';
+import { type LinearPattern, toLinearPattern } from '../../../../../expression/patterns.js';
 import { failure, type Run, toText } from './values.js';
 
 /** One match: the whole text and each group, and where it begins. */
@@ -9,7 +8,7 @@ export interface Match {
   readonly start: number;
 }
 
-const patterns = new BoundedMap<string, RE2JS>(256);
+const patterns = new BoundedMap<string, LinearPattern>(256);
 
 /** The matches of a regular expression. RE2 needs linear time for each, so the work is known before it begins. */
 export function* matchesOf(run: Run, text: string, given: unknown, ignoresCase = false): Generator<Match> {
@@ -23,18 +22,15 @@ export function* matchesOf(run: Run, text: string, given: unknown, ignoresCase =
   }
 }
 
-function compile(run: Run, source: string): RE2JS {
+function compile(run: Run, source: string): LinearPattern {
   const known = patterns.get(source);
   if (known !== undefined) return known;
   // A counted repetition is compiled into as many copies.
   const copies = [...source.matchAll(/[{,](\d+)/g)].reduce((most, [, count]) => most * Math.max(1, Number(count)), 1);
   if (source.length > 256) throw failure('a regular expression has more than 256 characters');
   run.pay(500 + source.length * Math.min(copies, 1000));
-  try {
-    const pattern = RE2JS.compile(source);
-    patterns.set(source, pattern);
-    return pattern;
-  } catch (error) {
-    throw failure(`RE2 cannot run a regular expression: ${errorText(error).slice(0, 100)}`);
-  }
+  const pattern = toLinearPattern(source);
+  if (typeof pattern === 'string') throw failure(`a regular expression cannot run: ${pattern}`);
+  patterns.set(source, pattern);
+  return pattern;
 }
