@@ -142,7 +142,7 @@ function leafToSchema(form: LeafForm, isFile: boolean): JsonSchema {
   const schema = Object.fromEntries(own.filter(([name, value]) => name !== '$schema' && isLimit(value)));
   if (form.kind === 'duration' && form.bare === 'refused' && isFile) {
     const withUnit = { type: 'string', pattern: `${numberText} ?[A-Za-z]+$` };
-    return form.least > 0 ? withUnit : { anyOf: [withUnit, { enum: form.least < 0 ? [0, '0', -1] : [0, '0'] }] };
+    return form.least > 0 ? withUnit : { anyOf: [withUnit, { enum: listBareTimes(form.least) }] };
   }
   if (form.kind === 'duration') {
     const bare = form.bare === 's' ? { type: 'number', minimum: 0 } : schema;
@@ -158,4 +158,9 @@ function leafToSchema(form: LeafForm, isFile: boolean): JsonSchema {
   }
   const isText = form.kind === 'text' || form.kind === 'name';
   return isText ? { anyOf: [schema, { type: 'number' }, { type: 'boolean' }] } : schema;
+}
+
+/** The times that need no unit. -1 means no limit. */
+function listBareTimes(least: number): readonly (number | string)[] {
+  return least < 0 ? [0, '0', -1] : [0, '0'];
 }

@@ -37,8 +37,9 @@ type Messages = ReadonlyMap<string, ClientMessage>;
 export async function copyRetained(work: Work, input: CopyInput): Promise<void> {
   const { filters: given = ['#'], replaces, quietMs } = input;
   const wrong = given.find((filter) => parseFilter(filter)?.filter !== filter || filter.startsWith('$SYS'));
-  if (wrong !== undefined)
+  if (wrong !== undefined) {
     throw new ClusterError('invalid-topic', `--filter is ${wrong}; give a filter such as room/#`);
+  }
   const filters = widestFilters(given);
   const from = readPlace(input.from, work.variable('SCALEBUS_FROM_PASSWORD'));
   const to = readPlace(input.to, work.variable('SCALEBUS_TO_PASSWORD'));
@@ -77,8 +78,9 @@ async function findCount(broker: BrokerVisit, quietMs: number): Promise<number |
     return version?.startsWith('mosquitto') === true && count !== undefined ? Number(count) - own.size : undefined;
   } catch (error) {
     // Many users may not read `$SYS`, and the copy does not need it.
-    if (error instanceof ClusterError && (error.code === 'unauthorized' || error.code === 'link-lost'))
+    if (error instanceof ClusterError && (error.code === 'unauthorized' || error.code === 'link-lost')) {
       return undefined;
+    }
     throw error;
   }
 }

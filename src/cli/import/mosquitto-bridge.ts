@@ -20,7 +20,8 @@ export function convertBridge(section: ConfSection, names: Set<string>, note: No
   const tls = readTls(section, name, note);
   const [server, ...others] = readServers(addresses, tls === undefined ? 'mqtt' : 'mqtts');
   const retain = section.take('bridge_outgoing_retain')?.flag() === false ? { retain: false } : {};
-  const forwards = routes.filter(({ direction }) => direction !== 'in').map(({ item }) => ({ ...item, ...retain }));
+  const toForward = (item: object): object => ({ ...item, ...retain });
+  const forwards = routes.flatMap(({ direction, item }) => (direction === 'in' ? [] : toForward(item)));
   const subscription = routes.filter(({ direction }) => direction !== 'out').map(({ item }) => item);
   return withoutUndefined({
     kind: 'bridge',
@@ -65,15 +66,20 @@ function readRoute(line: ConfLine): readonly { readonly direction: string; reado
   if (!['out', 'in', 'both'].includes(direction)) throw line.fault('out, in or both after the topic');
   const qos = level === undefined ? 0 : line.number(0, 2, 2);
   const [localTopic = '', remoteTopic = ''] = [localPrefix, remotePrefix].map((prefix) => prefix + pattern);
-  const isFilter = (topic: string): boolean => parseFilter(topic)?.filter === topic;
   if (/[+#]/.test(localPrefix + remotePrefix) || localTopic === '' || remoteTopic === '') {
     throw line.fault('a topic filter, and prefixes without wildcards');
   }
-  if (localTopic.startsWith('$SYS/')) line.leaveOut('bridges do not carry the topics below $SYS of their own broker');
-  else if (/[{}]/.test(localTopic + remoteTopic)) line.leaveOut('a brace in a topic would begin an expression');
-  else if (!isFilter(localTopic) || !isFilter(remoteTopic)) line.leaveOut('a bridge cannot use this topic filter');
-  else return [{ direction, item: { localTopic, remoteTopic, qos } }];
+  const why = findRouteFault(localTopic, remoteTopic);
+  if (why === undefined) return [{ direction, item: { localTopic, remoteTopic, qos } }];
+  line.leaveOut(why);
   return [];
+}
+
+function findRouteFault(localTopic: string, remoteTopic: string): string | undefined {
+  if (localTopic.startsWith('$SYS/')) return 'bridges do not carry the topics below $SYS of their own broker';
+  if (/[{}]/.test(localTopic + remoteTopic)) return 'a brace in a topic would begin an expression';
+  const areFilters = [localTopic, remoteTopic].every((topic) => parseFilter(topic)?.filter === topic);
+  return areFilters ? undefined : 'a bridge cannot use this topic filter';
 }
 
 function readTls(section: ConfSection, name: string, note: Note): object | undefined {

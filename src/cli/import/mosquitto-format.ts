@@ -38,7 +38,10 @@ function convert(lines: readonly ConfLine[]): Imported {
     ...toListen(listeners, note),
     ...likeMosquitto,
     ...readListenerLimits(listeners, isPerListener ? undefined : all),
-    ...readLimits(all, note),
+    ...readQueues(all),
+    ...readSizes(all, note),
+    ...readPeriods(all),
+    retainAvailable: all.take('retain_available')?.flag(),
     logConnections: logsConnections(all),
   });
   const hasBridges = bridges.length > 0;
@@ -76,17 +79,24 @@ function toSections(lines: readonly ConfLine[]): Sections {
     const { option } = line;
     if (option === 'listener') listeners.push(new ConfSection());
     if (option === 'connection') bridges.push(new ConfSection());
-    if (option === 'port' || option === 'bind_address') first.lines.push(line);
-    else if (option === 'listener' || listenerOptions.has(option) || (isPerListener && accessOptions.has(option))) {
-      (listeners.at(-1) ?? first).lines.push(line);
-    } else if (option !== 'connection' && !isBridgeOption(option)) all.lines.push(line);
-    else if (bridges.at(-1)?.lines.push(line) === undefined) line.leaveOut('it stands before the first connection');
+    const owners = { first, all, listener: listeners.at(-1) ?? first, bridge: bridges.at(-1) };
+    const owner = owners[findOwner(option, isPerListener)];
+    if (owner === undefined) line.leaveOut('it stands before the first connection');
+    else owner.lines.push(line);
   }
   all.take('per_listener_settings');
   if (listeners.length === 0 || first.take('port', 'bind_address') !== undefined) listeners.unshift(first);
-  else
+  else {
     first.leaveOut('it stands before the first listener; mosquitto may open port 1883 for it, and this file does not');
+  }
   return { all, listeners, bridges, isPerListener };
+}
+
+function findOwner(option: string, isPerListener: boolean): 'first' | 'listener' | 'bridge' | 'all' {
+  if (option === 'port' || option === 'bind_address') return 'first';
+  if (option === 'listener' || listenerOptions.has(option)) return 'listener';
+  if (isPerListener && accessOptions.has(option)) return 'listener';
+  return option === 'connection' || isBridgeOption(option) ? 'bridge' : 'all';
 }
 
 /** Logins that all listeners share are written once. */
@@ -124,14 +134,8 @@ function readListenerLimits(listeners: readonly ImportedListener[], shared: Conf
   };
 }
 
-function readLimits(all: ConfSection, note: (text: string) => void): object {
+function readQueues(all: ConfSection): object {
   const inFlight = all.take('max_inflight_messages')?.number(0, 65_535);
-  const keepAlive = all.take('max_keepalive')?.number(0, 65_535);
-  const sysPeriod = all.take('sys_interval')?.number(0, 65_535);
-  const payload = all.take('message_size_limit')?.number(0, packetBytesMost);
-  const withHeader = payload === undefined || payload === 0 ? payload : Math.max(payload + 65_536, 1_048_576);
-  const packet = all.take('max_packet_size')?.number(0) ?? withHeader;
-  if (packet === undefined) note('a packet has at most 1 MiB; raise packetMax if clients send more');
   return {
     sessionExpiryMax: readExpiry(all.take('persistent_client_expiration')),
     inFlightMax: inFlight === undefined ? undefined : Math.min(inFlight, 32_767),
@@ -139,9 +143,21 @@ function readLimits(all: ConfSection, note: (text: string) => void): object {
     queueBytesMax: all.take('max_queued_bytes')?.number(0) ?? 0,
     queueAgeMax: 0,
     queueQos0: all.take('queue_qos0_messages')?.flag(),
-    retainAvailable: all.take('retain_available')?.flag(),
-    packetMax: packet === undefined ? undefined : Math.min(packet, packetBytesMost),
-    payloadMax: payload,
+  };
+}
+
+function readSizes(all: ConfSection, note: (text: string) => void): object {
+  const payload = all.take('message_size_limit')?.number(0, packetBytesMost);
+  const withHeader = payload === undefined || payload === 0 ? payload : Math.max(payload + 65_536, 1_048_576);
+  const packet = all.take('max_packet_size')?.number(0) ?? withHeader;
+  if (packet === undefined) note('a packet has at most 1 MiB; raise packetMax if clients send more');
+  return { packetMax: packet === undefined ? undefined : Math.min(packet, packetBytesMost), payloadMax: payload };
+}
+
+function readPeriods(all: ConfSection): object {
+  const keepAlive = all.take('max_keepalive')?.number(0, 65_535);
+  const sysPeriod = all.take('sys_interval')?.number(0, 65_535);
+  return {
     keepAliveMax: keepAlive === undefined || keepAlive === 0 ? undefined : `${keepAlive}s`,
     sysPeriod: sysPeriod === undefined ? undefined : `${sysPeriod}s`,
   };

@@ -114,6 +114,9 @@ export async function readConfLines(source: SourceFile, files: SourceFiles): Pro
 
 /** The order of mosquitto: by the alphabet, and each capital before its small letter. */
 function compareNames(left: string, right: string): number {
-  const toKey = (name: string): string => name.replaceAll(/./gs, (letter) => letter.toLowerCase() + letter);
   return toKey(left) < toKey(right) ? -1 : 1;
+}
+
+function toKey(name: string): string {
+  return name.replaceAll(/./gs, (letter) => letter.toLowerCase() + letter);
 }

@@ -65,22 +65,32 @@ function readTls(section: ConfSection, needsCertificate: boolean): object | stri
 
 function readUrl(section: ConfSection, scheme: string): string {
   const listener = section.take('listener');
-  const portLine = listener ?? section.take('port');
-  const hostLine = listener ?? section.take('bind_address');
-  const given = hostLine?.words[listener === undefined ? 0 : 1];
-  const port = portLine?.number(listener === undefined ? 1 : 0, 65_535) ?? 1883;
-  if (listener !== undefined && port === 0) {
-    if (given === undefined) throw listener.fault('the path of a socket after the port 0');
-    return `unix:${listener.path(given)}`;
-  }
+  if (listener === undefined) return `${scheme}://${readFirstAddress(section)}`;
+  const [port, given] = [listener.number(0, 65_535), listener.words[1]];
+  if (port > 0) return `${scheme}://${toAddress(listener, chooseHost(section, given), port)}`;
+  if (given === undefined) throw listener.fault('the path of a socket after the port 0');
+  return `unix:${listener.path(given)}`;
+}
+
+/** Without `port` and `bind_address`, mosquitto listens only on loopback. */
+function readFirstAddress(section: ConfSection): string {
+  const [portLine, hostLine] = [section.take('port'), section.take('bind_address')];
+  const line = hostLine ?? portLine;
+  const host = chooseHost(section, hostLine?.words[0]);
+  return line === undefined ? '127.0.0.1:1883' : toAddress(line, host, portLine?.number(1, 65_535) ?? 1883);
+}
+
+function chooseHost(section: ConfSection, given: string | undefined): string {
   const isIpv6 = section.take('socket_domain')?.choice('ipv4', 'ipv6') === 'ipv6';
   const device = section.take('bind_interface');
   device?.leaveOut('ITS LISTENER IS ON LOOPBACK NOW; put the address of this interface into its url');
-  const isLocal = device !== undefined || (portLine ?? hostLine) === undefined;
-  const address = addressToText({ host: isLocal ? '127.0.0.1' : (given ?? (isIpv6 ? '::' : '0.0.0.0')), port });
-  const isValid = /^[\w.:%[\]-]+$/.test(address) && findAddress(address) !== undefined;
-  if (hostLine !== undefined && !isValid) throw hostLine.fault('a host name or an IP address');
-  return `${scheme}://${address}`;
+  return device === undefined ? (given ?? (isIpv6 ? '::' : '0.0.0.0')) : '127.0.0.1';
+}
+
+function toAddress(line: ConfLine, host: string, port: number): string {
+  const address = addressToText({ host, port });
+  if (/^[\w.:%-]+$/.test(host) && findAddress(address) !== undefined) return address;
+  throw line.fault('a host name or an IP address');
 }
 
 function readMountPoint(line: ConfLine | undefined, note: (text: string) => void): string | undefined {

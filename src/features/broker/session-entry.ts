@@ -1,6 +1,6 @@
 import { after, type Clock } from '../../core/clock.js';
 import { Delivery } from './machine/delivery.js';
-import { Message } from '../../io/mqtt/machine/message.js';
+import type { Message, MessageFields } from '../../io/mqtt/machine/message.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import { RemoteSession } from './machine/remote-session.js';
 import { Session, type SessionKeeper, type Subscription } from './machine/session.js';
@@ -118,8 +118,9 @@ export class SessionEntry implements OfConnection {
     if (refusal !== undefined) return refusal;
     if (message.payload.length > Math.min(limits.delayedBytesMax / 2, delayedPayloadMax)) return codes.implementation;
     // Its expiry counts from the time when it is published.
-    const expiresAt = message.expiresAt === undefined ? undefined : after(message.expiresAt, delayMs);
-    const inner = cluster.toBytes(new Message({ ...message, expiresAt }));
+    const fields: MessageFields = message;
+    const expiresAt = fields.expiresAt === undefined ? undefined : after(fields.expiresAt, delayMs);
+    const inner = cluster.toBytes({ ...fields, expiresAt });
     const envelope = cluster.toBytes(toEnvelope(inner, clock.wallMs() + delayMs, cluster.nextId()));
     const asked = cluster.ask(
       clientId,

@@ -39,8 +39,9 @@ describe('the commands for a move from another broker', () => {
     const [from, to] = [await real.start(), await real.start({ payloadBytesMax: 5 })];
     const [writer, other] = [await real.connect(from.url), await real.connect(to.url)];
     const flags = { qos: 1, retain: true, properties: { contentType: 'text' } } as const;
-    for (const [topic, text] of Object.entries({ a: 'old', b: 'old', c: 'too long' }))
+    for (const [topic, text] of Object.entries({ a: 'old', b: 'old', c: 'too long' })) {
       await writer.publishAsync(topic, text, flags);
+    }
     await other.publishAsync('a', 'new', flags);
     const words = ['retained', 'copy', from.url, to.url, '--quiet-time', '200ms'];
     assert.match(

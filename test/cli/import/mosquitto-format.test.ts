@@ -173,8 +173,9 @@ describe('the import of a mosquitto.conf', () => {
     let takenCount = 0;
     const property = fc.asyncProperty(files, async (file) => {
       const [result] = await Promise.allSettled([convert(file.join('\n'))]);
-      if (result.status === 'rejected')
+      if (result.status === 'rejected') {
         return assert.match(String(result.reason), /conf:\d+: \w+: expected|same address/);
+      }
       const config = read(configFileFields, parse(toYaml(result.value, 'scalebus.yaml')), { from: 'file' });
       const { listeners } = resolveBrokerSettings(readField(config, 'mqttBroker') ?? {});
       takenCount += 1;

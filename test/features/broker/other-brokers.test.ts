@@ -155,8 +155,9 @@ describe('the topics below $SYS', () => {
       'brokers/a/stats/retained/count': 1,
       'brokers/a/metrics/messages/received': 1,
     };
-    for (const [name, value] of Object.entries(expected))
+    for (const [name, value] of Object.entries(expected)) {
       assert.ok(seen.includes(`publish $SYS/${name} q0 ${value}`), name);
+    }
   });
 
   it('tell of the clients of all nodes, once for a shared subscription, and not on /mqtt', async () => {
@@ -166,8 +167,9 @@ describe('the topics below $SYS', () => {
     brokers.cluster.node('b').bus.subscribe('/mqtt/**', ({ topic }) => void onBus.push(topic));
     const plain = await connect(brokers, 'a', { clientId: 'plain', filters: [filter] });
     const members = [];
-    for (const node of ['a', 'c'])
+    for (const node of ['a', 'c']) {
       members.push(await connect(brokers, node, { clientId: node, filters: [`$share/g/${filter}`] }));
+    }
     (await connect(brokers, 'b', { clientId: 'a/b', username: 'ann' })).drop();
     await brokers.cluster.pass(500);
     const seen = plain.messages.map(({ topic, payload }) => [

@@ -33,7 +33,10 @@ export class RetainedReader {
 
   /** Yields pages. A subscriber does not get topics whose new message it has got meanwhile. Throws `unavailable` if a slot does not answer. */
   async *read(filter: string, reader: 'subscriber' | 'operator'): AsyncGenerator<Iterable<Message>, void> {
-    if (!filter.startsWith('$SYS/')) return yield* this.#readSlots(filter, reader);
+    yield* filter.startsWith('$SYS/') ? this.#readSystem(filter, reader) : this.#readSlots(filter, reader);
+  }
+
+  async *#readSystem(filter: string, reader: 'subscriber' | 'operator'): AsyncGenerator<Iterable<Message>, void> {
     yield keepMatching([...this.local.values()], filter);
     // The states of bridges belong to the cluster.
     if (!filtersOverlap(filter, bridgeStateFilter)) return;
@@ -68,8 +71,9 @@ export class RetainedReader {
   async *readInOrder(filter: string, last: string): AsyncGenerator<Message, void> {
     if (filter.startsWith('$SYS/')) {
       const messages: Message[] = [];
-      for await (const page of this.read(filter, 'operator'))
+      for await (const page of this.read(filter, 'operator')) {
         messages.push(...[...page].filter(({ topic }) => topic > last));
+      }
       yield* messages.toSorted((left, right) => (left.topic < right.topic ? -1 : 1));
       return;
     }

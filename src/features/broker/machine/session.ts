@@ -373,14 +373,12 @@ export class Session {
   }
 
   #enqueue(delivery: Delivery): void {
-    const { queueMax, queueBytesMax, whenFull } = this.#limits;
+    const { queueMax, queueBytesMax } = this.#limits;
     const size = delivery.message.payload.length;
     const countBefore = this.queuedCount;
     const bytesBefore = this.#queueBytes;
     while (this.queuedCount >= queueMax || (this.#queueBytes + size > queueBytesMax && this.queuedCount > 0)) {
-      // A message that nobody has acknowledged does not take the place of an acknowledged one.
-      const mayReplace = whenFull === 'drop-oldest' && (delivery.qos > 0 || this.#queue[this.#queueAt]?.qos === 0);
-      const oldest = mayReplace ? this.#shift() : undefined;
+      const oldest = this.#mayReplaceOldest(delivery) ? this.#shift() : undefined;
       if (oldest === undefined) {
         this.#keeper.onDropped(this, delivery, 'queue-full');
         return;
@@ -409,6 +407,11 @@ export class Session {
     const holding = this.#holding;
     if (stored === undefined || publisher === '') return holding?.findRefusal('queued', payload.length);
     return holding?.usage.findLastRefusal(holding.payer, payload.length);
+  }
+
+  /** A message at QoS 0 does not take the place of one that its publisher knows as kept. */
+  #mayReplaceOldest({ qos }: Delivery): boolean {
+    return this.#limits.whenFull === 'drop-oldest' && (qos > 0 || this.#queue[this.#queueAt]?.qos === 0);
   }
 
   #shift(): Delivery | undefined {

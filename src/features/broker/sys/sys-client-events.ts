@@ -36,8 +36,9 @@ export class SysClientEvents {
 
   /** A client of this node has a new filter, or one less. */
   onFilter(filter: string, change: 1 | -1): void {
-    if (!this.#deps.isOn || !filter.startsWith('$SYS/') || !clientFilters.some((own) => filtersOverlap(filter, own)))
+    if (!this.#deps.isOn || !filter.startsWith('$SYS/') || !clientFilters.some((own) => filtersOverlap(filter, own))) {
       return;
+    }
     this.#filterCount += change;
     if (this.#filterCount === 0) this.stop();
     else {

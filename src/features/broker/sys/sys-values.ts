@@ -1,3 +1,4 @@
+import { timeToText } from '../../../core/date-text.js';
 import { packageVersion } from '../../../core/version.js';
 import type { BrokerCounters } from '../broker-counters.js';
 
@@ -115,7 +116,7 @@ export class SysValues {
       version: packageVersion,
       sysdescr: 'scalebus',
       uptime: Math.floor(uptimeMs),
-      datetime: new Date(wallMs).toISOString(),
+      datetime: timeToText(wallMs),
       ...Object.fromEntries(stats),
       'metrics/bytes/received': traffic.bytesIn,
       'metrics/bytes/sent': traffic.bytesOut,

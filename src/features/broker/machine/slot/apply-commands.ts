@@ -1,4 +1,5 @@
 import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
+import type { Message } from '../../../../io/mqtt/machine/message.js';
 import type { Session } from '../session.js';
 import type { BrokerSlot } from './broker-slot.js';
 import { type Answer, type CarriedMessage, type CommandsRequest, done, type NumberedCommand } from './commands.js';
@@ -63,16 +64,25 @@ function publish(
     const subscriptions = subscribers.map(({ subscription }) => subscription);
     const terms = findTerms(session, subscriptions, message);
     // A connected client gets a message at QoS 0 from its own node.
-    if (terms.qos === 0 && slot.clients.all.get(session.clientId)?.record.state === 'connected') continue;
+    if (terms.qos === 0 && isConnected(slot, session)) continue;
     slot.clients.queues.deliver(session, message, stored, terms);
     if (message.retain) slot.newSubscribers.onReplaced(session.clientId, message.topic);
     changed.add(slot);
   }
   for (const slot of slots.values()) {
-    if (!slot.gaps.isKeeping || message.qos === 0 || !isNew(slot)) continue;
+    if (!keepsForMissing(slot, message) || !isNew(slot)) continue;
     slot.gaps.keep(message, stored);
     changed.add(slot);
   }
   if (job !== undefined) for (const { journal } of changed) journal.see(job);
   return found.size > 0 ? codes.success : codes.noSubscribers;
+}
+
+function isConnected({ clients }: BrokerSlot, { clientId }: Session): boolean {
+  return clients.all.get(clientId)?.record.state === 'connected';
+}
+
+/** The little room for missing sessions is for acknowledged messages. */
+function keepsForMissing({ gaps }: BrokerSlot, { qos }: Message): boolean {
+  return gaps.isKeeping && qos > 0;
 }

@@ -87,9 +87,7 @@ export class BrokerSlot {
     if (command.kind === 'open') return this.#mustWait(command) ? done(codes.busy) : clients.open(command, isRepeated);
     if ('connection' in command) return done(this.#applyOfClient(command, isRepeated));
     if (command.kind === 'give') return done(isRepeated ? codes.success : this.#give(command, job ?? serial));
-    const envelope = command.kind === 'retain' ? findEnvelope(command.message) : undefined;
-    if (envelope !== undefined) return done(this.delayed.add(envelope, isRepeated));
-    if (command.kind === 'retain') return done(retained.set(command.message, isRepeated));
+    if (command.kind === 'retain') return done(this.#retain(command.message, isRepeated));
     if (command.kind === 'read') return retained.read(command.filter, command.after);
     if (command.kind === 'list') return { kind: 'clients', clients: this.list(command.clientId) };
     if (command.kind === 'kick') return this.#kick(command, isRepeated);
@@ -108,10 +106,7 @@ export class BrokerSlot {
     const { clients, journal } = this;
     const client = clients.findConnected(command);
     if (client === undefined) return codes.busy;
-    const envelope = command.kind === 'receive' ? findEnvelope(command.message) : undefined;
-    if (command.kind === 'receive' && envelope !== undefined) {
-      return this.#receiveDelayed(clients.sessionOf(client), command.packetId, envelope);
-    }
+    if (command.kind === 'receive') return this.#receive(client, command, isRepeated);
     if (isRepeated) return codes.success;
     if (command.kind === 'close') {
       clients.close(client, { expiryMs: command.expiryMs, will: command.keepsWill ? client.record.will : undefined });
@@ -121,7 +116,6 @@ export class BrokerSlot {
       return codes.success;
     }
     const session = clients.sessionOf(client);
-    if (command.kind === 'receive') return this.#receive(client, session, command);
     if (command.kind === 'release') {
       clients.uses.onRelease(client.clientId, command.packetId);
       return session.closeIncoming(command.packetId) ? codes.success : codes.packetIdUnknown;
@@ -153,10 +147,13 @@ export class BrokerSlot {
   /** The packet identifier and the message are stored in one step, so the message is published once, wherever the client repeats it. */
   #receive(
     client: SlotClient,
-    session: Session,
     { packetId, message }: Extract<ClientCommand, { kind: 'receive' }>,
+    isRepeated: boolean,
   ): number {
-    if (session.hasIncoming(packetId)) return codes.success;
+    const session = this.clients.sessionOf(client);
+    const envelope = findEnvelope(message);
+    if (envelope !== undefined) return this.#receiveDelayed(session, packetId, envelope);
+    if (isRepeated || session.hasIncoming(packetId)) return codes.success;
     if (this.journal.isBusy) {
       // The connection ends here, so that a repetition of this command is refused too.
       this.clients.close(client);
@@ -173,6 +170,11 @@ export class BrokerSlot {
     const code = this.delayed.add(envelope, false);
     if (code === codes.success) session.openIncoming(packetId);
     return code;
+  }
+
+  #retain(message: Uint8Array, isRepeated: boolean): number {
+    const envelope = findEnvelope(message);
+    return envelope === undefined ? this.retained.set(message, isRepeated) : this.delayed.add(envelope, isRepeated);
   }
 
   #give({ clientId, message: bytes, terms: given }: GiveCommand, serial: Serial): number {
