@@ -90,8 +90,9 @@ export class IncomingMessages {
     }
     context.counters.messagesIn += 1;
     context.traffic.payloadIn += packet.payload.length;
-    if (fault === undefined && context.limits.delayed && isDelayedTopic(topic)) return this.#delay(packet, topic);
-    const refusal = fault === undefined ? this.#findRefusal(packet, topic) : codes.topicInvalid;
+    if (fault !== undefined) return this.#refuse(packet, codes.topicInvalid, topic);
+    if (context.limits.delayed && isDelayedTopic(topic)) return this.#delay(packet, topic);
+    const refusal = this.#findRefusal(packet, topic);
     if (refusal !== undefined) return this.#refuse(packet, refusal, topic);
     return this.#accept(packet, topic);
   }
