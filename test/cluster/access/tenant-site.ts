@@ -12,6 +12,7 @@ import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import type { ClusterNode } from '../../../src/node/cluster-node.js';
 import { connectPacket, RawClient } from '../../features/broker/gateway/mqtt-fixture.js';
 import { Plant } from '../../state/resources/plant.js';
+import { findAddress } from '../../../src/core/address.js';
 
 /** The key of every account. */
 export const key = 'the key of each account';
@@ -31,8 +32,9 @@ export class TenantSite {
   readonly #app: ConsoleApp;
 
   static async start(): Promise<TenantSite> {
-    const plant = await Plant.of({ a: { data: 'data' } });
-    const node = plant.node('a');
+    const plant = new Plant(1, ['a', 'b']);
+    const node = await plant.add('a', { data: 'data' });
+    await plant.pass(1000);
     await plant.apply(
       `{ kind: account, name: root, ${allRights} }`,
       ...['acme', 'zeta'].flatMap((name) => [
@@ -40,9 +42,7 @@ export class TenantSite {
         `{ kind: account, name: admin, tenant: ${name}, ${allRights} }`,
       ]),
     );
-    const listen = ['0.0.0.0:1883', { url: '0.0.0.0:1884', mountPoint: 'hall/' }];
-    const logins = [{ kind: 'accounts' }, { kind: 'devices' }] as const;
-    await whileLoading(plant, createMqttBroker(node, { listen, logins, devices: true, slots: 4 }).start());
+    await startBroker(plant, node);
     return new TenantSite(plant, (await whileLoading(plant, openConsole(node, { accounts: true }))).app);
   }
 
@@ -55,9 +55,22 @@ export class TenantSite {
     return this.plant.node('a');
   }
 
+  /** Starts a second node with a broker. */
+  async addBroker(name: 'b'): Promise<void> {
+    await startBroker(this.plant, await this.plant.add(name));
+    await this.plant.pass(6000);
+  }
+
   /** The CONNACK is the first packet of the client. */
-  async greet(username: string, clientId: string, more: Partial<IConnectPacket> = {}, port = 1883): Promise<RawClient> {
-    const dial = this.plant.network.machine('clients').connections.dial({ host: 'a', port }, { timeoutMs: 500 });
+  async greet(
+    username: string,
+    clientId: string,
+    more: Partial<IConnectPacket> = {},
+    at = 'a:1883',
+  ): Promise<RawClient> {
+    const dial = this.plant.network
+      .machine('clients')
+      .connections.dial(must(findAddress(at), 'an address'), { timeoutMs: 500 });
     const client = new RawClient(this.plant.simulator, await this.plant.settle(dial), 5);
     client.send(
       connectPacket({ protocolVersion: 5, keepalive: 0, clientId, username, password: Buffer.from(key), ...more }),
@@ -70,6 +83,11 @@ export class TenantSite {
     const client = await this.greet(...wish);
     assert.deepEqual(client.take(), ['connack 0x0']);
     return client;
+  }
+
+  /** Waits for something that takes real time too, such as the hash of a password. */
+  loading<T>(work: Promise<T>): Promise<T> {
+    return whileLoading(this.plant, work);
   }
 
   /** With a body it is a POST. */
@@ -122,8 +140,14 @@ export class TenantSite {
       body: textToBytes(body === undefined ? '' : JSON.stringify(body)),
       gone: new CancelSource(),
     };
-    return this.plant.settle(this.#app.answer(request));
+    return this.loading(this.#app.answer(request));
   }
+}
+
+async function startBroker(plant: Plant, node: ClusterNode): Promise<void> {
+  const listen = ['0.0.0.0:1883', { url: '0.0.0.0:1884', mountPoint: 'hall/' }];
+  const logins = [{ kind: 'accounts' }, { kind: 'devices' }] as const;
+  await whileLoading(plant, createMqttBroker(node, { listen, logins, devices: true, slots: 4 }).start());
 }
 
 /** Like `settle`, for a start that loads modules. That takes real time, in which a simulated deadline would pass. */

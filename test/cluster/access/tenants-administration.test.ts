@@ -9,6 +9,11 @@ import { CancelSource } from '../../../src/core/cancel.js';
 import { must } from '../../../src/core/assert.js';
 import type { RawClient } from '../../features/broker/gateway/mqtt-fixture.js';
 import { allRights, key, publish, subscribe, TenantSite } from './tenant-site.js';
+import { SocketFrame } from '../../../src/console/clients/socket-frame.js';
+import { SocketSession } from '../../../src/console/clients/socket-session.js';
+import { usageOf } from '../../../src/host/node-usage.js';
+import { parseYaml } from '../../../src/config/yaml.js';
+import { readSources } from '../../../src/state/resources/read-sources.js';
 
 const tenants = ['acme', 'zeta'];
 const acme = 'admin@acme';
@@ -134,6 +139,70 @@ describe('the administrators of tenants', function suite() {
     assert.equal(live.filter((text) => text.includes('"topic"')).length, 1);
   });
 
+  it('have the same bus in the browser client, and call no service', async () => {
+    const { node } = site;
+    const caller = new Caller({ name: acme, account: acme }, node.parts.access);
+    const sent: string[] = [];
+    const session = new SocketSession({
+      node,
+      audit: { record: () => undefined },
+      dropped: { add: () => undefined },
+      from: 'test',
+      holding: usageOf(node).open(caller.principal),
+      caller: () => caller,
+      send: (message) => void sent.push(JSON.stringify(message)),
+      isFull: () => false,
+    });
+    const say = async (message: object): Promise<void> => {
+      session.take(new SocketFrame(JSON.stringify(message)));
+      await site.plant.pass(100);
+    };
+    const live = await site.follow('admin@zeta', 'live?topic=/page/**');
+    await say({ type: 'subscribe', id: 1, topic: '/page/{name}' });
+    await say({ type: 'publish', id: 2, topic: '/page/own', value: 1 });
+    node.bus.publish('/page/root', 1);
+    await say({ type: 'publish', id: 3, topic: '/device/boiler/b1/online', value: { version: 1e300 } });
+    await say({ type: 'call', id: 4, service: 'any', method: 'm' });
+    session.close();
+    assert.deepEqual(sent.join().match(/"topic":"[^"]*"|"name":"\w+"|"code":"\w+"/g), [
+      '"topic":"/page/own"',
+      '"name":"own"',
+      '"code":"unauthorized"',
+      '"code":"unauthorized"',
+    ]);
+    assert.deepEqual(live, []);
+  });
+
+  it('have passwords of their own, whether they or the operator wrote the account', async () => {
+    const rest = `kind: account, password: ${key}, view: [devices]`;
+    await site.loading(site.node.resources.apply([{ file: 'f', text: `{ ${rest}, name: pia, tenant: acme }` }]));
+    await site.apply('admin@zeta', `{ ${rest}, name: pia }`);
+    for (const tenant of tenants) {
+      await site.read(`pia@${tenant}`, 'password', { old: key, password: 'another password' });
+      await site.plant.pass(500);
+      assert.equal((await site.ask(`pia@${tenant}`, 'products')).status, 401);
+    }
+    const shown = await site.read(acme, 'resources?filter=account/pia');
+    assert.doesNotMatch(shown, /scrypt/);
+    assert.equal((await site.apply(acme, JSON.parse(shown).rows[0].text)).status, 200);
+  });
+
+  it('store their documents so that an older node cannot run them', async () => {
+    const { drafts } = await readSources(
+      [{ file: 'f', text: '{ kind: rule, name: x, from: /**, to: /a }', tenant: 'acme' }],
+      String,
+    );
+    const { source, needs } = must(drafts.get('rule/tenant--acme.x'), 'the rule').resource;
+    assert.notEqual([...parseYaml(source)][0]?.findFault(), undefined);
+    assert.deepEqual(needs, ['tenant/acme']);
+  });
+
+  it('keep no more in a stream than the operator allows, and have a share of the resources', async () => {
+    assert.match(await site.read(acme, 'streams/reports'), /"bytes":268435456/);
+    const roles = Array.from({ length: 200 }, (_, number) => `{ kind: role, name: r${number} }`);
+    assert.equal((await site.apply(acme, ...roles)).status, 413);
+  });
+
   it('command only their own device, from a rule and from the console', async () => {
     const commands = (): string[][] =>
       [...boilers.values()].map((one) => one.take().map((text) => text.split(' ')[1] ?? ''));
@@ -172,6 +241,7 @@ describe('the administrators of tenants', function suite() {
     ['{ kind: account, name: root, key: !hidden }', /!hidden/],
     ["{ kind: account, name: x, key: '${ACCOUNT_KEY}' }", /variables/],
     [`{ kind: account, name: x, key: ${key}, roles: [tenant--zeta.staff] }`, /no role of another/],
+    ['{ kind: product, name: x, login: jetlinks }', /cannot have it/],
     ['{ kind: role, name: x, nodes: [a] }', /selects nodes/],
     ['{ kind: stream, name: x, sources: [{ stream: reports }] }', /only topics/],
     [rule('call: { service: s, method: m }'), /call/],

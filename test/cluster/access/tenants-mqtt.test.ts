@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readField } from '../../../src/core/errors.js';
 import { findBusTopic, findMqttTopic, filterToPattern } from '../../../src/io/mqtt/machine/topic-map.js';
 import { leave, message } from '../../features/broker/broker-fixture.js';
-import { allRights, publish, subscribe, TenantSite } from './tenant-site.js';
+import { allRights, key, publish, subscribe, TenantSite } from './tenant-site.js';
 
 const users = ['admin@acme', 'admin@zeta', 'root'];
 const stored = { clean: false, properties: { sessionExpiryInterval: 600 } };
@@ -35,6 +35,52 @@ describe('MQTT clients of tenants', function suite() {
       for (const { client } of all) await leave(client);
     });
   }
+
+  it('get only their own delayed messages', async () => {
+    const all = await connectAll('same');
+    for (const { client } of all) await subscribe(client, 'late');
+    for (const { client, user } of all) await publish(client, '$delayed/1/late', user);
+    await site.plant.pass(3000);
+    for (const { client, user } of all) assert.deepEqual(client.take(), [`publish late q0 ${user}`]);
+    for (const { client } of all) await leave(client);
+  });
+
+  it('keep a stored session when their account loses a right that it does not need', async () => {
+    const account = (rights: string): string =>
+      `{ kind: account, name: bo, tenant: acme, key: ${key}, subscribe: [${rights}] }`;
+    await site.plant.apply(account('/mqtt/a, /mqtt/b'));
+    for (const topic of ['a', 'b']) {
+      const client = await site.connect('bo@acme', topic, stored);
+      await subscribe(client, topic);
+      await leave(client);
+    }
+    await site.plant.apply(account('/mqtt/a'));
+    await site.plant.pass(35_000);
+    const isPresent = async (id: string): Promise<unknown> =>
+      readField((await site.greet('bo@acme', id, stored)).packets[0], 'sessionPresent');
+    assert.deepEqual([await isPresent('a'), await isPresent('b')], [true, false]);
+  });
+
+  it('meet on another node, where the same device of another tenant takes nothing over', async () => {
+    const two = await TenantSite.start();
+    await two.addBroker('b');
+    await two.plant.apply(
+      '{ kind: rule, name: fan, tenant: acme, nodes: [b], from: /mqtt/go, command: { product: boiler, device: b1, name: fan } }',
+    );
+    const [own, foreign] = [await two.connect('admin@acme', 'b1'), await two.connect('admin@zeta', 'b1', {}, 'b:1883')];
+    for (const client of [own, foreign]) await subscribe(client, 'boiler/b1/command/#', 'go');
+    await publish(await two.connect('admin@acme', 'switch', {}, 'b:1883'), 'go', '1');
+    await two.plant.pass(500);
+    assert.deepEqual(
+      own.take().map((text) => text.split(' ')[1]),
+      ['go', 'boiler/b1/command/fan'],
+    );
+    assert.deepEqual([foreign.take(), foreign.closed, own.closed], [[], false, false]);
+    await publish(own, 'boiler/b1/report', '{}');
+    await subscribe(await two.connect('admin@acme', 'b1 again', {}, 'b:1883'), 'boiler/b1/command/#');
+    await two.plant.until(() => own.closed);
+    assert.equal(foreign.closed, false);
+  });
 
   it('have their own retained messages, and get no $SYS', async () => {
     const all = await connectAll('keeper');
@@ -136,7 +182,7 @@ describe('MQTT clients of tenants', function suite() {
     for (const user of ['root', 'admin@acme']) {
       const whole = await site.connect(user, 'whole');
       const will = { topic: 'gone', payload: Buffer.from('w') };
-      const mounted = await site.connect(user, 'mounted', { will }, 1884);
+      const mounted = await site.connect(user, 'mounted', { will }, 'a:1884');
       await subscribe(whole, 'hall/+');
       await subscribe(mounted, '$share/g/#');
       for (const topic of ['hall/in', 'hall', 'outside']) await publish(whole, topic, 'x');
