@@ -3,20 +3,26 @@ import type { Logger } from '../../../core/logger.js';
 import { guessesOf } from '../../../host/node-guesses.js';
 import type { WatchedFiles } from '../../../io/nodejs/watched-files.js';
 import type { Broker } from '../broker.js';
-import type { ListenerAccess } from '../broker-settings.js';
+import type { BrokerCounters } from '../broker-counters.js';
+import type { BrokerSettings, ListenerAccess } from '../broker-settings.js';
 import type { LoginDeps } from '../logins/login-deps.js';
 import type { ResolvedLogin } from '../logins/login-options.js';
 import { openLogin } from '../logins/open-login.js';
-import type { BrokerPlan } from '../open-broker.js';
 import type { Login } from './admitted.js';
 import type { Authorizer } from './asked-rights.js';
 import { ClientGate } from './client-gate.js';
 import { openHttpAuthorizer } from './http-authorizer.js';
 import type { WatchedAcls } from './watched-acls.js';
 
+/** What the gates of a broker are made from. */
+export interface GatePlan extends Pick<LoginDeps, 'node' | 'onStop'> {
+  readonly settings: BrokerSettings;
+  readonly counters: BrokerCounters;
+}
+
 /** Makes the gate of each listener, in their order. A login, file or service that several of them use is opened once. Rejects with `invalid-options`. */
 export async function openGates(
-  { node, settings, counters, onStop }: BrokerPlan,
+  { node, settings, counters, onStop }: GatePlan,
   files: WatchedFiles,
   findBroker: () => Broker | undefined,
 ): Promise<readonly ClientGate[]> {
@@ -56,7 +62,7 @@ export async function openGates(
   return [...gates.keys()];
 }
 
-function warnOfLoginsWithoutRules(listeners: BrokerPlan['settings']['listeners'], logger: Logger): void {
+function warnOfLoginsWithoutRules(listeners: BrokerSettings['listeners'], logger: Logger): void {
   const unlimited = listeners.flatMap(({ access: { aclFile, authorizer, logins, ignoresNames } }) =>
     (aclFile ?? authorizer) === undefined && !ignoresNames ? logins.flatMap(describeWithoutRules) : [],
   );
