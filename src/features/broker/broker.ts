@@ -112,6 +112,11 @@ export class Broker implements PacketOwner {
     return { onConnect: (packet, connection) => beginHandshake(context, packet, connection) };
   }
 
+  /** The cluster has got its first tenant. */
+  followTenants(): void {
+    this.#parts.busRoutes.followTenants();
+  }
+
   /** The clients that are connected. */
   get clients(): ReadonlySet<ConnectedClient> {
     return this.#clients;

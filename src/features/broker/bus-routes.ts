@@ -51,6 +51,7 @@ export class BusRoutes {
   /** MQTT topics by bus topic. The router finds the same string again without hashing it. */
   readonly #topics = new Map<string, string>();
   #intake: BusSubscription | undefined;
+  #intakePatterns: readonly string[] = ['/mqtt/**'];
   /** The message of a client that is being published now. Its event needs no conversion. */
   #current: Message | undefined;
   #currentTopic = '';
@@ -66,10 +67,16 @@ export class BusRoutes {
 
   /** Begins to take the messages of programs. A node with a broker always chooses its own. */
   start(): void {
-    this.#intake = this.#deps.bus.subscribe(mqttPatterns, (event) => this.#onIntake(event), {
+    this.#intake = this.#deps.bus.subscribe(this.#intakePatterns, (event) => this.#onIntake(event), {
       id: intakeGroup,
       group: { name: intakeGroup, strategy: 'local-first' },
     });
+  }
+
+  /** Also takes the messages that programs publish for tenants from now on. */
+  followTenants(): void {
+    this.#intakePatterns = mqttPatterns;
+    this.#intake?.update(mqttPatterns);
   }
 
   /** The reason code that `publish` would refuse the message with. */

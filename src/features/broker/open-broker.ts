@@ -90,6 +90,7 @@ export async function openBroker(plan: BrokerPlan): Promise<OpenBroker> {
   const service = serveBroker(node, broker);
   onStop(() => service.stop());
   onStop(() => broker.stop());
+  onStop(parts.access.whenTenants(() => broker.followTenants()));
   // The ports close first, so that clients and load balancers turn to another node.
   onStop(async () => void (await Promise.all(listeners.map(({ closePort }) => closePort()))));
   await broker.whenReady();
