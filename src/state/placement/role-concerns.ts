@@ -11,6 +11,7 @@ export class RoleConcerns {
   #aloneSince: number | undefined;
   #clearStopped: (() => void) | undefined;
   #clearDisk: (() => void) | undefined;
+  #clearOneDisk: (() => void) | undefined;
 
   constructor(role: string, concerns: Pick<Concerns, 'raise'>) {
     this.#subject = `keys of ${role}`;
@@ -49,14 +50,16 @@ export class RoleConcerns {
     const { ranking, settings, self, now } = context;
     const { slots, nodes } = this.findWaiting(context);
     this.#areStopped = slots > 0;
-    this.#aloneSince = settings.confirmAlone || ranking.hasOther(self) ? undefined : (this.#aloneSince ?? now);
+    this.#aloneSince = ranking.hasOther(self) ? undefined : (this.#aloneSince ?? now);
+    const isAlone = now - (this.#aloneSince ?? now) > aloneMs;
+    this.#setOneDisk(isAlone && settings.confirmAlone && settings.needsTwoHosts === true);
     if (slots > 0) {
       this.#raiseStopped(
         `The strict keys of ${slots} slots have stopped, because no node that has their records is here.`,
         `Start ${nodes.join(', ')} with their data folders. If those are lost for good, run \`scalebus lose NAME\` for each of them. ` +
           'This gives up the changes that only these nodes had.',
       );
-    } else if (now - (this.#aloneSince ?? now) > aloneMs) {
+    } else if (isAlone && !settings.confirmAlone) {
       this.#raiseStopped(
         'Changes wait, because no second node can keep a copy.',
         'Start another node that defines the same, or give this definition `copies: 1`.',
@@ -98,6 +101,22 @@ export class RoleConcerns {
   end(): void {
     this.#clearStopped?.();
     this.#clearDisk?.();
+    this.#clearOneDisk?.();
+  }
+
+  /** The option `copies` promises two disks, so a role that goes on with one must say so. */
+  #setOneDisk(hasOneDisk: boolean): void {
+    if (hasOneDisk) {
+      this.#clearOneDisk ??= this.#concerns.raise({
+        kind: 'at-risk',
+        subject: this.#subject,
+        message: 'No second node keeps a copy, so what this node confirms is lost with its disk.',
+        remedy: 'Start another node that defines the same.',
+      });
+      return;
+    }
+    this.#clearOneDisk?.();
+    this.#clearOneDisk = undefined;
   }
 
   #raiseStopped(message: string, remedy: string): void {

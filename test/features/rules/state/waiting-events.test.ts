@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { must } from '../../../../src/core/assert.js';
 import { nodeRunners, startRunner } from '../../../../src/features/rules/cluster/node-runners.js';
 import { textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
+import { concernsOf } from '../../../../src/host/concerns.js';
 import type { KeepOutcome } from '../../../../src/state/takers/api.js';
 import { keeperOf } from '../../../../src/state/takers/api/keeper-of.js';
 import { SimCluster, withCopies } from '../../../../src/testing/sim-cluster.js';
@@ -64,6 +65,20 @@ describe('a rule without state under the switch copies', function () {
       busy.map(({ counters, state }) => [counters.in, counters.matched, counters.out, state?.pending]),
       [[3, 3, 3, 0]],
     );
+  });
+
+  it('tells the operator while its events have one disk @slow', async () => {
+    const text = '{ name: pass, from: /in/**, steps: [{ delay: 1s }, { to: /out }] }';
+    const concerns = (): string[] =>
+      concernsOf(cluster.node('a'))
+        .list()
+        .map(({ kind, subject }) => `${kind}: ${subject}`);
+    await startRule('a', text);
+    await cluster.pass(12_000);
+    assert.deepEqual(concerns(), ['at-risk: keys of rule-steps/pass']);
+    await startRule('b', text);
+    await cluster.pass(3000);
+    assert.deepEqual(concerns(), []);
   });
 
   async function start(...some: readonly string[]): Promise<void> {
