@@ -185,15 +185,20 @@ export class KeyReplay {
     const hasBothSent = sent.some(({ to, sentMs }) => isLostWith(outages, to, sentMs));
     const mergedMs = this.#partition?.fromMs;
     const merge = (newest: Half, other: Half): Replay[] => {
-      const isStored = !newest.state.isBlank || this.#machine.dueMs(newest.state) < Infinity;
-      const isOnlyWhole = isStored && other.isPartial === true && needsPast(this.#machine.plan);
-      if (!isOnlyWhole && newest.state.usedMs < other.state.usedMs - tieMs) return [];
+      if (this.#isOnlyWhole(other, newest)) return [];
+      if (!this.#isOnlyWhole(newest, other) && newest.state.usedMs < other.state.usedMs - tieMs) return [];
       const state = copyState(newest.state);
       mergeAlarms(state, other.state);
       const counted = hasBothSent ? [...new Set([...main.counted, ...apart.counted])] : newest.counted;
       return [{ ...replay, main: { ...main, state, counted }, apart: undefined, mergedMs }];
     };
     return [...merge(main, apart), ...merge(apart, main)];
+  }
+
+  /** True if the state of `half` must stay, whichever has the newest event. */
+  #isOnlyWhole({ state }: Half, other: Half): boolean {
+    const isStored = !state.isBlank || this.#machine.dueMs(state) < Infinity;
+    return isStored && other.isPartial === true && needsPast(this.#machine.plan);
   }
 
   #isMergeDue({ apart }: Replay, atMs: number): boolean {

@@ -99,6 +99,16 @@ describe('features/rules/sim/rules-checker', () => {
         runs: [first, second, run([3, 0], 2505)],
       }),
     );
+    const [there, later] = [{ ...two, to: 'b' }, sent(3, 3500)];
+    const blankHalf = (last: ActionRun): string[] =>
+      judge(pairs, {
+        sent: [one, there, later],
+        taken: [take(one), { ...take(there), owner: 'b' }, take(later)],
+        outages,
+        runs: [first, run([2, 0], 1505), last],
+      });
+    itAccepts('the whole state after the merge, although it is older', () => blankHalf(run([3, 1], 3505)));
+    itRefuses('the state of a half that began without the key', /expected \[3,1\]/, () => blankHalf(run([3, 2], 3505)));
     itRefuses('a schedule that ends with the merge', /^all: expected/, () => judge("at: '*/2 * * * * *'", { outages }));
     itRefuses('the older state after the merge', /expected \[3,2\]/, () =>
       judge(pairs, { ...all, outages, runs: [first, second, run([3, 1], 2505)] }),
