@@ -1,6 +1,6 @@
 import { ClusterError } from '../../../core/errors.js';
 import type { RuleMessage, RuleValue } from '../api.js';
-import { type KeyState, type OpenWindow, valueBytesMax, weigh } from './key-state.js';
+import { type OpenWindow, valueBytesMax, weigh } from './key-state.js';
 
 /** What a window can keep. */
 export const aggregateKinds = [
@@ -23,39 +23,11 @@ export interface Aggregate {
   readonly of: RuleValue;
 }
 
-/** A meter that falls by at most this part of its reading has not started again. */
-const noiseMax = 0.1;
-
 /** What an event gives for each aggregate. */
 export function readInputs(aggregates: readonly Aggregate[], message: RuleMessage): unknown[] {
   const inputs: unknown[] = [];
   for (const aggregate of aggregates) inputs.push(checkInput(aggregate, aggregate.of(message) ?? null));
   return inputs;
-}
-
-/** Replaces the readings of `delta` by their increases. An event behind a newer one adds nothing: that one has counted it. */
-export function toIncreases(
-  aggregates: readonly Aggregate[],
-  state: KeyState,
-  inputs: unknown[],
-  isBehind: boolean,
-): void {
-  for (let index = 0; index < inputs.length; index += 1) {
-    const reading = inputs[index];
-    if (aggregates[index]?.kind !== 'delta' || typeof reading !== 'number') continue;
-    state.readings ??= Array.from({ length: inputs.length });
-    const before = state.readings[index] ?? reading;
-    const isIgnored = isBehind || isNoise(before, reading);
-    state.readings[index] = isIgnored ? before : reading;
-    if (isIgnored) inputs[index] = 0;
-    // A meter that falls has started again at 0.
-    else inputs[index] = reading < before ? reading : reading - before;
-  }
-}
-
-/** A meter says 0 or -1 also when it has no reading, so only the next reading above 0 shows whether it has started again. */
-function isNoise(before: number, reading: number): boolean {
-  return reading < before && (before - reading <= noiseMax * Math.abs(before) || (before > 0 && reading <= 0));
 }
 
 function checkInput({ name, kind }: Aggregate, input: unknown): unknown {

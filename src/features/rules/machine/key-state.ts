@@ -57,7 +57,7 @@ export class KeyState {
   lateRun: LateRun | undefined = undefined;
   /** The alarm has judged an empty window since the last full one. */
   isQuiet: boolean = false;
-  /** The reading that each `delta` aggregate counts from. */
+  /** Three numbers for each `delta` aggregate, see `toIncreases`. */
   readings: (number | undefined)[] | undefined = undefined;
   /** Key times of the last events for which `raise` was true. */
   hits: number[] | undefined = undefined;

@@ -1,5 +1,6 @@
-import { addInputs, toIncreases } from './aggregates.js';
+import { addInputs } from './aggregates.js';
 import type { KeyState, OpenWindow } from './key-state.js';
+import { toIncreases } from './meters.js';
 import type { WindowPlan } from './rule-plan.js';
 
 /** Adds an event to each window that contains its time, and opens the missing ones. It uses up `inputs`. Returns false if a list is full. */
@@ -9,7 +10,7 @@ export function addToWindows(plan: WindowPlan, state: KeyState, timeMs: number, 
   // Only with `time` can an event come behind a newer one.
   const newestMs = state.skewMs === undefined ? timeMs : (state.eventMs = Math.max(state.eventMs ?? timeMs, timeMs));
   const isBehind = timeMs < newestMs;
-  toIncreases(aggregates, state, inputs, isBehind);
+  toIncreases(aggregates, state, inputs, { timeMs, isBehind });
   if (calendar === undefined) {
     const window = extendWindow(plan, windows, timeMs);
     return addInputs(aggregates, window, inputs, isBehind && newestMs < window.endMs);

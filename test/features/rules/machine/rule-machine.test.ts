@@ -107,6 +107,12 @@ describe('delta', () => {
     ['a restart that shows 0', [25_000, 25_001, 0, 2, 3], 4],
     ['a restart that does not show 0', [25_000, 2, 3], 3],
     ['a new meter', [0, 0, 5], 5],
+    ['one reading that is far too low', [25_000, 25_001, 12, 25_003], 3],
+    ['one reading that is a fifth too low', [25_000, 25_001, 20_000, 25_003], 3],
+    ['wrong readings again and again', [25_000, 25_001, 12, 0, 25_002, 12, 12, 25_003], 3],
+    ['a wrong reading of a meter that stands still', [25_000, 25_000, 12, 25_000], 0],
+    ['a counter that starts again after every second reading', [5, 10, 5, 10, 5, 10], 25],
+    ['a counter that climbs to its old total', [99, 100, 1, 2, 100], 101],
   ] as const;
   for (const [name, values, use] of cases) {
     it(`books ${use} for ${name}`, () => {
@@ -120,4 +126,10 @@ describe('delta', () => {
       );
     });
   }
+
+  it('takes nothing from the next window for a wrong reading that is already reported', () => {
+    const rule = createMachine(`${out}window: 1m\naggregate: { use: { delta: value.n } }\nselect: use`);
+    const readings = [25_000, 25_001, 12, 25_003].map((n, index) => ({ timeMs: index * 20_000, delayMs: 0, n }));
+    assert.deepEqual(play(rule, readings), [13, 2]);
+  });
 });
