@@ -78,7 +78,13 @@ export async function createComponent(deps: ComponentDeps): Promise<NetworkCompo
 function converseInModbus(context: ComponentContext, plan: ModbusPlan): Converse {
   const modem = must(plan.modems[0], 'units');
   return (connection, accept, onEnd) => {
-    const poller = new ModbusPoller(context, connection, { plan, modem, allows: admitAll.allows, onEnd });
+    const poller = new ModbusPoller(context, connection, {
+      plan,
+      modem,
+      allows: admitAll.allows,
+      onEnd,
+      isDialed: true,
+    });
     accept(poller);
     connection.listen(poller.events);
     return poller;

@@ -21,6 +21,8 @@ import type { RegisterBlock } from './register-table.js';
 export interface PollerOptions {
   readonly plan: ModbusPlan;
   readonly modem: Modem;
+  /** This node has made the connection. Otherwise a modem has, which may make a new one to any node. */
+  readonly isDialed?: boolean;
   readonly allows: DeviceClient['allows'];
   /** Called once, with the reason. */
   readonly onEnd: (why: string) => void;
@@ -46,7 +48,8 @@ export class ModbusPoller implements DeviceClient {
   readonly remote: string;
   readonly user: undefined = undefined;
   readonly takesOver = true;
-  readonly isPooled = true;
+  /** A modem is not: its dead connection must not say that units are offline which another node has by now. */
+  readonly isPooled: boolean;
   readonly allows: DeviceClient['allows'];
   /** The owner of the connection passes on what happens there. */
   readonly events: ConnectionHandlers = {
@@ -64,7 +67,9 @@ export class ModbusPoller implements DeviceClient {
   #cancelRest: CancelTimer | undefined;
   #isWorking = false;
 
-  constructor(context: ComponentContext, connection: Connection, { plan, modem, allows, onEnd }: PollerOptions) {
+  constructor(context: ComponentContext, connection: Connection, options: PollerOptions) {
+    const { plan, modem, allows, onEnd, isDialed = false } = options;
+    this.isPooled = isDialed;
     this.clientId = modem.name === '' ? connection.remote : modem.name;
     this.remote = connection.remote;
     this.allows = allows;
@@ -99,6 +104,7 @@ export class ModbusPoller implements DeviceClient {
   /** The line stays open for the other units when one of them is disconnected. */
   close(end: ClientEnd): void {
     if (end === 'stopping') this.end(end, 'the listener stops');
+    else if (end === 'taken-over' && !this.isPooled) this.end(end, 'another connection has all its units');
   }
 
   end(end: ClientEnd, why: string): void {

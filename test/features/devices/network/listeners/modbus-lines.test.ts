@@ -182,6 +182,29 @@ describe('devices on Modbus RTU', function suite() {
     assert.deepEqual(site.reports.slice(0, 2), ['m1 {"a":1,"c":5}', 'm1 {"a":1,"b":3,"c":5}']);
   });
 
+  it('stay online when their modem moves to another node and leaves a dead connection', async () => {
+    const site = await Site.open('b');
+    const units = { 1: 'meter/m1', 2: 'meter/m2' };
+    for (const node of ['a', 'b'])
+      await site.listen({ listen: `modbus://${node}:7000`, rtu: true, units, registers }, node);
+    let current = '';
+    const dial = async (host: string): Promise<{ isClosed: boolean }> => {
+      const { connections } = site.network.machine('field');
+      current = host;
+      const connection = await site.settle(connections.dial({ host, port: 7000 }, { timeoutMs: 1000 }));
+      return speakRtu(connection, (body) => (current === host ? lacksTwo(body) : undefined));
+    };
+    const old = await dial('a');
+    await site.pass(3000);
+    const offline: string[] = [];
+    site.node('a').bus.subscribe('/device/*/*/offline', ({ topic }) => void offline.push(topic));
+    await dial('b');
+    await site.pass(1500);
+    const wasClosed = old.isClosed;
+    await site.pass(20_000);
+    assert.deepEqual([offline, wasClosed, await site.state('meter/m1')], [[], true, 'online']);
+  });
+
   it('are polled through the modem that greets, on any node, and not through a stranger', async () => {
     const site = await Site.open('b');
     const modems = { 'dtu-1': { 1: 'meter/m1' }, 'hex:00ff': { 1: 'meter/m2' } };
