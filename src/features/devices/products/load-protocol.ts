@@ -6,7 +6,7 @@ export type ProtocolSource = string | ResourceSource | DeviceProtocol;
 
 /**
  * Makes one protocol for a listener. The included ones are `json`, `tasmota`, `zigbee2mqtt`, `shelly`, `homeassistant`, `things-stack`,
- * `jetlinks` and `sparkplug`. Rejects with `invalid-options`, and names file and line. `warn` gets a line for each text of a
+ * `chirpstack`, `thingsboard`, `jetlinks` and `sparkplug`. Rejects with `invalid-options`, and names file and line. `warn` gets a line for each text of a
  * profile that may not be what it looks like, such as a topic that ends with a space.
  *
  * @example

@@ -1,3 +1,5 @@
+import { chirpStack } from './chirpstack-profile.js';
+
 /** `fullTopic` is the setting of Tasmota, such as `%prefix%/%topic%/`. `only` is a condition for the last level, `what`. */
 function tasmota(fullTopic: string, only = ''): string {
   const [tele, stat, cmnd] = ['tele', 'stat', 'cmnd'].map((prefix) =>
@@ -244,6 +246,7 @@ export const readyProfiles: ReadonlyMap<string, string> = new Map([
   ['zigbee2mqtt', zigbee2mqtt('zigbee2mqtt')],
   ['shelly', shelly],
   ['things-stack', thingsStack],
+  ['chirpstack', chirpStack],
 ]);
 
 /** The profiles that take a setting, as in `zigbee2mqtt:attic`. The setting has been checked to be levels of a topic. */

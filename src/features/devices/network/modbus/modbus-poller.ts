@@ -78,7 +78,7 @@ export class ModbusPoller implements DeviceClient {
     this.#onEnd = onEnd;
     this.#line = new ModbusLine(context.clock, connection, plan);
     const state = { dueAt: context.clock.now(), misses: 0, isSilent: false, blocks: plan.blocks, faults: [] };
-    this.#units = modem.units.map((unit) => ({ ...unit, ...state }));
+    this.#units = modem.units.map(({ unit, device }) => Object.assign({ unit, device }, state));
   }
 
   listen(handlers: DeviceClientHandlers): void {

@@ -185,8 +185,9 @@ describe('devices on Modbus RTU', function suite() {
   it('stay online when their modem moves to another node and leaves a dead connection', async () => {
     const site = await Site.open('b');
     const units = { 1: 'meter/m1', 2: 'meter/m2' };
-    for (const node of ['a', 'b'])
+    for (const node of ['a', 'b']) {
       await site.listen({ listen: `modbus://${node}:7000`, rtu: true, units, registers }, node);
+    }
     let current = '';
     const dial = async (host: string): Promise<{ isClosed: boolean }> => {
       const { connections } = site.network.machine('field');
