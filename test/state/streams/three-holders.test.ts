@@ -17,19 +17,33 @@ describe('a stream with three holders', () => {
   afterEach(() => nodes.killAll());
 
   describe('and a new registry', () => {
-    async function restartWithWipedHome(...names: readonly string[]): Promise<void> {
+    async function restartWithWipedA(...names: readonly string[]): Promise<void> {
       nodes.cluster.failPower(...nodes.cluster.running);
       nodes.cluster.disk('a').erase();
-      nodes.options = { registry: new MemoryRegistry(nodes.cluster.network.machine('registry').clock) };
+      nodes.options = {
+        ...nodes.options,
+        registry: new MemoryRegistry(nodes.cluster.network.machine('registry').clock),
+      };
       await nodes.start(...names);
       await nodes.cluster.pass(12_000);
     }
 
     it('goes on by itself with two intact holders and a wiped one', async () => {
       await begin(['a', 'b', 'c'], { copies: 3, strict: true });
-      await restartWithWipedHome('a', 'b', 'c');
+      await restartWithWipedA('a', 'b', 'c');
       assert.deepEqual(await nodes.append('a', 'two'), { sequence: 2, repeated: false, copies: 3 });
       assert.deepEqual(await nodes.read('a'), ['one', 'two']);
+    });
+
+    it('goes on if its last copy is wiped, an earlier one is intact, and no node is away', async () => {
+      nodes = new HolderCluster(['a', 'b', 'c']);
+      await nodes.start('b', 'c');
+      await nodes.define('b', { strict: true });
+      await nodes.start('a');
+      nodes.cluster.kill('c', 'reset');
+      await nodes.append('b', 'one');
+      await restartWithWipedA('a', 'b', 'c');
+      assert.deepEqual(await nodes.read('a'), ['one']);
     });
 
     it('does not go on with two old copies whose only link to the newest one is wiped', async () => {
@@ -39,7 +53,8 @@ describe('a stream with three holders', () => {
         await nodes.start(next);
         await nodes.append('a', `without ${old}`);
       }
-      await restartWithWipedHome('a', 'b', 'c');
+      nodes.options = { seeds: ['a', 'b', 'c', 'd'].map((name) => `${name}:7700`) };
+      await restartWithWipedA('a', 'b', 'c');
       await assert.rejects(nodes.read('c'), { code: 'unavailable' });
     });
   });
@@ -169,8 +184,9 @@ describe('a stream with three holders', () => {
     const read = (node: string, options: ReadOptions): Promise<(StreamEvent | StreamGap)[]> =>
       nodes.use(node, async (stream) => {
         const seen: (StreamEvent | StreamGap)[] = [];
-        for await (const event of stream.read({ ...options, untilNow: true, onGap: (gap) => seen.push(gap) }))
+        for await (const event of stream.read({ ...options, untilNow: true, onGap: (gap) => seen.push(gap) })) {
           seen.push(event);
+        }
         return seen;
       });
     nodes.cluster.network.faults.partition(['a', 'b'], ['c', 'd']);
@@ -180,8 +196,9 @@ describe('a stream with three holders', () => {
     nodes.cluster.network.faults.heal();
     await nodes.cluster.pass(15_000);
     const rests: unknown[] = [];
-    for (const after of lasts)
+    for (const after of lasts) {
       rests.push((await read('b', { after })).map((one) => ('value' in one ? one.value : one)));
+    }
     assert.deepEqual(rests, [[{ from: 1, to: 3, reason: 'merged' }, 'at a'], ['at a']]);
     await assert.rejects(read('b', { after: { sequence: 0, timeMs: 0 } }), { code: 'invalid-options' });
   });

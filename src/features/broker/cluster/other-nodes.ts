@@ -1,7 +1,7 @@
-import { readField } from '../../../core/errors.js';
 import type { Unlisten } from '../../../core/listeners.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { hostOf } from '../../../host/host-of.js';
+import { countNamedNodes } from '../../../host/named-nodes.js';
 import { watchLostNodes } from '../../../state/registry/api/lost-nodes.js';
 import { registry } from '../../../state/registry/feature.js';
 
@@ -15,7 +15,7 @@ export interface OtherNodes {
 
 /** See `OtherNodes`. It starts no registry in a cluster that has none. */
 export function otherNodesOf(node: HostNode): OtherNodes {
-  const expected = node.parts.storage === undefined ? 1 : countNamedNodes(node);
+  const expected = node.parts.storage === undefined ? 1 : countNamedNodes(hostOf(node).options, node.address);
   return {
     lacksSeeds: () => node.members().length < expected,
     watchLost: (changed) => {
@@ -34,14 +34,4 @@ export function otherNodesOf(node: HostNode): OtherNodes {
       };
     },
   };
-}
-
-function countNamedNodes(node: HostNode): number {
-  const { options } = hostOf(node);
-  const [nodes, seeds] = [readField(options, 'nodes'), readField(options, 'seeds')];
-  if (Array.isArray(nodes)) return nodes.length;
-  // The seeds of a profile are only addresses where a node may be.
-  if (!Array.isArray(seeds) || seeds === readField(readField(options, 'profile'), 'seeds')) return 1;
-  // The list may have this node under another address.
-  return seeds.some((seed) => seed !== node.address) ? Math.max(2, seeds.length) : 1;
 }

@@ -162,14 +162,21 @@ export class StrictEntry {
     if (entry === undefined && !others.hasAllAnswers) throw this.#refusal('not all nodes answer');
     const isUnlisted = entry !== undefined && !entry.holders.includes(row.holder);
     if (isUnlisted && entry.holders.some((one) => others.ids.includes(one))) throw this.#unlistedError(entry);
-    // A node that answers without its holder has lost its disk. Two holders of the same term do not wait for it.
-    const away = others.missing.filter((node) => !others.hasPartner || !others.working.includes(node));
-    const awaited = entry === undefined ? away : this.#findAwaited(row, entry, succession);
+    const awaited = entry === undefined ? this.#findAway(others) : this.#findAwaited(row, entry, succession);
     if (awaited.length === 0 && !isUnlisted) return [];
     const lost = await findLost(this.#parts.registry, awaited);
     if (lost.length > 0 && lost.length === awaited.length && others.better.length === 0) return lost;
     const absent = awaited.filter((node) => !lost.includes(node));
     throw this.#reportWaiting(row, absent);
+  }
+
+  /**
+   * The nodes that a new registry waits for. One that answers without its holder has lost its disk, and may have gone on with a node that is away.
+   * So it is passed over only by two holders of the same term, or by any two while no node seems to be away.
+   */
+  #findAway({ hasPartner, ids, missing, working }: OtherHolders): readonly string[] {
+    const isSure = hasPartner || (ids.length > 0 && !this.#parts.lacksSeeds());
+    return missing.filter((node) => !isSure || !working.includes(node));
   }
 
   /** Like `checkRecords`, for a node that is the home already or defines the stream. */
