@@ -60,8 +60,9 @@ export class AlarmMachine {
       output: results,
     });
     const empty = withResults(results);
-    state.isQuiet =
-      alarm?.active === true && clear !== undefined ? gives(clear, empty, false) : gives(raise, empty, true);
+    // A missing average does not end the wait of `for`: the device may only report less often than its window ends.
+    if (alarm?.active !== true) state.isQuiet = !gives(raise, empty, false);
+    else state.isQuiet = clear === undefined ? gives(raise, empty, true) : gives(clear, empty, false);
     if (state.isQuiet) return undefined;
     state.holdsMs = undefined;
     if (alarm?.active !== true) return undefined;
@@ -143,6 +144,7 @@ export class AlarmMachine {
     const value = this.#valueOf(message);
     const id = `${rule}/${key}/${atMs}`;
     state.holdsMs = undefined;
+    state.isQuiet = false;
     state.toldMs = nowMs;
     state.alarm = { id, rule, key, change: 'raised', active: true, seen: false, severity, raisedMs: atMs, atMs, value };
     return toOutput(state.alarm, message);

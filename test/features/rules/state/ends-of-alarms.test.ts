@@ -47,6 +47,14 @@ describe('an alarm on a window', () => {
     rule.send('a', 1);
     assert.deepEqual(await rule.changes(hourMs), []);
   });
+
+  it('is raised by for if the device reports less often than its window ends, and clears when it stops', async () => {
+    const rule = await LocalRule.start(`${head}window: 1m\n${aggregate}\nalarm: { raise: mean > 2, for: 7m }`);
+    rule.send('a', 5);
+    assert.deepEqual(await rule.changes(300_000), []);
+    rule.send('a', 5);
+    assert.deepEqual(await rule.changes(hourMs), ['a raised', 'a cleared']);
+  });
 });
 
 describe('a device whose clock is reset', () => {
