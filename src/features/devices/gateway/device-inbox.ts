@@ -329,7 +329,8 @@ export class DeviceInbox {
   }
 
   #mayBePlain(device: DeviceRef): boolean {
-    return this.#deps.hasPlainTopics && !this.#deps.devices.isDevice(device);
+    const isItself = this.#client.user === `${device.product}/${device.id}`;
+    return this.#deps.hasPlainTopics && !isItself && !this.#deps.devices.isDevice(device);
   }
 
   /** Asks about a device that is not online here, and about its parent. */
