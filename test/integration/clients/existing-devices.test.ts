@@ -94,11 +94,11 @@ describe('existing devices on a broker', function suite() {
     });
     await other.subscribeAsync(['v3/+/devices/+/down/push', 'spBv1.0/g/NCMD/n']);
     await other.publishAsync('spBv1.0/g/NDATA/n', Buffer.of(0x18, 1), { retain: true, qos: 1 });
-    await other.publishAsync('v3/farm/devices/d/up', '{"uplink_message":{}}', { retain: true, qos: 1 });
     await startListener(node, { connect: url, protocol: await loadDeviceProtocol(['things-stack', 'sparkplug']) });
+    await eventually('the rebirth', () => topics.includes('spBv1.0/g/NCMD/n'));
+    await other.publishAsync('v3/farm/devices/d/up', '{"uplink_message":{}}', { qos: 1 });
     await until('things-stack/d', 'online');
     equal(await ask('things-stack/d', 'push', { frm_payload: 'AQ==' }), 'queued');
-    await eventually('the rebirth', () => topics.includes('spBv1.0/g/NCMD/n'));
   });
 
   for (const isOwn of [true, false]) {

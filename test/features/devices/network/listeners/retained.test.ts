@@ -65,6 +65,29 @@ const examples: Readonly<Record<string, Example>> = {
     ],
     devices: { 'd@': ['unknown', { t: 1 }] },
   },
+  chirpstack: {
+    retained: [
+      ['application/a/device/d@/event/up', { object: { t: 1 } }],
+      ['application/a/device/d@/event/status', { margin: 7, batteryLevel: 80 }],
+      ['application/a/device/d@/event/join', {}],
+    ],
+    devices: { 'd@': ['unknown', { t: 1, margin: 7, batteryLevel: 80 }] },
+  },
+  json: {
+    retained: [
+      ['json/d@/report', { t: 1 }],
+      ['json/d@/event/leak', {}],
+    ],
+    devices: { 'd@': ['unknown', { t: 1 }] },
+  },
+  jetlinks: {
+    retained: [
+      ['/jetlinks/d@/online', {}],
+      ['/jetlinks/d@/offline', {}],
+      ['/jetlinks/d@/properties/report', { properties: { t: 1 } }],
+    ],
+    devices: { 'd@': ['offline', { t: 1 }] },
+  },
   homeassistant: {
     retained: [
       ['homeassistant/sensor/up@/e/config', { stat_t: 'up@/e', avty: [hub] }],
