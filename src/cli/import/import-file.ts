@@ -5,7 +5,7 @@ import { stringify } from 'yaml';
 import { ClusterError, errorText } from '../../core/errors.js';
 import type { Work } from '../../host/commands/command.js';
 import { readFiles } from '../../io/nodejs/watched-files.js';
-import type { ImportFormat, SourceFile, SourceFiles } from './import-format.js';
+import type { ImportFormat, SourceFiles } from './import-format.js';
 import { mosquittoFormat } from './mosquitto-format.js';
 
 /** A new format is one more entry. */
@@ -21,8 +21,11 @@ export interface ImportInput {
 
 /** `scalebus import`. It writes nothing if the source has a mistake, or if one of the files exists. */
 export async function importFile({ print }: Work, { file, as, out, force }: ImportInput): Promise<void> {
+  const candidates = formats.filter(({ name }) => as === undefined || name === as);
+  if (candidates.length === 0) throw formatError(`there is no format ${as}`);
   const source = await diskFiles.read(resolve(file));
-  const format = chooseFormat(source, as);
+  const format = candidates.find((one) => as !== undefined || one.recognizes(source));
+  if (format === undefined) throw formatError(`${source.path} has no known format`);
   const { files, leftOut, notes } = await format.convert(source, diskFiles);
   const written = Array.from(files.keys(), (name) => join(out, name));
   const taken = force ? undefined : written.find((path) => existsSync(path));
@@ -47,11 +50,8 @@ export function documentsToYaml(documents: readonly object[]): string {
   return documents.map((one) => stringify(one, { lineWidth: 0, aliasDuplicateObjects: false })).join('---\n');
 }
 
-function chooseFormat(source: SourceFile, name: string | undefined): ImportFormat {
-  const format = formats.find((one) => (name === undefined ? one.recognizes(source) : one.name === name));
-  if (format !== undefined) return format;
-  const why = name === undefined ? `${source.path} has no known format` : `there is no format ${name}`;
-  throw new ClusterError('invalid-options', `${why}; --as takes ${formats.map((one) => one.name).join(', ')}`);
+function formatError(why: string): ClusterError {
+  return new ClusterError('invalid-options', `${why}; --as takes ${formats.map(({ name }) => name).join(', ')}`);
 }
 
 const diskFiles: SourceFiles = {

@@ -54,7 +54,7 @@ function convert(lines: readonly ConfLine[]): Imported {
   };
   if (isPersistent) note('mosquitto.db is not read; copy the retained messages with scalebus retained copy');
   note(
-    `start the node with scalebus node --config scalebus.yaml${hasBridges ? ', then run scalebus apply bridges.yaml' : ''}`,
+    `start the node with scalebus node --config scalebus.yaml${hasBridges ? ', then run scalebus apply -f bridges.yaml' : ''}`,
   );
   const files = new Map<string, readonly object[]>([['scalebus.yaml', [config]]]);
   if (hasBridges) files.set('bridges.yaml', bridges);
