@@ -9,14 +9,17 @@ import { parseOptions } from '../../bench/options.js';
 import { others } from '../../bench/others.js';
 import { explanationToLines } from '../../src/node/commands/explain-lines.js';
 import { configFields, configFileFields, flagFields } from '../../src/cli/config-fields.js';
-import { findSettings } from '../../src/config/settings.js';
+import { findSettings, type Flags } from '../../src/config/settings.js';
 import { resolveNodeConfig } from '../../src/cli/node-config.js';
-import { createProgram } from '../../src/cli/commands.js';
+import { addCommands, loadCommands } from '../../src/cli/add-commands.js';
+import { buildCommands, createProgram } from '../../src/cli/commands.js';
+import { errorText, readField } from '../../src/core/errors.js';
 import { simScenarios } from '../../src/testing/sim-scenarios.js';
 import { KeptTerminal } from '../cli/cli-fixture.js';
 import { findAllBlocks, findDocuments } from './snippets.js';
 
 const documents = findDocuments();
+const idleCommands = loadCommands().then((entries) => entries.map((entry) => ({ ...entry, run: () => undefined })));
 const cliGuide = readFileSync('docs/guide/cli.md', 'utf8');
 const { scripts } = JSON.parse(readFileSync('package.json', 'utf8')) as { scripts: Record<string, string> };
 /** Parts of the shell's own language that begin a line of ours. */
@@ -75,6 +78,9 @@ describe('commands of the documents', () => {
     for (const line of [
       'scalebus subs /x',
       'scalebus sub /x --cuont 1',
+      'scalebus sub /x --count many',
+      'scalebus retained copy FROM',
+      'scalebus node --prot 1',
       'npm run tests',
       'npm run bench -- rcp',
       'rm -rf /',
@@ -229,24 +235,23 @@ function faultOfSim(args: readonly string[]): string | undefined {
   return args.find((word) => !/^\d+$/.test(word) && !known.has(word) && !flags.has(word));
 }
 
-/** Runs it up to where it would attach to a node, or read its config. */
+/** Reads the words and flags, and runs no command: examples name files and addresses that are not ours. */
 async function faultOfScalebus(args: readonly string[]): Promise<string | undefined> {
   const terminal = new KeptTerminal();
-  const reached = 'as far as this test goes';
-  const program = createProgram(terminal, () => Promise.reject(new Error(reached)));
-  // A node would start, and the doctor would dial the addresses of the example. A missing config file stops both before that.
-  const isNode = args[0] === 'node' || args[0] === 'doctor';
-  await program.run(isNode ? [...args, '--config', '/no/such/file.yaml'] : args);
-  const told = terminal.notes.join('\n');
-  // These need no node, and only read a file of the reader.
-  if (/^(protocol|product|check|schema)$/.test(args[0] ?? '') && /^$|ENOENT|Cannot find module/.test(told)) {
+  const context = { terminal, connect: () => assert.fail('a command has run') };
+  const program = await buildCommands(context, true);
+  for (const node of program.commands) node.action(readNodeFlags);
+  addCommands(program, await idleCommands, context);
+  try {
+    await program.parseAsync([...args], { from: 'user' });
     return undefined;
+  } catch (error) {
+    return readField(error, 'exitCode') === 0 ? undefined : errorText(error);
   }
-  // These go to a console. Their words are read by now, and this terminal has neither a login nor a folder for one.
-  const lacksLogin = /^nobody is logged in$|no folder for the login|so the key is not enough/.test(told);
-  if (/^(login|logout|password|token)$/.test(args[0] ?? '') && lacksLogin) return undefined;
-  const readsFile = isNode || args[1] === 'try' || args[0] === 'registry';
-  return told.includes(reached) || (readsFile && told.includes('ENOENT')) ? undefined : told;
+}
+
+function readNodeFlags(flags: Flags): void {
+  assert.throws(() => resolveNodeConfig({ ...flags, config: '/no/such/file.yaml' }, {}), /ENOENT/);
 }
 
 async function commandNames(): Promise<string[]> {
