@@ -23,13 +23,15 @@ import { timeToDate } from '../../../core/date-text.js';
 /** Admits clients whose password is a valid token. A token of another key is left to the next login, so that keys can be changed. */
 export async function createJwtLogin(login: JwtLogin, deps: LoginDeps): Promise<BrokerAuthenticate> {
   const { issuer, audience, userClaim, clientIdClaim } = login;
+  // A token outlives its `exp` only if the operator asks for that.
+  const [earlyMs, lateMs] = [login.clockToleranceMs ?? 60_000, login.clockToleranceMs ?? 0];
   const key = await openKey(login, deps);
   const { clock, logger } = deps.parts;
   const log = new LimitedLog(logger, clock);
   const checks = {
     ...withoutUndefined({ issuer, audience }),
     algorithms: login.secret === undefined ? signatures : hmacs,
-    clockTolerance: login.clockToleranceMs / 1000,
+    clockTolerance: earlyMs / 1000,
   };
   return async ({ clientId, password }) => {
     const token = password === undefined ? '' : bytesToText(password);
@@ -52,7 +54,8 @@ export async function createJwtLogin(login: JwtLogin, deps: LoginDeps): Promise<
       throw error;
     }
     const { acl, exp } = claims;
-    if (exp !== undefined && exp * 1000 <= clock.wallMs()) return refuse(expired);
+    const untilMs = exp === undefined ? undefined : exp * 1000 + lateMs;
+    if (untilMs !== undefined && untilMs <= clock.wallMs()) return refuse(expired);
     // The user name in CONNECT proves nothing.
     const user = findName(claims, userClaim);
     if (user === undefined) return refuse(`it has no claim ${userClaim}; name the claim of the user in userClaim`);
@@ -60,7 +63,7 @@ export async function createJwtLogin(login: JwtLogin, deps: LoginDeps): Promise<
       return refuse(`its claim ${clientIdClaim} is not the client id`);
     }
     const rights = acl === undefined ? {} : aclToRights(acl, { clientId, user });
-    return { kind: 'admitted', user, ...rights, ...(exp === undefined ? {} : { untilMs: exp * 1000 }) };
+    return { kind: 'admitted', user, ...rights, ...withoutUndefined({ untilMs }) };
   };
 }
 

@@ -41,8 +41,8 @@ export const jwtLoginFields = fields({
   issuer: text(),
   /** The claim `aud` must have this value. */
   audience: text(),
-  /** How far the clock of the issuer may be ahead, for the claim `nbf`. A token never counts beyond its `exp`. */
-  clockToleranceMs: duration({ usual: '1m', least: 0, most: '1d' }),
+  /** How long a token counts before its `nbf` and after its `exp`. @defaultValue 1m before `nbf`, and no time after `exp` */
+  clockToleranceMs: duration({ least: 0, most: '1d' }),
   /** The claim with the name of the user: a text or a whole number. Periods lead into objects, as in `device.serial`. */
   userClaim: text({ usual: 'sub' }),
   /** A claim that must equal the client id. */
