@@ -129,6 +129,16 @@ describe('the logins of an MQTT broker', function logins() {
     );
   });
 
+  it('take a token beyond its exp only for a tolerance that is given', async () => {
+    const { url } = await real.start({ logins: [{ kind: 'jwt', secret: password, clockToleranceMs: 600_000 }] });
+    const loginAfter = async (seconds: number): Promise<MqttClient> => {
+      const token = new SignJWT({ sub: 'anna', exp: Math.floor(Date.now() / 1000) - seconds });
+      return login(url, 'anna', await token.setProtectedHeader({ alg: 'HS256' }).sign(Buffer.from(password)));
+    };
+    assert.deepEqual(await publishCodes(await loginAfter(60), 'a'), [0]);
+    assert.equal(await codeOf(loginAfter(601)), 0x86);
+  });
+
   it('differ by listener, and a name proves nothing at an open one', async () => {
     const passwords = (name: string, text: string) => [{ kind: 'password-file', file: real.file(name, text) } as const];
     const { broker } = await real.start({
@@ -160,6 +170,23 @@ describe('the logins of an MQTT broker', function logins() {
     await Promise.all(ends);
     assert.deepEqual(await publishCodes(own, 'a', 'b', 'public'), [0, 0x87, 0x87]);
     assert.deepEqual(await publishCodes(posing, 'a', 'b', 'public'), [0x87, 0x87, 0]);
+  });
+
+  it('give a session that comes from another listener only the rights of this one', async () => {
+    const narrow = () => ({ kind: 'admitted', maySubscribe: (filter: string) => filter === 'own' }) as const;
+    const { broker } = await real.start({
+      logins: [() => ({ kind: 'admitted' })],
+      listen: ['127.0.0.1:0', { url: '127.0.0.1:0', logins: [narrow] }],
+    });
+    const [wideUrl = '', narrowUrl = ''] = broker.urls;
+    const stored = { username: 'anna', clientId: 'hers', clean: false, properties: { sessionExpiryInterval: 600 } };
+    const first = await real.connect(wideUrl, stored);
+    await first.subscribeAsync(['secret', 'own'], { qos: 1 });
+    await first.endAsync();
+    const second = await real.connect(narrowUrl, stored);
+    const got = nextMessage(second);
+    await publishCodes(second, 'secret', 'own');
+    assert.equal(await got, 'own x');
   });
 
   it('of a listener can come with a resource, which attaches their files and hides their secrets', async () => {

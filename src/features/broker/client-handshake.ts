@@ -17,6 +17,7 @@ import { findDelayedTopic, isDelayedTopic } from './machine/delayed-topic.js';
 import { isPassing } from './gateway/mqtt-reasons.js';
 import type { SessionEntry } from './session-entry.js';
 import { findPacketFiltersMax } from './subscription-requests.js';
+import type { Subjects } from '../../cluster/access/grants.js';
 import type { Principal } from '../../cluster/access/principal.js';
 import type { Holding } from '../../cluster/access/usage.js';
 import { findTenant, toClusterName } from '../../core/tenant-names.js';
@@ -249,7 +250,7 @@ export class ClientHandshake implements PacketHandlers {
       if (connack !== undefined) connection.send(connack);
       connection.admit({ silenceMs: terms.silenceMs, keepsLarge: level < 5 });
       this.#asking = asking;
-      this.#checkRights(client, opened);
+      this.#checkRights(client, principal, opened);
       client.open(opened);
       connection.proceed();
       return true;
@@ -273,13 +274,14 @@ export class ClientHandshake implements PacketHandlers {
     });
   }
 
-  /** A stored session may have joined a group before the option `sharedGroups` gave that to other users. */
-  #checkRights(client: BrokerClient, entry: SessionEntry): void {
-    const { gate, reports } = this.#context;
+  /** A stored session may have subscribed with other rights: earlier ones, or those of another listener. */
+  #checkRights(client: BrokerClient, principal: Principal, entry: SessionEntry): void {
+    const { reports } = this.#context;
     const { subscriptions } = entry.session;
-    for (const { text, group } of subscriptions.values()) {
-      if (gate.mayJoin(client.user, group)) continue;
-      reports.add('filtersRefused', client.clientId, 'its group now belongs to other users', text);
+    for (const { text, filter, group } of subscriptions.values()) {
+      const why = this.#findWhyLost(client.user, principal, { filter, group });
+      if (why === undefined) continue;
+      reports.add('filtersRefused', client.clientId, why, text);
       void entry.unsubscribe(text);
     }
     this.#asking?.open({
@@ -287,6 +289,15 @@ export class ClientHandshake implements PacketHandlers {
       subscriptions: () => subscriptions.values(),
       onFailure: () => client.close(codes.busy, 'its rights cannot be checked now'),
     });
+  }
+
+  #findWhyLost(user: string | undefined, principal: Principal, wanted: Subjects['mqtt-subscribe']): string | undefined {
+    const { filter, group } = wanted;
+    if (!this.#context.gate.mayJoin(user, group)) return 'its group now belongs to other users';
+    // Each message of such a filter is checked. A member of a group would take messages from the others, and then drop them.
+    if (group === undefined && !principal.readsAllMqtt) return undefined;
+    const isAllowed = this.#mount?.has(filter) !== false && principal.allows('mqtt-subscribe', wanted);
+    return isAllowed ? undefined : 'its stored session has a filter that it may not subscribe to';
   }
 
   /** Counts the connection for its user, or refuses it. */

@@ -169,7 +169,8 @@ export class AskingConnection implements PacketConnection {
         const parsed = parseFilter(filter);
         return parsed === undefined ? [] : { filter: parsed.filter, group: parsed.group, qos };
       });
-      return asked.prepareFilters(wanted, client.subscriptions());
+      // Without a question nothing would give the event loop a turn between many such packets.
+      return wanted.length === 0 ? undefined : asked.prepareFilters(wanted, client.subscriptions());
     }
     if (packet.kind !== 'publish') return undefined;
     const resolved = this.#aliases.resolve(packet);

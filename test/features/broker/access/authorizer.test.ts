@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
+import { mock } from 'node:test';
 import type { IConnectPacket } from 'mqtt-packet';
 import { sleep } from '../../../../src/core/time/waiting.js';
 import { aclFileToRights, readAclFile } from '../../../../src/features/broker/access/acl-file.js';
-import type { Authorizer, Ruling } from '../../../../src/features/broker/access/asked-rights.js';
+import { AskedRights, type Authorizer, type Ruling } from '../../../../src/features/broker/access/asked-rights.js';
 import { BrokerFixture, leave, message } from '../broker-fixture.js';
 import type { RawClient } from '../gateway/mqtt-fixture.js';
 
@@ -128,5 +129,26 @@ describe('a broker with an authorizer', () => {
     assert.deepEqual(await resume('down'), []);
     assert.deepEqual(await resume(undefined), ['allow/a', 'ignore/yes']);
     assert.deepEqual(await resume('deny'), []);
+  });
+
+  it('takes a stored session out of a group that the service now denies, so that it swallows no message', async () => {
+    const { fixture, service, say, greet } = await start();
+    const [first] = await greet(stored);
+    const worker = await fixture.connect('w');
+    for (const member of [first, worker]) await say(member, toSubscribe('$share/jobs/allow/a'));
+    await leave(first);
+    service.ruling = 'deny';
+    await greet(stored);
+    service.ruling = undefined;
+    const answers = await say(worker, ...['1', '2', '3', '4'].map((text) => message('allow/a', text, 1)));
+    assert.equal(answers.filter((answer) => answer.includes('allow/a')).length, 4);
+  });
+
+  it('does not go through all subscriptions for a request without a valid filter', async () => {
+    const { fixture, say } = await start();
+    const client = await fixture.connect('c');
+    const prepare = mock.method(AskedRights.prototype, 'prepareFilters');
+    const answers = await say(client, toSubscribe('a/#/b')).finally(() => prepare.mock.restore());
+    assert.deepEqual([answers, prepare.mock.callCount()], [['suback 143'], 0]);
   });
 });
