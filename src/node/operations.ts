@@ -318,7 +318,10 @@ async function* onlyReceived(events: AsyncIterable<BusEvent>, caller: RightHolde
 function requireGroup(patterns: readonly string[], caller: RightHolder): void {
   caller.require('manage', 'cluster');
   for (const { text } of patterns.flatMap((pattern) => parsePattern(pattern))) {
-    caller.require('subscribe', text.replaceAll('**', '%/%').replaceAll('*', '%'));
+    // No right names the segment `%`, so only a wildcard matches it, and only `**` matches both depths.
+    for (const deep of ['%', '%/%/%/%/%/%/%/%']) {
+      caller.require('subscribe', text.replaceAll('**', deep).replaceAll('*', '%'));
+    }
   }
   if (caller.deviceScope === undefined) return;
   throw new ClusterError('unauthorized', `${caller.name} is limited to some devices, so it joins no group`, {

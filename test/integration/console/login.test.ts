@@ -113,6 +113,8 @@ describe('logins of people and scripts', function suite() {
     const some = withToken((await create('root', { rights: { manage: ['cluster'], subscribe: ['/a/*'] } })).token);
     assert.match((await run(backup, some)).notes, /lacks the right manage for "resources"/);
     assert.match((await run('sub /a/** --group g', some)).notes, /lacks the right subscribe/);
+    const deep = withToken((await create('root', { rights: { manage: ['cluster'], subscribe: ['/a/*/*'] } })).token);
+    assert.match((await run('sub /a/** --group g', deep)).notes, /lacks the right subscribe/);
     const reader = withToken((await create('root', { rights: { subscribe: ['/**'] } })).token);
     assert.match((await run('sub /a/b --group g', reader)).notes, /lacks the right manage/);
     const member = run('sub /a/* --group g --count 1', some);
