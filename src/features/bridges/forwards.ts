@@ -9,9 +9,13 @@ import {
   readHops,
   readRouteMark,
   routeHeader,
+  type RouteMark,
+  routeMarkToText,
   viaHeader,
   withoutHeaders,
 } from './machine/marks.js';
+import { fallbackOf, findAmong, joinTraits, type PastForwards, readPastForwards } from './machine/past-forwards.js';
+import { followRoute, hasSameWhere } from './machine/route-traits.js';
 import type { WindowItem } from './machine/send-window.js';
 import { shortLivedBytes } from '../../io/mqtt/machine/short-lived-bytes.js';
 import type { BridgeMessage } from './api/bridge.js';
@@ -32,6 +36,8 @@ export interface Match {
   readonly route: number;
   readonly forward: Forward;
   readonly captures: Texts;
+  /** See `RouteMark`. */
+  readonly among: string;
   /** That of the last message. Most messages of a topic have the same. */
   address?: Address;
 }
@@ -49,8 +55,12 @@ const topicsMax = 100_000;
 export class Forwards {
   readonly #forwards: readonly Forward[];
   readonly #known = new Map<string, readonly Match[]>();
+  readonly #amongAll: string;
+  readonly #findPast: ReturnType<typeof readPastForwards> | undefined;
 
-  constructor(forwards: readonly Forward[]) {
+  constructor(forwards: readonly Forward[], past?: readonly PastForwards[]) {
+    this.#amongAll = `${fallbackOf(forwards)}:${joinTraits(forwards)}`;
+    this.#findPast = past && readPastForwards(past);
     this.#forwards = forwards;
   }
 
@@ -58,19 +68,23 @@ export class Forwards {
   match(topic: string, isSent: boolean): readonly Match[] {
     const matches = this.#known.get(topic) ?? this.#learn(topic);
     if (matches.length > 0 || !isSent) return matches;
-    const route = Math.max(
-      0,
-      this.#forwards.findIndex(({ patterns }) => patterns.length === 0),
-    );
+    const route = fallbackOf(this.#forwards);
     const forward = this.#forwards[route];
-    return forward === undefined ? [] : [{ route, forward, captures: {} }];
+    return forward === undefined ? [] : [{ route, forward, captures: {}, among: this.#amongAll }];
   }
 
-  /** Throws if the mapping fails. */
+  /** The headers of a record with a whole mark. A record of an earlier release gets it from the forwards under which it came. */
+  completeHeaders({ topic, headers, sequence }: StreamEvent): Texts {
+    const mark = readRouteMark(headers);
+    if (mark.among !== undefined) return headers;
+    return { ...headers, [routeHeader]: routeMarkToText({ ...mark, among: this.#amongOf(topic, sequence, mark) }) };
+  }
+
+  /** Throws if the mapping fails, if the forward of the record is gone, or if the record does not meet its condition. */
   toMessage(record: StreamEvent, origin: string): BridgeMessage {
-    const { kind, index } = readRouteMark(record.headers);
-    const match = this.match(record.topic, kind === 'sent')[index];
-    if (match === undefined) throw new Error('no forward matches its topic any more');
+    const mark = readRouteMark(record.headers);
+    const { kind, index } = mark;
+    const { match, isWhereNew } = this.#follow(record, mark);
     const { sequence, timeMs } = record;
     const id =
       (kind === 'sent' ? findGivenId(record.headers, index) : undefined) ??
@@ -78,6 +92,11 @@ export class Forwards {
       `${origin}-${timeMs}-${sequence}`;
     const { route, forward } = match;
     const event = toEvent(record, match, id);
+    // An earlier release may have taken the record under a file that nobody knows any more.
+    const isUnasked = isWhereNew || (mark.among === undefined && !forward.asksTime);
+    if (isUnasked && forward.where?.(event) === false) {
+      throw new Error('it does not meet the where that its forward has now');
+    }
     const { topic, key, headers } = addressOf(match, event, origin);
     const value = forward.value === undefined ? event.value : forward.value(event);
     // Bytes that were decoded only for a condition travel unchanged.
@@ -85,15 +104,44 @@ export class Forwards {
     return { id, sequence, timeMs, route, topic, key: record.key ?? key, value, payload, headers, event };
   }
 
+  #amongOf(topic: string, sequence: number, { kind }: RouteMark): string {
+    const past = this.#findPast?.(sequence);
+    const isSent = kind === 'sent';
+    return past === undefined ? (this.match(topic, isSent)[0]?.among ?? '') : findAmong(past, topic, isSent);
+  }
+
+  #follow({ topic, sequence }: StreamEvent, mark: RouteMark): { match: Match; isWhereNew: boolean } {
+    const among = mark.among ?? this.#amongOf(topic, sequence, mark);
+    const usual = this.match(topic, mark.kind === 'sent')[mark.index];
+    if (usual?.among === among) return { match: usual, isWhereNew: false };
+    const [list = '', fallback] = among.split(':').toReversed();
+    const before = list.split(',');
+    const place = fallback === undefined ? mark.index : Number(fallback);
+    const matches = this.match(topic, false);
+    const candidates =
+      fallback === undefined
+        ? matches
+        : this.#forwards.map(
+            (forward, route) => matches.find((each) => each.route === route) ?? { route, forward, captures: {}, among },
+          );
+    const after = candidates.map(({ forward }) => forward.traits);
+    const match = candidates[followRoute(before, place, after) ?? -1];
+    if (match === undefined) {
+      throw new Error('its forward was removed, or has changed too much: put it back as it was, and replay');
+    }
+    return { match, isWhereNew: !hasSameWhere(before[place] ?? '', match.forward.traits) };
+  }
+
   #learn(topic: string): readonly Match[] {
     const segments = topicToSegments(topic);
+    const among = findAmong(this.#forwards, topic, false);
     const matches = this.#forwards.flatMap((forward, route) => {
       const pattern = forward.patterns.find((each) => matchesSegments(each.segments, segments));
       if (pattern === undefined) return [];
       const captures = Object.entries(readCaptures(pattern, topic)).map(
         ([name, segment]) => [name, segmentToText(segment)] as const,
       );
-      return [{ route, forward, captures: Object.fromEntries([...captures, ['messageId', '']]) }];
+      return [{ route, forward, among, captures: Object.fromEntries([...captures, ['messageId', '']]) }];
     });
     if (this.#known.size >= topicsMax) this.#known.clear();
     this.#known.set(topic, matches);

@@ -1,3 +1,4 @@
+import { must } from '../../core/assert.js';
 import { ClusterError, errorText, withoutCode } from '../../core/errors.js';
 import { hashText } from '../../core/hash.js';
 import { Pending } from '../../core/pending.js';
@@ -156,15 +157,15 @@ export class Intake {
         return undefined;
       }
       const key = sent?.key;
-      const { parts, name } = this.#file;
+      const { parts } = this.#file;
       const part = parts === 1 ? 0 : hashText(key ?? findKey(event, match, id)) % parts;
-      while (this.#writers.length <= part) {
-        this.#writers.push(new QueueWriter(queueName(name, this.#writers.length), this.#parts));
-      }
       const waits = !mayRepeat && this.#file.ack === 'delivered';
-      const headers = this.#mark(event.headers, index, sent !== undefined, waits ? this.#parts.self : '');
+      const kind = sent === undefined ? 'event' : 'sent';
+      const mark = routeMarkToText({ kind, index, waiter: waits ? this.#parts.self : '', among: match.among });
+      // A mark that a publisher has set is replaced.
+      const headers = { ...event.headers, [routeHeader]: mark };
       const value = queues.encode(event.value);
-      const stored = this.#writers[part]?.write({ topic, source, id, key, headers, value, mayRepeat });
+      const stored = this.#writerOf(part).write({ topic, source, id, key, headers, value, mayRepeat });
       // A report is acknowledged when the queue has it, whatever `ack` says: a repetition would get no second receipt.
       return mayRepeat ? stored : this.#acknowledge(id, stored);
     } catch (error) {
@@ -176,10 +177,11 @@ export class Intake {
     }
   }
 
-  /** A mark that a publisher has set is replaced. */
-  #mark(headers: BusEvent['headers'], index: number, isSent: boolean, waiter: string): BusEvent['headers'] {
-    if (index === 0 && !isSent && waiter === '' && headers[routeHeader] === undefined) return headers;
-    return { ...headers, [routeHeader]: routeMarkToText({ kind: isSent ? 'sent' : 'event', index, waiter }) };
+  #writerOf(part: number): QueueWriter {
+    while (this.#writers.length <= part) {
+      this.#writers.push(new QueueWriter(queueName(this.#file.name, this.#writers.length), this.#parts));
+    }
+    return must(this.#writers[part], 'the writer of a part');
   }
 
   #acknowledge(id: string, stored: Promise<void> | undefined): Promise<unknown> | undefined {

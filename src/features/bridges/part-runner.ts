@@ -2,6 +2,7 @@ import { ClusterError, readField } from '../../core/errors.js';
 import { Alarm } from '../../core/time/alarm.js';
 import { within } from '../../core/time/waiting.js';
 import { readRouteMark } from './machine/marks.js';
+import { notePastForwards } from './machine/past-forwards.js';
 import { type Progress, progressToBytes } from './machine/progress.js';
 import type { BridgePartInfo, BridgeState } from './api.js';
 import type { StreamEvent } from '../../state/streams/api.js';
@@ -156,9 +157,11 @@ export class PartRunner {
     const { clock, self } = this.#parts;
     const beganMs = clock.now();
     if (beganMs >= this.#leaseFromMs) this.#progress = { ...this.#progress, node: self };
-    const progress = { ...this.#progress, ...this.#sender.window.progress() };
+    const sending = this.#sender.window.progress();
+    const needed = sending.open[0]?.[0] ?? sending.position;
+    const past = notePastForwards(this.#progress.past ?? [], this.file.forwards, { needed, end: this.home.log.next });
+    const progress = { ...this.#progress, ...sending, past };
     this.#isChanged = false;
-    const needed = progress.open[0]?.[0] ?? progress.position;
     try {
       await this.home.saveProgress(progressToBytes(progress));
     } catch (error) {

@@ -15,6 +15,8 @@ import {
   routeMarkToText,
   withoutHeaders,
 } from './machine/marks.js';
+import { joinTraits } from './machine/past-forwards.js';
+import { followRoute } from './machine/route-traits.js';
 import { valueBytesMax } from '../../io/storage/machine/record-writer.js';
 import type { ReceivedMessage } from './api/bridge.js';
 import type { BusEvent, PublishOptions, Receipt } from '../../cluster/bus/api.js';
@@ -58,16 +60,30 @@ export class Receiver {
     return this.#inTurn(() => this.#deliverAll(batch));
   }
 
-  replay(letters: readonly StreamEvent[]): Promise<void> {
-    return this.deliver(
-      letters.map(({ headers, value, key }) => ({
-        route: readRouteMark(headers).index,
+  /** A letter whose subscription is gone stays a dead letter. */
+  async replay(letters: readonly StreamEvent[]): Promise<void> {
+    const after = this.#file.subscriptions.map(({ traits }) => traits);
+    const batch: ReceivedMessage[] = [];
+    for (const letter of letters) {
+      const { headers, value, key } = letter;
+      const { index, among } = readRouteMark(headers);
+      const route = among === undefined || index < 0 ? index : followRoute(among.split(','), index, after);
+      if (route === undefined) {
+        await this.#dead.add(
+          letter,
+          'its subscription was removed, or has changed too much: put it back as it was, and replay',
+        );
+        continue;
+      }
+      batch.push({
+        route,
         topic: headers[topicHeader] ?? '',
         payload: value instanceof Uint8Array ? value : new Uint8Array(0),
         headers: withoutHeaders(headers, [routeHeader, topicHeader]),
         ...(key === undefined ? {} : { key }),
-      })),
-    );
+      });
+    }
+    await this.deliver(batch);
   }
 
   stop(): void {
@@ -175,7 +191,8 @@ export class Receiver {
       .slice(0, headersMax - 1);
     // Without a route, a replay does not publish it.
     const isCut = payload.length > letterBytesMax;
-    const mark = routeMarkToText({ kind: 'received', index: isCut ? -1 : route, waiter: '' });
+    const among = joinTraits(this.#file.subscriptions);
+    const mark = routeMarkToText({ kind: 'received', index: isCut ? -1 : route, waiter: '', among });
     const headers = { ...Object.fromEntries(kept), [routeHeader]: mark, [topicHeader]: topic.slice(0, 2048) };
     const letter = {
       topic: `/bridge/${name}/received`,

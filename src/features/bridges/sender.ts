@@ -39,7 +39,7 @@ export class Sender {
     this.#file = file;
     this.#parts = parts;
     this.#origin = progress.origin;
-    this.#forwards = new Forwards(file.forwards);
+    this.#forwards = new Forwards(file.forwards, progress.past);
     this.window = new SendWindow(file.sending, progress);
     this.#alarm = new Alarm(parts.clock, () => this.run());
   }
@@ -157,7 +157,7 @@ export class Sender {
     const failure = `${reason}: ${this.#file.secrets.describe(text)}`;
     while (!this.#isStopped && item.stage !== 'finished') {
       try {
-        await dead.add(item.record, failure);
+        await dead.add({ ...item.record, headers: this.#forwards.completeHeaders(item.record) }, failure);
         this.window.drop(item, reason);
         this.#report([item], failure);
       } catch (error) {

@@ -1,6 +1,7 @@
 import { assert } from '../../../core/assert.js';
 import { ClusterError, errorText, readField, withoutCode } from '../../../core/errors.js';
 import { secretOptionError } from '../../../core/option-checks.js';
+import { toJson } from '../../../core/plain-json.js';
 import { isRecord, pathToText } from '../../../config/faults.js';
 import {
   type Field,
@@ -102,6 +103,14 @@ export class Fields implements BridgeSettings {
 
   names(): readonly string[] {
     return Object.keys(this.#values);
+  }
+
+  /** Each field as one text, whatever the order and the spelling of the names are. It does not count as read. */
+  describe(): readonly (readonly [name: string, text: string])[] {
+    return Object.entries(this.#values)
+      .filter(([, value]) => value !== undefined && value !== null)
+      .map(([name, value]) => [name.toLowerCase().replaceAll(/[_-]/g, ''), toJson(value)] as const)
+      .toSorted(([left], [right]) => (left < right ? -1 : 1));
   }
 
   text(name: string): string | undefined {

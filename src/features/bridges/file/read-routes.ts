@@ -5,6 +5,7 @@ import { isText } from '../../../io/mqtt/machine/read-fields.js';
 import { filterToPattern, findMqttTopic } from '../../../io/mqtt/machine/topic-map.js';
 import { errorText, withoutCode } from '../../../core/errors.js';
 import { affixFields, forwardFields, mqttFilter, subscriptionFields, valueFields } from '../options.js';
+import { type RouteTexts, textsToTraits } from '../machine/route-traits.js';
 import type { OfEvent } from './field-kinds.js';
 import type { Fields } from './fields.js';
 import { fields as declare } from '../../../config/kinds.js';
@@ -16,6 +17,8 @@ export interface Route {
   readonly value: OfEvent<unknown> | undefined;
   /** The topic on the other side. */
   readonly topic: OfEvent<string>;
+  /** What stored messages know it by. */
+  readonly traits: string;
 }
 
 /** An item of `forwards`. Without patterns, it takes only what is sent to the bridge. */
@@ -25,6 +28,27 @@ export interface Forward extends Route {
   readonly headers: readonly (readonly [string, OfEvent<string>])[];
   /** Events of one topic have the same remote topic and key. */
   readonly isFixedByTopic: boolean;
+  /** Its condition can give another answer later. */
+  readonly asksTime: boolean;
+}
+
+type FieldGroups = ReadonlyMap<string, keyof RouteTexts>;
+
+const forwardGroups = groupFields(['remotetopic', 'prefix', 'suffix', 'table'], ['from', 'localtopic']);
+const subscriptionGroups = groupFields(['remotetopic'], ['to', 'localtopic', 'prefix', 'suffix']);
+
+function groupFields(remote: readonly string[], local: readonly string[]): FieldGroups {
+  return new Map<string, keyof RouteTexts>([
+    ...remote.map((name) => [name, 'remote'] as const),
+    ...local.map((name) => [name, 'local'] as const),
+    ['where', 'where'],
+  ]);
+}
+
+function readTraits(fields: Fields, groups: FieldGroups): string {
+  const texts = { remote: '', local: '', where: '', rest: '' };
+  for (const [name, text] of fields.describe()) texts[groups.get(name) ?? 'rest'] += `${name}=${text};`;
+  return textsToTraits(texts);
 }
 
 /** Reads an item of `forwards`. */
@@ -44,6 +68,8 @@ export function readForward(fields: Fields, type: string): Forward {
     key: fields.takeOne(forwardFields, 'key'),
     headers: Object.entries(fields.takeOne(forwardFields, 'headers') ?? {}),
     isFixedByTopic: !/\b(?:value|headers|source|nowMs|messageId)\b|\(/.test(texts),
+    asksTime: fields.describe().some(([name, text]) => name === 'where' && /\bnowMs\b/.test(text)),
+    traits: readTraits(fields, forwardGroups),
   };
 }
 
@@ -53,17 +79,19 @@ const remoteFilter = declare({ remoteTopic: mqttFilter });
 export function readSubscription(fields: Fields, type: string): Route {
   fields.captures = ['key', 'messageId'];
   const to = fields.takeOne(subscriptionFields, 'to');
-  if (to !== undefined) return { ...readValueFields(fields, true), topic: to };
+  const traits = readTraits(fields, subscriptionGroups);
+  if (to !== undefined) return { ...readValueFields(fields, true), topic: to, traits };
   const root = fields.takeOne(subscriptionFields, 'localTopic') === undefined ? type : 'mqtt';
   const filter = type === 'mqtt' ? fields.take(remoteFilter).remoteTopic : undefined;
   const path = readTopic(fields, 'localTopic', filter, ({ topic }) => topic);
   return {
     ...readValueFields(fields, root !== 'mqtt'),
+    traits,
     topic: (event) => `/${root}/${path(event).split('/').map(topicSegment).join('/')}`,
   };
 }
 
-function readValueFields(fields: Fields, wantsValues: boolean): Omit<Route, 'topic'> {
+function readValueFields(fields: Fields, wantsValues: boolean): Omit<Route, 'topic' | 'traits'> {
   const { where, value, decode } = fields.take(valueFields);
   const usual = wantsValues || where !== undefined || value !== undefined ? 'auto' : 'bytes';
   return { where, value, decode: decoders[decode ?? usual] };

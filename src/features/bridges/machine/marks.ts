@@ -24,25 +24,30 @@ const noHops: readonly string[] = [];
 /** How a record came to its bridge. */
 export interface RouteMark {
   readonly kind: 'event' | 'sent' | 'received';
-  /** Which of the forwards that match its topic. So the record keeps its meaning when other forwards are added. For `received`, the subscription. */
+  /** Which of the forwards that matched its topic when it came. For `received`, the subscription. */
   readonly index: number;
   /** The node that waits for the delivery, or the empty text. */
   readonly waiter: string;
+  /**
+   * The traits of the routes among which `index` counts, with commas. If no pattern matched a sent message, the place of its forward, a colon,
+   * and the traits of all forwards. Earlier releases neither write nor read it.
+   */
+  readonly among: string | undefined;
 }
 
-const usualMark: RouteMark = { kind: 'event', index: 0, waiter: '' };
+const usualMark: RouteMark = { kind: 'event', index: 0, waiter: '', among: undefined };
 
 /** The value of `routeHeader`. */
-export function routeMarkToText({ kind, index, waiter }: RouteMark): string {
-  return `${kind} ${index} ${waiter}`;
+export function routeMarkToText({ kind, index, waiter, among = '' }: RouteMark): string {
+  return `${kind} ${index} ${waiter} ${among}`;
 }
 
-/** Most records have no such header. */
+/** Most records of earlier releases have no such header. */
 export function readRouteMark(headers: Readonly<Record<string, string>>): RouteMark {
   const text = headers[routeHeader];
   if (text === undefined) return usualMark;
-  const [kind, index, waiter = ''] = text.split(' ');
-  return { kind: kind === 'sent' || kind === 'received' ? kind : 'event', index: Number(index), waiter };
+  const [kind, index, waiter = '', among] = text.split(' ');
+  return { kind: kind === 'sent' || kind === 'received' ? kind : 'event', index: Number(index), waiter, among };
 }
 
 /** A copy without some headers. */

@@ -1,6 +1,7 @@
 import { ClusterError, readField } from '../../../core/errors.js';
 import { bytesToText, textToBytes } from '../../../core/text.js';
 import type { BridgeCounters } from '../api/bridge-results.js';
+import type { PastForwards } from './past-forwards.js';
 
 /** Sequences from the first number to before the second one. */
 export type Span = readonly [first: number, next: number];
@@ -26,6 +27,8 @@ export interface Progress extends SendProgress {
   readonly paused: boolean;
   /** The first dead letter that was not replayed, and the id of its stream. */
   readonly replay: readonly [stream: string, sequence: number];
+  /** Missing if an earlier release has made the progress. */
+  readonly past?: readonly PastForwards[];
 }
 
 /** The progress of a new queue. */
