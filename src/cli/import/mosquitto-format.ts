@@ -30,7 +30,9 @@ function convert(lines: readonly ConfLine[]): Imported {
   const note = (text: string): void => void notes.add(text);
   const sections = toSections(lines);
   const { all, isPerListener } = sections;
-  const listeners = sections.listeners.flatMap((one) => convertListener(one, isPerListener ? one : all, note) ?? []);
+  const listeners = sections.listeners.flatMap(
+    (one) => convertListener(one, { shared: isPerListener ? one : all, all }, note) ?? [],
+  );
   const names = new Set<string>();
   const bridges = sections.bridges.flatMap((one) => convertBridge(one, names, note) ?? []);
   const isPersistent = all.take('persistence')?.flag() === true;

@@ -17,13 +17,18 @@ export interface ImportedListener {
  */
 export function convertListener(
   section: ConfSection,
-  shared: ConfSection,
+  { shared, all }: { readonly shared: ConfSection; readonly all: ConfSection },
   note: (text: string) => void,
 ): ImportedListener | undefined {
   const needsCertificate = section.take('require_certificate')?.flag() === true;
   const tls = readTls(section, needsCertificate);
   if (typeof tls === 'string') {
     section.leaveOut(tls);
+    return undefined;
+  }
+  const byCertificate = usesIdentity(section) && tls !== undefined;
+  if (byCertificate && !needsCertificate) {
+    section.leaveOut('its listener takes users from certificates or keys, but has no require_certificate');
     return undefined;
   }
   const isWebSocket = section.take('protocol')?.choice('mqtt', 'websockets') === 'websockets';
@@ -35,9 +40,13 @@ export function convertListener(
   const mountPoint = readMountPoint(section.take('mount_point'), note);
   const isLocalOnly = section.take('listener', 'port', 'bind_address') === undefined;
   if (isLocalOnly) note('the file has no listener, so only clients on this machine can connect');
-  const byCertificate = usesIdentity(section) && needsCertificate && tls !== undefined;
+  if (url.includes('//[::]:'))
+    note('A LISTENER ON :: NOW ALSO TAKES IPV4; give it one address, or close that in a firewall');
+  // A plugin may have refused clients and topics, which nothing does now.
+  const hasPlugin = [...shared.lines, ...all.lines].some(({ option }) => /^(?:auth_|global_)?plugin$/.test(option));
+  if (hasPlugin) note('WHAT A PLUGIN HAS REFUSED IS NOW ALLOWED to users who can log in; give its rules as aclFile');
   const aclFile = shared.take('acl_file')?.path();
-  const logins = readLogins(shared, isLocalOnly, byCertificate ? () => undefined : note);
+  const logins = readLogins(shared, { isLocalOnly, hasPlugin }, byCertificate ? () => undefined : note);
   return {
     section,
     place: { url, ...withoutUndefined({ tls, mountPoint }) },
@@ -110,13 +119,14 @@ function usesIdentity(section: ConfSection): boolean {
   return true;
 }
 
-function readLogins(shared: ConfSection, isLocalOnly: boolean, note: (text: string) => void): object {
+function readLogins(
+  shared: ConfSection,
+  { isLocalOnly, hasPlugin }: { readonly isLocalOnly: boolean; readonly hasPlugin: boolean },
+  note: (text: string) => void,
+): object {
   const file = shared.take('password_file')?.path();
-  // A plugin may have refused clients and topics, which nothing does now.
-  const hasPlugin = shared.lines.some(({ option }) => /^(?:auth_|global_)?plugin$/.test(option));
   const anonymous = shared.take('allow_anonymous');
   const isWanted = anonymous?.flag() ?? isLocalOnly;
-  if (hasPlugin) note('WHAT A PLUGIN HAS REFUSED IS NOW ALLOWED to users with a password; give its rules as aclFile');
   if (hasPlugin && isWanted) anonymous?.leaveOut('the plugin that limited such clients is missing');
   const open = isWanted && !hasPlugin ? { allowAnonymous: true } : undefined;
   if (file !== undefined) return { logins: [{ kind: 'password-file', file }], ...open };

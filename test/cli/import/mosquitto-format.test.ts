@@ -30,6 +30,7 @@ function pick(imported: Imported, ...names: readonly string[]): unknown[] {
   return names.map((name) => readField(broker, name));
 }
 
+const tlsLines = 'certfile c\nkeyfile k\ncafile a\n';
 const passwords = [{ kind: 'password-file', file: '/m/pass word' }];
 
 describe('the import of a mosquitto.conf', () => {
@@ -90,13 +91,38 @@ describe('the import of a mosquitto.conf', () => {
 
   it('opens nothing that mosquitto has protected in a way that is missing here', async () => {
     const open = 'allow_anonymous true\nlistener 8883\n';
-    for (const lines of ['psk_hint a', 'certfile c\nkeyfile k\ncapath d\nrequire_certificate true', 'certfile c']) {
+    for (const lines of [
+      'psk_hint a',
+      'certfile c\nkeyfile k\ncapath d\nrequire_certificate true',
+      'certfile c',
+      `${tlsLines}use_identity_as_username true`,
+    ]) {
       const imported = await convert(open + lines);
       assert.deepEqual(pick(imported, 'listen', 'allowAnonymous'), [undefined, undefined], lines);
       assert.ok(leftOutOf(imported).includes('2 listener'));
     }
     assert.deepEqual(pick(await convert(`${open}plugin a.so`), 'allowAnonymous'), [undefined]);
     assert.deepEqual(pick(await convert(`${open}bind_interface eth1`), 'listen'), [['mqtt://127.0.0.1:8883']]);
+  });
+
+  it('warns of each missing plugin, also of a global one and beside certificates', async () => {
+    const global = await convert('per_listener_settings true\nglobal_plugin a.so\nlistener 1\nallow_anonymous true');
+    assert.deepEqual(pick(global, 'allowAnonymous'), [undefined]);
+    const certified = await convert(
+      `plugin a.so\nlistener 1\n${tlsLines}require_certificate true\nuse_identity_as_username true`,
+    );
+    for (const { notes } of [global, certified]) assert.match(notes.join(), /WHAT A PLUGIN HAS REFUSED/);
+  });
+
+  it('warns that a listener for IPv6 also takes IPv4', async () => {
+    for (const lines of ['listener 1 ::', 'listener 1\nsocket_domain ipv6']) {
+      assert.match((await convert(lines)).notes.join(), /IPV4/);
+    }
+  });
+
+  it('keeps TLS for a bridge that trusts the authorities of the system', async () => {
+    const imported = await convert('connection c\naddress h:8883\ntopic #\nbridge_tls_use_os_certs true');
+    assert.match(toYaml(imported, 'bridges.yaml'), /mqtts:\/\/h:8883/);
   });
 
   it('takes limits, and those of listeners only if all agree', async () => {
