@@ -100,7 +100,7 @@ function createEvents(
   const sysEvents = new SysClientEvents({
     bus,
     clock,
-    isOn: limits.sysPeriodMs > 0,
+    isOn: limits.sysClientEvents,
     publishHere: (message) => parts().busRoutes.publishHere(message),
     hasGroups: () => parts().cluster.routes.hasGroups,
     publishShared: (message) => {

@@ -85,8 +85,10 @@ export const brokerLimits = fields({
   quotas: quotaFields,
   /** Connections of one client id from one host in a minute. Further ones wait up to 3 s; 0 turns this off. */
   connectsPerMinuteMax: count({ usual: 30, least: 0 }),
-  /** Time between two updates of the topics below `$SYS`; 0 publishes none. */
+  /** Time between two updates of the numbers below `$SYS`; 0 publishes none. */
   sysPeriodMs: duration({ usual: '10s', least: 0 }),
+  /** Publishes the id, user and address of each client that comes or goes below `$SYS/brokers`, as EMQX does. The same on every node. */
+  sysClientEvents: boolean({ usual: false }),
   /** Nodes that keep each session and each retained message. The same on every node. @defaultValue the option `copies` of the node, or 2 */
   sessionCopies: choice([1, 2, 3]),
   /** Messages that are kept for the sessions of nodes that are away, on all topics together. */

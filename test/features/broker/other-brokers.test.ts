@@ -160,8 +160,15 @@ describe('the topics below $SYS', () => {
     }
   });
 
+  it('name no client unless an option asks for it', async () => {
+    const fixture = await new BrokerFixture({ sysPeriodMs: 60_000 }).start();
+    const watcher = await subscribed(fixture, 'watcher', { topic: '$SYS/brokers/+/clients/#', qos: 0 });
+    await leave(await fixture.connect('lamp', { username: 'ann' }));
+    assert.deepEqual(watcher.take(), []);
+  });
+
   it('tell of the clients of all nodes, once for a shared subscription, and not on /mqtt', async () => {
-    const brokers = await startBrokers({ sysPeriodMs: 60_000 });
+    const brokers = await startBrokers({ sysClientEvents: true });
     const filter = '$SYS/brokers/+/clients/a%2Fb/+';
     const onBus: string[] = [];
     brokers.cluster.node('b').bus.subscribe('/mqtt/**', ({ topic }) => void onBus.push(topic));

@@ -11,7 +11,7 @@ import { toLevel } from './sys-values.js';
 export interface SysClientEventsDeps {
   readonly bus: BusApi;
   readonly clock: Clock;
-  /** False if the broker publishes nothing below `$SYS`. */
+  /** The option `sysClientEvents`. */
   readonly isOn: boolean;
   /** Gives a message to the subscribers on this node. */
   readonly publishHere: (message: Message) => void;
