@@ -89,6 +89,16 @@ for (const [type, database] of [
       );
     });
 
+    it('gives up a row for an error that it does not know, because other rows pass', async () => {
+      const table = await newTable('n int');
+      await query(`CREATE VIEW v${table} AS SELECT n FROM ${table} WHERE n > 0 WITH CHECK OPTION`);
+      await rig.start({ ...login, forwards: [{ from: '/out/**', table: `v${table}`, columns: { n: 'value' } }] });
+      await rig.send('/out/bad', -1);
+      await rig.fails(/check option/i);
+      await rig.send('/out/good', 1, 2);
+      await rig.settled(2, 1);
+    });
+
     it('keeps the latest value of each key, as JSON', async () => {
       const table = await newTable('device varchar(9) PRIMARY KEY, at bigint, data json');
       const columns = { device: 'value.device', at: 'value.timeMs', data: 'value.properties' };

@@ -19,6 +19,8 @@ export interface Bridges {
   resume(name: string): Promise<void>;
   /** Tries the dead letters again, with their ids. Resolves with their number. */
   replay(name: string): Promise<number>;
+  /** Moves the oldest message that has failed and waits again to the dead letters, one in each part. Resolves with their number. */
+  skip(name: string): Promise<number>;
   /** Adds an end on this node, for bridges with this `type` or scheme. */
   defineEnd(type: string, end: BridgeEnd): void;
 }

@@ -24,6 +24,8 @@ const peersContract = defineService('scalebus.bridge-peers', {
   methods: {
     report: call<void, NodeReport>({ idempotent: true }),
     command: call<Command, number>(),
+    // An earlier release takes each unknown command for `resume`.
+    skip: call<void, number>(),
     send: call<SentMessage>(),
     receipts: call<readonly Receipt[]>({ idempotent: true }),
   },
@@ -51,10 +53,11 @@ export class BridgePeers {
 
   /** Returns what ends the offer. */
   offer(bridge: RunningBridge): () => void {
-    const run = async (command: Command): Promise<number> => {
+    const run = async (command: Command | 'skip'): Promise<number> => {
       let count = 0;
       for (const runner of bridge.runners.values()) {
         if (command === 'replay') count += await runner.replay();
+        else if (command === 'skip') count += await runner.skip();
         else await runner.setPaused(command === 'pause');
       }
       return count;
@@ -64,6 +67,7 @@ export class BridgePeers {
       {
         report: () => bridge.report(),
         command: run,
+        skip: () => run('skip'),
         send: (message) => sendHere(bridge, message),
         receipts: (receipts) => bridge.intake.onReceipts(receipts),
       },
@@ -95,11 +99,14 @@ export class BridgePeers {
     );
   }
 
-  async command(name: string, command: Command): Promise<number> {
+  async command(name: string, command: Command | 'skip'): Promise<number> {
     const { parts, state } = await this.info(name);
     const nodes = [...new Set(parts.map(({ node }) => node))];
     const counts = await Promise.all(
-      nodes.map((node) => this.#client.command(command, { node, instanceId: name, timeoutMs: 600_000 })),
+      nodes.map((node) => {
+        const options = { node, instanceId: name, timeoutMs: 600_000 };
+        return command === 'skip' ? this.#client.skip(undefined, options) : this.#client.command(command, options);
+      }),
     );
     if (state === 'away') {
       throw new ClusterError('unavailable', `a part of bridge ${name} is away: ${command} again when it is back`);

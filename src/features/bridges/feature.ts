@@ -38,6 +38,7 @@ function createApi(host: FeatureHost): Bridges {
     pause: async (name) => void (await (await load()).peers.command(name, 'pause')),
     resume: async (name) => void (await (await load()).peers.command(name, 'resume')),
     replay: async (name) => (await load()).peers.command(name, 'replay'),
+    skip: async (name) => (await load()).peers.command(name, 'skip'),
     defineEnd: (type, end) => {
       if (!/^[a-z][a-z\d-]*$/.test(type)) {
         throw optionError('the type of an end', 'give small letters, digits and "-"', type);

@@ -54,6 +54,7 @@ export class NodeBridges {
         pause: async (name) => void (await peers.command(name, 'pause')),
         resume: async (name) => void (await peers.command(name, 'resume')),
         replay: (name) => peers.command(name, 'replay'),
+        skip: (name) => peers.command(name, 'skip'),
       },
       { id: 'node' },
     );

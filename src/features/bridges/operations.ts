@@ -81,6 +81,22 @@ export const operations = [
       show: ({ print }, replayed, { name }) => print({ name, replayed }, `dead letters replayed: ${replayed}`),
     },
   }),
+  defineOperation({
+    ...change,
+    summary: 'move the oldest failing message of a bridge to the dead letters',
+    wire: defineWire(service, 'skip', call<string, number>()),
+    http: 'POST /api/bridges/skip',
+    cli: {
+      usage: 'bridge skip <name>',
+      show: ({ print }, skipped, { name }) =>
+        print(
+          { name, skipped },
+          skipped > 0
+            ? `messages skipped: ${skipped}`
+            : 'no failed message waits; if one is in flight, pause the bridge first',
+        ),
+    },
+  }),
 ];
 
 /** The service of every node that uses bridges. Any instance answers for the whole cluster. */

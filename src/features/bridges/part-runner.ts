@@ -19,6 +19,8 @@ const lookMs = 1000;
 /** With `when_split: one`, a node sends for this time after its copy has confirmed it as the home. The next home waits longer. */
 const leaseMs = 4000;
 const drainMs = 2000;
+/** A failover or a restart of the server is no concern. */
+const troubleMs = 10_000;
 
 /** One part of a bridge, on the home of its queue. It stores the progress, and decides whether the part may be connected. */
 export class PartRunner {
@@ -35,6 +37,8 @@ export class PartRunner {
   #progress: Progress;
   #links: ServerLinks | undefined;
   #closing: Promise<void> | undefined;
+  #workedMs = 0;
+  #clearConcern: (() => void) | undefined;
   #isChanged = true;
   #isSaving = false;
   #isReplaying = false;
@@ -69,6 +73,7 @@ export class PartRunner {
 
   info(): BridgePartInfo {
     const health = this.#links?.failover.health();
+    const error = this.#findTrouble();
     return {
       part: this.#part,
       node: this.#parts.self,
@@ -80,9 +85,17 @@ export class PartRunner {
         url: label,
         state: 'standby',
         failures: 0,
+        ...(error !== undefined && index === this.#links?.failover.active ? { error } : {}),
         ...health?.[index],
       })),
     };
+  }
+
+  /** Resolves with the number of skipped messages. */
+  async skip(): Promise<number> {
+    if (!(await this.#sender.giveUpOldest())) return 0;
+    await this.#save();
+    return 1;
   }
 
   async setPaused(paused: boolean): Promise<void> {
@@ -114,6 +127,7 @@ export class PartRunner {
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#alarm.stop();
+    this.#clearConcern?.();
     this.#connectOrClose();
     await this.#closing;
     this.#sender.stop();
@@ -142,10 +156,32 @@ export class PartRunner {
     if (this.#isStopped) throw new ClusterError('unavailable', `bridge ${name} has moved or changed: replay again`);
   }
 
+  /** Why waiting messages cannot be written, in the words of the server. */
+  #findTrouble(): string | undefined {
+    const { window } = this.#sender;
+    const { waiting, inFlight } = window.counters(this.home.log.end);
+    if (this.#links === undefined || waiting + inFlight === 0) return undefined;
+    return window.trouble === undefined ? this.#links.lastError : this.file.secrets.describe(window.trouble);
+  }
+
+  #showTrouble(): void {
+    const { clock, concerns, name } = this.#parts;
+    const trouble = this.#findTrouble();
+    if (trouble === undefined) this.#workedMs = clock.now();
+    if (clock.now() - this.#workedMs < troubleMs) return this.#clearConcern?.();
+    this.#clearConcern = concerns.raise({
+      kind: 'stopped',
+      subject: `bridge ${name}, part ${this.#part}`,
+      message: `it cannot write: ${trouble}`,
+      remedy: `check its server; the messages wait in the queue. If one message is the cause, use scalebus bridge skip ${name}`,
+    });
+  }
+
   #look(): void {
     this.#alarm.set(this.#parts.clock.now() + lookMs);
     this.#sender.skip(this.home.log.first, 'queue-limit');
     this.#connectOrClose();
+    this.#showTrouble();
     if (this.#isSaving || !this.#isHome() || !(this.#isChanged || this.home.isStrict)) return;
     this.#isSaving = true;
     void this.#save()

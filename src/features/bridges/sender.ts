@@ -1,4 +1,5 @@
 import { must } from '../../core/assert.js';
+import { ClusterError } from '../../core/errors.js';
 import { Alarm } from '../../core/time/alarm.js';
 import { sleep } from '../../core/time/waiting.js';
 import { readRouteMark } from './machine/marks.js';
@@ -74,6 +75,13 @@ export class Sender {
     onProgress();
   }
 
+  /** Gives the oldest message that has failed to the dead letters. Resolves with false if there is none. */
+  async giveUpOldest(): Promise<boolean> {
+    const item = this.window.takeStuck();
+    if (item !== undefined) await this.#bury({ item, reason: 'attempts', text: 'skipped on request' });
+    return item?.stage === 'finished';
+  }
+
   stop(): void {
     this.#isStopped = true;
     this.#alarm.stop();
@@ -113,6 +121,7 @@ export class Sender {
         {
           sequence,
           key: message.key,
+          route: message.route,
           bytes: message.payload.length,
           keptBytes,
           attempts: 0,
@@ -137,6 +146,7 @@ export class Sender {
     }
   }
 
+  /** Throws if the server is at fault, which ends the link. */
   #settle(batch: readonly Outgoing[], failures: readonly BridgeFailure[]): void {
     const { clock, log, name: bridge, onProgress } = this.#parts;
     const retry = failures.find(({ kind }) => kind === 'retry');
@@ -149,6 +159,8 @@ export class Sender {
     for (const givenUp of this.window.settle(clock.now(), batch, failures)) void this.#bury(givenUp);
     if (this.#file.ack === 'delivered') this.#report(batch.filter(({ stage }) => stage === 'finished'));
     onProgress();
+    const fault = this.window.takeServerFault();
+    if (fault !== undefined) throw new ClusterError('unavailable', fault);
     this.run();
   }
 

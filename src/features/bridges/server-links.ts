@@ -38,6 +38,13 @@ interface Attempt {
 }
 
 const closeMs = 1000;
+const retryAfterMaxMs = 3_600_000;
+
+/** The pause that a server has asked for. */
+function findRetryAfterMs(cause: unknown): number {
+  const pauseMs = readField(readField(cause, 'details'), 'retryAfterMs');
+  return typeof pauseMs === 'number' && pauseMs > 0 ? Math.min(pauseMs, retryAfterMaxMs) : 0;
+}
 
 /** Runs the failover: keeps one link open, and probes better servers. */
 export class ServerLinks {
@@ -56,6 +63,7 @@ export class ServerLinks {
   #attempt: Attempt | undefined;
   /** Links that have sent and failed since the last answer. */
   #failedSenders = 0;
+  #lastError: string | undefined;
 
   /** Begins to connect. */
   constructor(file: BridgeFile, parts: BridgeParts, user: LinkUser) {
@@ -74,7 +82,12 @@ export class ServerLinks {
     return link === undefined || isLeaving === true ? 0 : (link.batchesMax ?? 1);
   }
 
-  /** Either `onAnswer` or `onClosed` follows. */
+  /** Why the last link has failed, until the next one is open and, if that link had sent, has an answer. */
+  get lastError(): string | undefined {
+    return this.#lastError;
+  }
+
+  /** Either `onAnswer` or `onClosed` follows. If `onAnswer` throws, the server has failed. */
   send(batch: readonly BridgeMessage[], onAnswer: (failures: readonly BridgeFailure[]) => void): void {
     const attempt = must(this.#attempt, 'the attempt of an open link');
     const link = must(attempt.link, 'an open link');
@@ -83,8 +96,11 @@ export class ServerLinks {
       const sent = link.send(batch);
       const { bus, clock, name } = this.#parts;
       const answer = link.hasDeadlines === true ? sent : within(clock, this.#file.sendTimeoutMs, sent);
-      onAnswer(await (bus.tracing === undefined ? answer : traceBatch(bus.tracing, name, batch, answer)));
+      const failures = await (bus.tracing === undefined ? answer : traceBatch(bus.tracing, name, batch, answer));
+      onAnswer(failures);
+      if (failures[0]?.kind === 'unclear' && failures.length === batch.length) return;
       this.#failedSenders = 0;
+      this.#lastError = undefined;
     };
     this.#watch(attempt, send());
   }
@@ -116,6 +132,7 @@ export class ServerLinks {
     );
     if (this.#attempt !== attempt || attempt.isLeaving === true) return;
     logger.info('a bridge is connected', this.#describe(server));
+    if (this.#failedSenders === 0) this.#lastError = undefined;
     this.failover.connected(clock.now());
     this.#tick();
     this.#receive(attempt).catch((error: unknown) => this.#fail(attempt, error));
@@ -148,10 +165,11 @@ export class ServerLinks {
       ...this.#describe(attempt.server),
       error,
     });
+    this.#lastError = error;
     if (attempt.hasSent === true) this.#failedSenders += 1;
     // A server that is slow to fail each batch looks like one that has worked for a while.
     const isSilent = this.#failedSenders > 1 || readField(cause, 'code') === 'deadline-exceeded';
-    this.failover.failed(this.#parts.clock.now(), error, isSilent);
+    this.failover.failed(this.#parts.clock.now(), error, isSilent, findRetryAfterMs(cause));
     attempt.cancel.cancel();
     void this.#close(attempt);
     this.#user.onClosed();

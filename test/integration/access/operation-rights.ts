@@ -75,7 +75,12 @@ export const addressesByRight: Readonly<Record<string, readonly string[]>> = {
     'POST /api/retained/remove',
   ],
   'view bridges': ['GET /api/bridges', 'GET /api/bridges/info'],
-  'manage bridges': ['POST /api/bridges/pause', 'POST /api/bridges/resume', 'POST /api/bridges/replay'],
+  'manage bridges': [
+    'POST /api/bridges/pause',
+    'POST /api/bridges/resume',
+    'POST /api/bridges/replay',
+    'POST /api/bridges/skip',
+  ],
   'view rules': ['GET /api/rules', 'GET /api/rules/info', 'GET /api/rules/live'],
   'manage rules': [
     'POST /api/rules/pause',
@@ -98,7 +103,7 @@ export const methodsWithoutRelay: Readonly<Record<string, string>> = {
   devices: 'products result',
   mqtt: 'clients endSession kick removeRetained',
   'mqtt-deny': 'allow deny list merge read',
-  bridges: 'info list pause replay resume',
+  bridges: 'info list pause replay resume skip',
   rules: 'check pause try',
   operations: 'addVoter beginBackup condition drain endBackup readBackup removeVoter resumeWrites',
 };

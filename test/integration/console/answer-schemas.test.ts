@@ -85,7 +85,7 @@ describe('the OpenAPI document', function document() {
     await check('rules/pause', { name: 'warm', paused: true });
     await until('bridges', '/***');
     for (const path of ['bridges', 'bridges/info?name=hook']) await check(path);
-    for (const path of ['pause', 'resume', 'replay']) await check(`bridges/${path}`, { name: 'hook' });
+    for (const path of ['pause', 'resume', 'replay', 'skip']) await check(`bridges/${path}`, { name: 'hook' });
     await check('resources/delete', { ids: ['rule/warm'] });
     await check('resources/rollback', {});
     await check('registry/put', { path: '/tariff', value: 'night' });

@@ -4,9 +4,10 @@ export interface BridgeFailure {
   readonly index: number;
   /**
    * `retry`: it comes again after a pause, and its key waits; later messages of this key in the batch SHOULD fail too. `refused` and `too-large`:
-   * it goes to the dead letters.
+   * it goes to the dead letters. `unclear`: the server has answered with an error that the message or the server may have caused. Give it for all
+   * messages of the failed request: the bridge sends them in halves, and gives one up only if others pass.
    */
-  readonly kind: 'retry' | 'refused' | 'too-large';
+  readonly kind: 'retry' | 'refused' | 'too-large' | 'unclear';
   readonly reason: string;
 }
 

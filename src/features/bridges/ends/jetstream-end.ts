@@ -162,6 +162,8 @@ async function toRefusal(session: Session, error: unknown, subject: string): Pro
     return { kind: 'retry', reason: `no stream of JetStream has the subject ${subject}` };
   }
   if (/permissions violation for publish/i.test(reason)) return { kind: 'retry', reason };
+  // A full stream and a full subject have the same code.
+  if (readField(error, 'name') === 'JetStreamApiError') return { kind: 'unclear', reason };
   throw isSilent
     ? new ClusterError('deadline-exceeded', `no answer within ${session.context.sendTimeoutMs} ms`)
     : error;

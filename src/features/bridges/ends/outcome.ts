@@ -19,6 +19,8 @@ export type Attempt<Data> = (items: readonly Item<Data>[]) => Promise<Refusal | 
 export class Outcome {
   readonly #batch: readonly BridgeMessage[];
   readonly #refusals = new Map<number, Refusal>();
+  /** The lanes of messages that have failed without a clear reason. */
+  readonly #unclear = new Map<string, Refusal>();
   readonly #clock: Clock;
   readonly #searchEnd: MonotonicMs;
   #hasStored = false;
@@ -46,11 +48,20 @@ export class Outcome {
   }
 
   fail(items: readonly Item<unknown>[], refusal: Refusal): void {
-    for (const { index } of items) this.#refusals.set(index, refusal);
+    for (const { index, message } of items) {
+      this.#refusals.set(index, refusal);
+      if (refusal.kind === 'unclear') this.#unclear.set(laneOf(message), refusal);
+    }
+  }
+
+  /** An earlier message of its key and topic comes again, so this one must not be sent now. It counts as failed too. */
+  waits({ message }: Item<unknown>): boolean {
+    return this.#unclear.size > 0 && this.#unclear.has(laneOf(message));
   }
 
   /** Sends items. If the server refuses them together, it sends halves, in order, until the bad ones are found. */
-  async send<Data>(items: readonly Item<Data>[], attempt: Attempt<Data>): Promise<void> {
+  async send<Data>(all: readonly Item<Data>[], attempt: Attempt<Data>): Promise<void> {
+    const items = this.#unclear.size === 0 ? all : all.filter((item) => !this.waits(item));
     if (items.length === 0) return;
     // A batch that needs many requests would miss its deadline again and again.
     if ((this.#hasStored || this.#refusals.size > 0) && this.#clock.now() > this.#searchEnd) {
@@ -64,7 +75,7 @@ export class Outcome {
 
   /** Continues like `send` with items that were refused together. */
   async split<Data>(items: readonly Item<Data>[], refusal: Refusal, attempt: Attempt<Data>): Promise<void> {
-    if (items.length === 1 || refusal.kind === 'retry') {
+    if (items.length === 1 || comesAgain(refusal)) {
       this.fail(items, refusal);
       return;
     }
@@ -77,13 +88,21 @@ export class Outcome {
   failures(): BridgeFailure[] {
     if (this.#refusals.size === 0) return [];
     const waiting = new Map<string, Refusal>();
-    return this.#batch.flatMap(({ route, topic, key }, index) => {
-      const lane = JSON.stringify([route, topic, key]);
+    return this.#batch.flatMap((message, index) => {
+      const lane = laneOf(message);
       const refusal = this.#refusals.get(index) ?? waiting.get(lane);
-      if (refusal?.kind === 'retry') waiting.set(lane, refusal);
+      if (refusal !== undefined && comesAgain(refusal)) waiting.set(lane, refusal);
       return refusal === undefined ? [] : [{ index, ...refusal }];
     });
   }
+}
+
+function laneOf({ route, topic, key }: BridgeMessage): string {
+  return JSON.stringify([route, topic, key]);
+}
+
+function comesAgain({ kind }: Refusal): boolean {
+  return kind === 'retry' || kind === 'unclear';
 }
 
 /** Groups values by a key, and keeps their order. */

@@ -24,6 +24,8 @@ interface Server {
   failures: number;
   error: string | undefined;
   notBeforeMs: number;
+  /** The end of the pause that it has asked for. No probe comes before. */
+  restsUntilMs: number;
   isTried: boolean;
   /** Infinite while a probe runs. */
   probeAtMs: number;
@@ -52,6 +54,7 @@ export class Failover {
       failures: 0,
       error: undefined,
       notBeforeMs: 0,
+      restsUntilMs: 0,
       isTried: false,
       probeAtMs: 0,
       goodProbes: 0,
@@ -90,12 +93,12 @@ export class Failover {
     this.#connectedMs = nowMs;
     for (const server of this.#better()) {
       server.goodProbes = 0;
-      if (server.probeAtMs < Infinity) server.probeAtMs = nowMs + this.#rules.probeMs;
+      if (server.probeAtMs < Infinity) server.probeAtMs = Math.max(nowMs + this.#rules.probeMs, server.restsUntilMs);
     }
   }
 
-  /** The attempt or the connection has failed. A server that has worked gets one more attempt, unless it `isSilent`. */
-  failed(nowMs: number, error: string, isSilent: boolean): void {
+  /** The attempt or the connection has failed. A server that has worked gets one more attempt, unless it `isSilent` or has asked for a pause. */
+  failed(nowMs: number, error: string, isSilent: boolean, askedMs = 0): void {
     const server = this.#servers[this.#current];
     if (server === undefined) return;
     const wasStable = this.active !== undefined && nowMs - this.#connectedMs >= stableMs;
@@ -103,9 +106,10 @@ export class Failover {
     if (wasStable) this.#beginAgain((better) => better.goodProbes > 0);
     server.error = error;
     server.goodProbes = 0;
-    if (wasStable && !isSilent) return;
+    if (wasStable && !isSilent && askedMs === 0) return;
     server.isTried = true;
-    server.notBeforeMs = nowMs + retryDelayMs(this.#rules, server.failures, this.#random);
+    server.notBeforeMs = nowMs + Math.max(askedMs, retryDelayMs(this.#rules, server.failures, this.#random));
+    server.restsUntilMs = nowMs + askedMs;
     server.failures += 1;
     if (this.#servers.some(({ isTried }) => !isTried)) return;
     this.#roundAtMs = nowMs + retryDelayMs(this.#rules, this.#rounds, this.#random);

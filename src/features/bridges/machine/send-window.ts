@@ -1,5 +1,6 @@
 import { type Retry, retryDelayMs } from '../../../core/time/backoff.js';
 import type { BridgeCounters, BridgeDropReason, BridgeFailure } from '../api/bridge-results.js';
+import { type Accused, Blame } from './blame.js';
 import { countSpans, type SendProgress, type Span } from './progress.js';
 
 /** Limits of batches, rate and attempts. */
@@ -12,13 +13,14 @@ export interface SendRules extends Retry {
 }
 
 /** A message in the window. Only the window changes its fields. */
-export interface WindowItem {
+export interface WindowItem extends Accused {
   readonly sequence: number;
-  readonly key: string;
   readonly bytes: number;
   /** Memory that it holds beside what is sent, such as its value before the mapping. */
   readonly keptBytes?: number;
   attempts: number;
+  /** The largest batch that it may be in, after an unclear failure. */
+  batchMax?: number;
   stage: 'new' | 'sent' | 'finished';
 }
 
@@ -32,6 +34,8 @@ export interface GivenUp<Item> {
 /** What is kept in memory. Above this, all keys wait behind those that are being tried again. */
 const itemsMax = 100_000;
 const bytesMax = 64 * 1024 * 1024;
+/** The pause of a message that fails while others pass. */
+const strikeMs = 250;
 
 /** The part of a queue that is in memory. It makes batches, keeps the order of each key, and counts what becomes of each record. */
 export class SendWindow<Item extends WindowItem> {
@@ -41,7 +45,9 @@ export class SendWindow<Item extends WindowItem> {
   /** What the last sender has left open and this one has not read yet, the newest first. */
   readonly #unread: [first: number, next: number][];
   readonly #flying = new Set<readonly Item[]>();
-  readonly #held = new Map<string, { readonly untilMs: number; readonly items: Item[] }>();
+  readonly #held = new Map<string, { untilMs: number; readonly items: Item[] }>();
+  readonly #blame = new Blame();
+  #serverFault: string | undefined;
   /** By sequence. Finished items are removed from time to time. */
   #items: Item[] = [];
   #ready: Item[] = [];
@@ -79,6 +85,11 @@ export class SendWindow<Item extends WindowItem> {
 
   get batchesInFlight(): number {
     return this.#flying.size;
+  }
+
+  /** What the server has said, while the messages of a forward fail and none passes. */
+  get trouble(): string | undefined {
+    return this.#blame.trouble;
   }
 
   /** When `take` may have a batch. */
@@ -129,15 +140,40 @@ export class SendWindow<Item extends WindowItem> {
     if (!this.#flying.delete(batch)) return [];
     const failed = new Map(failures.map((failure) => [batch[failure.index], failure]));
     const givenUp: GivenUp<Item>[] = [];
+    const unclear: (readonly [Item, string])[] = [];
     for (const item of batch) {
       const failure = failed.size === 0 ? undefined : failed.get(item);
       if (failure === undefined) {
         this.#finish(item);
         this.#counts.delivered += 1;
-      } else if (failure.kind !== 'retry') givenUp.push({ item, reason: failure.kind, text: failure.reason });
+        if (this.#blame.passed(nowMs, item)) this.#hurrySuspects(nowMs, item);
+      } else if (failure.kind === 'unclear') unclear.push([item, failure.reason]);
+      else if (failure.kind !== 'retry') givenUp.push({ item, reason: failure.kind, text: failure.reason });
       else if (!this.#hold(nowMs, item)) givenUp.push({ item, reason: 'attempts', text: failure.reason });
     }
-    return givenUp;
+    return [...givenUp, ...this.#narrow(nowMs, unclear)];
+  }
+
+  /** The words of the server, once, when `settle` has found that all messages fail. */
+  takeServerFault(): string | undefined {
+    const fault = this.#serverFault;
+    this.#serverFault = undefined;
+    return fault;
+  }
+
+  /** Takes out the oldest message that was sent and waits again. `drop` must follow. */
+  takeStuck(): Item | undefined {
+    const held = [...this.#held.values()].flatMap(({ items }) => items);
+    const [oldest] = [...held, ...this.#ready.slice(this.#readyAt)]
+      .filter(({ stage }) => stage === 'sent')
+      .toSorted((left, right) => left.sequence - right.sequence);
+    if (oldest === undefined) return undefined;
+    this.#putBack(this.#held.get(oldest.key)?.items ?? []);
+    this.#held.delete(oldest.key);
+    this.#ready.splice(this.#ready.indexOf(oldest), 1);
+    this.#readyBytes -= oldest.bytes;
+    this.#blame.forget(oldest);
+    return oldest;
   }
 
   /** The connection is lost: what was in flight waits again. */
@@ -194,11 +230,13 @@ export class SendWindow<Item extends WindowItem> {
   #cutBatch(): readonly Item[] {
     const { batchMessages, batchBytes } = this.#rules;
     const batch: Item[] = [];
-    for (let bytes = 0; batch.length < batchMessages; this.#readyAt += 1) {
+    for (let bytes = 0, most = batchMessages; batch.length < most; this.#readyAt += 1) {
       const item = this.#ready[this.#readyAt];
       if (item === undefined || (batch.length > 0 && bytes + item.bytes > batchBytes)) break;
-      this.#readyBytes -= item.bytes;
       const held = this.#held.size === 0 ? undefined : this.#held.get(item.key);
+      if (held === undefined) most = Math.min(most, item.batchMax ?? most);
+      if (batch.length >= most) break;
+      this.#readyBytes -= item.bytes;
       (held?.items ?? batch).push(item);
       if (held === undefined) bytes += item.bytes;
     }
@@ -218,9 +256,44 @@ export class SendWindow<Item extends WindowItem> {
     const untilMs = nowMs + retryDelayMs(this.#rules, item.attempts);
     item.attempts += 1;
     if (item.attempts >= this.#rules.attempts) return false;
+    this.#holdUntil(untilMs, item);
+    return true;
+  }
+
+  #holdUntil(untilMs: number, item: Item): void {
     this.#held.set(item.key, { untilMs, items: [item] });
     this.#heldUntilMs = Math.min(this.#heldUntilMs, untilMs);
-    return true;
+  }
+
+  /** Messages that have failed together go again in halves. No message overtakes another one of its key for this. */
+  #narrow(nowMs: number, unclear: readonly (readonly [Item, string])[]): readonly GivenUp<Item>[] {
+    const [first] = unclear;
+    if (first === undefined) return [];
+    const items = unclear.map(([item]) => item);
+    for (const item of items) item.batchMax = Math.ceil(items.length / 2);
+    const [item, text] = first;
+    if (items.length > 1 || this.#held.has(item.key)) {
+      this.#putBack(items);
+      return [];
+    }
+    const hasOthers = this.#ready.some(
+      ({ key }, at) => at >= this.#readyAt && key !== item.key && !this.#held.has(key),
+    );
+    const verdict = this.#blame.failed(nowMs, item, text, hasOthers);
+    if (verdict === 'message') return [{ item, reason: 'refused', text }];
+    if (verdict === 'server') this.#serverFault = text;
+    const pauseMs = verdict === 'likely' ? strikeMs : retryDelayMs(this.#rules, (item.suspicion?.failures ?? 1) - 1);
+    this.#holdUntil(nowMs + pauseMs, item);
+    return [];
+  }
+
+  #hurrySuspects(nowMs: number, { route }: Item): void {
+    for (const held of this.#held.values()) {
+      const [first] = held.items;
+      if (first?.suspicion === undefined || first.route !== route) continue;
+      held.untilMs = Math.min(held.untilMs, nowMs + strikeMs);
+      this.#heldUntilMs = Math.min(this.#heldUntilMs, held.untilMs);
+    }
   }
 
   #release(nowMs: number): void {

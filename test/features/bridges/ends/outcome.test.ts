@@ -52,6 +52,25 @@ describe('the outcome of a batch', () => {
     );
   });
 
+  it('sends nothing of a key behind a message whose failure is unclear', async () => {
+    const batch = ['a', 'b', 'a'].map((key) => ({ key }) as BridgeMessage);
+    const outcome = new Outcome(batch, { clock: { now: () => 0 } as Clock, sendTimeoutMs: 100 });
+    const tried: number[] = [];
+    for (const item of outcome.encode(({ key }) => key)) {
+      await outcome.send([item], () => {
+        tried.push(item.index);
+        return Promise.resolve(item.index === 0 ? { kind: 'unclear', reason: 'no' } : undefined);
+      });
+    }
+    assert.deepEqual(
+      [tried, outcome.failures().map(({ index }) => index)],
+      [
+        [0, 1],
+        [0, 2],
+      ],
+    );
+  });
+
   it('keeps what is stored when good messages need too many requests', async () => {
     let nowMs = 0;
     const batch = ['a', 'b', 'c'].map((key) => ({ key }) as BridgeMessage);

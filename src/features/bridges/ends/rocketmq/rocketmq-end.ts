@@ -9,11 +9,12 @@ import { rocketmqFields, rocketmqForwardFields } from '../options.js';
 
 const ok = 20_000;
 const unauthorized = 40_100;
-/** Codes that concern one message or topic. All others concern the link. */
+/** Codes that concern one message or topic. A broker also gives the code of an internal error to a message above its own limit. */
 const refusalKinds = new Map<number, Refusal['kind']>([
   // A wrong topic, tag, key, group, property or type, and an empty body.
   ...[40_002, 40_004, 40_005, 40_006, 40_007, 40_014, 40_016, 41_302].map((code) => [code, 'refused'] as const),
   ...[41_300, 41_301, 43_101].map((code) => [code, 'too-large'] as const),
+  [50_001, 'unclear'],
 ]);
 const topicNotFound = 40_402;
 const callsMax = 64;
@@ -42,6 +43,7 @@ export const rocketmqEnd: BridgeEnd = {
         const sendKeys = async (keys: Iterable<Item<string>[]>, outcome: Outcome): Promise<void> => {
           for (const items of keys) {
             for (const item of items) {
+              if (outcome.waits(item)) continue;
               const status = await proxy.send(item.message, {
                 tag: item.data,
                 isFifo: fifoTopics.has(item.message.topic),

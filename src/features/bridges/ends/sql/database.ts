@@ -30,6 +30,6 @@ export interface Dialect {
   time(timeMs: number): string;
   /** SQL for the milliseconds since 1970 of a column. */
   epochMs(column: string): string;
-  /** `undefined` if the error is not caused by a value. */
+  /** `undefined` if the error is surely not caused by a value. */
   findRefusal(error: unknown): Refusal['kind'] | undefined;
 }

@@ -11,6 +11,10 @@ const jsonType = 245;
 const binaryCharacterSet = 63;
 /** Errors of values with a general SQL state: a cut value, a wrong value, no partition for it, a CHECK. */
 const valueErrors = new Set<unknown>([1265, 1366, 1526, 3819]);
+/** The connection, a read-only transaction, the login, a deadlock, a cancel; a missing table or column. */
+const serverStates = /^(?:(?:08|25|28|40|70)...|42S02|42S22)$/;
+/** A full disk or table, a lock that lasts too long, a read-only server. */
+const serverErrors = new Set<unknown>([1021, 1114, 1205, 1290, 1836]);
 
 /** Loads `mysql2`, for MySQL and MariaDB. */
 export async function loadMysql(): Promise<Dialect> {
@@ -44,7 +48,10 @@ export async function loadMysql(): Promise<Dialect> {
     findRefusal(error) {
       const state = String(readField(error, 'sqlState'));
       if (state === '22001') return 'too-large';
-      return /^(?:2[23]...|45000)$/.test(state) || valueErrors.has(readField(error, 'errno')) ? 'refused' : undefined;
+      const errno = readField(error, 'errno');
+      if (/^(?:2[23]...|45000)$/.test(state) || valueErrors.has(errno)) return 'refused';
+      // Only an answer of the server has a state.
+      return !/^\w{5}$/.test(state) || serverStates.test(state) || serverErrors.has(errno) ? undefined : 'unclear';
     },
   };
 }

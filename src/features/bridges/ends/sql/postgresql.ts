@@ -15,6 +15,9 @@ const kinds = new Map<number, ColumnKind>([
   [17, 'binary'],
 ]);
 
+/** The connection, a read-only server, the login, a deadlock, resources, locks, a cancel, the system; a missing table or column. */
+const serverStates = /^(?:(?:08|25|28|40|53|55|57|58)...|42P01|42703)$/;
+
 /** Loads `pg`, for PostgreSQL and TimescaleDB. */
 export async function loadPostgresql(): Promise<Dialect> {
   const connect = await loadPostgresqlDriver('this bridge');
@@ -49,7 +52,9 @@ export async function loadPostgresql(): Promise<Dialect> {
       const state = String(readField(error, 'code'));
       if (state === '22001' || state === '54000') return 'too-large';
       // A key twice in one statement, a wrong value, a constraint, a trigger.
-      return /^(?:2[123]...|P0001)$/.test(state) ? 'refused' : undefined;
+      if (/^(?:2[123]...|P0001)$/.test(state)) return 'refused';
+      // Only an answer of the server has a severity.
+      return readField(error, 'severity') === undefined || serverStates.test(state) ? undefined : 'unclear';
     },
   };
 }

@@ -1,0 +1,111 @@
+import { BoundedMap } from '../../../core/collections/bounded-map.js';
+
+/** What is known about a message that has failed alone, without a clear reason. */
+export interface Suspicion {
+  failures: number;
+  /** Those since another message has passed. */
+  strikes: number;
+  /** The `passes` of its forward at its first failure, or at the last sign that the server was the cause. */
+  passes: number;
+  recoveries: number;
+}
+
+/** A message, as far as its trial needs it. */
+export interface Accused {
+  readonly key: string;
+  /** Its forward. Only messages of the same forward speak for the server: a table can fail while another one works. */
+  readonly route?: number;
+  suspicion?: Suspicion;
+}
+
+/** `likely`: others pass, and the message gets a few more attempts. `open`: nothing has passed since it failed. */
+export type Verdict = 'message' | 'likely' | 'open' | 'server';
+
+interface RouteRecord {
+  passes: number;
+  passedMs: number;
+  /** How often a suspect has passed after all. */
+  recoveries: number;
+  /** Failures that may be those of the server, since the last pass or verdict `server`. Then those among them of new suspects. */
+  failures: number;
+  newFailures: number;
+  /** The words of the server, until a message passes. */
+  trouble: string | undefined;
+}
+
+const strikesMax = 4;
+const failuresMax = 64;
+const newFailuresMax = 8;
+/** For this time after a pass, the next message of a key whose last one was at fault gets a single attempt. */
+const freshMs = 5000;
+
+/** Decides between the message and the server: a message is at fault only if others pass while it fails. */
+export class Blame {
+  readonly #routes = new Map<number | undefined, RouteRecord>();
+  readonly #guilty = new BoundedMap<string, boolean>(10_000);
+
+  /** What the server has said, while a forward gets nothing through. */
+  get trouble(): string | undefined {
+    return [...this.#routes.values()].find(({ trouble }) => trouble !== undefined)?.trouble;
+  }
+
+  /** Returns true if this ends a time of failures, so that the suspects should be tried now. */
+  passed(nowMs: number, item: Accused): boolean {
+    const route = this.#routes.size === 0 ? undefined : this.#routes.get(item.route);
+    if (route === undefined) return false;
+    const wasFailing = route.trouble !== undefined;
+    route.passes += 1;
+    route.passedMs = nowMs;
+    if (item.suspicion !== undefined) route.recoveries += 1;
+    route.failures = 0;
+    route.newFailures = 0;
+    route.trouble = undefined;
+    this.#guilty.delete(item.key);
+    return wasFailing;
+  }
+
+  /** The message has failed alone. With `hasOthers`, further messages are ready to be tried. */
+  failed(nowMs: number, item: Accused, reason: string, hasOthers: boolean): Verdict {
+    const route = this.#recordOf(item);
+    const { passes, recoveries } = route;
+    const suspicion = (item.suspicion ??= { failures: 0, strikes: 0, passes, recoveries });
+    suspicion.failures += 1;
+    // The server fails now and then, so what has passed until now proves nothing.
+    if (suspicion.recoveries !== recoveries) Object.assign(suspicion, { strikes: 0, passes, recoveries });
+    const isServerWell = route.trouble === undefined;
+    const isRepeated = isServerWell && nowMs - route.passedMs < freshMs && this.#guilty.has(item.key);
+    if (isRepeated) return 'message';
+    if (isServerWell && suspicion.passes < passes) {
+      suspicion.strikes += 1;
+      if (suspicion.strikes < strikesMax) return 'likely';
+      this.#guilty.set(item.key, true);
+      return 'message';
+    }
+    route.trouble = reason;
+    route.failures += 1;
+    if (suspicion.failures === 1) route.newFailures += 1;
+    const isLast = !hasOthers && suspicion.failures > 1;
+    if (!isLast && route.newFailures < newFailuresMax && route.failures < failuresMax) return 'open';
+    route.failures = 0;
+    route.newFailures = 0;
+    return 'server';
+  }
+
+  /** A person has given up the message. */
+  forget(item: Accused): void {
+    this.#recordOf(item).trouble = undefined;
+  }
+
+  #recordOf({ route }: Accused): RouteRecord {
+    const record = this.#routes.get(route) ?? {
+      passes: 0,
+      passedMs: -Infinity,
+      recoveries: 0,
+      failures: 0,
+      newFailures: 0,
+      trouble: undefined,
+    };
+    this.#routes.set(route, record);
+    return record;
+  }
+}
