@@ -3,8 +3,9 @@ import { OwnEvent, SharedEvent } from '../../cluster/bus/event.js';
 import { createSubscriptionFilter } from '../../cluster/bus/subscription-filter.js';
 import { BoundedMap } from '../../core/collections/bounded-map.js';
 import { ClusterError } from '../../core/errors.js';
-import type { Claim, KeptEvent, Takers } from '../../state/takers/api.js';
+import type { Claim, KeptEvent } from '../../state/takers/api.js';
 import type { CompiledRule } from './rule-reader.js';
+import type { RuleTakers } from './runner-options.js';
 
 /** Ids that a rule without state remembers on one node. */
 const idsMax = 20_000;
@@ -19,14 +20,14 @@ export function groupOf(rule: string): string {
 
 /** Under the switch `copies`: lists a rule as a taker, and gives it the events that wait for their acknowledgement. */
 export class RuleTaker {
-  readonly #takers: Takers;
+  readonly #takers: RuleTakers;
   readonly #name: string;
   readonly #take: TakeEvent;
   /** Each with the end of its outputs. A rule with state keeps its ids with that state. */
   readonly #taken = new BoundedMap<string, Promise<void> | undefined>(idsMax);
   #claim: Claim | undefined;
 
-  constructor(takers: Takers, name: string, take: TakeEvent) {
+  constructor(takers: RuleTakers, name: string, take: TakeEvent) {
     this.#takers = takers;
     this.#name = name;
     this.#take = take;

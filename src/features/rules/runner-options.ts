@@ -9,6 +9,9 @@ import type { RuleCounters } from './api.js';
 import type { RuleFailure } from './rule-monitor.js';
 import type { RuleHost } from './state/rule-host.js';
 
+/** The part of the takers that rules use. */
+export type RuleTakers = Pick<Takers, 'claim' | 'remove' | 'keepOutput' | 'mayBeListed'>;
+
 /** What running rules needs. */
 export interface RuleRunnerDeps {
   readonly bus: BusApi;
@@ -18,7 +21,7 @@ export interface RuleRunnerDeps {
   /** Only rules with state or with `with` need it. */
   readonly host?: RuleHost;
   /** Only under the switch `copies`. */
-  readonly takers?: Takers | undefined;
+  readonly takers?: RuleTakers | undefined;
 }
 
 /** How rules run. */

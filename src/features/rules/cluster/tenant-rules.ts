@@ -1,27 +1,49 @@
 import type { Access } from '../../../cluster/access/api.js';
-import { toClusterTopic, toTenantBus } from '../../../cluster/access/tenant-bus.js';
+import {
+  findOwnTopic,
+  toClusterPatterns,
+  toClusterTopic,
+  toPublishedTopic,
+  toTenantBus,
+} from '../../../cluster/access/tenant-bus.js';
 import { ClusterError } from '../../../core/errors.js';
 import { toClusterName } from '../../../core/tenant-names.js';
 import type { RuleServices } from '../api/rule-services.js';
-import type { RuleRunnerDeps } from '../runner-options.js';
+import type { RuleRunnerDeps, RuleTakers } from '../runner-options.js';
 import type { RuleHost } from '../state/rule-host.js';
 import { repeatLimitMap } from '../steps/repeat-limit.js';
 
 /** What the rules of a node get. */
 type NodeDeps = RuleRunnerDeps & { readonly services: RuleServices; readonly host: RuleHost };
 
-/**
- * What a rule of a tenant gets in its place. It names each part, so a part that rules get later is missing here until somebody translates it.
- * The takers are missing too, because they carry events past the bus.
- */
+/** What a rule of a tenant gets in its place. It names each part, so a part that rules get later is missing here until somebody translates it. */
 export function toTenantDeps(deps: NodeDeps, tenant: string, access: Pick<Access, 'findTenant'>): RuleRunnerDeps {
-  const { bus, clock, logger, services, host } = deps;
+  const { bus, clock, logger, services, takers, host } = deps;
   return {
     bus: toTenantBus(bus, tenant),
     clock,
     logger,
     services: toTenantServices(services, tenant, access),
+    takers: takers && toTenantTakers(takers, tenant),
     host: { ...host, openMap: async () => refuse('read a shared map') },
+  };
+}
+
+/** A rule has its name of the cluster already. The stream of a step does not. */
+function toTenantTakers(takers: RuleTakers, tenant: string): RuleTakers {
+  return {
+    claim: ({ patterns, take, ...taker }) =>
+      takers.claim({
+        ...taker,
+        patterns: toClusterPatterns(tenant, patterns),
+        take: (event) => {
+          const topic = findOwnTopic(tenant, event.topic);
+          return topic === undefined ? undefined : take?.({ ...event, topic });
+        },
+      }),
+    remove: (kind, name) => takers.remove(kind, name),
+    keepOutput: (topic, value, options) => takers.keepOutput(toPublishedTopic(tenant, topic), value, options),
+    mayBeListed: (kind, name) => takers.mayBeListed(kind, toClusterName(tenant, name)),
   };
 }
 
