@@ -34,13 +34,15 @@ export interface CheckerDeps {
   readonly kindNames: () => readonly string[];
   /** The other nodes that run resources and seem alive. */
   readonly others: () => readonly SelectableNode[];
+  /** See `findNodesWithoutTenants`. */
+  readonly nodesWithoutTenants: () => readonly string[];
   /** Calls `checkHere` on another node. */
   readonly ask: (node: string, resources: readonly StoredResource[], timeoutMs: number) => Promise<readonly Verdict[]>;
 }
 
 /** Checks the documents whose kind this node has. */
 export async function checkHere(
-  { clock, findKind }: CheckerDeps,
+  { clock, findKind, nodesWithoutTenants }: CheckerDeps,
   resources: readonly StoredResource[],
 ): Promise<Verdict[]> {
   const verdicts: Verdict[] = [];
@@ -53,6 +55,10 @@ export async function checkHere(
       const document = openDocument(resource);
       if (resource.sourceWithVariables === undefined && namesVariables(id, document.texts)) {
         throw new ClusterError('incompatible', 'this document names variables: upgrade all nodes, and apply it again');
+      }
+      const older = kindOf(id) === 'tenant' ? nodesWithoutTenants().join(', ') : '';
+      if (older !== '') {
+        throw new ClusterError('incompatible', `upgrade these nodes first, because they know no tenants: ${older}`);
       }
       const isDone = await endsInTime(clock, kindCallMs, Promise.resolve(kind.check(document)));
       if (!isDone) throw new ClusterError('deadline-exceeded', `the check took more than ${kindCallMs} ms`);

@@ -16,6 +16,7 @@ import { passwordsOf } from '../../host/node-passwords.js';
 import { checkRunning } from '../../host/running-node.js';
 import type { RunningResources } from './node-resources.js';
 import { collectReports, reportHere, type ReportSources } from './node-reports.js';
+import { findNodesWithoutTenants, reportNodesWithoutTenants, tenantsTag } from './older-nodes.js';
 import { resourceContract } from './operations.js';
 import { variablesTag } from './api/resource-changes.js';
 import { readResourceFiles } from './api/resource-files.js';
@@ -71,6 +72,7 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
   };
   const watchers = new ConfigWatchers(setKind);
   mirror.changes.add(refresh);
+  reportNodesWithoutTenants(node, mirror);
   const takers = keeperOf(node);
   if (takers !== undefined) unlistDeleted(mirror, takers);
   dataKeys.holders.add({ isConverted: (key) => mirror.isSealedWith(key), convert: (key) => editor.convert(key) });
@@ -103,6 +105,7 @@ function createChecker(node: HostNode, kinds: ReadonlyMap<string, ResourceKind>)
     findKind: (id) => kinds.get(id) ?? kinds.get(kindOf(id)),
     kindNames: () => [...kinds.keys(), 'config'].filter((name) => !name.includes('/')).toSorted(),
     others: () => node.members().filter(({ name, status }) => name !== node.name && status === 'alive'),
+    nodesWithoutTenants: () => findNodesWithoutTenants(node.rpc),
     ask: (name, resources, timeoutMs) => client.check(resources, { node: name, timeoutMs }),
   };
 }
@@ -144,7 +147,7 @@ function serve(sources: ReportSources, editor: ResourceEditor, checker: CheckerD
       report: (query) => reportHere(sources, query),
       check: (resources) => checkHere(checker, resources),
     },
-    { id: 'node', tags: { [variablesTag]: 'yes' } },
+    { id: 'node', tags: { [variablesTag]: 'yes', [tenantsTag]: 'yes' } },
   );
 }
 
