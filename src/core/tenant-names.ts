@@ -51,6 +51,11 @@ export function isTenantMqttTopic(topic: string): boolean {
   return topic.charCodeAt(0) === 0x24 && topic.startsWith(mqttTenantsRoot);
 }
 
+/** The tenant of a topic in the broker; `undefined` if it belongs to none. */
+export function findMqttTenant(topic: string): string | undefined {
+  return isTenantMqttTopic(topic) ? topic.split('/', 2)[1] : undefined;
+}
+
 /** The user name of an account, such as `anna@acme`. No other account has an `@`. */
 export function toLoginName(tenant: string | undefined, account: string): string {
   return tenant === undefined ? account : `${account}@${tenant}`;

@@ -26,10 +26,10 @@ export interface Tenant extends Resolved<typeof tenantFields> {
 }
 
 /** Who pays for a login of a tenant: the tenant, with the login as a part that has its own quotas. */
-export function toTenantPayer(tenant: Pick<Tenant, 'name' | 'quotas'>, part: Payer): Payer {
+export function toTenantPayer(tenant: Pick<Tenant, 'name' | 'quotas'>, part: Payer | undefined): Payer {
   // Ways in count some things only if their payer has that quota.
   const counted = [...Object.values(quotaNames), 'messageBytesMax' as const]
-    .filter((name) => part.quotas[name] !== undefined)
+    .filter((name) => part?.quotas[name] !== undefined)
     .map((name) => [name, Number.POSITIVE_INFINITY]);
   const quotas: Quotas = { ...Object.fromEntries(counted), ...tenant.quotas };
   return { owner: toClusterName(tenant.name, '').slice(0, -1), quotas, part };

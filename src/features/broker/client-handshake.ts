@@ -187,7 +187,8 @@ export class ClientHandshake implements PacketHandlers {
     const { will } = connect;
     const { limits, reports } = this.#context;
     if (will === undefined || judgeWill(will.topic, principal, limits) === 'keep') return connect;
-    reports.add('willsDropped', this.#clientId, 'it may not publish on the topic of its will', will.topic);
+    const clientId = toClusterName(principal.scope.tenant?.name, this.#clientId);
+    reports.add('willsDropped', clientId, 'it may not publish on the topic of its will', will.topic);
     return { ...connect, will: undefined };
   }
 
@@ -210,7 +211,7 @@ export class ClientHandshake implements PacketHandlers {
       this.#refuse(connect, codes.tooLarge, 'it accepts no packet as large as its CONNACK');
       return;
     }
-    const holding = this.#count(connect);
+    const holding = this.#count(connect, tenant);
     if (holding === undefined) return;
     const asking = asked && this.#createAsking(asked, level);
     const client = new BrokerClient({
@@ -301,9 +302,9 @@ export class ClientHandshake implements PacketHandlers {
   }
 
   /** Counts the connection for its user, or refuses it. */
-  #count(connect: ConnectPacket): Holding | undefined {
+  #count(connect: ConnectPacket, tenant: string | undefined): Holding | undefined {
     const { users } = this.#context;
-    const payer = users.payerOf(connect.user);
+    const payer = users.payerOf(connect.user, tenant);
     const counted =
       users.usage.findSizeRefusal(payer, connect.will?.payload.length ?? 0) ?? users.connect(payer, this.#clientId);
     if ('why' in counted) {

@@ -123,7 +123,9 @@ async function openDevices(
     // The broker has disconnected its clients by then.
     stop: () => Promise.resolve(),
   };
-  const gateway = await openGateway(node, { ...options, component }, (user) => users.payerOf(user));
+  const gateway = await openGateway(node, { ...options, component }, (user) =>
+    users.payerOf(user, node.parts.access.findTenantOf(user)?.name),
+  );
   await gateway.start();
   onStop(() => gateway.stop());
   return devices;

@@ -7,7 +7,7 @@ import { toTenantPayer } from '../../cluster/access/tenant.js';
 /** Where the quotas of a broker's users come from. */
 export interface QuotaSources {
   /** Those of an account count in place of `usual`. */
-  readonly access?: Pick<FixedAccess, 'rightsOf'> & Partial<Pick<Access, 'findTenantOf'>>;
+  readonly access?: Pick<FixedAccess, 'rightsOf'> & Partial<Pick<Access, 'findTenant'>>;
   readonly usual?: Quotas | undefined;
   /** If not, a name proves nothing, and all clients are one owner. */
   readonly verifiesUsers: boolean;
@@ -25,13 +25,13 @@ export class UserQuotas implements SlotUsage {
     this.#sources = sources;
   }
 
-  /** With the quotas of this moment. */
-  payerOf(user: string | undefined): Payer {
+  /** With the quotas of this moment. A tenant pays also before it has started on this node, because slots may be loaded earlier. */
+  payerOf(user: string | undefined, tenant: string | undefined): Payer {
     const { access, usual = noQuotas, verifiesUsers } = this.#sources;
-    const owner = verifiesUsers ? (user ?? '') : '';
+    const owner = verifiesUsers || tenant !== undefined ? (user ?? '') : '';
     const payer = { owner, quotas: access?.rightsOf(owner).quotas ?? usual };
-    const tenant = access?.findTenantOf?.(owner);
-    return tenant === undefined ? payer : toTenantPayer(tenant, payer);
+    if (tenant === undefined) return payer;
+    return toTenantPayer(access?.findTenant?.(tenant) ?? { name: tenant }, user === undefined ? undefined : payer);
   }
 
   /** Counts a connection until `end` is called, once. One that replaces the connection with its client id passes the quota, because the old one may be dead. */

@@ -10,6 +10,7 @@ import { textToBytes } from '../../../src/core/text.js';
 import { createMqttBroker } from '../../../src/features/broker/mqtt-broker.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import type { ClusterNode } from '../../../src/node/cluster-node.js';
+import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import { connectPacket, RawClient } from '../../features/broker/gateway/mqtt-fixture.js';
 import { Plant } from '../../state/resources/plant.js';
 import { findAddress } from '../../../src/core/address.js';
@@ -31,9 +32,11 @@ export class TenantSite {
   readonly plant: Plant;
   readonly #app: ConsoleApp;
 
-  static async start(): Promise<TenantSite> {
-    const plant = new Plant(1, ['a', 'b']);
-    const node = await plant.add('a', { data: 'data' });
+  /** Each of the `others` has a broker too. */
+  static async start(options: NodeOptions = {}, others: readonly string[] = []): Promise<TenantSite> {
+    const plant = new Plant(1, ['a', 'b', 'c']);
+    const node = await plant.add('a', { data: 'data', ...options });
+    for (const name of others) await plant.add(name, { data: 'data', ...options });
     await plant.pass(1000);
     await plant.apply(
       `{ kind: account, name: root, ${allRights} }`,
@@ -42,7 +45,7 @@ export class TenantSite {
         `{ kind: account, name: admin, tenant: ${name}, ${allRights} }`,
       ]),
     );
-    await startBroker(plant, node);
+    await startBrokers(plant, node, ...others.map((name) => plant.node(name)));
     return new TenantSite(plant, (await whileLoading(plant, openConsole(node, { accounts: true }))).app);
   }
 
@@ -57,7 +60,7 @@ export class TenantSite {
 
   /** Starts a second node with a broker. */
   async addBroker(name: 'b'): Promise<void> {
-    await startBroker(this.plant, await this.plant.add(name));
+    await startBrokers(this.plant, await this.plant.add(name));
     await this.plant.pass(6000);
   }
 
@@ -144,10 +147,11 @@ export class TenantSite {
   }
 }
 
-async function startBroker(plant: Plant, node: ClusterNode): Promise<void> {
+async function startBrokers(plant: Plant, ...nodes: readonly ClusterNode[]): Promise<void> {
   const listen = ['0.0.0.0:1883', { url: '0.0.0.0:1884', mountPoint: 'hall/' }];
   const logins = [{ kind: 'accounts' }, { kind: 'devices' }] as const;
-  await whileLoading(plant, createMqttBroker(node, { listen, logins, devices: true, slots: 4 }).start());
+  const starts = nodes.map((node) => createMqttBroker(node, { listen, logins, devices: true, slots: 4 }).start());
+  await whileLoading(plant, Promise.all(starts));
 }
 
 /** Like `settle`, for a start that loads modules. That takes real time, in which a simulated deadline would pass. */

@@ -1,5 +1,6 @@
 import type { Payer } from '../../../../cluster/access/machine/quotas.js';
 import type { Holding } from '../../../../cluster/access/usage.js';
+import { findMqttTenant } from '../../../../core/tenant-names.js';
 import type { Message } from '../../../../io/mqtt/machine/message.js';
 import type { SlotUsage } from './slot-host.js';
 
@@ -9,8 +10,23 @@ export function findRetainer(payer: Payer | undefined, user: string | undefined)
   return payer.quotas.retainedBytesMax === undefined ? findRetainer(payer.part, user) : (user ?? '');
 }
 
+/** What a stored message counts for `retainedBytesMax`, and for whom. */
+export interface Charge {
+  readonly user: string | undefined;
+  readonly tenant: string | undefined;
+  readonly bytes: number;
+}
+
+/** `undefined` if nobody pays. A tenant pays for all its topics, because its rules and its requests over HTTP retain messages too. */
+export function findCharge(message: Message | undefined): Charge | undefined {
+  if (message === undefined) return undefined;
+  const { topic, payload, retainer: user } = message;
+  const tenant = findMqttTenant(topic);
+  return (user ?? tenant) === undefined ? undefined : { user, tenant, bytes: topic.length + payload.length };
+}
+
 /**
- * Counts the retained messages of one slot for the quotas of their users. Only the slot sees every way in which a message ends, and it counts them
+ * Counts the retained or the delayed messages of one slot for the quotas of their users and tenants. Only the slot sees every way in which a message ends, and it counts them
  * again when it is loaded.
  */
 export class RetainedCharges {
@@ -23,30 +39,35 @@ export class RetainedCharges {
   }
 
   /** Says whether the quota has room for a message in place of the one with this key. */
-  allows(key: string, message: Message): boolean {
-    const { retainer } = message;
-    if (retainer === undefined || this.#users === undefined) return true;
+  allows(key: string, charge: Charge | undefined): boolean {
+    if (charge === undefined || this.#users === undefined) return true;
+    const { user, tenant, bytes } = charge;
     const earlier = this.#byKey.get(key);
-    const growth = sizeOf(message) - (earlier?.account.user === retainer ? earlier.bytes : 0);
-    return (
-      growth <= 0 || this.#users.usage.findRefusal(this.#users.payerOf(retainer), 'retained', growth) === undefined
-    );
+    const payer = this.#users.payerOf(user, tenant);
+    const growthOf = (isSamePayer: boolean): number => bytes - (isSamePayer ? (earlier?.bytes ?? 0) : 0);
+    const hasRoom = (one: Payer, growth: number): boolean =>
+      growth <= 0 || this.#users?.usage.findRefusal(one, 'retained', growth) === undefined;
+    const ownGrowth = growthOf(earlier?.account.name === nameOf(charge));
+    if (tenant === undefined) return hasRoom(payer, ownGrowth);
+    // The earlier message on this topic was the tenant's too, whichever login had retained it.
+    const { part, ...whole } = payer;
+    return hasRoom(whole, growthOf(true)) && (part === undefined || hasRoom(part, ownGrowth));
   }
 
   /** Counts a message, or none, in place of the one with this key. */
-  set(key: string, message: Message | undefined): void {
+  set(key: string, charge: Charge | undefined): void {
     this.#release(key);
-    const user = message?.retainer;
-    if (message === undefined || user === undefined || this.#users === undefined) return;
-    const account = this.#accounts.get(user) ?? {
-      user,
+    if (charge === undefined || this.#users === undefined) return;
+    const { user, tenant, bytes } = charge;
+    const name = nameOf(charge);
+    const account = this.#accounts.get(name) ?? {
+      name,
       count: 0,
-      holding: this.#users.usage.open(this.#users.payerOf(user)),
+      holding: this.#users.usage.open(this.#users.payerOf(user, tenant)),
     };
-    const bytes = sizeOf(message);
     account.count += 1;
     account.holding.add('retained', bytes, 0);
-    this.#accounts.set(user, account);
+    this.#accounts.set(name, account);
     this.#byKey.set(key, { account, bytes });
   }
 
@@ -63,16 +84,16 @@ export class RetainedCharges {
     account.count -= 1;
     if (account.count > 0) return;
     account.holding.close();
-    this.#accounts.delete(account.user);
+    this.#accounts.delete(account.name);
   }
 }
 
 interface Account {
-  readonly user: string;
+  readonly name: string;
   readonly holding: Holding;
   count: number;
 }
 
-function sizeOf({ topic, payload }: Message): number {
-  return topic.length + payload.length;
+function nameOf({ user, tenant }: Charge): string {
+  return JSON.stringify([user, tenant]);
 }

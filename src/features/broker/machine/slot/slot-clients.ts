@@ -11,6 +11,7 @@ import { findClientOf, isOtherAccount, type SlotClient, SlotQueues } from './slo
 import { SlotSubscriptions } from './slot-subscriptions.js';
 import { bytesToMessage, messageToBytes, withUserProperty } from './stored-message.js';
 import { heapCosts, type Payer, type Quotas } from '../../../../cluster/access/machine/quotas.js';
+import { findTenant } from '../../../../core/tenant-names.js';
 import type { SlotUsage } from './slot-host.js';
 
 /** The client ids of one slot: which connection each has, when its will is published, and when its session ends. */
@@ -187,7 +188,8 @@ export class SlotClients {
       if (counters.sessions >= limits.sessionsMax) return codes.quota;
     } else if (isOtherAccount(record.account, account)) return codes.clientIdInvalid;
     if (expiryMs === 0 || record?.isStored === true) return undefined;
-    return users?.usage.findRefusal(users.payerOf(account), 'sessions') === undefined ? undefined : codes.quota;
+    const refusal = users?.usage.findRefusal(users.payerOf(account, findTenant(clientId)), 'sessions');
+    return refusal === undefined ? undefined : codes.quota;
   }
 
   #open({ clientId, connection, account, start, expiryMs, will }: OpenCommand): void {
@@ -258,7 +260,10 @@ export class SlotClients {
 
   #add(clientId: string, record: ClientRecord): SlotClient {
     const { users } = this.#journal.host;
-    const holding = users?.usage.open(new SessionPayer(users, record.account), record.isStored ? 'stored' : 'memory');
+    const holding = users?.usage.open(
+      new SessionPayer(users, record.account, findTenant(clientId)),
+      record.isStored ? 'stored' : 'memory',
+    );
     holding?.add('sessions', record.isStored ? 1 : 0, heapCosts.session);
     const client: SlotClient = { clientId, record, session: undefined, holding };
     if (record.isStored) this.sessionOf(client);
@@ -299,19 +304,21 @@ class SessionPayer implements Payer {
   readonly owner: string;
   readonly #users: SlotUsage;
   readonly #account: string | undefined;
+  readonly #tenant: string | undefined;
 
-  constructor(users: SlotUsage, account: string | undefined) {
-    this.owner = users.payerOf(account).owner;
+  constructor(users: SlotUsage, account: string | undefined, tenant: string | undefined) {
+    this.owner = users.payerOf(account, tenant).owner;
+    this.#tenant = tenant;
     this.#users = users;
     this.#account = account;
   }
 
   get quotas(): Quotas {
-    return this.#users.payerOf(this.#account).quotas;
+    return this.#users.payerOf(this.#account, this.#tenant).quotas;
   }
 
   get part(): Payer | undefined {
-    return this.#users.payerOf(this.#account).part;
+    return this.#users.payerOf(this.#account, this.#tenant).part;
   }
 }
 

@@ -4,6 +4,7 @@ import type { MessageFields } from '../../../../io/mqtt/machine/message.js';
 import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
 import { decode, encode } from './layout.js';
 import { keyMarks, recordLayouts } from './records.js';
+import { type Charge, findCharge, RetainedCharges } from './retained-charges.js';
 import type { SlotJournal } from './slot-journal.js';
 import { bytesToMessage } from './stored-message.js';
 
@@ -39,18 +40,21 @@ export function findEnvelope(bytes: Uint8Array): Envelope | undefined {
 export class SlotDelayed {
   readonly #journal: SlotJournal;
   readonly #holding: Holding | undefined;
+  readonly #charges: RetainedCharges;
   /** Sorted by key, so the first one is due first. */
   readonly #records: { readonly key: string; readonly value: Uint8Array }[] = [];
 
   constructor(journal: SlotJournal) {
     this.#journal = journal;
     this.#holding = journal.host.users?.usage.open(delayedPayer, 'stored');
+    this.#charges = new RetainedCharges(journal.host.users);
   }
 
   load(records: readonly (readonly [string, Uint8Array])[]): void {
     for (const [key, value] of records) {
       this.#records.push({ key, value });
       this.#count(value, 1);
+      this.#charges.set(key, findTenantCharge(valueToMessage(value)));
     }
     this.#records.sort((left, right) => (left.key < right.key ? -1 : 1));
   }
@@ -58,10 +62,11 @@ export class SlotDelayed {
   unload(): void {
     for (const { value } of this.#records) this.#count(value, -1);
     this.#holding?.close();
+    this.#charges.clear();
   }
 
   /** Keeps an envelope. Returns a reason code. */
-  add({ topic, bytes }: Envelope, isRepeated: boolean): number {
+  add({ topic, payload, bytes }: Envelope, isRepeated: boolean): number {
     const { host, now } = this.#journal;
     const key = keyMarks.retained + topic;
     const at = this.#findPlace(key);
@@ -72,6 +77,9 @@ export class SlotDelayed {
     const isFull =
       counters.delayed >= limits.delayedMax || counters.delayedBytes + value.length > limits.delayedBytesMax;
     if (isFull || this.#holding?.findRefusal('retained') !== undefined) return codes.quota;
+    const charge = findTenantCharge(payload);
+    if (!this.#charges.allows(key, charge)) return codes.quota;
+    this.#charges.set(key, charge);
     this.#records.splice(at, 0, { key, value });
     this.#count(value, 1);
     this.#journal.write(key, value);
@@ -87,8 +95,8 @@ export class SlotDelayed {
       count += 1;
       this.#count(value, -1);
       journal.write(key, undefined);
-      const record = decode(recordLayouts.retained, value);
-      const message = record && findEnvelope(record.message)?.payload;
+      this.#charges.set(key, undefined);
+      const message = valueToMessage(value);
       if (message === undefined) journal.host.counters.unreadable += 1;
       else journal.addJob({ kind: 'publish', message, willId: undefined });
     }
@@ -108,10 +116,24 @@ export class SlotDelayed {
   }
 }
 
+/** The bytes of the message in a stored envelope. */
+function valueToMessage(value: Uint8Array): Uint8Array | undefined {
+  const record = decode(recordLayouts.retained, value);
+  return record && findEnvelope(record.message)?.payload;
+}
+
+function findTenantCharge(message: Uint8Array | undefined): Charge | undefined {
+  const charge = findCharge(message && bytesToMessage(message, 0));
+  if (charge?.tenant === undefined) return undefined;
+  return { user: undefined, tenant: charge.tenant, bytes: Math.max(charge.bytes, chargeBytesMin) };
+}
+
 function keyToTime(key: string): number {
   return Number(key.slice(delayedKeyPrefix.length, delayedKeyPrefix.length + timeDigits));
 }
 
+/** Otherwise small messages of one tenant would fill `delayedMax`, far below its quota. */
+const chargeBytesMin = 1024;
 const timeDigits = 15;
 const tickMessagesMax = 500;
 /** A stored message does not name its user, so all of them are one owner for the heap. */

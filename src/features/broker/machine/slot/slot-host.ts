@@ -41,7 +41,7 @@ export interface SlotCounters {
 /** Counts what the users hold in the slots of one node. */
 export interface SlotUsage {
   readonly usage: Usage;
-  payerOf(user: string | undefined): Payer;
+  payerOf(user: string | undefined, tenant: string | undefined): Payer;
 }
 
 /** What the slots of one node share. */

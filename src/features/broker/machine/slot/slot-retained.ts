@@ -4,7 +4,7 @@ import { matchesFilter } from '../../../../io/mqtt/machine/topic-filter.js';
 import type { Answer } from './commands.js';
 import { decode, encode } from './layout.js';
 import { keyMarks, recordLayouts } from './records.js';
-import { RetainedCharges } from './retained-charges.js';
+import { findCharge, RetainedCharges } from './retained-charges.js';
 import type { SlotJournal } from './slot-journal.js';
 import { bytesToMessage } from './stored-message.js';
 import { heapCosts, noQuotas } from '../../../../cluster/access/machine/quotas.js';
@@ -32,7 +32,7 @@ export class SlotRetained {
     for (const [key, value] of records) {
       this.#records.push({ key, value });
       this.#count(value, 1);
-      this.#charges.set(key, valueToMessage(value));
+      this.#charges.set(key, findCharge(valueToMessage(value)));
     }
     this.#records.sort((left, right) => (left.key < right.key ? -1 : 1));
   }
@@ -56,7 +56,8 @@ export class SlotRetained {
       return codes.success;
     }
     const value = encode(recordLayouts.retained, { at: now, message: bytes });
-    if (!this.#hasSpace(value, earlier) || !this.#charges.allows(key, message)) {
+    const charge = findCharge(message);
+    if (!this.#hasSpace(value, earlier) || !this.#charges.allows(key, charge)) {
       host.onRetainRefused(message);
       return codes.quota;
     }
@@ -64,7 +65,7 @@ export class SlotRetained {
     if (earlier !== undefined) this.#count(earlier, -1);
     this.#records.splice(at, earlier === undefined ? 0 : 1, { key, value });
     this.#count(value, 1);
-    this.#charges.set(key, message);
+    this.#charges.set(key, charge);
     this.#journal.write(key, value);
     if (message.expiresAt !== undefined) this.#mayExpire = true;
     return codes.success;

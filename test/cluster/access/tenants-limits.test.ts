@@ -1,0 +1,108 @@
+import assert from 'node:assert/strict';
+import { noQuotas } from '../../../src/cluster/access/machine/quotas.js';
+import { Usage } from '../../../src/cluster/access/usage.js';
+import { UserQuotas } from '../../../src/features/broker/user-quotas.js';
+import { concernsOf } from '../../../src/host/concerns.js';
+import { resourceContract } from '../../../src/state/resources/operations.js';
+import { message } from '../../features/broker/broker-fixture.js';
+import { allRights, subscribe, TenantSite } from './tenant-site.js';
+
+describe('the share of a tenant', function suite() {
+  this.timeout(60_000);
+  let site: TenantSite;
+  before(async () => void (site = await TenantSite.start()));
+
+  const addTenant = (name: string, quotas: string): Promise<void> =>
+    site.plant.apply(
+      `{ kind: tenant, name: ${name}, quotas: { ${quotas} } }`,
+      `{ kind: account, name: admin, tenant: ${name}, ${allRights} }`,
+    );
+
+  it('counts what was stored before the tenant has started on the node', async () => {
+    const users = new UserQuotas(new Usage({ clock: site.node.parts.clock }), {
+      access: site.node.parts.access,
+      verifiesUsers: true,
+    });
+    users.usage.open(users.payerOf('admin@late', 'late'), 'stored').add('sessions', 1, 0);
+    await addTenant('late', 'sessionsMax: 1');
+    assert.equal(users.usage.findRefusal(users.payerOf('other@late', 'late'), 'sessions')?.limit, 'sessionsMax');
+    // Another login can have a user of the same name.
+    assert.deepEqual(users.payerOf('admin@late', undefined).quotas, noQuotas);
+  });
+
+  it('counts the messages that it retains without MQTT', async () => {
+    await addTenant('keeper', 'retainedBytesMax: 200');
+    for (const topic of ['/mqtt/a', '/mqtt/b']) {
+      await site.read('admin@keeper', 'publish', { topic, value: 'x'.repeat(100), headers: { 'mqtt-retain': '1' } });
+      await site.plant.pass(100);
+    }
+    const got = await subscribe(await site.connect('admin@keeper', 'c'), '#');
+    assert.deepEqual(
+      got.map((text) => text.split(' ')[1]),
+      ['1', 'a'],
+    );
+  });
+
+  it('counts its delayed messages until they are published', async () => {
+    await addTenant('waiter', 'retainedBytesMax: 2KiB');
+    const [own, other] = [await site.connect('admin@waiter', 'c'), await site.connect('admin@acme', 'c')];
+    const delay = async (client: typeof own): Promise<string[]> => {
+      client.send(message('$delayed/2/late', 'x', 1));
+      await client.turn(100);
+      return client.take();
+    };
+    const answers = [await delay(own), await delay(own), await delay(own), await delay(other)];
+    await site.plant.pass(4000);
+    assert.deepEqual(
+      [...answers, await delay(own)].flat().map((text) => text.includes('0x97')),
+      [false, false, true, false, false],
+    );
+  });
+});
+
+describe('tenants in a cluster', function suite() {
+  this.timeout(60_000);
+
+  it('get an acknowledgement under the switch copies only when their rules have the report', async () => {
+    const site = await TenantSite.start({ copies: 3 }, ['b', 'c']);
+    const { plant } = site;
+    const from = "from: '/device/boiler/{device}/message/property/report'";
+    await plant.apply(
+      ...['acme', 'zeta'].map((name) => `{ kind: stream, name: out, tenant: ${name}, topics: ['/out/**'] }`),
+      `{ kind: rule, name: pass, tenant: acme, nodes: [c], ${from}, to: '/out/{device}', select: { level: value.properties.level } }`,
+      `{ kind: rule, name: hot, tenant: zeta, ${from}, each: device, alarm: { raise: value.properties.level > 5 } }`,
+    );
+    await plant.pass(5000);
+    const [own, other] = [await site.connect('admin@acme', 'b1'), await site.connect('admin@zeta', 'b1')];
+    await plant.settle(plant.stop('c'));
+    await plant.pass(3000);
+    for (const client of [own, other]) client.send(message('boiler/b1/report', '{"level":7}', 1));
+    await plant.until(() => other.packets.length > 0);
+    await plant.pass(2000);
+    assert.deepEqual([own.take(), other.take()], [[], ['puback 1 0x0']]);
+    await plant.add('c', { data: 'data', copies: 3 });
+    await plant.until(() => own.packets.length > 0);
+    assert.deepEqual(own.take(), ['puback 1 0x0']);
+    const stored = await site.read('admin@acme', 'streams/out/events');
+    assert.deepEqual(stored.match(/"topic":"[^"]*"|"level":7/g), ['"topic":"/out/b1"', '"level":7']);
+    assert.doesNotMatch(await site.read('admin@zeta', 'streams/out/events'), /level/);
+    assert.match(await site.read('admin@zeta', 'alarms'), /"key":"b1"/);
+  });
+
+  it('are not added beside a node of an earlier release, and such a node is a concern', async () => {
+    const { plant, node } = await TenantSite.start({}, ['b']);
+    const isConcern = (): boolean =>
+      concernsOf(node)
+        .list()
+        .some(({ subject }) => subject === 'tenants');
+    // The service as earlier releases offer it: without tags.
+    const older = plant.node('b').rpc.register({ ...resourceContract, methods: {} }, {}, { id: 'older' });
+    await plant.pass(6000);
+    await assert.rejects(plant.commit('{ kind: tenant, name: next }'), /upgrade these nodes first.*: b/);
+    assert.equal(isConcern(), true);
+    older.stop();
+    await plant.pass(6000);
+    await plant.apply('{ kind: tenant, name: next }');
+    assert.equal(isConcern(), false);
+  });
+});
