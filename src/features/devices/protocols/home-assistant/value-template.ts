@@ -45,15 +45,16 @@ function compile(text: string): ValueTemplate {
     const output: unknown[] = [];
     try {
       body(run, output);
+      return toResult(run, output);
     } finally {
       budget.steps -= steps - Math.max(0, run.stepsLeft);
     }
-    const pieces = output.filter((piece) => typeof piece !== 'string' || piece.trim() !== '');
-    // A namespace can be changed after it was printed, so objects are weighed again.
-    if (pieces.length === 1) return typeof pieces[0] === 'object' ? run.weigh(pieces[0]) : pieces[0];
-    return output
-      .map((piece) => toText(typeof piece === 'object' ? run.weigh(piece) : piece))
-      .join('')
-      .trim();
   };
+}
+
+function toResult(run: Run, output: readonly unknown[]): unknown {
+  // A namespace can be changed after it was printed, so objects are weighed again.
+  for (const piece of output) if (typeof piece === 'object') run.weigh(piece);
+  const pieces = output.filter((piece) => typeof piece !== 'string' || piece.trim() !== '');
+  return pieces.length === 1 ? pieces[0] : output.map(toText).join('').trim();
 }

@@ -1,7 +1,8 @@
-import { deepEqual, equal, ok, throws } from 'node:assert/strict';
+import { deepEqual, equal, match, ok, throws } from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { ClusterError } from '../../../../../src/core/errors.js';
 import { compileTemplate } from '../../../../../src/features/devices/protocols/home-assistant/value-template.js';
+import { speak } from '../speaker.js';
 
 const json = { a: { 'b-c': [4, 5] }, on: false, p: 12.5, color: '10,20,30,40', none: null, word: 'left_hold' };
 const run = (text: string): unknown => compileTemplate(text)({ value: '215', json, nowMs: 1_767_607_200_000 });
@@ -76,7 +77,29 @@ describe('templates of Home Assistant', () => {
     }
   });
 
-  it('give a value or a reason for any text', () => {
+  it('pay for searches, for wide classes, and for what they print', () => {
+    const value = 'a'.repeat(65_000);
+    const sought = "(value[:16000] ~ 'b' ~ value[:16000])";
+    const classes = `'a' | regex_match('(?i)${'[B-\uffff]'.repeat(48)}')`;
+    for (const text of [`${sought} in value`, `value.split(${sought})`, `value.find(${sought})`, classes]) {
+      throws(() => compileTemplate(`{{ ${text} }}`)({ value }), /too many steps|more than/, text);
+    }
+    const budget = { steps: 10_000 };
+    compileTemplate('{% set s = namespace() %}{{ s }}{% set s.a = value %}')({ value, budget });
+    ok(budget.steps < 6000, String(budget.steps));
+  });
+
+  it('add to a long integer as to a number', () => {
+    equal(compileTemplate('{{ value_json.n + 1000 }}')({ value: '', json: { n: '10000000000000000' } }), 1e16 + 1000);
+  });
+
+  it('give a value or a reason for any text, and never cost the value of another entity', async () => {
+    const { hear } = await speak('homeassistant');
+    const hearWith = (template: string): unknown[][] => {
+      const components = { a: { p: 'sensor', val_tpl: template }, b: { p: 'sensor', val_tpl: '{{ value_json.a }}' } };
+      hear('homeassistant/device/d/config', { dev: { ids: 'd' }, stat_t: 's', cmps: components });
+      return hear('s', { a: 1 });
+    };
     const word = fc.constantFrom(
       ...`value value_json . a [ ] ( ) { } : , | int round join split map first range( dict( namespace( format regex_findall( if else not in is defined + / % - ~ 1 0 "x" '%d' }} {{ {% %} for set = endfor endif`.split(
         ' ',
@@ -84,13 +107,15 @@ describe('templates of Home Assistant', () => {
     );
     fc.assert(
       fc.property(fc.array(word), (words) => {
+        const text = `{{ value ${words.join(' ')} }}`;
         try {
-          run(`{{ value ${words.join(' ')} }}`);
+          run(text);
         } catch (error) {
-          ok(error instanceof ClusterError, String(error));
+          ok(error instanceof ClusterError && error.code === 'protocol', String(error));
         }
+        match(JSON.stringify(hearWith(text)[0]), /^\["report",.*"b":1/);
       }),
-      { seed: 1, numRuns: 3000 },
+      { seed: 1, numRuns: 3000, examples: [[['~ range(value_json.x)']]] },
     );
   });
 });

@@ -18,6 +18,7 @@ import {
   type Run,
   toList,
   toNumber,
+  toSought,
   toText,
 } from './values.js';
 
@@ -101,7 +102,7 @@ function join(items: readonly unknown[], between: string, run: Run): string {
 function split(text: string, call: Call): readonly string[] {
   const separator = argument(call, 0, 'sep') ?? undefined;
   const most = toNumber(argument(call, 1, 'maxsplit') ?? -1);
-  const parts = separator === undefined ? (text.match(/\S+/g) ?? []) : text.split(toText(separator));
+  const parts = separator === undefined ? (text.match(/\S+/g) ?? []) : text.split(toSought(separator));
   call.run.pay(parts.length);
   return most >= 0 && parts.length > most + 1
     ? [...parts.slice(0, most), parts.slice(most).join(toText(separator ?? ' '))]
@@ -199,6 +200,7 @@ function toObject(pairs: unknown, { named }: Call): object {
 function range(first: unknown, { run, list: [second, third = 1] }: Call): readonly number[] {
   const [from, to, step] = [second === undefined ? 0 : toNumber(first), toNumber(second ?? first), toNumber(third)];
   const length = Math.max(0, Math.ceil((to - from) / step));
+  if (Number.isNaN(length)) throw failure('range() needs numbers');
   run.pay(length);
   return Array.from({ length }, (_, at) => from + at * step);
 }
@@ -303,7 +305,7 @@ export const methods: Readonly<Record<string, Callable>> = {
   rstrip: strip('end'),
   startswith: ofText((text, { list }) => list.flat().some((start) => text.startsWith(toText(start)))),
   endswith: ofText((text, { list }) => list.flat().some((end) => text.endsWith(toText(end)))),
-  find: ofText((text, { list }) => text.indexOf(toText(list[0]))),
+  find: ofText((text, { list }) => text.indexOf(toSought(list[0]))),
   isdigit: ofText((text) => /^\d+$/.test(text)),
   join: ofText((text, { run, list }) => join(toList(list[0]), text, run)),
   format: ofText((text, { run, list }) => formatWithBraces(run, text, list)),

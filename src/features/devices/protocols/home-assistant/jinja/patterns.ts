@@ -28,7 +28,9 @@ function compile(run: Run, source: string): LinearPattern {
   // A counted repetition is compiled into as many copies.
   const copies = [...source.matchAll(/[{,](\d+)/g)].reduce((most, [, count]) => most * Math.max(1, Number(count)), 1);
   if (source.length > 256) throw failure('a regular expression has more than 256 characters');
-  run.pay(500 + source.length * Math.min(copies, 1000));
+  // Where the case is ignored, RE2 goes through each character of a wide range or class.
+  const wideClasses = source.match(/-(?:\\[^\W_dsw]|\\?[^\0-\x7f])|\\p/gi)?.length ?? 0;
+  run.pay(500 + source.length * Math.min(copies, 1000) + wideClasses * (/\(\?[a-zU-]*i/.test(source) ? 7000 : 150));
   const pattern = toLinearPattern(source);
   if (typeof pattern === 'string') throw failure(`a regular expression cannot run: ${pattern}`);
   patterns.set(source, pattern);

@@ -1,5 +1,6 @@
 import { findNumber } from '../../../../../config/read-leaf.js';
 import { ClusterError } from '../../../../../core/errors.js';
+import { isLongInteger } from '../../../../../core/parse-json.js';
 import { hasFields } from '../../../../../core/value-paths.js';
 
 /** One run of a template. */
@@ -19,8 +20,9 @@ export class Run {
 
   /** Every operation pays before it works, so time and memory have a limit. */
   pay(steps: number): void {
-    this.stepsLeft -= steps;
-    if (!(this.stepsLeft >= 0)) throw failure('it needs too many steps');
+    // NaN must not reach the budget that the templates of a message share.
+    this.stepsLeft -= Number.isNaN(steps) ? Infinity : steps;
+    if (this.stepsLeft < 0) throw failure('it needs too many steps');
   }
 
   /** Pays for reading all of a value. A list can hold another one many times, so its size is not that of its memory. */
@@ -59,6 +61,13 @@ export function toText(value: unknown): string {
   return typeof value === 'string' || value === undefined ? (value ?? '') : JSON.stringify(value);
 }
 
+/** A text to search for. JavaScript needs quadratic time for a long one. */
+export function toSought(value: unknown): string {
+  const text = toText(value);
+  if (text.length > 250) throw failure('it searches for a text of more than 250 characters');
+  return text;
+}
+
 /** Whether Jinja takes a value for true. */
 export function isTrue(value: unknown): boolean {
   return typeof value === 'object' && value !== null ? Object.keys(value).length > 0 : Boolean(value);
@@ -93,7 +102,7 @@ export function isEqual(left: unknown, right: unknown): boolean {
 }
 
 function contains(whole: unknown, part: unknown): boolean {
-  if (typeof whole === 'string') return typeof part === 'string' && whole.includes(part);
+  if (typeof whole === 'string') return typeof part === 'string' && whole.includes(toSought(part));
   if (!Array.isArray(whole)) return hasFields(whole) && Object.hasOwn(whole, toText(part));
   const text = typeof part === 'object' ? toText(part) : undefined;
   return whole.some((item) =>
@@ -118,7 +127,8 @@ export function calculate(run: (left: number, right: number) => number): Operato
 
 function add(left: unknown, right: unknown): unknown {
   if (Array.isArray(left) && Array.isArray(right)) return [...left, ...right];
-  return typeof left === 'string' ? left + toText(right) : findNumber(toNumber(left) + toNumber(right));
+  const isText = typeof left === 'string' && !(typeof right === 'number' && isLongInteger(left));
+  return isText ? left + toText(right) : findNumber(toNumber(left) + toNumber(right));
 }
 
 /** The comparisons. They are also tests, as in `select('>', 1)`. */
