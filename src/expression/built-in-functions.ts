@@ -1,7 +1,7 @@
 import { base64ToBytes } from '../core/base64.js';
 import { isMap } from '../core/data.js';
 import { textToTime, timeToDate } from '../core/date-text.js';
-import { parseJson } from '../core/parse-json.js';
+import { isLongInteger, parseJson } from '../core/parse-json.js';
 import { bytesToText } from '../core/text.js';
 import { findEpochMs, findIsoTimeMs } from '../core/time/epoch.js';
 import { valueAt } from './value-at.js';
@@ -151,5 +151,6 @@ function toRadians(degrees: unknown): number {
 
 function toNumber(value: unknown): number {
   if (typeof value === 'number') return value;
+  if (typeof value === 'string' && isLongInteger(value)) return Number(value);
   throw new Error(`the function needs a number, and got ${value === null ? 'null' : typeof value}`);
 }

@@ -51,7 +51,7 @@ function compileNode({ op, args }: ASTNode, compile: Compile): FastValue | undef
 }
 
 function compileOperator({ op, args }: { op: string; args: unknown }, compile: Compile): FastValue | undefined {
-  return isPair(args) && op in operators ? calculate(op, compile(args[0]), compile(args[1]), args) : undefined;
+  return isPair(args) && op in numberOperators ? calculate(op, compile(args[0]), compile(args[1]), args) : undefined;
 }
 
 function isPair(args: unknown): args is [ASTNode, ASTNode] {
@@ -107,7 +107,8 @@ function equal(wanted: boolean, left: FastValue, right: FastValue): FastValue {
   };
 }
 
-const operators: Readonly<Record<string, (left: number, right: number) => unknown>> = {
+/** The comparisons and the arithmetic of two doubles. */
+export const numberOperators: Readonly<Record<string, (left: number, right: number) => unknown>> = {
   '<': (left, right) => left < right,
   '<=': (left, right) => left <= right,
   '>': (left, right) => left > right,
@@ -124,7 +125,7 @@ function calculate(
   right: FastValue,
   operands: readonly ASTNode[],
 ): FastValue | undefined {
-  const operator = operators[sign];
+  const operator = numberOperators[sign];
   // Integers among themselves divide without a fraction, and can overflow.
   if (operator === undefined || operands.every((operand) => mayBeInteger(operand))) return undefined;
   return (message) => {

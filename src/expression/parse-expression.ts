@@ -1,6 +1,7 @@
 import type { ASTNode, Environment, ParseResult } from '@marcbachmann/cel-js';
 import { errorText } from '../core/errors.js';
 import { ownTimestamp } from './built-in-functions.js';
+import { withLongIntegers } from './long-integers.js';
 import { toPattern } from './patterns.js';
 
 /** The library does not let its own `matches` be replaced, so calls are renamed to this. */
@@ -12,8 +13,37 @@ export const matchesFunction = [
   (text: string, pattern: string): boolean => toPattern(pattern).test(text),
 ] as const;
 
+/** An expression that can run. */
+export interface ParsedExpression {
+  (context: Record<string, unknown>): unknown;
+  readonly ast: ASTNode;
+}
+
 /** Parses an expression that has passed its check. `warn` is told of each pattern that is wrong, or whose time may have no limit. */
-export function parseExpression(environment: Environment, text: string, warn?: (doubt: string) => void): ParseResult {
+export function parseExpression(
+  environment: Environment,
+  text: string,
+  warn?: (doubt: string) => void,
+): ParsedExpression {
+  const usual = parse(environment, text, warn);
+  let lenient: ParseResult | undefined;
+  const run = (context: Record<string, unknown>): unknown => {
+    try {
+      return usual(context);
+    } catch (error) {
+      if (!/^no such overload: .*string/.test(errorText(error))) throw error;
+      try {
+        return (lenient ??= parse(withLongIntegers(environment), text))(context);
+      } catch {
+        // The text was no long integer, and the first error names the types.
+        throw error;
+      }
+    }
+  };
+  return Object.assign(run, { ast: usual.ast });
+}
+
+function parse(environment: Environment, text: string, warn?: (doubt: string) => void): ParseResult {
   const run = environment.parse(text);
   const visit = (node: unknown): void => {
     if (Array.isArray(node)) return node.forEach(visit);

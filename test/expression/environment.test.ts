@@ -64,6 +64,23 @@ describe('the functions of expressions', () => {
     assert.equal(inRule('json("[1795292668348461057]")[0]'), '1795292668348461057');
   });
 
+  it('calculate with a long integer as with a number, and keep its digits elsewhere', async () => {
+    const event = { n: '1767607200000000000', id: '8901260222780000001', short: '7' };
+    const results = {
+      'value.n > 5': true,
+      '5.5 >= value.n': false,
+      'value.n / 1000000': 1_767_607_200_000,
+      'value.n - value.n': 0,
+      'abs(value.n)': 1_767_607_200e9,
+      '[value.id, value.n + 0]': [event.id, 1_767_607_200e9],
+    };
+    for (const [text, result] of Object.entries(results)) {
+      assert.deepEqual([inRule(text, {}, event), await inProfile(text, event)], [result, [result]], text);
+    }
+    assert.throws(() => inRule('value.short > 5', {}, event), /no such overload: dyn<string> > int/);
+    assert.throws(() => inRule('topic > 5'), /no such overload/);
+  });
+
   it('leave rules and profiles their own arithmetic', async () => {
     assert.equal(inRule('7.5 % 2.0'), 1.5);
     await assert.rejects(inProfile('7.5 % 2.0'), /no such overload/);
@@ -79,8 +96,8 @@ function inRule(text: string, functions: RuleFunctions = {}, given: object = val
   return run?.(ruleMessage(given, { captures: { device: 'b1' } }));
 }
 
-async function inProfile(text: string): Promise<unknown> {
+async function inProfile(text: string, given: object = value): Promise<unknown> {
   const topics = [{ topic: 'a/{device}', event: '"e"', data: [text] }];
   const { hear } = await speak({ file: 'p.json', text: JSON.stringify({ product: 'p', topics }) });
-  return hear('a/b1', value)[0]?.at(-1);
+  return hear('a/b1', given)[0]?.at(-1);
 }

@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { toEventTime } from '../../../src/features/rules/fields/read-times.js';
+import { ruleMessage } from '../../../src/testing/conformance/rule-node.js';
 import { outputsOf } from './trial-fixture.js';
 
 describe('a rule reads by path', () => {
@@ -38,5 +40,20 @@ to: /out`;
       values.map((value) => ({ topic: '/in', value })),
     );
     assert.deepEqual([lines.length, lines.at(-1)], [2, '/out {"mean":15}']);
+  });
+});
+
+describe('a rule reads', () => {
+  it('a long integer as a number in an aggregate', async () => {
+    const rule = 'name: r\nfrom: /in\nwindow: 1m\naggregate: { top: { max: value }, end: { last: value } }\nto: /out';
+    const events = [5, '10000000000000001'].map((value) => ({ topic: '/in', value }));
+    assert.deepEqual(await outputsOf(rule, events), ['/out {"top":10000000000000000,"end":"10000000000000001"}']);
+  });
+
+  it('the time of an event in each unit', () => {
+    const timeMs = 1_767_607_200_500;
+    for (const time of [timeMs / 1000, timeMs, timeMs * 1000, `${timeMs}000000`]) {
+      assert.equal(toEventTime(() => time)(ruleMessage(null)), timeMs, String(time));
+    }
   });
 });

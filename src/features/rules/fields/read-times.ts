@@ -2,6 +2,8 @@ import { Cron } from 'croner';
 import { expectedOf } from '../../../config/faults.js';
 import { isDate } from '../../../core/data.js';
 import { ClusterError, errorText } from '../../../core/errors.js';
+import { isLongInteger } from '../../../core/parse-json.js';
+import { findEpochMs } from '../../../core/time/epoch.js';
 import type { RuleField, RuleValue } from '../api.js';
 import { ruleFields } from '../options.js';
 
@@ -57,7 +59,7 @@ export function toEventTime(timeOf: RuleValue): RuleValue<number> {
     // Without a zone the result would depend on the node.
     const time =
       typeof given === 'string' && /^\d{4}-.{12,24}(?:Z|[+-]\d\d:?\d\d)$/.test(given) ? toDate(given) : given;
-    const timeMs = typeof time === 'object' && time !== null && isDate(time) ? time.getTime() : time;
+    const timeMs = typeof time === 'object' && time !== null && isDate(time) ? time.getTime() : countToMs(time);
     if (typeof timeMs === 'number' && timeMs >= 0) return Math.floor(timeMs);
     throw new ClusterError(
       'handler-failed',
@@ -69,4 +71,10 @@ export function toEventTime(timeOf: RuleValue): RuleValue<number> {
 function toDate(time: number | string): Date {
   // oxlint-disable-next-line no-restricted-globals -- a date is a value here and not the time
   return new Date(time);
+}
+
+/** A number that is no time in any unit counts as milliseconds, such as those since the start of a device. */
+function countToMs(count: unknown): number | undefined {
+  if (typeof count === 'number') return findEpochMs(count) ?? count;
+  return typeof count === 'string' && isLongInteger(count) ? findEpochMs(Number(count)) : undefined;
 }

@@ -1,4 +1,5 @@
 import { ClusterError } from '../../../core/errors.js';
+import { isLongInteger } from '../../../core/parse-json.js';
 import type { RuleMessage, RuleValue } from '../api.js';
 import { type OpenWindow, valueBytesMax, weigh } from './key-state.js';
 
@@ -37,9 +38,15 @@ function checkInput({ name, kind }: Aggregate, input: unknown): unknown {
     if (weigh(input) <= valueBytesMax) return input;
     throw new ClusterError('too-large', `aggregate ${name}: a value has at most ${valueBytesMax} bytes`);
   }
+  if (isLongNumber(input)) return Number(input);
   const needed = kind === 'distinct' ? 'a text or a number' : 'a number (double(...) reads one from a text)';
   const given = typeof input === 'number' ? input : typeof input;
   throw new ClusterError('handler-failed', `aggregate ${name}: ${kind} needs ${needed}, and got ${given}`);
+}
+
+/** An integer above 2^53 is a text in messages. */
+function isLongNumber(input: unknown): boolean {
+  return typeof input === 'string' && isLongInteger(input) && Number.isFinite(Number(input));
 }
 
 /** Adds an event. The two numbers of an aggregate are its count, and its result or the bytes of its list. `isBehind`: the window has a newer event. Returns false if a list is full. */

@@ -1,0 +1,41 @@
+import type { Environment } from '@marcbachmann/cel-js';
+import { isLongInteger } from '../core/parse-json.js';
+import { numberOperators } from './fast-expression.js';
+
+/**
+ * A copy of the environment that calculates with an integer above 2^53, which is a text in messages. It must not check expressions, because it
+ * would accept `topic > 5`.
+ */
+export function withLongIntegers(environment: Environment): Environment {
+  const known = copies.get(environment);
+  if (known !== undefined) return known;
+  const copy = environment.clone();
+  for (const [sign, calculate] of Object.entries({ ...numberOperators, '%': remainder })) {
+    const result = /[<>]/.test(sign) ? 'bool' : 'double';
+    // The language joins and compares two texts itself.
+    const pairs = result === 'bool' || sign === '+' ? mixedPairs : [...mixedPairs, ['string', 'string']];
+    for (const [left, right] of pairs) {
+      copy.registerOperator(`${left} ${sign} ${right}: ${result}`, (one: unknown, other: unknown) =>
+        calculate(toNumber(one), toNumber(other)),
+      );
+    }
+  }
+  copies.set(environment, copy);
+  return copy;
+}
+
+const copies = new WeakMap<Environment, Environment>();
+
+const remainder = (left: number, right: number): number => left % right;
+
+const mixedPairs = [
+  ['string', 'int'],
+  ['string', 'double'],
+  ['int', 'string'],
+  ['double', 'string'],
+] as const;
+
+function toNumber(value: unknown): number {
+  if (typeof value === 'string' && !isLongInteger(value)) throw new TypeError('a text is no number');
+  return Number(value);
+}
