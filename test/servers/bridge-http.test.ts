@@ -46,13 +46,29 @@ describe('a bridge to a real database with HTTP', function httpBridge() {
     const samples = fc.sample(fc.tuple(text, text), { seed: 22, numRuns: 400 });
     await rig.send(
       '/device/texts/a/message/property/report',
-      ...samples.map(([device, note], timeMs) => ({ device, timeMs, properties: { note } })),
+      ...samples.map(([device, note], at) => ({ device, timeMs: startMs + at, properties: { note } })),
     );
-    const writable = samples.flatMap(([device, note], timeMs) =>
-      /\n|\\([,= "]|$)/.test(device) ? [] : [[timeMs, device, note.replaceAll('\n', '\\n')]],
+    const writable = samples.flatMap(([device, note], at) =>
+      /\n|\\([,= "]|$)/.test(device) ? [] : [[startMs + at, device, note.replaceAll('\n', '\\n')]],
     );
     await rig.settled(2 + writable.length, 401 - writable.length);
     assert.deepEqual(await query('SELECT * FROM texts'), writable);
+
+    // Earlier releases wrote a long integer as a float, and no paths. So neither may cost a point.
+    const counts = [2 + writable.length, 401 - writable.length] as const;
+    await rig.report('b2', { total: 1, state: { code: 0 } });
+    await rig.settled(counts[0] + 1, counts[1]);
+    await rig.report(
+      'b2',
+      { total: '10000000000000001', state: { code: 'E4' }, sim: '8901260222780000001' },
+      startMs + 1,
+    );
+    await rig.settled(counts[0] + 2, counts[1]);
+    assert.deepEqual(await query(`SELECT total, "state", "state.code", sim FROM boiler WHERE device = 'b2'`), [
+      [startMs, 1, '{"code":0}', 0, null],
+      [startMs + 1, 1e16, '{"code":"E4"}', null, '8901260222780000001'],
+    ]);
+    assert.match(rig.warnings.join(), /the type that the server has/);
   });
 
   it('runs the file of the guide for ClickHouse', async function clickHouse() {

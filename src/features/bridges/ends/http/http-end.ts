@@ -2,6 +2,7 @@ import { createHash, createHmac } from 'node:crypto';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import { ClusterError } from '../../../../core/errors.js';
+import { LimitedLog } from '../../../../core/limited-log.js';
 import type { BridgeContext, BridgeEnd, BridgeLink, BridgePlan, BridgeServer } from '../../api/bridge.js';
 import { firstHost, requireNoSubscriptions, requireOneHost } from '../clients.js';
 import { type Item, Outcome, type Refusal } from '../outcome.js';
@@ -27,6 +28,8 @@ const formats = {
   elasticsearch: createElasticsearchFormat,
   influx: createInfluxFormat,
 };
+/** A server names one conflict in each answer. */
+const roundsMax = 16;
 const compress = promisify(gzip);
 /** ClickHouse gives some errors in a row the status 500. These are its codes for values that it cannot read. */
 const clickHouseRowError = /^Code: (?:6|25|26|27|38|41|53|69|70|72|117|130|131|349|376|469|691)\b/;
@@ -116,7 +119,9 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
   const query = new URLSearchParams(path.split('?')[1]);
   const client = openClient(context);
 
-  const post = async (items: readonly Item<string>[], outcome: Outcome): Promise<Refusal | undefined> => {
+  const log = new LimitedLog(context.logger, context.clock);
+
+  const post = async (items: readonly Item<string>[], outcome: Outcome, round = 1): Promise<Refusal | undefined> => {
     const plain = Buffer.from(format.join(items.map(({ data }) => data)));
     const signature =
       secret === undefined
@@ -135,7 +140,17 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
       headers: { ...headers, ...signature },
       body,
     });
-    if (answer.status >= 300) return toRefusal(answer);
+    if (answer.status >= 300) {
+      const refusal = toRefusal(answer);
+      const conflict = round < roundsMax ? format.learn?.(answer.text) : undefined;
+      if (conflict === undefined) return refusal;
+      const adapted = items.map((item) => ({ ...item, data: format.encode(item.message, query) }));
+      if (adapted.every(({ data }, at) => data === items[at]?.data)) return refusal;
+      log.warn('a bridge rounds a long integer or leaves out a path, to keep the type that the server has', {
+        conflict,
+      });
+      return post(adapted, outcome, round + 1);
+    }
     for (const [at, refusal] of format.readResults?.(answer.text, items.length).entries() ?? []) {
       if (refusal !== undefined) outcome.fail(items.slice(at, at + 1), refusal);
     }

@@ -1,3 +1,4 @@
+import { BoundedMap } from '../../../../core/collections/bounded-map.js';
 import { ClusterError } from '../../../../core/errors.js';
 import { isLongInteger } from '../../../../core/parse-json.js';
 import { leavesOf } from '../../../../core/value-paths.js';
@@ -30,6 +31,8 @@ export function createInfluxFormat({ forwards, urls, settings }: BridgePlan): Ht
     const { tags = {}, time, integers, paths } = take(forward, influxFields);
     return { tags: Object.entries(tags), time, paths, integers: new Set(integers) };
   });
+  // By measurement and field: the types that the server has named in refusals.
+  const types = new BoundedMap<string, string>(10_000);
   return {
     contentType: 'text/plain; charset=utf-8',
     encode(message, query) {
@@ -44,9 +47,16 @@ export function createInfluxFormat({ forwards, urls, settings }: BridgePlan): Ht
       }
       const given: readonly Field[] =
         typeof message.value === 'object' ? fieldsOf(message.value, 'the value') : [['value', message.value]];
-      const fields = (paths ? withPaths(given) : given)
-        .filter(hasValue)
-        .map(([name, value]) => `${escapeName(name)}=${toField(value, integers.has(name))}`);
+      const fields = (paths ? withPaths(given) : given).filter(hasValue).flatMap(([name, value]) => {
+        const text = toField(value, integers.has(name));
+        const type = types.size === 0 ? undefined : types.get(`${message.topic}\n${name}`);
+        if (type === undefined || type === typeOf(text)) return `${escapeName(name)}=${text}`;
+        if (type === 'float' && typeof value === 'string' && isLongInteger(value)) {
+          return `${escapeName(name)}=${value}`;
+        }
+        // The value of a path is still in the JSON of its object.
+        return given.some(([own]) => own === name) ? `${escapeName(name)}=${text}` : [];
+      });
       if (fields.length === 0) throw new ClusterError('invalid-value', 'a point needs at least one field');
       // Points of one series and time replace each other. The position keeps two of one millisecond apart, and is the same in a repetition.
       const [timeMs, rest] =
@@ -54,7 +64,21 @@ export function createInfluxFormat({ forwards, urls, settings }: BridgePlan): Ht
       return `${series.join()} ${fields.join()} ${(BigInt(timeMs) * 1_000_000n + BigInt(rest)) / unitOf(query)}`;
     },
     join: joinLines,
+    learn(text) {
+      const [conflict, name, measurement, type] = typeConflict.exec(text.slice(0, 2000).replaceAll('\\"', '"')) ?? [];
+      if (type !== undefined) types.set(`${measurement}\n${name}`, type);
+      return conflict;
+    },
   };
+}
+
+const typeConflict = /input field "([^"]+)" on measurement "([^"]+)" is type \w+, already exists as type (\w+)/;
+
+/** The type of a result of `toField`, as the server names it. */
+function typeOf(field: string): string {
+  if (field.startsWith('"')) return 'string';
+  if (field === 'true' || field === 'false') return 'boolean';
+  return field.endsWith('i') ? 'integer' : 'float';
 }
 
 /** The JSON text of an object stays a field, because queries may read it. A path that is a name already, or cannot be one, is only there. */
