@@ -64,6 +64,20 @@ describe('the subscriptions of a bridge', function () {
     assert.match((await lab.deadReasons()).join(), /only the beginning/);
   });
 
+  for (const [count, warnings] of [
+    [999, 0],
+    [1000, 1],
+  ] as const) {
+    it(`give ${warnings} warnings that the server may have dropped some after ${count} retained messages`, async () => {
+      const lab = new BridgeLab();
+      lab.targets[0].retained = Array.from({ length: count }, (_, n) => `state/${n}`);
+      await lab.open({ forwards: [], subscription: [{ remoteTopic: 'state/#', to: '/in' }] });
+      const { published, unheard } = (await lab.info()).received;
+      assert.equal(published + unheard, count);
+      assert.equal(lab.logged.filter((line) => line.includes('max_queued_messages')).length, warnings);
+    });
+  }
+
   it('wait for the start of their node', async () => {
     const { lab, deliver } = await openEcho({ subscription: [{ to: '/in' }] });
     const { cluster, node } = lab;

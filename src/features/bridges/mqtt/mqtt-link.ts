@@ -27,6 +27,10 @@ const errorCodes = {
   protocol: 'protocol',
 } as const;
 const busyInFlight = 256;
+/** The default queue of mosquitto and of EMQX. */
+const usualServerQueue = 1000;
+/** Later messages with the retain flag are live ones that have kept it. */
+const retainedWithinMs = 30_000;
 const bufferedBytesMax = 1024 * 1024;
 
 /** Runs the MQTT client on a connection. */
@@ -42,6 +46,8 @@ export class MqttLink implements BridgeLink {
   readonly #closed = new Pending();
   #deliver: Deliver | undefined;
   #error: ClusterError | undefined;
+  #subscribedAt = -Infinity;
+  #retainedCount = 0;
   #isOpen = false;
   #isDelivering = false;
 
@@ -72,6 +78,7 @@ export class MqttLink implements BridgeLink {
   receive(deliver: Deliver): Promise<void> {
     const { context, group } = this.#parts;
     this.#deliver = deliver;
+    this.#subscribedAt = context.clock.now();
     this.#client.machine.subscribe(context.clock.now(), this.#inbox.filters(context.parts > 1 ? group : undefined));
     void this.#deliverAll();
     this.#run();
@@ -105,7 +112,10 @@ export class MqttLink implements BridgeLink {
         this.#closed.resolve();
       },
       connected: () => this.#client.machine.ping(context.clock.now()),
-      message: (packet) => this.#inbox.add(packet),
+      message: (packet) => {
+        if (packet.retain && packet.qos > 0 && (this.#retainedCount += 1) === usualServerQueue) this.#warnOfRetained();
+        this.#inbox.add(packet);
+      },
       skipped: (packet) => {
         log.warn('a bridge skips a message: raise conn_properties.maximum_packet_size', {
           client: login.clientId,
@@ -128,6 +138,16 @@ export class MqttLink implements BridgeLink {
         this.#fail(new ClusterError(errorCodes[kind], reason.includes('version') ? reason + todo : reason));
       },
     };
+  }
+
+  /** MQTT does not tell a client what the server has dropped. */
+  #warnOfRetained(): void {
+    const { context, login } = this.#parts;
+    if (context.clock.now() - this.#subscribedAt > retainedWithinMs) return;
+    context.logger.warn(
+      'a bridge may miss retained messages, because a server drops those that do not fit into its queue: raise its max_queued_messages, or subscribe with qos 0',
+      { client: login.clientId, received: usualServerQueue },
+    );
   }
 
   #run(): void {

@@ -1,4 +1,11 @@
-import { generate, type IConnectPacket, type IPublishPacket, type Packet, parser } from 'mqtt-packet';
+import {
+  generate,
+  type IConnectPacket,
+  type IPublishPacket,
+  type ISubscribePacket,
+  type Packet,
+  parser,
+} from 'mqtt-packet';
 import type { Connection } from '../../../io/transport/connections.js';
 import type { SimCluster } from '../../../testing/sim-cluster.js';
 
@@ -20,6 +27,8 @@ export interface Arrival {
 export class SimTarget {
   readonly name: string;
   readonly logins: IConnectPacket[] = [];
+  /** The topics of the retained messages that each subscription gets. */
+  retained: readonly string[] = [];
   /** The reason code for a message, or `close`. */
   judge: (packet: IPublishPacket) => number | 'close' = () => 0;
   readonly #cluster: SimCluster;
@@ -89,12 +98,20 @@ export class SimTarget {
     }
     if (this.#fault !== undefined) return false;
     if (packet.cmd === 'pingreq') answer({ cmd: 'pingresp' });
+    if (packet.cmd === 'subscribe') this.#subscribe(packet, answer);
     if (packet.cmd !== 'publish') return packet.cmd !== 'disconnect';
     const reasonCode = this.judge(packet);
     if (reasonCode === 'close') return false;
     if (reasonCode === 0) this.#keep(packet, remote);
     if (packet.qos > 0) answer({ cmd: 'puback', messageId: packet.messageId ?? 0, reasonCode });
     return true;
+  }
+
+  #subscribe({ messageId = 0, subscriptions }: ISubscribePacket, answer: (packet: Packet) => void): void {
+    answer({ cmd: 'suback', messageId, granted: subscriptions.map(({ qos }) => qos) });
+    for (const [at, topic] of this.retained.entries()) {
+      answer({ cmd: 'publish', topic, payload: '1', qos: 1, retain: true, dup: false, messageId: at + 1 });
+    }
   }
 
   #keep(packet: IPublishPacket, remote: string): void {
