@@ -12,6 +12,7 @@ import {
 import { key } from '../console/console-fixture.js';
 import { eventually } from '../process-fixture.js';
 import { codeOf } from '../real-brokers.js';
+import { modemWay } from './modem-way.js';
 import type { Site } from './site.js';
 import { defineWay, quotas, tryInOrder, trySizes, type Way } from './way.js';
 
@@ -164,6 +165,6 @@ export const listenerWays: Readonly<Record<string, Way | string>> = {
   'tcp-client': dials,
   modbus: dials,
   serial: 'the node opens the line, so nobody logs in',
-  modems: 'a modem has no secret, and speaks only for the units that the options give it',
+  modems: modemWay,
   'mqtt-client': dials,
 };

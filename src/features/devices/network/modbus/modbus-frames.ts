@@ -14,7 +14,7 @@ export interface ModbusFrames {
   /** Whether an answer names its request. */
   readonly hasIds: boolean;
   write(request: ModbusRequest): Uint8Array;
-  /** The answer, from its function code on. Other bytes may stand before it: late answers, an echo, or the heartbeat of a modem. */
+  /** The answer from its function code on, as a view of `bytes`. Other bytes may stand before it: late answers, an echo, or the heartbeat of a modem. */
   findAnswer(request: ModbusRequest, bytes: Uint8Array): Uint8Array | undefined;
 }
 
@@ -27,14 +27,26 @@ export const tcpFrames: ModbusFrames = {
   write: ({ id, unit, body }) => joinBytes(Uint8Array.of(id >> 8, id & 0xff, 0, 0, 0, body.length + 1, unit), body),
   findAnswer: ({ id, body: [code] }, bytes) => {
     for (let at = 0; at + 9 <= bytes.length; at += 1) {
-      const isHeader = readWord(bytes, at) === id && readWord(bytes, at + 2) === 0 && bytes[at + 4] === 0;
+      const age = (id - readWord(bytes, at)) & 0xff_ff;
       const end = at + 6 + (bytes[at + 5] ?? 0);
-      if (!isHeader || end < at + 9 || ((bytes[at + 7] ?? 0) & 0x7f) !== code) continue;
-      return end <= bytes.length ? bytes.subarray(at + 7, end) : undefined;
+      if (age > lateAgeMax || readWord(bytes, at + 2) !== 0 || bytes[at + 4] !== 0 || end < at + 9) continue;
+      if (age === 0 && ((bytes[at + 7] ?? 0) & 0x7f) === code) {
+        return end <= bytes.length ? bytes.subarray(at + 7, end) : undefined;
+      }
+      // The values of a late answer may look like a header.
+      if (isRead(bytes.subarray(at + 5))) at = end - 1;
     }
     return undefined;
   },
 };
+
+/** How many requests ago a late answer may have been asked for. */
+const lateAgeMax = 255;
+
+/** Whether the length in a header fits the count of bytes that the answer to a read has. */
+function isRead([length, , code = 0, count = 0]: Uint8Array): boolean {
+  return code >= 1 && code <= 4 && length === count + 3;
+}
 
 /** Modbus RTU: the unit in front, and a checksum behind. Pauses do not survive TCP or USB, so the length follows from the function. */
 export const rtuFrames: ModbusFrames = {

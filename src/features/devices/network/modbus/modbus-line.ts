@@ -25,6 +25,8 @@ interface OpenRequest extends ModbusRequest {
   /** The last bytes that came after the request. */
   bytes: Uint8Array;
   byteCount: number;
+  /** Takes an answer, which may be that of an earlier request. */
+  readonly take: (answer: Uint8Array | ModbusFailure) => void;
 }
 
 /** Requests and answers on one connection or serial line. The caller asks one at a time, because many devices take no more. */
@@ -35,6 +37,8 @@ export class ModbusLine {
   readonly #frames: ModbusFrames;
   /** Without ids, a late answer would pass for that of the next request. So a unit that was silent is left alone until this time. */
   readonly #lateUntil = new Map<number, number>();
+  /** By unit: its requests since the last answer. Their answers may still come, if the line has only stalled. */
+  readonly #owed = new Map<number, number>();
   #freeAt = -Infinity;
   #lastId = 0;
   #open: OpenRequest | undefined;
@@ -62,10 +66,14 @@ export class ModbusLine {
     if (open === undefined) return;
     open.byteCount += chunk.length;
     if (open.byteCount > noiseBytesMax) return;
-    const bytes = joinBytes(open.bytes, chunk);
-    const answer = this.#frames.findAnswer(open, bytes);
-    if (answer === undefined) open.bytes = bytes.subarray(-modbusFrameBytesMax);
-    else open.finish(readAnswer(open.body, answer));
+    let bytes = joinBytes(open.bytes, chunk);
+    while (this.#open === open) {
+      const answer = this.#frames.findAnswer(open, bytes);
+      if (answer === undefined) break;
+      bytes = bytes.subarray(answer.byteOffset + answer.length - bytes.byteOffset);
+      open.take(readAnswer(open.body, answer));
+    }
+    open.bytes = bytes.subarray(-modbusFrameBytesMax);
   }
 
   close(): void {
@@ -77,6 +85,7 @@ export class ModbusLine {
   #send(request: ModbusRequest): Promise<Uint8Array | ModbusFailure> {
     const clock = this.#clock;
     const { answerMs, gapMs } = this.#plan;
+    const { unit } = request;
     return new Promise((resolve) => {
       const finish: OpenRequest['finish'] = (result) => {
         cancel();
@@ -84,9 +93,21 @@ export class ModbusLine {
         this.#freeAt = clock.now() + gapMs;
         resolve(result);
       };
-      const open: OpenRequest = { ...request, finish, bytes: emptyBytes, byteCount: 0 };
-      const cancel = whenOverdue(clock, after(clock.now(), answerMs), () => {
-        if (!this.#frames.hasIds) this.#lateUntil.set(request.unit, clock.now() + answerMs);
+      let owed = this.#owed.get(unit) ?? 0;
+      this.#owed.delete(unit);
+      // Answers keep their order, so the last one belongs to this request.
+      const take: OpenRequest['take'] = (answer) => {
+        if (owed === 0) return finish(answer);
+        owed -= 1;
+        cancel();
+        cancel = whenOverdue(clock, after(clock.now(), answerMs), () => finish(answer));
+      };
+      const open: OpenRequest = { ...request, finish, take, bytes: emptyBytes, byteCount: 0 };
+      let cancel = whenOverdue(clock, after(clock.now(), answerMs), () => {
+        if (!this.#frames.hasIds) {
+          this.#lateUntil.set(unit, clock.now() + answerMs);
+          this.#owed.set(unit, owed + 1);
+        }
         finish({ why: `no answer in ${answerMs} ms${this.#toHint(open)}`, kind: 'silent' });
       });
       this.#open = open;

@@ -46,7 +46,8 @@ interface Unit {
 export class ModbusPoller implements DeviceClient {
   readonly clientId: string;
   readonly remote: string;
-  readonly user: undefined = undefined;
+  /** The greeting of a modem, so that each has its own quotas. */
+  readonly user: string | undefined;
   readonly takesOver = true;
   /** A modem is not: its dead connection must not say that units are offline which another node has by now. */
   readonly isPooled: boolean;
@@ -70,7 +71,8 @@ export class ModbusPoller implements DeviceClient {
   constructor(context: ComponentContext, connection: Connection, options: PollerOptions) {
     const { plan, modem, allows, onEnd, isDialed = false } = options;
     this.isPooled = isDialed;
-    this.clientId = modem.name === '' ? connection.remote : modem.name;
+    this.user = modem.name === '' ? undefined : modem.name;
+    this.clientId = this.user ?? connection.remote;
     this.remote = connection.remote;
     this.allows = allows;
     this.#context = context;

@@ -76,6 +76,13 @@ describe('Modbus frames and values', () => {
     await fc.assert(property, runs);
   });
 
+  it('are not found among the values of a late answer', () => {
+    const request = { id: 7, unit: 1, body: hex('03 0000 0001') };
+    const late = tcpFrames.write({ id: 6, unit: 1, body: hex('03 0c 0007 0000 0005 0103 0200 6300') });
+    const own = tcpFrames.write({ ...request, body: hex('03 02 0001') });
+    assert.equal(toHex(tcpFrames.findAnswer(request, Buffer.concat([late, own])) ?? ''), '03020001');
+  });
+
   it('are no answer with one wrong bit', () => {
     const request = { id: 0, unit: 1, body: hex('03 0000 0002') };
     const answer = rtuFrames.write({ ...request, body: hex('03 04 1234 5678') });
@@ -179,7 +186,27 @@ describe('devices on Modbus RTU', function suite() {
     });
     const apart = { a: { holding: 1 }, b: { holding: 3 }, c: { holding: 5 } };
     await site.listen({ connect: 'modbus://field', rtu: true, units: { 1: 'meter/m1' }, registers: apart });
+    await site.pass(2000);
     assert.deepEqual(site.reports.slice(0, 2), ['m1 {"a":1,"c":5}', 'm1 {"a":1,"b":3,"c":5}']);
+  });
+
+  it('never report the value of another register after the line has stalled', async () => {
+    const site = await Site.open();
+    let [count, freeAt] = [0, 0];
+    await site.serve(502, (connection) => {
+      speakRtu(connection, (body) => {
+        const now = site.simulator.now();
+        count += 1;
+        freeAt = count === 2 ? now + 2500 : Math.max(now, freeAt) + 30;
+        const answer = rtuFrames.write({ id: 0, unit: 1, body: answerRead(body) });
+        site.simulator.setTimer(freeAt as never, () => connection.write(answer));
+        return undefined;
+      });
+    });
+    const apart = { a: { holding: 1 }, b: { holding: 3 }, c: { holding: 5 }, d: { holding: 7 } };
+    await site.listen({ connect: 'modbus://field', rtu: true, units: { 1: 'meter/m1' }, registers: apart });
+    await site.pass(3000);
+    assert.deepEqual([...new Set(site.reports)], ['m1 {"a":1,"c":5,"d":7}', 'm1 {"a":1,"b":3,"c":5,"d":7}']);
   });
 
   it('stay online when their modem moves to another node and leaves a dead connection', async () => {
