@@ -62,12 +62,12 @@ function toBase(before: Fields, record: Fields): Fields {
 function findFault(record: Fields): string | undefined {
   const needed = Object.keys(record).find((label) => label.endsWith('_'));
   if (needed !== undefined) return `the SenML field ${needed.slice(0, 64)} must be understood, and is not known here`;
-  if (Number(record['bver'] ?? 10) > 10) return 'SenML is read up to version 10';
   const isWrong = (label: string, type: string): boolean => label in record && typeof record[label] !== type;
   const wrong =
-    ['bt', 'bv', 'bs', 't'].find((label) => isWrong(label, 'number')) ??
+    ['bver', 'bt', 'bv', 'bs', 't'].find((label) => isWrong(label, 'number')) ??
     ['bn', 'n', 'vs', 'vd'].find((label) => isWrong(label, 'string'));
-  return wrong === undefined ? undefined : `the SenML field ${wrong} has a wrong type`;
+  if (wrong !== undefined) return `the SenML field ${wrong} has a wrong type`;
+  return Number(record['bver'] ?? 10) > 10 ? 'SenML is read up to version 10' : undefined;
 }
 
 function toValues(record: Fields, { bn = '', bv, bs }: Fields, hasOneBase: boolean): [string, unknown][] | string {

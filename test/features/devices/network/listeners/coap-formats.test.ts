@@ -82,6 +82,7 @@ describe('SenML', () => {
     for (const pack of [{}, [1], [{ v: 1 }], [{ n: 'a', v: 1, x_: 1 }], [{ bver: 26 }], [{ t: 'now' }], many, long]) {
       assert.equal(typeof readSenml(pack, 0), 'string');
     }
+    assert.equal(readSenml([{ bver: { toString: 1 } }], 0), 'the SenML field bver has a wrong type');
   });
 
   it('gives a reason or reports with names, whatever its records are', () => {
