@@ -235,7 +235,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   }
 
   mayRead(topic: string, publisher?: string): boolean {
-    if (this.#deps.mount?.has(topic) === false) return false;
+    if (this.#deps.mount?.has(topic) === false || this.#device?.isPrivate(topic) === true) return false;
     const isEcho = publisher === this.clientId && this.#device?.isEcho(topic) === true;
     return !isEcho && this.#deps.principal.allows('mqtt-read', topic);
   }

@@ -40,7 +40,7 @@ export interface Devices {
   history(device: DeviceName, options?: DeviceHistoryOptions): Promise<readonly DevicePoint[]>;
   /** The last connects, refusals, unreadable and dropped messages and commands, oldest first. */
   log(device: DeviceName): Promise<readonly DeviceLogEntry[]>;
-  /** A hook for listeners. The user name is `product/id`, and the password is the device's secret `password`. Without a user name, the password is its secret `accessToken`. */
+  /** A hook for listeners. The user name is `product/id`, and the password is the device's secret `password`. With `isToken`, the password is its secret `accessToken`. */
   readonly authenticate: Authenticate;
 }
 

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { SignJWT } from 'jose';
 import type { IClientOptions, MqttClient } from 'mqtt';
+import { errorText } from '../../../src/core/errors.js';
 import { findBusTopic } from '../../../src/io/mqtt/machine/topic-map.js';
 import { key } from '../console/console-fixture.js';
 import { eventually } from '../process-fixture.js';
@@ -189,8 +190,21 @@ export const mqttWays: Readonly<Record<string, Way>> = {
   }),
   thingsboard: defineWay({
     ...tokenRow,
-    // It reads only what the device gateway sends, so it has no queued messages and no topic to read.
-    rights: { 'mqtt-publish': tryPublish, 'mqtt-subscribe': trySubscribe },
+    rights: {
+      'mqtt-publish': tryPublish,
+      'mqtt-subscribe': trySubscribe,
+      'mqtt-read': async ({ client, name, base }, site) => {
+        const [got, topic] = [[] as string[], `${base}/attributes`];
+        client.on('message', (_topic, payload) => got.push(payload.toString()));
+        await client.subscribeAsync(topic);
+        const send = (text: string): unknown =>
+          text === '{}'
+            ? site.node.devices.command(`lamp/${name}`, 'write', {}).catch(errorText)
+            : site.node.bus.publish(findBusTopic(topic) ?? '', text);
+        return tryInOrder(['{}', 'for all devices'], send, got);
+      },
+    },
+    // It reads only what the device gateway sends, so it has no queued messages.
     revoke: async ({ client, revoke: end }) => {
       const disconnected = nextDisconnect(client);
       await end();

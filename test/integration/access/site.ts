@@ -19,6 +19,7 @@ import {
   createMqttBroker,
   createNode,
   defineService,
+  loadDeviceProtocol,
   type MqttBroker,
   type MqttListener,
   type MqttLogin,
@@ -75,7 +76,7 @@ export class Site {
       listen: ['mqtt://127.0.0.1:0', 'ws://127.0.0.1:0/mqtt', this.#secureListener()],
       slots: 4,
       quotas: { messageBytesMax: 500 },
-      devices: true,
+      devices: { protocol: await loadDeviceProtocol(['json', 'thingsboard']) },
       aclFile: this.file('acl', 'topic boiler/anybody/#\nuser admin\ntopic #\npattern boiler/%u/#'),
       logins: await this.#createLogins(),
     });

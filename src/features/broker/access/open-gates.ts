@@ -28,9 +28,17 @@ export async function openGates(
 ): Promise<readonly ClientGate[]> {
   const { parts } = node;
   const { clock, logger } = parts;
-  const { connectsPerMinuteMax, clientIds, sharedGroups } = settings.options;
+  const { connectsPerMinuteMax, clientIds, sharedGroups, devices } = settings.options;
+  const protocol = typeof devices === 'object' ? devices.protocol : undefined;
   const revocations = new Revocations();
-  const deps: LoginDeps = { node, parts, files, onStop, revoke: (user, why) => revocations.revoke(user, why) };
+  const deps: LoginDeps = {
+    node,
+    parts,
+    files,
+    protocol,
+    onStop,
+    revoke: (user, why) => revocations.revoke(user, why),
+  };
   const shared = { clock, logger, counters, revocations, connectsPerMinuteMax, clientIds, sharedGroups };
   const gates = new Map<ClientGate, string | undefined>();
   const logins = new Map<ResolvedLogin, Login>();
@@ -78,5 +86,5 @@ function describeWithoutRules(login: ResolvedLogin): readonly string[] {
   const { kind } = login;
   if (kind === 'jwt' || kind === 'http') return [`${kind} (where it gives no acl)`];
   if (kind === 'sql') return login.aclQuery === undefined ? ['sql (it has no aclQuery)'] : [];
-  return kind === 'accounts' || kind === 'devices' || kind === 'jetlinks' ? [] : [kind];
+  return ['accounts', 'devices', 'jetlinks', 'thingsboard'].includes(kind) ? [] : [kind];
 }

@@ -25,5 +25,6 @@ export function createBrokerDevices(
     const text = `an MQTT message had no subscriber; if it comes from a device, send it to ${form}`;
     logger.warn(text, { topic: topic.slice(0, 200) });
   };
-  return { accept, findCommandsIn, reportUnwanted };
+  const isPrivateTopic = (topic: string): boolean => protocol?.isPrivateTopic?.(topic) === true;
+  return { accept, findCommandsIn, isPrivateTopic, reportUnwanted };
 }

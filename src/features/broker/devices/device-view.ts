@@ -25,6 +25,8 @@ export interface BrokerDevices {
   readonly accept: (client: DeviceClient) => void;
   /** For a filter that has all topics of a device: the filter of its commands. Clients that only watch a device use such filters too. */
   readonly findCommandsIn: (filter: string) => string | undefined;
+  /** See `DeviceProtocol.isPrivateTopic`. */
+  readonly isPrivateTopic?: (topic: string) => boolean;
   /** Neither the gateway nor a subscriber wanted a message. */
   readonly reportUnwanted: (topic: string) => void;
 }
@@ -114,8 +116,7 @@ export class DeviceView implements DeviceClient {
   async send(command: TransportMessage): Promise<void> {
     const { topic, payload, qos, headers, retain = false, isPushed = false } = command;
     const filters = [...(this.#filters ?? [])].filter(([filter]) => matchesFilter(filter, topic));
-    const mayRead = this.isPrivate(topic) || this.#principal.allows('mqtt-read', this.#root + topic);
-    if ((filters.length === 0 && !isPushed) || !mayRead) {
+    if ((filters.length === 0 && !isPushed) || !this.#principal.allows('mqtt-read', this.#root + topic)) {
       throw new ClusterError('unavailable', `client ${this.clientId} did not subscribe to ${topic}`);
     }
     if (this.#client.isFull) throw new ClusterError('overloaded', `client ${this.clientId} does not read its messages`);
@@ -160,7 +161,7 @@ export class DeviceView implements DeviceClient {
 
   /** All devices use the topic, so its messages are between one of them and the gateway. */
   isPrivate(topic: string): boolean {
-    return this.tenant === undefined && this.#handlers?.isPrivateTopic?.(topic) === true;
+    return this.#devices.isPrivateTopic?.(topic) === true;
   }
 
   /** Offers a message to the gateway. `topic-invalid` means that it is not the message of a device. */

@@ -4,12 +4,15 @@ import { type ClientTls, type ConnectTls, toConnectTls } from '../../../io/tls/t
 import type { HostNode } from '../../../host/host-node.js';
 import type { HostParts } from '../../../host/host-parts.js';
 import type { Revocation } from '../../../cluster/access/revocations.js';
+import type { DeviceProtocol } from '../../devices/api/device.js';
 
 /** What logins need. */
 export interface LoginDeps {
   readonly parts: HostParts;
   readonly node: HostNode;
   readonly files: WatchedFiles;
+  /** That of the broker's devices, unless it is the usual one. */
+  readonly protocol?: DeviceProtocol | undefined;
   /** Ends the clients and sessions of a user whose password or rights have changed. */
   readonly revoke: (user: string, revocation: Revocation) => void;
   /** Registers what ends with the broker. */

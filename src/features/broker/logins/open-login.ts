@@ -26,7 +26,7 @@ export async function openLogin(login: ResolvedLogin, deps: LoginDeps): Promise<
   if (login.kind === 'password-file') return openPasswordFile(login.file, deps);
   if (login.kind === 'jwt') return (await import('./jwt-login.js')).createJwtLogin(login, deps);
   if (login.kind === 'jetlinks') return createJetLinksLogin(deps.node);
-  if (login.kind === 'thingsboard') return createThingsBoardLogin(deps.node);
+  if (login.kind === 'thingsboard') return createThingsBoardLogin(deps);
   if (login.kind === 'http') return createHttpLogin(login, deps);
   if (login.kind === 'sql') return (await import('./sql-login.js')).createSqlLogin(login, deps);
   if (login.kind === 'anonymous') return ({ user }) => (user === undefined ? { kind: 'admitted' } : nextLogin);

@@ -1,17 +1,25 @@
 import { textToBytes } from '../../../core/text.js';
-import type { HostNode } from '../../../host/host-node.js';
 import { guessesOf } from '../../../host/node-guesses.js';
 import { devicesOf } from '../../devices/api/directory.js';
 import { type BrokerAuthenticate, type BrokerLoginAnswer, nextLogin } from '../access.js';
+import type { LoginDeps } from './login-deps.js';
 
 /** The MQTT login of ThingsBoard's devices: the user name is the secret `accessToken` of a device, and there is no password. */
-export function createThingsBoardLogin(node: HostNode): BrokerAuthenticate {
+export function createThingsBoardLogin({ node, protocol }: LoginDeps): BrokerAuthenticate {
+  // All devices have the same topics, so they may read only those on which the broker passes nothing from client to client.
+  const mayRead = (topic: string): boolean => protocol?.isPrivateTopic?.(topic) === true;
+  const rights = { mayPublish: isOwn, maySubscribe: isOwn, mayRead };
   return (attempt) => {
     const { user = '', password, remote, clientId, certificate } = attempt;
     if (user === '' || (password?.length ?? 0) > 0) return nextLogin;
     const secret = textToBytes(user);
     const check = async (): Promise<BrokerLoginAnswer> => {
-      const admission = await devicesOf(node).authenticate({ ...attempt, user: undefined, password: secret });
+      const admission = await devicesOf(node).authenticate({
+        ...attempt,
+        user: undefined,
+        password: secret,
+        isToken: true,
+      });
       if (admission.kind === 'admitted') return { ...admission, ...rights };
       return admission.reason === 'bad-credentials' ? nextLogin : admission;
     };
@@ -26,6 +34,3 @@ export function createThingsBoardLogin(node: HostNode): BrokerAuthenticate {
 }
 
 const isOwn = (topic: string): boolean => /^(?:v1\/(?:devices\/me|gateway)\/|v2\/(?:[tar]|fw)(?:\/|$))/.test(topic);
-
-/** All devices have the same topics, so a device reads nothing but what the device gateway sends to it. */
-const rights = { mayPublish: isOwn, maySubscribe: isOwn, mayRead: () => false };

@@ -73,6 +73,8 @@ export interface ConnectAttempt {
   readonly clientId: string;
   readonly user: string | undefined;
   readonly password: Uint8Array | undefined;
+  /** The protocol says that the password is an access token, which names its device too. */
+  readonly isToken?: boolean;
   readonly remote: string;
   readonly certificate: PeerCertificate | undefined;
 }
@@ -115,8 +117,6 @@ export interface DeviceClientHandlers {
    * from another client only after a message for it.
    */
   onSubscribe(filter: string, mayOnlyWatch?: boolean): SubscribeOutcome;
-  /** See `DeviceProtocol.isPrivateTopic`. */
-  isPrivateTopic?(topic: string): boolean;
   /** The client unsubscribes from a granted filter. */
   onUnsubscribe(filter: string): void;
   /** The connection has ended. Called exactly once, as the last event. A will, if it is due, comes before as a message. */

@@ -188,8 +188,8 @@ export class NodeDevices implements Devices {
     return via !== undefined && registered && parent !== refToName(via) ? {} : { settings, properties };
   }
 
-  async authenticate({ user, password = emptyBytes }: ConnectAttempt): Promise<Admission> {
-    if (user === undefined && password.length > 0) return this.#admitByToken(bytesToText(password));
+  async authenticate({ user, password = emptyBytes, isToken }: ConnectAttempt): Promise<Admission> {
+    if (isToken === true && password.length > 0) return this.#admitByToken(bytesToText(password));
     const name = findName(user);
     if (name === undefined) return { kind: 'refused', reason: 'not-authorized' };
     const verdict = await this.login({ device: nameToRef(name), secret: bytesToText(password) });

@@ -1,5 +1,6 @@
 import { bytesToBase64 } from '../../../core/base64.js';
 import type { Secrets } from '../../../core/secrets.js';
+import { findTenant } from '../../../core/tenant-names.js';
 import { textToBytes } from '../../../core/text.js';
 import { nameToRef } from './device-name.js';
 import type { DeviceRecord } from './device-record.js';
@@ -123,6 +124,8 @@ export class RecordIndex {
     const parent = entry?.parent ?? claim?.via;
     if (parent !== undefined) keys.set(childKey(parent, nameToRef(name).id), entry?.parent !== undefined);
     if (entry?.secrets === undefined || !secretNamesOf(entry.secrets).includes(tokenSecret)) return keys;
+    // The devices of a tenant cannot log in by a token, and must not lock out another device that has the same one.
+    if (findTenant(name) !== undefined) return keys;
     try {
       const token = openEntry(this.#context.dataKeys, name, entry).secrets?.[tokenSecret];
       if (token !== undefined) keys.set(tokenKey(this.#secrets, token), true);

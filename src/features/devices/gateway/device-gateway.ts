@@ -91,7 +91,6 @@ export class DeviceGateway implements Startable {
   /** When a fault of each client was last logged. */
   readonly #warnedAt = new WeakMap<DeviceClient, number>();
   readonly #log: LimitedLog;
-  readonly #isPrivateTopic = (topic: string): boolean => this.#deps.protocol.isPrivateTopic?.(topic) === true;
   #lastRefused: RefusedMessage | undefined;
   #started = false;
   #stopping: Promise<void> | undefined;
@@ -201,7 +200,6 @@ export class DeviceGateway implements Startable {
     const inbox = new DeviceInbox(this.#inboxes, client);
     client.listen({
       onMessage: (message) => inbox.onMessage(message),
-      isPrivateTopic: this.#isPrivateTopic,
       isChecking: () => inbox.isWaiting,
       isDevice: (device) => this.#devices.isDevice(device),
       onSubscribe: (filter, mayOnlyWatch = false) => this.#onSubscribe(client, inbox, filter, mayOnlyWatch),

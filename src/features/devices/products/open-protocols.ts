@@ -22,7 +22,7 @@ const inCode = new Map<string, (clock: WallClock) => DeviceProtocol>([
   ['homeassistant', (clock) => new HomeAssistantProtocol(clock)],
   ['jetlinks', (clock) => new JetLinksProtocol(clock)],
   ['sparkplug', (clock) => new SparkplugProtocol(clock)],
-  ['thingsboard', () => new ThingsBoardProtocol()],
+  ['thingsboard', (clock) => new ThingsBoardProtocol(clock)],
   ['json', () => new JsonProtocol()],
 ]);
 const names = [...readyProfiles.keys(), ...inCode.keys()];

@@ -29,12 +29,13 @@ export class JetLinksProtocol implements DeviceProtocol {
   readonly filters: readonly string[] = ['/+/+/#', ...fromDevice.map((what) => `+/+/${what}`)];
   readonly isJson = true;
   readonly #clock: { wallMs(): number };
-  readonly #children = new ChildProducts();
+  readonly #children: ChildProducts;
   /** The devices that have subscribed without the first slash. All others get it, as from JetLinks. */
   readonly #isBare = new ClientMemory<boolean>();
 
   constructor(clock: { wallMs(): number }) {
     this.#clock = clock;
+    this.#children = new ChildProducts(clock);
   }
 
   decode(message: TransportMessage, client: DeviceClient): Decoded {

@@ -9,6 +9,8 @@ export interface Credentials {
   readonly remote: string;
   readonly user: string | undefined;
   readonly password: string | undefined;
+  /** See `ConnectAttempt.isToken`. */
+  readonly isToken?: boolean;
   readonly certificate: PeerCertificate | undefined;
 }
 
@@ -30,7 +32,7 @@ export class RequestClients {
 
   find(credentials: Credentials): FoundClient | Promise<FoundClient> {
     const { settings, clock } = this.#context;
-    const { remote, user, password, certificate } = credentials;
+    const { remote, user, password, isToken, certificate } = credentials;
     if (settings.paused) {
       this.#context.reportDrop(remote, pausedText);
       return 'retry';
@@ -41,7 +43,7 @@ export class RequestClients {
     }
     if (settings.authenticate === undefined) return this.#open(user ?? '', credentials);
     // A hook can decide by the address, so an admission holds only for the host that got it.
-    const key = JSON.stringify([user, password, certificate, remote.slice(0, remote.lastIndexOf(':'))]);
+    const key = JSON.stringify([user, password, isToken, certificate, remote.slice(0, remote.lastIndexOf(':'))]);
     const known = this.#clients.get(key);
     if (known !== undefined && clock.now() < known.admittedUntil) return known.onRequest(remote);
     return this.#context.hasRoom(this.#asking, remote) ? this.#admit(key, credentials) : 'overloaded';

@@ -10,6 +10,6 @@ export function withRouteLogin(
 ): Credentials {
   // Without logins nobody can look the token up, so it is the name.
   if (authenticate === undefined) return token === undefined ? credentials : { ...credentials, user: token };
-  if (token !== undefined) return { ...credentials, user: undefined, password: token };
+  if (token !== undefined) return { ...credentials, user: undefined, password: token, isToken: true };
   return credentials.password === undefined ? credentials : { ...credentials, user: credentials.user ?? user };
 }

@@ -20,7 +20,11 @@ const childrenMax = 1000;
 
 /** The gateway API of ThingsBoard. Its payloads name the children. */
 export class GatewayMessages {
-  readonly #children = new ChildProducts();
+  readonly #children: ChildProducts;
+
+  constructor(clock: { wallMs(): number }) {
+    this.#children = new ChildProducts(clock);
+  }
 
   /** `what` is the topic behind `v1/gateway/`. */
   decode(client: DeviceClient, via: DeviceRef, what: string, body: unknown): Decoded {

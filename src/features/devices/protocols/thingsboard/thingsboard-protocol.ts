@@ -32,9 +32,13 @@ export class ThingsBoardProtocol implements DeviceProtocol {
   readonly name = 'thingsboard';
   readonly filters: readonly string[] = ['v1/devices/me/#', 'v1/gateway/#', 'v2/t/#', 'v2/a/#', 'v2/r/#'];
   readonly isJson = true;
-  readonly #gateways = new GatewayMessages();
+  readonly #gateways: GatewayMessages;
   /** A client gets each kind of message in the form in which it has subscribed. */
   readonly #forms = new WeakMap<DeviceClient, Partial<Record<keyof TopicForm, TopicForm>>>();
+
+  constructor(clock: { wallMs(): number }) {
+    this.#gateways = new GatewayMessages(clock);
+  }
 
   decode({ topic, payload, response }: TransportMessage, client: DeviceClient): Decoded {
     if (!isThingsBoardTopic(topic) || client.hasOtherTopics === true) return unknownTopic;

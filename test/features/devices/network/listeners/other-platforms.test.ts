@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { generate, parse } from 'coap-packet';
 import { must } from '../../../../../src/core/assert.js';
+import type { BrokerAuthenticate } from '../../../../../src/features/broker/access.js';
 import { createMqttBroker } from '../../../../../src/features/broker/mqtt-broker.js';
 import { SimMqttClient } from '../../../../../src/features/broker/sim/sim-mqtt-client.js';
 import { loadDeviceProtocol } from '../../../../../src/features/devices/products/load-protocol.js';
@@ -135,6 +136,63 @@ describe('devices of ThingsBoard', function suite() {
       [lamp, ...later].map(({ state }) => state),
       ['away', 'away', 'connected'],
     );
+  });
+
+  it('get no message of another client, and no command that their login may not read', async () => {
+    const site = await Site.open();
+    const devices = { protocol: await loadDeviceProtocol(['json', 'thingsboard']) };
+    const authenticate: BrokerAuthenticate = ({ user }) => ({ kind: 'admitted', mayRead: () => user !== 'deaf' });
+    const options = { listen: 'mqtt://a:1883', devices, authenticate, slots: 4, delayed: true };
+    await site.load(createMqttBroker(site.node('a'), options).start());
+    await site.pass(6000);
+    const filters = ['v1/devices/me/rpc/request/+', 'plain'];
+    const join = async (username: string): Promise<SimMqttClient> => {
+      const client = new SimMqttClient(site, { clientId: username, username, clean: true, filters });
+      client.connect('a');
+      await site.pass(2000);
+      return client;
+    };
+    const [door, deaf, other] = [await join('door'), await join('deaf'), await join('other')];
+    other.publish('v1/devices/me/rpc/request/1', '"unreadable"', 1);
+    other.publish('$delayed/1/v1/devices/me/rpc/request/2', '{"method":"unlock"}', 1);
+    other.publish('$delayed/1/plain', 'later', 1);
+    await site.pass(5000);
+    for (const name of ['door', 'deaf']) await site.command(`thingsboard/${name}`, 'lock');
+    assert.deepEqual([door.payloads, deaf.payloads], [['later', '{"method":"lock","params":{}}'], []]);
+  });
+
+  it('get a child in that is added while its gateway stays connected', async () => {
+    const site = await Site.open();
+    let nowMs = 0;
+    const protocol = await loadDeviceProtocol('thingsboard', { clock: { wallMs: () => nowMs } });
+    const options = { listen: 'mqtt://a:1883', devices: { protocol }, slots: 4 };
+    await site.load(createMqttBroker(site.node('a'), { ...options, logins: [{ kind: 'thingsboard' }] }).start());
+    await put(site, 'hub/g1', { secrets: { accessToken: 'T1' } });
+    await site.pass(6000);
+    const hub = new SimMqttClient(site, { clientId: 'hub', username: 'T1', clean: true, filters: [] });
+    hub.connect('a');
+    await site.pass(2000);
+    hub.publish('v1/gateway/telemetry', '{"m1":[{"kwh":1}]}', 1);
+    await site.pass(500);
+    await put(site, 'meter/m1', { parent: 'hub/g1' });
+    nowMs += 60_000;
+    hub.publish('v1/gateway/telemetry', '{"m1":[{"kwh":2}]}', 1);
+    await site.pass(500);
+    assert.deepEqual(site.reports, ['m1 {"kwh":2}']);
+  });
+
+  it('are the only ones that a token lets in, and the token of a tenant means nothing', async () => {
+    const site = await Site.open();
+    await site.listen({ listen: 'http://a:7000', authenticate: 'directory' });
+    await put(site, 'lamp/l1', { secrets: { accessToken: 'T1' } });
+    await put(site, 'tenant--acme.lamp/l1', { secrets: { accessToken: 'T1' } });
+    await put(site, 'lamp/l2', { secrets: { password: 'secret', accessToken: 'T2' } });
+    assert.match(await ask(site, 'POST /lamp/l2/report', '{"t":1}', 'Authorization: Bearer T2\r\n'), /^401/);
+    const attempt = { clientId: 'c', remote: 'field:1', user: undefined, certificate: undefined, isToken: true };
+    const found = await site.load(
+      Promise.resolve(site.node('a').devices.authenticate({ ...attempt, password: Buffer.from('T1') })),
+    );
+    assert.equal(found.kind === 'admitted' && found.user, 'lamp/l1');
   });
 
   it('use their token in the paths of HTTP and CoAP', async () => {
