@@ -25,13 +25,6 @@ export interface DeviceSet {
 /** The labels of a device. */
 export type Labels = Readonly<Record<string, string>>;
 
-/** The value of a label. Titles of spreadsheets become labels, so a name in another case counts if there is no exact one. */
-export function findLabel(labels: Labels, name: string): string | undefined {
-  if (Object.hasOwn(labels, name)) return labels[name];
-  const lower = name.toLowerCase();
-  return Object.entries(labels).find(([other]) => other.toLowerCase() === lower)?.[1];
-}
-
 /** The devices that selectors name. */
 export function createDeviceSet(selectors: readonly string[], labelsOf: (device: string) => Labels): DeviceSet {
   return { selectors, has: (device) => selectors.some((selector) => selects(selector, device, labelsOf(device))) };
@@ -47,7 +40,7 @@ export function selects(selector: string, device: string, labels: Labels): boole
 
 function selectsOwn(selector: string, device: string, labels: Labels): boolean {
   const [, label, value] = labelSelector.exec(selector) ?? [];
-  if (label !== undefined) return findLabel(labels, label) === value;
+  if (label !== undefined) return labels[label] === value;
   return (
     selector === '*' || selector === device || (selector.endsWith('/*') && device.startsWith(selector.slice(0, -1)))
   );

@@ -1,4 +1,3 @@
-import type { Labels } from '../../../cluster/access/scope.js';
 import { isPlainObject } from '../../../core/data.js';
 import { ClusterError } from '../../../core/errors.js';
 import { findJsonFault } from '../../../core/json-data.js';
@@ -46,7 +45,7 @@ export function changeEntry(present: DeviceEntry | undefined, change: DeviceEntr
   const parent = change.parent ?? present?.parent;
   const entry: DeviceEntry = withoutUndefined({
     parent: parent === '' ? undefined : parent,
-    labels: changeFields(withoutOtherCases(present?.labels, change.labels), change.labels),
+    labels: changeFields(present?.labels, change.labels),
     settings: changeFields(present?.settings, change.settings),
     secrets: changeFields(present?.secrets, change.secrets),
     disabled: (change.disabled ?? present?.disabled) === true ? true : undefined,
@@ -65,13 +64,6 @@ export function changeEntry(present: DeviceEntry | undefined, change: DeviceEntr
 export function endsLogins(before: DeviceEntry | undefined, { secrets }: DeviceEntry): boolean {
   if (before?.secrets === undefined) return secrets !== undefined;
   return Object.entries(before.secrets).some(([name, secret]) => secrets?.[name] !== secret);
-}
-
-/** A changed label replaces the one that a filter would find by its name. */
-function withoutOtherCases(present: Labels = {}, change: Labels = {}): Labels {
-  const others = Object.keys(change).filter((name) => !Object.hasOwn(present, name));
-  const replaced = new Set(others.map((name) => name.toLowerCase()));
-  return Object.fromEntries(Object.entries(present).filter(([name]) => !replaced.has(name.toLowerCase())));
 }
 
 function changeFields<T>(

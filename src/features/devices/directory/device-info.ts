@@ -3,7 +3,7 @@ import type { DeviceFilter, DeviceInfo, DeviceQuery, DeviceStatus } from '../api
 import { nameToRef } from './device-name.js';
 import type { DeviceRecord } from './device-record.js';
 import { secretNamesOf } from './sealed-secrets.js';
-import { findLabel, selects } from '../../../cluster/access/scope.js';
+import { type Labels, selects } from '../../../cluster/access/scope.js';
 
 /** The state of a device as watchers get it from the owner, with what their filters need. */
 export interface StateEvent extends DeviceStatus, Pick<DeviceInfo, 'labels' | 'parent'> {
@@ -62,4 +62,11 @@ export function matches(query: ScopedQuery, info: Omit<StateEvent, 'version'>): 
   if (query.parent !== undefined && query.parent !== (info.parent ?? info.via)) return false;
   if (Object.entries(query.labels ?? {}).some(([label, value]) => findLabel(labels, label) !== value)) return false;
   return query.scope?.some((selector) => selects(selector, device, labels)) ?? true;
+}
+
+/** Titles of spreadsheets become labels, so for a filter the last added name in another case counts if there is no exact one. Rights take only the exact name. */
+function findLabel(labels: Labels, name: string): string | undefined {
+  if (Object.hasOwn(labels, name)) return labels[name];
+  const lower = name.toLowerCase();
+  return Object.entries(labels).findLast(([other]) => other.toLowerCase() === lower)?.[1];
 }

@@ -46,20 +46,20 @@ describe('the list of devices', () => {
     );
   });
 
-  it('finds a label of a CSV file by a filter and a right, whatever the case of its title', async () => {
+  it('finds a label of a CSV file by a filter whatever the case of its title, and by a right only in its own case', async () => {
     const { cluster, devices } = site;
-    const north: ScopedQuery[] = [{ labels: { site: 'north' } }, { scope: ['site=north'] }];
+    const north: ScopedQuery[] = [{ labels: { site: 'north' } }, { scope: ['site=north'] }, { scope: ['Site=north'] }];
     for (const [title, value, found] of [
-      ['Site', 'north', ['a/1']],
-      ['SITE', 'south', []],
+      ['Site', 'north', [['a/1'], [], ['a/1']]],
+      ['SITE', 'south', [[], [], ['a/1']]],
     ] as const) {
       const [row] = await collect(readDeviceFile(textToBytes(`ID,${title},Secret.Password\na/1,${value},x`)).rows);
       assert.ok(row !== undefined && 'entry' in row);
       await cluster.settle(devices.put(row.device, row.entry));
-      for (const query of north) assert.deepEqual(await listAll(query), found);
+      for (const [index, query] of north.entries()) assert.deepEqual(await listAll(query), found[index]);
     }
     const { labels, secretNames } = await cluster.settle(devices.get('a/1'));
-    assert.deepEqual([labels, secretNames], [{ last: '1', SITE: 'south' }, ['password']]);
+    assert.deepEqual([labels, secretNames], [{ last: '1', Site: 'north', SITE: 'south' }, ['password']]);
   });
 
   it('asks each node once, for a page and for the counts', async () => {
