@@ -1,5 +1,5 @@
 import type { BusApi, BusSubscription, EventHandler, WantedPatterns } from '../../cluster/bus/api.js';
-import type { Clock } from '../../core/clock.js';
+import { after, type CancelTimer, type Clock } from '../../core/clock.js';
 import { topicLengthMax } from '../../core/limits.js';
 import { filterToPattern } from '../../io/mqtt/machine/topic-map.js';
 
@@ -20,6 +20,10 @@ export class Interest {
   #wanted: WantedPatterns | undefined;
   /** The next question to the other nodes. All changes of a turn share it. */
   #asking: Promise<void> | undefined;
+  /** Filters that are no longer needed, and wait for a later turn. Until then they only bring messages that no client gets. */
+  readonly #unneeded: string[] = [];
+  #deletesLeft = deletesPerTurn;
+  #cancelPause: CancelTimer | undefined;
 
   constructor({ bus, clock }: { readonly bus: BusApi; readonly clock: Clock }, handler: EventHandler) {
     this.#bus = bus;
@@ -33,6 +37,8 @@ export class Interest {
   }
 
   add(filter: string): void {
+    // So what waits cannot grow faster than it is removed.
+    this.#deleteUnneeded(1);
     let isNew = false;
     for (const [at, levels] of depths.entries()) {
       const counts = this.#counts[at];
@@ -46,7 +52,31 @@ export class Interest {
     if (this.#wanted?.add(filterToPattern(filter)) ?? isNew) this.#known = this.#asking ?? 'unasked';
   }
 
+  /** A client may end thousands of filters at once, so they are removed in pieces. */
   delete(filter: string): void {
+    if (this.#deletesLeft > 0) {
+      this.#deletesLeft -= 1;
+      this.#deleteNow(filter);
+      return;
+    }
+    this.#unneeded.push(filter);
+    this.#cancelPause ??= this.#pause();
+  }
+
+  #pause(): CancelTimer {
+    return this.#clock.setTimer(after(this.#clock.now(), 1), () => {
+      this.#deletesLeft = deletesPerTurn - this.#deleteUnneeded(deletesPerTurn);
+      this.#cancelPause = this.#unneeded.length > 0 ? this.#pause() : undefined;
+    });
+  }
+
+  #deleteUnneeded(count: number): number {
+    const filters = this.#unneeded.splice(-count);
+    for (const filter of filters) this.#deleteNow(filter);
+    return filters.length;
+  }
+
+  #deleteNow(filter: string): void {
     this.#wanted?.delete(filterToPattern(filter));
     let isGone = false;
     for (const [at, levels] of depths.entries()) {
@@ -83,13 +113,19 @@ export class Interest {
   }
 
   stop(): void {
+    this.#cancelPause?.();
+    this.#unneeded.length = 0;
+    this.#unsubscribe();
+  }
+
+  #unsubscribe(): void {
     this.#subscription?.stop();
     this.#subscription = undefined;
   }
 
   #update(): void {
     const { patterns } = this;
-    if (patterns.length === 0) this.stop();
+    if (patterns.length === 0) this.#unsubscribe();
     else if (this.#subscription === undefined) {
       this.#subscription = this.#bus.subscribe(patterns, this.#handler, { id: 'mqtt-broker' });
       this.#wanted = this.#bus.forwarding?.narrow(this.#subscription);
@@ -105,6 +141,9 @@ function toWidePattern(filter: string, levels: number): string {
 
 /** Levels of a filter that its pattern has. */
 const depths = [4, 2, 1, 0] as const;
+
+/** Removing a filter takes about 0.02 ms. */
+const deletesPerTurn = 500;
 
 /** Most patterns of a broker. */
 const patternsMax = 64;

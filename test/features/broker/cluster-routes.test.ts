@@ -43,6 +43,19 @@ describe('MQTT messages in a cluster', function routes() {
     interest.stop();
   });
 
+  it('give up many filters over several turns, and keep one that is needed again', async () => {
+    const clock = new Simulator({ seed: 1 });
+    const interest = new Interest({ bus: createLocalBus(), clock }, () => undefined);
+    const filters = numbers(2000).map((id) => `car/${id}`);
+    for (const filter of filters) interest.add(filter);
+    for (const filter of filters) interest.delete(filter);
+    assert.deepEqual(interest.patterns, ['/mqtt/car/**']);
+    interest.add('car/1000');
+    await clock.runAsync(10);
+    assert.deepEqual(interest.patterns, ['/mqtt/car/1000']);
+    interest.stop();
+  });
+
   for (const [sharedStrategy, isRight] of [
     ['round-robin', (counts) => counts.join() === '20,20,20'],
     ['local-first', (counts) => counts.join() === '0,60,0'],
