@@ -103,14 +103,30 @@ export class SubscriptionRequests {
   }
 
   unsubscribe({ packetId, filters }: UnsubscribePacket): 'more' | 'wait' {
-    const { entry, session, send, terms } = this.#deps;
+    const { session, send, terms } = this.#deps;
     const answers = filters.map((text) => (session.subscriptions.has(text) ? 0 : codes.noSubscription));
+    const answer = (): void => send(writeUnsuback(terms.level, packetId, answers));
+    return this.#finish(
+      filters.length > pieceFiltersMax ? [this.#endInPieces(filters)] : this.#endFilters(filters),
+      answer,
+    );
+  }
+
+  async #endInPieces(filters: readonly string[]): Promise<void> {
+    const { context, isOpen } = this.#deps;
+    for (let start = 0; start < filters.length && isOpen(); start += pieceFiltersMax) {
+      await Promise.all([...this.#endFilters(filters.slice(start, start + pieceFiltersMax)), sleep(context.clock, 1)]);
+    }
+  }
+
+  /** Returns what must end before the answer. */
+  #endFilters(filters: readonly string[]): readonly Promise<unknown>[] {
+    const { entry, device } = this.#deps;
     for (const text of filters) {
       this.#retained?.delete(text);
-      this.#deps.device?.onUnsubscribe(text);
+      device?.onUnsubscribe(text);
     }
-    const waits = filters.map((text) => entry.unsubscribe(text)).filter((wait) => wait !== undefined);
-    return this.#finish(waits, () => send(writeUnsuback(terms.level, packetId, answers)));
+    return filters.map((text) => entry.unsubscribe(text)).filter((wait) => wait !== undefined);
   }
 
   /** Goes on with retained messages when the client can take more. */

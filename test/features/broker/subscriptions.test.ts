@@ -55,6 +55,28 @@ describe('subscriptions of a broker', () => {
     assert.equal(topics.size, 500);
   });
 
+  it('end in pieces if one UNSUBSCRIBE names many', async () => {
+    const fixture = await new BrokerFixture().start();
+    const client = await fixture.connect('client');
+    const filters = Array.from({ length: 500 }, (_, at) => `a/${at}`);
+    client.send({ cmd: 'subscribe', messageId: 1, subscriptions: filters.map((topic) => ({ topic, qos: 1 })) });
+    await fixture.simulator.runAsync(25);
+    const steps = new Set<number>();
+    client.send({ cmd: 'unsubscribe', messageId: 2, unsubscriptions: filters });
+    for (let step = 0; step < 100; step += 1) {
+      await fixture.simulator.runAsync(0.25);
+      steps.add(fixture.broker.counters.subscriptions);
+    }
+    assert.deepEqual(
+      [...steps].filter((count) => count < 500),
+      [300, 100, 0],
+    );
+    assert.deepEqual(
+      client.packets.map(({ cmd }) => cmd),
+      ['suback', 'unsuback'],
+    );
+  });
+
   it('that overlap give one copy, at the best quality, with all identifiers', async () => {
     const fixture = await new BrokerFixture().start();
     const client = await fixture.connect('client');
