@@ -62,7 +62,7 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
           ...shared,
           concerns: concernsOf(host),
           ownCopies: copiesOf(host),
-          lacksSeeds: () => host.members().length < countNamedNodes(host.options, host.address),
+          namedNodeCount: () => countNamedNodes(host.options, host.address),
           local,
           logs,
           store: storage.state,

@@ -46,16 +46,33 @@ describe('a stream with three holders', () => {
       assert.deepEqual(await nodes.read('a'), ['one']);
     });
 
-    it('does not go on with two old copies whose only link to the newest one is wiped', async () => {
+    /** Only a and d have all records, and d stays away. */
+    async function restartWithOldCopies(seeds: readonly string[]): Promise<void> {
       await begin(['a', 'b'], { strict: true });
       for (const [old, next] of Object.entries({ b: 'c', c: 'd' })) {
         nodes.cluster.kill(old, 'reset');
         await nodes.start(next);
         await nodes.append('a', `without ${old}`);
       }
-      nodes.options = { seeds: ['a', 'b', 'c', 'd'].map((name) => `${name}:7700`) };
+      nodes.options = { seeds: seeds.map((name) => `${name}:7700`) };
       await restartWithWipedA('a', 'b', 'c');
-      await assert.rejects(nodes.read('c'), { code: 'unavailable' });
+    }
+
+    for (const seeds of [['a'], ['a', 'b'], ['a', 'b', 'c', 'd']]) {
+      it(`does not go on with two old copies whose only link to the newest one is wiped, with the seeds ${seeds.join()}`, async () => {
+        await restartWithOldCopies(seeds);
+        await assert.rejects(nodes.read('c'), { code: 'unavailable' });
+      });
+    }
+
+    it('says that it has trusted the seeds, and keeps the records of a node that they do not name', async () => {
+      await restartWithOldCopies(['a', 'b', 'c']);
+      const concerns = concernsOf(nodes.cluster.node('c')).list();
+      await nodes.append('c', 'later');
+      await nodes.start('d');
+      await nodes.cluster.pass(15_000);
+      assert.deepEqual(await nodes.read('c'), ['one', 'without b', 'later', 'without c']);
+      assert.ok(concerns.some(({ subject }) => subject === 'end of stream jobs'));
     });
   });
 

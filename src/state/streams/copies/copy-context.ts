@@ -15,8 +15,8 @@ export interface CopyParts extends Pick<
   readonly concerns: Concerns;
   /** The other members with a data folder, suspect ones included. */
   readonly dataNodes: () => readonly DataNode[];
-  /** True while this node sees fewer members than its options name. */
-  readonly lacksSeeds: () => boolean;
+  /** How many nodes the options of this node name, itself included. Seeds may be only a part of the cluster. */
+  readonly namedNodeCount: () => number;
   /** The host in the address of a member. */
   readonly hostOf: (node: string) => string | undefined;
   /** The option `copies` of this node. */

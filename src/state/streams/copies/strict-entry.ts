@@ -84,8 +84,8 @@ export class StrictEntry {
       revision,
     );
     this.clearConcern();
-    if (lost.length > 0) this.#reportGivenUp(lost, succession);
-    return { number: Math.max(base + written, last + 1), isDoubtful: lost.length > 0 };
+    const isDoubtful = this.#reportDoubts(lost, entry, succession);
+    return { number: Math.max(base + written, last + 1), isDoubtful };
   }
 
   /** Lists only this holder, for a stream that becomes strict or stops to be so. Rejects with `conflict` if the registry names another history. */
@@ -172,11 +172,13 @@ export class StrictEntry {
 
   /**
    * The nodes that a new registry waits for. One that answers without its holder has lost its disk, and may have gone on with a node that is away.
-   * So it is passed over only by two holders of the same term, or by any two while no node seems to be away.
+   * So it is passed over only by two holders of the same term, or by any two if the options name exactly as many nodes as are here. Fewer seeds say
+   * nothing about who is away.
    */
   #findAway({ hasPartner, ids, missing, working }: OtherHolders): readonly string[] {
-    const isSure = hasPartner || (ids.length > 0 && !this.#parts.lacksSeeds());
-    return missing.filter((node) => !isSure || !working.includes(node));
+    const { dataNodes, namedNodeCount } = this.#parts;
+    const mayPass = hasPartner || (ids.length > 0 && dataNodes().length + 1 === namedNodeCount());
+    return missing.filter((node) => !mayPass || !working.includes(node));
   }
 
   /** Like `checkRecords`, for a node that is the home already or defines the stream. */
@@ -229,6 +231,25 @@ export class StrictEntry {
       message: `Node ${lost.join(' and ')} is declared lost. Any records from ${next} on that node ${self} lacked are given up, and new ones get their sequences.`,
       remedy: `Check the programs that write this stream or store its sequences. A restart of node ${self} clears this notice.`,
     });
+  }
+
+  /** Returns true if a node that is away may have more confirmed records. */
+  #reportDoubts(lost: readonly string[], entry: Entry | undefined, succession: Succession | undefined): boolean {
+    if (lost.length > 0) {
+      this.#reportGivenUp(lost, succession);
+      return true;
+    }
+    if (entry !== undefined || succession === undefined) return false;
+    const { others, history } = succession;
+    if (others.hasPartner || others.missing.length === 0) return false;
+    const { concerns, self } = this.#parts;
+    concerns.raise({
+      kind: 'at-risk',
+      subject: `end of stream ${this.#stream}`,
+      message: `Node ${others.missing.join(' and ')} has lost its copy, and the registry is new. Node ${self} goes on at record ${history.next}, because no node seems to be away.`,
+      remedy: `If a node is away, start it: the records that only it has are added with new sequences. A restart of node ${self} clears this notice.`,
+    });
+    return true;
   }
 
   async #read(): Promise<{ readonly entry: Entry | undefined; readonly revision: number }> {
