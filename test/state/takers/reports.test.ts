@@ -97,6 +97,25 @@ describe('acknowledged reports', function () {
     assert.deepEqual((await cluster.settle(cluster.node('a').devices.read('meter/m'))).properties, { level: 2 });
   });
 
+  it('do not bring the values of a removed device back from a former backup @slow', async () => {
+    const { cluster } = await startGateways();
+    const { devices } = cluster.node('a');
+    const client = new SimMqttClient(cluster, { clientId: 'one', clean: true });
+    client.connect('b');
+    await cluster.until(() => client.state === 'connected');
+    client.publish('meter/m/report', '{"level":1}', 1);
+    await cluster.pass(3000);
+    cluster.network.machine('c').loop.pause(1500);
+    client.publish('meter/m/report', '{"level":2}', 1);
+    await cluster.pass(5000);
+    assert.equal(await cluster.settle(devices.remove('meter/m')), true);
+    await cluster.settle(devices.put('meter/m'));
+    await cluster.pass(3000);
+    cluster.kill('b', 'reset');
+    await cluster.pass(8000);
+    assert.deepEqual((await cluster.settle(devices.read('meter/m'))).properties, {});
+  });
+
   it('find the alarms and devices from before the switch, which is turned on node by node @slow', async () => {
     const cluster = new SimCluster(1, names);
     const fleet = new SimFleet(cluster);

@@ -14,6 +14,16 @@ interface BackupNews {
   readonly news: readonly DeviceNews[];
   /** The records of these devices have everything. */
   readonly stored: readonly string[];
+  /** Rises with each try of the sender. */
+  readonly round: number;
+  /** Nothing of earlier rounds is needed any more. */
+  readonly endsEarlier: boolean;
+}
+
+/** What a node holds for another one. */
+interface Held {
+  readonly epoch: number;
+  readonly news: Map<string, { readonly round: number; readonly one: DeviceNews }>;
 }
 
 /** What the records lack of the devices of this node. */
@@ -43,10 +53,14 @@ export class ValueBackups {
   readonly #owners: Owners;
   readonly #unstored: UnstoredNews;
   /** What this node holds for others, by their names. A node has no more than its outbox takes. */
-  readonly #held = new Map<string, { readonly epoch: number; readonly news: Map<string, DeviceNews> }>();
+  readonly #held = new Map<string, Held>();
   readonly #avoidedUntil = new Map<string, number>();
   /** The nodes, with their epochs, that have everything except for `#changed`. */
   #backups: readonly string[] = [];
+  /** The nodes that may hold something, by their names with epochs. Old news must not stay there: they would bring removed devices back. */
+  readonly #asked = new Map<string, string>();
+  #round = 0;
+  #isRetryPlanned = false;
   /** The devices that the backups hold. */
   readonly #sent = new Set<string>();
   #changed = new Set<string>();
@@ -75,10 +89,10 @@ export class ValueBackups {
   }
 
   onMembersChanged(): void {
-    for (const [node, { epoch, news }] of this.#held) {
-      if (this.#context.members.get(node) === epoch) continue;
+    for (const [node, held] of this.#held) {
+      if (this.#context.members.get(node) === held.epoch) continue;
       this.#held.delete(node);
-      void this.#store([...news.values()]);
+      void this.#store(held);
     }
     if (this.#sent.size > 0) void this.#plan();
   }
@@ -102,7 +116,10 @@ export class ValueBackups {
       const names = this.#changed;
       this.#next = undefined;
       this.#changed = new Set();
-      round.resolve(await this.#send(names));
+      const isCovered = await this.#send(names);
+      round.resolve(isCovered);
+      if (isCovered) this.#dismissOthers();
+      else this.#retrySoon();
     }
     this.#isSending = false;
   }
@@ -111,11 +128,12 @@ export class ValueBackups {
     const failed = new Set<string>();
     while (!this.#isStopped) {
       const nodes = this.#choose(failed);
+      this.#round += 1;
       if (nodes.length === 0) return failed.size === 0;
-      const backups = nodes.map((node) => `${node} ${this.#context.members.get(node)}`);
+      const backups = nodes.map((node) => this.#nameOf(node));
       const isNew = backups.some((one) => !this.#backups.includes(one));
       const names = [...(isNew ? new Set([...this.#sent, ...changed]) : changed)];
-      const answered = await Promise.all(nodes.map((node) => this.#sendTo(node, names)));
+      const answered = await Promise.all(nodes.map((node) => this.#sendTo(node, names, isNew)));
       this.#backups = backups.filter((_, at) => answered[at]);
       if (!answered.includes(false)) return true;
       for (const node of nodes.filter((_, at) => !answered[at])) failed.add(node);
@@ -123,12 +141,55 @@ export class ValueBackups {
     return false;
   }
 
-  async #sendTo(node: string, names: readonly string[]): Promise<boolean> {
-    const { self, clock } = this.#context;
+  /** Tells the nodes that are no backups any more to forget what they hold. No report waits for that. */
+  #dismissOthers(): void {
+    for (const [name, node] of this.#asked) {
+      if (this.#backups.includes(name)) continue;
+      this.#asked.delete(name);
+      if (this.#context.members.has(node) && name === this.#nameOf(node)) void this.#dismiss(name, node);
+    }
+  }
+
+  async #dismiss(name: string, node: string): Promise<void> {
     try {
-      for (let start = 0; start < names.length; start += devicesPerCall) {
-        const news = this.#collect(names.slice(start, start + devicesPerCall));
-        await this.#client.hold({ node: self.name, epoch: self.epoch, ...news }, { node, timeoutMs: answerMs });
+      await this.#call(node, { news: [], stored: [] }, true);
+    } catch (error) {
+      reportRetry(this.#context, error);
+      this.#asked.set(name, node);
+      this.#retrySoon();
+    }
+  }
+
+  #retrySoon(): void {
+    if (this.#isRetryPlanned || this.#isStopped) return;
+    this.#isRetryPlanned = true;
+    void sleep(this.#context.clock, answerMs).then(() => {
+      this.#isRetryPlanned = false;
+      return this.#plan();
+    });
+  }
+
+  #nameOf(node: string): string {
+    return `${node} ${this.#context.members.get(node)}`;
+  }
+
+  #call(node: string, news: Pick<BackupNews, 'news' | 'stored'>, endsEarlier: boolean): Promise<void> {
+    const { name, epoch } = this.#context.self;
+    return this.#client.hold(
+      { node: name, epoch, ...news, round: this.#round, endsEarlier },
+      { node, timeoutMs: answerMs },
+    );
+  }
+
+  /** With `isWhole`, the names are all that the node must hold. */
+  async #sendTo(node: string, names: readonly string[], isWhole: boolean): Promise<boolean> {
+    const { clock } = this.#context;
+    const calls = Math.max(Math.ceil(names.length / devicesPerCall), isWhole ? 1 : 0);
+    this.#asked.set(this.#nameOf(node), node);
+    try {
+      for (let at = 1; at <= calls; at += 1) {
+        const news = this.#collect(names.slice((at - 1) * devicesPerCall, at * devicesPerCall));
+        await this.#call(node, news, isWhole && at === calls);
       }
       this.#avoidedUntil.delete(node);
       return true;
@@ -167,22 +228,23 @@ export class ValueBackups {
       .slice(0, others.length >= 3 ? 2 : 1);
   }
 
-  #hold({ node, epoch, news, stored }: BackupNews): void {
+  #hold({ node, epoch, news, stored, round, endsEarlier }: BackupNews): void {
     const earlier = this.#held.get(node);
-    if (earlier !== undefined && earlier.epoch !== epoch) void this.#store([...earlier.news.values()]);
-    const held = earlier?.epoch === epoch ? earlier : { epoch, news: new Map<string, DeviceNews>() };
+    if (earlier !== undefined && earlier.epoch !== epoch) void this.#store(earlier);
+    const held: Held = earlier?.epoch === epoch ? earlier : { epoch, news: new Map() };
     this.#held.set(node, held);
     for (const name of stored) held.news.delete(name);
-    for (const one of news) held.news.set(one.name, one);
+    for (const one of news) held.news.set(one.name, { round, one });
+    if (endsEarlier) for (const [name, kept] of held.news) if (kept.round < round) held.news.delete(name);
     // No later change of the members would tell of a node that has gone already.
     if (this.#context.members.get(node) !== epoch) this.onMembersChanged();
   }
 
   /** Values merge by their times, so it does no harm if their node has stored them too. */
-  async #store(all: readonly DeviceNews[]): Promise<void> {
+  async #store(held: Held): Promise<void> {
     const { pacer, clock } = this.#context;
     const bySlot = new Map<number, DeviceNews[]>();
-    for (const one of all) {
+    for (const { one } of held.news.values()) {
       const slot = this.#owners.slotOf(one.name);
       if (bySlot.get(slot)?.push(one) === undefined) bySlot.set(slot, [one]);
     }
