@@ -12,6 +12,9 @@ export interface UsageRefusal {
   readonly why: string;
 }
 
+/** See `Usage.hasHeavyQueues` and `Usage.hasFullQueues`. */
+export type QueueState = 'light' | 'heavy' | 'full';
+
 /** What the counts of a node need. */
 export interface UsageDeps {
   readonly clock: Pick<Clock, 'now'>;
@@ -36,6 +39,10 @@ interface Tally extends Record<Held, number> {
 
 const readPeriodMs = 100;
 const sweepPeriodMs = 60_000;
+/** A subscriber can restart in this time. */
+const holdMs = 30_000;
+/** Other owners wait again only after this time without full queues. */
+const holdPauseMs = 600_000;
 const fadeShare = 0.9;
 const leftBytesMin = 65_536;
 const leftMarksBytes = 1_048_576;
@@ -51,6 +58,9 @@ export class Usage {
   #heap: HeapReading | undefined;
   #readAtMs = -Infinity;
   #sweptAtMs = -Infinity;
+  /** When queues were last full. */
+  #fullAtMs = -Infinity;
+  #holdUntilMs = -Infinity;
   /** `undefined` until it is needed after a reading. */
   #largestBytes: number | undefined;
 
@@ -116,21 +126,35 @@ export class Usage {
     return isLargeOwner(queueBytes, 0, this.#heap) && this.#isLarge(owner);
   }
 
-  /** Says whether all publishers must stop to fill the queues of an owner. */
+  /** Says whether the queues of an owner may not grow any more. */
   hasFullQueues(owner: string): boolean {
     return this.hasHeavyQueues(owner, fullShare);
   }
 
-  /** False if no owner has full queues. */
-  lacksRoomForQueues(): boolean {
-    return this.#readShares().withCopies >= fullShare;
+  /** What the queues of the largest owners are now, if these have large ones. */
+  findQueueState(): QueueState {
+    const { withCopies } = this.#readShares();
+    if (withCopies < nearShare) return 'light';
+    return withCopies < fullShare ? 'heavy' : 'full';
   }
 
-  /** Like `findRefusal`, for a stored message of a client. It has an acknowledgement, so it may also use the room of the copies of other nodes. */
-  findLastRefusal(payer: Payer, bytes: number): UsageRefusal | undefined {
+  /**
+   * Says whether the publishers of other owners must wait for full queues. Call it only while there are such queues. Unless `isForEver`, the wait is
+   * short and rare, or one subscriber could stop a whole fleet.
+   */
+  holdsOtherOwners(isForEver: boolean): boolean {
+    const now = this.#deps.clock.now();
+    if (now - this.#fullAtMs >= holdPauseMs) this.#holdUntilMs = now + holdMs;
+    this.#fullAtMs = now;
+    return isForEver || now < this.#holdUntilMs;
+  }
+
+  /** Like `findRefusal`, for a stored message of a client. While all publishers are being stopped, it may also use the room of the copies of other nodes. */
+  findLastRefusal(payer: Payer, bytes: number, holdsForEver: boolean): UsageRefusal | undefined {
     const refusal = this.#findQuotaRefusal(payer, 'queued', bytes);
-    const isFull = this.hasFullQueues(payer.owner) && this.#readShares().used >= fullShare;
-    return refusal ?? (isFull ? this.refuseByHeap(payer) : undefined);
+    if (refusal !== undefined || !this.hasFullQueues(payer.owner)) return refusal;
+    const hasRoom = this.holdsOtherOwners(holdsForEver) && this.#readShares().used < fullShare;
+    return hasRoom ? undefined : this.refuseByHeap(payer);
   }
 
   /** Says whether something is left behind for the first time, as far as its hash can tell. */

@@ -108,7 +108,7 @@ export class IncomingMessages {
       if (isPlain) device?.onPlainMessage(message, outcome);
       return outcome < 0x80 ? this.#answer(qos, packetId, outcome) : this.#refuse(packet, outcome, topic);
     }
-    this.#answerLater({ qos, packetId, code: undefined, topic, retain, isPlain }, outcome);
+    this.#answerLater({ qos, packetId, code: undefined, topic, retain, isPlain }, this.#freeIfRefused(packet, outcome));
     return this.isFull ? 'wait' : 'more';
   }
 
@@ -121,7 +121,8 @@ export class IncomingMessages {
     const { topic, delayMs } = delayed;
     const outcome = this.#findRefusal(packet, topic) ?? entry.delay(this.#toMessage(packet, topic), delayMs, packetId);
     if (typeof outcome === 'number') return this.#refuse(packet, outcome, whole);
-    this.#answerLater({ qos, packetId, code: undefined, topic: whole, retain, isPlain: false }, outcome);
+    const answer = { qos, packetId, code: undefined, topic: whole, retain, isPlain: false };
+    this.#answerLater(answer, this.#freeIfRefused(packet, outcome));
     return this.isFull ? 'wait' : 'more';
   }
 
@@ -215,13 +216,31 @@ export class IncomingMessages {
     // A login is stopped by its own queues first, and by those of others only when they are full.
     const isHeavy = qos > 0 && usage.hasHeavyQueues(payer.owner) && entry.mayBeQueued(topic);
     if (isHeavy) usage.refuseByHeap(payer);
-    if (isHeavy || (qos > 0 && entry.isHeld(topic))) return terms.level === 5 ? codes.quota : codes.busy;
+    if (isHeavy || (qos > 0 && entry.isHeld(topic, payer.owner))) return terms.level === 5 ? codes.quota : codes.busy;
     return undefined;
   }
 
-  #refuse({ qos, packetId }: PublishPacket, code: number, topic: string): 'more' | 'wait' {
-    this.#report(topic, code);
-    return this.#answer(qos, packetId, code);
+  #refuse(packet: PublishPacket, code: number, topic: string): 'more' | 'wait' {
+    const { qos, packetId, retain } = packet;
+    if (!this.#mayBeOpenInSlot(qos) || code === codes.busy) {
+      this.#report(topic, code);
+      return this.#answer(qos, packetId, code);
+    }
+    const answer = { qos, packetId, code: undefined, topic, retain, isPlain: false };
+    this.#answerLater(answer, this.#deps.entry.refuse(packetId, code));
+    return this.isFull ? 'wait' : 'more';
+  }
+
+  /** The slot may have this try or an earlier one, and a refusal gets no PUBREL. MQTT 3.1.1 has no refusals. */
+  #mayBeOpenInSlot(qos: Qos): boolean {
+    return qos === 2 && this.#deps.terms.level === 5 && this.#deps.entry.isStored;
+  }
+
+  #freeIfRefused({ qos, packetId }: PublishPacket, outcome: Promise<number>): Promise<number> {
+    if (!this.#mayBeOpenInSlot(qos)) return outcome;
+    return outcome.then((code) =>
+      code < 0x80 || code === codes.busy ? code : this.#deps.entry.refuse(packetId, code),
+    );
   }
 
   #report(topic: string, code: number): void {

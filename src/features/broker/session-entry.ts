@@ -106,8 +106,8 @@ export class SessionEntry implements OfConnection {
   }
 
   /** See `HeldTopics.has`. */
-  isHeld(topic: string): boolean {
-    return this.#deps.cluster.held.has(topic);
+  isHeld(topic: string, owner: string): boolean {
+    return this.#deps.cluster.held.has(topic, owner);
   }
 
   /** Stores a message of the client in its slot, which publishes it later. A number is a refusal. */
@@ -141,10 +141,19 @@ export class SessionEntry implements OfConnection {
 
   /** PUBREL. The outcome is the reason code of PUBCOMP. */
   release(packetId: number): Outcome {
-    const { clientId, connection } = this;
-    const { cluster } = this.#deps;
     const isKnown = this.session.closeIncoming(packetId);
     if (!this.isStored) return isKnown ? codes.success : codes.packetIdUnknown;
+    return this.#releaseInSlot(packetId);
+  }
+
+  /** Frees the packet identifier of a refused QoS 2 message in the slot, which would take the next message with it for a repetition. Resolves with `code` or `busy`. */
+  async refuse(packetId: number, code: number): Promise<number> {
+    return (await this.#releaseInSlot(packetId)) === codes.busy ? codes.busy : code;
+  }
+
+  #releaseInSlot(packetId: number): Outcome {
+    const { clientId, connection } = this;
+    const { cluster } = this.#deps;
     if (cluster.outbox.isFull) return codes.busy;
     this.#uses &&= countRelease(this.#uses, packetId);
     const released = cluster.ask(clientId, { kind: 'release', clientId, connection, packetId });

@@ -40,6 +40,22 @@ async function publish(client: RawClient, topic: string, payload: string, retain
 }
 
 describe('the quotas of a broker', () => {
+  it('free the packet identifier of a repetition at QoS 2 that they refuse', async () => {
+    const fixture = await start({ quotas: { messageBytesMax: 4 } });
+    const reader = await subscribed(fixture, 'reader', { topic: 'a', qos: 0 }, bob);
+    const first = await fixture.connect('one', { ...ann, ...stored });
+    await first.say(message('a', 'one', 2));
+    const second = await fixture.connect('one', { ...ann, ...stored });
+    second.send({ ...message('a', 'too large', 2), dup: true });
+    await second.turn();
+    const answers = second.packets.map((packet) => packet.cmd === 'pubrec' && packet.reasonCode);
+    assert.deepEqual(answers, [0x97]);
+    await second.say(message('a', 'two', 2));
+    await fixture.simulator.runAsync(100);
+    const payloads = reader.packets.map((packet) => packet.cmd === 'publish' && String(packet.payload));
+    assert.deepEqual(payloads, ['one', 'two']);
+  });
+
   it('limit the connections of each user, but let a client replace its own', async () => {
     const fixture = await start({ quotas: { connectionsMax: 1 } });
     await fixture.connect('one', ann);
@@ -188,9 +204,11 @@ describe('a broker whose queues fill the heap', () => {
   const readHeap = () => ({ liveBytes: 0, limitBytes: 100_000 });
 
   /** Ann publishes to her own stored session until she is refused. */
-  async function fill(): Promise<{ fixture: BrokerFixture; losses: string[]; accepted: number; sender: RawClient }> {
+  async function fill(
+    options: BrokerFixtureOptions = {},
+  ): Promise<{ fixture: BrokerFixture; losses: string[]; accepted: number; sender: RawClient }> {
     const losses: string[] = [];
-    const fixture = await start({ readHeap, onLoss: (why) => losses.push(why) });
+    const fixture = await start({ readHeap, onLoss: (why) => losses.push(why), ...options });
     await leave(await subscribed(fixture, 'away', { topic: 'a', qos: 1 }, { ...ann, ...stored }));
     const sender = await fixture.connect('sender', ann);
     let accepted = 0;
@@ -220,6 +238,29 @@ describe('a broker whose queues fill the heap', () => {
     await fixture.connect('away', ann);
     await fixture.simulator.runAsync(200);
     assert.equal(await publish(other, 'a', 'x'), true);
+  });
+
+  /** Bob publishes to the session of Ann until he is refused, and then half a minute passes. */
+  async function waitBehindAnn(fixture: BrokerFixture): Promise<RawClient> {
+    const other = await fixture.connect('other', bob);
+    for (let sent = 0; sent < 40; sent += 1) await publish(other, 'a', 'x');
+    assert.equal(await publish(other, 'a', 'x'), false);
+    await fixture.simulator.runAsync(32_000);
+    return other;
+  }
+
+  it('does not stop another login for more than 30 s, and reports what it drops then', async () => {
+    const { fixture, losses, sender } = await fill();
+    const other = await waitBehindAnn(fixture);
+    for (let sent = 0; sent < 3; sent += 1) assert.equal(await publish(other, 'a', 'x'), true);
+    assert.equal(await publish(sender, 'a', 'x'), false);
+    assert.deepEqual([fixture.broker.counters.droppedFull, losses.length], [3, 3]);
+  });
+
+  it('stops another login for as long as it takes if queues have no limit', async () => {
+    const { fixture, losses } = await fill({ queueMax: 0 });
+    assert.equal(await publish(await waitBehindAnn(fixture), 'a', 'x'), false);
+    assert.deepEqual([fixture.broker.counters.droppedFull, losses], [0, []]);
   });
 
   it('reports a message of MQTT 3.1.1 that is acknowledged although it is above a quota', async () => {

@@ -122,7 +122,7 @@ export class BrokerCluster {
       runJob,
     });
     const isCrowded = (): boolean => this.missing.isCrowded;
-    this.held = new HeldTopics({ clock, peers, users: deps.users, isCrowded, slots: () => this.#slots.served() });
+    this.held = new HeldTopics({ ...deps, peers, isCrowded, slots: () => this.#slots.served() });
     peers.start();
     // Placement names the owner of a key, so each slot needs one.
     const keys = new Map<number, string>();

@@ -1,5 +1,7 @@
+import type { QueueState } from '../../../cluster/access/usage.js';
 import type { Clock } from '../../../core/clock.js';
 import { findRecipient, matchesFilter } from '../../../io/mqtt/machine/topic-filter.js';
+import { isLossless, type SessionLimits } from '../machine/session.js';
 import type { BrokerSlot } from '../machine/slot/broker-slot.js';
 import type { HeldRequest } from '../machine/slot/commands.js';
 import type { SlotHost } from '../machine/slot/slot-host.js';
@@ -11,13 +13,14 @@ type Hold = Omit<HeldRequest, 'kind'>;
 export interface HeldTopicsDeps {
   readonly clock: Clock;
   readonly peers: BrokerPeers;
-  readonly users: SlotHost['users'];
+  readonly users?: SlotHost['users'];
+  readonly limits: SessionLimits;
   /** See `MissingNodes.isCrowded`. */
   readonly isCrowded: () => boolean;
   readonly slots: () => Iterable<BrokerSlot>;
 }
 
-const noHold: Hold = { isCrowded: false, filters: [] };
+const noHold: Hold = { isCrowded: false, filters: [], owners: undefined };
 const renewMs = 1000;
 /** A hold ends by itself if its node falls silent. */
 const leaseMs = 5000;
@@ -31,7 +34,7 @@ export class HeldTopics {
   readonly #deps: HeldTopicsDeps;
   readonly #holds = new Map<string, Hold & { readonly untilMs: number }>();
   #own = noHold;
-  #wasShort = false;
+  #state: QueueState = 'light';
   #renewAtMs = 0;
 
   constructor(deps: HeldTopicsDeps) {
@@ -43,52 +46,60 @@ export class HeldTopics {
     return this.#holds.size > 0 && [...this.#holds.values()].some(({ isCrowded }) => isCrowded);
   }
 
-  /** True if a session that wants this topic has no room in the heap of its node. */
-  has(topic: string): boolean {
+  /** True if a session that wants this topic has no room in the heap of its node, and the clients of this owner must wait for it. */
+  has(topic: string, owner: string): boolean {
     if (this.#holds.size === 0) return false;
     const recipient = findRecipient(topic, false);
     const name = recipient === undefined ? topic : recipientToTopic(recipient);
-    return [...this.#holds.values()].some(({ filters }) => filters.some((filter) => matchesFilter(filter, name)));
+    return [...this.#holds.values()].some(
+      ({ filters, owners }) =>
+        owners?.includes(owner) !== false && filters.some((filter) => matchesFilter(filter, name)),
+    );
   }
 
-  receive({ isCrowded, filters }: Hold, node: string): void {
+  receive({ isCrowded, filters, owners }: Hold, node: string): void {
     if (!isCrowded && filters.length === 0) this.#holds.delete(node);
-    else this.#holds.set(node, { isCrowded, filters, untilMs: this.#deps.clock.now() + leaseMs });
+    else this.#holds.set(node, { isCrowded, filters, owners, untilMs: this.#deps.clock.now() + leaseMs });
   }
 
   /** Call it after the slots have taken messages, and from time to time. It costs little while there is room. */
   review(): void {
     const { clock, users } = this.#deps;
     const isCrowded = this.#deps.isCrowded();
-    const isShort = users?.usage.lacksRoomForQueues() === true;
+    const state = users?.usage.findQueueState() ?? 'light';
+    const isShort = state !== 'light';
     if (!isCrowded && !isShort && this.#own === noHold && this.#holds.size === 0) return;
     const nowMs = clock.now();
-    const isSame = isCrowded === this.#own.isCrowded && isShort === this.#wasShort;
+    const isSame = isCrowded === this.#own.isCrowded && state === this.#state;
     if (isSame && nowMs < this.#renewAtMs) return;
     this.#renewAtMs = nowMs + renewMs;
-    this.#wasShort = isShort;
+    this.#state = state;
     for (const [node, { untilMs }] of this.#holds) if (untilMs <= nowMs) this.#holds.delete(node);
-    this.#announce(isCrowded, isShort ? this.#findFilters() : []);
+    this.#announce({ ...(isShort ? this.#findHeavyQueues() : noHold), isCrowded });
   }
 
-  #announce(isCrowded: boolean, filters: readonly string[]): void {
+  #announce(found: Hold): void {
     const { peers } = this.#deps;
-    const hold = isCrowded || filters.length > 0 ? { isCrowded, filters } : noHold;
+    const hold = found.isCrowded || found.filters.length > 0 ? found : noHold;
     if (hold === this.#own) return;
     this.#own = hold;
     for (const node of [peers.self, ...peers.others.keys()]) void peers.ask(node, { kind: 'held', ...hold });
   }
 
-  #findFilters(): readonly string[] {
-    const [filters, recipients] = [new Set<string>(), new Set<string>()];
+  #findHeavyQueues(): Omit<Hold, 'isCrowded'> {
+    const { users, limits } = this.#deps;
+    const [filters, recipients, owners] = [new Set<string>(), new Set<string>(), new Set<string>()];
     for (const { clients } of this.#deps.slots()) {
       for (const { clientId, record, session, holding } of clients.all.values()) {
-        if (!record.isStored || holding?.usage.hasFullQueues(holding.payer.owner) !== true) continue;
+        if (!record.isStored || holding?.usage.hasHeavyQueues(holding.payer.owner) !== true) continue;
+        owners.add(holding.payer.owner);
         recipients.add(recipientToTopic(clientId));
         for (const { filter, qos } of session?.subscriptions.values() ?? []) if (qos > 0) filters.add(filter);
       }
     }
-    return [...shorten(filters), ...shorten(recipients)];
+    const isForAll =
+      this.#state === 'full' && owners.size > 0 && users?.usage.holdsOtherOwners(isLossless(limits)) === true;
+    return { filters: [...shorten(filters), ...shorten(recipients)], owners: isForAll ? undefined : [...owners] };
   }
 }
 

@@ -406,7 +406,7 @@ export class Session {
   #findRefusal({ stored, message: { publisher, payload } }: Delivery): UsageRefusal | undefined {
     const holding = this.#holding;
     if (stored === undefined || publisher === '') return holding?.findRefusal('queued', payload.length);
-    return holding?.usage.findLastRefusal(holding.payer, payload.length);
+    return holding?.usage.findLastRefusal(holding.payer, payload.length, isLossless(this.#limits));
   }
 
   /** A message at QoS 0 does not take the place of one that its publisher knows as kept. */
@@ -447,6 +447,11 @@ export class Session {
     if (held === undefined || this.#link?.publish(held, false) === true) return;
     this.#keeper.onDropped(this, held, this.#link === undefined ? 'not-connected' : 'too-large');
   }
+}
+
+/** The operator has lifted `queueMax`, and so prefers waiting publishers to dropped messages. */
+export function isLossless({ queueMax }: SessionLimits): boolean {
+  return queueMax >= Number.MAX_SAFE_INTEGER;
 }
 
 /** Higher packet identifiers are free for messages that a connection sends outside its session. */

@@ -189,6 +189,8 @@ export interface HeldRequest {
   readonly isCrowded: boolean;
   /** Those for the sessions whose queues fill the heap. */
   readonly filters: readonly string[];
+  /** The filters hold only for the clients of these owners. Without the list they hold for all. */
+  readonly owners: readonly string[] | undefined;
 }
 
 /** Asks for the next sessions or retained messages of all slots of a node, in order. The reply names these slots in `confirmed`. */

@@ -137,7 +137,7 @@ export const requestLayout: Layout<PeerRequest> = kinds<PeerRequest>({
   sessions: { after: text },
   messages: { filter: text, after: text },
   reports: { clientId: text },
-  held: { isCrowded: flag, filters: list(text) },
+  held: { isCrowded: flag, filters: list(text), owners: optional(list(text)) },
 });
 
 /** A reply on a link. */

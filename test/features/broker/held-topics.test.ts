@@ -1,0 +1,45 @@
+import assert from 'node:assert/strict';
+import { Usage } from '../../../src/cluster/access/usage.js';
+import { must } from '../../../src/core/assert.js';
+import { HeldTopics, type HeldTopicsDeps } from '../../../src/features/broker/cluster/held-topics.js';
+import type { HeldRequest } from '../../../src/features/broker/machine/slot/commands.js';
+import { decode, encode } from '../../../src/features/broker/machine/slot/layout.js';
+import { requestLayout } from '../../../src/features/broker/machine/slot/peer-wire.js';
+
+describe('the holds of another broker', () => {
+  it('stop the owner of heavy queues first, and other owners later and rarely', () => {
+    let nowMs = 0;
+    const clock = { now: () => nowMs } as HeldTopicsDeps['clock'];
+    const usage = new Usage({ clock, readHeap: () => ({ liveBytes: 0, limitBytes: 1000 }) });
+    const holding = usage.open({ owner: 'ann', quotas: {} }, 'stored');
+    const session = { subscriptions: new Map([['a', { filter: 'a', qos: 1 }]]) };
+    const all = new Map([['away', { clientId: 'away', record: { isStored: true }, session, holding }]]);
+    const ask = (node: string, request: HeldRequest): void => {
+      const received = must(decode(requestLayout, encode(requestLayout, request)), 'a request');
+      if (node === 'b') other.receive(received as HeldRequest, 'a');
+    };
+    const deps = {
+      clock,
+      peers: { self: 'a', others: new Map([['b', undefined]]), ask },
+      users: { usage },
+      limits: { queueMax: 1000 },
+      isCrowded: () => false,
+      slots: () => [{ clients: { all } }],
+    } as unknown as HeldTopicsDeps;
+    const [own, other] = [new HeldTopics(deps), new HeldTopics(deps)];
+    const findStopped = (addedBytes: number, passedMs: number): string[] => {
+      holding.add('queued', 0, addedBytes);
+      nowMs += passedMs;
+      own.review();
+      return ['ann', 'bob'].filter((owner) => other.has('a', owner));
+    };
+    assert.deepEqual(findStopped(300, 0), []);
+    assert.deepEqual(findStopped(75, 0), ['ann']);
+    assert.deepEqual(findStopped(75, 0), ['ann', 'bob']);
+    assert.deepEqual(findStopped(0, 30_000), ['ann']);
+    assert.deepEqual(findStopped(-150, 1000), []);
+    assert.deepEqual(findStopped(150, 1000), ['ann']);
+    assert.deepEqual(findStopped(-150, 1000), []);
+    assert.deepEqual(findStopped(150, 600_000), ['ann', 'bob']);
+  });
+});
