@@ -1,6 +1,6 @@
 import { after } from '../../../core/clock.js';
 import { BoundedMap } from '../../../core/collections/bounded-map.js';
-import { within } from '../../../core/time/waiting.js';
+import { endsInTime, within } from '../../../core/time/waiting.js';
 import type { PortReply } from '../api.js';
 import type { Owners } from './directory-calls.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
@@ -20,36 +20,43 @@ export interface Visit {
 /** `elsewhere`: a client at another node keeps the device. `nowhere`: no node has it. `here`: the visitor gets it, whatever the record says. */
 export type Whereabouts = 'elsewhere' | 'nowhere' | 'here';
 
-/** Asks a node whether it keeps the device. */
-export type AskHolder = (node: string, visit: Visit) => Promise<boolean>;
+/** The questions to the nodes that have devices. */
+export interface VisitPeers {
+  /** Asks a node whether it keeps the device. */
+  readonly visit: (node: string, visit: Visit) => Promise<boolean>;
+  /** Asks all nodes which one has a device. */
+  readonly findHolder: (name: string) => Promise<string | undefined>;
+}
+
+/** A node that has kept a device against a visitor. */
+interface Keeper {
+  readonly node: string;
+  /** Until when further messages need not ask again. */
+  readonly until: number;
+}
 
 /** Finds out whether a client at another node has a device, so that a second client takes it over there no more than on one node. */
 export class DeviceVisits {
   readonly #context: DirectoryContext;
   readonly #owners: Owners;
   readonly #held: HeldDevices;
-  readonly #ask: AskHolder;
-  /** Until when further messages need not ask again. */
-  readonly #elsewhereUntil = new BoundedMap<string, number>(100_000);
+  readonly #peers: VisitPeers;
+  readonly #keepers = new BoundedMap<string, Keeper>(100_000);
 
-  constructor(context: DirectoryContext, owners: Owners, held: HeldDevices, ask: AskHolder) {
+  constructor(context: DirectoryContext, owners: Owners, held: HeldDevices, peers: VisitPeers) {
     this.#context = context;
     this.#owners = owners;
     this.#held = held;
-    this.#ask = ask;
+    this.#peers = peers;
   }
 
-  /** Never rejects. Without an answer in time the visitor gets the device, because its node may be the only one that still works. */
+  /** Never rejects. A new visitor gets the device if no answer comes in time, because its node may be the only one that still works. */
   find(visit: Visit): Whereabouts | Promise<Whereabouts> {
     const { members, clock } = this.#context;
     if (members.size <= 1 || this.#held.find(visit.name) !== undefined) return 'here';
-    const until = visit.reply === undefined ? this.#elsewhereUntil.get(keyOf(visit)) : undefined;
-    if (until !== undefined && clock.now() < until) return 'elsewhere';
-    const late = (): Error => new Error(`no answer about device ${visit.name} in ${answerMs} ms`);
-    return within(clock, answerMs, this.#askNodes(visit), late).catch((error: unknown) => {
-      reportRetry(this.#context, error);
-      return 'here';
-    });
+    const keeper = this.#keepers.get(keyOf(visit));
+    if (keeper === undefined || !members.has(keeper.node)) return this.#search(visit);
+    return visit.reply === undefined && clock.now() < keeper.until ? 'elsewhere' : this.#askAgain(keeper.node, visit);
   }
 
   /** The other side of `find`: says whether this node keeps the device. */
@@ -63,14 +70,49 @@ export class DeviceVisits {
     return true;
   }
 
+  /** A node that is only slow keeps its device. Otherwise each pause of it would let a steady reporter disconnect the device. */
+  async #askAgain(node: string, visit: Visit): Promise<Whereabouts> {
+    const keeps = this.#peers.visit(node, visit).catch((error: unknown) => {
+      reportRetry(this.#context, error);
+      return false;
+    });
+    if (!(await endsInTime(this.#context.clock, answerMs, keeps)) || (await keeps)) return this.#remember(node, visit);
+    this.#keepers.delete(keyOf(visit));
+    return this.#search(visit);
+  }
+
+  #search(visit: Visit): Promise<Whereabouts> {
+    return this.#within(answerMs, visit, this.#askNodes(visit)).catch((error: unknown) => {
+      reportRetry(this.#context, error);
+      return 'here';
+    });
+  }
+
   async #askNodes(visit: Visit): Promise<Whereabouts> {
-    const { self, members, clock } = this.#context;
-    const { claim } = (await this.#owners.call(visit.name, 'get', undefined)).record;
+    const holder = await this.#within(recordMs, visit, this.#readHolder(visit)).catch(async (error: unknown) => {
+      reportRetry(this.#context, error);
+      const node = await this.#peers.findHolder(visit.name);
+      return node === undefined ? 'nowhere' : { node };
+    });
+    if (typeof holder === 'string') return holder;
+    return (await this.#peers.visit(holder.node, visit)) ? this.#remember(holder.node, visit) : 'here';
+  }
+
+  async #readHolder({ name }: Visit): Promise<Whereabouts | { readonly node: string }> {
+    const { self, members } = this.#context;
+    const { claim } = (await this.#owners.call(name, 'get', undefined)).record;
     if (claim?.session === undefined) return 'nowhere';
-    const mayHave = claim.node !== self.name && claim.isOld !== true && members.get(claim.node) === claim.epoch;
-    if (!mayHave || !(await this.#ask(claim.node, visit))) return 'here';
-    if (visit.isMessage) this.#elsewhereUntil.set(keyOf(visit), after(clock.now(), knownMs));
+    return claim.node !== self.name && claim.isOld !== true && members.get(claim.node) === claim.epoch ? claim : 'here';
+  }
+
+  #remember(node: string, visit: Visit): 'elsewhere' {
+    if (visit.isMessage) this.#keepers.set(keyOf(visit), { node, until: after(this.#context.clock.now(), knownMs) });
     return 'elsewhere';
+  }
+
+  #within<T>(timeoutMs: number, { name }: Visit, answer: Promise<T>): Promise<T> {
+    const late = (): Error => new Error(`no answer about device ${name} in ${timeoutMs} ms`);
+    return within(this.#context.clock, timeoutMs, answer, late);
   }
 }
 
@@ -79,4 +121,6 @@ function keyOf({ name, clientId }: Visit): string {
 }
 
 const answerMs = 500;
+/** The rest of the time is for asking all nodes. */
+const recordMs = 250;
 const knownMs = 500;

@@ -23,14 +23,13 @@ import { findName, refToName } from './device-name.js';
 import type { Order } from './device-record.js';
 import type { Owners } from './directory-calls.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
-import { type AskHolder, DeviceVisits } from './device-visits.js';
+import { DeviceVisits, type VisitPeers } from './device-visits.js';
 import { type HeldDevice, HeldDevices } from './held-devices.js';
 import { hasTopic } from '../../../cluster/bus/answers.js';
 import { busRootOf, findTenant, toClusterName } from '../../../core/tenant-names.js';
 
 /** What a host asks other nodes. */
-export interface HostPeers {
-  readonly visit: AskHolder;
+export interface HostPeers extends VisitPeers {
   /** Whether a device has an entry or latest values. */
   readonly isKnown: (name: string) => Promise<boolean>;
 }
@@ -53,7 +52,7 @@ export class GatewayHost {
     this.#owners = owners;
     this.held = new HeldDevices(context, owners);
     this.#peers = peers;
-    this.visits = new DeviceVisits(context, owners, this.held, peers.visit);
+    this.visits = new DeviceVisits(context, owners, this.held, peers);
     this.#logins = new DeviceLogins(context, owners, this.held);
   }
 

@@ -68,6 +68,7 @@ export class NodeDevices implements Devices {
     this.#sources = { context, owners: this.#owner, holders: deps.holders };
     this.host = new GatewayHost(context, this.#owner, {
       visit: (node, visit) => deps.holders.visit(node, visit),
+      findHolder: (name) => deps.holders.find(name),
       isKnown: async (name) =>
         (await this.#record(name)).entry !== undefined || (await this.#activity(name)).values.length > 0,
     });

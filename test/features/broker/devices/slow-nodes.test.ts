@@ -1,0 +1,64 @@
+import assert from 'node:assert/strict';
+import { DirectoryOwner } from '../../../../src/features/devices/directory/directory-owner.js';
+import { Holders } from '../../../../src/features/devices/directory/holders.js';
+import { DeviceSite } from './device-site.js';
+
+function never(): Promise<never> {
+  return new Promise(() => undefined);
+}
+
+describe('a client that only reports, while another node is slow', () => {
+  /* oxlint-disable typescript/unbound-method -- they are put back, and called with their objects */
+  const { call } = DirectoryOwner.prototype;
+  const { visit } = Holders.prototype;
+  /* oxlint-enable typescript/unbound-method */
+  let site: DeviceSite;
+
+  before(async () => {
+    site = await new DeviceSite(['a', 'b']).start();
+  });
+
+  afterEach(() => {
+    DirectoryOwner.prototype.call = call;
+    Holders.prototype.visit = visit;
+  });
+
+  function stallRecords(): void {
+    DirectoryOwner.prototype.call = function stall(this: DirectoryOwner, target, kind, input) {
+      return kind === 'get' ? never() : call.bind(this)(target, kind, input);
+    };
+  }
+
+  it('takes nothing over with its first report if the record is out of reach', async () => {
+    const device = await site.connect('a', ['p/1/command/+']);
+    await site.say(device, 'p/1/report', {});
+    stallRecords();
+    assert.equal(await site.say(await site.connect('b'), 'p/1/report', { t: 1 }), true);
+    assert.equal(device.state, 'connected');
+  });
+
+  it('leaves the device with a node that has kept it before, and its messages keep their order', async () => {
+    const device = await site.connect('a', ['p/2/command/+']);
+    await site.say(device, 'p/2/report', {});
+    const reporter = await site.connect('b');
+    await site.say(reporter, 'p/2/report', {});
+    const reader = await site.connect('b', ['p/2/report', 'plain']);
+    await site.cluster.pass(600);
+    stallRecords();
+    Holders.prototype.visit = never;
+    reporter.publish('p/2/report', '{"t":1}', 1);
+    reporter.publish('plain', '2', 1);
+    await site.say(reporter, 'p/2/report', { t: 3 });
+    assert.deepEqual([device.state, reader.payloads], ['connected', ['{"t":1}', '2', '{"t":3}']]);
+  });
+
+  it('gets the device when the node that kept it has died', async () => {
+    await site.connect('a', ['p/3/command/+']);
+    const reporter = await site.connect('b');
+    await site.say(reporter, 'p/3/report', {});
+    site.cluster.kill('a', 'silent');
+    await site.cluster.until(() => site.cluster.node('b').members().length === 1);
+    await site.say(reporter, 'p/3/report', {});
+    assert.equal((await site.cluster.settle(site.cluster.node('b').devices.get('p/3'))).state, 'online');
+  });
+});
