@@ -23,6 +23,8 @@ export interface HttpAnswer {
   readonly status: number;
   readonly contentType: string;
   readonly text: string;
+  /** The header `Retry-After`. */
+  readonly retryAfter?: string | undefined;
 }
 
 /** How a client works. */
@@ -58,7 +60,9 @@ export class HttpClient {
       );
       const { 'content-type': contentType = '', 'content-encoding': encoding = '' } = response.headers;
       const bytes = await decompress(await readAll(response, answerBytesMax), encoding, answerBytesMax);
-      return { status: response.statusCode ?? 0, contentType, text: bytesToText(bytes) };
+      const answer = { status: response.statusCode ?? 0, contentType, text: bytesToText(bytes) };
+      const retryAfter = response.headers['retry-after'];
+      return retryAfter === undefined ? answer : { ...answer, retryAfter };
     } catch (error) {
       request.signal?.throwIfAborted();
       throw error;

@@ -20,6 +20,8 @@ export interface BridgeEndFixture {
   readonly wrongLogin: Readonly<Record<string, unknown>>;
   /** Makes the server hang with open connections, or continue. */
   hang(isHanging: boolean): void;
+  /** With the ability `fails`: makes the server answer each request that has this text with an error that names no cause, or ends that. */
+  fail?(text: string | undefined): void;
   /** Writes values for the subscription. */
   put?(values: readonly unknown[]): Promise<void>;
   close(): Promise<void>;
@@ -34,7 +36,7 @@ export function checkBridgeEnd(
   runner: TestRunner,
   name: string,
   make: () => Promise<BridgeEndFixture>,
-  abilities: { readonly receives?: boolean } = {},
+  abilities: { readonly receives?: boolean; readonly fails?: boolean } = {},
 ): void {
   const check = (title: string, body: (fixture: BridgeEndFixture) => Promise<void>): void =>
     runner.it(title, async () => {
@@ -52,6 +54,10 @@ export function checkBridgeEnd(
     check('keeps all messages while the login is wrong', waitsForLogin);
     check('confirms nothing while the server hangs, and loses nothing', survivesHang);
     check('leaves a server that never answers, and closes its sockets', leavesSilentServer);
+    if (abilities.fails === true) {
+      check('gives up a message that fails while others pass', findsBadMessage);
+      check('gives up nothing while the server refuses everything', waitsForServer);
+    }
     if (abilities.receives === true) check('receives in order, and continues after a stop', receives);
   });
 }
@@ -74,6 +80,27 @@ async function refusesOne(fixture: BridgeEndFixture): Promise<void> {
   await send(fixture, 42, 84);
   await expectStored(fixture, 84);
   await until(fixture, ({ counters: { dropped } }) => dropped.refused + dropped['too-large'] === 1);
+}
+
+async function findsBadMessage(fixture: BridgeEndFixture): Promise<void> {
+  const { bridges } = fixture.node;
+  fixture.fail?.('puzzle');
+  await bridges.start(bridge, fixture.fields);
+  await Promise.all([bridges.send(bridge, '/out/0', { n: -1, text: 'puzzle' }), send(fixture, 0, 21)]);
+  // Only what passes after its failure speaks against a message.
+  await until(fixture, (info) => hasError(info) || info.counters.dropped.refused === 1);
+  await send(fixture, 21, 42);
+  await expectStored(fixture, 42);
+  await until(fixture, ({ counters }) => counters.dropped.refused === 1 && counters.taken === 43);
+}
+
+async function waitsForServer(fixture: BridgeEndFixture): Promise<void> {
+  fixture.fail?.('');
+  await fixture.node.bridges.start(bridge, { ...fixture.fields, retry: { attempts: 1, backoff: '10ms' } });
+  await send(fixture, 0, 42);
+  await until(fixture, (info) => hasError(info) && (info.parts[0]?.servers[0]?.failures ?? 0) > 0);
+  fixture.fail?.(undefined);
+  await expectStored(fixture, 42);
 }
 
 async function waitsForLogin(fixture: BridgeEndFixture): Promise<void> {

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { ClusterError } from '../../../src/core/errors.js';
 import type { BridgeEnd, BridgeMessage } from '../../../src/features/bridges/api/bridge.js';
 import { concernsOf } from '../../../src/host/concerns.js';
 import { BridgeLab } from './bridge-lab.js';
@@ -110,6 +111,17 @@ describe('a batch that fails without a clear reason', function () {
     const { lab, server } = await open((_, host) => host === 't0', { backup_server: 'own://t1' });
     lab.publish(100, 3);
     assert.ok((await lab.time(() => server.stored.length === 100)) < 5000);
+  });
+
+  it('leaves a server alone for the time that it has asked for', async () => {
+    const { lab, server } = await open(() => {
+      throw new ClusterError('unavailable', 'busy', { details: { retryAfterMs: 20_000 } });
+    });
+    lab.publish(1);
+    await lab.cluster.pass(19_000);
+    assert.equal(server.requests, 1);
+    server.isBad = () => false;
+    assert.ok((await lab.time(() => server.stored.length === 1)) < 2000);
   });
 
   it('keeps the order of a single device, until its first message is skipped', async () => {

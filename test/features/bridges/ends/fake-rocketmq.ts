@@ -16,6 +16,8 @@ export class FakeRocketmq {
   readonly messages: definitions.Message[] = [];
   headerNames: string[] = [];
   isHanging = false;
+  /** A body with this text gets the answer of a broker whose own size limit it exceeds. */
+  failing: string | undefined;
   port = 0;
   #server: grpc.Server | undefined;
 
@@ -53,6 +55,9 @@ export class FakeRocketmq {
         const [message] = request.getMessagesList();
         if (this.isHanging || message === undefined) return;
         const status = new Status().setCode(isAllowed(metadata) ? check(message) : Code.UNAUTHORIZED);
+        if (this.failing !== undefined && Buffer.from(message.getBody_asU8()).includes(this.failing)) {
+          status.setCode(Code.INTERNAL_SERVER_ERROR).setMessage('the message is illegal');
+        }
         const response = new services.SendMessageResponse().setStatus(status);
         if (status.getCode() === Code.OK) {
           this.messages.push(message);

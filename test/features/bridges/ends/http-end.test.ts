@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import http from 'node:http';
 import https from 'node:https';
 import type { AddressInfo } from 'node:net';
+import { toError } from '../../../../src/features/bridges/ends/http/http-refusals.js';
 import { checkBridgeEnd } from '../../../../src/testing/index.js';
 import { EndRig, guideFile, readTls, startMs, tlsFiles } from './end-rig.js';
 
@@ -27,26 +28,34 @@ describe('the HTTP end', () => {
     return (server.address() as AddressInfo).port;
   }
 
-  checkBridgeEnd({ describe, it }, 'a webhook', async () => {
-    const stored: { id: string; value: unknown }[] = [];
-    let hangs = false;
-    const port = await serve((body, { headers }) => {
-      if (hangs) return undefined;
-      if (headers.authorization !== 'Bearer secret') return [401];
-      if (body.length > 20_000) return [413];
-      if (body.includes('poison')) return [422];
-      stored.push(...(JSON.parse(body) as typeof stored));
-      return [204];
-    });
-    return {
-      ...rig.fixture,
-      fields: { server: `http://127.0.0.1:${port}/hook`, password: 'secret', forwards },
-      stored: () => Promise.resolve(stored),
-      refused: 'poison',
-      wrongLogin: { password: 'expired' },
-      hang: (isHanging) => (hangs = isHanging),
-    };
-  });
+  checkBridgeEnd(
+    { describe, it },
+    'a webhook',
+    async () => {
+      const stored: { id: string; value: unknown }[] = [];
+      let hangs = false;
+      let failing: string | undefined;
+      const port = await serve((body, { headers }) => {
+        if (hangs) return undefined;
+        if (headers.authorization !== 'Bearer secret') return [401];
+        if (body.length > 20_000) return [413];
+        if (body.includes('poison')) return [422];
+        if (failing !== undefined && body.includes(failing)) return [500];
+        stored.push(...(JSON.parse(body) as typeof stored));
+        return [204];
+      });
+      return {
+        ...rig.fixture,
+        fields: { server: `http://127.0.0.1:${port}/hook`, password: 'secret', forwards },
+        stored: () => Promise.resolve(stored),
+        refused: 'poison',
+        wrongLogin: { password: 'expired' },
+        hang: (isHanging) => (hangs = isHanging),
+        fail: (text) => (failing = text),
+      };
+    },
+    { fails: true },
+  );
 
   it('signs the batches of the guide, and sends them only to a trusted server', async () => {
     rig.setEnv('BRIDGE_WEBHOOK_SECRET', `whsec_${btoa('the key')}`);
@@ -109,6 +118,36 @@ describe('the HTTP end', () => {
       Array.from(documents.values(), (text) => /^{"@timestamp":"20.*"temperature":(\d+)/.exec(text)?.[1]),
       ['20', '21'],
     );
+  });
+
+  for (const [status, type] of [
+    [400, 'index_closed_exception'],
+    [400, 'validation_exception'],
+    [403, 'security_exception'],
+  ] as const) {
+    it(`waits while each document of a bulk gets ${type}`, async () => {
+      let isWell = false;
+      const port = await serve((body) => {
+        const items = Array.from(body.matchAll(/.+\n.+\n/g), () => ({ create: { status, error: { type } } }));
+        return [200, JSON.stringify({ errors: !isWell, items })];
+      });
+      await rig.start({ ...guideFile('http', 'elasticsearch', port).fields, retry: { attempts: 1, backoff: '10ms' } });
+      await Promise.all(['b1', 'b2'].map((device) => rig.report(device, {})));
+      await rig.until(
+        ({ parts, counters }) =>
+          parts[0]?.servers[0]?.error?.includes(type) ?? counters.waiting + counters.inFlight === 0,
+      );
+      isWell = true;
+      await rig.until(({ counters }) => counters.waiting + counters.inFlight === 0);
+      assert.equal((await rig.node.bridges.info('test')).counters.delivered, 2);
+    });
+  }
+
+  it('reads Retry-After as seconds and as a date', () => {
+    const pauses = ['20', new Date(1_790_000_060_000).toUTCString(), 'soon', '-1', undefined].map(
+      (retryAfter) => toError({ status: 429, contentType: '', text: '', retryAfter }, 1_790_000_000_000).details,
+    );
+    assert.deepEqual(pauses, [{ retryAfterMs: 20_000 }, { retryAfterMs: 60_000 }, undefined, undefined, undefined]);
   });
 
   it('does not take any answer with the status 200 for a bulk answer', async () => {

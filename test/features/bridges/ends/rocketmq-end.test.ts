@@ -24,17 +24,23 @@ describe('the RocketMQ end, with a stand-in for the proxy', () => {
     };
   }
 
-  checkBridgeEnd({ describe, it }, 'RocketMQ', async () => {
-    const { proxy, fields } = await start();
-    return {
-      ...rig.fixture,
-      fields,
-      stored: () => Promise.resolve(proxy.records),
-      refused: 'x'.repeat(20_000),
-      wrongLogin: { password: 'expired' },
-      hang: (isHanging) => (proxy.isHanging = isHanging),
-    };
-  });
+  checkBridgeEnd(
+    { describe, it },
+    'RocketMQ',
+    async () => {
+      const { proxy, fields } = await start();
+      return {
+        ...rig.fixture,
+        fields,
+        stored: () => Promise.resolve(proxy.records),
+        refused: 'x'.repeat(20_000),
+        wrongLogin: { password: 'expired' },
+        hang: (isHanging) => (proxy.isHanging = isHanging),
+        fail: (text) => (proxy.failing = text),
+      };
+    },
+    { fails: true },
+  );
 
   it("sends for the file of the guide what Apache's client sends", async () => {
     const { proxy } = await start();

@@ -1,13 +1,13 @@
 import { createHash, createHmac } from 'node:crypto';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
-import { ClusterError } from '../../../../core/errors.js';
 import { LimitedLog } from '../../../../core/limited-log.js';
 import type { BridgeContext, BridgeEnd, BridgeLink, BridgePlan, BridgeServer } from '../../api/bridge.js';
 import { firstHost, requireNoSubscriptions, requireOneHost } from '../clients.js';
 import { type Item, Outcome, type Refusal } from '../outcome.js';
-import { type HttpAnswer, HttpClient, type HttpRequest } from '../../../../io/http-client/http-client.js';
+import { HttpClient, type HttpRequest } from '../../../../io/http-client/http-client.js';
 import { createElasticsearchFormat, createJsonFormat, createNdjsonFormat, type HttpFormat } from './http-formats.js';
+import { toError, toRefusal } from './http-refusals.js';
 import { createInfluxFormat } from './influx-format.js';
 import { take } from '../../file/fields.js';
 import { httpFields } from '../options.js';
@@ -31,8 +31,6 @@ const formats = {
 /** A server names one conflict in each answer. */
 const roundsMax = 16;
 const compress = promisify(gzip);
-/** ClickHouse gives some errors in a row the status 500. These are its codes for values that it cannot read. */
-const clickHouseRowError = /^Code: (?:6|25|26|27|38|41|53|69|70|72|117|130|131|349|376|469|691)\b/;
 
 /** Posts batches to a webhook or to the HTTP interface of a database. */
 export const httpEnd: BridgeEnd = {
@@ -104,7 +102,7 @@ async function checkHealth(settings: HttpSettings, server: BridgeServer, context
       headers,
     });
     const isDown = healthPath === undefined ? [429, 502, 503, 504].includes(answer.status) : answer.status >= 300;
-    if (isDown) throw toError(answer);
+    if (isDown) throw toError(answer, context.clock.wallMs());
   } finally {
     client.close();
   }
@@ -141,7 +139,7 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
       body,
     });
     if (answer.status >= 300) {
-      const refusal = toRefusal(answer);
+      const refusal = toRefusal(answer, context.clock.wallMs());
       const conflict = round < roundsMax ? format.learn?.(answer.text) : undefined;
       if (conflict === undefined) return refusal;
       const adapted = items.map((item) => ({ ...item, data: format.encode(item.message, query) }));
@@ -172,34 +170,6 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
 /** People write the query of ClickHouse with spaces. */
 function escapePath(path: string): string {
   return (path.startsWith('/') ? path : `/${path}`).replaceAll(/[^!-~]+/g, encodeURIComponent);
-}
-
-/** Throws unless the content of the request is the reason. */
-function toRefusal(answer: HttpAnswer): Refusal {
-  const { status, text } = answer;
-  if (status === 413) return { kind: 'too-large', reason: describe(answer) };
-  if (status === 400 || status === 422 || clickHouseRowError.test(text)) {
-    return { kind: 'refused', reason: describe(answer) };
-  }
-  throw toError(answer);
-}
-
-function toError(answer: HttpAnswer): ClusterError {
-  return new ClusterError(
-    answer.status === 401 || answer.status === 403 ? 'unauthorized' : 'unavailable',
-    describe(answer),
-  );
-}
-
-function describe({ status, text }: HttpAnswer): string {
-  const detail =
-    status < 400
-      ? 'a bridge follows no redirect, so give the final address'
-      : text
-          .slice(0, 300)
-          .replaceAll(/[\s\p{Cc}]+/gu, ' ')
-          .trim();
-  return detail === '' ? `status ${status}` : `status ${status}: ${detail}`;
 }
 
 /** The headers that sign a body by the Standard Webhooks specification. The same messages always have the same `webhook-id`. */

@@ -4,6 +4,7 @@ import type { BridgeMessage, BridgePlan } from '../../api/bridge.js';
 import { requireText, routeOf } from '../clients.js';
 import type { Refusal } from '../outcome.js';
 import { fieldsOf, timeToText } from '../values.js';
+import { readBulkItem } from './http-refusals.js';
 import { take } from '../../file/fields.js';
 import { elasticsearchFields, ndjsonFields } from '../options.js';
 
@@ -72,15 +73,4 @@ export function createElasticsearchFormat({ forwards }: BridgePlan): HttpFormat 
 
 function toDocument({ value }: BridgeMessage): Record<string, unknown> {
   return Object.fromEntries(fieldsOf(value, 'the value'));
-}
-
-function readBulkItem(item: unknown): Refusal | undefined {
-  const created = readField(item, 'create');
-  const result = created ?? readField(item, 'index');
-  const status = Number(readField(result, 'status'));
-  if (status < 300 || (status === 409 && created !== undefined)) return undefined;
-  const reason = `status ${status}: ${toJson(readField(result, 'error')).slice(0, 300)}`;
-  // A busy or full server is no fault of the message, so it must not use up its attempts.
-  if (status === 429 || status >= 500) throw new ClusterError('unavailable', reason);
-  return { kind: status === 400 ? 'refused' : 'retry', reason };
 }

@@ -1,0 +1,53 @@
+import { ClusterError, readField } from '../../../../core/errors.js';
+import { toJson } from '../../../../core/plain-json.js';
+import type { HttpAnswer } from '../../../../io/http-client/http-client.js';
+import type { Refusal } from '../outcome.js';
+
+/** ClickHouse gives some errors in a row the status 500. These are its codes for values that it cannot read. */
+const clickHouseRowError = /^Code: (?:6|25|26|27|38|41|53|69|70|72|117|130|131|349|376|469|691)\b/;
+/** Elasticsearch gives the status 400 also to states of an index or of the cluster, so only these types surely mean the document. */
+const documentError = /^(?:\w*pars\w+|mapper|strict_dynamic_mapping|invalid_index_name)_exception$/;
+
+/** Throws if the content of the request is surely not the reason. */
+export function toRefusal(answer: HttpAnswer, wallMs: number): Refusal {
+  const { status, text, retryAfter } = answer;
+  const reason = describe(answer);
+  if (status === 413) return { kind: 'too-large', reason };
+  if (status === 400 || status === 422 || clickHouseRowError.test(text)) return { kind: 'refused', reason };
+  if ((status === 409 || status === 500) && retryAfter === undefined) return { kind: 'unclear', reason };
+  throw toError(answer, wallMs);
+}
+
+/** The failure of a server, with the pause that it has asked for. */
+export function toError(answer: HttpAnswer, wallMs: number): ClusterError {
+  const { status, retryAfter = '' } = answer;
+  const retryAfterMs = /^\d+$/.test(retryAfter) ? Number(retryAfter) * 1000 : Date.parse(retryAfter) - wallMs;
+  const code = status === 401 || status === 403 ? 'unauthorized' : 'unavailable';
+  return new ClusterError(code, describe(answer), retryAfterMs > 0 ? { details: { retryAfterMs } } : {});
+}
+
+/** Reads the result of one document in a bulk answer. Throws if the server is busy or broken. */
+export function readBulkItem(item: unknown): Refusal | undefined {
+  const created = readField(item, 'create');
+  const result = created ?? readField(item, 'index');
+  const status = Number(readField(result, 'status'));
+  if (status < 300 || (status === 409 && created !== undefined)) return undefined;
+  const error = readField(result, 'error');
+  const reason = `status ${status}: ${toJson(error).slice(0, 300)}`;
+  if (status === 429 || status >= 500) throw new ClusterError('unavailable', reason);
+  if (status === 409) return { kind: 'retry', reason };
+  const type = readField(error, 'type');
+  const isDocument = status === 400 && (typeof type !== 'string' || documentError.test(type));
+  return { kind: isDocument ? 'refused' : 'unclear', reason };
+}
+
+function describe({ status, text }: HttpAnswer): string {
+  const detail =
+    status < 400
+      ? 'a bridge follows no redirect, so give the final address'
+      : text
+          .slice(0, 300)
+          .replaceAll(/[\s\p{Cc}]+/gu, ' ')
+          .trim();
+  return detail === '' ? `status ${status}` : `status ${status}: ${detail}`;
+}
