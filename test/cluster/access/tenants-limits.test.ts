@@ -58,6 +58,32 @@ describe('the share of a tenant', function suite() {
       [false, false, true, false, false],
     );
   });
+
+  it('counts subscriptions and pings for its rate', async () => {
+    await addTenant('busy', 'messagesPerSecondMax: 10');
+    const client = await site.connect('admin@busy', 'c');
+    for (let round = 1; round <= 50; round += 1) {
+      client.send({ cmd: 'subscribe', messageId: round, subscriptions: [{ topic: 'a', qos: 0 }] });
+      client.send({ cmd: 'pingreq' });
+    }
+    await site.plant.pass(1000);
+    const { length } = client.take();
+    assert.ok(length >= 15 && length <= 22, `${length} answers in a second`);
+  });
+
+  it('holds a flood back by a few pauses, and not by one for each message', async () => {
+    await addTenant('loud', 'messagesPerSecondMax: 1000');
+    const client = await site.connect('admin@loud', 'c');
+    let count = 0;
+    site.node.bus.subscribe('/$tenant/loud/mqtt/flood', () => void (count += 1));
+    for (let round = 0; round < 2000; round += 1) client.send(message('flood', 'x', 0));
+    await site.plant.pass(500);
+    assert.ok(count >= 1450 && count <= 1550, `${count} messages in half a second`);
+    const pauses = Number(
+      /"kind":"throttled","count":(\d+)/.exec(await site.read('admin@loud', 'clients?clientId=c'))?.[1],
+    );
+    assert.ok(pauses <= 40, `${pauses} pauses`);
+  });
 });
 
 describe('tenants in a cluster', function suite() {
