@@ -89,8 +89,9 @@ function readTls(section: ConfSection, name: string, note: Note): object | undef
   const insecure = section.take('bridge_insecure');
   if (insecure?.flag() === true) insecure.leaveOut('give the name in the certificate of the server as tls.servername');
   const trustsSystem = section.take('bridge_tls_use_os_certs')?.flag() === true;
-  if (trustsSystem)
+  if (trustsSystem) {
     note(`bridge ${name}: it trusts tls.ca or else the authorities of Node.js, and not those of the system`);
+  }
   if (ca === undefined && !trustsSystem && !section.lines.some(({ option }) => option === 'bridge_capath')) {
     for (const line of section.takeAll('bridge_certfile', 'bridge_keyfile')) line.leaveOut('its bridge has no TLS');
     return undefined;

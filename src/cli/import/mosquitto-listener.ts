@@ -40,11 +40,8 @@ export function convertListener(
   const mountPoint = readMountPoint(section.take('mount_point'), note);
   const isLocalOnly = section.take('listener', 'port', 'bind_address') === undefined;
   if (isLocalOnly) note('the file has no listener, so only clients on this machine can connect');
-  if (url.includes('//[::]:'))
-    note('A LISTENER ON :: NOW ALSO TAKES IPV4; give it one address, or close that in a firewall');
-  // A plugin may have refused clients and topics, which nothing does now.
-  const hasPlugin = [...shared.lines, ...all.lines].some(({ option }) => /^(?:auth_|global_)?plugin$/.test(option));
-  if (hasPlugin) note('WHAT A PLUGIN HAS REFUSED IS NOW ALLOWED to users who can log in; give its rules as aclFile');
+  noteIpv4(url, note);
+  const hasPlugin = notePlugin([...shared.lines, ...all.lines], note);
   const aclFile = shared.take('acl_file')?.path();
   const logins = readLogins(shared, { isLocalOnly, hasPlugin }, byCertificate ? () => undefined : note);
   return {
@@ -52,6 +49,18 @@ export function convertListener(
     place: { url, ...withoutUndefined({ tls, mountPoint }) },
     access: { ...(byCertificate ? { logins: [{ kind: 'certificate' }] } : logins), ...withoutUndefined({ aclFile }) },
   };
+}
+
+function noteIpv4(url: string, note: (text: string) => void): void {
+  if (!url.includes('//[::]:')) return;
+  note('A LISTENER ON :: NOW ALSO TAKES IPV4; give it one address, or close that in a firewall');
+}
+
+/** Says whether there is a plugin. It may have refused clients and topics, which nothing does now. */
+function notePlugin(lines: readonly ConfLine[], note: (text: string) => void): boolean {
+  const hasPlugin = lines.some(({ option }) => /^(?:auth_|global_)?plugin$/.test(option));
+  if (hasPlugin) note('WHAT A PLUGIN HAS REFUSED IS NOW ALLOWED to users who can log in; give its rules as aclFile');
+  return hasPlugin;
 }
 
 /** A text says why the listener is left out. */
