@@ -27,10 +27,6 @@ export function convertListener(
     return undefined;
   }
   const byCertificate = usesIdentity(section) && tls !== undefined;
-  if (byCertificate && !needsCertificate) {
-    section.leaveOut('its listener takes users from certificates or keys, but has no require_certificate');
-    return undefined;
-  }
   const isWebSocket = section.take('protocol')?.choice('mqtt', 'websockets') === 'websockets';
   const url = readUrl(section, `${isWebSocket ? 'ws' : 'mqtt'}${tls === undefined ? '' : 's'}`);
   if (url.startsWith('unix:') && (isWebSocket || tls !== undefined)) {
@@ -74,6 +70,7 @@ function readTls(section: ConfSection, needsCertificate: boolean): object | stri
   }
   const own = { cert: cert.path(), key: key.path() };
   if (!needsCertificate) {
+    if (usesIdentity(section)) return 'its listener takes users from certificates, but has no require_certificate';
     for (const line of [ca, crl]) line?.leaveOut('without require_certificate no client is asked for a certificate');
     return own;
   }

@@ -47,6 +47,13 @@ const toSubscribe = (...topics: string[]) =>
   ({ cmd: 'subscribe', messageId: 1, subscriptions: topics.map((topic) => ({ topic, qos: 1 as const })) }) as const;
 
 describe('a broker with an authorizer', () => {
+  it('asks about the real topic of a delayed message', async () => {
+    const { fixture, service, events, say } = await start();
+    const packets = ['deny/a', 'allow/a'].map((topic) => message(`$delayed/0/${topic}`, 'x', 1));
+    assert.deepEqual(await say(await fixture.connect('c'), ...packets), ['puback 1 0x87', 'puback 1 0x0']);
+    assert.deepEqual([service.asked, events], [['publish deny/a', 'publish allow/a'], ['allow/a']]);
+  });
+
   it('asks about each topic, keeps the order, and leaves what the service ignores to the ACL file', async () => {
     const { fixture, events, say } = await start('topic ignore/yes\ntopic deny/a');
     const topics = ['allow/a', 'deny/a', 'allow/a', 'ignore/yes', 'ignore/no'];
