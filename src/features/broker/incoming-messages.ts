@@ -119,7 +119,8 @@ export class IncomingMessages {
     const delayed = findDelayedTopic(whole, context.clock.wallMs());
     if (delayed === undefined) return this.#refuse(packet, codes.topicInvalid, whole);
     const { topic, delayMs } = delayed;
-    const outcome = this.#findRefusal(packet, topic) ?? entry.delay(this.#toMessage(packet, topic), delayMs, packetId);
+    const outcome =
+      this.#findRefusal(packet, topic) ?? entry.delay(this.#toMessage(packet, topic, true), delayMs, packetId);
     if (typeof outcome === 'number') return this.#refuse(packet, outcome, whole);
     const answer = { qos, packetId, code: undefined, topic: whole, retain, isPlain: false };
     this.#answerLater(answer, this.#freeIfRefused(packet, outcome));
@@ -249,7 +250,7 @@ export class IncomingMessages {
     context.reports.add('messagesRefused', session.clientId, why, topic);
   }
 
-  #toMessage({ payload, qos, retain, properties }: PublishPacket, topic: string): Message {
+  #toMessage({ payload, qos, retain, properties }: PublishPacket, topic: string, isCharged = retain): Message {
     const { session, context } = this.#deps;
     const { messageExpiry } = properties;
     return new Message({
@@ -261,7 +262,7 @@ export class IncomingMessages {
       properties: toMessageProperties(properties),
       expiresAt: messageExpiry === undefined ? undefined : after(context.clock.now(), messageExpiry * 1000),
       publisher: session.clientId,
-      retainer: retain ? findRetainer(this.#deps.holding.payer, this.#deps.user) : undefined,
+      retainer: isCharged ? findRetainer(this.#deps.holding.payer, this.#deps.user) : undefined,
     });
   }
 

@@ -1,9 +1,12 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { findDelayedTopic } from '../../../src/features/broker/machine/delayed-topic.js';
+import { toEnvelope } from '../../../src/features/broker/machine/slot/slot-delayed.js';
+import { messageToBytes } from '../../../src/features/broker/machine/slot/stored-message.js';
 import { readField } from '../../../src/core/errors.js';
 import { TopicMount } from '../../../src/features/broker/topic-mount.js';
 import { BrokerFixture, leave, message, subscribed } from './broker-fixture.js';
+import { apply, createSlot, messageOf, startMs } from './machine/slot-fixture.js';
 import { connect, nodes, numbers, otherNode, startBrokers, total } from './cluster-fixture.js';
 
 const stored = { clean: false, properties: { sessionExpiryInterval: 3600 } };
@@ -63,6 +66,34 @@ describe('a delayed message', () => {
     assert.deepEqual([await old.say(message('$delayed/1/a', 'x', 1)), old.closed], [[], true]);
     await client.turn(1200);
     assert.deepEqual(await client.say(message('$delayed/1/a', 'x', 2)), ['pubrec 1 0x0']);
+  });
+
+  it('is kept once and never only acknowledged, if the answer of its slot is lost', () => {
+    const commands = ['1', '2'].map((id) => {
+      const envelope = toEnvelope(messageOf('a', id), startMs, id);
+      return { kind: 'retain', message: messageToBytes(envelope, 0), job: undefined } as const;
+    });
+    const codesOf = (answers: readonly unknown[]): unknown[] => answers.map((one) => readField(one, 'code'));
+    const full = createSlot([], { delayedMax: 1 });
+    for (let round = 0; round < 2; round += 1) assert.deepEqual(codesOf(apply(full, 'node', commands)), [0, 0x97]);
+    const free = createSlot();
+    apply(free, 'node', commands);
+    free.delayed.tick();
+    assert.deepEqual([codesOf(apply(free, 'node', commands)), free.journal.host.counters.delayed], [[0, 0], 0]);
+  });
+
+  it('counts for the quota of retained bytes until it is published', async () => {
+    const fixture = await new BrokerFixture({
+      authenticate: () => ({ kind: 'admitted' }),
+      quotas: { retainedBytesMax: 1500 },
+    }).start();
+    const ann = await fixture.connect('one', { username: 'ann' });
+    const bob = await fixture.connect('two', { username: 'bob' });
+    const answers: string[] = [];
+    for (const client of [ann, ann, bob]) answers.push(...(await client.say(message('$delayed/1/a', 'x', 1))));
+    assert.deepEqual(answers, ['puback 1 0x0', 'puback 1 0x97', 'puback 1 0x0']);
+    await ann.turn(1200);
+    assert.deepEqual(await ann.say(message('$delayed/1/a', 'x', 1)), ['puback 1 0x0']);
   });
 
   it('at QoS 2 is kept once, also if its client sends it again on a new connection', async () => {

@@ -87,7 +87,7 @@ export class BrokerSlot {
     if (command.kind === 'open') return this.#mustWait(command) ? done(codes.busy) : clients.open(command, isRepeated);
     if ('connection' in command) return done(this.#applyOfClient(command, isRepeated));
     if (command.kind === 'give') return done(isRepeated ? codes.success : this.#give(command, job ?? serial));
-    if (command.kind === 'retain') return done(this.#retain(command.message, isRepeated));
+    if (command.kind === 'retain') return done(this.#retain(command.message, serial, isRepeated));
     if (command.kind === 'read') return retained.read(command.filter, command.after);
     if (command.kind === 'list') return { kind: 'clients', clients: this.list(command.clientId) };
     if (command.kind === 'kick') return this.#kick(command, isRepeated);
@@ -167,14 +167,16 @@ export class BrokerSlot {
   /** The packet identifier tells a repetition: it is stored with the message, and released only after the answer. */
   #receiveDelayed(session: Session, packetId: number, envelope: Envelope): number {
     if (session.hasIncoming(packetId)) return codes.success;
-    const code = this.delayed.add(envelope, false);
+    const code = this.delayed.add(envelope);
     if (code === codes.success) session.openIncoming(packetId);
     return code;
   }
 
-  #retain(message: Uint8Array, isRepeated: boolean): number {
+  #retain(message: Uint8Array, serial: Serial, isRepeated: boolean): number {
     const envelope = findEnvelope(message);
-    return envelope === undefined ? this.retained.set(message, isRepeated) : this.delayed.add(envelope, isRepeated);
+    return envelope === undefined
+      ? this.retained.set(message, isRepeated)
+      : this.delayed.addOnce(envelope, serial, isRepeated);
   }
 
   #give({ clientId, message: bytes, terms: given }: GiveCommand, serial: Serial): number {

@@ -3,9 +3,10 @@ import type { Holding } from '../../../../cluster/access/usage.js';
 import type { MessageFields } from '../../../../io/mqtt/machine/message.js';
 import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
 import { decode, encode } from './layout.js';
-import { keyMarks, recordLayouts } from './records.js';
+import { keyMarks, recordLayouts, type Serial } from './records.js';
 import { type Charge, findCharge, RetainedCharges } from './retained-charges.js';
 import type { SlotJournal } from './slot-journal.js';
+import { findKeyPlace } from './slot-retained.js';
 import { bytesToMessage } from './stored-message.js';
 
 /** No client or program can publish on such a topic, because it has a wildcard. */
@@ -54,7 +55,7 @@ export class SlotDelayed {
     for (const [key, value] of records) {
       this.#records.push({ key, value });
       this.#count(value, 1);
-      this.#charges.set(key, findTenantCharge(valueToMessage(value)));
+      this.#charges.set(key, findDelayedCharge(valueToMessage(value)));
     }
     this.#records.sort((left, right) => (left.key < right.key ? -1 : 1));
   }
@@ -65,19 +66,32 @@ export class SlotDelayed {
     this.#charges.clear();
   }
 
-  /** Keeps an envelope. Returns a reason code. */
-  add({ topic, payload, bytes }: Envelope, isRepeated: boolean): number {
+  /**
+   * Keeps the envelope of a command that may be repeated. Returns a reason code. A repeated message that is not here was published or refused. So the
+   * slot stores the last refusal of each source, and takes a message again if it may have been refused: twice is better than never.
+   */
+  addOnce(envelope: Envelope, { source, number }: Serial, isRepeated: boolean): number {
+    const journal = this.#journal;
+    const refusal = { source: `${source} refused`, number };
+    const isDue = keyToTime(keyMarks.retained + envelope.topic) <= journal.now;
+    if (isRepeated && isDue && !journal.hasSeen(refusal)) return codes.success;
+    const code = this.add(envelope);
+    if (code !== codes.success) journal.see(refusal);
+    return code;
+  }
+
+  /** Keeps an envelope, unless it is here already. Returns a reason code. */
+  add({ topic, payload, bytes }: Envelope): number {
     const { host, now } = this.#journal;
     const key = keyMarks.retained + topic;
-    const at = this.#findPlace(key);
-    // A repeated message that is neither here nor due was refused the first time.
-    if (this.#records[at]?.key === key || (isRepeated && keyToTime(key) <= now)) return codes.success;
+    const at = findKeyPlace(this.#records, key);
+    if (this.#records[at]?.key === key) return codes.success;
     const value = encode(recordLayouts.retained, { at: now, message: bytes });
     const { counters, limits } = host;
     const isFull =
       counters.delayed >= limits.delayedMax || counters.delayedBytes + value.length > limits.delayedBytesMax;
     if (isFull || this.#holding?.findRefusal('retained') !== undefined) return codes.quota;
-    const charge = findTenantCharge(payload);
+    const charge = findDelayedCharge(payload);
     if (!this.#charges.allows(key, charge)) return codes.quota;
     this.#charges.set(key, charge);
     this.#records.splice(at, 0, { key, value });
@@ -109,11 +123,6 @@ export class SlotDelayed {
     counters.delayedBytes += sign * length;
     this.#holding?.add('retained', 0, sign * heapCosts.message);
   }
-
-  /** The place of the first key that is not smaller. Most messages are due after all others. */
-  #findPlace(key: string): number {
-    return this.#records.findLastIndex((record) => record.key < key) + 1;
-  }
 }
 
 /** The bytes of the message in a stored envelope. */
@@ -122,19 +131,18 @@ function valueToMessage(value: Uint8Array): Uint8Array | undefined {
   return record && findEnvelope(record.message)?.payload;
 }
 
-function findTenantCharge(message: Uint8Array | undefined): Charge | undefined {
+function findDelayedCharge(message: Uint8Array | undefined): Charge | undefined {
   const charge = findCharge(message && bytesToMessage(message, 0));
-  if (charge?.tenant === undefined) return undefined;
-  return { user: undefined, tenant: charge.tenant, bytes: Math.max(charge.bytes, chargeBytesMin) };
+  return charge && { ...charge, bytes: Math.max(charge.bytes, chargeBytesMin) };
 }
 
 function keyToTime(key: string): number {
   return Number(key.slice(delayedKeyPrefix.length, delayedKeyPrefix.length + timeDigits));
 }
 
-/** Otherwise small messages of one tenant would fill `delayedMax`, far below its quota. */
+/** Otherwise small messages of one user would fill `delayedMax`, far below its quota. */
 const chargeBytesMin = 1024;
 const timeDigits = 15;
 const tickMessagesMax = 500;
-/** A stored message does not name its user, so all of them are one owner for the heap. */
+/** Most stored messages do not name their user, so all of them are one owner for the heap. */
 const delayedPayer = { owner: 'publishers of delayed messages', quotas: noQuotas };

@@ -49,7 +49,7 @@ export class SlotRetained {
     const message = bytesToMessage(bytes, 0);
     if (message === undefined) return codes.unspecified;
     const key = keyMarks.retained + message.topic;
-    const at = this.#findPlace(key);
+    const at = findKeyPlace(this.#records, key);
     const earlier = this.#records[at]?.key === key ? this.#records[at].value : undefined;
     if (message.payload.length === 0) {
       if (earlier !== undefined && !isRepeated) this.#remove(at);
@@ -73,27 +73,33 @@ export class SlotRetained {
 
   /** False if no topic begins with `prefix`, see `filterToPrefix`. */
   mayHave(prefix: string): boolean {
-    return this.#records[this.#findPlace(prefix)]?.key.startsWith(prefix) === true;
+    return this.#records[findKeyPlace(this.#records, prefix)]?.key.startsWith(prefix) === true;
   }
 
   /** The next topics that may match a filter. */
   topicsAfter(filter: string, after: string, count: number): readonly string[] {
     const prefix = filterToPrefix(filter);
-    const start = Math.max(this.#findPlace(prefix), this.#findPlace(`${keyMarks.retained}${after}\0`));
+    const start = Math.max(
+      findKeyPlace(this.#records, prefix),
+      findKeyPlace(this.#records, `${keyMarks.retained}${after}\0`),
+    );
     return this.#records.slice(start, start + count).flatMap(({ key }) => (key.startsWith(prefix) ? key.slice(1) : []));
   }
 
   /** The message of a topic. */
   find(topic: string): Uint8Array | undefined {
     const key = keyMarks.retained + topic;
-    const record = this.#records[this.#findPlace(key)];
+    const record = this.#records[findKeyPlace(this.#records, key)];
     return record?.key === key ? decode(recordLayouts.retained, record.value)?.message : undefined;
   }
 
   /** The next messages for a filter. The work is limited, so a page may be empty although more follow. */
   read(filter: string, after: string): Answer {
     const prefix = filterToPrefix(filter);
-    const start = Math.max(this.#findPlace(prefix), this.#findPlace(`${keyMarks.retained}${after}\0`));
+    const start = Math.max(
+      findKeyPlace(this.#records, prefix),
+      findKeyPlace(this.#records, `${keyMarks.retained}${after}\0`),
+    );
     const end = /[+#]/.test(filter) ? this.#records.length : start + 1;
     const messages: Uint8Array[] = [];
     let size = 0;
@@ -146,18 +152,18 @@ export class SlotRetained {
     this.#holding?.add('retained', 0, sign * heapCosts.message);
     counters.retainedBytes += sign * value.length;
   }
+}
 
-  /** The place of the first key that is not smaller. */
-  #findPlace(key: string): number {
-    let low = 0;
-    let high = this.#records.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((this.#records[middle]?.key ?? key) < key) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+/** The place of the first key that is not smaller, in records that are sorted by key. */
+export function findKeyPlace(records: readonly { readonly key: string }[], key: string): number {
+  let low = 0;
+  let high = records.length;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if ((records[middle]?.key ?? key) < key) low = middle + 1;
+    else high = middle;
   }
+  return low;
 }
 
 function valueToMessage(value: Uint8Array): Message | undefined {
