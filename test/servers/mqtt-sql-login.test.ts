@@ -67,7 +67,8 @@ describe('the SQL login of an MQTT broker', function sqlLogin() {
           : '(SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid())';
       await eventually('the database has TLS', () => logsIn(`jdbc:${address}?useSSL=true`, isSecure), 90_000);
       const cases: readonly (readonly [database: string, admits: boolean, tls?: ClientTls])[] = [
-        [address, false],
+        [address, true],
+        [`${address}?sslmode=disable`, false],
         [`${address}?sslmode=no-verify`, true],
         [`jdbc:${address}?sslmode=verify-ca&sslrootcert=${ca}`, true],
         [`jdbc:${address}?sslmode=require&sslrootcert=${copy('stranger-ca.pem')}`, false],

@@ -50,6 +50,8 @@ async function writeTables(type: 'mysql' | 'postgresql', port: number): Promise<
       password: '123456',
       schema: undefined,
       tls: undefined,
+      optionalTls: undefined,
+      mayAskForKey: false,
       checksName: true,
     },
     socket,

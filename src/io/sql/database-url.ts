@@ -49,12 +49,14 @@ export function readPoolUrl(text: string, tls: ClientTls | undefined): DatabaseA
   const query = new URLSearchParams(url.search);
   const read = readDatabaseParameters(query, tls);
   if (findDatabaseKind(text) === 'postgresql') {
-    const unused = read.unused.filter((name) => name !== 'sslnegotiation');
-    return { ...readForDriver(url, read), unused, ...(tls === undefined && findModeOfPg(query)) };
+    const strict = (tls === undefined ? findModeOfPg(query) : undefined) ?? read;
+    return { ...readForDriver(url, strict), unused: strict.unused.filter((name) => name !== 'sslnegotiation') };
   }
   // mysql2 reads `ssl` as JSON, or as the name of a list of authorities.
   const hasOwnTls = tls === undefined && /^\s*\{|^Amazon RDS$/.test(query.get('ssl') ?? '');
-  const address = hasOwnTls ? readForDriver(url, { ...read, tls: undefined }, 'ssl') : readForDriver(url, read);
+  const address = hasOwnTls
+    ? readForDriver(url, { ...read, tls: undefined, optionalTls: undefined }, 'ssl')
+    : readForDriver(url, read);
   return { ...address, database: decode(url.pathname.slice(1)) };
 }
 
@@ -70,14 +72,13 @@ function readForDriver(url: URL, read: DatabaseParameters, kept?: string): Datab
 }
 
 /** `pg` is stricter than the client of PostgreSQL: unless `uselibpqcompat` is true, even `prefer` demands TLS and checks the certificate. */
-function findModeOfPg(query: URLSearchParams): Pick<DatabaseAddress, 'tls' | 'checksName'> | undefined {
+function findModeOfPg(query: URLSearchParams): DatabaseParameters | undefined {
   const mode = query.get('sslmode');
   const isLibpq = query.get('uselibpqcompat') === 'true';
   const isStricter =
     mode === 'allow' || mode === 'prefer' || (!isLibpq && (mode === 'require' || mode === 'verify-ca'));
   if (!isStricter) return undefined;
-  const { tls } = readDatabaseParameters(query, isLibpq && mode === 'prefer' ? { verify: false } : {});
-  return { tls, checksName: true };
+  return readDatabaseParameters(query, isLibpq && mode === 'prefer' ? { verify: false } : {});
 }
 
 function decode(part: string): string {

@@ -13,6 +13,8 @@ describe('the URL of a database', () => {
       password: '123456',
       schema: undefined,
       tls: false,
+      optionalTls: undefined,
+      mayAskForKey: false,
       checksName: true,
       unused: [],
     };
@@ -56,7 +58,10 @@ describe('the URL of a database', () => {
       'sslmode=verify-ca': 'full',
       'sslmode=require&sslrootcert=system': 'full',
       'sslmode=disable&sslrootcert=/ca': 'none',
-      'sslmode=prefer': 'none',
+      'sslmode=prefer': 'prefer',
+      'sslMode=PREFERRED': 'prefer',
+      'sslmode=allow': 'allow',
+      'user=ada': 'prefer',
       'sslaccept=strict': 'full',
     };
     for (const [one, mode] of Object.entries(modes)) {
@@ -76,6 +81,19 @@ describe('the URL of a database', () => {
     const url =
       'jdbc:mysql://db/shop?useSSL=true&trustCertificateKeyStoreUrl=file:x&enabledTLSProtocols=1&useUnicode=true';
     assert.deepEqual(readDatabaseUrl({ url }).unused, ['trustCertificateKeyStoreUrl', 'enabledTLSProtocols']);
+  });
+
+  it('names other parameters about security that have no effect, and files that prefer does not use', () => {
+    const unused = {
+      'useSSL=false&allowPublicKeyRetrieval=true&enabledTLSProtocols=1': [],
+      'useSSL=false&serverRSAPublicKeyFile=/key': ['serverRSAPublicKeyFile'],
+      'gssencmode=require&require_auth=md5&requirepeer=x': ['gssencmode', 'require_auth', 'requirepeer'],
+      'sslmode=prefer&sslrootcert=/ca': ['sslrootcert'],
+    };
+    for (const [query, names] of Object.entries(unused)) {
+      assert.deepEqual(readDatabaseUrl({ url: `mysql://db/shop?${query}` }).unused, names, query);
+    }
+    assert.deepEqual(readPoolUrl('postgres://db/shop?sslmode=prefer&sslrootcert=/ca', undefined).unused, []);
   });
 
   it('has in a pool the modes that pg documents', () => {
@@ -110,7 +128,8 @@ describe('the URL of a database', () => {
   });
 });
 
-function describeTls({ tls, checksName }: DatabaseAddress): string {
+function describeTls({ tls, optionalTls, checksName }: DatabaseAddress): string {
+  if (optionalTls !== undefined) return optionalTls;
   if (tls === undefined || tls === false) return 'none';
   if (tls.verify === false) return 'encrypt';
   return checksName ? 'full' : 'authority';

@@ -6,12 +6,17 @@ import type { RunQuery, SqlLogin } from './login-options.js';
 import { findPasswordCheck, isSameSecret } from './password-hashes.js';
 import { findDatabaseKind } from '../../../io/sql/database-kind.js';
 import { unusedWarning } from '../../../io/sql/database-parameters.js';
-import { readPoolUrl } from '../../../io/sql/database-url.js';
-import { type DatabasePool, openPool } from '../../../io/sql/sql-drivers.js';
+import { DatabasePool } from '../../../io/sql/database-pool.js';
+import { type DatabaseAddress, readPoolUrl } from '../../../io/sql/database-url.js';
+import { loadPoolDriver } from '../../../io/sql/sql-drivers.js';
 import { must } from '../../../core/assert.js';
 import { type LoginDeps, watchLoginTls } from './login-deps.js';
 
-type Database = Pick<DatabasePool, 'mark'> & { readonly run: RunQuery };
+interface Database {
+  readonly run: RunQuery;
+  /** How a statement names its parameter of this number. */
+  readonly mark: (number: number) => string;
+}
 
 /** Admits the users of a table. Rejects with `invalid-options` if the driver is not installed. */
 export async function createSqlLogin(login: SqlLogin, deps: LoginDeps): Promise<BrokerAuthenticate> {
@@ -58,20 +63,30 @@ async function isPassword(password: Uint8Array, row: unknown, { hash, saltPositi
 
 async function openDatabase({ database, tls, timeoutMs }: SqlLogin, deps: LoginDeps): Promise<Database> {
   if (typeof database === 'function') return { run: database, mark: () => '?' };
-  const { logger } = deps.parts;
+  const { clock, logger } = deps.parts;
   const address = readPoolUrl(database, tls);
   if (address.unused.length > 0) logger.warn(unusedWarning, { parameters: address.unused.join(', ') });
   const current = address.tls && (await watchLoginTls(address.tls, deps));
-  const pool = await openPool(
-    must(findDatabaseKind(database), 'a checked address'),
-    { ...address, tls: current && current() },
-    {
-      user: 'an SQL login',
-      timeoutMs,
-      ...(current && { currentTls: current }),
-      onError: (error) => logger.warn('a connection to the database of an SQL login was lost', { error }),
-    },
-  );
+  const kind = must(findDatabaseKind(database), 'a checked address');
+  const connect = await loadPoolDriver(kind, 'an SQL login');
+  const onCancelError = (error: unknown): void => logger.debug('a query of an SQL login was not cancelled', { error });
+  const pool = new DatabasePool({
+    clock,
+    timeoutMs,
+    connectionsMax: readConnectionsMax(address),
+    connect: (handle) =>
+      connect({ ...address, tls: current && current(), onCancelError }, handle, (error) => {
+        if (!handle.destroyed) logger.warn('a connection to the database of an SQL login was lost', { error });
+      }),
+  });
   deps.onStop(() => pool.close());
-  return pool;
+  return { run: (sql, values) => pool.run(sql, values), mark: (number) => (kind === 'mysql' ? '?' : `$${number}`) };
+}
+
+/** The parameter has the name that the pool of `mysql2` or of `pg` gives it. For `mysql2`, 0 means no limit. */
+function readConnectionsMax({ driverUrl }: DatabaseAddress): number {
+  const query = driverUrl === undefined ? undefined : new URL(driverUrl).searchParams;
+  if (query?.get('connectionLimit') === '0') return Infinity;
+  const count = Number(query?.get('connectionLimit') ?? query?.get('max'));
+  return count >= 1 ? count : 10;
 }

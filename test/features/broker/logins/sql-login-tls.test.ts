@@ -27,7 +27,7 @@ describe('the SQL login of a broker', function sqlLogin() {
     const server = createServer((socket) => {
       if (isMysql) socket.write(mysqlGreeting);
       socket.once('data', (packet: Buffer) => {
-        asks = isMysql ? (packet.readUInt32LE(4) & 0x800) !== 0 : packet.readUInt32BE(4) === 80_877_103;
+        asks ??= isMysql ? (packet.readUInt32LE(4) & 0x800) !== 0 : packet.readUInt32BE(4) === 80_877_103;
         socket.destroy();
       });
     }).listen(0, '127.0.0.1');
@@ -52,21 +52,22 @@ describe('the SQL login of a broker', function sqlLogin() {
       });
     }
 
-    it(`uses TLS for ${scheme} with the option tls, and none without`, async () => {
+    it(`uses TLS for ${scheme} with the option tls and by default, and none if it is turned off`, async () => {
       assert.equal(await asksForTls(`${scheme}://u:p@127.0.0.1:PORT/users`, { tls: {} }), true);
-      assert.equal(await asksForTls(`${scheme}://u:p@127.0.0.1:PORT/users`), false);
+      assert.equal(await asksForTls(`${scheme}://u:p@127.0.0.1:PORT/users`), true);
+      assert.equal(await asksForTls(`${scheme}://u:p@127.0.0.1:PORT/users?sslmode=disable`), false);
     });
   }
 
   it('takes the addresses of Java applications and of MariaDB', async () => {
     assert.equal(await asksForTls('jdbc:mysql://127.0.0.1:PORT/users?user=u&useSSL=true&useUnicode=true'), true);
     assert.equal(await asksForTls('jdbc:postgresql://127.0.0.1:PORT/users?user=u&sslmode=require'), true);
-    assert.equal(await asksForTls('mariadb://u:p@127.0.0.1:PORT/users'), false);
+    assert.equal(await asksForTls('mariadb://u:p@127.0.0.1:PORT/users'), true);
   });
 
   it('keeps what only its drivers read', async () => {
     assert.equal(await asksForTls('mysql://u:p@127.0.0.1:PORT/users?ssl={"rejectUnauthorized":false}'), true);
     assert.equal(await asksForTls('postgres://u:p@127.0.0.1:PORT/users?sslmode=prefer'), true);
-    assert.equal(await asksForTls('postgres:///users?host=127.0.0.1&port=PORT&user=u'), false);
+    assert.equal(await asksForTls('postgres:///users?host=127.0.0.1&port=PORT&user=u'), true);
   });
 });

@@ -23,12 +23,15 @@ export interface SqlDialect {
   readonly tableOptions: string;
   /** The database's clock, in milliseconds since 1970. */
   readonly now: string;
-  /** The caller closes the connection by destroying the socket. */
+  /** The caller closes the connection by destroying the socket, which also cancels a running statement. */
   connect(login: DatabaseLogin, socket: Socket): Promise<SqlQuery>;
 }
 
 /** The server ends the transaction of a client that is silent for this time. Otherwise a paused node would block all writers. */
 const idleSeconds = 2;
+
+/** They go with each statement, because a pooler in front of PostgreSQL shares its sessions with other programs. */
+const transactionSettings = `SET TRANSACTION ISOLATION LEVEL READ COMMITTED;SET LOCAL idle_in_transaction_session_timeout = '${idleSeconds}s';`;
 
 /** Loads `mysql2`. Throws `invalid-options` if it is not installed. */
 export async function loadMysql(): Promise<SqlDialect> {
@@ -66,8 +69,6 @@ export async function loadPostgresql(): Promise<SqlDialect> {
     now: '(EXTRACT(EPOCH FROM clock_timestamp()) * 1000)::BIGINT',
     async connect(login, socket) {
       const client = await connect(login, socket, () => socket.destroy(), {});
-      await client.query(`SET idle_in_transaction_session_timeout = '${idleSeconds}s'`);
-      await client.query("SET default_transaction_isolation = 'read committed'");
       const toLiteral = (value: SqlValue = null): string => {
         if (value instanceof Uint8Array) return `decode('${Buffer.from(value).toString('hex')}', 'hex')`;
         return typeof value === 'string' ? client.escapeLiteral(value) : String(value);
@@ -76,7 +77,7 @@ export async function loadPostgresql(): Promise<SqlDialect> {
         // With parameters, a statement is several messages, and the idle timeout does not run between them.
         const remaining = values.values();
         const text = sql.replaceAll('?', () => toLiteral(remaining.next().value));
-        const { rows, rowCount } = await client.query({ text, rowMode: 'array' });
+        const { rows, rowCount } = await client.query<unknown[]>({ text, rowMode: 'array' }, transactionSettings);
         return { rows, count: rowCount ?? 0 };
       };
     },

@@ -12,7 +12,7 @@ import type {
 } from '../../api/registry-backend.js';
 import { Batches } from '../batches.js';
 import { Followers } from '../followers.js';
-import { commitSize, repeatEvery, unavailable } from '../store-calls.js';
+import { commitSize, repeatEvery } from '../store-calls.js';
 import { readDatabaseUrl } from '../../../../io/sql/database-url.js';
 import { loadMysql, loadPostgresql, type SqlDialect, type SqlQuery } from './dialects.js';
 import { SqlConnection } from './sql-connection.js';
@@ -52,11 +52,11 @@ class SqlBackend implements RegistryBackend {
     const address = readDatabaseUrl(options);
     if (address.unused.length > 0) context.logger.warn(unusedWarning, { parameters: address.unused.join(', ') });
     const watched = address.tls && new WatchedTls(address.tls, context);
+    // The state of the session reports an outage.
+    const onCancelError = (error: unknown): void => context.logger.debug('a statement was not cancelled', { error });
     const connect = async (socket: Socket): Promise<SqlQuery> => {
       const tls = watched && (await watched.current());
-      // Connecting would open a destroyed socket again.
-      if (socket.destroyed) throw unavailable(dialect.name, 'the connection was closed');
-      const query = await dialect.connect({ ...address, tls }, socket);
+      const query = await dialect.connect({ ...address, tls, onCancelError }, socket);
       await this.#tables.prepare(query);
       return query;
     };

@@ -28,14 +28,14 @@ export class SqlConnection {
       if (this.#isClosed) throw new ClusterError('stopped', 'the node has stopped', { ran: false });
       if (clock.now() >= deadline) throw unavailable(this.#name, 'the call waited too long');
       if (this.#open?.socket.destroyed !== false) {
-        const socket = new Socket().setNoDelay();
+        const socket = new Socket();
         this.#open = { socket, query: this.#connect(socket) };
       }
       try {
         const query = await awaitStore(clock, timeoutMs, this.#open.query);
         return await task((sql, values) => awaitStore(clock, timeoutMs, query(sql, values)));
       } catch (error) {
-        // This also rolls an open transaction back.
+        // This also cancels the statement, and rolls an open transaction back.
         this.#open.socket.destroy();
         throw error instanceof ClusterError ? error : unavailable(this.#name, error);
       }

@@ -15,6 +15,7 @@ export class SqlTables {
   readonly #prefix: string;
   readonly #dialect: SqlDialect;
   #pageRevisions = pageRevisionsMax;
+  #wereSeen = false;
 
   /** The prefix MUST be a checked name, because it becomes part of statements. */
   constructor(prefix: string, dialect: SqlDialect) {
@@ -22,13 +23,19 @@ export class SqlTables {
     this.#dialect = dialect;
   }
 
-  /** Creates the tables if they are missing. Existing tables need no right to create any. */
+  /** Creates the tables if they are missing and this node has never seen them. Existing tables need no right to create any. */
   async prepare(query: SqlQuery): Promise<void> {
     for (let attempt = 1; ; attempt += 1) {
       const found = await this.#findFormat(query);
+      this.#wereSeen ||= found !== undefined;
       if (found === format) return;
       if (found !== undefined) {
         throw new ClusterError('incompatible', `the tables ${this.#prefix}_* have format ${found}; update scalebus`);
+      }
+      // New tables would count their revisions from 0, and so give out the tokens of locks again.
+      if (this.#wereSeen) {
+        const text = `the tables ${this.#prefix}_* are gone; restore them, or restart all nodes to begin with empty ones`;
+        throw new ClusterError('unavailable', text);
       }
       // Nodes that start together can collide once at each statement.
       await this.#create(query).catch((error: unknown) => {

@@ -1,0 +1,116 @@
+import { Socket } from 'node:net';
+import { after, type CancelTimer, type Clock } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import { within } from '../../core/time/waiting.js';
+import type { ConnectionHandle } from './database-line.js';
+
+/** An open connection of a pool. */
+export interface PooledConnection {
+  /** Resolves with the rows, as objects. */
+  run(sql: string, values: readonly string[]): Promise<readonly unknown[]>;
+  end(): Promise<void>;
+}
+
+/** How a pool works. */
+export interface PoolOptions {
+  readonly clock: Clock;
+  /** For a whole call: waiting for a connection, the login and the statement. */
+  readonly timeoutMs: number;
+  readonly connectionsMax: number;
+  readonly connect: (handle: ConnectionHandle) => Promise<PooledConnection>;
+}
+
+interface Member {
+  readonly handle: ConnectionHandle;
+  readonly connection: Promise<PooledConnection>;
+  stopIdling?: CancelTimer;
+}
+
+const waitingMax = 10_000;
+const idleMs = 10_000;
+
+/** Connections that open when they are needed. The pools of the drivers would still run a statement that its caller has given up. */
+export class DatabasePool {
+  readonly #options: PoolOptions;
+  readonly #busy = new Set<Member>();
+  readonly #idle: Member[] = [];
+  readonly #waiting = new Set<(member: Member | undefined) => void>();
+  #isClosed = false;
+
+  constructor(options: PoolOptions) {
+    this.#options = options;
+  }
+
+  /** Rejects with `deadline-exceeded`, and cancels the statement then. Rejects with `unavailable` if too many calls wait. */
+  async run(sql: string, values: readonly string[]): Promise<readonly unknown[]> {
+    if (this.#waiting.size >= waitingMax) throw new ClusterError('unavailable', 'too many calls wait for the database');
+    let member: Member | undefined;
+    let take = (_given: Member | undefined): void => undefined;
+    const rows = new Promise<PooledConnection>((resolve, reject) => {
+      take = (given) => {
+        member = given;
+        if (given === undefined) reject(new ClusterError('stopped', 'the connections to the database are closed'));
+        else resolve(given.connection);
+      };
+    }).then((connection) => connection.run(sql, values));
+    this.#waiting.add(take);
+    this.#serve();
+    try {
+      return await within(this.#options.clock, this.#options.timeoutMs, rows, 'the database gave no answer');
+    } catch (error) {
+      member?.handle.destroy();
+      throw error;
+    } finally {
+      this.#waiting.delete(take);
+      if (member !== undefined) this.#release(member);
+    }
+  }
+
+  /** Cancels the statements that run. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#serve();
+    for (const { handle } of this.#busy) handle.destroy();
+    await Promise.all(this.#idle.splice(0).map((member) => this.#end(member)));
+  }
+
+  #serve(): void {
+    for (const take of this.#waiting) {
+      if (!this.#isClosed && this.#busy.size >= this.#options.connectionsMax) return;
+      this.#waiting.delete(take);
+      take(this.#isClosed ? undefined : this.#acquire());
+    }
+  }
+
+  #acquire(): Member {
+    let member = this.#idle.pop();
+    member?.stopIdling?.();
+    if (member?.handle.destroyed !== false) {
+      const handle = new Socket();
+      member = { handle, connection: this.#options.connect(handle) };
+    }
+    this.#busy.add(member);
+    return member;
+  }
+
+  #release(member: Member): void {
+    this.#busy.delete(member);
+    if (!member.handle.destroyed) {
+      const { clock } = this.#options;
+      this.#idle.push(member);
+      member.stopIdling = clock.setTimer(after(clock.now(), idleMs), () => {
+        this.#idle.splice(this.#idle.indexOf(member), 1);
+        void this.#end(member);
+      });
+    }
+    this.#serve();
+  }
+
+  /** A server logs a client that leaves without a word. If the word fails, closing is all that is left to do. */
+  async #end({ handle, connection, stopIdling }: Member): Promise<void> {
+    stopIdling?.();
+    const { clock, timeoutMs } = this.#options;
+    if (!handle.destroyed) await Promise.allSettled([within(clock, timeoutMs, (await connection).end())]);
+    handle.destroy();
+  }
+}

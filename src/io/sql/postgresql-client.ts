@@ -1,0 +1,112 @@
+import { once } from 'node:events';
+import type { Socket } from 'node:net';
+import { checkServerIdentity } from 'node:tls';
+import type { Client, ClientConfig, QueryConfig, QueryResult, QueryResultRow } from 'pg';
+import { parseIntoClientConfig } from 'pg-connection-string';
+import { must } from '../../core/assert.js';
+import { errorText, readField } from '../../core/errors.js';
+import { withoutUndefined } from '../../core/option-checks.js';
+import { createSerializer } from '../../core/time/serializer.js';
+import { type DatabaseLine, type DatabaseLogin, uncheckedTls } from './database-line.js';
+
+/** A statement, with `$1` for its first value. */
+export type PostgresqlStatement = QueryConfig<unknown[]> & { readonly rowMode?: 'array' };
+
+/**
+ * One connection to PostgreSQL. Behind a pooler, each transaction can get another session, which other programs use too. So the schema is
+ * set for each transaction, and callers MUST set nothing for the session, except what poolers follow, such as `TimeZone`.
+ */
+export interface PostgresqlClient {
+  /** A statement with values is a transaction of its own. `settings`, such as `SET LOCAL …;`, run first in the same transaction. */
+  query<Row extends QueryResultRow = QueryResultRow>(
+    statement: string | PostgresqlStatement,
+    settings?: string,
+  ): Promise<QueryResult<Row>>;
+  escapeLiteral(text: string): string;
+  end(): Promise<void>;
+}
+
+/** Logs in with a client of the driver, which is not connected yet. */
+export async function connectPostgresql(
+  create: (options: ClientConfig) => Client,
+  line: DatabaseLine,
+  login: DatabaseLogin,
+  onError: (error: unknown) => void,
+): Promise<PostgresqlClient> {
+  const client = (await logIn(create, line, login)).on('error', onError);
+  line.opened((socket) => requestCancel(client, socket));
+  const setSchema =
+    login.schema === undefined ? '' : `SELECT set_config('search_path', ${client.escapeLiteral(login.schema)}, true);`;
+  const send = async <Row extends QueryResultRow>(statement: PostgresqlStatement): Promise<QueryResult<Row>> =>
+    must([await line.run(() => client.query<Row>(statement))].flat().at(-1), 'a result');
+  const inOrder = createSerializer();
+  const query = async <Row extends QueryResultRow>(statement: PostgresqlStatement, first: string) => {
+    // The statements of one text are one transaction. With values, a text can have only one.
+    if (first === '' || !statement.values?.length) return send<Row>({ ...statement, text: first + statement.text });
+    await send({ text: `BEGIN;${first}` });
+    const result = await send<Row>(statement).catch(async (error: unknown) => {
+      // If this fails too, the connection has ended, and the first error says why.
+      await Promise.allSettled([send({ text: 'ROLLBACK' })]);
+      throw error;
+    });
+    await send({ text: 'COMMIT' });
+    return result;
+  };
+  return {
+    query: (statement, settings = '') =>
+      inOrder(() => query(typeof statement === 'string' ? { text: statement } : statement, settings + setSchema)),
+    escapeLiteral: (text) => client.escapeLiteral(text),
+    end: () => client.end(),
+  };
+}
+
+const wrongPassword = '28P01';
+
+/** As libpq does, `prefer` and `allow` try the other way if the server answers and refuses the first. */
+async function logIn(
+  create: (options: ClientConfig) => Client,
+  line: DatabaseLine,
+  login: DatabaseLogin,
+): Promise<Client> {
+  let hasAnswered = false;
+  const attempt = async (tls: DatabaseLogin['tls']): Promise<Client> => {
+    const socket = line.nextSocket().once('connect', () => (hasAnswered = true));
+    const client = create({ ...toOptions({ ...login, tls }), stream: () => socket });
+    // `connect` rejects with the same error.
+    await client.on('error', () => undefined).connect();
+    return client;
+  };
+  const { optionalTls, tls, host } = login;
+  const isUpToDriver = tls === undefined && Boolean(process.env['PGSSLMODE']);
+  if (optionalTls === undefined || isUpToDriver || host.startsWith('/')) return attempt(tls);
+  const isTlsFirst = optionalTls === 'prefer';
+  return attempt(isTlsFirst && uncheckedTls).catch((first: unknown) => {
+    if (!hasAnswered || readField(first, 'code') === wrongPassword) throw first;
+    return attempt(!isTlsFirst && uncheckedTls).catch((second: unknown) => {
+      const [secure, plain] = isTlsFirst ? [first, second] : [second, first];
+      if (/does not support SSL/.test(errorText(secure)) || errorText(secure) === errorText(plain)) throw plain;
+      throw new Error(`with TLS: ${errorText(secure)}; without TLS: ${errorText(plain)}`, { cause: secure });
+    });
+  });
+}
+
+/** The message CancelRequest. Servers and poolers take it without TLS and without a login, and answer by closing. */
+async function requestCancel(client: Client, socket: Socket): Promise<void> {
+  const request = Buffer.alloc(16);
+  const numbers = [request.length, 80_877_102, readField(client, 'processID'), readField(client, 'secretKey')];
+  for (const [index, number] of numbers.entries()) request.writeInt32BE(Number(number), 4 * index);
+  const { host, port } = client;
+  socket.connect(host.startsWith('/') ? { path: `${host}/.s.PGSQL.${port}` } : { host, port });
+  socket.resume().write(request);
+  await once(socket, 'close');
+}
+
+function toOptions({ host, port, database, user, password, tls, checksName, driverUrl }: DatabaseLogin): ClientConfig {
+  const rest = driverUrl === undefined ? {} : parseIntoClientConfig(driverUrl);
+  const place = { ...rest, host, database, user, password, ...withoutUndefined({ port }) };
+  if (tls === undefined || tls === false) return { ...place, ...withoutUndefined({ ssl: tls }) };
+  // `pg` replaces `servername` by the host, and some of its versions compare an IP address with `localhost`.
+  const check: typeof checkServerIdentity = (name, certificate) =>
+    checksName ? checkServerIdentity(tls.servername ?? (host || name), certificate) : undefined;
+  return { ...place, ssl: { ...tls, checkServerIdentity: check } };
+}
