@@ -1,7 +1,7 @@
 /**
  * Writes the package's JavaScript into a folder: one file for each entry and what they share, with dependencies left outside.
  * 250 small files cost a process 100 ms and more before its first line runs; see decision 0008.
- * Names are not shortened, and a comment names the source of each part. So stack traces need no source maps, which would double the package.
+ * In the ES modules names are not shortened, and a comment names the source of each part. So stack traces need no source maps, which would double the package.
  */
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -48,11 +48,15 @@ const ownValibot: Plugin = {
   },
 };
 
-/** The page of the console becomes part of the code. So it also works in a program that is bundled again. */
-const pageCode = `export const readPackedPage = async () => (${JSON.stringify(await buildPage())});`;
+/** The page of the console is a module beside the other chunks. So both formats share it, and it works in a program that is bundled again. */
+const pageFile = './page.cjs';
+const pageCode = `import page from '${pageFile}'; export const readPackedPage = async () => page;`;
 const builtPage: Plugin = {
   name: 'page',
-  setup: (bundler) => bundler.onLoad({ filter: /packed-page\.ts$/ }, () => ({ contents: pageCode })),
+  setup(bundler) {
+    bundler.onLoad({ filter: /packed-page\.ts$/ }, () => ({ contents: pageCode }));
+    bundler.onResolve({ filter: /^\.\/page\.cjs$/ }, ({ path }) => ({ path, external: true }));
+  },
 };
 
 /** The schemas have the doc comments of the source. Editors read them as files, and `scalebus schema` prints them. */
@@ -125,6 +129,7 @@ const lines = [...rxjsParts].toSorted().flatMap((part) => {
   return names.map((name) => `exports.${name} = require('${part}').${name};\n`);
 });
 writeFileSync(rxjsFile, lines.join(''));
+writeFileSync(join(outdir, 'chunks', pageFile), `module.exports = ${JSON.stringify(await buildPage())};\n`);
 
 for (const output of Object.keys(metafile.outputs)) {
   if (!output.endsWith('.js')) continue;
@@ -174,8 +179,9 @@ await build({
   format: 'cjs',
   platform: 'node',
   target: 'node20.19',
-  // This saves 190 KB of the tarball. Names stay, and lines are short, so a stack trace can still be read.
-  minifyWhitespace: true,
+  // This saves 400 KB of the tarball. Functions, classes and public methods keep their names, so a stack trace can still be read.
+  minify: true,
+  keepNames: true,
   lineLimit: 160,
   supported: { 'dynamic-import': false },
   define: { 'import.meta.url': 'bundleUrl' },
