@@ -4,7 +4,7 @@ import { recordedRelease, todayFolder } from './history.js';
 import { PublicTypes } from './read-types.js';
 import { assertNoLoss, findLosses, readFacts } from './record-file.js';
 
-describe(`today exports what ${recordedRelease} exported`, function exported() {
+describe(`today exports what ${recordedRelease} exported @slow`, function exported() {
   this.timeout(180_000);
 
   it('every public name, and every member of a public type', () => {

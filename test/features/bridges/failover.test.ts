@@ -5,7 +5,7 @@ import { targetFaults } from '../../../src/features/bridges/sim/sim-target.js';
 import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
 import { BridgeLab } from './bridge-lab.js';
 
-describe('the failover of a bridge', function () {
+describe('the failover of a bridge @slow', function () {
   this.timeout(120_000);
 
   for (const fault of targetFaults) {

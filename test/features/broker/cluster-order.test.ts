@@ -40,7 +40,7 @@ async function readRetained(brokers: SimBrokers, node: string): Promise<string[]
   return lastValues(reader);
 }
 
-describe('a will in a cluster', function wills() {
+describe('a will in a cluster @slow', function wills() {
   this.timeout(120_000);
 
   for (const qos of [0, 1] as const) {
@@ -150,7 +150,7 @@ describe('a will in a cluster', function wills() {
   });
 });
 
-describe('a retained value in a cluster that changes while a client subscribes', function changes() {
+describe('a retained value in a cluster that changes while a client subscribes @slow', function changes() {
   this.timeout(120_000);
 
   for (const clean of [true, false]) {

@@ -71,7 +71,7 @@ function withLogOf(earlier: DiskBackup, now: DiskBackup): DiskBackup {
 for (const way of ways) {
   const { source, target } = way;
 
-  describe(way.text, () => {
+  describe(`${way.text} @slow`, () => {
     it('delivers each record once that comes after a restore', async () => {
       const transfer = new Transfer(81, way);
       await transfer.begin();

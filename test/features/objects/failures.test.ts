@@ -35,7 +35,7 @@ function startLoad(nodes: Awaited<ReturnType<typeof startCounters>>, repeat: boo
   };
 }
 
-describe('keyed objects when nodes fail', function () {
+describe('keyed objects when nodes fail @slow', function () {
   this.timeout(900_000);
 
   for (const seed of seeds) {

@@ -7,7 +7,7 @@ import { BusyCluster } from './busy-cluster.js';
 
 const seeds = Number(process.env['SCALEBUS_TEST_SEEDS'] ?? 2);
 
-describe('drain', () => {
+describe('drain @slow', () => {
   for (let seed = 1; seed <= seeds; seed += 1) {
     it(`of three nodes in turn, under load, loses nothing and fails no call (seed ${seed})`, async () => {
       const busy = await new BusyCluster(seed).prepare();

@@ -65,7 +65,7 @@ function keysBeside(): readonly string[] {
 }
 
 for (const strict of [false, true]) {
-  describe(`${strict ? 'strict' : 'default'} keys on a bad disk`, function badDisk() {
+  describe(`${strict ? 'strict' : 'default'} keys on a bad disk @slow`, function badDisk() {
     this.timeout(60_000);
 
     for (const victim of ['owner', 'copy'] as const) {

@@ -53,7 +53,7 @@ function modes(): readonly boolean[] {
 }
 
 for (const strict of [false, true]) {
-  describe(`${strict ? 'strict' : 'default'} keys with three holders`, function holders() {
+  describe(`${strict ? 'strict' : 'default'} keys with three holders @slow`, function holders() {
     this.timeout(60_000);
 
     it('are confirmed by three nodes, then by two, and never by one', async () => {
@@ -108,7 +108,7 @@ for (const strict of [false, true]) {
 }
 
 for (const strict of [false, true]) {
-  describe(`${strict ? 'strict' : 'default'} keys on hosts with several nodes`, function hosts() {
+  describe(`${strict ? 'strict' : 'default'} keys on hosts with several nodes @slow`, function hosts() {
     this.timeout(60_000);
 
     /** A simulated machine has one node, so the nodes are told that the first letter of a name is its host. */
@@ -181,7 +181,7 @@ describe('a strict owner that is cut off but keeps its session', () => {
   }).timeout(60_000);
 });
 
-describe('a change of `strict`', function change() {
+describe('a change of `strict` @slow', function change() {
   this.timeout(60_000);
 
   it('counts when the last node has it, in both directions, and keeps the records @slow', async () => {

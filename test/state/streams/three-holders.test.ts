@@ -220,7 +220,7 @@ describe('a stream with three holders', () => {
     await assert.rejects(read('b', { after: { sequence: 0, timeMs: 0 } }), { code: 'invalid-options' });
   });
 
-  describe('gives receipts again', () => {
+  describe('gives receipts again @slow', () => {
     const faults: Record<string, readonly [limitMs: number, (name: string) => unknown]> = {
       'an orderly stop': [1000, (name) => nodes.stop(name)],
       'a kill': [3000, (name) => nodes.cluster.kill(name, 'reset')],
