@@ -1,10 +1,13 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
+import { Socket } from 'node:net';
 import mysql from 'mysql2/promise';
 import { Client } from 'pg';
 import { findMissingStore, startStore, type StoreServer } from '../../bench/harness/store-servers.js';
 import { must } from '../../src/core/assert.js';
 import { type ClusterNode, createNode } from '../../src/index.js';
+import { readDatabaseUrl } from '../../src/io/sql/database-url.js';
+import { loadPostgresql } from '../../src/state/registry/external/sql/dialects.js';
 import { eventually } from '../integration/process-fixture.js';
 import { codeOf, RealBrokers } from '../integration/real-brokers.js';
 import { mysqld, pgbouncer, startMysql, startPgbouncer } from './database-servers.js';
@@ -116,6 +119,15 @@ describe('databases as people run them', function databases() {
         () => locker('BEGIN; LOCK plant.users; SELECT * FROM plant.stalled_head FOR UPDATE'),
         () => ask("SELECT pid || ' ' || query_start FROM pg_stat_activity WHERE wait_event_type = 'Lock'"),
       );
+    });
+
+    it('lets the server end the transaction of a node that pauses', async () => {
+      const handle = new Socket();
+      real.onEnd(() => handle.destroy());
+      const address = readDatabaseUrl({ url: `${pooled}/postgres` });
+      const query = await (await loadPostgresql()).connect({ ...address, tls: undefined }, handle);
+      await query('BEGIN');
+      await eventually('the connection ends', () => handle.destroyed);
     });
 
     it('leaves no setting in a session that the application gets next', async () => {
