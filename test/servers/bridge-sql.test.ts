@@ -99,6 +99,23 @@ for (const [type, database] of [
       await rig.settled(2, 1);
     });
 
+    if (type === 'postgresql') {
+      it('cancels a statement that waits for a lock when it gives up, so the row is stored once', async () => {
+        const table = await newTable('n int');
+        const holder = new Client({ host: '127.0.0.1', port: store?.port, user: 'shop', password: '123456', database });
+        await holder.connect();
+        rig.onEnd(() => holder.end());
+        await holder.query(`BEGIN; LOCK TABLE ${table} IN SHARE MODE`);
+        const forwards = [{ from: '/out/**', table, columns: { n: 'value' } }];
+        await rig.start({ ...login, send_timeout: '1s', forwards });
+        await rig.send('/out/a', 1);
+        await rig.until(({ counters }) => counters.repeated >= 2);
+        await holder.query('COMMIT');
+        await rig.settled(1);
+        assert.deepEqual(await query(`SELECT n FROM ${table}`), [{ n: 1 }]);
+      });
+    }
+
     it('keeps the latest value of each key, as JSON', async () => {
       const table = await newTable('device varchar(9) PRIMARY KEY, at bigint, data json');
       const columns = { device: 'value.device', at: 'value.timeMs', data: 'value.properties' };

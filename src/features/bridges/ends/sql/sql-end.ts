@@ -42,7 +42,15 @@ function createSqlEnd(load: () => Promise<Dialect>): BridgeEnd {
       const dialect = await load();
       const connect: BridgeConnector['connect'] = async (server, context) => {
         const { database, tables } = await open(dialect, mappings, server, context);
-        return { send: (batch) => write(tables, batch, context), close: () => database.close() };
+        let isWriting = false;
+        return {
+          send: (batch) => {
+            isWriting = true;
+            return write(tables, batch, context).finally(() => (isWriting = false));
+          },
+          // The driver would drop its socket and leave the statement waiting at the server. The `cancel` that follows ends both.
+          close: () => (isWriting ? Promise.resolve() : database.close()),
+        };
       };
       const [mapping, another] = mappings.filter(({ history }) => history !== undefined);
       if (another !== undefined) throw plan.settings.fault('forwards', 'give history in one forward only');
