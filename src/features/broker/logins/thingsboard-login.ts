@@ -23,12 +23,14 @@ export function createThingsBoardLogin({ node, protocol }: LoginDeps): BrokerAut
       if (admission.kind === 'admitted') return { ...admission, ...rights };
       return admission.reason === 'bad-credentials' ? nextLogin : admission;
     };
+    // With a certificate, the name may be meant for the next login. So it has a count of its own, and is never held back.
+    const names = certificate?.authorized === true ? certificate.names : undefined;
+    const account = names === undefined ? '' : `certificate ${names[0] ?? ''}`;
     // The broker limits wrong passwords, but cannot know that this user name is one.
-    return guessesOf(node).guard({ way: 'mqtt', remote, account: '', client: clientId, secret }, check, {
-      // With a certificate, the name may be meant for the next login.
+    return guessesOf(node).guard({ way: 'mqtt', remote, account, client: clientId, secret }, check, {
       isRight: ({ kind }) =>
-        kind === 'admitted' || (kind === 'next' && certificate?.authorized !== true ? false : undefined),
-      held: () => ({ kind: 'refused', reason: 'unavailable' }),
+        kind === 'admitted' || (kind === 'next' && names?.includes(user) !== true ? false : undefined),
+      held: () => (names === undefined ? { kind: 'refused', reason: 'unavailable' } : nextLogin),
     });
   };
 }

@@ -1,5 +1,6 @@
 import { ClusterError } from '../../../core/errors.js';
 import type { Secrets } from '../../../core/secrets.js';
+import { RateLimit } from '../../../core/time/rate-limit.js';
 import { sleep } from '../../../core/time/waiting.js';
 import type { DeviceRef } from '../api/device.js';
 import { nameToRef, refToName } from './device-name.js';
@@ -14,10 +15,20 @@ export interface SearchDeps {
   readonly slots: number;
 }
 
+/** The answers of all nodes to one question. */
+interface Found {
+  readonly hits: readonly IndexHit[];
+  /** To ask again would find no more. */
+  readonly isFinal: boolean;
+}
+
 /** Finds devices that do not say their whole name. Its methods reject with `unavailable` if the answer may lie in records that are out of reach. */
 export class DeviceSearch {
   readonly #context: DirectoryContext;
   readonly #deps: SearchDeps;
+  readonly #tokenRate = new RateLimit(tokenQuestionsPerSecond, 3);
+  /** The question about tokens that waits for its turn. */
+  #next: { readonly keys: Set<string>; readonly found: Promise<Found> } | undefined;
 
   constructor(context: DirectoryContext, deps: SearchDeps) {
     this.#context = context;
@@ -30,7 +41,7 @@ export class DeviceSearch {
     // Earlier releases left records under the product of the parent, which is only a guess.
     const rank = ({ name, isEntered }: IndexHit): number =>
       2 * Number(isEntered) + Number(nameToRef(name).product !== parent.product);
-    const hits = await this.#find(keys);
+    const hits = await this.#find(keys, () => this.#ask(keys));
     const refs = hits
       .toSorted((one, other) => rank(one) - rank(other) || one.revision - other.revision)
       .map(({ name }) => nameToRef(name));
@@ -39,23 +50,49 @@ export class DeviceSearch {
 
   /** The devices that have this token. */
   async findByToken(token: string): Promise<readonly DeviceRef[]> {
-    const hits = await this.#find([tokenKey(this.#deps.secrets, token)]);
+    const key = tokenKey(this.#deps.secrets, token);
+    const hits = await this.#find([key], () => this.#askForToken(key));
     return [...new Set(hits.map(({ name }) => name))].map(nameToRef);
   }
 
-  async #find(keys: readonly string[]): Promise<readonly IndexHit[]> {
-    const { holders, slots } = this.#deps;
-    for (let round = 1; ; round += 1) {
-      const { asked, hasOldNodes } = holders.search(keys);
-      const answers = (await Promise.allSettled(asked)).flatMap((result) => {
-        if (result.status === 'rejected') reportRetry(this.#context, result.reason);
-        return result.status === 'rejected' ? [] : [result.value];
+  /** Strangers send tokens, so the number of questions must not grow with the number of logins. */
+  async #askForToken(key: string): Promise<Found> {
+    const { clock } = this.#context;
+    if (this.#next === undefined) {
+      this.#tokenRate.spend(1, clock.now());
+      const waitMs = this.#tokenRate.waitMs(clock.now());
+      if (waitMs === 0) return this.#ask([key]);
+      const keys = new Set<string>();
+      const found = sleep(clock, waitMs).then(() => {
+        this.#next = undefined;
+        return this.#ask([...keys]);
       });
-      const hits = answers.flatMap((answer) => answer.hits);
+      this.#next = { keys, found };
+    }
+    const { keys, found } = this.#next;
+    if (keys.size >= tokensMax && !keys.has(key)) throw new ClusterError('unavailable', 'too many tokens wait');
+    keys.add(key);
+    const { hits, isFinal } = await found;
+    return { hits: hits.filter((hit) => hit.key === key), isFinal };
+  }
+
+  async #ask(keys: readonly string[]): Promise<Found> {
+    const { holders, slots } = this.#deps;
+    const { asked, hasOldNodes } = holders.search(keys);
+    const answers = (await Promise.allSettled(asked)).flatMap((result) => {
+      if (result.status === 'rejected') reportRetry(this.#context, result.reason);
+      return result.status === 'rejected' ? [] : [result.value];
+    });
+    // A node of an earlier release never answers, and its devices must not wait for it.
+    const isFinal = hasOldNodes || answers.reduce((sum, answer) => sum + answer.slots, 0) >= slots;
+    return { hits: answers.flatMap((answer) => answer.hits), isFinal };
+  }
+
+  async #find(keys: readonly string[], ask: () => Promise<Found>): Promise<readonly IndexHit[]> {
+    for (let round = 1; ; round += 1) {
+      const { hits, isFinal } = await ask();
       const entered = new Set(hits.filter(({ isEntered }) => isEntered).map(({ key }) => key));
-      const isComplete = answers.reduce((sum, answer) => sum + answer.slots, 0) >= slots;
-      // A node of an earlier release never answers, and its devices must not wait for it.
-      if (isComplete || hasOldNodes || keys.every((key) => entered.has(key))) return hits;
+      if (isFinal || keys.every((key) => entered.has(key))) return hits;
       if (round === roundsMax) throw new ClusterError('unavailable', 'a part of the device directory is out of reach');
       await sleep(this.#context.clock, round * pauseMs);
     }
@@ -65,3 +102,6 @@ export class DeviceSearch {
 /** Slots have no owner for a moment after a start, and while they move. */
 const roundsMax = 8;
 const pauseMs = 100;
+const tokenQuestionsPerSecond = 20;
+/** Tokens in one question. */
+const tokensMax = 1000;

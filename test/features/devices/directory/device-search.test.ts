@@ -1,0 +1,53 @@
+import assert from 'node:assert/strict';
+import { textToBytes } from '../../../../src/core/text.js';
+import type { LoginDeps } from '../../../../src/features/broker/logins/login-deps.js';
+import { createThingsBoardLogin } from '../../../../src/features/broker/logins/thingsboard-login.js';
+import { limitGuesses } from '../../../../src/features/devices/api/limit-guesses.js';
+import { RecordIndex } from '../../../../src/features/devices/directory/record-index.js';
+import { guessesOf } from '../../../../src/host/node-guesses.js';
+import { startFleet } from './fleet-fixture.js';
+
+describe('logins by a token', () => {
+  const find = Reflect.get(RecordIndex.prototype, 'find');
+  afterEach(() => void (RecordIndex.prototype.find = find));
+
+  it('share their questions to the nodes, if wrong tokens come together or again', async () => {
+    const { cluster, node, devices } = await startFleet();
+    await cluster.settle(devices.put('p/a', { secrets: { accessToken: 'right' } }));
+    const authenticate = limitGuesses(guessesOf(node), 'devices', (attempt) => devices.authenticate(attempt));
+    const logIn = async (token: string, remote = '10.0.0.1:1'): Promise<string> => {
+      const attempt = { clientId: remote, remote, user: undefined, certificate: undefined, isToken: true };
+      const answer = await authenticate({ ...attempt, password: textToBytes(token) });
+      return answer.kind === 'admitted' ? `${answer.user}` : answer.reason;
+    };
+    assert.equal(await cluster.settle(logIn('right', '10.0.0.2:1')), 'p/a');
+    let questions = 0;
+    RecordIndex.prototype.find = function count(keys) {
+      questions += 1;
+      return find.call(this, keys);
+    };
+    const answers = Array.from({ length: 300 }, (_, index) => logIn(`guess ${index}`));
+    const [right, ...wrong] = await cluster.settle(Promise.all([logIn('right', '10.0.0.2:1'), ...answers]));
+    assert.deepEqual([right, wrong.filter((answer) => answer === 'bad-credentials').length], ['p/a', 20]);
+    const repeated: Promise<string>[] = [];
+    for (let ms = 0; ms < 1000; ms += 5) {
+      repeated.push(logIn('guess 0'), logIn(`eyJhbGc.${'a'.repeat(40)}${ms}.${'b'.repeat(43)}`));
+      await cluster.pass(5);
+    }
+    assert.deepEqual(new Set(await cluster.settle(Promise.all(repeated))), new Set(['bad-credentials']));
+    assert.ok(questions <= 3 * 30, `${questions} questions at three nodes`);
+  });
+
+  it('are limited for a client with a certificate too, which then goes on to the next login', async () => {
+    const { cluster, node, devices } = await startFleet();
+    await cluster.settle(devices.put('p/a', { secrets: { accessToken: 'right' } }));
+    const login = createThingsBoardLogin({ node } as unknown as LoginDeps);
+    const logIn = async (user: string, name: string): Promise<string> => {
+      const certificate = { authorized: true, names: [name] };
+      const attempt = { clientId: user, remote: '10.0.0.1:1', user, password: undefined, certificate };
+      return (await cluster.settle(Promise.resolve(login(attempt)))).kind;
+    };
+    for (let count = 0; count < 25; count += 1) assert.equal(await logIn(`guess ${count}`, 'one'), 'next');
+    assert.deepEqual([await logIn('right', 'one'), await logIn('right', 'other')], ['next', 'admitted']);
+  });
+});
