@@ -25,31 +25,41 @@ export const noActivity: Activity = { values: [], log: [] };
 /** Properties that are kept of one device. */
 export const propertiesMax = 256;
 
+/** Why the oldest values of a device are given up. */
+export const tooManyText = `a device has at most ${propertiesMax} latest values, with 16 KiB together`;
+
+/** Hears why something is given up at a limit. */
+export type OnDrop = (why: string) => void;
+
 /** Each kind has its own limit, so that many commands do not hide the last refusal. */
 const linesPerKindMax = 8;
 const valueSizeMax = 4096;
 const valuesSizeMax = 16_384;
 
 /** Joins two parts, within the limits. Joining a part twice changes nothing. Of values with the same time, that of `newer` stays. */
-export function mergeActivity(older: Activity, newer: Activity): Activity {
+export function mergeActivity(older: Activity, newer: Activity, onDrop?: OnDrop): Activity {
   const byName = new Map(older.values.map((value) => [value[0], value]));
-  for (const value of newer.values) byName.set(value[0], joinValues(byName.get(value[0]), value));
+  for (const value of newer.values) byName.set(value[0], joinValues(byName.get(value[0]), value, onDrop));
   let room = valuesSizeMax;
   const values = [...byName.values()]
     .toSorted((one, other) => other[1] - one[1])
     .filter(([name, , value], index) => index < propertiesMax && (room -= name.length + sizeOf(value, 0)) >= 0);
+  if (values.length < byName.size) onDrop?.(tooManyText);
   return { values, log: newer.log.reduce((log, line) => addLine(log, line), older.log) };
 }
 
 /** The later of two values of a property, or `next` if their times are equal. A partial one gets its other fields from the earlier one. */
-export function joinValues(last: LastValue | undefined, next: LastValue): LastValue {
+export function joinValues(last: LastValue | undefined, next: LastValue, onDrop?: OnDrop): LastValue {
   if (last === undefined) return next;
   const [earlier, later] = next[1] >= last[1] ? [last, next] : [next, last];
   const [name, timeMs, changes, isPartial] = later;
   if (isPartial !== true) return later;
   const merged = mergeByPath(earlier[2], changes);
   // Fields with ever new names must not end the property.
-  if (!isSmall(name, merged)) return [name, timeMs, changes];
+  if (!isSmall(name, merged)) {
+    onDrop?.(`${name.slice(0, 64)} has lost its earlier fields, because a latest value has at most 4 KiB`);
+    return [name, timeMs, changes];
+  }
   return earlier[3] === true ? [name, timeMs, merged, true] : [name, timeMs, merged];
 }
 

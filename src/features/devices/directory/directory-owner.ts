@@ -38,6 +38,8 @@ export class DirectoryOwner implements Owners {
   readonly slots: readonly number[];
   readonly queries: SlotQueries;
   readonly index: RecordIndex;
+  /** Hears of stored values that a limit has ended. */
+  onDrop: (name: string, why: string) => void = () => undefined;
   readonly #context: DirectoryContext;
   readonly #deps: OwnerDeps;
   readonly #records: OwnedRecords;
@@ -180,7 +182,8 @@ export class DirectoryOwner implements Owners {
       let after = claim === undefined ? before : this.#claim(name, before, claim, evictions);
       // A stranger must not fill the directory with refused names.
       if (activity !== undefined && !isEmpty(after)) {
-        after = { ...after, activity: wire.encode(mergeActivity(wire.activityOf(before), activity)) };
+        const merged = mergeActivity(wire.activityOf(before), activity, (why) => this.onDrop(name, why));
+        after = { ...after, activity: wire.encode(merged) };
       }
       if (after !== before) updates.push({ name, before, after });
     }

@@ -15,6 +15,7 @@ import {
   mergeActivity,
   noActivity,
   propertiesMax,
+  tooManyText,
 } from './activity.js';
 import { DelayedNames } from './delayed-names.js';
 import type { DeviceNews, Eviction, Owners } from './directory-calls.js';
@@ -40,7 +41,6 @@ const activityMs = 1000;
 const activityGapMs = 250;
 const unsentMax = 500_000;
 const stopMsMax = 3000;
-const tooManyText = `a device has at most ${propertiesMax} latest values, with 16 KiB together`;
 
 /** What the outbox tells the devices of its node. */
 export interface OutboxHandlers {
@@ -104,9 +104,9 @@ export class NewsOutbox {
       if (value !== given) this.#handlers.reportDrop(name, `${property.slice(0, 64)} is too large for a latest value`);
       if (last === undefined && (values.size >= propertiesMax || property.length > 256)) {
         this.#handlers.reportDrop(name, tooManyText);
-      } else if (isPartial && hasFields(value)) values.set(property, joinValues(last, [property, timeMs, value, true]));
+      } else if (isPartial && hasFields(value)) this.#join(name, values, [property, timeMs, value, true]);
       else if (last?.length === 3) replaceValue(last, timeMs, value);
-      else values.set(property, joinValues(last, [property, timeMs, value]));
+      else this.#join(name, values, [property, timeMs, value]);
     }
     this.#markChanged(name, unsent);
   }
@@ -144,6 +144,11 @@ export class NewsOutbox {
     for (const name of this.#unsent.keys()) this.#send(name);
     if (this.#due.size > 0) await waitFor(clock, stopMsMax, (done) => void (this.#onIdle = done));
     this.#isStopped = true;
+  }
+
+  #join(name: string, values: Map<string, LastValue>, next: LastValue): void {
+    const joined = joinValues(values.get(next[0]), next, (why) => this.#handlers.reportDrop(name, why));
+    values.set(next[0], joined);
   }
 
   #open(name: string, sizeMax: number): Unsent | undefined {

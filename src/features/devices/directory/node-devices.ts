@@ -73,6 +73,7 @@ export class NodeDevices implements Devices {
         (await this.#record(name)).entry !== undefined || (await this.#activity(name)).values.length > 0,
     });
     this.#commands = new ClusterCommands(context, this.#owner, deps.holders, this.host.held);
+    this.#owner.onDrop = (name, why) => this.host.held.reportDrop(name, why);
     const { outbox } = this.host.held;
     if (deps.isStrict) outbox.backups = new ValueBackups(context, deps.rpc, this.#owner, outbox);
     this.index = this.#owner.index;
