@@ -13,6 +13,7 @@ export const answerSchemas: Readonly<Record<string, object>> = {
   "/api/bridges/pause": {"type":"null"},
   "/api/bridges/replay": {"type":"number"},
   "/api/bridges/resume": {"type":"null"},
+  "/api/bridges/skip": {"type":"number"},
   "/api/clients": {"type":"object","properties":{"hasMore":{"type":"boolean"},"rows":{"type":"array","items":{"$ref":"#/components/schemas/ShownClient"}}},"required":["hasMore","rows"]},
   "/api/clients/allow": {"$ref":"#/components/schemas/DenyReport"},
   "/api/clients/denied": {"type":"array","items":{"$ref":"#/components/schemas/DenyRule"}},

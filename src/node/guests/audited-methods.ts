@@ -8,6 +8,7 @@ export const auditedMethods = new Map<string, AuditRule>([
   ["scalebus.bridges/pause", {"action":"bridges/pause","subject":["name"],"isBare":true}],
   ["scalebus.bridges/replay", {"action":"bridges/replay","subject":["name"],"isBare":true}],
   ["scalebus.bridges/resume", {"action":"bridges/resume","subject":["name"],"isBare":true}],
+  ["scalebus.bridges/skip", {"action":"bridges/skip","subject":["name"],"isBare":true}],
   ["scalebus.devices/command", {"action":"devices/command","subject":["device","name"],"isFrequent":true}],
   ["scalebus.devices/commandAll", {"action":"devices/command-all","subject":["product","parent","label","filter","name"]}],
   ["scalebus.devices/kick", {"action":"devices/kick","subject":["device"]}],
