@@ -5,6 +5,8 @@ import type { KeyState } from './key-state.js';
 const noiseMax = 0.1;
 /** A meter that has started again does not climb back by this many of its usual steps at once. */
 const stepsMax = 10;
+/** The same, where other readings speak against a mistake or the usual step is a guess. */
+const sureStepsMax = 1000;
 
 /** What a key remembers for one `delta` aggregate. */
 interface Meter {
@@ -12,8 +14,12 @@ interface Meter {
   from: number;
   /** The last increase; 0 if it has only stood still. */
   step: number | undefined;
-  /** The reading before a restart that no later reading has confirmed. */
+  /** The reading before a restart, until the meter is there again. */
   total: number | undefined;
+  /** The reading before the last increase, unless the meter has gone back since. */
+  before: number | undefined;
+  /** The increase before the last one. */
+  earlierStep: number | undefined;
 }
 
 /** Replaces the readings of `delta` by their increases. An event behind a newer one adds nothing: that one has counted it. */
@@ -27,29 +33,58 @@ export function toIncreases(
   for (let index = 0; index < length; index += 1) {
     const reading = inputs[index];
     if (aggregates[index]?.kind !== 'delta' || typeof reading !== 'number') continue;
-    // An earlier release reads only the first third.
+    // An earlier release reads only the first fifth.
     const readings = (state.readings ??= []);
-    while (readings.length < 3 * length) readings.push(undefined);
+    while (readings.length < 5 * length) readings.push(undefined);
     const from = readings[index];
     inputs[index] = 0;
     readings[index] ??= reading;
     if (from === undefined || isBehind) continue;
-    const meter = { from, step: readings[length + index], total: readings[2 * length + index] };
-    if (undoRestart(meter, reading)) takeBack(state, index, from, timeMs);
+    const meter: Meter = {
+      from,
+      step: readings[length + index],
+      total: readings[2 * length + index],
+      before: readings[3 * length + index],
+      earlierStep: readings[4 * length + index],
+    };
+    const wrong = undo(meter, reading);
+    if (wrong !== 0) takeBack(state, index, wrong, timeMs);
     inputs[index] = advance(meter, reading);
     readings[index] = meter.from;
     readings[length + index] = meter.step;
     readings[2 * length + index] = meter.total;
+    readings[3 * length + index] = meter.before;
+    readings[4 * length + index] = meter.earlierStep;
   }
 }
 
-/** Returns true if the meter jumps back to its old total, so that its restart was a wrong reading. */
-function undoRestart(meter: Meter, reading: number): boolean {
-  const { from, step = Infinity, total } = meter;
-  if (total === undefined || !isNear(total, reading) || reading - from <= stepsMax * step) return false;
-  meter.from = total;
-  meter.total = undefined;
-  return true;
+/** If a reading shows that earlier ones were wrong, the meter goes back. Returns the use that it has counted for them. */
+function undo(meter: Meter, reading: number): number {
+  const { from, total, before, step = 0 } = meter;
+  if (total !== undefined && isBackAt(total, meter, reading)) {
+    Object.assign(meter, { from: total, total: undefined, before: undefined });
+    return from;
+  }
+  if (before === undefined) return 0;
+  if (isAfterSpike(before, meter, reading)) {
+    Object.assign(meter, { from: before, step: meter.earlierStep, before: undefined });
+    return step;
+  }
+  // A meter may say 0 or -1 until it has its first reading.
+  const isFirst = (before === 0 || before === -1) && (meter.earlierStep ?? 0) === 0;
+  return isFirst && reading > from && step > sureStepsMax * (reading - from) ? step : 0;
+}
+
+/** Says whether the meter jumps back to its old total, so that its restart was a wrong reading. */
+function isBackAt(total: number, { from, step = Infinity, before }: Meter, reading: number): boolean {
+  return isNear(total, reading) && reading - from > (before === undefined ? stepsMax : sureStepsMax) * step;
+}
+
+/** Says whether the meter falls back to where it was before a jump, and is too high there for a restart. */
+function isAfterSpike(before: number, { step = 0, earlierStep = 0 }: Meter, reading: number): boolean {
+  const least = earlierStep > 0 ? stepsMax * earlierStep : sureStepsMax * (reading - before);
+  const isBack = isNear(before, reading) && Math.abs(reading - before) <= noiseMax * step;
+  return isBack && least > 0 && Math.min(step, reading) > least;
 }
 
 /** Returns the use that a reading shows. */
@@ -58,9 +93,15 @@ function advance(meter: Meter, reading: number): number {
   if (reading === from) meter.step ??= 0;
   if (reading === from || isNoise(from, reading)) return 0;
   meter.from = reading;
-  meter.total = reading < from && from > 0 ? from : undefined;
-  // A meter that falls has started again at 0.
-  if (reading < from) return reading;
+  if (reading < from) {
+    // A meter that falls has started again at 0.
+    meter.total = from > 0 ? from : undefined;
+    meter.before = undefined;
+    return reading;
+  }
+  if (meter.total !== undefined && reading >= (1 - noiseMax) * meter.total) meter.total = undefined;
+  meter.before = from;
+  meter.earlierStep = meter.step;
   meter.step = reading - from;
   return meter.step;
 }

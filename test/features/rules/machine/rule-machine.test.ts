@@ -113,6 +113,14 @@ describe('delta', () => {
     ['a wrong reading of a meter that stands still', [25_000, 25_000, 12, 25_000], 0],
     ['a counter that starts again after every second reading', [5, 10, 5, 10, 5, 10], 25],
     ['a counter that climbs to its old total', [99, 100, 1, 2, 100], 101],
+    ['two different readings that are far too low', [50_000, 12, 13, 50_003], 3],
+    ['one reading that is far too high', [50_000, 50_001, 65_535, 50_002, 50_003], 3],
+    ['one reading that is a little too high', [50_000, 50_001, 52_000, 50_001, 50_003], 3],
+    ['a second reading that is far too high', [50_000, 65_535, 65_535, 50_002], 2],
+    ['a large use, and then noise', [50_000, 50_001, 51_000, 50_999, 51_001], 1001],
+    ['a large use, and then a restart', [1, 2, 100, 2, 3], 102],
+    ['a meter that has no reading at first', [0, 0, 50_000, 50_000, 50_003], 3],
+    ['a new meter whose use falls', [0, 500, 501], 501],
   ] as const;
   for (const [name, values, use] of cases) {
     it(`books ${use} for ${name}`, () => {
