@@ -77,7 +77,9 @@ export class Forwards {
   completeHeaders({ topic, headers, sequence }: StreamEvent): Texts {
     const mark = readRouteMark(headers);
     if (mark.among !== undefined) return headers;
-    return { ...headers, [routeHeader]: routeMarkToText({ ...mark, among: this.#amongOf(topic, sequence, mark) }) };
+    const among = this.#amongOf(topic, sequence, mark);
+    // No known forward takes it. An empty list would keep it from the one that is put back.
+    return among === '' ? headers : { ...headers, [routeHeader]: routeMarkToText({ ...mark, among }) };
   }
 
   /** Throws if the mapping fails, if the forward of the record is gone, or if the record does not meet its condition. */
@@ -91,7 +93,7 @@ export class Forwards {
       record.id ??
       `${origin}-${timeMs}-${sequence}`;
     const { route, forward } = match;
-    const event = toEvent(record, match, id);
+    const event = toEvent({ ...record, headers: withoutHeaders(record.headers, [routeHeader]) }, match, id);
     // An earlier release may have taken the record under a file that nobody knows any more.
     const isUnasked = isWhereNew || (mark.among === undefined && !forward.asksTime);
     if (isUnasked && forward.where?.(event) === false) {
@@ -189,7 +191,7 @@ function addressOf(match: Match, event: BusEvent, origin: string): Address {
   const isKnown = address !== undefined && forward.isFixedByTopic;
   if (isKnown && forward.headers.length === 0 && isSame(address.given, given)) return address;
   const topic = isKnown ? address.topic : forward.topic(event);
-  const headers = withoutHeaders(given, [routeHeader, fromHeader, idHeader, traceTopicHeader]);
+  const headers = withoutHeaders(given, [fromHeader, idHeader, traceTopicHeader]);
   for (const [name, read] of forward.headers) headers[name] = read(event);
   headers[viaHeader] = [...readHops(given), loopMark(origin, topic)].join(',');
   match.address = { given, topic, key: isKnown ? address.key : keyOf(forward, event), headers };

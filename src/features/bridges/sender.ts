@@ -156,8 +156,10 @@ export class Sender {
         reason: this.#file.secrets.describe(retry.reason),
       });
     }
+    // A skipped message has its receipt already.
+    const awaited = this.#file.ack === 'delivered' ? batch.filter(({ stage }) => stage === 'sent') : [];
     for (const givenUp of this.window.settle(clock.now(), batch, failures)) void this.#bury(givenUp);
-    if (this.#file.ack === 'delivered') this.#report(batch.filter(({ stage }) => stage === 'finished'));
+    if (awaited.length > 0) this.#report(awaited.filter(({ stage }) => stage === 'finished'));
     onProgress();
     const fault = this.window.takeServerFault();
     if (fault !== undefined) throw new ClusterError('unavailable', fault);

@@ -102,6 +102,24 @@ describe('an edit of a bridge with a backlog', function () {
     assert.deepEqual(await resumeWith(lab, [hot, all]), []);
   });
 
+  it('replays a record of an earlier release whose forward was removed with the upgrade', async () => {
+    const other = { from: '/other' };
+    const lab = await openPaused([other]);
+    await appendOld(lab, 1, 0);
+    assert.deepEqual(await resumeWith(lab, [other]), []);
+    await lab.apply({ forwards: [other, all] });
+    await lab.cluster.settle(lab.node.bridges.replay('up'));
+    await lab.cluster.pass(1000);
+    assert.deepEqual(arrived(lab), ['readings/0 1']);
+  });
+
+  it('does not show the mark of a record to the expressions of its forward', async () => {
+    const forwards = [{ ...all, value: 'headers' }];
+    const lab = await openPaused(forwards);
+    lab.publish(1);
+    assert.deepEqual(await resumeWith(lab, forwards), ['readings/0 {}']);
+  });
+
   it('replays a received message through its own subscription', async () => {
     const lab = await new BridgeLab().open();
     const { cluster, node } = lab;

@@ -42,7 +42,7 @@ function assertOrder(stored: readonly unknown[], expected: readonly number[], ke
   assert.deepEqual(byKey(stored), byKey(expected));
 }
 
-describe('a batch that fails without a clear reason', function () {
+describe('a batch that fails without a clear reason @slow', function () {
   this.timeout(120_000);
 
   for (const bad of [[1], [500], [2, 3, 12, 700]]) {

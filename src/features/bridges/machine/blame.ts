@@ -31,18 +31,23 @@ interface RouteRecord {
   newFailures: number;
   /** The words of the server, until a message passes. */
   trouble: string | undefined;
+  /** By key: how many of its messages in a row were at fault. */
+  readonly faults: BoundedMap<string, number>;
 }
 
 const strikesMax = 4;
 const failuresMax = 64;
 const newFailuresMax = 8;
-/** For this time after a pass, the next message of a key whose last one was at fault gets a single attempt. */
+/**
+ * A key with so many bad messages in a row would fill the window if each got a whole trial, and then stop all keys. So its next ones get a
+ * single attempt, for `freshMs` after a pass. That attempt proves nothing about the server, which is why one bad message is not enough.
+ */
+const habitFaults = 3;
 const freshMs = 5000;
 
 /** Decides between the message and the server: a message is at fault only if others pass while it fails. */
 export class Blame {
   readonly #routes = new Map<number | undefined, RouteRecord>();
-  readonly #guilty = new BoundedMap<string, boolean>(10_000);
 
   /** What the server has said, while a forward gets nothing through. */
   get trouble(): string | undefined {
@@ -60,7 +65,7 @@ export class Blame {
     route.failures = 0;
     route.newFailures = 0;
     route.trouble = undefined;
-    this.#guilty.delete(item.key);
+    route.faults.delete(item.key);
     return wasFailing;
   }
 
@@ -73,12 +78,12 @@ export class Blame {
     // The server fails now and then, so what has passed until now proves nothing.
     if (suspicion.recoveries !== recoveries) Object.assign(suspicion, { strikes: 0, passes, recoveries });
     const isServerWell = route.trouble === undefined;
-    const isRepeated = isServerWell && nowMs - route.passedMs < freshMs && this.#guilty.has(item.key);
-    if (isRepeated) return 'message';
+    const faults = route.faults.get(item.key) ?? 0;
+    if (isServerWell && faults >= habitFaults && nowMs - route.passedMs < freshMs) return 'message';
     if (isServerWell && suspicion.passes < passes) {
       suspicion.strikes += 1;
       if (suspicion.strikes < strikesMax) return 'likely';
-      this.#guilty.set(item.key, true);
+      route.faults.set(item.key, faults + 1);
       return 'message';
     }
     route.trouble = reason;
@@ -104,6 +109,7 @@ export class Blame {
       failures: 0,
       newFailures: 0,
       trouble: undefined,
+      faults: new BoundedMap<string, number>(10_000),
     };
     this.#routes.set(route, record);
     return record;

@@ -21,7 +21,10 @@ export interface WindowItem extends Accused {
   attempts: number;
   /** The largest batch that it may be in, after an unclear failure. */
   batchMax?: number;
-  stage: 'new' | 'sent' | 'finished';
+  /** It was sent more than once. */
+  isRepeated?: boolean;
+  /** `skipped` lasts from `takeStuck` to `drop`. */
+  stage: 'new' | 'sent' | 'skipped' | 'finished';
 }
 
 /** A message for the dead letters. It counts as waiting until `drop`. */
@@ -125,7 +128,10 @@ export class SendWindow<Item extends WindowItem> {
     const batch = this.#cutBatch();
     if (batch.length === 0) return undefined;
     for (const item of batch) {
-      if (item.stage === 'sent') this.#counts.repeated += 1;
+      if (item.stage === 'sent') {
+        item.isRepeated = true;
+        this.#counts.repeated += 1;
+      }
       item.stage = 'sent';
       this.#sent = Math.max(this.#sent, item.sequence + 1);
     }
@@ -135,13 +141,14 @@ export class SendWindow<Item extends WindowItem> {
     return batch;
   }
 
-  /** The server has answered. The answer for a recalled batch changes nothing. */
+  /** The server has answered. The answer for a recalled batch or a skipped message changes nothing. */
   settle(nowMs: number, batch: readonly Item[], failures: readonly BridgeFailure[]): readonly GivenUp<Item>[] {
     if (!this.#flying.delete(batch)) return [];
     const failed = new Map(failures.map((failure) => [batch[failure.index], failure]));
     const givenUp: GivenUp<Item>[] = [];
     const unclear: (readonly [Item, string])[] = [];
     for (const item of batch) {
+      if (item.stage !== 'sent') continue;
       const failure = failed.size === 0 ? undefined : failed.get(item);
       if (failure === undefined) {
         this.#finish(item);
@@ -161,24 +168,27 @@ export class SendWindow<Item extends WindowItem> {
     return fault;
   }
 
-  /** Takes out the oldest message that was sent and waits again. `drop` must follow. */
+  /** Takes out the oldest message that has failed, also during its next attempt. `drop` must follow. */
   takeStuck(): Item | undefined {
     const held = [...this.#held.values()].flatMap(({ items }) => items);
-    const [oldest] = [...held, ...this.#ready.slice(this.#readyAt)]
+    const repeating = this.#inFlight.filter(({ isRepeated }) => isRepeated === true);
+    const [oldest] = [...repeating, ...held, ...this.#ready.slice(this.#readyAt)]
       .filter(({ stage }) => stage === 'sent')
       .toSorted((left, right) => left.sequence - right.sequence);
     if (oldest === undefined) return undefined;
+    oldest.stage = 'skipped';
+    this.#blame.forget(oldest);
+    if (repeating.includes(oldest)) return oldest;
     this.#putBack(this.#held.get(oldest.key)?.items ?? []);
     this.#held.delete(oldest.key);
     this.#ready.splice(this.#ready.indexOf(oldest), 1);
     this.#readyBytes -= oldest.bytes;
-    this.#blame.forget(oldest);
     return oldest;
   }
 
   /** The connection is lost: what was in flight waits again. */
   recall(): void {
-    if (this.#flying.size > 0) this.#putBack([...this.#flying].flat());
+    if (this.#flying.size > 0) this.#putBack(this.#inFlight);
     this.#flying.clear();
   }
 
@@ -191,7 +201,7 @@ export class SendWindow<Item extends WindowItem> {
   /** `end` is the sequence after the last record of the queue. */
   counters(end: number): BridgeCounters {
     const next = Math.max(end, this.#position);
-    const inFlight = [...this.#flying].reduce((sum, { length }) => sum + length, 0);
+    const inFlight = this.#inFlight.length;
     const waiting = next - this.#position + countSpans(this.#unread) + this.#size - inFlight;
     const { delivered, dropped, repeated } = this.#counts;
     return { taken: next - 1 + this.#stored.cut, delivered, waiting, inFlight, dropped: { ...dropped }, repeated };
@@ -214,6 +224,10 @@ export class SendWindow<Item extends WindowItem> {
       sent: this.#sent,
       cut: this.#stored.cut,
     };
+  }
+
+  get #inFlight(): readonly Item[] {
+    return [...this.#flying].flat().filter(({ stage }) => stage === 'sent');
   }
 
   get #readyCount(): number {

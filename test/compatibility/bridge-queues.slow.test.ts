@@ -1,0 +1,91 @@
+/** The recorded release and today take turns with the queue of a bridge. */
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { BridgeEnd, BridgeMessage, ClusterNode } from '../../src/index.js';
+import { drawLabel, eventually } from '../integration/process-fixture.js';
+import { recordedRelease, todayFolder } from './history.js';
+import { buildRelease, needRelease } from './old-release.js';
+import { loadPackage, loadSources, type Product, quiet } from './product.js';
+
+const all = { from: '/plant/{device}', remote_topic: 'readings/{device}' };
+const copy = { from: '/plant/{device}', remote_topic: 'copy/{device}' };
+const hot = { from: '/plant/{device}', where: 'value > 90', remote_topic: 'shutdown/{device}' };
+
+describe(`the queue of a bridge and ${recordedRelease}`, function bridgeQueues() {
+  this.timeout(180_000);
+  const label = drawLabel();
+  let old: Product;
+  let today: Product;
+  let data: string;
+  let sent: BridgeMessage[];
+
+  before(async function load() {
+    needRelease(this, recordedRelease);
+    old = await loadPackage(buildRelease(recordedRelease));
+    today = await loadSources(todayFolder);
+  });
+  beforeEach(() => {
+    data = mkdtempSync(join(tmpdir(), 'scalebus-queue-'));
+    sent = [];
+  });
+  afterEach(() => rmSync(data, { recursive: true }));
+
+  const end: BridgeEnd = {
+    configure: () => ({
+      connect: async () => ({
+        send: async (batch) => {
+          sent.push(...batch);
+          return [];
+        },
+        close: async () => undefined,
+      }),
+    }),
+  };
+
+  async function run(product: Product, forwards: object[], work: (node: ClusterNode) => Promise<void>): Promise<void> {
+    const node = product.createNode({ name: 'a', data, port: 0, seeds: [], label, logger: quiet });
+    node.bridges.defineEnd('kept', end);
+    await node.start();
+    try {
+      await node.bridges.start('up', { server: 'kept://cloud', forwards });
+      await eventually('the bridge runs', async () => (await node.bridges.info('up')).parts.length === 1);
+      await work(node);
+    } finally {
+      await node.stop();
+    }
+  }
+
+  async function fill({ bridges, bus }: ClusterNode): Promise<void> {
+    await bridges.pause('up');
+    bus.publish('/plant/a', 1);
+    await bridges.send('up', '/plant/b', 2);
+    await eventually('the queue has all', async () => (await bridges.info('up')).counters.waiting === 4);
+  }
+
+  async function drain({ bridges }: ClusterNode): Promise<void> {
+    await bridges.resume('up');
+    await eventually('the queue is empty', async () => {
+      const { waiting, inFlight } = (await bridges.info('up')).counters;
+      return waiting + inFlight === 0;
+    });
+  }
+
+  const arrived = (): string[] => sent.map(({ topic, value }) => `${topic} ${String(value)}`).toSorted();
+  const everything = ['copy/a 1', 'copy/b 2', 'readings/a 1', 'readings/b 2'];
+
+  it('keeps old records with their forwards through an edit after the upgrade', async () => {
+    await run(old, [all, copy], fill);
+    await run(today, [all, copy], async () => undefined);
+    await run(today, [hot, copy, all], drain);
+    assert.deepEqual(arrived(), everything);
+  });
+
+  it('lets the old release send the records of today, without their marks', async () => {
+    await run(today, [hot, all, copy], fill);
+    await run(old, [hot, all, copy], drain);
+    assert.deepEqual(arrived(), everything);
+    for (const { headers } of sent) assert.deepEqual(Object.keys(headers), ['scalebus-via']);
+  });
+});
