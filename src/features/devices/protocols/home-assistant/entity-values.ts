@@ -36,7 +36,10 @@ export class EntityValues {
     const template = this.#reading(this.#templateKeys(part));
     const states = this.#statesOf(part);
     const convert = this.#converterOf(part);
+    const isJsonLight = part === undefined && this.#platform === 'light' && this.#config['schema'] === 'json';
     return (input) => {
+      // Zigbee2MQTT sends all values of a device on the topic of its light.
+      if (isJsonLight && isRecord(input.json) && !Object.hasOwn(input.json, 'state')) return undefined;
       const value = template(input);
       const text = toText(value).trim();
       if (text === '' || (trigger !== undefined && text !== toText(trigger))) return undefined;

@@ -45,7 +45,8 @@ function compile(text: string): ValueTemplate {
     const output: unknown[] = [];
     try {
       body(run, output);
-      return toResult(run, output);
+      // A message without the fields of a template is meant for other entities. A text with holes would replace a good value.
+      return json !== undefined && output.includes(undefined) ? undefined : toResult(run, output);
     } finally {
       budget.steps -= steps - Math.max(0, run.stepsLeft);
     }

@@ -1,6 +1,7 @@
 import { deepEqual, equal, match, ok, throws } from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { ClusterError } from '../../../../../src/core/errors.js';
+import { EntityValues } from '../../../../../src/features/devices/protocols/home-assistant/entity-values.js';
 import { compileTemplate } from '../../../../../src/features/devices/protocols/home-assistant/value-template.js';
 import { speak } from '../speaker.js';
 
@@ -8,6 +9,19 @@ const json = { a: { 'b-c': [4, 5] }, on: false, p: 12.5, color: '10,20,30,40', n
 const run = (text: string): unknown => compileTemplate(text)({ value: '215', json, nowMs: 1_767_607_200_000 });
 
 describe('templates of Home Assistant', () => {
+  it('give no value for a message that lacks a field of their text', () => {
+    equal(run('{"version":"{{ value_json.update.version }}","power":{{ value_json.p }}}'), undefined);
+    equal(compileTemplate('{"tone":"{{ tone }}"}')({ value: 'ON' }), '{"tone":""}');
+  });
+
+  it('leave a JSON light as it is for a message without its state', () => {
+    const read = new EntityValues({ platform: 'light', schema: 'json' }, 'light').reader(undefined);
+    const results = [{ state: 'ON' }, { temperature: 23 }].map((data) =>
+      read({ value: JSON.stringify(data), json: data }),
+    );
+    deepEqual(results, [{ state: 'ON' }, undefined]);
+  });
+
   it('compute the usual forms', () => {
     const results: [string, unknown][] = [
       ["{{ value_json['a']['b-c'][1] }}", 5],

@@ -37,7 +37,8 @@ export class ExpressionReader {
     let value = this.readWithoutIf();
     if (this.#words.take('if')) {
       const [chosen, condition] = [value, this.readWithoutIf()];
-      const otherwise = this.#words.take('else') ? this.read() : nothing;
+      // Without `else` the author means to print nothing, so the value is not a missing one.
+      const otherwise = this.#words.take('else') ? this.read() : (): string => '';
       value = (run) => (holds(run, condition) ? chosen(run) : otherwise(run));
     }
     this.#depth -= 1;
