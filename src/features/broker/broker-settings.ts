@@ -79,8 +79,9 @@ function resolveAccess(own: OwnAccess & { readonly url: string }, options: Optio
 }
 
 function checkClosed(url: string, isOpen: boolean, logins: readonly ResolvedLogin[]): void {
-  if (isOpen)
+  if (isOpen) {
     throw new ClusterError('invalid-options', `option allowAnonymous: nobody could connect to ${url}; give logins`);
+  }
   if (!logins.some((login) => typeof login !== 'function' && login.kind === 'anonymous')) return;
   throw new ClusterError('invalid-options', 'option allowAnonymous is false, but a login has the kind anonymous');
 }

@@ -64,11 +64,12 @@ export class HubChoice {
 
   async #search(addresses: readonly string[], signal: AbortSignal, onFound: (address: string) => void): Promise<void> {
     const { clock, random } = this.#deps;
+    const isOver = (): boolean => signal.aborted;
     for (let round = 0; ; round += 1) {
       await waitFor(clock, retryDelayMs(searchPauses, round, random), (wake) => onAbort(signal, wake));
       for (const address of addresses) {
-        if (signal.aborted) return;
-        if ((await this.#isBetter(address)) && !signal.aborted) return onFound(address);
+        if (isOver()) return;
+        if ((await this.#isBetter(address)) && !isOver()) return onFound(address);
       }
     }
   }
@@ -77,8 +78,12 @@ export class HubChoice {
     const { open, clock, logger } = this.#deps;
     try {
       const link = await open([address]);
-      const first = link.client.cutOff()[Symbol.asyncIterator]().next();
-      return (await within(clock, dialMs, first).finally(link.close)).value === false;
+      try {
+        const first = link.client.cutOff()[Symbol.asyncIterator]().next();
+        return (await within(clock, dialMs, first)).value === false;
+      } finally {
+        await link.close();
+      }
     } catch (error) {
       logger.debug('another node of the hub does not answer', { address, error });
       return false;
