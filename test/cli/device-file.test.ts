@@ -24,6 +24,13 @@ describe('a file of devices', () => {
     assert.deepEqual(notes.slice(1), [`${path}:3: BOILER is another product than boiler: case matters`]);
   });
 
+  it('gives the access token of ThingsBoard to the logins by token and by password', async () => {
+    const secrets = { password: 'T1', accessToken: 'T1' };
+    assert.deepEqual(await read('Type,Name,Access Token\nboiler,b1,T1\n'), [
+      { line: 2, device: 'boiler/b1', entry: { labels: {}, settings: {}, secrets } },
+    ]);
+  });
+
   it('keeps every cell as text, with any delimiter, line end and encoding', async () => {
     const cell = fc.string({ unit: fc.constantFrom('0', '7', ',', ';', '"', 'ä', '|'), minLength: 1 });
     const forms = [

@@ -3,6 +3,8 @@ export interface Column {
   readonly title: string;
   readonly field: 'id' | 'product' | 'parent' | 'labels' | 'disabled' | 'enabled' | 'label' | 'setting' | 'secret';
   readonly key: string;
+  /** The column also gives the secret with this name. */
+  readonly secondKey?: string;
 }
 
 /** Titles in lower case, without spaces and punctuation. Of several in one file the first counts, and the others are labels. */
@@ -50,7 +52,6 @@ const passwordTitles: ReadonlySet<string> = new Set([
   'secret',
   'devicesecret',
   'token',
-  'accesstoken',
   'key',
   '密码',
 ]);
@@ -68,6 +69,8 @@ export function findColumns(titles: readonly string[], hasProduct = false): read
     const named = (['label', 'setting', 'secret'] as const).find((kind) => kind === prefix.toLowerCase());
     if (named === 'secret' && key.toLowerCase() === 'password') return { title, field: named, key: 'password' };
     if (named !== undefined) return { title, field: named, key };
+    // ThingsBoard's files have this title. Its devices log in with the token alone, and others with a password.
+    if (word === 'accesstoken') return { title, field: 'secret', key: 'password', secondKey: 'accessToken' };
     if (passwordTitles.has(word)) return { title, field: 'secret', key: 'password' };
     return {
       title,

@@ -158,9 +158,11 @@ function readRow(
   const stray = cells.findIndex((cell, index) => cell !== '' && (columns[index]?.title ?? '') === '');
   if (stray > 0) throw invalid(`cell ${stray + 1} has no column; put text with a delimiter in quotes`);
   const pairs = (wanted: Column['field']): (readonly [string, string])[] =>
-    columns.flatMap(({ field, key, title }, index) =>
-      field === wanted && title !== '' && (cells[index] ?? '') !== '' ? [[key, cells[index] ?? ''] as const] : [],
-    );
+    columns.flatMap(({ field, key, secondKey, title }, index) => {
+      const cell = cells[index] ?? '';
+      if (field !== wanted || title === '' || cell === '') return [];
+      return (secondKey === undefined ? [key] : [key, secondKey]).map((name) => [name, cell] as const);
+    });
   const one = (field: Column['field']): string | undefined => pairs(field)[0]?.[1];
   const device = readName(one('product') ?? defaultProduct, one('id'));
   const parent = one('parent');

@@ -19,6 +19,16 @@ describe("ThingsBoard's protocol", () => {
       ['report', 'lamp/l1', { t: 1 }, 1_700_000_000_000],
       ['report', 'lamp/l1', { ts: 5 }],
     ]);
+    deepEqual(
+      hear(
+        'v2/t',
+        ['2023-11-14T22:13:20Z', 'soon'].map((ts) => ({ ts, values: { t: 1 } })),
+      ),
+      [
+        ['report', 'lamp/l1', { t: 1 }, 1_700_000_000_000],
+        ['report', 'lamp/l1', { t: 1 }, 0],
+      ],
+    );
     for (const topic of ['v2/t', 'v2/t/p', 'v2/fw/request/1/chunk/0']) {
       equal(hear(topic, '12')[0]?.[0], 'payload-invalid');
     }

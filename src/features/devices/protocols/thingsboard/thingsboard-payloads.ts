@@ -1,6 +1,7 @@
 import { isRecord } from '../../../../config/faults.js';
 import { findNumber } from '../../../../config/read-leaf.js';
 import { bytesToText } from '../../../../core/text.js';
+import { findIsoTimeMs } from '../../../../core/time/epoch.js';
 import type { DecodedItem, DeviceOrigin } from '../../api/device.js';
 import { findJson } from '../payloads.js';
 
@@ -33,10 +34,10 @@ export function findReports(origin: DeviceOrigin, telemetry: unknown): readonly 
 
 function toReport(origin: DeviceOrigin, item: Body): DecodedItem {
   const { ts, values } = item;
-  const timeMs = findNumber(ts);
-  return timeMs !== undefined && isRecord(values)
-    ? { kind: 'report', ...origin, timeMs, properties: values }
-    : { kind: 'report', ...origin, properties: item };
+  if (ts === undefined || !isRecord(values)) return { kind: 'report', ...origin, properties: item };
+  // The gateway takes 0 for a clock that was never set: it logs that, and uses the time of arrival.
+  const timeMs = findNumber(ts) ?? (typeof ts === 'string' ? findIsoTimeMs(ts) : undefined) ?? 0;
+  return { kind: 'report', ...origin, timeMs, properties: values };
 }
 
 /** The names in a request for attributes: a list, or a text with commas. */
