@@ -26,6 +26,8 @@ export class SqlTables {
   /** Creates the tables if they are missing and this node has never seen them. Existing tables need no right to create any. */
   async prepare(query: SqlQuery): Promise<void> {
     for (let attempt = 1; ; attempt += 1) {
+      // Another connection may see new tables while an older answer is on its way.
+      const wereSeen = this.#wereSeen;
       const found = await this.#findFormat(query);
       this.#wereSeen ||= found !== undefined;
       if (found === format) return;
@@ -33,7 +35,7 @@ export class SqlTables {
         throw new ClusterError('incompatible', `the tables ${this.#prefix}_* have format ${found}; update scalebus`);
       }
       // New tables would count their revisions from 0, and so give out the tokens of locks again.
-      if (this.#wereSeen) {
+      if (wereSeen) {
         const text = `the tables ${this.#prefix}_* are gone; restore them, or restart all nodes to begin with empty ones`;
         throw new ClusterError('unavailable', text);
       }
