@@ -47,7 +47,7 @@ export function readDatabaseParameters(query: URLSearchParams, option?: ClientTl
         ? undefined
         : mode !== 'off' && { ...files, ...(mode === 'encrypt' && { verify: false }), ...option },
     optionalTls,
-    mayAskForKey: isOn(values, 'allowpublickeyretrieval'),
+    mayAskForKey: /^(?:true|1|yes|on)$/i.test(values.get('allowpublickeyretrieval') ?? ''),
     checksName: mode !== 'authority',
     unused: [...query.keys()].filter(isUnused),
   };

@@ -54,10 +54,10 @@ export function readPoolUrl(text: string, tls: ClientTls | undefined): DatabaseA
   }
   // mysql2 reads `ssl` as JSON, or as the name of a list of authorities.
   const hasOwnTls = tls === undefined && /^\s*\{|^Amazon RDS$/.test(query.get('ssl') ?? '');
-  const address = hasOwnTls
-    ? readForDriver(url, { ...read, tls: undefined, optionalTls: undefined }, 'ssl')
-    : readForDriver(url, read);
-  return { ...address, database: decode(url.pathname.slice(1)) };
+  const address = hasOwnTls ? readForDriver(url, { ...read, tls: undefined }, 'ssl') : readForDriver(url, read);
+  // With TLS, mysql2 would not use the given key, and would send the password to a server that nobody has checked.
+  const optionalTls = hasOwnTls || query.has('serverPublicKey') ? undefined : read.optionalTls;
+  return { ...address, optionalTls, database: decode(url.pathname.slice(1)) };
 }
 
 /** Leaves to the driver the parameter `kept`, and all that are not read here. */
@@ -75,9 +75,8 @@ function readForDriver(url: URL, read: DatabaseParameters, kept?: string): Datab
 function findModeOfPg(query: URLSearchParams): DatabaseParameters | undefined {
   const mode = query.get('sslmode');
   const isLibpq = query.get('uselibpqcompat') === 'true';
-  const isStricter =
-    mode === 'allow' || mode === 'prefer' || (!isLibpq && (mode === 'require' || mode === 'verify-ca'));
-  if (!isStricter) return undefined;
+  if (mode === null || /^(?:disable|no-verify)/i.test(mode)) return undefined;
+  if (isLibpq && (mode === 'require' || mode === 'verify-ca')) return undefined;
   return readDatabaseParameters(query, isLibpq && mode === 'prefer' ? { verify: false } : {});
 }
 

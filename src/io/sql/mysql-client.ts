@@ -43,7 +43,7 @@ export async function connectMysql(
   client.on('error', onError);
   // The number of a connection is not enough: behind a proxy or after a failover, it can belong to another program.
   const tag = `/* scalebus ${randomUUID()} */ `;
-  line.opened(async (socket) => killTagged(await open(socket), tag));
+  line.opened(async (socket) => killTagged(await open(socket), client.threadId, tag));
   return {
     query: (sql, values) => line.run(() => client.query(tag + sql, values)),
     execute: (sql, values) => line.run(() => client.execute(tag + sql, values)),
@@ -52,12 +52,13 @@ export async function connectMysql(
 }
 
 /** A user needs no right to see and end its own connections. */
-async function killTagged(client: Connection, tag: string): Promise<void> {
+async function killTagged(client: Connection, id: number, tag: string): Promise<void> {
   // The statements below reject with the same error.
   client.on('error', () => undefined);
   const sql = 'SELECT id AS id FROM information_schema.processlist WHERE info LIKE ?';
   const [rows] = await client.query<RowDataPacket[]>({ sql, rowsAsArray: false }, [`${tag}%`]);
-  for (const row of rows) await client.query(`KILL ${Number(row['id'])}`);
+  // If the numbers differ, a proxy is in between. ProxySQL would read the number of the server as that of another of its clients.
+  if (rows.some((row) => Number(row['id']) === id)) await client.query(`KILL ${id}`);
   await client.end();
 }
 

@@ -60,7 +60,8 @@ export async function connectPostgresql(
   };
 }
 
-const wrongPassword = '28P01';
+/** A wrong password, a missing database, too many clients, a server that starts or stops. None of them depends on TLS. */
+const finalStates = /^(?:28P01|3D000|5[37]...)$/;
 
 /** As libpq does, `prefer` and `allow` try the other way if the server answers and refuses the first. */
 async function logIn(
@@ -77,11 +78,12 @@ async function logIn(
     return client;
   };
   const { optionalTls, tls, host } = login;
-  const isUpToDriver = tls === undefined && Boolean(process.env['PGSSLMODE']);
+  // `pg` also demands TLS for `sslnegotiation=direct`, or if the program has changed `pg.defaults`.
+  const isUpToDriver = tls === undefined && Boolean(process.env['PGSSLMODE'] || create(toOptions(login)).ssl);
   if (optionalTls === undefined || isUpToDriver || host.startsWith('/')) return attempt(tls);
   const isTlsFirst = optionalTls === 'prefer';
   return attempt(isTlsFirst && uncheckedTls).catch((first: unknown) => {
-    if (!hasAnswered || readField(first, 'code') === wrongPassword) throw first;
+    if (!hasAnswered || finalStates.test(String(readField(first, 'code')))) throw first;
     return attempt(!isTlsFirst && uncheckedTls).catch((second: unknown) => {
       const [secure, plain] = isTlsFirst ? [first, second] : [second, first];
       if (/does not support SSL/.test(errorText(secure)) || errorText(secure) === errorText(plain)) throw plain;

@@ -104,6 +104,9 @@ describe('the URL of a database', () => {
       'sslmode=prefer': 'full',
       'sslmode=require': 'full',
       'sslmode=verify-ca&sslrootcert=/ca': 'full',
+      'sslmode=PREFERRED': 'full',
+      'sslmode=required': 'full',
+      'uselibpqcompat=true&sslmode=allow': 'full',
       'uselibpqcompat=true&sslmode=prefer': 'encrypt',
       'uselibpqcompat=true&sslmode=require': 'encrypt',
       'uselibpqcompat=true&sslmode=require&sslrootcert=/ca': 'authority',
@@ -112,6 +115,18 @@ describe('the URL of a database', () => {
     for (const [query, mode] of Object.entries(modes)) {
       assert.equal(describeTls(readPoolUrl(`postgres://db/shop?${query}`, undefined)), mode, query);
     }
+  });
+
+  it('lets MySQL be asked for its key only after a clear yes', () => {
+    const allowed = ['true', 'TRUE', '1', 'yes', '', 'never', 'flase', 'false'].filter(
+      (word) => readDatabaseUrl({ url: `mysql://db/shop?allowPublicKeyRetrieval=${word}` }).mayAskForKey,
+    );
+    assert.deepEqual(allowed, ['true', 'TRUE', '1', 'yes']);
+  });
+
+  it('does not replace a given key of MySQL by TLS that checks nothing', () => {
+    assert.equal(describeTls(readPoolUrl('mysql://db/shop?serverPublicKey=x', undefined)), 'none');
+    assert.equal(describeTls(readPoolUrl('mysql://db/shop?serverPublicKey=x&ssl=true', undefined)), 'full');
   });
 
   it('leaves the other parameters of a pool to its driver, unless they are for Java', () => {

@@ -1,9 +1,12 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { type AddressInfo, createServer, Socket } from 'node:net';
-import { readDatabaseUrl } from '../../../src/io/sql/database-url.js';
+import { type AddressInfo, createServer, type Server, Socket } from 'node:net';
+import { createServer as createTlsServer } from 'node:tls';
+import { defaults } from 'pg';
+import { readDatabaseUrl, readPoolUrl } from '../../../src/io/sql/database-url.js';
 import { loadPoolDriver } from '../../../src/io/sql/sql-drivers.js';
 import { toConnectTls } from '../../../src/io/tls/tls-options.js';
+import { tlsFile } from '../../integration/transport-fixture.js';
 
 function mysqlGreeting(hasTls: boolean): Buffer {
   const body = Buffer.concat([
@@ -45,6 +48,41 @@ async function listAttempts(kind: 'mysql' | 'postgresql', mode: string, serverTl
   }
 }
 
+/** Logs in as an SQL login does. */
+async function logIn(server: Server, query: string): Promise<string> {
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const handle = new Socket();
+  try {
+    const { port } = server.address() as AddressInfo;
+    const address = readPoolUrl(`postgresql://u:p@127.0.0.1:${port}/shop?${query}`, undefined);
+    const connect = await loadPoolDriver('postgresql', 'a test');
+    const onError = (error: unknown): void => assert.ok(handle.destroyed, String(error));
+    return await connect({ ...address, tls: undefined }, handle, onError).then(() => 'admitted', String);
+  } finally {
+    handle.destroy();
+    server.close();
+  }
+}
+
+/** A PostgreSQL with a certificate that nobody trusts. With TLS it answers with the error `code`, and without TLS it admits everybody. */
+function fakePostgresql(code: string, start: 'direct' | 'on request'): Server {
+  const fields = Buffer.from(`SFATAL\0C${code}\0Mrefused\0\0`);
+  const certificate = { cert: tlsFile('node-b.pem'), key: tlsFile('node-b-key.pem'), ALPNProtocols: ['postgresql'] };
+  const secure = createTlsServer(certificate, (socket) => {
+    socket.on('error', () => socket.destroy());
+    socket.once('data', () => socket.end(Buffer.from([0x45, 0, 0, 0, fields.length + 4, ...fields])));
+  });
+  if (start === 'direct') return secure;
+  return createServer((socket) => {
+    socket.on('error', () => socket.destroy());
+    socket.once('data', (packet: Buffer) => {
+      const asksForTls = packet.readUInt32BE(4) === 80_877_103;
+      socket.write(asksForTls ? 'S' : 'R\0\0\0\b\0\0\0\0Z\0\0\0\u0005I');
+      if (asksForTls) secure.emit('connection', socket);
+    });
+  });
+}
+
 describe('a connection to a database', function connection() {
   this.timeout(30_000);
 
@@ -63,4 +101,22 @@ describe('a connection to a database', function connection() {
       assert.equal(await listAttempts(kind, mode, serverTls), attempts);
     });
   }
+
+  it('goes without TLS if PostgreSQL refuses TLS, but not if it is only busy or starts', async () => {
+    assert.equal(await logIn(fakePostgresql('28000', 'on request'), ''), 'admitted');
+    for (const code of ['53300', '57P03', '3D000', '28P01']) {
+      assert.match(await logIn(fakePostgresql(code, 'on request'), ''), /refused/, code);
+    }
+  });
+
+  it('checks the certificate where pg demands TLS by itself', async () => {
+    assert.match(await logIn(fakePostgresql('28P01', 'direct'), 'sslnegotiation=direct'), /certificate/);
+    const { ssl } = defaults;
+    defaults.ssl = true;
+    try {
+      assert.match(await logIn(fakePostgresql('28000', 'on request'), ''), /certificate/);
+    } finally {
+      defaults.ssl = ssl;
+    }
+  });
 });

@@ -1,0 +1,44 @@
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { type AddressInfo, createServer, Socket } from 'node:net';
+import type { Connection } from 'mysql2/promise';
+import { DatabaseLine } from '../../../src/io/sql/database-line.js';
+import { readDatabaseUrl } from '../../../src/io/sql/database-url.js';
+import { connectMysql } from '../../../src/io/sql/mysql-client.js';
+
+/** Gives up a statement on the connection that was greeted with the number 7. The server lists it under `listedId`. */
+async function listKills(listedId: number): Promise<string[]> {
+  const server = createServer((socket) => socket.on('error', () => socket.destroy()).write('greeting'));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const { port } = server.address() as AddressInfo;
+  const login = { ...readDatabaseUrl({ url: `mysql://127.0.0.1:${port}/shop` }), tls: undefined };
+  const [handle, kills] = [new Socket(), new Array<string>()];
+  const client = {
+    threadId: 7,
+    on: () => client,
+    end: () => Promise.resolve(),
+    execute: () => new Promise(() => undefined),
+    query(statement: string | object) {
+      if (typeof statement === 'string') kills.push(statement);
+      return Promise.resolve([[{ id: listedId }]]);
+    },
+  };
+  const create = (): Promise<Connection> => Promise.resolve(client as unknown as Connection);
+  const own = await connectMysql(create, new DatabaseLine(handle, login), login, assert.ifError);
+  const statement = own.execute('SELECT 1', []);
+  const closed = new Promise((resolve) => server.once('connection', () => server.close(resolve)));
+  handle.destroy();
+  await assert.rejects(statement, /closed/);
+  await closed;
+  return kills;
+}
+
+describe('a statement of MySQL that is given up', () => {
+  it('is killed with its connection', async () => {
+    assert.deepEqual(await listKills(7), ['KILL 7']);
+  });
+
+  it('is left to a proxy that has numbers of its own, where the number of the server names another client', async () => {
+    assert.deepEqual(await listKills(15_489), []);
+  });
+});
