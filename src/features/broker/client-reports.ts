@@ -111,5 +111,6 @@ const drops: Readonly<Record<DropReason, { readonly kind: Counter; readonly text
   'not-connected': { kind: 'droppedNotConnected', text: 'it is not connected, and no session keeps the message' },
   'not-reading': { kind: 'droppedNotReading', text: 'it does not read fast enough; see bufferedBytesMax' },
   'not-allowed': { kind: 'droppedNotAllowed', text: 'it may not read the topic' },
+  revoked: { kind: 'droppedNotAllowed', text: 'its login was revoked before its delayed message was due' },
   refused: { kind: 'droppedRefused', text: 'the client refused the message' },
 };

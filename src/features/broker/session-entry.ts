@@ -121,7 +121,9 @@ export class SessionEntry implements OfConnection {
     const fields: MessageFields = message;
     const expiresAt = fields.expiresAt === undefined ? undefined : after(fields.expiresAt, delayMs);
     const inner = cluster.toBytes({ ...fields, expiresAt });
-    const envelope = cluster.toBytes(toEnvelope(inner, clock.wallMs() + delayMs, cluster.nextId()));
+    const envelope = cluster.toBytes(
+      toEnvelope(inner, clock.wallMs() + delayMs, cluster.nextId(), this.#opening.account),
+    );
     const asked = cluster.ask(
       clientId,
       message.qos === 2 && this.isStored

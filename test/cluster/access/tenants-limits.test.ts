@@ -5,7 +5,7 @@ import { UserQuotas } from '../../../src/features/broker/user-quotas.js';
 import { concernsOf } from '../../../src/host/concerns.js';
 import { resourceContract } from '../../../src/state/resources/operations.js';
 import { message } from '../../features/broker/broker-fixture.js';
-import { allRights, subscribe, TenantSite } from './tenant-site.js';
+import { allRights, key, subscribe, TenantSite } from './tenant-site.js';
 
 describe('the share of a tenant', function suite() {
   this.timeout(60_000);
@@ -56,6 +56,27 @@ describe('the share of a tenant', function suite() {
     assert.deepEqual(
       [...answers, await delay(own)].flat().map((text) => text.includes('0x97')),
       [false, false, true, false, false],
+    );
+  });
+
+  it('loses the delayed messages of an account that is revoked, and of no other', async () => {
+    const names = ['rekeyed', 'promoted', 'other'];
+    const account = (name: string, more = ''): string =>
+      `{ kind: account, name: ${name}, tenant: acme, key: ${key}, publish: ['/**']${more} }`;
+    await site.plant.apply(...names.map((name) => account(name)));
+    const reader = await site.connect('admin@acme', 'reader');
+    await subscribe(reader, 'revoked/#');
+    for (const name of names)
+      (await site.connect(`${name}@acme`, name)).send(message(`$delayed/9/revoked/${name}`, 'x', 1));
+    await site.plant.pass(500);
+    await site.plant.apply(account('rekeyed').replace(key, `new ${key}`), account('promoted', ", subscribe: ['/a']"));
+    await site.plant.pass(10_000);
+    assert.deepEqual(
+      reader
+        .take()
+        .join()
+        .match(/revoked\/\w+/g),
+      ['revoked/promoted', 'revoked/other'],
     );
   });
 

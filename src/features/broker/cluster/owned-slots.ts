@@ -144,7 +144,7 @@ export class OwnedSlots {
       if (owned.slot.gaps.state !== 'closed') gaps.push(owned.slot.gaps);
       if (!this.role.isServing(owned.index)) continue;
       owned.slot.setTime(wallMs);
-      if (owned.checked !== revoked.version) revoked.sweep(owned.slot.clients);
+      if (owned.checked !== revoked.version) revoked.sweep(owned.slot);
       owned.checked = revoked.version;
       owned.slot.clients.tick(isGone);
       owned.slot.gaps.tick();

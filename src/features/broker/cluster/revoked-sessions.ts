@@ -2,6 +2,7 @@ import type { Subjects } from '../../../cluster/access/grants.js';
 import type { Revocation, SessionRights } from '../../../cluster/access/revocations.js';
 import type { Clock } from '../../../core/clock.js';
 import { settleMs } from '../../../core/limits.js';
+import type { BrokerSlot } from '../machine/slot/broker-slot.js';
 import type { SlotClients } from '../machine/slot/slot-clients.js';
 import type { SlotClient } from '../machine/slot/slot-queues.js';
 import { bytesToMessage } from '../machine/slot/stored-message.js';
@@ -72,9 +73,11 @@ export class RevokedSessions {
     this.#marks.will.forgetBefore(nowMs - keepMs);
   }
 
-  /** Ends all revoked sessions and wills of a slot. */
-  sweep(clients: SlotClients): void {
+  /** Ends all revoked sessions, wills and delayed messages of a slot. */
+  sweep({ clients, delayed }: Pick<BrokerSlot, 'clients' | 'delayed'>): void {
     if (this.isEmpty) return;
+    const { session, will } = this.#marks;
+    delayed.revoke((account) => Math.max(session.findUserAt(account), will.findUserAt(account)));
     const settledMs = this.#clock.wallMs() - connectionMs;
     for (const client of clients.all.values()) {
       const isConnected = client.record.state === 'connected';
@@ -133,10 +136,15 @@ class Marks {
     forgetBefore(this.#tests, oldestMs);
   }
 
+  /** 0 if the user is not revoked. */
+  findUserAt(account: string): number {
+    return this.#users.get(account) ?? 0;
+  }
+
   /** `Infinity` if it is not revoked. A connection that began later has passed the new login. */
   findAt({ clientId, record, session }: SlotClient): number {
     const { account, connection, will } = record;
-    const userMs = (account === undefined ? undefined : this.#users.get(account)) ?? 0;
+    const userMs = account === undefined ? 0 : this.findUserAt(account);
     if (connection.at < userMs) return userMs;
     for (const [test, atMs] of this.#tests) {
       const facts: SessionFacts = {

@@ -56,6 +56,7 @@ export type DropReason =
   | 'not-connected'
   | 'not-reading'
   | 'not-allowed'
+  | 'revoked'
   | 'refused';
 
 /** Limits of a session. */

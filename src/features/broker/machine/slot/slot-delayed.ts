@@ -17,15 +17,15 @@ export const delayedKeyPrefix: string = keyMarks.retained + envelopePrefix;
 
 /**
  * Wraps a delayed message into a retained one, which a broker of an earlier release can take and keep. The topics sort by `dueAt`, a wall time,
- * and then by `id`. Ids of one source MUST grow in length or in value.
+ * and then by `id`. Ids of one source MUST grow in length or in value. `account` is the verified user, whose revocation ends the message.
  */
-export function toEnvelope(message: Uint8Array, dueAt: number, id: string): MessageFields {
+export function toEnvelope(message: Uint8Array, dueAt: number, id: string, account?: string): MessageFields {
   const topic = `${envelopePrefix}${String(Math.ceil(dueAt)).padStart(timeDigits, '0')}/${id.padStart(32, '-')}`;
-  return { topic, payload: message, qos: 1, retain: true };
+  return { topic, payload: message, qos: 1, retain: true, retainer: account };
 }
 
 /** The result of `toEnvelope`, with its bytes. */
-export interface Envelope extends Pick<MessageFields, 'topic' | 'payload'> {
+export interface Envelope extends Pick<MessageFields, 'topic' | 'payload' | 'retainer'> {
   readonly bytes: Uint8Array;
 }
 
@@ -33,8 +33,16 @@ export interface Envelope extends Pick<MessageFields, 'topic' | 'payload'> {
 export function findEnvelope(bytes: Uint8Array): Envelope | undefined {
   const message = bytesToMessage(bytes, 0);
   return message?.topic.startsWith(envelopePrefix) === true
-    ? { topic: message.topic, payload: message.payload, bytes }
+    ? { topic: message.topic, payload: message.payload, retainer: message.retainer, bytes }
     : undefined;
+}
+
+interface DelayedRecord {
+  readonly key: string;
+  readonly value: Uint8Array;
+  readonly account: string | undefined;
+  /** The wall time when the slot took it. */
+  readonly at: number;
 }
 
 /** The messages of one slot that wait for their time. Each then becomes a job, in the same write that removes it. */
@@ -43,7 +51,7 @@ export class SlotDelayed {
   readonly #holding: Holding | undefined;
   readonly #charges: RetainedCharges;
   /** Sorted by key, so the first one is due first. */
-  readonly #records: { readonly key: string; readonly value: Uint8Array }[] = [];
+  #records: DelayedRecord[] = [];
 
   constructor(journal: SlotJournal) {
     this.#journal = journal;
@@ -53,9 +61,11 @@ export class SlotDelayed {
 
   load(records: readonly (readonly [string, Uint8Array])[]): void {
     for (const [key, value] of records) {
-      this.#records.push({ key, value });
+      const record = decode(recordLayouts.retained, value);
+      const envelope = record && findEnvelope(record.message);
+      this.#records.push({ key, value, account: envelope?.retainer, at: record?.at ?? 0 });
       this.#count(value, 1);
-      this.#charges.set(key, findDelayedCharge(valueToMessage(value)));
+      this.#charges.set(key, findDelayedCharge(envelope?.payload));
     }
     this.#records.sort((left, right) => (left.key < right.key ? -1 : 1));
   }
@@ -81,7 +91,7 @@ export class SlotDelayed {
   }
 
   /** Keeps an envelope, unless it is here already. Returns a reason code. */
-  add({ topic, payload, bytes }: Envelope): number {
+  add({ topic, payload, retainer, bytes }: Envelope): number {
     const { host, now } = this.#journal;
     const key = keyMarks.retained + topic;
     const at = findKeyPlace(this.#records, key);
@@ -94,7 +104,7 @@ export class SlotDelayed {
     const charge = findDelayedCharge(payload);
     if (!this.#charges.allows(key, charge)) return codes.quota;
     this.#charges.set(key, charge);
-    this.#records.splice(at, 0, { key, value });
+    this.#records.splice(at, 0, { key, value, account: retainer, at: now });
     this.#count(value, 1);
     this.#journal.write(key, value);
     return codes.success;
@@ -107,14 +117,35 @@ export class SlotDelayed {
     for (const { key, value } of this.#records) {
       if (keyToTime(key) > journal.now || journal.isBusy || count === tickMessagesMax) break;
       count += 1;
-      this.#count(value, -1);
-      journal.write(key, undefined);
-      this.#charges.set(key, undefined);
+      this.#remove(key, value);
       const message = valueToMessage(value);
       if (message === undefined) journal.host.counters.unreadable += 1;
       else journal.addJob({ kind: 'publish', message, willId: undefined });
     }
     if (count > 0) this.#records.splice(0, count);
+  }
+
+  /** Drops and reports the messages that were taken before the revocation of their user. `findRevokedAt` gives a wall time, or 0. */
+  revoke(findRevokedAt: (account: string) => number): void {
+    const kept: DelayedRecord[] = [];
+    for (const record of this.#records) {
+      const { key, value, account, at } = record;
+      if (account === undefined || at >= findRevokedAt(account)) {
+        kept.push(record);
+        continue;
+      }
+      this.#remove(key, value);
+      const bytes = valueToMessage(value);
+      const message = bytes && bytesToMessage(bytes, 0);
+      this.#journal.host.onDropped('revoked', message?.publisher ?? '', message?.topic);
+    }
+    this.#records = kept;
+  }
+
+  #remove(key: string, value: Uint8Array): void {
+    this.#count(value, -1);
+    this.#journal.write(key, undefined);
+    this.#charges.set(key, undefined);
   }
 
   #count({ length }: Uint8Array, sign: 1 | -1): void {
