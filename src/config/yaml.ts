@@ -1,4 +1,5 @@
 import {
+  type Alias,
   Composer,
   type Document,
   isAlias,
@@ -15,8 +16,9 @@ import {
   type YAMLError,
   YAMLParseError,
 } from 'yaml';
-import { readField } from '../core/errors.js';
+import { ClusterError, readField } from '../core/errors.js';
 import type { FieldPath } from './field.js';
+import { checkAliases, parseWithin, type RefuseExcess, type YamlLimits } from './yaml-limits.js';
 import { findYamlHabit, repairYaml } from './yaml-text.js';
 
 /** A position in a file. Lines and columns begin at 1. */
@@ -36,18 +38,36 @@ export interface YamlOptions {
   readonly merge?: boolean;
   /** Every scalar is a text. */
   readonly schema?: 'failsafe';
+  /** For a text from outside. What is stored, or is a file of the node, must open whatever its size. */
+  readonly limits?: YamlLimits | undefined;
+  /** Names the text in the error about a limit. */
+  readonly file?: string;
 }
 
 const fileTag: ScalarTag = { tag: '!file', resolve: (name) => name };
 
-/** Parses the documents of a YAML or JSON text, one at a time. This is the only call of the parser. */
-export function* parseYaml(given: string, options: YamlOptions = {}): Generator<YamlDocument> {
+/** Parses the documents of a YAML or JSON text, one at a time. This is the only call of the parser. Throws `too-large` beyond the `limits`. */
+export function* parseYaml(
+  given: string,
+  { limits, file = 'text', ...options }: YamlOptions = {},
+): Generator<YamlDocument> {
   const text = repairYaml(given);
   const lines = new LineCounter();
   // The pretty errors of the parser quote the line, which may hold a secret.
   const settings = { prettyErrors: false, stringKeys: true, logLevel: 'error', uniqueKeys: false } as const;
   const composer = new Composer({ ...settings, customTags: [fileTag], ...options });
-  for (const tree of composer.compose(new Parser(lines.addNewLine).parse(text))) {
+  const parser = new Parser(lines.addNewLine);
+  const refuse: RefuseExcess = (offset, excess) => {
+    const { line, col: column } = lines.linePos(offset);
+    const message = `the document has more than ${excess}: make it smaller`;
+    const details = [{ file, line, column, message }];
+    throw new ClusterError('too-large', `${file}:${line}:${column}: ${message}`, { details });
+  };
+  // Only `parse` notes the first line.
+  if (limits !== undefined) lines.addNewLine(0);
+  const tokens = limits === undefined ? parser.parse(text) : parseWithin(parser, text, limits, refuse);
+  for (const tree of composer.compose(tokens)) {
+    if (limits !== undefined) checkAliases(tree, limits, refuse);
     addRepeatedKeys(tree);
     yield new YamlDocument(text, tree, lines);
   }
@@ -78,6 +98,7 @@ export class YamlDocument {
   readonly text: string;
   readonly tree: Document.Parsed;
   readonly lines: LineCounter;
+  #targets: ReadonlyMap<Alias, Node | undefined> | undefined;
 
   constructor(text: string, tree: Document.Parsed, lines: LineCounter) {
     this.text = text;
@@ -102,6 +123,12 @@ export class YamlDocument {
     const isPlaceholder = this.text.startsWith('${', fault.offset - 1);
     const message = isPlaceholder ? 'inside { } or [ ], a text with ${NAME} needs quotes' : fault.message;
     return { ...this.placeAt(fault.offset), message };
+  }
+
+  /** What an alias repeats. The parser's own method searches the document again for each call. */
+  resolve(alias: Alias): Node | undefined {
+    this.#targets ??= findTargets(this.tree);
+    return this.#targets.get(alias);
   }
 
   /** The files that the document names with `!file`. */
@@ -144,7 +171,7 @@ export class YamlDocument {
     let node: unknown = this.tree.contents;
     let offset = this.tree.contents?.range[0] ?? 0;
     for (const [index, step] of path.entries()) {
-      const { key, value } = findPart(isAlias(node) ? node.resolve(this.tree) : node, step);
+      const { key, value } = findPart(isAlias(node) ? this.resolve(node) : node, step);
       node = value;
       const shown = part === 'name' || index < path.length - 1 || !isNode(value) ? key : value;
       if (!isNode(shown)) break;
@@ -165,6 +192,18 @@ export class YamlDocument {
     });
     return faults.length === details.length ? faults : undefined;
   }
+}
+
+function findTargets(tree: Document.Parsed): ReadonlyMap<Alias, Node | undefined> {
+  const anchors = new Map<string, Node>();
+  const targets = new Map<Alias, Node | undefined>();
+  visit(tree, {
+    Node(_key, node) {
+      if (isAlias(node)) targets.set(node, anchors.get(node.source));
+      else if (node.anchor !== undefined) anchors.set(node.anchor, node);
+    },
+  });
+  return targets;
 }
 
 function findPart(whole: unknown, step: string | number): { readonly key?: unknown; readonly value?: unknown } {

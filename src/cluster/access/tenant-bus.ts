@@ -10,8 +10,13 @@ export function toClusterTopic(tenant: string, topic: string): string {
 
 /** Like `toClusterTopic`, for an event. Throws `unauthorized` for the events by which gateways order the connections of all devices. */
 export function toPublishedTopic(tenant: string, topic: string): string {
-  if (!/^\/device\/[^/]+\/[^/]+\/online$/.test(normalizeTopic(topic))) return toClusterTopic(tenant, topic);
+  if (!isOnlineTopic(normalizeTopic(topic))) return toClusterTopic(tenant, topic);
   throw new ClusterError('unauthorized', 'only a gateway says that a device is online', { ran: false });
+}
+
+/** Says whether a topic, with its first slash, is one that only gateways publish on. */
+export function isOnlineTopic(topic: string): boolean {
+  return /^\/device\/[^/]+\/[^/]+\/online$/.test(topic);
 }
 
 /** Patterns of a tenant on the bus. They match no topic of anybody else. Throws `invalid-topic`. */

@@ -15,6 +15,9 @@ import { startRunner } from './cluster/node-runners.js';
 import { serveRules } from './cluster/rule-service.js';
 import { readTable } from './cluster/rule-tables.js';
 import type { FeatureHost, KindContext } from '../../host/feature.js';
+import { namesTenant } from '../../state/resources/api/open-document.js';
+import { isAllowedOrigin } from './cluster/tenant-rules.js';
+import type { TenantReach } from './fields/file-field.js';
 import { toClusterName } from '../../core/tenant-names.js';
 
 const { name: _name, ...ownFields } = ruleFields.shape;
@@ -50,7 +53,7 @@ export function createRuleKind(
   const { steps = {}, functions = {} } = extensions;
   const compiled = new WeakMap<ResourceDocument, CompiledRule>();
   const compile = (document: ResourceDocument): CompiledRule =>
-    compileDocument(document, clock, { ...served.language, steps, functions });
+    compileDocument(document, clock, { ...served.language, steps, functions }, findReach(node, document));
   const ruleOf = (document: ResourceDocument): CompiledRule => compiled.get(document) ?? compile(document);
   return {
     check: (document) => void compiled.set(document, checkTables(document, compile(document))),
@@ -75,22 +78,44 @@ export function createRuleKind(
   };
 }
 
-function compileDocument(document: ResourceDocument, clock: WallClock, language: RuleLanguage): CompiledRule {
+/** A stored rule still starts after the operator has taken a server away. Only its step fails then. */
+function findReach({ parts }: HostNode, { tenant, isDraft, source }: ResourceDocument): TenantReach | undefined {
+  if (tenant === undefined || isDraft !== true) return undefined;
+  const allowed = parts.access.findTenant(tenant)?.allowedOrigins;
+  let isOfOperator: boolean | undefined;
+  // The operator, whose documents name their tenant, may allow the server in the same commit.
+  return {
+    allowsServer: (url) =>
+      allowed === undefined || isAllowedOrigin(allowed, url) || (isOfOperator ??= namesTenant(source)),
+  };
+}
+
+function compileDocument(
+  document: ResourceDocument,
+  clock: WallClock,
+  language: RuleLanguage,
+  reach?: TenantReach,
+): CompiledRule {
   const { tenant } = document;
   if (tenant === undefined) return compileSource(document, clock, language);
   const doubts: string[] = [];
   const findModel: RuleLanguage['findModel'] = (product) => language.findModel?.(toClusterName(tenant, product));
-  const rule = compileSource({ ...document, warn: (doubt) => doubts.push(doubt) }, clock, { tenant, findModel });
+  const rule = compileSource({ ...document, warn: (doubt) => doubts.push(doubt) }, clock, { tenant, findModel }, reach);
   if (rule.joins.some(({ kind }) => kind === 'map')) doubts.push('with: it has no shared maps');
   // A warning is no help here: such a pattern would hold up all other tenants.
   if (doubts.length > 0) throw new ClusterError('invalid-options', `a tenant cannot use this: ${doubts.join('; ')}`);
   return rule;
 }
 
-function compileSource(document: ResourceDocument, clock: WallClock, language: RuleLanguage): CompiledRule {
+function compileSource(
+  document: ResourceDocument,
+  clock: WallClock,
+  language: RuleLanguage,
+  reach?: TenantReach,
+): CompiledRule {
   const { name, source: text, keepsPlaceholders, warn } = document;
   const readFile = (file: string): string => textOf(document, file);
-  const source = { file: `rule/${name}`, text, otherFields: resourceFields, readFile, keepsPlaceholders, warn };
+  const source = { file: `rule/${name}`, text, otherFields: resourceFields, readFile, keepsPlaceholders, warn, reach };
   const result = compileRules([source], clock, language);
   if (result.kind === 'rules') return must(result.rules[0], 'the rule of a document');
   const details = result.faults.map(({ line, column, expected, found, example = '' }) => ({

@@ -10,6 +10,7 @@ import type { ResourceSource } from './api.js';
 import { type Range, rangeOf, replaceRanges } from './api/hide-secrets.js';
 import { contentOf } from './api/open-document.js';
 import { textLengthMax } from './read-sources.js';
+import { documentsOf, type Reading } from './source-documents.js';
 import { type ResourceSet, sourceOf } from './stored-resource.js';
 import { idOf } from './restore-hidden.js';
 
@@ -26,12 +27,12 @@ export async function hashPasswords(
   source: ResourceSource,
   known: ResourceSet,
   passwords: Passwords,
+  reading: Reading,
 ): Promise<ResourceSource> {
   if (source.text.length > textLengthMax || !source.text.includes('account')) return source;
-  const text = source.text.replaceAll('\r\n', '\n');
   const parts: (readonly [Range, string])[] = [];
-  let parsed = text;
-  for (const document of parseYaml(text)) {
+  let parsed = '';
+  for await (const document of documentsOf(source, reading)) {
     const { tree } = document;
     const pair =
       tree.errors.length === 0 && tree.get('kind') === 'account' ? findPair(document, 'password') : undefined;

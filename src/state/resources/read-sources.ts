@@ -1,10 +1,11 @@
 import { isMap } from 'yaml';
 import { ClusterError, readField } from '../../core/errors.js';
 import { optionError } from '../../core/option-checks.js';
-import { parseYaml, type YamlDocument } from '../../config/yaml.js';
+import type { YamlDocument } from '../../config/yaml.js';
 import type { ResourceFile } from '../../host/resource-kind.js';
 import type { NodeSelection, ResourceFault, ResourceSource } from './api.js';
 import { type DocumentFault, locateError, ownFields } from './api/open-document.js';
+import { documentsOf, type Reading } from './source-documents.js';
 import {
   namesVariables,
   sourceForOlderNodes,
@@ -37,17 +38,21 @@ export type Digest = (text: string) => string;
 /** The parser needs some seconds for this much. */
 export const textLengthMax = 4_000_000;
 
-/** Cuts files into documents and reads their common fields. It awaits `pause` before each document. */
+/** Nobody reads more, and each one costs a search of its file. */
+const faultsMax = 1000;
+
+/** Cuts files into documents and reads their common fields. Throws `too-large` beyond the limits of the `reading`. */
 export async function readSources(
   sources: readonly ResourceSource[],
   digest: Digest,
-  pause?: () => Promise<void>,
+  reading: Reading = {},
 ): Promise<ReadSources> {
   const read: ReadSources = { drafts: new Map(), faults: [] };
   for (const source of sources) {
+    if (read.faults.length >= faultsMax) break;
     const before = read.drafts.size + read.faults.length;
     const isTooLong = source.text.length > textLengthMax;
-    if (!isTooLong) await readSource(source, digest, read, pause);
+    if (!isTooLong) await readSource(source, digest, read, reading);
     if (read.drafts.size + read.faults.length > before) continue;
     const message = isTooLong
       ? `the file has more than ${textLengthMax} characters: divide it`
@@ -58,13 +63,14 @@ export async function readSources(
 }
 
 async function readSource(
-  { file, text, files = {}, tenant }: ResourceSource,
+  given: ResourceSource,
   digest: Digest,
   { drafts, faults }: ReadSources,
-  pause?: () => Promise<void>,
+  reading: Reading,
 ): Promise<void> {
-  for (const document of parseYaml(text.replaceAll('\r\n', '\n'))) {
-    await pause?.();
+  const { file, files = {}, tenant } = given;
+  for await (const document of documentsOf(given, reading)) {
+    if (faults.length >= faultsMax) return;
     const { contents } = document.tree;
     const fault = document.findFault();
     if (fault !== undefined) {
@@ -76,6 +82,7 @@ async function readSource(
     }
     if (contents === null || document.isEmpty) continue;
     const { line, column } = document.placeAt(contents.range[0]);
+    await reading.pause?.();
     const source = document.text.slice(contents.range[0] - column + 1, contents.range[2]).replace(/^--- /, '    ');
     try {
       const resource = toResource(document, source.endsWith('\n') ? source : `${source}\n`, { files, tenant }, digest);

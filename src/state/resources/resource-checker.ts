@@ -53,6 +53,8 @@ export async function checkHere(
     if (kind === undefined) continue;
     try {
       const document = openDocument(resource);
+      // Many kinds parse the document again.
+      await pause();
       if (resource.sourceWithVariables === undefined && namesVariables(id, document.texts)) {
         throw new ClusterError('incompatible', 'this document names variables: upgrade all nodes, and apply it again');
       }
@@ -64,6 +66,7 @@ export async function checkHere(
       if (!isDone) throw new ClusterError('deadline-exceeded', `the check took more than ${kindCallMs} ms`);
       verdicts.push({ id, faults: [], needs: kind.needs?.(document) ?? [], knowsPlaceholders: true });
     } catch (error) {
+      await pause();
       verdicts.push({ id, faults: locateError(sourceOf(resource), error), needs: [] });
     }
     await pause();

@@ -33,6 +33,8 @@ import type { Passwords } from '../../cluster/access/passwords.js';
 import type { DataKeys } from '../../host/data-keys.js';
 import type { Field } from '../../config/field.js';
 import { readLoginName, toClusterName } from '../../core/tenant-names.js';
+import type { YamlLimits } from '../../config/yaml-limits.js';
+import type { Reading } from './source-documents.js';
 import { checkTenantShares } from './tenant-documents.js';
 
 /** What changing resources needs. */
@@ -42,6 +44,8 @@ export interface EditorDeps extends CheckerDeps {
   readonly digest: Digest;
   readonly passwords: Passwords;
   readonly dataKeys: DataKeys;
+  /** For the documents of operators. */
+  readonly yamlLimits: YamlLimits;
   /** The declaration of a built-in kind. */
   readonly findFields: (kind: string) => Field | undefined;
   /** Letters and digits that no other writer draws. */
@@ -57,12 +61,18 @@ const lengthMax = 67_108_864;
 const triesMax = 50;
 /** etcd takes 128 writes in one commit. */
 const deletionsMax = 100;
+/** The trees of several longer texts together could fill the heap. */
+const shortLengthMax = 16_384;
+/** Finding the line of a mistake parses its document again. After this many characters, mistakes are shown at the first line. */
+const locatedLengthMax = 10_000;
 
 /** The commands that read and change the resources of the cluster. See `Resources`. */
 export class ResourceEditor {
   readonly #deps: EditorDeps;
   /** The commits of one node follow each other. */
   readonly #inTurn = createSerializer();
+  /** Long texts are read one after the other. Those of tenants do not delay an operator. */
+  readonly #longTexts = { ofTenants: createSerializer(), ofOperators: createSerializer() };
   /** The console asks every few seconds, and parsing thousands of documents takes that long. */
   readonly #shown = new WeakMap<StoredResource, string>();
 
@@ -78,12 +88,15 @@ export class ResourceEditor {
     const edit = await this.#prepare(sources);
     const { log } = await this.#deps.mirror.current();
     const { next } = edit(log);
-    return compare(log.resources, next).map(({ id, action }) => ({
-      id,
-      action,
-      before: this.show(log.resources.get(id)),
-      after: this.show(next.get(id)),
-    }));
+    const pause = createYield(this.#deps.clock);
+    const differences: ResourceDifference[] = [];
+    for (const { id, action } of compare(log.resources, next)) {
+      await pause();
+      const before = this.show(log.resources.get(id));
+      await pause();
+      differences.push({ id, action, before, after: this.show(next.get(id)) });
+    }
+    return differences;
   }
 
   /** See `setAccountPassword`. */
@@ -98,20 +111,20 @@ export class ResourceEditor {
     if (stored === undefined) throw new ClusterError('not-found', `there is no resource account/${account}`);
     const source = { file: `password (${by})`, text: withPasswordHash(sourceOf(stored), hash), files: stored.files };
     // A document that the operator wrote names its tenant, and may select nodes.
-    const isNamed = namesTenant(stored);
+    const isNamed = namesTenant(sourceOf(stored));
     return this.#commit(await this.#check([isNamed ? source : { ...source, tenant }], [stored]));
   }
 
   async get(filter?: string): Promise<readonly ResourceInfo[]> {
     const { resources } = await this.#newestKnown();
-    return [...resources.values()]
-      .filter(({ id }) => matchesFilter(id, filter))
-      .map((resource) => ({
-        id: resource.id,
-        revision: resource.revision,
-        nodes: resource.nodes,
-        text: this.show(resource),
-      }));
+    const pause = createYield(this.#deps.clock);
+    const infos: ResourceInfo[] = [];
+    for (const resource of Array.from(resources.values()).filter(({ id }) => matchesFilter(id, filter))) {
+      await pause();
+      const { id, revision, nodes } = resource;
+      infos.push({ id, revision, nodes, text: this.show(resource) });
+    }
+    return infos;
   }
 
   async history(filter?: string): Promise<readonly ResourceRevision[]> {
@@ -197,23 +210,36 @@ export class ResourceEditor {
       used.push(resource);
       return { stored: sourceOf(resource), shown: this.show(resource) };
     };
-    return [
-      given.map((one) => (needsSecrets(one) ? { ...one, text: restoreHidden(one.text, find, one.tenant) } : one)),
-      used,
-    ];
+    const reading = this.#createReading();
+    const sources: ResourceSource[] = [];
+    for (const one of given) {
+      sources.push(needsSecrets(one) ? { ...one, text: await restoreHidden(one, find, reading) } : one);
+    }
+    return [sources, used];
   }
 
-  async #prepare(given: readonly ResourceSource[]): Promise<Edit> {
+  #createReading(): Reading {
+    return { limits: this.#deps.yamlLimits, pause: createYield(this.#deps.clock) };
+  }
+
+  #prepare(given: readonly ResourceSource[]): Promise<Edit> {
+    if (given.reduce((sum, { text }) => sum + text.length, 0) <= shortLengthMax) return this.#prepareNow(given);
+    const { ofTenants, ofOperators } = this.#longTexts;
+    return (given[0]?.tenant === undefined ? ofOperators : ofTenants)(() => this.#prepareNow(given));
+  }
+
+  async #prepareNow(given: readonly ResourceSource[]): Promise<Edit> {
     const { mirror, passwords } = this.#deps;
     const [restored, used] = await this.#withSecrets(given);
     const sources: ResourceSource[] = [];
-    for (const source of restored) sources.push(await hashPasswords(source, mirror.log.resources, passwords));
+    const reading = this.#createReading();
+    for (const one of restored) sources.push(await hashPasswords(one, mirror.log.resources, passwords, reading));
     return this.#check(sources, used);
   }
 
   /** `used` are the stored resources from which the sources have taken something. */
   async #check(sources: readonly ResourceSource[], used: readonly StoredResource[]): Promise<Edit> {
-    const { drafts, faults } = await readSources(sources, this.#deps.digest, createYield(this.#deps.clock));
+    const { drafts, faults } = await readSources(sources, this.#deps.digest, this.#createReading());
     // A document that is stored already was checked before its commit, but perhaps not for placeholders.
     const known = this.#deps.mirror.log.resources;
     const changed = Array.from(drafts.values(), ({ resource }) => resource).filter(
@@ -316,10 +342,14 @@ function compare(known: ResourceSet, next: ResourceSet): readonly ResourceChange
 /** Throws unless the resources fit together and within the limits. */
 function checkSet(resources: ResourceSet, drafts: ReadonlyMap<string, Draft> = new Map()): ResourceSet {
   const faults: ResourceFault[] = [];
+  let locatedLength = 0;
   const report = (id: string, message: string): void => {
     const draft = drafts.get(id);
     if (draft === undefined) throw new ClusterError('invalid-options', `nothing was changed: ${id} ${message}`);
-    faults.push(...placeFaults(draft, locateError(sourceOf(draft.resource), message)));
+    const source = sourceOf(draft.resource);
+    const found = locatedLength < locatedLengthMax ? locateError(source, message) : [{ line: 1, column: 1, message }];
+    locatedLength += source.length;
+    faults.push(...placeFaults(draft, found));
   };
   let length = 0;
   for (const resource of resources.values()) {

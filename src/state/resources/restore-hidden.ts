@@ -2,7 +2,9 @@ import { isAlias, isCollection, isScalar, isSeq, type Scalar, visit } from 'yaml
 import type { FieldPath } from '../../config/field.js';
 import { parseYaml, type YamlDocument } from '../../config/yaml.js';
 import { readField } from '../../core/errors.js';
+import type { ResourceSource } from './api.js';
 import { type Range, rangeOf, replaceRanges } from './api/hide-secrets.js';
+import { documentsOf, type Reading } from './source-documents.js';
 import { toResourceId } from './tenant-documents.js';
 
 /** The YAML of a resource as it is stored, and as people see it. */
@@ -12,25 +14,37 @@ export interface KnownText {
 }
 
 /** Puts the stored value in place of each `!hidden`. One without a certain place in the stored document stays, and is then refused as a mistake. */
-export function restoreHidden(given: string, find: (id: string) => KnownText | undefined, tenant?: string): string {
-  const documents = [...parseYaml(given.replaceAll('\r\n', '\n'))];
-  const parts = documents.flatMap((document) => {
-    const { tree } = document;
-    if (tree.errors.length > 0) return [];
-    const hidden = findHidden(document);
-    const known = hidden.length === 0 ? undefined : find(idOf(document, tenant));
-    const [[stored], [shown]] = [parseYaml(known?.stored ?? ''), parseYaml(known?.shown ?? '')];
-    if (stored === undefined || shown === undefined) return [];
-    return hidden.flatMap(([path, value]): (readonly [Range, string])[] => {
+export async function restoreHidden(
+  source: ResourceSource,
+  find: (id: string) => KnownText | undefined,
+  reading: Reading = {},
+): Promise<string> {
+  const parts: (readonly [Range, string])[] = [];
+  let parsed = '';
+  for await (const document of documentsOf(source, reading)) {
+    parsed = document.text;
+    const hidden = document.tree.errors.length > 0 ? [] : findHidden(document);
+    const known = hidden.length === 0 ? undefined : find(idOf(document, source.tenant));
+    if (known === undefined) continue;
+    await reading.pause?.();
+    const [[stored], [shown]] = [parseYaml(known.stored), parseYaml(known.shown)];
+    if (stored === undefined || shown === undefined) continue;
+    await reading.pause?.();
+    for (const [path, value] of hidden) {
       const old = nodeAt(stored, toStoredPath(document, shown, path));
-      const [start, end] = rangeOf(value, document.text);
-      const tagAt = document.text.lastIndexOf('!hidden', start);
-      // An empty value stands after the spaces that follow its tag. A comment needs those.
-      const place = [tagAt, start >= end ? tagAt + '!hidden'.length : end] as const;
-      return isScalar(old) && old.tag !== '!file' ? [[place, write(old, stored.text, document.text, place)]] : [];
-    });
-  });
-  return parts.length === 0 ? given : replaceRanges(documents[0]?.text ?? '', parts);
+      const place = rangeWithTag(value, parsed);
+      if (isScalar(old) && old.tag !== '!file') parts.push([place, write(old, stored.text, parsed, place)]);
+      await reading.pause?.();
+    }
+  }
+  return parts.length === 0 ? source.text : replaceRanges(parsed, parts);
+}
+
+function rangeWithTag(value: Scalar, text: string): Range {
+  const [start, end] = rangeOf(value, text);
+  const tagAt = text.lastIndexOf('!hidden', start);
+  // An empty value stands after the spaces that follow its tag. A comment needs those.
+  return [tagAt, start >= end ? tagAt + '!hidden'.length : end];
 }
 
 /** The id that a document will have, unless it has a mistake. `tenant` is that of its source. */
@@ -73,15 +87,16 @@ function toStoredPath(given: YamlDocument, shown: YamlDocument, path: FieldPath)
 
 /** An item is the one old item that looks the same. If there is none, it was edited: that is certain only while all others keep their places. */
 function findItem(items: readonly string[], old: readonly string[], index: number): number | undefined {
-  const isInPlace = items.length === old.length && items.every((item, at) => item === old[at] || !old.includes(item));
+  const known = new Set(old);
+  const isInPlace = items.length === old.length && items.every((item, at) => item === old[at] || !known.has(item));
   if (isInPlace) return index;
   const same = old.flatMap((item, at) => (item === items[index] ? at : []));
   return same.length === 1 ? same[0] : undefined;
 }
 
-function nodeAt({ tree }: YamlDocument, path: FieldPath | undefined): unknown {
-  const resolve = (node: unknown): unknown => (isAlias(node) ? node.resolve(tree) : node);
-  let node: unknown = path && tree.contents;
+function nodeAt(document: YamlDocument, path: FieldPath | undefined): unknown {
+  const resolve = (node: unknown): unknown => (isAlias(node) ? document.resolve(node) : node);
+  let node: unknown = path && document.tree.contents;
   for (const step of path ?? []) node = isCollection(node) ? resolve(node.get(step, true)) : undefined;
   return node;
 }

@@ -26,6 +26,7 @@ import { keeperOf } from '../takers/api/keeper-of.js';
 import { unlistDeleted } from './unlist-deleted.js';
 import { list, text } from '../../config/kinds.js';
 import { read } from '../../config/read.js';
+import { findYamlLimits } from '../../config/yaml-limits.js';
 import type { Field } from '../../config/field.js';
 
 /** The options of the node that resources read. */
@@ -59,6 +60,7 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
     findFields,
     dataKeys,
     passwords: passwordsOf(node),
+    yamlLimits: findYamlLimits(node.environment.readHeap?.().limitBytes ?? 0),
   });
   const refresh = (): void => void runner.refresh();
   const setKind = (name: string, kind: ResourceKind | undefined): void => {

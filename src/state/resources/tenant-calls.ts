@@ -2,7 +2,7 @@ import { toOwnName } from '../../core/tenant-names.js';
 import type { TenantCall } from '../../host/operations/tenant-call.js';
 import type { ResourceCommit, ResourceDifference, ResourceInfo, ResourceSource } from './api.js';
 import { kindOf, tenantOf } from './stored-resource.js';
-import { toClusterId } from './tenant-documents.js';
+import { checkTenantSources, toClusterId } from './tenant-documents.js';
 import { ClusterError } from '../../core/errors.js';
 
 /** `apply` for a tenant. */
@@ -39,6 +39,7 @@ export const deleteOfTenant: TenantCall<readonly string[], ResourceCommit> = {
 };
 
 function toSources(sources: readonly ResourceSource[], tenant: string): readonly ResourceSource[] {
+  checkTenantSources(sources);
   return sources.map(({ file, text }) => ({ file, text, tenant }));
 }
 

@@ -38,9 +38,21 @@ export function toClusterId(tenant: string, id: string): string {
   return id.replace('/', `/${toClusterName(tenant, '')}`);
 }
 
-/** Each node keeps all resources in memory, and a cluster takes only some thousands. */
-const resourcesMax = 200;
-const lengthMax = 1_000_000;
+/** Each node keeps all resources in memory, a rule with its whole tree. A document is read in one step, which must not hold up other tenants. */
+export const tenantLimits = {
+  resourcesMax: 200,
+  lengthMax: 250_000,
+  document: { tokensMax: 5000, lengthMax: 65_536, marksMax: 50 },
+} as const;
+
+const { resourcesMax, lengthMax } = tenantLimits;
+
+/** Throws `too-large` if a tenant sends more at once than it can store. */
+export function checkTenantSources(sources: readonly { readonly text: string }[]): void {
+  const length = sources.reduce((sum, { text }) => sum + text.length, 0);
+  if (sources.length <= resourcesMax && length <= lengthMax) return;
+  throw new ClusterError('too-large', `a tenant can send ${resourcesMax} files with ${lengthMax} characters`);
+}
 
 /** Throws `too-large` if a tenant would have more than its share of the resources. */
 export function checkTenantShares(resources: ResourceSet): void {

@@ -45,24 +45,24 @@ describe('a secret of a resource', () => {
       const shown = hideSecrets(stored, (await loadDocumentKinds()).get(kind)?.fields);
       assert.doesNotMatch(shown, /S3/);
       for (const part of open) assert.ok(shown.includes(part), `${part} is missing in ${shown}`);
-      const restored = restoreHidden(shown, () => ({ stored, shown }));
+      const restored = await restoreHidden({ file: 'f', text: shown }, () => ({ stored, shown }));
       assert.equal(restored, stored.replaceAll(/# (?:the )?password.*/g, '# hidden'));
     });
   }
 
-  it('stays with its item of a list, or is not restored', () => {
+  it('stays with its item of a list, or is not restored', async () => {
     const list = (...items: readonly string[]): string =>
       `kind: config\nname: x\nvalue:\n${items.map((item) => `  - { ${item} }\n`).join('')}`;
     const stored = list('host: a, password: one', 'host: b, password: "t,wo"');
-    const restore = (...hosts: readonly string[]): string =>
-      restoreHidden(list(...hosts.map((host) => `host: ${host}, password: !hidden`)), () => ({
+    const restore = (...hosts: readonly string[]): Promise<string> =>
+      restoreHidden({ file: 'f', text: list(...hosts.map((host) => `host: ${host}, password: !hidden`)) }, () => ({
         stored,
         shown: hideSecrets(stored, undefined),
       }));
-    assert.equal(restore('b', 'a'), list('host: b, password: "t,wo"', 'host: a, password: one'));
-    assert.equal(restore('b'), list('host: b, password: "t,wo"'));
-    assert.equal(restore('a', 'c'), list('host: a, password: one', 'host: c, password: "t,wo"'));
-    assert.equal(restore('c', 'a'), list('host: c, password: !hidden', 'host: a, password: one'));
+    assert.equal(await restore('b', 'a'), list('host: b, password: "t,wo"', 'host: a, password: one'));
+    assert.equal(await restore('b'), list('host: b, password: "t,wo"'));
+    assert.equal(await restore('a', 'c'), list('host: a, password: one', 'host: c, password: "t,wo"'));
+    assert.equal(await restore('c', 'a'), list('host: c, password: !hidden', 'host: a, password: one'));
   });
 
   it('stays when an administrator edits the account, and does not move to another one', async () => {

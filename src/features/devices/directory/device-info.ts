@@ -1,4 +1,5 @@
 import { withoutUndefined } from '../../../core/option-checks.js';
+import { findTenant, toOwnName } from '../../../core/tenant-names.js';
 import type { DeviceFilter, DeviceInfo, DeviceQuery, DeviceStatus } from '../api.js';
 import { nameToRef } from './device-name.js';
 import type { DeviceRecord } from './device-record.js';
@@ -48,11 +49,13 @@ export function toInfo(device: string, record: DeviceRecord): DeviceInfo {
 }
 
 /** The part of a query that needs no record. */
-export function matchesName({ product, devices, search }: ScopedQuery, name: string): boolean {
+export function matchesName({ product, devices, search, scope }: ScopedQuery, name: string): boolean {
   if (product !== undefined && nameToRef(name).product !== product) return false;
-  return (
-    devices?.includes(name) !== false && (search === undefined || name.toLowerCase().includes(search.toLowerCase()))
-  );
+  if (devices?.includes(name) === false) return false;
+  if (search === undefined) return true;
+  // Each selector of a tenant begins with its mark, which the tenant never sees.
+  const isOfTenant = scope?.every((selector) => findTenant(selector) !== undefined) === true;
+  return (isOfTenant ? toOwnName(name) : name).toLowerCase().includes(search.toLowerCase());
 }
 
 /** Says whether a query selects a device. */

@@ -1,5 +1,7 @@
 import { Observable } from 'rxjs/internal/Observable';
 import { withOverflow } from '../../../cluster/rpc/sources.js';
+import { findYamlLimits } from '../../../config/yaml-limits.js';
+import { parseYaml } from '../../../config/yaml.js';
 import { CancelSource, type CancelToken } from '../../../core/cancel.js';
 import { after as later } from '../../../core/clock.js';
 import { ClusterError, readField } from '../../../core/errors.js';
@@ -158,6 +160,8 @@ function tapAll(self: HostNode, name: string): Observable<RuleActivity> {
 
 function toSources(text: unknown): readonly RuleSource[] {
   if (typeof text === 'string' && text.length <= textLengthMax) {
+    // The compiler has no limits, because it also reads stored rules.
+    Array.from(parseYaml(text, { file: 'rule', limits: findYamlLimits(0) }), () => undefined);
     // Nothing is sent in a check or a trial. This stand-in fits every secret, and keeps the columns of the text.
     return [{ file: 'rule', text: text.replaceAll(hiddenText, 'https://hidden'), otherFields: resourceFields }];
   }

@@ -49,10 +49,8 @@ function toTenantTakers(takers: RuleTakers, tenant: string): RuleTakers {
 
 function toTenantServices(services: RuleServices, tenant: string, access: Pick<Access, 'findTenant'>): RuleServices {
   const checkOrigin = (url: string): void => {
-    const origin = toOrigin(url);
-    const allowed = access.findTenant(tenant)?.allowedOrigins ?? [];
-    if (origin !== undefined && allowed.some((one) => toOrigin(one) === origin)) return;
-    refuse(`reach ${origin ?? 'this address'}, unless the operator adds it to allowedOrigins`);
+    if (isAllowedOrigin(access.findTenant(tenant)?.allowedOrigins ?? [], url)) return;
+    refuse(`reach ${toOrigin(url) ?? 'this address'}, unless the operator adds it to allowedOrigins`);
   };
   return {
     invoke: async () => refuse('call a service'),
@@ -78,6 +76,12 @@ function toTenantServices(services: RuleServices, tenant: string, access: Pick<A
       return services.onStep;
     },
   };
+}
+
+/** Says whether a URL is at one of the `allowedOrigins` of a tenant. */
+export function isAllowedOrigin(allowed: readonly string[], url: string): boolean {
+  const origin = toOrigin(url);
+  return origin !== undefined && allowed.some((one) => toOrigin(one) === origin);
 }
 
 function toOrigin(url: string): string | undefined {

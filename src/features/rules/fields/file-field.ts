@@ -29,6 +29,13 @@ export interface SecretSource {
   /** The rule was stored before placeholders were resolved, so they stay its text. */
   readonly keepsPlaceholders?: boolean | undefined;
   readonly warn?: ((message: string) => void) | undefined;
+  /** Only for a new rule of a tenant. */
+  readonly reach?: TenantReach | undefined;
+}
+
+/** Lets `apply` refuse what the rule of a tenant would be refused when it runs; see `toTenantDeps`. */
+export interface TenantReach {
+  allowsServer(url: string): boolean;
 }
 
 /** What the fields of one rule share. */

@@ -25,6 +25,22 @@ const secretNames = {
 
 /** Reads `{ env: NAME }`, `{ file: NAME }`, `!file`, or a text with `${NAME}`. With `escape` the text is a template. */
 export function readSecret(field: FileField, what: string, escape?: (text: string) => string): SecretText {
+  const secret = readAnyForm(field, what, escape);
+  const isOfNode = secret.outline.includes(secretMark) && field.node?.tag !== '!file';
+  if (isOfNode && field.scope.secrets.reach !== undefined) {
+    field.refuse('the text itself, because a tenant reads no variable or file of a node', 'another form');
+  }
+  return secret;
+}
+
+/** Refuses a server that a tenant may not reach. `outline` is that of its URL. */
+export function checkServer(field: FileField, outline: string): void {
+  const [server = ''] = /^\w+:\/\/[^/?]*/.exec(outline) ?? [];
+  if (outline.includes(secretMark) || field.scope.secrets.reach?.allowsServer(server) !== false) return;
+  field.refuse('a server that the operator has put into allowedOrigins of the tenant', server);
+}
+
+function readAnyForm(field: FileField, what: string, escape?: (text: string) => string): SecretText {
   if (field.isMap) return toSecret([readNamed(field)]);
   const placed = field.placed(what, true);
   if (placed === undefined) return toSecret([standIn]);

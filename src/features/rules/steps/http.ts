@@ -5,7 +5,7 @@ import { toJson } from '../../../core/plain-json.js';
 import type { HttpAnswer } from '../api/rule-services.js';
 import type { RuleContext, RuleMessage, RuleStep, RuleValue } from '../api.js';
 import type { FileField, FileMap } from '../fields/file-field.js';
-import { secretMark, type SecretText, toOutline } from '../fields/read-secret.js';
+import { checkServer, secretMark, type SecretText, toOutline } from '../fields/read-secret.js';
 import { headerField, httpFields } from '../options.js';
 import { createAction, findActionId, selectedValue, servicesOf } from './step-parts.js';
 import { UsedSecrets } from './used-secrets.js';
@@ -44,6 +44,9 @@ export function readHttpTarget(
   const headers = (fields.optional('headers')?.entries('a map of headers', true) ?? []).map(([name, given]) => {
     const field = hideParts(given);
     if (!/^[\w.-]+$/.test(name)) field.refuse('a header name of letters, digits and -', 'another name');
+    if (name.toLowerCase() === 'host' && field.scope.secrets.reach !== undefined) {
+      field.refuse('no header host in the rule of a tenant', 'one');
+    }
     return [name.toLowerCase(), field.read(headerField)] as const;
   });
   return { url: readUrl(fields.required(urlName)), headers, tls: readStepTls(fields.optional('tls')) };
@@ -104,6 +107,7 @@ function readUrl(field: FileField): HttpTarget['url'] {
   const url = field.read(httpFields.shape.url);
   const text = url.outline.startsWith(secretMark) ? `https://${url.outline}` : url.outline;
   if (!/^https?:\/\/[^\s/\\?#{}@]+([/?]|$)/i.test(text)) field.refuse(expectedOf(httpFields.shape.url), 'another text');
+  else checkServer(field, url.outline);
   const nameless = countNameless(url.outline.replaceAll(/\{[^{}]*\}/g, 'x'));
   return (message) => {
     const pieces = url.piecesOf(message);

@@ -3,7 +3,7 @@ import { ClusterError, readField } from '../../../core/errors.js';
 import { toJson } from '../../../core/plain-json.js';
 import type { RuleContext, RuleMessage, RuleStep, RuleValue } from '../api.js';
 import type { FileField, FileMap } from '../fields/file-field.js';
-import { secretMark } from '../fields/read-secret.js';
+import { checkServer, secretMark } from '../fields/read-secret.js';
 import { describe } from '../fields/yaml-nodes.js';
 import { addressField, mailFields, notifyFields } from '../options.js';
 import { readHttpTarget, sendRequest } from './http.js';
@@ -76,7 +76,7 @@ function readMail(field: FileField, outer: NotifyMap): Send {
   const url = server.outline.startsWith(secretMark) ? `smtp://${server.outline}` : server.outline;
   if (!/^smtps?:\/\/[^\s/?{}@]+\/?$/i.test(url)) {
     fields.required('server').refuse(expectedOf(mailFields.shape.server), 'another text');
-  }
+  } else checkServer(fields.required('server'), server.outline);
   const from = readAddress(fields.required('from'));
   const to = fields.required('to').items(expectedOf(mailFields.shape.to)).map(readAddress);
   const [subject, timeoutMs] = [outer.get('subject'), outer.get('timeoutMs')];

@@ -1,5 +1,7 @@
+import { isOnlineTopic } from '../../../cluster/access/tenant-bus.js';
 import type { RuleStep, RuleValue } from '../api.js';
 import type { FileField } from '../fields/file-field.js';
+import { textOf } from '../fields/yaml-nodes.js';
 import { actionFields } from '../options.js';
 import { countHop } from '../rule-hops.js';
 import { ignoreOutput, publishOutput, withStepId } from './step-parts.js';
@@ -9,7 +11,13 @@ import { ignoreOutput, publishOutput, withStepId } from './step-parts.js';
  * that a ring of rules ends.
  */
 export const to: RuleStep<RuleValue<string>> = {
-  read: (field: FileField) => field.read(actionFields.to),
+  read: (field: FileField) => {
+    const topic = textOf(field.node);
+    if (field.scope.secrets.reach !== undefined && isOnlineTopic(topic.startsWith('/') ? topic : `/${topic}`)) {
+      field.refuse('another topic, because only a gateway says that a device is online', topic);
+    }
+    return field.read(actionFields.to);
+  },
   compile: (topicOf, context) => ({
     kind: 'publish',
     handle(message, output) {

@@ -83,7 +83,7 @@ export function* scalarsOf(
   path: FieldPath = [],
 ): Generator<readonly [FieldPath, Scalar]> {
   if (isScalar(node)) yield [path, node];
-  else if (isAlias(node)) yield* scalarsOf(document, node.resolve(document.tree) ?? null, path);
+  else if (isAlias(node)) yield* scalarsOf(document, document.resolve(node) ?? null, path);
   else if (isSeq(node)) for (const [at, item] of node.items.entries()) yield* scalarsOf(document, item, [...path, at]);
   else if (isMap(node)) {
     for (const { key, value } of node.items) yield* scalarsOf(document, value, [...path, String(key)]);

@@ -27,7 +27,7 @@ export function openDocument(resource: StoredResource, warn?: (message: string) 
   };
   return {
     name: id.slice(id.indexOf('/') + 1),
-    ...(tenant !== undefined && { tenant }),
+    ...(tenant !== undefined && { tenant, isDraft: revision === 0 }),
     fields: read(value),
     texts: read(typed),
     files,
@@ -46,9 +46,9 @@ export function selectsNodes({ source }: ResourceDocument): boolean {
   return parseOne(source).tree.has('nodes');
 }
 
-/** Whether a stored document has the field `tenant`. */
-export function namesTenant(resource: StoredResource): boolean {
-  return parseOne(sourceOf(resource)).tree.has('tenant');
+/** Whether the YAML of a document has the field `tenant`. */
+export function namesTenant(source: string): boolean {
+  return parseOne(source).tree.has('tenant');
 }
 
 /** The fields that belong to the kind, sorted by name. */
@@ -98,8 +98,10 @@ interface Mention {
 /** The field or list item that the message names first, or a part of it that the message names too. */
 function findNamed(node: unknown, message: string, isRoot = false): Mention | undefined {
   if (isScalar(node)) {
-    const word = (node.source ?? '').slice(0, 200).replaceAll(/[$()*+.?[\\\]^{|}]/g, String.raw`\$&`);
-    const index = word === '' ? -1 : message.search(new RegExp(`(?<![\\w/])${word}(?![\\w/])`));
+    const text = (node.source ?? '').slice(0, 200);
+    if (text === '' || !message.includes(text)) return undefined;
+    const word = text.replaceAll(/[$()*+.?[\\\]^{|}]/g, String.raw`\$&`);
+    const index = message.search(new RegExp(`(?<![\\w/])${word}(?![\\w/])`));
     return index < 0 ? undefined : { index, offset: node.range?.[0] ?? 0 };
   }
   if (isPair(node)) {

@@ -1,6 +1,7 @@
 import { isRecord } from '../../../config/faults.js';
 import { isPlainSecret } from '../../../config/secret-text.js';
 import { simplify } from '../../../config/similar-names.js';
+import { findYamlLimits } from '../../../config/yaml-limits.js';
 import type { ResourceSource } from '../api.js';
 import { readSources } from '../read-sources.js';
 import { kindOf } from '../stored-resource.js';
@@ -21,8 +22,9 @@ const olderSecrets: ReadonlyMap<string, RegExp> = new Map([
 
 /** Names the first secret that an older node would read in another way than this version, with its place; else `undefined`. */
 export async function findVariableSecret(sources: readonly ResourceSource[]): Promise<string | undefined> {
-  // The node reports the mistakes of the files.
-  const { drafts } = await readSources(sources, () => '');
+  // The node reports the mistakes of the files. This also runs at a console, whose heap is not known here.
+  const reading = { limits: findYamlLimits(0) };
+  const { drafts } = await readSources(sources, () => '', reading);
   for (const { resource, file, line } of drafts.values()) {
     const kind = kindOf(resource.id);
     const secrets = olderSecrets.get(kind);

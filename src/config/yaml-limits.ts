@@ -1,0 +1,94 @@
+import { type CST, type Document, isAlias, isCollection, isNode, isPair, isScalar, Lexer, type Parser } from 'yaml';
+
+/** What one document from outside may cost. A token takes up to 500 bytes while its document is read. */
+export interface YamlLimits {
+  /** Names, values, signs, comments, line ends and escapes. It also limits the names and values that aliases repeat. */
+  readonly tokensMax: number;
+  /** Characters. It also limits those that aliases repeat. */
+  readonly lengthMax: number;
+  /** Aliases and tags together. Some work for each of them searches the whole document. */
+  readonly marksMax: number;
+}
+
+/** Ends the reading at an offset of the text. `excess` says what the document has too much of. */
+export type RefuseExcess = (offset: number, excess: string) => never;
+
+/** The parser and most readers of a tree are recursive. */
+const depthMax = 100;
+
+/** The limits for an operator: one document fills at most a quarter of the heap. A heap limit of 0 is unknown, and counts as a small one. */
+export function findYamlLimits(heapLimitBytes: number): YamlLimits {
+  return { tokensMax: Math.max(100_000, Math.floor(heapLimitBytes / 2048)), lengthMax: 4_000_000, marksMax: 10_000 };
+}
+
+/** Like `parser.parse`, but it counts each token before the parser gets it. So no tree is built of a document beyond the limits. */
+export function* parseWithin(
+  parser: Parser,
+  text: string,
+  { tokensMax, lengthMax, marksMax }: YamlLimits,
+  refuse: RefuseExcess,
+): Generator<CST.Token> {
+  let [start, tokens, marks] = [0, 0, 0];
+  let isText = false;
+  for (const token of new Lexer().lex(text)) {
+    const { offset } = parser;
+    tokens += weigh(token, isText);
+    if (!isText && (token.startsWith('*') || token.startsWith('!'))) marks += 1;
+    if (offset + token.length - start > lengthMax) refuse(offset, `${lengthMax} characters`);
+    if (tokens > tokensMax) refuse(offset, `${tokensMax} tokens (names, values, signs and line ends)`);
+    if (marks > marksMax) refuse(offset, `${marksMax} aliases and tags`);
+    // The stack also has the document, and the value that is being read.
+    if (parser.stack.length > depthMax + 2) refuse(offset, `${depthMax} levels`);
+    isText = !isText && token === textMark;
+    for (const done of parser.next(token)) {
+      if (done.type === 'document') [start, tokens, marks] = [offset, 0, 0];
+      yield done;
+    }
+  }
+  yield* parser.end();
+}
+
+/** The lexer puts it before each text without quotes. */
+const textMark = '\u001F';
+
+/** One long text is one token for the lexer, but each of its lines and escapes costs like a token. */
+function weigh(token: string, isText: boolean): number {
+  if (!isText && (token === textMark || token.startsWith(' '))) return 0;
+  const sign = !isText && token.startsWith('"') ? /[\n\\]/g : /\n/g;
+  let weight = 1;
+  if (token.length > 1) while (sign.test(token)) weight += 1;
+  return weight;
+}
+
+interface Size {
+  nodes: number;
+  length: number;
+  depth: number;
+}
+
+/** Measures a document with its aliases written out. The parser's own limit overlooks long texts and empty lists. */
+export function checkAliases(
+  { contents }: Document.Parsed,
+  { tokensMax, lengthMax }: YamlLimits,
+  refuse: RefuseExcess,
+): void {
+  const anchors = new Map<string, Size>();
+  const measure = (node: unknown): Size => {
+    if (isAlias(node)) return anchors.get(node.source) ?? { nodes: 1, length: 0, depth: 0 };
+    const size = { nodes: 1, length: isScalar(node) ? (node.source?.length ?? 0) : 0, depth: 0 };
+    if (isNode(node) && node.anchor !== undefined) anchors.set(node.anchor, size);
+    if (!isCollection(node)) return size;
+    const offset = node.range?.[0] ?? 0;
+    for (const part of node.items.flatMap((item) => (isPair(item) ? [item.key, item.value] : [item]))) {
+      const { nodes, length, depth } = measure(part);
+      size.nodes += nodes;
+      size.length += length;
+      size.depth = Math.max(size.depth, depth + 1);
+      if (size.nodes > tokensMax) refuse(offset, `${tokensMax} names and values, with those that aliases repeat`);
+      if (size.length > lengthMax) refuse(offset, `${lengthMax} characters, with those that aliases repeat`);
+      if (size.depth > depthMax) refuse(offset, `${depthMax} levels`);
+    }
+    return size;
+  };
+  measure(contents);
+}
