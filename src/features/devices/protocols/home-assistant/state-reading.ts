@@ -23,7 +23,8 @@ export class StateReading {
   readonly #devices: ReadonlyMap<string, AnnouncedDevice>;
   readonly #isLive: boolean;
   readonly #nowMs: number;
-  readonly #budget = { steps: 1_000_000 };
+  /** About 50 ms of the slowest steps. */
+  readonly #budget = { steps: 150_000 };
   readonly #inputs = new Map<LastPayload, TemplateInput>();
   readonly #news = new Map<string, News>();
 

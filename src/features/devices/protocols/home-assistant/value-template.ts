@@ -1,7 +1,7 @@
 import { BoundedMap } from '../../../../core/collections/bounded-map.js';
 import { readStatements } from './jinja/statements.js';
 import { splitTemplate } from './jinja/tokens.js';
-import { Run, toText, unsupported } from './jinja/values.js';
+import { failure, Run, toText, unsupported } from './jinja/values.js';
 
 /** What a template reads. */
 export interface TemplateInput {
@@ -25,6 +25,11 @@ const stepsMax = 50_000;
 const lengthMax = 4000;
 const wordsMax = 1500;
 
+/** To make an error takes as long as this many steps. */
+const failureSteps = 200;
+/** It is made once, because thousands of templates may read one message. */
+const usedUp = failure('other templates have used all steps of this message');
+
 /** The devices of one maker send the same few templates. */
 const templates = new BoundedMap<string, ValueTemplate>(1024);
 
@@ -40,6 +45,7 @@ function compile(text: string): ValueTemplate {
   if (text.split(/\w+|\S/).length > wordsMax) throw unsupported(`more than ${wordsMax} words and signs`);
   const body = readStatements(splitTemplate(text));
   return ({ value, json, more = {}, nowMs = 0, budget = { steps: stepsMax } }) => {
+    if (budget.steps <= 0) throw usedUp;
     const steps = Math.min(stepsMax, budget.steps);
     const run = new Run(new Map(Object.entries(more)).set('value', value).set('value_json', json), nowMs, steps);
     const output: unknown[] = [];
@@ -47,6 +53,9 @@ function compile(text: string): ValueTemplate {
       body(run, output);
       // A message without the fields of a template is meant for other entities. A text with holes would replace a good value.
       return json !== undefined && output.includes(undefined) ? undefined : toResult(run, output);
+    } catch (error) {
+      budget.steps -= failureSteps;
+      throw error;
     } finally {
       budget.steps -= steps - Math.max(0, run.stepsLeft);
     }

@@ -42,6 +42,23 @@ function ofText(run: (text: string, call: Call) => unknown): Callable {
   return (value, call) => (value === undefined ? undefined : run(toText(value), call));
 }
 
+/** For work on each character, which is slower than a copy. */
+function ofCharacters(run: (text: string, call: Call) => unknown): Callable {
+  return ofText((text, call) => {
+    call.run.pay(
+      call.list.reduce((sum: number, one) => sum + (typeof one === 'string' ? one.length : 0), text.length) / 4,
+    );
+    return run(text, call);
+  });
+}
+
+function fromJson(text: string, { run }: Call): unknown {
+  const value = findJson(text);
+  // The parser has made an error.
+  if (value === undefined) run.pay(200);
+  return value;
+}
+
 function ofList(run: (items: readonly unknown[], call: Call) => unknown): Callable {
   return (value, call) => {
     if (typeof value === 'string') call.run.pay(value.length);
@@ -110,11 +127,13 @@ function split(text: string, call: Call): readonly string[] {
 }
 
 function strip(sides: 'start' | 'end' | 'both'): Callable {
-  return ofText((text, { list: [given] }) => {
+  return ofText((text, { run, list: [given] }) => {
+    run.pay(toText(given).length / 4);
     const unwanted = new Set(toText(given ?? ' \t\r\n'));
     let [start, end] = [0, text.length];
     if (sides !== 'end') while (start < end && unwanted.has(text.charAt(start))) start += 1;
     if (sides !== 'start') while (end > start && unwanted.has(text.charAt(end - 1))) end -= 1;
+    run.pay((text.length - end + start) / 4);
     return text.slice(start, end);
   });
 }
@@ -220,7 +239,7 @@ const ofTexts: Readonly<Record<string, Callable>> = {
   lower: ofText((text) => text.toLowerCase()),
   upper: ofText((text) => text.toUpperCase()),
   capitalize: ofText(capitalize),
-  title: ofText((text) => text.replaceAll(/\p{L}+/gu, capitalize)),
+  title: ofCharacters((text) => text.replaceAll(/\p{L}+/gu, capitalize)),
   replace: ofText((text, { run, list: [from, to, most = -1] }) =>
     join(split(text, { run, list: [toText(from), most], named: {} }), toText(to), run),
   ),
@@ -258,10 +277,10 @@ export const filters: Readonly<Record<string, Callable>> = {
   string: ofText((text) => text),
   trim: strip('both'),
   truncate: ofText(truncate),
-  format: ofText((text, { run, list }) => formatWithPercent(run, text, list)),
+  format: ofCharacters((text, { run, list }) => formatWithPercent(run, text, list)),
   tojson: toJsonText,
   to_json: toJsonText,
-  from_json: ofText((text) => findJson(text)),
+  from_json: ofText(fromJson),
   length,
   count: length,
   items: pairsOf,
@@ -283,7 +302,8 @@ export const filters: Readonly<Record<string, Callable>> = {
   regex_replace: ofText(replaceMatches),
   timestamp_utc: toTime,
   timestamp_local: toTime,
-  timestamp_custom: (value, { list: [form = '%Y-%m-%d %H:%M:%S'] }) => {
+  timestamp_custom: (value, { run, list: [form = '%Y-%m-%d %H:%M:%S'] }) => {
+    run.pay(toText(form).length / 4);
     const time = timeToValue(toTimeMs(value));
     return time && formatTime(time, toText(form));
   },
@@ -308,8 +328,8 @@ export const methods: Readonly<Record<string, Callable>> = {
   find: ofText((text, { list }) => text.indexOf(toSought(list[0]))),
   isdigit: ofText((text) => /^\d+$/.test(text)),
   join: ofText((text, { run, list }) => join(toList(list[0]), text, run)),
-  format: ofText((text, { run, list }) => formatWithBraces(run, text, list)),
-  strftime: ofText((time, { list }) => formatTime(time, toText(list[0]))),
+  format: ofCharacters((text, { run, list }) => formatWithBraces(run, text, list)),
+  strftime: ofCharacters((time, { list }) => formatTime(time, toText(list[0]))),
   isoformat: (time) => time,
   timestamp: (time) => findNumber(toTimeMs(time) / 1000),
 };
