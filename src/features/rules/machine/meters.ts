@@ -76,7 +76,9 @@ function undo(meter: Meter, reading: number): number {
 }
 
 /** Says whether the meter jumps back to its old total, so that its restart was a wrong reading. */
-function isBackAt(total: number, { from, step = Infinity, before }: Meter, reading: number): boolean {
+function isBackAt(total: number, { from, step, before }: Meter, reading: number): boolean {
+  // Without an increase so far, the one since the old total stands for it.
+  if (step === undefined) return reading > total && reading - from > sureStepsMax * (reading - total);
   return isNear(total, reading) && reading - from > (before === undefined ? stepsMax : sureStepsMax) * step;
 }
 

@@ -114,6 +114,8 @@ describe('delta', () => {
     ['a counter that starts again after every second reading', [5, 10, 5, 10, 5, 10], 25],
     ['a counter that climbs to its old total', [99, 100, 1, 2, 100], 101],
     ['two different readings that are far too low', [50_000, 12, 13, 50_003], 3],
+    ['a second reading that is far too low', [50_000, 12, 50_003], 3],
+    ['two low readings after an increase', [50_000, 50_001, 12, 13, 50_003], 3],
     ['one reading that is far too high', [50_000, 50_001, 65_535, 50_002, 50_003], 3],
     ['one reading that is a little too high', [50_000, 50_001, 52_000, 50_001, 50_003], 3],
     ['a second reading that is far too high', [50_000, 65_535, 65_535, 50_002], 2],
