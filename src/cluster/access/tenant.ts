@@ -1,5 +1,5 @@
 import type { Resolved } from '../../config/field.js';
-import { fields, list, size, text } from '../../config/kinds.js';
+import { count, fields, list, size, text } from '../../config/kinds.js';
 import { type Payer, type Quotas, quotaNames } from './machine/quotas.js';
 import { quotaFields } from './quota-fields.js';
 import { toClusterName } from '../../core/tenant-names.js';
@@ -16,6 +16,8 @@ export const tenantFields = fields({
     }),
     { expected: "a list of texts, such as ['https://hooks.example.com']" },
   ),
+  /** Its devices that have an entry, in the whole cluster. @defaultValue no limit */
+  registeredDevicesMax: count({ least: 0 }),
   /** The most that each of its streams keeps. */
   streamBytesMax: size({ usual: '256MiB' }),
 });

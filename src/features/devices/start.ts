@@ -53,6 +53,7 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
       isStrict: copiesOf(node) !== undefined,
       secrets,
       rpc,
+      findRegisteredMax: (tenant) => parts.access.findTenant(tenant)?.registeredDevicesMax,
       wire: new DirectoryWire(createMsgpackCodec({ codeGeneration: false }), createViewingCodec()),
       holders: new Holders(node),
       history: {

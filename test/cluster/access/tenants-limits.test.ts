@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { noQuotas } from '../../../src/cluster/access/machine/quotas.js';
 import { Usage } from '../../../src/cluster/access/usage.js';
 import { UserQuotas } from '../../../src/features/broker/user-quotas.js';
+import { loadDevices } from '../../../src/features/devices/api/directory.js';
 import { concernsOf } from '../../../src/host/concerns.js';
 import { resourceContract } from '../../../src/state/resources/operations.js';
 import { message } from '../../features/broker/broker-fixture.js';
@@ -66,8 +67,9 @@ describe('the share of a tenant', function suite() {
     await site.plant.apply(...names.map((name) => account(name)));
     const reader = await site.connect('admin@acme', 'reader');
     await subscribe(reader, 'revoked/#');
-    for (const name of names)
+    for (const name of names) {
       (await site.connect(`${name}@acme`, name)).send(message(`$delayed/9/revoked/${name}`, 'x', 1));
+    }
     await site.plant.pass(500);
     await site.plant.apply(account('rekeyed').replace(key, `new ${key}`), account('promoted', ", subscribe: ['/a']"));
     await site.plant.pass(10_000);
@@ -78,6 +80,30 @@ describe('the share of a tenant', function suite() {
         .match(/revoked\/\w+/g),
       ['revoked/promoted', 'revoked/other'],
     );
+  });
+
+  it('limits its registered devices, also those that come together or register themselves', async () => {
+    const { plant, node } = site;
+    await plant.apply(
+      '{ kind: tenant, name: small, registeredDevicesMax: 2 }',
+      `{ kind: account, name: admin, tenant: small, ${allRights} }`,
+      '{ kind: product, name: open, tenant: small, ifUnknown: register }',
+    );
+    const put = async (id: string, user = 'admin@small'): Promise<number> =>
+      (await site.relay(user, 'devices/put', { device: `p/${id}`, entry: { labels: { by: user } } })).status;
+    assert.deepEqual([await put('a', 'admin@acme'), await put('a')], [200, 200]);
+    const together = ['b', 'c', 'd'].map((id) => node.devices.put(`tenant--small.p/${id}`));
+    const results = await plant.settle(Promise.allSettled(together));
+    assert.equal(results.filter(({ status }) => status === 'fulfilled').length, 1);
+    await plant.pass(20_000);
+    await assert.rejects(plant.settle(node.devices.put('tenant--small.p/e')), /registeredDevicesMax/);
+    assert.deepEqual([await put('a'), await put('e', 'admin@acme')], [200, 200]);
+    const directory = await plant.settle(loadDevices(node));
+    const logIn = (): Promise<string> =>
+      plant.settle(directory.login({ device: { product: 'tenant--small.open', id: 'x' } }));
+    assert.equal(await logIn(), 'not-authorized');
+    await plant.settle(node.devices.remove('tenant--small.p/a'));
+    assert.equal(await logIn(), 'admitted');
   });
 
   it('counts subscriptions and pings for its rate', async () => {

@@ -32,6 +32,11 @@ export function createPlainHost(bus: BusApi, clock: Clock, name: string): Gatewa
       onPlainSecret: () => undefined,
     },
     { slots: [0], slotOf: () => 0, call: () => new Promise<never>(() => {}) },
-    { visit: async () => false, findHolder: async () => undefined, isKnown: async () => false },
+    {
+      visit: async () => false,
+      findHolder: async () => undefined,
+      isKnown: async () => false,
+      register: async () => true,
+    },
   );
 }

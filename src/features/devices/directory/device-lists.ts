@@ -16,6 +16,12 @@ export interface ListSources {
   readonly holders: Pick<Holders, 'list' | 'count'>;
 }
 
+/** A filter for a count between nodes. */
+export interface CountFilter extends ScopedFilter {
+  /** Selects the devices of this tenant that have an entry, whatever their state is. */
+  readonly registeredOf?: string;
+}
+
 const states = ['online', 'offline', 'silent', 'unknown'] as const;
 const slotsAtOnce = 8;
 
@@ -69,6 +75,15 @@ function nameOf({ device }: DeviceInfo): string {
 /** Counts the devices of each state. */
 export async function countDevices(sources: ListSources, filter: ScopedFilter): Promise<Record<DeviceState, number>> {
   checkFilter(filter);
+  return countByState(sources, filter);
+}
+
+/** Counts the devices of a filter with `registeredOf`. A node that does not know this field counts by the rest of the filter. */
+export async function countRegistered(sources: ListSources, filter: CountFilter): Promise<number> {
+  return Object.values(await countByState(sources, filter)).reduce((sum, count) => sum + count, 0);
+}
+
+async function countByState(sources: ListSources, filter: ScopedFilter): Promise<Record<DeviceState, number>> {
   const { answers, rest } = await askNodes(sources, sources.holders.count(filter));
   // A slot that moves may be in two answers.
   const bySlot = new Map(answers.flatMap(({ counts }) => counts));

@@ -5,6 +5,7 @@ import { findName, refToName } from './device-name.js';
 import type { Owners } from './directory-calls.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
 import type { HeldDevices } from './held-devices.js';
+import { fullText } from './registrations.js';
 import { openEntry } from './sealed-secrets.js';
 
 /** A device that wants to come online. With `verify` it has to prove a secret. */
@@ -16,6 +17,9 @@ export interface Applicant {
   readonly verify?: (secrets: Readonly<Record<string, string>>) => boolean;
 }
 
+/** Gives a device an empty entry. False if its tenant has no room. */
+export type Register = (name: string) => Promise<boolean>;
+
 type Refusal = readonly [verdict: DeviceVerdict, why: string];
 
 /** Decides by the directory and the product which devices may connect. It needs no registry. */
@@ -23,11 +27,13 @@ export class DeviceLogins {
   readonly #context: DirectoryContext;
   readonly #owners: Owners;
   readonly #held: HeldDevices;
+  readonly #register: Register;
 
-  constructor(context: DirectoryContext, owners: Owners, held: HeldDevices) {
+  constructor(context: DirectoryContext, owners: Owners, held: HeldDevices, register: Register) {
     this.#context = context;
     this.#owners = owners;
     this.#held = held;
+    this.#register = register;
   }
 
   /** Never rejects. */
@@ -55,7 +61,7 @@ export class DeviceLogins {
     }
     if (isPartial && record.entryRevision === undefined) return this.#withoutRecord(applicant);
     if (ifUnknown === 'refuse') return ['not-authorized', 'it is not in the directory'];
-    if (ifUnknown === 'register') await this.#owners.call(name, 'put', { entry: {}, bySelf: true });
+    if (ifUnknown === 'register' && !(await this.#register(name))) return ['not-authorized', fullText];
     return undefined;
   }
 

@@ -18,7 +18,7 @@ import type {
 } from '../api.js';
 import { failure, gatewayErrorToOutcome } from './command-outcome.js';
 import { traceCommand } from './command-spans.js';
-import { DeviceLogins } from './device-logins.js';
+import { DeviceLogins, type Register } from './device-logins.js';
 import { findName, refToName } from './device-name.js';
 import type { Order } from './device-record.js';
 import type { Owners } from './directory-calls.js';
@@ -32,6 +32,7 @@ import { busRootOf, findTenant, toClusterName } from '../../../core/tenant-names
 export interface HostPeers extends VisitPeers {
   /** Whether a device has an entry or latest values. */
   readonly isKnown: (name: string) => Promise<boolean>;
+  readonly register: Register;
 }
 
 /** What the gateways of a node tell the cluster. It publishes `online` and `offline`, and has one responder for all command topics. */
@@ -53,7 +54,7 @@ export class GatewayHost {
     this.held = new HeldDevices(context, owners);
     this.#peers = peers;
     this.visits = new DeviceVisits(context, owners, this.held, peers);
-    this.#logins = new DeviceLogins(context, owners, this.held);
+    this.#logins = new DeviceLogins(context, owners, this.held, peers.register);
   }
 
   /** A gateway starts. It calls the returned function when it stops. */

@@ -36,6 +36,7 @@ import { type DeviceEdge, EdgeDevices } from './edge-devices.js';
 import { followOldNodes } from './follow-old-nodes.js';
 import { GatewayHost } from './gateway-host.js';
 import { type RecordIndex, tokenSecret } from './record-index.js';
+import { fullText, Registrations } from './registrations.js';
 import { ValueBackups } from './value-backups.js';
 import type { SlotQueries } from './slot-queries.js';
 
@@ -43,6 +44,8 @@ import type { SlotQueries } from './slot-queries.js';
 export interface NodeDevicesDeps extends OwnerDeps {
   readonly history: HistorySources;
   readonly rpc: RpcManager;
+  /** The `registeredDevicesMax` of a tenant. */
+  readonly findRegisteredMax: (tenant: string) => number | undefined;
 }
 
 /** The devices of the cluster, seen from one node. */
@@ -53,6 +56,7 @@ export class NodeDevices implements Devices {
   readonly #sources: ListSources;
   readonly index: RecordIndex;
   readonly #search: DeviceSearch;
+  readonly #registrations: Registrations;
   readonly #context: DirectoryContext;
   readonly #deps: NodeDevicesDeps;
   readonly #owner: DirectoryOwner;
@@ -66,7 +70,9 @@ export class NodeDevices implements Devices {
     this.#owner = new DirectoryOwner(context, deps);
     this.queries = this.#owner.queries;
     this.#sources = { context, owners: this.#owner, holders: deps.holders };
+    this.#registrations = new Registrations(this.#sources, deps.findRegisteredMax);
     this.host = new GatewayHost(context, this.#owner, {
+      register: async (name) => (await this.#registrations.put(name, { entry: {}, bySelf: true })) !== 'full',
       visit: (node, visit) => deps.holders.visit(node, visit),
       findHolder: (name) => deps.holders.find(name),
       isKnown: async (name) =>
@@ -102,11 +108,17 @@ export class NodeDevices implements Devices {
   async put(device: DeviceName, entry: DeviceEntry = {}): Promise<'added' | 'changed' | 'unchanged'> {
     const name = toName(device);
     checkEntry(name, entry);
-    return this.#owner.call(name, 'put', { entry, bySelf: false });
+    const result = await this.#registrations.put(name, { entry, bySelf: false });
+    if (result !== 'full') return result;
+    this.#context.count('refused');
+    throw new ClusterError('rejected', `the device is not added: ${fullText}`);
   }
 
   async remove(device: DeviceName): Promise<boolean> {
-    return this.#owner.call(toName(device), 'remove', undefined);
+    const name = toName(device);
+    const wasThere = await this.#owner.call(name, 'remove', undefined);
+    if (wasThere) this.#registrations.onRemoved(name);
+    return wasThere;
   }
 
   async kick(device: DeviceName): Promise<boolean> {

@@ -1,6 +1,8 @@
 import { mergeKeys } from '../../../core/collections/sorted-pages.js';
+import { findTenant } from '../../../core/tenant-names.js';
 import type { DeviceInfo, DeviceState } from '../api.js';
 import { matches, matchesName, type ScopedQuery, type StateEvent, toInfo, toStateEvent } from './device-info.js';
+import type { CountFilter } from './device-lists.js';
 import { type DeviceRecord, readHead } from './device-record.js';
 import { refToName } from './device-name.js';
 import { type NodeCalls, type OwnerCalls, statesPerPage } from './directory-calls.js';
@@ -38,8 +40,15 @@ export class SlotQueries {
     return infos;
   }
 
-  async count(slot: number, query: ScopedQuery): Promise<Record<DeviceState, number>> {
+  async count(slot: number, query: CountFilter): Promise<Record<DeviceState, number>> {
     const counts = { online: 0, offline: 0, silent: 0, unknown: 0 };
+    if (query.registeredOf !== undefined) {
+      await this.#scan(slot, (name) => {
+        if (findTenant(name) !== query.registeredOf) return;
+        if (this.#records.read(name).entry !== undefined) counts.unknown += 1;
+      });
+      return counts;
+    }
     if (query.scope !== undefined || query.parent !== undefined || Object.keys(query.labels ?? {}).length > 0) {
       await this.#select(slot, query, '', ({ state }) => (counts[state] += 1) > 0);
       return counts;

@@ -138,8 +138,10 @@ describe('the device directory', () => {
     const log = await cluster.settle(devices.log('p/a'));
     assert.deepEqual(
       log.map(({ kind }) => kind),
-      ['connected', 'dropped', 'dropped', ...Array.from({ length: 8 }, () => 'unreadable'), 'disconnected'],
+      ['connected', 'dropped', 'dropped', ...Array.from({ length: 8 }, () => 'unreadable'), 'dropped', 'disconnected'],
     );
+    // The owner of the record has ended the stored value `on`.
+    assert.match(`${log.at(-2)?.text}`, /^a device has at most 256 latest values/);
     assert.match(`${log[1]?.text}; ${log[2]?.text}`, /^big is too large.*; a device has at most 256 latest values/);
   });
 
