@@ -1,9 +1,11 @@
 import type { ASTNode, Environment } from '@marcbachmann/cel-js';
-import { ClusterError } from '../core/errors.js';
+import { ClusterError, withoutCode } from '../core/errors.js';
 import type { PlacedText, ReportFault, RuleFunctions, RuleMessage, RuleValue, WallClock } from './api.js';
+import { type Budget, errorSteps } from './budget.js';
 import { createEnvironment, firstLine } from './environment.js';
 import { collectNames, compileFast, type FastValue, isScalar } from './fast-expression.js';
 import { explainMistake, findDate, repairSpaces, runtimeHint } from './expression-mistakes.js';
+import { findUnmetered } from './metered-expression.js';
 import { toData, toReadable } from './plain-values.js';
 import { parseExpression } from './parse-expression.js';
 
@@ -17,6 +19,8 @@ export interface ExpressionScope {
   readonly clock: WallClock;
   /** Is told what works, but should be changed. */
   readonly warn?: ((doubt: string) => void) | undefined;
+  /** Limits the work of the expressions of a tenant. */
+  readonly budget?: Budget | undefined;
 }
 
 /**
@@ -54,6 +58,11 @@ export class ExpressionCompiler {
   /** The names that expressions can use. */
   get names(): readonly string[] {
     return this.#names;
+  }
+
+  /** What limits the work of the expressions, if they belong to a tenant. */
+  get budget(): Budget | undefined {
+    return this.#scope.budget;
   }
 
   /** A compiler that knows these names too. Their values are in `variables` of the message. */
@@ -104,15 +113,23 @@ export class ExpressionCompiler {
   /** The type of a correct expression. */
   #check(placed: PlacedText): string | undefined {
     const { valid, error, type = 'dyn' } = this.#environment.check(placed.text);
-    const mistake = findDate(placed.text) ?? (valid ? undefined : explainMistake(placed.text, error, this.#names));
+    const mistake =
+      findDate(placed.text) ??
+      (valid ? this.#findUnmetered(placed.text) : explainMistake(placed.text, error, this.#names));
     if (mistake === undefined) return type;
     this.#report(placed.place(mistake.offset), mistake.expected, mistake.found);
     return undefined;
   }
 
+  #findUnmetered(text: string): ReturnType<typeof findUnmetered> {
+    return this.budget && findUnmetered(this.#environment.parse(text).ast);
+  }
+
   #run(text: string): RuleValue {
-    const run = parseExpression(this.#environment, text, this.#scope.warn);
+    const { warn, budget } = this.#scope;
+    const run = parseExpression(this.#environment, text, warn, budget);
     collectNames(run.ast, this.used);
+    if (budget !== undefined) return this.#runInBudget(text, run, budget);
     const fast = compileFast(run.ast, (name) => this.#nameToValue(name));
     const full = this.#runInLibrary(text, run);
     if (fast === undefined) return full;
@@ -131,12 +148,34 @@ export class ExpressionCompiler {
     return (message) => message.captures[name];
   }
 
+  #runInBudget(text: string, run: (context: Record<string, unknown>) => unknown, budget: Budget): RuleValue {
+    const startSteps = 10 + this.#names.length;
+    const evaluate = this.#runInLibrary(text, (context) => {
+      budget.spend(startSteps);
+      const result = run(context);
+      budget.weigh(result);
+      return result;
+    });
+    return (message) => {
+      budget.begin();
+      try {
+        return evaluate(message);
+      } catch (error) {
+        const { refusal } = budget;
+        throw refusal ? new ClusterError(refusal.code, `${text.slice(0, 80)}: ${withoutCode(refusal.message)}`) : error;
+      }
+    };
+  }
+
   #runInLibrary(text: string, run: (context: Record<string, unknown>) => unknown): RuleValue {
     const evaluate = (message: RuleMessage): unknown => toData(run(toContext(message, this.#clock)));
     return (message) => {
       try {
         return evaluate(message);
       } catch (error) {
+        // The search for what the language cannot read walks through all values.
+        this.budget?.spend(errorSteps + text.length);
+        this.budget?.weigh([message.value, message.variables]);
         const value = toReadable(message.value);
         const variables = Object.entries(message.variables ?? {}).map(
           ([name, one]) => [name, toReadable(one)] as const,

@@ -1,7 +1,9 @@
 import type { ASTNode, Environment, ParseResult } from '@marcbachmann/cel-js';
 import { errorText } from '../core/errors.js';
 import { ownTimestamp } from './built-in-functions.js';
+import type { Budget } from './budget.js';
 import { withLongIntegers } from './long-integers.js';
+import { isNode, meterExpression } from './metered-expression.js';
 import { toPattern } from './patterns.js';
 
 /** The library does not let its own `matches` be replaced, so calls are renamed to this. */
@@ -24,8 +26,9 @@ export function parseExpression(
   environment: Environment,
   text: string,
   warn?: (doubt: string) => void,
+  budget?: Budget,
 ): ParsedExpression {
-  const usual = parse(environment, text, warn);
+  const usual = parse(environment, text, warn, budget);
   let lenient: ParseResult | undefined;
   const run = (context: Record<string, unknown>): unknown => {
     try {
@@ -33,7 +36,7 @@ export function parseExpression(
     } catch (error) {
       if (!/^no such overload: .*string/.test(errorText(error))) throw error;
       try {
-        return (lenient ??= parse(withLongIntegers(environment), text))(context);
+        return (lenient ??= parse(withLongIntegers(environment), text, undefined, budget))(context);
       } catch {
         // The text was no long integer, and the first error names the types.
         throw error;
@@ -43,7 +46,7 @@ export function parseExpression(
   return Object.assign(run, { ast: usual.ast });
 }
 
-function parse(environment: Environment, text: string, warn?: (doubt: string) => void): ParseResult {
+function parse(environment: Environment, text: string, warn?: (doubt: string) => void, budget?: Budget): ParseResult {
   const run = environment.parse(text);
   const visit = (node: unknown): void => {
     if (Array.isArray(node)) return node.forEach(visit);
@@ -57,6 +60,7 @@ function parse(environment: Environment, text: string, warn?: (doubt: string) =>
     visit(node.args);
   };
   visit(run.ast);
+  if (budget !== undefined) meterExpression(run.ast, budget);
   return run;
 }
 
@@ -71,8 +75,4 @@ function findDoubt(pattern: ASTNode | undefined): string | undefined {
     // Earlier releases started such a rule, and failed only the messages that reached the pattern.
     return errorText(error);
   }
-}
-
-function isNode(value: unknown): value is ASTNode {
-  return typeof value === 'object' && value !== null && 'op' in value && 'args' in value;
 }

@@ -1,5 +1,5 @@
 import { Optional } from '@marcbachmann/cel-js';
-import { isDate, isMap, isPlainObject, isSet } from '../core/data.js';
+import { isBytes, isDate, isMap, isPlainObject, isSet } from '../core/data.js';
 import { ClusterError } from '../core/errors.js';
 
 /**
@@ -22,6 +22,7 @@ export function toData(value: unknown, depth = 0): unknown {
 
 /** Dates and bytes are data already. A duration becomes milliseconds, and a missing optional value `null`. */
 function instanceToData(value: object, depth: number): unknown {
+  if (isBytes(value)) return value;
   if (value instanceof Optional) return value.hasValue() ? toData(value.value(), depth + 1) : null;
   if (isMap(value)) {
     return Object.fromEntries([...value].map(([name, field]) => [String(name), toData(field, depth + 1)]));
@@ -36,7 +37,7 @@ function instanceToData(value: object, depth: number): unknown {
  * of `node:vm` and Jest, and objects with a property of that name. Returns the same value if it can read all of it.
  */
 export function toReadable(value: unknown, depth = 0): unknown {
-  if (typeof value !== 'object' || value === null || depth > depthMax) return value;
+  if (typeof value !== 'object' || value === null || depth > depthMax || isBytes(value)) return value;
   if (Array.isArray(value)) {
     // `map` of an array of another realm would make an array of that realm.
     const items = Array.from(value, (item) => toReadable(item, depth + 1));

@@ -9,6 +9,8 @@ import { type CreateNode, readStep, type StepPlan } from './flow/flow-plan.js';
 import { flowFields, readFlow } from './flow/flow-reader.js';
 import { buildFlow, type OnFailure, type RunActions } from './flow/flow-runner.js';
 import { outlastsOutputs, waitOfStep } from './flow/flow-waits.js';
+import { meterFlow } from './flow/metered-steps.js';
+import { Budget } from '../../expression/budget.js';
 import { builtInNames, ExpressionCompiler } from '../../expression/expression-compiler.js';
 import type { PlacedText, ReportFault, WallClock } from '../../expression/api.js';
 import { PlanReader, type RuleMap, type RuleMemory, stateFields } from './fields/plan-reader.js';
@@ -106,6 +108,8 @@ export class RuleReader {
     const actions =
       find('alarm') !== undefined && find('to') === undefined ? [publishAlarm(name), ...flow.actions] : flow.actions;
     if (actions.length === 0) rule.refuse('an action, such as "to", "command" or "steps"', 'none');
+    const { budget } = scope.expressions;
+    const running = budget === undefined ? { ...flow, actions } : meterFlow({ ...flow, actions }, budget);
     const memory = reader.finish(name);
     const read = { node: rule.node, patterns: scope.patterns, plan: memory.plan };
     return {
@@ -118,7 +122,7 @@ export class RuleReader {
       filters,
       mayWait: outlastsOutputs(flow) || unplanned.some((one) => isUsed(one, field) && waitOfStep(one.step) !== 'none'),
       capturesOf: createCaptureReader(scope.patterns),
-      buildActions: (context, fail) => buildFlow({ ...flow, actions }, context, fail),
+      buildActions: (context, fail) => buildFlow(running, context, fail),
       text: textOf(rule),
       explainWhere: explainCondition(find('where')?.node, reader.eventExpressions),
       findDoubts: () =>
@@ -157,10 +161,11 @@ export class RuleReader {
 
   #createScope(from: readonly PlacedText[], isTimed: boolean): Pick<FieldScope, 'expressions' | 'patterns'> {
     const patterns = from.flatMap((placed) => this.#parse(placed));
-    const { report, clock, functions, warn } = this.#deps;
+    const { report, clock, functions, warn, tenant } = this.#deps;
+    const budget = tenant === undefined ? undefined : Budget.of(clock, tenant);
     // Without a correct pattern the names are unknown. Expressions then accept every name, because more faults would only hide the first one.
     const captures = patterns.length === 0 && !isTimed ? undefined : this.#readCaptures(patterns, from);
-    return { expressions: new ExpressionCompiler({ captures, functions, clock, warn }, report), patterns };
+    return { expressions: new ExpressionCompiler({ captures, functions, clock, warn, budget }, report), patterns };
   }
 
   /** The names that every pattern captures. */

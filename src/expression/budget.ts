@@ -1,0 +1,116 @@
+import { Optional } from '@marcbachmann/cel-js';
+import { isBytes, isMap, isPlainObject, isSet } from '../core/data.js';
+import { ClusterError } from '../core/errors.js';
+import type { WallClock } from './api.js';
+
+/** The steps of one evaluation. A step is the work for one operator, or for `charactersPerStep` characters or bytes. */
+const evaluationStepsMax = 100_000;
+
+/** The steps that all rules of a tenant may take at once on a node, and in each second. */
+const shareStepsMax = 250_000;
+const shareStepsPerSecond = 1_000_000;
+
+/** So one evaluation reads and makes at most 800 kB of texts and bytes. */
+export const charactersPerStep = 8;
+
+/** An error records its stack. */
+export const errorSteps = 300;
+
+const depthMax = 64;
+
+/**
+ * Counts the work of the expressions of one tenant on one node. A limit for each evaluation would not be enough, because a tenant chooses
+ * how many rules, steps and expressions an event meets. Evaluations do not overlap, so one object counts them all.
+ */
+export class Budget {
+  static readonly #byClock = new WeakMap<WallClock, Map<string, Budget>>();
+  readonly #clock: WallClock;
+  #share = shareStepsMax;
+  #filledAtMs = 0;
+  #used = 0;
+  #refusal: ClusterError | undefined;
+
+  private constructor(clock: WallClock) {
+    this.#clock = clock;
+  }
+
+  /** The budget of a tenant on the node that has this clock. A new version of a rule goes on with it. */
+  static of(clock: WallClock, tenant: string): Budget {
+    const budgets = this.#byClock.get(clock) ?? new Map<string, Budget>();
+    const budget = budgets.get(tenant) ?? new Budget(clock);
+    this.#byClock.set(clock, budgets.set(tenant, budget));
+    return budget;
+  }
+
+  /** Why the evaluation has ended. The language can catch an error, so each later step throws it again. */
+  get refusal(): ClusterError | undefined {
+    return this.#refusal;
+  }
+
+  /** Begins an evaluation. */
+  begin(): void {
+    const nowMs = this.#clock.wallMs();
+    const earned = (Math.max(0, nowMs - this.#filledAtMs) * shareStepsPerSecond) / 1000;
+    this.#share = Math.min(shareStepsMax, this.#share - this.#used + earned);
+    this.#filledAtMs = nowMs;
+    this.#used = 0;
+    this.#refusal = undefined;
+  }
+
+  /** Pays for work that is not done yet. Throws `too-large` above the limit of an evaluation, and `overloaded` above the share. */
+  spend(steps: number): void {
+    const used = this.#used + steps;
+    if (used > evaluationStepsMax) this.#refuse('too-large', tooManySteps);
+    if (used > this.#share) this.#refuse('overloaded', shareIsUsed);
+    if (this.#refusal !== undefined) throw this.#refusal;
+    this.#used = used;
+  }
+
+  /** Pays from the share for work outside of an evaluation. Throws `overloaded`, or `too-large` if the share can never have so much. */
+  take(steps: number): void {
+    this.begin();
+    if (steps > shareStepsMax) {
+      throw new ClusterError('too-large', `this needs ${steps} steps, and a tenant has ${shareStepsMax} at once`);
+    }
+    if (steps > this.#share) throw new ClusterError('overloaded', shareIsUsed);
+    this.#used = steps;
+  }
+
+  /** Pays for the size of a value. A part that it has twice counts twice, as it does when the value is compared or sent. */
+  weigh(value: unknown, depth = 0): void {
+    if (typeof value === 'string' || isBytes(value)) return this.spend(value.length / charactersPerStep);
+    if (typeof value !== 'object' || value === null) return undefined;
+    if (depth > depthMax) this.#refuse('too-large', `a value is nested deeper than ${depthMax}`);
+    // It is slow to tell the class of an object that may come from another realm.
+    if (!Array.isArray(value) && !isPlainObject(value) && !(value instanceof Optional)) this.spend(60);
+    const parts = toParts(value);
+    // To list the fields of a map is work that is done already, so it counts also if the next line throws.
+    if (parts !== value) this.#used += parts.length * 2;
+    this.spend(4 + parts.length);
+    for (const part of parts) this.weigh(part, depth + 1);
+    return undefined;
+  }
+
+  #refuse(code: 'too-large' | 'overloaded', why: string): void {
+    this.#refusal ??= new ClusterError(code, why);
+  }
+}
+
+const tooManySteps = `the expression needs more than ${evaluationStepsMax} steps, which is the limit for a tenant; use smaller values or fewer loops`;
+const shareIsUsed = `the rules of the tenant need more than ${shareStepsMax} steps at once, or ${shareStepsPerSecond} in a second`;
+
+function toParts(value: object): readonly unknown[] {
+  if (Array.isArray(value)) return value;
+  if (!isPlainObject(value)) return instanceToParts(value);
+  const parts: unknown[] = [];
+  for (const name of Object.keys(value)) parts.push(name, Reflect.get(value, name));
+  return parts;
+}
+
+function instanceToParts(value: object): readonly unknown[] {
+  if (value instanceof Optional) return value.hasValue() ? [value.value()] : [];
+  // A date, a duration or an unsigned integer. This test is much faster than those below.
+  if (value.valueOf() !== value) return [];
+  if (isMap(value)) return [...value.keys(), ...value.values()];
+  return isSet(value) ? [...value] : Object.values(value);
+}

@@ -1,0 +1,72 @@
+import { isBytes } from '../core/data.js';
+import { charactersPerStep, errorSteps } from './budget.js';
+
+/** The steps that a call needs besides the sizes of its arguments and of its result. The receiver is the first argument. */
+export type FunctionCost = (values: readonly unknown[]) => number;
+
+const lengthOf = (value: unknown): number =>
+  typeof value === 'string' || Array.isArray(value) || isBytes(value) ? value.length : 0;
+
+const forEachCharacter =
+  (steps: number): FunctionCost =>
+  ([text]) =>
+    lengthOf(text) * steps;
+
+const search: FunctionCost = ([text, part]) => (lengthOf(text) * lengthOf(part)) / 32;
+
+const match: FunctionCost = ([text, pattern]) => (lengthOf(text) + 1) * (2 + measurePattern(String(pattern)) / 2);
+
+const readTime: FunctionCost = ([text]) => 20 + lengthOf(text) ** 2 / 32;
+
+/** Each call with a time zone makes a formatter. */
+const inZone: FunctionCost = (values) => (values.length > 1 ? 2000 : 0);
+
+const named = (names: string, cost: FunctionCost): [string, FunctionCost][] =>
+  names.split(' ').map((name) => [name, cost]);
+
+/** All functions and macros that an expression with a budget can use. A new function needs a row here, or tenants cannot use it. */
+export const functionCosts: ReadonlyMap<string, FunctionCost> = new Map([
+  // Their parts are counted while they run.
+  ...named('has all exists exists_one map filter bind or orValue', () => 0),
+  // Their time, and the memory that they take, are at most a small multiple of the size of their arguments.
+  ...named('dyn type bool size bytes double int uint string hasValue value none of at', () => 2),
+  ...named('startsWith endsWith lowerAscii upperAscii trim substring hex base64', () => 2),
+  ...named('abs round distanceM inPolygon bits merge without toMap', () => 10),
+  ...named('int8 uint8 int16 uint16 int32 uint32 float32 float64', () => 5),
+  ...named('int8le uint8le int16le uint16le int32le uint32le float32le float64le', () => 5),
+  ...named('getDate getDayOfMonth getDayOfWeek getDayOfYear getFullYear getMonth', inZone),
+  ...named('getHours getMinutes getSeconds getMilliseconds', inZone),
+  ...named('contains indexOf lastIndexOf', search),
+  ...named('matches matchesPattern', match),
+  ...named('timestamp timestampOfAnyForm', readTime),
+  ...named('json', ([text]) => errorSteps + lengthOf(text) * 2),
+  ...named('fromBase64', forEachCharacter(1)),
+  ...named('fromHex', forEachCharacter(3)),
+  ['split', (values) => lengthOf(values[0]) + search(values)],
+  ['join', ([list, separator]) => (lengthOf(list) * lengthOf(separator)) / charactersPerStep],
+  ['valueAt', ([, path]) => 10 + lengthOf(path) ** 2 / charactersPerStep],
+  // The library searches with a pattern that backtracks.
+  ['duration', ([text]) => 20 + lengthOf(text) ** 3 / 32],
+]);
+
+/** An escape, a class, a counted repetition, or one character. */
+const patternParts = /\\[^]|\[(?:\\[^]|[^\\\]])*\]|\{(\d+)(?:,(\d*))?\}|[^]/g;
+
+/** About the size of the program of a pattern. It is known before the pattern is compiled, which takes long for a large one. */
+export function measurePattern(pattern: string): number {
+  const groupStarts: number[] = [];
+  let size = 0;
+  let lastSize = 0;
+  for (const [part, least, most] of pattern.matchAll(patternParts)) {
+    if (least === undefined) {
+      if (part === '(') groupStarts.push(size);
+      size += 1;
+      lastSize = part === ')' ? size - (groupStarts.pop() ?? 0) : 1;
+    } else {
+      const copies = Math.min(Math.max(1, Number(least), Number(most ?? 0)), 1e6);
+      size += lastSize * (copies - 1);
+      lastSize *= copies;
+    }
+  }
+  return size;
+}

@@ -1,0 +1,55 @@
+import type { Budget } from '../../../expression/budget.js';
+import type { RuleValue } from '../api.js';
+import type { FlowPlan, StepPlan, StepWork } from './flow-plan.js';
+
+const actionSteps = 30;
+
+/** What it costs to report that a step has failed for an item. */
+const failureSteps = 100;
+
+/** Makes the actions of a tenant's rule pay, because `forEach` repeats also those that have no expression. */
+export function meterFlow(flow: FlowPlan, budget: Budget): FlowPlan {
+  const meterList = (steps: readonly StepPlan[]): StepPlan[] => steps.map(meterStep);
+  const meterStep = (step: StepPlan): StepPlan => ({
+    ...step,
+    work: 'steps' in step.work ? { ...step.work, steps: meterList(step.work.steps) } : meterAction(step.work, budget),
+    // Each item gets a copy of all variables.
+    items: step.items && meterItems(step.items, countSteps(step) * failureSteps + flow.names.length, budget),
+    otherwise: step.otherwise && meterList(step.otherwise),
+    onFailure: step.onFailure && meterList(step.onFailure),
+  });
+  return { ...flow, actions: meterList(flow.actions), onFailure: flow.onFailure && meterList(flow.onFailure) };
+}
+
+function meterAction(work: Exclude<StepWork, { steps: unknown }>, budget: Budget): StepWork {
+  return {
+    ...work,
+    create: (context) => {
+      const node = work.create(context);
+      return {
+        kind: node.kind,
+        handle: (message, output) => {
+          budget.take(actionSteps);
+          budget.weigh(message.headers);
+          // Without `select` the action sends the value of the event, which no expression has paid for.
+          if (context.select === undefined) budget.weigh(message.value);
+          return node.handle(message, output);
+        },
+      };
+    },
+  };
+}
+
+/** The items are paid before the first one runs, because optional steps go on when the share is used up. */
+function meterItems(itemsOf: RuleValue, stepsForEach: number, budget: Budget): RuleValue {
+  return (message) => {
+    const items = itemsOf(message);
+    if (Array.isArray(items)) budget.take(items.length * stepsForEach);
+    return items;
+  };
+}
+
+function countSteps({ work, otherwise = [], onFailure = [] }: StepPlan): number {
+  const inner = [...('steps' in work ? work.steps : []), ...otherwise, ...onFailure];
+  return inner.reduce((count, step) => count + countSteps(step), 1);
+}
