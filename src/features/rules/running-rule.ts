@@ -99,6 +99,7 @@ export class RunningRule {
     this.monitor.lastError = undefined;
     this.monitor.note = undefined;
     if (before !== undefined && (!stays || old.plan.shape !== next.plan.shape)) this.monitor.reset(0);
+    this.#fetchLatest(before, cluster);
     this.#subscribe();
     if (stays) before.state.reload(next.plan);
     else await before?.erase();
@@ -157,15 +158,19 @@ export class RunningRule {
     }
   }
 
-  #createKeyed({ plan, role, joins: plans }: CompiledRule, cluster: RuleCluster | undefined): KeyedRule | undefined {
+  #createKeyed({ plan, role }: CompiledRule, cluster: RuleCluster | undefined): KeyedRule | undefined {
     if (role === undefined) return undefined;
     const joins = (): RuleJoins => must(this.#joins, 'the joins of a rule with state');
     const strict = role.strict ?? this.#taker !== undefined;
     const deps = { ...this.#toParts(cluster), joins };
     const keyed = new KeyedRule({ ...deps, run: (output) => this.#run(output) }, plan, { name: role.name, strict });
     if (this.#isPaused) keyed.state.pause(true);
-    if (cluster !== undefined && plans.some(({ kind }) => kind === 'latest')) keyed.fetchLatest();
     return keyed;
+  }
+
+  /** This node may answer its own question at once, so the joins must be in place. */
+  #fetchLatest(before: KeyedRule | undefined, cluster: RuleCluster | undefined): void {
+    if (this.keyed !== before && cluster !== undefined && this.#joins?.latest !== undefined) this.keyed?.fetchLatest();
   }
 
   #keepsEvents({ role, mayWait }: CompiledRule): boolean {
