@@ -2,7 +2,9 @@ import { readField } from '../core/errors.js';
 
 /** The known name that differs only in letter case, `_` and `-`. */
 export function findSpelling(given: string, known: readonly string[]): string | undefined {
-  return known.includes(given) ? given : known.find((name) => simplify(name) === simplify(given));
+  if (known.includes(given)) return given;
+  const simple = simplify(given);
+  return known.find((name) => simplify(name) === simple);
 }
 
 /** A field of an object, in any spelling of its name. */
@@ -19,7 +21,8 @@ export function suggestName(given: string, known: readonly string[]): string {
 
 /** The known name that a person probably meant. */
 export function findMeant(given: string, known: readonly string[]): string | undefined {
-  return findSpelling(given, known) ?? known.find((name) => isTypo(simplify(given), simplify(name)));
+  const simple = simplify(given);
+  return findSpelling(given, known) ?? known.find((name) => isTypo(simple, simplify(name)));
 }
 
 /** A name without letter case, `_` and `-`. */

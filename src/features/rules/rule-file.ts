@@ -25,6 +25,8 @@ export type FileScope = Omit<RuleReaderDeps, 'file' | 'report'> & {
 
 /** A person writes a rule file by hand. A larger file was given by mistake. */
 const fileLengthMax = 1_000_000;
+/** Finding the example of a fault searches its document, so later faults get the general one. */
+const examplesMax = 50;
 const beginning = { line: 1, column: 1 };
 
 /** Reads the documents of one file, and collects their faults. */
@@ -118,7 +120,8 @@ export class RuleFile {
     if (this.#reported.has(known)) return;
     this.#reported.add(known);
     const offset = (this.#document?.lines.lineStarts[place.line - 1] ?? 0) + place.column - 1;
-    const example = findExample(this.#document?.tree.contents ?? null, offset) ?? ruleExample;
+    const contents = this.faults.length < examplesMax ? this.#document?.tree.contents : undefined;
+    const example = findExample(contents ?? null, offset) ?? ruleExample;
     this.faults.push({ file: this.#source.file, ...place, expected, found, example });
   };
 }

@@ -42,7 +42,7 @@ export function toClusterId(tenant: string, id: string): string {
 export const tenantLimits = {
   resourcesMax: 200,
   lengthMax: 250_000,
-  document: { tokensMax: 5000, lengthMax: 65_536, marksMax: 50 },
+  document: { tokensMax: 4000, lengthMax: 65_536, marksMax: 50 },
 } as const;
 
 const { resourcesMax, lengthMax } = tenantLimits;

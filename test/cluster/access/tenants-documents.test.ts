@@ -17,10 +17,10 @@ describe('the documents of a login', function suite() {
 
   it('are small for a tenant, at each operation and in each pass over the text', async () => {
     for (const route of ['resources/diff', 'resources/apply', 'rules/diff', 'rules/apply']) {
-      await assertRefused('admin@acme', route, `x: ${listOf(2600)}`, /more than 5000 tokens/);
+      await assertRefused('admin@acme', route, `x: ${listOf(2600)}`, /more than 4000 tokens/);
     }
     for (const first of ['kind: account', 'password: !hidden']) {
-      await assertRefused('admin@acme', 'resources/diff', `${first}\nx: ${listOf(2600)}`, /more than 5000 tokens/);
+      await assertRefused('admin@acme', 'resources/diff', `${first}\nx: ${listOf(2600)}`, /more than 4000 tokens/);
     }
     await assertRefused('admin@acme', 'resources/diff', '# a\n'.repeat(70_000), /250000 characters/);
   });
