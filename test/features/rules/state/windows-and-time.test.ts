@@ -113,7 +113,7 @@ describe('the time of rules', () => {
     }
     assert.deepEqual([await until('10:05:06.999'), await until('10:05:07')], [[], [['a', 2]]]);
     rule.send('a', at('10:04:59'), '2026-01-05T11:05:02+01:00', 'yesterday', at('10:05') / 1000);
-    assert.deepEqual([await until('11:00'), rule.stats.counters.late, rule.stats.counters.failed], [[['a', 2]], 1, 2]);
+    assert.deepEqual([await until('11:00'), rule.stats.counters.late, rule.stats.counters.failed], [[['a', 3]], 1, 1]);
   });
 
   it('gives previous in the order of the events', async () => {
