@@ -12,6 +12,7 @@ describe('the rule of a tenant', () => {
       [`steps: [{ name: s0, select: value }, ${doubling.join()}]`, 1, /too-large|overloaded/],
       ['steps: [{ forEach: value, steps: [{ forEach: value, to: /b }] }]', numbers(60), /overloaded/],
       ['steps: [{ forEach: value.l, to: /b }]', { l: numbers(20), s: 'a'.repeat(400_000) }, /overloaded/],
+      [`steps: [{ forEach: value, to: /b, select: [${numbers(1000).join()}] }]`, numbers(400), /overloaded/],
     ] as const;
     for (const [index, [fields, value, code]] of cases.entries()) {
       const reply = await site.apply('admin@acme', `{ kind: rule, name: r${index}, from: /a/${index}, ${fields} }`);

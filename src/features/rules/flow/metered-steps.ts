@@ -5,7 +5,7 @@ import type { FlowPlan, StepPlan, StepWork } from './flow-plan.js';
 const actionSteps = 30;
 
 /** What it costs to report that a step has failed for an item. */
-const failureSteps = 100;
+const failureSteps = 200;
 
 /** Makes the actions of a tenant's rule pay, because `forEach` repeats also those that have no expression. */
 export function meterFlow(flow: FlowPlan, budget: Budget): FlowPlan {
@@ -25,7 +25,7 @@ function meterAction(work: Exclude<StepWork, { steps: unknown }>, budget: Budget
   return {
     ...work,
     create: (context) => {
-      const node = work.create(context);
+      const node = work.create({ ...context, select: context.select && meterValue(context.select, budget) });
       return {
         kind: node.kind,
         handle: (message, output) => {
@@ -37,6 +37,16 @@ function meterAction(work: Exclude<StepWork, { steps: unknown }>, budget: Budget
         },
       };
     },
+  };
+}
+
+/** A map or a list of YAML joins many expressions and constants, so the whole value is limited too. */
+function meterValue(valueOf: RuleValue, budget: Budget): RuleValue {
+  return (message) => {
+    const value = valueOf(message);
+    budget.begin();
+    budget.weigh(value);
+    return value;
   };
 }
 
