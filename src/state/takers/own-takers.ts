@@ -45,7 +45,7 @@ export class OwnTakers {
   lostNodes: ReadonlySet<string> = new Set();
   readonly #deps: OwnTakersDeps;
   readonly #own = new Map<string, Own>();
-  /** Those that the registry has not had yet. Others are only written if they are missing, so that two versions do not replace each other for ever. */
+  /** Those that still have to be written to the registry. Others are only written if they are missing, so that two versions do not replace each other for ever. */
   readonly #new = new Set<Own>();
   /** By the id of the taker: the entries to delete. */
   readonly #ending = new Map<string, Ending>();
