@@ -18,6 +18,15 @@ export const errorSteps = 300;
 
 const depthMax = 64;
 
+/** Work that can wait begins only while the share has this many steps. Events need more, so that they leave room for the work that they cause. */
+const stepsToBegin = { event: 0.75 * shareStepsMax, work: 0.5 * shareStepsMax };
+
+/** After this time, work that waits for the share asks again. */
+export const shareRetryMs = 100;
+
+/** The events behind a refused one are refused for this time too. Otherwise they would overtake it with the first steps that come back. */
+const refusalMs = 50;
+
 /**
  * Counts the work of the expressions of one tenant on one node. A limit for each evaluation would not be enough, because a tenant chooses
  * how many rules, steps and expressions an event meets. Evaluations do not overlap, so one object counts them all.
@@ -25,6 +34,7 @@ const depthMax = 64;
 export class Budget {
   static readonly #byClock = new WeakMap<WallClock, Map<string, Budget>>();
   readonly #clock: WallClock;
+  readonly #refusedAtMs = { event: -Infinity, work: -Infinity };
   #share = shareStepsMax;
   #filledAtMs = 0;
   #used = 0;
@@ -55,6 +65,22 @@ export class Budget {
     this.#filledAtMs = nowMs;
     this.#used = 0;
     this.#refusal = undefined;
+  }
+
+  /** True if work that can wait should not begin now, because it might fail halfway. Not for use during an evaluation. */
+  isLowFor(what: keyof typeof stepsToBegin): boolean {
+    this.begin();
+    return this.#share < stepsToBegin[what];
+  }
+
+  /** Throws `overloaded` if the share is low, so that the sender of an event tries again. */
+  checkRoom(what: keyof typeof stepsToBegin): void {
+    const nowMs = this.#clock.wallMs();
+    if (Math.abs(nowMs - this.#refusedAtMs[what]) >= refusalMs) {
+      if (!this.isLowFor(what)) return;
+      this.#refusedAtMs[what] = nowMs;
+    }
+    throw new ClusterError('overloaded', 'the rules of the tenant are busy');
   }
 
   /** Pays for work that is not done yet. Throws `too-large` above the limit of an evaluation, and `overloaded` above the share. */

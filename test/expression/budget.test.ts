@@ -111,6 +111,15 @@ describe('an expression with a budget', () => {
     assert.equal(run('value', long), long);
   });
 
+  it('refuses events for a moment after the share was low, so that none overtakes a refused one', () => {
+    const { clock } = createSite();
+    const budget = Budget.of(clock, 'acme');
+    budget.take(63_000);
+    budget.checkRoom('work');
+    for (; clock.nowMs < 50; clock.nowMs += 10) assert.throws(() => budget.checkRoom('event'), { code: 'overloaded' });
+    budget.checkRoom('event');
+  });
+
   it('is the only kind with a limit', () => {
     assert.equal(createSite(false).run(`size(${doubled('"a"', 'x + x', 21)})`), 2 ** 21);
   });

@@ -33,6 +33,8 @@ export interface CompiledRule extends RuleMemory {
   readonly filters: readonly CreateNode[];
   /** True if a filter or an action can still have work when all that the actions sent at once is kept. */
   readonly mayWait: boolean;
+  /** Only the rule of a tenant has one. */
+  readonly budget: Budget | undefined;
   /** Makes all actions, with their conditions, retries and failure paths. */
   buildActions(context: RuleContext, fail: OnFailure): RunActions;
   /** The YAML of this rule. */
@@ -120,6 +122,7 @@ export class RuleReader {
       placement: fields.get('placement'),
       key: key ?? (hasEach ? stateKeyOf : undefined),
       filters,
+      budget,
       mayWait: outlastsOutputs(flow) || unplanned.some((one) => isUsed(one, field) && waitOfStep(one.step) !== 'none'),
       capturesOf: createCaptureReader(scope.patterns),
       buildActions: (context, fail) => buildFlow(running, context, fail),

@@ -187,7 +187,7 @@ export class RunningRule {
 
   #toParts(cluster: RuleCluster | undefined): Omit<KeyedRuleDeps, 'joins' | 'run'> {
     const parts = { ...this.#options, clock: this.#deps.clock, codec: this.#host().codec, monitor: this.monitor };
-    return { ...parts, cluster, createOutputs: this.#createOutputs };
+    return { ...parts, cluster, budget: this.rule.budget, createOutputs: this.#createOutputs };
   }
 
   #useForWaiting(rule: CompiledRule, joins: RuleJoins | undefined, run: RunActions): void {
@@ -317,6 +317,7 @@ export class RunningRule {
   }
 
   #onEvent(given: BusEvent, id?: string): void | Promise<void> {
+    if (id !== undefined && !this.#isPaused) this.rule.budget?.checkRoom('event');
     const taken = this.#take(given, id);
     if (this.#removed.isSelected(given.topic)) this.#forget(given.topic);
     return taken;

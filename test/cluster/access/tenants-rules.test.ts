@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
-import { TenantSite } from './tenant-site.js';
+import { message } from '../../features/broker/broker-fixture.js';
+import { subscribe, TenantSite } from './tenant-site.js';
 
 const numbers = (length: number): number[] => Array.from({ length }, (_, index) => index);
 
@@ -24,6 +25,28 @@ describe('the rule of a tenant', () => {
       assert.match(info, code, fields);
     }
   });
+
+  // Each use costs 10,000 steps, so 200 of them are more than the shares of three nodes.
+  const costly = `'[1, 2, 3, 4, 5].all(n, timestamp(0).getHours("UTC") == 0)'`;
+  const windows = 'each: value.properties.n, window: 2s';
+  for (const [what, fields] of [
+    ['acknowledged reports', `where: ${costly}, to: /mqtt/out`],
+    ['acknowledged reports at the owners of their keys', `${windows}, where: ${costly}, to: /mqtt/out`],
+    ['windows that close together', `${windows}, having: ${costly}, to: /mqtt/out`],
+    ['the actions for such windows', `${windows}, steps: [{ if: ${costly}, to: /mqtt/out }]`],
+  ]) {
+    it(`holds back ${what} while its share is low`, async () => {
+      const site = await TenantSite.start({ copies: 3 }, ['b', 'c']);
+      const from = '/device/boiler/*/message/property/report';
+      await site.plant.apply(`{ kind: rule, name: r, tenant: acme, from: ${from}, ${fields} }`);
+      await site.plant.pass(5000);
+      const [device, reader] = [await site.connect('admin@acme', 'b1'), await site.connect('admin@acme', 'reader')];
+      await subscribe(reader, 'out');
+      for (const n of numbers(200)) device.send({ ...message('boiler/b1/report', `{"n":${n}}`, 1), messageId: n + 1 });
+      await site.plant.pass(10_000);
+      assert.deepEqual([device.take().length, reader.take().length], [200, 200]);
+    });
+  }
 
   it('starts without an error if it joins the latest values', async () => {
     const site = await TenantSite.start();

@@ -263,7 +263,10 @@ export class KeyedRule {
     const events = readEvents(codec, bytes);
     const kept = events.filter(({ id }) => id !== undefined);
     // Their senders repeat these events, so a full rule refuses them and drops none.
-    if (kept.length > 0) this.state.checkRoom(Math.max(...kept.map(({ event }) => findFillMax(event.headers))));
+    if (kept.length > 0) {
+      this.state.checkRoom(Math.max(...kept.map(({ event }) => findFillMax(event.headers))));
+      this.#deps.budget?.checkRoom('work');
+    }
     for (const { key, takenMs, event, id } of this.#dropRepeated(slot, events, nowMs)) {
       const ageMs = nowMs - takenMs - aheadMs;
       if (this.#keepsEvents && id !== undefined) this.state.keep(slot, { ...event, id });

@@ -1,4 +1,6 @@
 import { BoundedQueue } from '../../../core/collections/bounded-queue.js';
+import { after, type Clock } from '../../../core/clock.js';
+import { type Budget, shareRetryMs } from '../../../expression/budget.js';
 import type { KeyOutput } from '../machine/rule-effects.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { KeptOutputs } from '../kept-outputs.js';
@@ -7,7 +9,10 @@ import { outputMark, readList, writeList } from './rule-role.js';
 
 /** What the outbox needs. */
 export interface OutboxDeps {
+  readonly clock: Clock;
   readonly codec: Codec;
+  /** The share of a tenant. Outputs and timers wait while it is low. */
+  readonly budget?: Budget | undefined;
   readonly concurrencyMax: number;
   /** Runs the actions. It never throws or rejects. */
   run(output: KeyOutput): Promise<void> | undefined;
@@ -30,6 +35,7 @@ export class Outbox {
   #finished: PendingOutput[] = [];
   #older: PendingOutput[] = [];
   #isStopped = false;
+  #isRetryPlanned = false;
 
   constructor(deps: OutboxDeps) {
     this.#deps = deps;
@@ -100,6 +106,7 @@ export class Outbox {
 
   #runNext(): void {
     while (this.#runningCount < this.#deps.concurrencyMax && !this.#isStopped) {
+      if (this.#queue.size > 0 && this.#deps.budget?.isLowFor('work') === true) return this.#runLater();
       const pending = this.#queue.shift();
       if (pending === undefined) return;
       if (pending.slot.phase === 'released') continue;
@@ -108,6 +115,16 @@ export class Outbox {
       if (running === undefined) this.#finishWhenKept(pending, outputs);
       else void this.#await(pending, running, outputs);
     }
+  }
+
+  #runLater(): void {
+    if (this.#isRetryPlanned) return;
+    const { clock } = this.#deps;
+    this.#isRetryPlanned = true;
+    clock.setTimer(after(clock.now(), shareRetryMs), () => {
+      this.#isRetryPlanned = false;
+      this.#runNext();
+    });
   }
 
   async #await(pending: PendingOutput, running: Promise<void>, outputs: KeptOutputs | undefined): Promise<void> {

@@ -1,5 +1,6 @@
 import type { Clock } from '../../../core/clock.js';
 import { ClusterError, readField } from '../../../core/errors.js';
+import { shareRetryMs } from '../../../expression/budget.js';
 import type { KeyState } from '../machine/key-state.js';
 import type { KeyOutput, RuleEffects } from '../machine/rule-effects.js';
 import { RuleMachine } from '../machine/rule-machine.js';
@@ -14,7 +15,8 @@ import { RuleTime } from './rule-time.js';
 import { SeenIds } from './seen-ids.js';
 
 /** What the state of a rule needs. */
-export interface RuleStateDeps extends KeyStoreDeps, Pick<OutboxDeps, 'run' | 'createOutputs' | 'concurrencyMax'> {
+export interface RuleStateDeps
+  extends KeyStoreDeps, Pick<OutboxDeps, 'run' | 'createOutputs' | 'concurrencyMax' | 'budget'> {
   readonly clock: Clock;
   joins(): RuleJoins;
 }
@@ -282,6 +284,7 @@ export class RuleState {
       return void store.wakes.add(key, nowMs + quietMs / 2);
     }
     if (nowMs < slot.quietUntilMs) return void store.wakes.add(key, slot.quietUntilMs);
+    if (this.#deps.budget?.isLowFor('work') === true) return void store.wakes.add(key, nowMs + shareRetryMs);
     const state = store.find(slot, key);
     if (state?.wakeMs === undefined || state.wakeMs > nowMs) return;
     state.wakeMs = undefined;
