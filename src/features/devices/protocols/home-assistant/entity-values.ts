@@ -70,9 +70,12 @@ export class EntityValues {
   writer(key: string, part: string | undefined): ValueTemplate {
     const { schema } = this.#config;
     if (part === undefined && schema === 'template') return this.#lightWriter();
-    const template = this.#find([key.replace(/topic$/, 'template')], this.#config);
+    const usual = this.#find([key.replace(/topic$/, 'template')], this.#config);
+    // The usual template of a siren can ignore the value, and would then sound it.
+    const off = this.#platform === 'siren' ? this.#find(['command_off_template'], this.#config) : undefined;
     return (input) => {
       const { value: given } = input;
+      const template = off !== undefined && this.#meansOff(given) ? off : usual;
       const word = this.#toPayload(given, part);
       const value = typeof given === 'boolean' && schema === 'json' ? { state: word } : word;
       if (template === undefined) return value;
@@ -88,11 +91,16 @@ export class EntityValues {
     return (input) => {
       const { value } = input;
       const more = isRecord(value) ? value : {};
-      const state = isRecord(value) ? value['state'] : value;
-      const isOff = state === false || toText(state).toLowerCase() === 'off';
+      const isOff = this.#meansOff(value);
       const template = isOff ? off : on;
       return template === undefined ? value : template({ ...input, more: { ...more, state: isOff ? 'off' : 'on' } });
     };
+  }
+
+  #meansOff(value: unknown): boolean {
+    const state = isRecord(value) ? value['state'] : value;
+    const isAnnounced = state !== undefined && state === this.#config['payload_off'];
+    return state === false || isAnnounced || toText(state).toLowerCase() === 'off';
   }
 
   /** `true`, `false` and words such as `OPEN` become the payloads that the entity has announced for them. */
