@@ -5,6 +5,7 @@ import { createServer } from 'node:net';
 import { once } from 'node:events';
 import type { MqttClient } from 'mqtt';
 import { readField } from '../../src/core/errors.js';
+import { createNode, loadDeviceProtocol, startListener } from '../../src/index.js';
 import { makeCommandLine } from '../cli/cli-fixture.js';
 import { eventually } from '../integration/process-fixture.js';
 import { RealBrokers } from '../integration/real-brokers.js';
@@ -60,5 +61,33 @@ describe('a move from mosquitto', function move() {
       [terminal.lines, terminal.notes, broker.stats().retained],
       [['retained messages copied: 3000'], [], 3000],
     );
+  });
+
+  it('reads 5,000 entities of Home Assistant from a mosquitto with its default limits', async () => {
+    const { client, url } = await startMosquitto('');
+    const devices = Array.from({ length: 250 }, (_, number) => `d${number}`);
+    const entities = Array.from({ length: 20 }, (_, number) => `e${number}`);
+    const stateOf = (device: string): object => Object.fromEntries(entities.map((name) => [name, device + name]));
+    // Zigbee2MQTT announces with QoS 1, and only such messages count against the queue of a subscriber.
+    const retain = (topic: string, value: object): Promise<unknown> =>
+      client.publishAsync(topic, JSON.stringify(value), { qos: 1, retain: true });
+    for (const device of devices) {
+      // A message of Zigbee2MQTT has about 700 bytes.
+      const common = { state_topic: `z/${device}`, device: { identifiers: [device], model: 'm'.repeat(600) } };
+      for (const name of entities) {
+        const config = { ...common, value_template: `{{ value_json.${name} }}` };
+        await retain(`homeassistant/sensor/${device}/${name}/config`, config);
+      }
+      await retain(`z/${device}`, stateOf(device));
+    }
+    const node = createNode({ port: 0, seeds: [], logger: false });
+    real.onEnd(() => node.stop());
+    await node.start();
+    await startListener(node, { connect: url, protocol: await loadDeviceProtocol(['homeassistant']) });
+    for (const device of devices) {
+      const read = async (): Promise<object> => (await node.devices.read(`homeassistant/${device}`)).properties;
+      await eventually(`${device} has all entities`, async () => Object.keys(await read()).length === entities.length);
+      assert.deepEqual(await read(), stateOf(device));
+    }
   });
 });

@@ -1,12 +1,14 @@
 import { generate, type Packet, parser } from 'mqtt-packet';
 import type { Connection } from '../../../../../src/io/transport/connections.js';
 
-/** A topic, and a text or a value for JSON. */
+/** A topic, and bytes, a text or a value for JSON. */
 export type Message = readonly [topic: string, payload: unknown];
 
 /** A broker that sends its retained messages in the given order. With QoS 1 it drops those above its queue, as mosquitto does. */
 export class RetainingBroker {
   readonly clients: Set<Connection> = new Set();
+  /** What clients have published. */
+  readonly published: [topic: string, payload: Buffer][] = [];
   retained: readonly Message[] = [];
   queueMax = Infinity;
 
@@ -26,6 +28,7 @@ export class RetainingBroker {
 
   #onPacket(connection: Connection, packet: Packet): void {
     const { messageId = 0 } = packet;
+    if (packet.cmd === 'publish') this.published.push([packet.topic, Buffer.from(packet.payload)]);
     if (packet.cmd === 'connect') connection.write(Buffer.of(0x20, 2, 0, 0));
     else if (packet.cmd === 'pingreq') connection.write(Buffer.of(0xd0, 0));
     else if (packet.cmd === 'publish' && packet.qos > 0) connection.write(generate({ cmd: 'puback', messageId }));
@@ -41,6 +44,6 @@ export class RetainingBroker {
 }
 
 function toPacket([topic, value]: Message, messageId: number, retain: boolean): Buffer {
-  const payload = typeof value === 'string' ? value : JSON.stringify(value);
+  const payload = typeof value === 'string' || Buffer.isBuffer(value) ? value : JSON.stringify(value);
   return generate({ cmd: 'publish', topic, payload, qos: messageId > 0 ? 1 : 0, messageId, dup: false, retain });
 }

@@ -1,6 +1,12 @@
 import assert from 'node:assert/strict';
+import { must } from '../../../../../src/core/assert.js';
+import { bytesToText, textToBytes } from '../../../../../src/core/text.js';
 import { defineDeviceProtocol } from '../../../../../src/features/devices/gateway/define-device-protocol.js';
+import { loadDeviceProtocol } from '../../../../../src/features/devices/products/load-protocol.js';
+import { writeMetric } from '../../../../../src/features/devices/protocols/sparkplug/birth.js';
+import { type Message, RetainingBroker } from './retaining-broker.js';
 import { replyTo, Site } from './site.js';
+import { connect } from './speeches.js';
 
 /** `NAME SECRET` logs in, and any other line is the report of a child. */
 const protocol = defineDeviceProtocol({
@@ -17,6 +23,87 @@ const protocol = defineDeviceProtocol({
 async function post(site: Site, node: string, path: string, body: string): Promise<string> {
   const request = `POST ${path} HTTP/1.1\r\nContent-Length: ${body.length}\r\n\r\n${body}`;
   return (await (await site.dial(`${node}:7001`)).say(request)).take().slice(9, 12);
+}
+
+/** The last report that node a has seen, and the state and the properties that it reads. */
+async function look(site: Site, device: string): Promise<unknown[]> {
+  const state = await site.state(device);
+  return [site.reports.at(-1), state, (await site.settle(site.node('a').devices.read(device))).properties];
+}
+
+async function speakBy(site: Site, there: string, scheme: string, port: number): Promise<void> {
+  await site.listen({ listen: `${scheme}://${there}:${port}` }, there);
+  const [name, device] = [`p/${scheme}`, await connect(site, scheme, there, port)];
+  device.say(`${name}/report`, textToBytes('{"t":3}'));
+  assert.deepEqual(await look(site, name), [`${scheme} {"t":3}`, 'online', { t: 3 }]);
+  await device.ask(`${name}/command`);
+  const ended = await site.command(name, 'fan');
+  assert.deepEqual(
+    device.got.map(({ topic }) => topic),
+    [`${name}/command/fan`],
+  );
+  device.say(
+    `${name}/reply`,
+    textToBytes(replyTo(device.got.map(({ payload }) => bytesToText(payload)).join(), 'done')),
+  );
+  assert.equal(await ended(), 'done');
+}
+
+/** A device at another broker. Its messages set `level` to 3. */
+interface Platform {
+  readonly device: string;
+  readonly messages: readonly Message[];
+  readonly command: readonly [name: string, input: unknown];
+  readonly sent: readonly [topic: string, payload: Buffer];
+}
+
+const toMetric = (name: string, value: number): Buffer =>
+  Buffer.from(writeMetric({ name, type: 3, alias: undefined }, value) ?? []);
+
+const platforms: Readonly<Record<string, Platform>> = {
+  homeassistant: {
+    device: 'homeassistant/tank',
+    messages: [
+      ['homeassistant/number/tank/level/config', { stat_t: 'tank/level', cmd_t: 'tank/set' }],
+      ['tank/level', '3'],
+    ],
+    command: ['level', 5],
+    sent: ['tank/set', Buffer.from('5')],
+  },
+  sparkplug: {
+    device: 'plant/tank',
+    messages: [['spBv1.0/plant/NBIRTH/tank', toMetric('level', 3)]],
+    command: ['level', 5],
+    sent: ['spBv1.0/plant/NCMD/tank', toMetric('level', 5)],
+  },
+  chirpstack: {
+    device: 'chirpstack/tank',
+    messages: [['application/farm/device/tank/event/up', { object: { level: 3 } }]],
+    command: ['down', { data: 'BQ==' }],
+    sent: [
+      'application/farm/device/tank/command/down',
+      Buffer.from('{"fPort":1,"confirmed":false,"data":"BQ==","devEui":"tank"}'),
+    ],
+  },
+};
+
+async function speakAs(site: Site, there: string, name: string, port: number): Promise<void> {
+  const { device, messages, command, sent } = must(platforms[name], 'a platform');
+  const broker = new RetainingBroker();
+  await site.serve(port, broker.accept);
+  await site.listen({ connect: `mqtt://field:${port}`, protocol: await loadDeviceProtocol([name]) }, there);
+  site.reports.length = 0;
+  for (const message of messages) broker.publish(message);
+  assert.deepEqual(await look(site, device), ['tank {"level":3}', 'online', { level: 3 }]);
+  assert.equal(await (await site.command(device, ...command, { wait: 'sent' }))(), 'sent');
+  // Sparkplug puts the time before its metrics.
+  assert.deepEqual(
+    broker.published.map(([topic, payload]) => [
+      topic,
+      name === 'sparkplug' ? payload.subarray(-sent[1].length) : payload,
+    ]),
+    [sent],
+  );
 }
 
 /** The program runs on node a. The device, or its second connection, uses `there`. */
@@ -66,6 +153,18 @@ const behaviours: Readonly<Record<string, (site: Site, there: string) => Promise
     await site.pass(1500);
     assert.equal((await site.settle(devices.get('hub/child'))).reason, 'parent-offline');
   },
+  ...Object.fromEntries(
+    ['udp', 'coap', 'ws'].map((scheme, index) => [
+      `reports, is read and replies to a command by ${scheme}`,
+      (site: Site, there: string) => speakBy(site, there, scheme, 7010 + index),
+    ]),
+  ),
+  ...Object.fromEntries(
+    Object.keys(platforms).map((name, index) => [
+      `reports, is read and gets a command by ${name} at another broker`,
+      (site: Site, there: string) => speakAs(site, there, name, 1883 + index),
+    ]),
+  ),
 };
 
 for (const [where, others] of [
