@@ -2,6 +2,7 @@ import { ClusterError } from '../../../core/errors.js';
 import { valueBytesMax, weigh } from '../machine/key-state.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { OwnedSlot } from './owned-slot.js';
+import { isPartialReport, joinReports } from './partial-reports.js';
 import { latestMark, readList, type SlotChange, writeList } from './rule-role.js';
 
 const topicsMax = 100_000;
@@ -26,12 +27,22 @@ export class LatestValues {
   }
 
   /** Returns the topic that had to make room. Throws `too-large`. */
-  set(topic: string, value: unknown): string | undefined {
+  set(topic: string, given: unknown): string | undefined {
+    const earlier = this.#values.get(topic);
     this.#values.delete(topic);
-    if (weigh(value) > valueBytesMax) {
+    if (weigh(given) > valueBytesMax) {
       throw new ClusterError(
         'too-large',
         `latest holds plain data of at most ${valueBytesMax} bytes, and ${topic} has something else`,
+      );
+    }
+    const value = joinReports(topic, earlier, given);
+    if (value !== given && weigh(value) > valueBytesMax) {
+      // Fields with ever new names must not end the value.
+      this.#values.set(topic, given);
+      throw new ClusterError(
+        'too-large',
+        `latest holds at most ${valueBytesMax} bytes, so ${topic} has lost its earlier fields`,
       );
     }
     if (this.#values.set(topic, value ?? null).size <= topicsMax) {
@@ -48,9 +59,14 @@ export class LatestValues {
     return { key: latestMark + topic, value: value === undefined ? undefined : writeList(this.#codec, [value]) };
   }
 
-  /** Takes a record, unless this node has heard the topic itself. Then the record of an owned slot is brought up to date. */
+  /** Takes a record, unless this node has heard the topic itself. Then it only completes a partial report, and the record of an owned slot is brought up to date. */
   adopt(slot: OwnedSlot | undefined, key: string, record: Uint8Array): void {
     const topic = key.slice(latestMark.length);
+    const heard = this.#values.get(topic);
+    if (isPartialReport(topic, heard)) {
+      const value = joinReports(topic, readList(this.#codec, record)[0], heard);
+      if (weigh(value) <= valueBytesMax) this.#values.set(topic, value);
+    }
     if (this.#values.has(topic) || this.#values.size >= topicsMax) slot?.changes.push(this.toChange(topic));
     else this.#values.set(topic, readList(this.#codec, record)[0]);
   }

@@ -1,0 +1,37 @@
+import { hasFields, mergeByPath } from '../../../core/value-paths.js';
+
+type Fields = Readonly<Record<string, unknown>>;
+
+/** Says whether a value is the report of a device with only the fields that have changed. On other topics, `partial` may mean something else. */
+export function isPartialReport(topic: string, value: unknown): value is Fields {
+  return hasFields(value) && value['partial'] === true && topic.endsWith('/message/property/report');
+}
+
+/** Gives a partial report its other fields from the earlier one. The result is partial only if both are. Every other value stays as it is. */
+export function joinReports(topic: string, earlier: unknown, next: unknown): unknown {
+  if (!isPartialReport(topic, next) || !hasFields(earlier)) return next;
+  const { partial, quality, properties, ...rest } = next;
+  const marks = [
+    ...entriesOf(earlier['quality']).filter(([path]) => !isReplaced(path, properties)),
+    ...entriesOf(quality),
+  ];
+  return {
+    ...rest,
+    properties: mergeByPath(earlier['properties'], properties),
+    ...(earlier['partial'] === true && { partial }),
+    ...(marks.length > 0 && { quality: Object.fromEntries(marks) }),
+  };
+}
+
+/** A name may have dots itself, so each dot of the path may be the end of one. */
+function isReplaced(path: string, changes: unknown): boolean {
+  if (!hasFields(changes) || Object.hasOwn(changes, path)) return true;
+  return [...path.matchAll(/\./g)].some(({ index }) => {
+    const name = path.slice(0, index);
+    return Object.hasOwn(changes, name) && isReplaced(path.slice(index + 1), changes[name]);
+  });
+}
+
+function entriesOf(value: unknown): [string, unknown][] {
+  return hasFields(value) ? Object.entries(value) : [];
+}
