@@ -1,3 +1,4 @@
+import { copierIdStart } from '../../cluster/access/system-names.js';
 import { type Address, addressToText, findAddress } from '../../core/address.js';
 import { ClusterError } from '../../core/errors.js';
 import { withoutUndefined } from '../../core/option-checks.js';
@@ -114,7 +115,7 @@ async function withVisit<Result>(
     : new TcpConnections({ clock });
   const open = async (level: 4 | 5): Promise<BrokerVisit> => {
     const secret = password === undefined ? undefined : textToBytes(password);
-    const clientId = `scalebus-copy-${process.pid}`;
+    const clientId = `${copierIdStart}${process.pid}`;
     const login = {
       level,
       cleanStart: true,

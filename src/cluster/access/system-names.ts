@@ -21,6 +21,9 @@ export function isBridgeStateTopic(topic: string): boolean {
   return /^\$SYS\/broker\/connection\/[^/]*\/state$/.test(topic);
 }
 
+/** The client id of `scalebus retained copy`, before a number. A broker knows by it that the messages are old, in each version of MQTT. */
+export const copierIdStart = 'scalebus-copy-';
+
 /** The built-in services check no rights, so they would open everything. */
 export function isSystemService(service: string): boolean {
   return service.startsWith('scalebus.');

@@ -36,23 +36,27 @@ describe('the commands for a move from another broker', () => {
   });
 
   it('retained copy keeps what the target has, and names what it refuses @slow', async () => {
-    const [from, to] = [await real.start(), await real.start({ payloadBytesMax: 5 })];
+    const [from, to] = [await real.start(), await real.start({ payloadBytesMax: 5, devices: true })];
     const [writer, other] = [await real.connect(from.url), await real.connect(to.url)];
     const flags = { qos: 1, retain: true, properties: { contentType: 'text' } } as const;
     for (const [topic, text] of Object.entries({ a: 'old', b: 'old', c: 'too long' })) {
       await writer.publishAsync(topic, text, flags);
     }
     await other.publishAsync('a', 'new', flags);
+    await writer.publishAsync('p/d/event/press', '1', flags);
+    const events: string[] = [];
+    to.node.bus.subscribe('/device/**', ({ topic }) => void events.push(topic));
     const words = ['retained', 'copy', from.url, to.url, '--quiet-time', '200ms'];
     assert.match(
       await scalebus(...words),
-      /^1\nnot copied: c: .*\nretained messages copied: 1; kept as the target has them: 1$/,
+      /^1\nnot copied: c: .*\nretained messages copied: 2; kept as the target has them: 1$/,
     );
     const seen = new Promise((resolve) => {
       other.once('message', (_topic, payload, { properties }) => resolve([String(payload), properties?.contentType]));
     });
     await other.subscribeAsync('b');
     assert.deepEqual(await seen, ['old', 'text']);
+    assert.deepEqual(events, []);
     assert.match(await scalebus(...words, '--replace', '--filter', 'a'), /^0\nretained messages copied: 1$/);
   });
 

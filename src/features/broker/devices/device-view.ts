@@ -16,6 +16,7 @@ import type {
   TransportMessage,
 } from '../../devices/api/device.js';
 import type { Principal } from '../../../cluster/access/principal.js';
+import { copierIdStart } from '../../../cluster/access/system-names.js';
 import type { ClientReports } from '../client-reports.js';
 import { commandTooLarge, CommandWindow } from './command-window.js';
 import { mqttRootOf, toClusterName, toOwnName } from '../../../core/tenant-names.js';
@@ -170,7 +171,10 @@ export class DeviceView implements DeviceClient {
     const topic = this.#toOwn(message.topic);
     const given = properties?.userProperties;
     const headers = given === undefined ? noHeaders : toHeaders(given);
-    const outcome = this.#open()?.onMessage({ topic, payload, qos, headers, id }) ?? 'retry';
+    const live = { topic, payload, qos, headers, id };
+    // The flag alone says nothing: devices set it on live messages, and bridges pass those on with it.
+    const isCopy = message.retain && toOwnName(this.clientId).startsWith(copierIdStart);
+    const outcome = this.#open()?.onMessage(isCopy ? { ...live, isRetained: true, isCopy } : live) ?? 'retry';
     if (outcome === 'topic-invalid' || outcome === 'payload-invalid') return outcome;
     if (this.#filters !== undefined) this.#onOwnTopic(topic);
     if (given?.some(([name]) => !Object.hasOwn(headers, name)) === true) {

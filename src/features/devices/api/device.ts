@@ -152,6 +152,8 @@ export interface TransportMessage {
   readonly retain?: boolean;
   /** Another broker has kept it from an unknown time. It gives latest values and states, but no report, event or reply. */
   readonly isRetained?: boolean | undefined;
+  /** With `isRetained`: a tool has copied it here. It changes no device, because the device may have said newer things here already. */
+  readonly isCopy?: boolean | undefined;
   /** It is read only to find its device, and then once more. So a protocol MUST NOT take the second reading for a repetition. */
   readonly isPreview?: boolean | undefined;
   /** A broker sends it also to a client that has not subscribed, for protocols whose devices rely on that. */

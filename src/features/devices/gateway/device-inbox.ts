@@ -257,7 +257,8 @@ export class DeviceInbox {
     if (!this.allows(item)) return this.#refuseDevice(item.device, message, 'not-authorized');
     const take = (verdict: DeviceVerdict, kept: typeof item): Outcome => {
       if (verdict !== 'admitted') return this.#refuseVerdict(verdict, kept.device, message);
-      const why = this.#isClosed || this.isRevoked ? undefined : this.#openRetained().take(kept, source);
+      const isIgnored = this.#isClosed || this.isRevoked || message.isCopy === true;
+      const why = isIgnored ? undefined : this.#openRetained().take(kept, source);
       return why === undefined
         ? 'taken'
         : this.#onDecoded({ fault: 'payload-invalid', why, sender: kept.device }, message);

@@ -119,6 +119,21 @@ const behaviours: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     assert.deepEqual((await scene.ask((devices, name) => devices.read(name))).properties, { t: 1 });
     assert.match(await scene.log('connected'), new RegExp(device.clientId));
   },
+  async 'is not changed by a copy of its retained messages, but by its own messages with the retain flag'(scene) {
+    const events = await scene.events();
+    const retain = async (client: SimMqttClient, t: number): Promise<unknown[]> => {
+      for (const topic of ['report', 'event/door']) {
+        client.publish(`${scene.name}/${topic}`, JSON.stringify({ t }), 1, { retain: true });
+      }
+      await scene.pass(1200);
+      return [await scene.state(), events.splice(0), (await scene.ask((all, name) => all.read(name))).properties];
+    };
+    const copier = await scene.site.connect(scene.there, [], { clientId: 'scalebus-copy-7' });
+    assert.deepEqual(await retain(copier, 1), ['unknown', [], {}]);
+    assert.deepEqual((await scene.other('report')).payloads, ['{"t":1}']);
+    assert.deepEqual(await retain(await scene.device(), 2), ['online', ['online', 'report', 'door'], { t: 2 }]);
+    assert.deepEqual(await retain(copier, 3), ['online', [], { t: 2 }]);
+  },
   async 'stays online for a watcher when it reconnects within a second'(scene) {
     const seen = watchStates(scene.site.cluster.node(scene.there), { devices: [scene.name] });
     (await scene.device()).drop();
