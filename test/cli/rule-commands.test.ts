@@ -82,6 +82,18 @@ describe('scalebus rule', () => {
     );
   });
 
+  it('warns about an alarm that can never clear, and about a key without the product', async () => {
+    assert.match(
+      await run(0, 'try', save(`${alarm}\nwhere: value.temperature > 30`)),
+      /^warning: rule hot: the alarm can never clear/m,
+    );
+    assert.match(
+      await run(0, 'try', save(alarm.replace('/room/{id}', '/device/{kind}/{id}/message/**'))),
+      /^warning: rule hot: .*write each: kind \+ "\/" \+ id$/m,
+    );
+    assert.doesNotMatch(await run(0, 'try', save(alarm)), /warning/);
+  });
+
   it('replays what sub has recorded', async () => {
     const file = join(folder, 'recorded');
     assert.equal(await makeCommandLine().run('sub', '/*', '--count', '2', '--record', file), 0);

@@ -125,6 +125,17 @@ describe('subscriptions of a broker', () => {
     assert.deepEqual(await client.say(message('a', 'x', 1)), ['puback 1 0x10']);
   });
 
+  it('are limited to 20,000 by default, which is enough for a large Home Assistant @slow', async () => {
+    const client = await (await new BrokerFixture().start()).connect('client');
+    const ask = (topics: readonly string[]): Promise<string[]> =>
+      client.say({ cmd: 'subscribe', messageId: 1, subscriptions: topics.map((topic) => ({ topic, qos: 0 })) });
+    for (let part = 0; part < 80; part += 1) {
+      const topics = Array.from({ length: 250 }, (_, at) => `e/${part}/${at}`);
+      assert.deepEqual(await ask(topics), [`suback ${topics.map(() => 0).join()}`]);
+    }
+    assert.deepEqual(await ask(['more']), ['suback 151']);
+  });
+
   it('filter messages that the client may not read', async () => {
     const authenticate = () => ({ kind: 'admitted', mayRead: (topic: string) => !topic.includes('secret') }) as const;
     const fixture = await new BrokerFixture({ authenticate }).start();

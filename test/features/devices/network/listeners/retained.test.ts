@@ -10,7 +10,10 @@ interface Example {
   readonly devices: Readonly<Record<string, readonly [state: string, properties: object]>>;
 }
 
+const runs = { seed: Number(process.env['FUZZ_SEED'] ?? 1), numRuns: 12 };
 const hub = { topic: 'hub@' };
+/** A payload of Sparkplug with the metric `t`, an Int32 of 5. All its bytes are ASCII. */
+const metric = '\x12\x07\x0A\x01t\x20\x03\x50\x05';
 const examples: Readonly<Record<string, Example>> = {
   tasmota: {
     retained: [
@@ -88,6 +91,26 @@ const examples: Readonly<Record<string, Example>> = {
     ],
     devices: { 'd@': ['offline', { t: 1 }] },
   },
+  // Only a live birth counts.
+  sparkplug: {
+    retained: [
+      ['spBv1.0/sparkplug/NBIRTH/n@', metric],
+      ['spBv1.0/sparkplug/DBIRTH/n@/d', metric],
+      ['spBv1.0/sparkplug/DDATA/n@/d', metric],
+      ['spBv1.0/sparkplug/NDEATH/n@', metric],
+    ],
+    devices: { 'n@': ['unknown', {}], 'n@/d': ['unknown', {}] },
+  },
+  // Its topics do not name their sender, so on another broker they belong to no device.
+  thingsboard: {
+    retained: [
+      ['v1/gateway/connect', { device: 'd@', type: 'thingsboard' }],
+      ['v1/gateway/telemetry', { 'd@': [{ t: 1 }] }],
+      ['v1/gateway/disconnect', { device: 'd@' }],
+      ['v1/devices/me/telemetry', { t: 2 }],
+    ],
+    devices: { 'd@': ['unknown', {}] },
+  },
   homeassistant: {
     retained: [
       ['homeassistant/sensor/up@/e/config', { stat_t: 'up@/e', avty: [hub] }],
@@ -132,7 +155,7 @@ describe('retained messages of another broker', function suite() {
     it(`give the same state in each order, and no event: ${product}`, async () => {
       const { site, events, listen, look } = await open();
       const orders = fc.shuffledSubarray([...example.retained], { minLength: example.retained.length });
-      for (const [round, order] of fc.sample(orders, { seed: 1, numRuns: 12 }).entries()) {
+      for (const [round, order] of fc.sample(orders, runs).entries()) {
         const fill = <Value>(value: Value): Value => JSON.parse(JSON.stringify(value).replaceAll('@', `${round}`));
         const listener = await listen(fill(names), fill(order));
         for (const [id, expected] of Object.entries(fill(example.devices))) {
