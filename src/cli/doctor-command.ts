@@ -11,7 +11,8 @@ import { checkPort, checkSeeds, type NetworkDeps } from '../features/operations/
 import { resolveNodeOptions } from '../node/options/node-options.js';
 import { countProcesses } from '../node/processes/supervise.js';
 import type { Flags } from '../config/settings.js';
-import { findAddress } from '../core/address.js';
+import { type Address, addressToText, findAddress } from '../core/address.js';
+import { readProcessFacts } from '../io/nodejs/process-facts.js';
 import { type NodeConfig, resolveNodeConfig } from './node-config.js';
 import type { Terminal } from '../host/commands/terminal.js';
 
@@ -48,8 +49,29 @@ async function* runChecks(config: NodeConfig): AsyncGenerator<Finding> {
   for (const address of links) yield await checkPort(deps, 'UDP', address);
   const brokers =
     mqtt === undefined ? [] : resolveBrokerSettings(mqtt).listeners.filter(({ scheme }) => scheme !== 'unix');
-  for (const address of [...links, http, ...brokers.map((listener) => listener.address)]) {
+  const unstarted = yield* checkLinkPorts(deps, links);
+  for (const address of [http, ...brokers.map((listener) => listener.address)]) {
     if (address !== undefined) yield await checkPort(deps, 'TCP', address);
   }
-  yield* await checkSeeds(deps, seeds);
+  yield* await checkSeeds(deps, seeds, (address) => unstarted.has(address));
+}
+
+/** Returns the addresses of the free ports: no node can answer there before its start. */
+async function* checkLinkPorts(
+  deps: NetworkDeps,
+  links: readonly Address[],
+): AsyncGenerator<Finding, ReadonlySet<string>> {
+  const free: Address[] = [];
+  for (const address of links) {
+    const finding = await checkPort(deps, 'TCP', address);
+    if (finding.result === 'ok') free.push(address);
+    yield finding;
+  }
+  return new Set(free.flatMap((address) => findOwnAddresses(address)));
+}
+
+function findOwnAddresses({ host, port }: Address): readonly string[] {
+  const isEvery = host === '0.0.0.0' || host === '::';
+  const hosts = isEvery ? ['127.0.0.1', '::1', ...readProcessFacts(host).addresses] : [host];
+  return hosts.map((one) => addressToText({ host: one, port }));
 }

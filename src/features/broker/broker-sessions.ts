@@ -144,7 +144,11 @@ export class BrokerSessions {
     else if (notice.kind === 'direct') this.#onDirect(notice);
     else if (notice.kind === 'send') {
       if (entry?.session instanceof RemoteSession) {
-        entry.session.onSend(notice, notice.message && cluster.toMessage(notice.message));
+        const { session } = entry;
+        session.onSend(
+          notice,
+          notice.message && cluster.toMessage(notice.message, 'a queued message', session.clientId),
+        );
       }
     } else if (connection !== undefined) {
       if (notice.why === 'taken-over') counters.takenOver += 1;
@@ -155,7 +159,7 @@ export class BrokerSessions {
 
   #onDirect({ connection, message: bytes, terms, tried }: DirectNotice): void {
     const { cluster, reports, share } = this.#deps;
-    const message = cluster.toMessage(bytes);
+    const message = cluster.toMessage(bytes, 'a message of a shared subscription', tried.at(-1));
     if (message === undefined || this.deliver(connection, message, terms)) return;
     if (terms.shared !== undefined) share(terms.shared, message, tried);
     else reports.drop(this.#byId.has(connection) ? 'not-allowed' : 'not-connected', tried.at(-1) ?? '', message.topic);

@@ -101,6 +101,8 @@ const texts: Readonly<Partial<Record<Counter, string>>> = {
   willsDropped: 'an MQTT client is connected without its will',
   evicted: 'an MQTT client was disconnected',
   hidden: 'a message of an MQTT client was hidden from the subscribers of its topic',
+  sessionsExpired: 'the session of an MQTT client has expired',
+  unreadable: 'the MQTT broker cannot read something that it has stored',
   headersDropped: 'user properties of an MQTT message are missing in its device event',
 };
 

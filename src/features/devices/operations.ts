@@ -13,6 +13,7 @@ import { anyText, flag, optional, pairs, repeated, required, toggle, unchecked }
 import { defineOperation } from '../../host/operations/operation.js';
 import { eachPage, page } from '../../host/operations/paging.js';
 import { contractOf, defineWire, idempotent, type WireInput, type WireOutput } from '../../host/operations/wire.js';
+import { markUnsent } from './directory/command-outcome.js';
 import type {
   DeviceCommandOptions,
   DeviceCommandOutcome,
@@ -245,7 +246,7 @@ export const operations = [
     recorded: { isFrequent: true },
     // The wait for the device ends first, because its error says more.
     answer: (input, { node, caller }) =>
-      ask(node.rpc, command, inScope(input, caller), { timeoutMs: (input.timeoutMs ?? 10_000) + 5000 }),
+      markUnsent(ask(node.rpc, command, inScope(input, caller), { timeoutMs: (input.timeoutMs ?? 10_000) + 5000 })),
     commands: ['device command'],
   }),
   defineOperation({

@@ -47,12 +47,20 @@ export async function checkPort(deps: NetworkDeps, kind: 'TCP' | 'UDP', address:
   }
 }
 
-/** Looks up the seeds, and checks TCP, key, clock and UDP with each of them. */
-export async function checkSeeds(deps: NetworkDeps, seeds: readonly string[]): Promise<readonly Finding[]> {
+/** Looks up the seeds, and checks TCP, key, clock and UDP with each of them. `isUnstarted` knows the addresses of a node that has yet to start here. */
+export async function checkSeeds(
+  deps: NetworkDeps,
+  seeds: readonly string[],
+  isUnstarted: (address: string) => boolean = () => false,
+): Promise<readonly Finding[]> {
   const checks: Promise<readonly Finding[]>[] = [];
   const failures: Finding[] = [];
+  const check = async (address: string): Promise<readonly Finding[]> =>
+    isUnstarted(address)
+      ? [{ check: `TCP to ${address}`, result: 'ok', text: 'the own address of this node, which does not run yet' }]
+      : checkSeed(deps, address);
   await new SeedFinder({ source: seeds, defaultPort, resolver: deps.resolver }).find({
-    found: (addresses) => void checks.push(...addresses.map((address) => checkSeed(deps, address))),
+    found: (addresses) => void checks.push(...addresses.map((address) => check(address))),
     failed: (fault) => void failures.push(failure('seeds', fault, 'check the name, and the DNS of this machine')),
   });
   if (checks.length + failures.length > 0) {

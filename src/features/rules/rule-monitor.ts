@@ -27,6 +27,7 @@ export class RuleMonitor {
   note: string | undefined = undefined;
   readonly #rule: string;
   #resetClocks: { readonly keys: KeyLimit; readonly log: LimitedLog } | undefined;
+  #forgottenLog: LimitedLog | undefined;
   readonly #deps: { readonly clock: Clock; readonly logger: Logger };
 
   constructor(rule: string, deps: { readonly clock: Clock; readonly logger: Logger }) {
@@ -81,6 +82,18 @@ export class RuleMonitor {
       'the clock of a device was reset, so a rule uses the time of arrival until it is right again',
       fields,
     );
+  }
+
+  /** A key was given up to make room for another one. */
+  forgot(key: string): void {
+    const { clock, logger } = this.#deps;
+    this.counters.forgotten += 1;
+    // A rule at its limit can forget a key with each event.
+    this.#forgottenLog ??= new LimitedLog(logger, clock, 1);
+    this.#forgottenLog.warn('a rule forgot its longest unused key: add a node, or raise keysMax', {
+      rule: this.#rule,
+      key,
+    });
   }
 
   /** Makes an error the last failure. */

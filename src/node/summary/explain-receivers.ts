@@ -3,7 +3,7 @@ import { normalizeTopic } from '../../core/topic.js';
 import type { SimilarSubscription } from './api.js';
 import type { InvokeOptions } from '../../cluster/rpc/api.js';
 import { call } from '../../cluster/rpc/contract.js';
-import type { Explanation } from '../../cluster/bus/explain.js';
+import type { ExplainedGroup, Explanation } from '../../cluster/bus/explain.js';
 import { askEach } from '../../host/operations/ask-nodes.js';
 import type { AskedNode } from '../../host/operations/operation-request.js';
 import { defineWire } from '../../host/operations/wire.js';
@@ -117,7 +117,15 @@ function judgeGroup(name: string, node: string, publisher: NodeView): Verdict {
   }
   const count = group.members.reduce((sum, { members, usable }) => sum + (usable ? members : 0), 0);
   if (count === 1) return { gets: 'yes', reason: `It is the only member of the group ${name}.` };
+  if (group.strategy === 'oldest' && group.winner !== undefined) return judgeOldest(name, group.winner, own);
   return { gets: 'maybe', reason: `One of the ${count} members of the group ${name} gets it (${group.strategy}).` };
+}
+
+function judgeOldest(name: string, winner: string, { node, members }: ExplainedGroup['members'][number]): Verdict {
+  if (node !== winner) return { gets: 'no', reason: `The oldest member of the group ${name} is on ${winner}.` };
+  return members === 1
+    ? { gets: 'yes', reason: `It is the oldest member of the group ${name}.` }
+    : { gets: 'maybe', reason: `The oldest of the ${members} members of the group ${name} on this node gets it.` };
 }
 
 function unknownTo({ node }: NodeView): Verdict {

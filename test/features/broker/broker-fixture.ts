@@ -5,7 +5,7 @@ import { Broker } from '../../../src/features/broker/broker.js';
 import { type BrokerLimits, brokerLimits } from '../../../src/features/broker/options.js';
 import type { BrokerDevices } from '../../../src/features/broker/devices/device-view.js';
 import type { EventBus } from '../../../src/cluster/bus/event-bus.js';
-import { silentLogger } from '../../../src/core/logger.js';
+import { type LogFields, silentLogger } from '../../../src/core/logger.js';
 import { MqttServer } from '../../../src/features/broker/gateway/mqtt-server.js';
 import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.js';
 import { Concerns } from '../../../src/host/concerns.js';
@@ -39,6 +39,7 @@ export class BrokerFixture {
   readonly bus: EventBus = createLocalBus({ clock: this.simulator, random: this.simulator.random });
   readonly broker: Broker;
   readonly gate: ClientGate;
+  readonly warnings: LogFields[] = [];
   readonly #network = new MemoryNetwork({ clock: this.simulator, lingerMs: 300 });
   readonly #server: MqttServer;
 
@@ -53,7 +54,11 @@ export class BrokerFixture {
     ...limits
   }: BrokerFixtureOptions = {}) {
     const { simulator, bus } = this;
-    const shared = { clock: simulator, random: simulator.random, logger: silentLogger };
+    const logger = {
+      ...silentLogger,
+      warn: (text: string, fields?: LogFields) => void this.warnings.push({ text, ...fields }),
+    };
+    const shared = { clock: simulator, random: simulator.random, logger };
     const counters = createBrokerCounters();
     this.gate = new ClientGate({
       ...shared,

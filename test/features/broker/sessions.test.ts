@@ -70,6 +70,11 @@ describe('sessions of a broker', () => {
     await client.turn(2000);
     const { sessions, subscriptions, sessionsExpired } = fixture.broker.counters;
     assert.deepEqual([sessions, subscriptions, sessionsExpired], [0, 0, 1]);
+    assert.deepEqual(fixture.warnings.at(-1), {
+      text: 'the session of an MQTT client has expired',
+      clientId: 'client',
+      reason: 'its client stayed away for 50000 ms; messages that it held: 0',
+    });
     const again = await fixture.greet('client', kept);
     const [connack] = again.packets;
     assert.ok(connack?.cmd === 'connack');

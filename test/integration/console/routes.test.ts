@@ -90,6 +90,16 @@ describe('the addresses of the console', function routes() {
         'no: Segment 3 of the topic is "paid", but the pattern wants "sent".',
       ],
     );
+    for (const one of [node, own]) {
+      one.bus.subscribe('/turn', ignore, { group: { name: 'first', strategy: 'oldest' } });
+    }
+    await eventually('the group is known', () => own.bus.explain('/turn').groups[0]?.members.length === 2);
+    const turn = await client.json<Receivers>('receivers?topic=/turn');
+    const members = turn.receivers.filter(({ reason }) => reason.includes('group first'));
+    assert.deepEqual(
+      [members.map(({ gets }) => gets), members[0]?.node],
+      [['yes', 'no'], own.bus.explain('/turn').groups[0]?.winner],
+    );
   });
 
   it('reads and changes streams, objects, keys and resources', async () => {
@@ -162,6 +172,8 @@ describe('the addresses of the console', function routes() {
     assert.equal(await ben.status('devices/history?device=pump/north&stream=other'), 403);
     assert.equal(await ben.status('devices/read?device=pump/south'), 403);
     assert.equal(await ben.status('devices/command', { device: 'pump/south', name: 'stop' }), 403);
+    const unsent = await ben.send('devices/command', { device: 'pump/north', name: 'stop' });
+    assert.match(await unsent.text(), /"offline".*"ran":false/);
     assert.match(
       await ben.text('devices/command', { device: 'pump/north', name: 'stop', ifOffline: 'keep' }),
       /"kept"/,

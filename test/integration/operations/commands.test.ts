@@ -80,5 +80,7 @@ describe('the commands for operators', () => {
       /data folder: writable.*warning TCP port .*in use.*ok +UDP to .*exit 0$/s,
     );
     assert.match(await scalebus(words, { SCALEBUS_KEY: `not ${key}` }), /failed +TCP to .*SCALEBUS_KEY\nexit 1$/s);
+    await node.stop();
+    assert.match(await scalebus(words, { SCALEBUS_KEY: key }), /ok +TCP to .*own address.*exit 0$/s);
   });
 });

@@ -200,10 +200,11 @@ export class BrokerCluster {
     return messageToBytes(message, message.expiresAt === undefined ? 0 : clock.wallMs() - clock.now());
   }
 
-  toMessage(bytes: Uint8Array): Message | undefined {
-    const { clock, counters } = this.#deps;
+  /** Reports bytes that are no message as `what`, with the client that they were meant for. */
+  toMessage(bytes: Uint8Array, what: string, clientId = ''): Message | undefined {
+    const { clock, reports } = this.#deps;
     const message = bytesToMessage(bytes, clock.wallMs() - clock.now());
-    if (message === undefined) counters.unreadable += 1;
+    if (message === undefined) reports.add('unreadable', clientId, what);
     return message;
   }
 
@@ -242,6 +243,13 @@ export class BrokerCluster {
       onDropped: (why, clientId, topic) => reports.drop(why, clientId, topic),
       onRetainRefused: ({ publisher, topic }) =>
         reports.add('retainRefused', publisher, 'there is no room; see retainedMax and retainedBytesMax', topic),
+      onExpired: (clientId, expiryMs, count) =>
+        reports.add(
+          'sessionsExpired',
+          clientId,
+          `its client stayed away for ${expiryMs} ms; messages that it held: ${count}`,
+        ),
+      onUnreadable: (what, clientId) => reports.add('unreadable', clientId, what),
     };
   }
 

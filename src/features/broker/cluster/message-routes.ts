@@ -64,7 +64,7 @@ export class MessageRoutes {
       events.publish('offline', job, { reason: 'its node was lost' });
       return;
     }
-    const message = cluster.toMessage(job.message);
+    const message = cluster.toMessage(job.message, 'a will or another message that waits to be published');
     if (message === undefined) return;
     if (job.kind === 'share') await shared.give(job.clientId, job.shared, message, serial);
     else {

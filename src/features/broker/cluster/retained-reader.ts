@@ -102,7 +102,7 @@ export class RetainedReader {
 
   *#current(page: readonly Uint8Array[], since: number): Generator<Message, void> {
     for (const bytes of page) {
-      const message = this.#cluster.toMessage(bytes);
+      const message = this.#cluster.toMessage(bytes, 'a retained message');
       if (message?.isExpired(this.#clock.now()) === false && (this.#replacedAt.get(message.topic) ?? 0) <= since) {
         yield message;
       }

@@ -1,3 +1,5 @@
+import type { LimitedLog } from '../../../core/limited-log.js';
+
 /** Counters of an MQTT listener. All of them only grow, except for the first two. */
 export interface MqttCounters {
   /** Connections that are open now, without those in the queue. */
@@ -61,4 +63,15 @@ export function createMqttCounters(): MqttCounters {
     headersDropped: 0,
     retainIgnored: 0,
   };
+}
+
+/** Counts and logs a connection that was not admitted in time. */
+export function reportConnectTimeout(deps: {
+  readonly counters: MqttCounters;
+  readonly log: LimitedLog;
+  readonly remote: string;
+}): void {
+  const { counters, log, remote } = deps;
+  counters.connectTimeouts += 1;
+  log.warn('an MQTT connection was closed', { remote, reason: 'it was not admitted within connectTimeout' });
 }

@@ -6,7 +6,7 @@ import type { DeviceClient } from '../../devices/api/device.js';
 import type { SessionGrant, SessionOwner, SessionRefusal, SessionRequest } from '../../devices/api/session-owner.js';
 import type { ChannelOwner, MqttChannel } from './mqtt-channel.js';
 import { type ConnectRequest, judgeConnect } from './mqtt-connect.js';
-import type { MqttCounters } from './mqtt-counters.js';
+import { type MqttCounters, reportConnectTimeout } from './mqtt-counters.js';
 import type { MqttVersion } from './mqtt-packets.js';
 import { isPassing, type MqttReason, reasonCodes } from './mqtt-reasons.js';
 import type { FrameAnswer } from '../../../io/mqtt/machine/packet-framer.js';
@@ -146,7 +146,7 @@ export class MqttHandshake implements ChannelOwner {
 
   #onTimeout(): void {
     if (this.#isDone) return;
-    this.#deps.counters.connectTimeouts += 1;
+    reportConnectTimeout(this.#deps);
     this.#finish();
     this.#deps.channel.destroy();
   }

@@ -15,7 +15,7 @@ import { MqttChannel } from './mqtt-channel.js';
 import { MqttClient } from './mqtt-client.js';
 import { createConnack, silenceMaxOf } from './mqtt-connack.js';
 import type { ConnectRequest } from './mqtt-connect.js';
-import { createMqttCounters, type MqttCounters } from './mqtt-counters.js';
+import { createMqttCounters, type MqttCounters, reportConnectTimeout } from './mqtt-counters.js';
 import { MqttHandshake } from './mqtt-handshake.js';
 import { type MqttOptions, type ResolvedMqttOptions, resolveMqttOptions } from './mqtt-options.js';
 import { PacketPort } from './packet-port.js';
@@ -64,7 +64,7 @@ export class MqttServer implements NetworkComponent {
     this.#options = resolveMqttOptions(options);
     this.#log = new LimitedLog(deps.logger, deps.clock);
     this.#queue = new ConnectQueue(deps.clock, this.#options.connectTimeoutMs, (connection) => {
-      this.#counters.connectTimeouts += 1;
+      reportConnectTimeout({ counters: this.#counters, log: this.#log, remote: connection.remote });
       this.#discard(connection);
     });
     const { connectingMax, connectBytesMax } = this.#options;

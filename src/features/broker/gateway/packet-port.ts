@@ -3,7 +3,7 @@ import type { LimitedLog } from '../../../core/limited-log.js';
 import type { PeerCertificate } from '../../../io/transport/connections.js';
 import type { PacketConnection, PacketHandlers, PacketLimits, PacketOwner } from '../../../io/mqtt/packet-owner.js';
 import type { ChannelOwner, MqttChannel } from './mqtt-channel.js';
-import type { MqttCounters } from './mqtt-counters.js';
+import { type MqttCounters, reportConnectTimeout } from './mqtt-counters.js';
 import type { FrameAnswer } from '../../../io/mqtt/machine/packet-framer.js';
 import { whenOverdue } from '../../../core/time/when-overdue.js';
 
@@ -142,7 +142,7 @@ export class PacketPort implements PacketConnection, ChannelOwner {
 
   #onTimeout(): void {
     if (this.#state !== 'connecting') return;
-    this.#deps.counters.connectTimeouts += 1;
+    reportConnectTimeout(this.#deps);
     this.#deps.channel.destroy();
   }
 }

@@ -1,4 +1,4 @@
-import { ClusterError, type ErrorCode, mayHaveRun, withoutCode } from '../../../core/errors.js';
+import { ClusterError, type ErrorCode, mayHaveRun, notRun, readField, withoutCode } from '../../../core/errors.js';
 import { withoutUndefined } from '../../../core/option-checks.js';
 import type { DeviceCommandFailure, DeviceCommandOutcome, DeviceCommandResult } from '../api.js';
 
@@ -64,5 +64,19 @@ export function outcomeToResult(outcome: DeviceCommandOutcome): DeviceCommandRes
 
 /** The error that the caller of a failed command gets. */
 export function failureToError({ reason, message, output }: DeviceCommandOutcome & { status: 'failed' }): ClusterError {
-  return new ClusterError(codes[reason], `${reason}: ${message}`, { details: withoutUndefined({ reason, output }) });
+  const details = withoutUndefined({ reason, output });
+  return new ClusterError(
+    codes[reason],
+    `${reason}: ${message}`,
+    neverSent.has(reason) ? { details, ran: false } : { details },
+  );
+}
+
+const neverSent: ReadonlySet<unknown> = new Set<DeviceCommandFailure>([...unsent, 'invalid', 'expired', 'replaced']);
+
+/** The error of a call says `ran` once its handler was entered. For a command, this makes it say whether it was sent to the device. */
+export function markUnsent<Result>(calling: Promise<Result>): Promise<Result> {
+  return calling.catch((error: unknown) => {
+    throw error instanceof ClusterError && neverSent.has(readField(error.details, 'reason')) ? notRun(error) : error;
+  });
 }

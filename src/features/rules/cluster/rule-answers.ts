@@ -22,6 +22,11 @@ export interface RuleRow {
   readonly hint?: string;
 }
 
+/** A row on its way to the node that adds up all rows. Earlier releases do not send `hasAlarm`. */
+export interface ServedRow extends RuleRow {
+  readonly hasAlarm?: boolean;
+}
+
 /** Rules in the order of their names. */
 export interface RulePage {
   readonly rules: readonly RuleRow[];

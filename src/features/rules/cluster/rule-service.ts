@@ -17,6 +17,7 @@ import {
   type RuleInfo,
   type RulePage,
   type RuleRow,
+  type ServedRow,
   type TrialRequest,
   type TrialResult,
 } from './rule-answers.js';
@@ -135,8 +136,11 @@ function addRows<Row extends RuleRow>(sum: Row, { nodes, pausedOn, counters: mor
   };
 }
 
-function withHint<Row extends RuleRow>(row: Row): Row {
-  const hint = row.pausedOn.length === 0 ? findHint(row.from, row.counters) : undefined;
+function withHint<Row extends ServedRow>(served: Row): Omit<Row, 'hasAlarm'> {
+  const { hasAlarm = false, ...row } = served;
+  // An alarm is listed whether or not somebody subscribes to its changes.
+  const counters = hasAlarm ? { ...served.counters, unheard: 0 } : served.counters;
+  const hint = served.pausedOn.length === 0 ? findHint(served.from, counters) : undefined;
   return hint === undefined ? row : { ...row, hint };
 }
 

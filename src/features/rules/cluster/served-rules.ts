@@ -17,7 +17,7 @@ import type { HostNode } from '../../../host/host-node.js';
 import { toLoggable } from '../../../io/nodejs/json-logger.js';
 import { productsOf } from '../../devices/api/node-products.js';
 import { actionServicesOf } from './action-services.js';
-import type { RuleInfo, RuleRow } from './rule-answers.js';
+import type { RuleInfo, RuleRow, ServedRow } from './rule-answers.js';
 import { hideSecrets } from '../../../state/resources/api/hide-secrets.js';
 import { ruleFields } from '../options.js';
 import { valueToText } from './value-text.js';
@@ -140,8 +140,8 @@ export class ServedRules {
     throw new ClusterError('invalid-options', `no rule of this node has the table ${table}; use scalebus rule try`);
   }
 
-  #row(name: string): RuleRow {
-    const { file, from } = this.#compiled(name);
+  #row(name: string): ServedRow {
+    const { file, from, plan } = this.#compiled(name);
     const { counters, paused, lastError, state } = must(
       this.#find(name)
         .runner.stats()
@@ -156,6 +156,7 @@ export class ServedRules {
       nodes: [node],
       pausedOn: paused ? [node] : [],
       counters: { ...counters, ...state },
+      ...(plan.alarm === undefined ? {} : { hasAlarm: true }),
     };
     if (lastError === undefined) return row;
     const { timeMs, message, event } = lastError;

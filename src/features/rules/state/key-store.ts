@@ -168,7 +168,7 @@ export class KeyStore {
       const state = next.slot.phase === 'loaded' ? this.find(next.slot, next.key) : undefined;
       if (state?.isIdle !== true || state.usedMs !== next.usedMs) continue;
       this.save(next.slot, Object.assign(new KeyState(next.key), { isStored: true }));
-      this.#deps.monitor.counters.forgotten += 1;
+      this.#deps.monitor.forgot(next.key);
       return true;
     }
     // The list was out of date.

@@ -1,6 +1,6 @@
 import { generate, type IConnectPacket, type IPublishPacket, type Packet, parser } from 'mqtt-packet';
 import { MemoryNetwork } from '../../../../src/io/transport/memory-network.js';
-import { silentLogger } from '../../../../src/core/logger.js';
+import { type LogFields, silentLogger } from '../../../../src/core/logger.js';
 import type { MqttOptions } from '../../../../src/features/broker/gateway/mqtt-options.js';
 import { MqttServer } from '../../../../src/features/broker/gateway/mqtt-server.js';
 import type { Connection } from '../../../../src/io/transport/connections.js';
@@ -18,6 +18,7 @@ export class MqttFixture {
   readonly simulator: Simulator;
   readonly network: MemoryNetwork;
   readonly server: MqttServer;
+  readonly warnings: LogFields[] = [];
   readonly owner: RecordingOwner = new RecordingOwner();
 
   constructor(options: Partial<MqttOptions> = {}, seed = 1) {
@@ -28,7 +29,10 @@ export class MqttFixture {
         connections: this.network.host('127.0.0.1').connections,
         clock: this.simulator,
         random: this.simulator.random,
-        logger: silentLogger,
+        logger: {
+          ...silentLogger,
+          warn: (text: string, fields?: LogFields) => void this.warnings.push({ text, ...fields }),
+        },
       },
       { listen: { host: '127.0.0.1', port: 1883 }, ...options },
     );

@@ -99,6 +99,7 @@ describe('an MQTT listener', () => {
       await mute.turn(200);
       assert.equal(mute.closed, true);
       assert.equal(fixture.server.counters.connectTimeouts, 1);
+      assert.match(JSON.stringify(fixture.warnings.at(-1)), /"remote":"[\d.]+:\d+".*connectTimeout/);
     });
 
     it('buffers at most the size limit of a CONNECT for a new connection', async () => {
@@ -178,6 +179,7 @@ describe('an MQTT listener', () => {
       await first.turn(200);
       assert.deepEqual(closed(), [true, false, true], 'the second has the place of the first, and its time');
       assert.equal(fixture.server.counters.connectTimeouts, 2);
+      assert.equal(fixture.warnings.filter(({ reason }) => String(reason).includes('connectTimeout')).length, 2);
     });
 
     it('does not authenticate a client that disconnected while it waited', async () => {

@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict';
 import { createBrokerCounters } from '../../../../src/features/broker/broker-counters.js';
 import { type BrokerLimits, brokerLimits } from '../../../../src/features/broker/options.js';
 import { textToBytes } from '../../../../src/core/text.js';
@@ -15,6 +16,7 @@ export const startMs = 1_767_225_600_000;
 export function createSlot(
   records: Iterable<readonly [string, Uint8Array]> = [],
   limits: BrokerLimits = {},
+  onUnreadable: SlotHost['onUnreadable'] = (what) => assert.fail(what),
 ): BrokerSlot {
   let jobs = 0;
   const host: SlotHost = {
@@ -32,6 +34,8 @@ export function createSlot(
     chooseMember: () => undefined,
     onDropped: () => undefined,
     onRetainRefused: () => undefined,
+    onExpired: () => undefined,
+    onUnreadable,
   };
   return new BrokerSlot(0, host, { records }, startMs);
 }

@@ -30,6 +30,16 @@ describe('the service for rules', () => {
     rules = cluster.node('c').rpc.client(ruleContract);
   });
 
+  it('says that nobody subscribes, except to an alarm, which is listed without a subscriber', async () => {
+    const alarm = 'name: alarm\nfrom: /in/{id}\neach: id\nalarm: { raise: value.t > 30 }';
+    await cluster.settle(runRuleText(cluster.node('c'), alarm));
+    await publish(1, { t: 40 });
+    await publish(1, { t: 1 });
+    const [first, second] = (await cluster.settle(rules.list({}))).rules;
+    assert.deepEqual([first?.counters['unheard'], first?.hint], [2, undefined]);
+    assert.match(second?.hint ?? '', /nobody subscribes/);
+  });
+
   it('lists pages with the sums of all nodes, the last failure and hints', async () => {
     await publish(20, { t: 1 });
     await publish(1, { x: 1 });

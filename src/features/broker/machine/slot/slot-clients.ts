@@ -228,7 +228,8 @@ export class SlotClients {
     if (!isStored) this.#clear(client);
     if (now < endOf(client.record)) this.#plan(client.record);
     else {
-      if (expiryMs > 0) host.counters.sessionsExpired += 1;
+      const { sentCount = 0, queuedCount = 0 } = client.session ?? {};
+      if (expiryMs > 0) host.onExpired(client.clientId, expiryMs, sentCount + queuedCount);
       this.end(client);
     }
   }

@@ -119,7 +119,7 @@ export class SlotDelayed {
       count += 1;
       this.#remove(key, value);
       const message = valueToMessage(value);
-      if (message === undefined) journal.host.counters.unreadable += 1;
+      if (message === undefined) journal.host.onUnreadable(`a delayed message of slot ${journal.slot}`, '');
       else journal.addJob({ kind: 'publish', message, willId: undefined });
     }
     if (count > 0) this.#records.splice(0, count);

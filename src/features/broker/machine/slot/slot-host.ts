@@ -34,8 +34,6 @@ export interface SlotCounters {
   retainedBytes: number;
   delayed: number;
   delayedBytes: number;
-  sessionsExpired: number;
-  unreadable: number;
 }
 
 /** Counts what the users hold in the slots of one node. */
@@ -72,4 +70,8 @@ export interface SlotHost {
   /** `clientId` is empty for a message that was kept for missing sessions. */
   onDropped(why: DropReason, clientId: string, topic?: string): void;
   onRetainRefused(message: Message): void;
+  /** A session ends with `messageCount` messages, because its client has stayed away for `expiryMs`. */
+  onExpired(clientId: string, expiryMs: number, messageCount: number): void;
+  /** `clientId` is empty if it is not known. */
+  onUnreadable(what: string, clientId: string): void;
 }

@@ -1,3 +1,4 @@
+import { cutForLog } from '../../../../core/log-text.js';
 import { type MonotonicMs, toMonotonicMs } from '../../../../core/clock.js';
 import type { Notice } from './commands.js';
 import { decode, encode, type Layout } from './layout.js';
@@ -57,12 +58,12 @@ export class SlotJournal {
     for (const job of jobs.toSorted((left, right) => left.place - right.place)) this.#run(job);
   }
 
-  /** The records of one kind, with their keys without the mark. Unreadable records are counted and stay as they are. */
+  /** The records of one kind, with their keys without the mark. Unreadable records are reported and stay as they are. */
   *read<T>(records: ReadonlyMap<string, Uint8Array>, mark: string, layout: Layout<T>): Generator<[string, T], void> {
     for (const [key, bytes] of records) {
       if (!key.startsWith(mark)) continue;
       const value = decode(layout, bytes);
-      if (value === undefined) this.host.counters.unreadable += 1;
+      if (value === undefined) this.host.onUnreadable(`the record "${cutForLog(key)}" of slot ${this.slot}`, '');
       else yield [key.slice(1), value];
     }
   }

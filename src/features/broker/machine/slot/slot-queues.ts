@@ -61,6 +61,9 @@ export class SlotQueues implements SessionKeeper {
     const deliveries = [...journal.read(records, keyMarks.delivery, recordLayouts.delivery)];
     for (const [key, record] of deliveries.toSorted((left, right) => left[1].place - right[1].place)) {
       const found = messages.get(record.messageId);
+      if (found === undefined && records.has(keyMarks.message + record.messageId)) {
+        journal.host.onUnreadable('a queued message', record.clientId);
+      }
       if (found === undefined || !this.#restore(record, found.message, found.stored)) {
         journal.write(keyMarks.delivery + key, undefined);
       }

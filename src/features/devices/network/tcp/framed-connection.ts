@@ -51,7 +51,10 @@ export function frameConnection(
       const { skippedBytes } = framer;
       const fault = framer.push(bytes, client.onFrame);
       if (framer.skippedBytes > skippedBytes) {
-        context.counters.dropped += 1;
+        const reason = `${framer.skippedBytes} bytes were outside a frame: check the option frame, unless they are a heartbeat`;
+        // A modem sends its heartbeat all day, so a connection gets one line.
+        if (skippedBytes === 0) context.reportDrop(remote, reason);
+        else context.counters.dropped += 1;
         client.onAlive();
       }
       if (fault === undefined) return client.proceed();
