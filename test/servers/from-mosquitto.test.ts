@@ -72,8 +72,8 @@ describe('a move from mosquitto', function move() {
     const retain = (topic: string, value: object): Promise<unknown> =>
       client.publishAsync(topic, JSON.stringify(value), { qos: 1, retain: true });
     for (const device of devices) {
-      // A message of Zigbee2MQTT has about 700 bytes.
-      const common = { state_topic: `z/${device}`, device: { identifiers: [device], model: 'm'.repeat(600) } };
+      // These are short: mosquitto also drops messages of QoS 0 once its socket and its queue are full.
+      const common = { state_topic: `z/${device}`, device: { identifiers: [device] } };
       for (const name of entities) {
         const config = { ...common, value_template: `{{ value_json.${name} }}` };
         await retain(`homeassistant/sensor/${device}/${name}/config`, config);
