@@ -253,7 +253,8 @@ export class DeviceInbox {
     source: string,
     message: TransportMessage,
   ): Outcome {
-    if (item.kind === 'event' || item.kind === 'reply') return 'taken';
+    // Each client can call its message a copy, and the broker passes it on. So it needs the rights of a live one.
+    if ((item.kind === 'event' || item.kind === 'reply') && message.isCopy !== true) return 'taken';
     if (!this.allows(item)) return this.#refuseDevice(item.device, message, 'not-authorized');
     const take = (verdict: DeviceVerdict, kept: typeof item): Outcome => {
       if (verdict !== 'admitted') return this.#refuseVerdict(verdict, kept.device, message);

@@ -207,6 +207,23 @@ const behaviours: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
       assert.equal(device.state, 'away');
     }
   },
+  async 'that the directory refuses reaches no subscriber by the client id of a copy'(scene) {
+    scene.site.addProduct(scene.product, { ifUnknown: 'refuse' });
+    const reader = await scene.other('report', 'event/+', 'reply');
+    const copier = await scene.site.connect('a', [], { clientId: 'scalebus-copy-8' });
+    const sendAll = async (id: string): Promise<void> => {
+      for (const topic of ['report', 'event/door', 'reply']) {
+        copier.publish(`${scene.name}/${topic}`, JSON.stringify({ id }), 1, { retain: true });
+      }
+      await scene.pass(1200);
+    };
+    await sendAll('1');
+    assert.deepEqual(reader.payloads, []);
+    await scene.ask((devices, name) => devices.put(name));
+    const events = await scene.events();
+    await sendAll('2');
+    assert.deepEqual([reader.payloads, events], [['{"id":"2"}', '{"id":"2"}', '{"id":"2"}'], []]);
+  },
   async 'needs an entry with ifUnknown: refuse, and subscribers get nothing without one'(scene) {
     scene.site.addProduct(scene.product, { ifUnknown: 'refuse' });
     const reader = await scene.other('report');
