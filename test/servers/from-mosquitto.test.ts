@@ -72,8 +72,12 @@ describe('a move from mosquitto', function move() {
     const retain = (topic: string, value: object): Promise<unknown> =>
       client.publishAsync(topic, JSON.stringify(value), { qos: 1, retain: true });
     for (const device of devices) {
-      // These are short: mosquitto also drops messages of QoS 0 once its socket and its queue are full.
-      const common = { state_topic: `z/${device}`, device: { identifiers: [device] } };
+      // Messages as long as the real ones fill the socket and the queue, and mosquitto then drops those of QoS 0 too.
+      const common = {
+        state_topic: `z/${device}`,
+        device: { identifiers: [device] },
+        origin: { name: 'x'.repeat(1600) },
+      };
       for (const name of entities) {
         const config = { ...common, value_template: `{{ value_json.${name} }}` };
         await retain(`homeassistant/sensor/${device}/${name}/config`, config);
@@ -86,8 +90,12 @@ describe('a move from mosquitto', function move() {
     await startListener(node, { connect: url, protocol: await loadDeviceProtocol(['homeassistant']) });
     for (const device of devices) {
       const read = async (): Promise<object> => (await node.devices.read(`homeassistant/${device}`)).properties;
-      await eventually(`${device} has all entities`, async () => Object.keys(await read()).length === entities.length);
+      await eventually(
+        `${device} has all entities`,
+        async () => Object.keys(await read()).length === entities.length,
+        90_000,
+      );
       assert.deepEqual(await read(), stateOf(device));
     }
-  });
+  }).timeout(150_000);
 });

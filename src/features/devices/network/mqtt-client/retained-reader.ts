@@ -3,8 +3,10 @@ import { errorText } from '../../../../core/errors.js';
 import { ClientConnection } from '../../../../io/mqtt/client-connection.js';
 import type { ClientLogin } from '../../../../io/mqtt/machine/client/client-packets.js';
 import type { PublishPacket } from '../../../../io/mqtt/machine/packets.js';
+import { matchesFilter } from '../../../../io/mqtt/machine/topic-filter.js';
 import type { Connection } from '../../../../io/transport/connections.js';
 import type { ComponentContext } from '../clients/component-context.js';
+import { NarrowFilters } from './narrow-filters.js';
 
 /** What the reader needs from the connection that it helps. */
 export interface RetainedReaderOptions {
@@ -17,12 +19,15 @@ export interface RetainedReaderOptions {
 /**
  * Reads the retained messages of a broker once, on a connection of its own with QoS 0. With QoS 1, a broker drops those that do not fit
  * into the queue of the client: mosquitto those after the first 1,020. A lower QoS on the main connection could lose live messages.
+ * A very large answer loses its end also with QoS 0, so the reader then asks for small parts.
  */
 export class RetainedReader {
   readonly #context: ComponentContext;
   readonly #options: RetainedReaderOptions;
   #client: ClientConnection<never> | undefined;
   #cancelTimer: CancelTimer | undefined;
+  readonly #narrow = new NarrowFilters();
+  #isNarrowing = false;
   #hasNews = false;
   #isBusy = false;
   #isEnded = false;
@@ -39,9 +44,6 @@ export class RetainedReader {
     const connection = await dial().catch(errorText);
     if (typeof connection === 'string') return this.#fail(connection);
     if (this.#isEnded) return connection.destroy();
-    const subscriptions = filters.map(
-      (filter) => ({ filter, qos: 0, noLocal: false, retainAsPublished: false, retainHandling: 0 }) as const,
-    );
     const client: ClientConnection<never> = new ClientConnection<never>(
       clock,
       connection,
@@ -52,12 +54,13 @@ export class RetainedReader {
         packetBytesMax: settings.messageBytesMax,
       },
       {
-        connected: () => void client.machine.subscribe(clock.now(), subscriptions),
-        subscribed: () => this.#endWhenQuiet(),
+        connected: () => this.#subscribe(filters),
+        subscribed: () => this.#onSubscribed(),
         message: (packet) => {
           if (!packet.retain) return;
           this.#hasNews = true;
-          onMessage(packet);
+          if (this.#isNarrowing && !filters.some((filter) => matchesFilter(filter, packet.topic))) return;
+          if (this.#narrow.add(packet.topic)) onMessage(packet);
         },
         skipped: ({ topic }) =>
           this.#context.report(
@@ -90,13 +93,34 @@ export class RetainedReader {
     this.#client?.end();
   }
 
+  #subscribe(filters: readonly string[]): void {
+    const subscriptions = filters.map(
+      (filter) => ({ filter, qos: 0, noLocal: false, retainAsPublished: false, retainHandling: 0 }) as const,
+    );
+    this.#client?.machine.subscribe(this.#context.clock.now(), subscriptions);
+  }
+
+  /** One filter at a time, so that the broker never has more than two small answers for this client. */
+  #onSubscribed(): void {
+    if (!this.#isNarrowing || !this.#askNext()) this.#awaitQuiet();
+  }
+
+  #askNext(): boolean {
+    const filter = this.#narrow.next();
+    if (filter !== undefined) this.#subscribe([filter]);
+    return filter !== undefined;
+  }
+
   /** MQTT does not say which retained message is the last. */
-  #endWhenQuiet(): void {
+  #awaitQuiet(): void {
     const { clock } = this.#context;
     this.#hasNews = false;
-    this.#cancelTimer = clock.setTimer(after(clock.now(), quietMs), () =>
-      this.#hasNews || this.#isBusy ? this.#endWhenQuiet() : this.stop(),
-    );
+    this.#cancelTimer = clock.setTimer(after(clock.now(), quietMs), () => {
+      if (this.#hasNews || this.#isBusy) return this.#awaitQuiet();
+      this.#isNarrowing = this.#narrow.topics >= droppingMin;
+      if (this.#isNarrowing && this.#askNext()) this.#client?.flush(this.#isBusy);
+      else this.stop();
+    });
   }
 
   #fail(why: string): void {
@@ -108,3 +132,5 @@ export class RetainedReader {
 }
 
 const quietMs = 5000;
+/** Mosquitto queues this many messages of QoS 0 before it drops any. */
+const droppingMin = 1000;

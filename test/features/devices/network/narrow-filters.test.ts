@@ -1,0 +1,22 @@
+import assert from 'node:assert/strict';
+import { NarrowFilters } from '../../../../src/features/devices/network/mqtt-client/narrow-filters.js';
+import { matchesFilter } from '../../../../src/io/mqtt/machine/topic-filter.js';
+
+describe('narrow filters', () => {
+  it('find every topic that a large answer has lost, and none of them has a large answer', () => {
+    const devices = Array.from({ length: 100 }, (_, number) => `d${number}`);
+    const entities = Array.from({ length: 12 }, (_, number) => `e${number}`);
+    const configs = devices.flatMap((device) => entities.map((name) => `ha/sensor/${device}/${name}/config`));
+    const retained = [...configs, ...devices.map((device) => `z/${device}`)];
+    const narrow = new NarrowFilters();
+    for (const topic of retained.slice(0, 600)) narrow.add(topic);
+    let largest = 0;
+    for (let filter = narrow.next(); filter !== undefined; filter = narrow.next()) {
+      const asked = filter;
+      const answer = retained.filter((topic) => matchesFilter(asked, topic));
+      largest = Math.max(largest, answer.length);
+      for (const topic of answer) narrow.add(topic);
+    }
+    assert.deepEqual([narrow.topics, largest], [retained.length, 100]);
+  });
+});
