@@ -52,7 +52,8 @@ function compile(text: string): ValueTemplate {
     try {
       body(run, output);
       // A message without the fields of a template is meant for other entities. A text with holes would replace a good value.
-      return json !== undefined && output.includes(undefined) ? undefined : toResult(run, output);
+      const hasHoles = output.filter((piece) => piece === undefined).length > run.leftOut;
+      return json !== undefined && hasHoles ? undefined : toResult(run, output);
     } catch (error) {
       budget.steps -= failureSteps;
       throw error;

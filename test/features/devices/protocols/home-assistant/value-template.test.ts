@@ -29,6 +29,7 @@ describe('templates of Home Assistant', () => {
       ["{{ 'ON' if value | int > 200 and not value_json.on else 'OFF' }}", 'ON'],
       ['{% if value_json.on %}A{% elif value_json.x is not defined %}B{% else %}C{% endif %}', 'B'],
       ['{{ value_json.x | default(-1) }}', -1],
+      ["{{ (1 if value_json.on) | default('d') }}", 'd'],
       ['{"v": {{ value }}}', '{"v": 215}'],
       ["{{ value_json.get('x', 7) }}", 7],
       ["{{ value_json.get('x') is none }}", true],

@@ -37,8 +37,7 @@ export class ExpressionReader {
     let value = this.readWithoutIf();
     if (this.#words.take('if')) {
       const [chosen, condition] = [value, this.readWithoutIf()];
-      // Without `else` the author means to print nothing, so the value is not a missing one.
-      const otherwise = this.#words.take('else') ? this.read() : (): string => '';
+      const otherwise = this.#words.take('else') ? this.read() : leaveOut;
       value = (run) => (holds(run, condition) ? chosen(run) : otherwise(run));
     }
     this.#depth -= 1;
@@ -243,4 +242,9 @@ function find<Found>(known: Readonly<Record<string, Found>>, name: string, kind:
   const found = findOwn(known, name);
   if (found === undefined) throw unsupported(`the ${kind} ${name.slice(0, 40)}`);
   return found;
+}
+
+function leaveOut(run: Run): undefined {
+  run.leftOut += 1;
+  return undefined;
 }

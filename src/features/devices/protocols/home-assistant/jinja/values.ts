@@ -10,6 +10,8 @@ export class Run {
   readonly namespaces: Set<unknown> = new Set();
   readonly nowMs: number;
   stepsLeft: number;
+  /** Values that are missing on purpose, by an `if` without `else`. */
+  leftOut = 0;
   jump: 'break' | 'continue' | undefined;
 
   constructor(names: Map<string, unknown>, nowMs: number, steps: number) {
