@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { NarrowFilters } from '../../../../src/features/devices/network/mqtt-client/narrow-filters.js';
+import { limitFilter, NarrowFilters } from '../../../../src/features/devices/network/mqtt-client/narrow-filters.js';
 import { matchesFilter } from '../../../../src/io/mqtt/machine/topic-filter.js';
 
 describe('narrow filters', () => {
@@ -18,5 +18,18 @@ describe('narrow filters', () => {
       for (const topic of answer) narrow.add(topic);
     }
     assert.deepEqual([narrow.topics, largest], [retained.length, 100]);
+  });
+
+  it('are not made of topics that are too long or not valid', () => {
+    const narrow = new NarrowFilters();
+    const isNew = [`a/${'b'.repeat(65_533)}`, 'a/#/b', 'a/b+'].map((topic) => narrow.add(topic));
+    const filters = Array.from({ length: 5 }, () => narrow.next());
+    assert.deepEqual([isNew, narrow.topics, filters.at(-1)], [[true, true, true], 0, undefined]);
+  });
+
+  it('stay within the filters of the listener', () => {
+    const allowed = ['tele/+/LWT', '/#', '$SYS/#', 'z/#'];
+    const limited = ['+', '+/+/+', 'tele/p/#', '/+//#', 'other/p/#'].map((filter) => limitFilter(filter, allowed));
+    assert.deepEqual(limited, [['z'], ['tele/+/LWT', '/+/+', 'z/+/+'], ['tele/p/LWT'], ['/+//#'], []]);
   });
 });

@@ -3,10 +3,10 @@ import { errorText } from '../../../../core/errors.js';
 import { ClientConnection } from '../../../../io/mqtt/client-connection.js';
 import type { ClientLogin } from '../../../../io/mqtt/machine/client/client-packets.js';
 import type { PublishPacket } from '../../../../io/mqtt/machine/packets.js';
-import { matchesFilter } from '../../../../io/mqtt/machine/topic-filter.js';
+import { parseFilter } from '../../../../io/mqtt/machine/topic-filter.js';
 import type { Connection } from '../../../../io/transport/connections.js';
 import type { ComponentContext } from '../clients/component-context.js';
-import { NarrowFilters } from './narrow-filters.js';
+import { limitFilter, NarrowFilters } from './narrow-filters.js';
 
 /** What the reader needs from the connection that it helps. */
 export interface RetainedReaderOptions {
@@ -24,9 +24,12 @@ export interface RetainedReaderOptions {
 export class RetainedReader {
   readonly #context: ComponentContext;
   readonly #options: RetainedReaderOptions;
+  /** Without `$share`: as a member of the group, the reader would take live messages from the others. */
+  readonly #filters: readonly string[];
   #client: ClientConnection<never> | undefined;
   #cancelTimer: CancelTimer | undefined;
   readonly #narrow = new NarrowFilters();
+  #waits = 0;
   #isNarrowing = false;
   #hasNews = false;
   #isBusy = false;
@@ -35,12 +38,13 @@ export class RetainedReader {
   constructor(context: ComponentContext, options: RetainedReaderOptions) {
     this.#context = context;
     this.#options = options;
+    this.#filters = options.filters.map((filter) => parseFilter(filter)?.filter ?? filter);
   }
 
   /** Never rejects. */
   async start(): Promise<void> {
     const { clock, settings } = this.#context;
-    const { dial, login, filters, onMessage } = this.#options;
+    const { dial, login, onMessage } = this.#options;
     const connection = await dial().catch(errorText);
     if (typeof connection === 'string') return this.#fail(connection);
     if (this.#isEnded) return connection.destroy();
@@ -54,12 +58,11 @@ export class RetainedReader {
         packetBytesMax: settings.messageBytesMax,
       },
       {
-        connected: () => this.#subscribe(filters),
-        subscribed: () => this.#onSubscribed(),
+        connected: () => this.#subscribe(this.#filters),
+        subscribed: (_packetId, codes) => this.#onSubscribed(codes),
         message: (packet) => {
           if (!packet.retain) return;
           this.#hasNews = true;
-          if (this.#isNarrowing && !filters.some((filter) => matchesFilter(filter, packet.topic))) return;
           if (this.#narrow.add(packet.topic)) onMessage(packet);
         },
         skipped: ({ topic }) =>
@@ -101,14 +104,21 @@ export class RetainedReader {
   }
 
   /** One filter at a time, so that the broker never has more than two small answers for this client. */
-  #onSubscribed(): void {
-    if (!this.#isNarrowing || !this.#askNext()) this.#awaitQuiet();
+  #onSubscribed(codes: readonly number[]): void {
+    // The main connection reports a refusal of the first filters.
+    if (this.#isNarrowing && codes.every((code) => code >= 0x80)) {
+      this.#fail('the broker refuses a further subscription');
+    } else if (!this.#isNarrowing || !this.#askNext()) this.#awaitQuiet();
   }
 
   #askNext(): boolean {
-    const filter = this.#narrow.next();
-    if (filter !== undefined) this.#subscribe([filter]);
-    return filter !== undefined;
+    for (let filter = this.#narrow.next(); filter !== undefined; filter = this.#narrow.next()) {
+      const parts = limitFilter(filter, this.#filters);
+      if (parts.length === 0) continue;
+      this.#subscribe(parts);
+      return true;
+    }
+    return false;
   }
 
   /** MQTT does not say which retained message is the last. */
@@ -116,6 +126,8 @@ export class RetainedReader {
     const { clock } = this.#context;
     this.#hasNews = false;
     this.#cancelTimer = clock.setTimer(after(clock.now(), quietMs), () => {
+      if (!this.#isBusy) this.#waits += 1;
+      if (this.#waits > waitsMax) return this.#fail('they do not end');
       if (this.#hasNews || this.#isBusy) return this.#awaitQuiet();
       this.#isNarrowing = this.#narrow.topics >= droppingMin;
       if (this.#isNarrowing && this.#askNext()) this.#client?.flush(this.#isBusy);
@@ -132,5 +144,7 @@ export class RetainedReader {
 }
 
 const quietMs = 5000;
+/** Ten minutes. A broker that marks live messages as retained is never quiet. */
+const waitsMax = 120;
 /** Mosquitto queues this many messages of QoS 0 before it drops any. */
 const droppingMin = 1000;

@@ -230,4 +230,26 @@ describe('retained messages of another broker', function suite() {
     await site.pass(12_000);
     deepEqual([await look('tasmota/p149'), broker.clients.size], [['unknown', { POWER: 'ON' }], 1]);
   });
+
+  it('are asked for within the filters of the listener, until the broker refuses', async () => {
+    const { site, broker, listen } = await open();
+    broker.subscribesMax = 2;
+    const retained = Array.from({ length: 1000 }, (_, at): Message => [`other/p${at}`, '']);
+    await listen('zigbee2mqtt', retained);
+    await site.pass(12_000);
+    const foreign = broker.subscribes.flat().filter((filter) => !filter.startsWith('zigbee2mqtt'));
+    deepEqual([broker.subscribes.length, foreign, broker.clients.size], [3, [], 1]);
+  });
+
+  it('are read without the group of a shared subscription, and not for ever', async () => {
+    const { site, broker } = await open();
+    broker.retained = Array.from({ length: 100 }, (_, at) => [`other/p${at}`, '']);
+    await site.listen({ connect: 'mqtt://field', protocol: await loadDeviceProtocol(['json']), share: 'g' });
+    for (let round = 0; round < 160; round += 1) {
+      broker.publish(['other/p', ''], true);
+      await site.pass(4000);
+    }
+    const areShared = broker.subscribes.map((filters) => filters.some((filter) => filter.startsWith('$share/')));
+    deepEqual([areShared, broker.clients.size], [[true, false], 1]);
+  });
 });

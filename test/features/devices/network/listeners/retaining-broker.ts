@@ -11,6 +11,9 @@ export class RetainingBroker {
   readonly published: [topic: string, payload: Buffer][] = [];
   retained: readonly Message[] = [];
   queueMax = Infinity;
+  /** The filters of each SUBSCRIBE. Those after `subscribesMax` are refused. */
+  readonly subscribes: string[][] = [];
+  subscribesMax = Infinity;
 
   readonly accept = (connection: Connection): void => {
     const packets = parser().on('packet', (packet) => this.#onPacket(connection, packet));
@@ -33,8 +36,10 @@ export class RetainingBroker {
     else if (packet.cmd === 'pingreq') connection.write(Buffer.of(0xd0, 0));
     else if (packet.cmd === 'publish' && packet.qos > 0) connection.write(generate({ cmd: 'puback', messageId }));
     else if (packet.cmd === 'subscribe') {
-      const granted = packet.subscriptions.map(({ qos }) => qos);
+      const isRefused = this.subscribes.push(packet.subscriptions.map(({ topic }) => topic)) > this.subscribesMax;
+      const granted = packet.subscriptions.map(({ qos }) => (isRefused ? 0x80 : qos));
       connection.write(generate({ cmd: 'suback', messageId, granted }));
+      if (isRefused) return;
       const isQueued = granted[0] === 1;
       for (const [at, message] of this.retained.slice(0, isQueued ? this.queueMax : Infinity).entries()) {
         connection.write(toPacket(message, isQueued ? at + 1 : 0, true));
