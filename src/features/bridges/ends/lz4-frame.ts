@@ -1,0 +1,69 @@
+import { ByteReader, ByteWriter } from '../../../core/bytes.js';
+
+const magic = 0x04_22_4d_18;
+const hasBlockChecksums = 0x10;
+const hasContentSize = 0x08;
+const hasDictionary = 0x01;
+const isStored = 0x8000_0000;
+const matchBytesMin = 4;
+
+/** Unpacks one frame of LZ4. Throws `RangeError` if it is malformed or gives more than `bytesMax`. Checksums are skipped. */
+export function readLz4Frame(bytes: Uint8Array, bytesMax: number): Uint8Array {
+  const reader = new ByteReader(bytes);
+  const isFrame = reader.u32() === magic;
+  const flags = reader.u8();
+  if (!isFrame || flags >> 6 !== 1 || (flags & hasDictionary) !== 0) throw new RangeError('this is no frame of LZ4');
+  // The largest block, the size, and the checksum of the head.
+  reader.skip((flags & hasContentSize) === 0 ? 2 : 10);
+  const output = new ByteWriter(Math.min(bytesMax, 4 * bytes.length));
+  for (let size = readSize(reader); size !== 0; size = readSize(reader)) {
+    const block = reader.bytes(size % isStored);
+    if (size >= isStored) append(output, block, bytesMax);
+    else unpackBlock(new ByteReader(block), output, bytesMax);
+    if ((flags & hasBlockChecksums) !== 0) reader.skip(4);
+  }
+  if (!reader.ok) throw new RangeError('the frame of LZ4 is cut');
+  return output.view();
+}
+
+function readSize(reader: ByteReader): number {
+  return reader.u8() + reader.u8() * 0x100 + reader.u8() * 0x1_0000 + reader.u8() * 0x100_0000;
+}
+
+/** A block is a row of literal bytes and of copies from what came before. It ends with literal bytes. */
+function unpackBlock(block: ByteReader, output: ByteWriter, bytesMax: number): void {
+  while (block.ok && block.remaining > 0) {
+    const token = block.u8();
+    append(output, block.bytes(readLength(block, token >> 4)), bytesMax);
+    if (!block.ok || block.remaining === 0) break;
+    const distance = block.u8() + block.u8() * 0x100;
+    const length = readLength(block, token & 15) + matchBytesMin;
+    if (distance === 0 || distance > output.length) throw new RangeError('a block of LZ4 copies from before its start');
+    checkRoom(output, length, bytesMax);
+    const start = output.open(length);
+    const { buffer } = output;
+    // A copy may overlap itself, so each round can take twice as much.
+    for (let done = 0; done < length;) {
+      const count = Math.min(length - done, distance + done);
+      buffer.copyWithin(start + done, start - distance, start - distance + count);
+      done += count;
+    }
+    output.close(start + length);
+  }
+  if (!block.ok) throw new RangeError('a block of LZ4 is cut');
+}
+
+function readLength(block: ByteReader, start: number): number {
+  let length = start;
+  for (let more = start === 15 ? 255 : 0; more === 255; length += more) more = block.u8();
+  return length;
+}
+
+function append(output: ByteWriter, bytes: Uint8Array, bytesMax: number): void {
+  checkRoom(output, bytes.length, bytesMax);
+  output.bytes(bytes);
+}
+
+function checkRoom(output: ByteWriter, length: number, bytesMax: number): void {
+  if (output.length + length > bytesMax) throw new RangeError(`it is larger than ${bytesMax} bytes`);
+}
