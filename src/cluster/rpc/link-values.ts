@@ -1,5 +1,6 @@
 import { ByteReader, ByteWriter } from '../../core/bytes.js';
 import type { PayloadView } from '../../core/payload-view.js';
+import type { Sliced } from '../../core/time/slices.js';
 import type { Codec, LaneCodec, LaneDecoder, LaneEncoder } from '../../io/codec/api.js';
 import { type Link, streamErrorCodes, type StreamFault, type StreamSink } from '../link/api.js';
 import { flagDefinitions } from './call-metadata.js';
@@ -93,6 +94,12 @@ export class LinkCodec implements Codec, StreamSink {
   /** Decodes the value from `start` to `end`. */
   decodeRange(bytes: Uint8Array, start: number, end: number): unknown {
     return this.#decoder.decode(bytes, start, end);
+  }
+
+  /** See `LaneDecoder.decodeInSlices`. */
+  *decodeInSlices(bytes: Uint8Array): Sliced<unknown> {
+    const work = this.#decoder.decodeInSlices?.(bytes);
+    return work === undefined ? this.decode(bytes) : yield* work;
   }
 
   /** Converts the result of `encode` so that every link can carry it. The program may have changed the value itself since then. */

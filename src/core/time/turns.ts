@@ -1,3 +1,4 @@
+import { SliceQueue } from './slices.js';
 import { nextTurn } from './waiting.js';
 import { after, type Clock } from '../clock.js';
 
@@ -35,6 +36,17 @@ export function createYield(clock: Clock): () => Promise<void> {
   return async () => {
     if (clock.now() - since < 10) return;
     await nextTurn(clock);
+    since = clock.now();
+  };
+}
+
+/** The same for loops that run side by side. They share the 10 ms, and go on one at a time, so that many hold the node no longer than one. */
+export function createSharedYield(clock: Clock): () => Promise<void> {
+  const queue = new SliceQueue(clock);
+  let since = clock.now();
+  return async () => {
+    if (clock.now() - since < 10) return;
+    await queue.awaitTurn();
     since = clock.now();
   };
 }

@@ -1,4 +1,5 @@
 import type { ByteWriter } from '../../core/bytes.js';
+import type { Sliced } from '../../core/time/slices.js';
 
 /**
  * Encodes values as bytes and decodes them. Values are data: plain objects, arrays, strings, numbers, bigints, booleans, null, undefined,
@@ -54,4 +55,6 @@ export interface LaneDecoder {
   define(bytes: Uint8Array): boolean;
   /** Decodes one value from `start` to `end`, under the same rules as `Codec.decode`. */
   decode(bytes: Uint8Array, start: number, end: number): unknown;
+  /** Optional: `decode` with pauses, for a long value. The bytes MUST NOT change until it has ended. */
+  decodeInSlices?(bytes: Uint8Array): Sliced<unknown>;
 }

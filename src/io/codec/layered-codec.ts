@@ -1,5 +1,6 @@
 import type { ByteWriter } from '../../core/bytes.js';
 import { ClusterError } from '../../core/errors.js';
+import type { Sliced } from '../../core/time/slices.js';
 import type { Codec, LaneCodec, LaneDecoder, LaneEncoder } from './api.js';
 
 /**
@@ -72,6 +73,12 @@ class LayeredDecoder implements LaneDecoder {
   decode(bytes: Uint8Array, start: number, end: number): unknown {
     if (start >= end || bytes[start] !== layeredByte) return this.#base.decode(bytes, start, end);
     return decodeIn(this.#codec, bytes.subarray(start + 1, end));
+  }
+
+  /** The chosen codec cannot pause. */
+  *decodeInSlices(bytes: Uint8Array): Sliced<unknown> {
+    const work = bytes[0] === layeredByte ? undefined : this.#base.decodeInSlices?.(bytes);
+    return work === undefined ? this.decode(bytes, 0, bytes.length) : yield* work;
   }
 }
 

@@ -2,9 +2,11 @@ import { Packr } from 'msgpackr';
 import { ByteReader, ByteWriter } from '../../core/bytes.js';
 import { ClusterError } from '../../core/errors.js';
 import { isWellFormed } from '../../core/text.js';
+import type { Sliced } from '../../core/time/slices.js';
 import type { LaneDecoder, LaneEncoder } from './api.js';
 import { malformed, toEncodable } from './data-codec.js';
 import {
+  type ByteRange,
   common,
   compiledByte,
   type MsgpackForms,
@@ -28,6 +30,7 @@ import { isRaw, looksRaw, RawReader, writeRaw } from './raw-values.js';
 import { readShape, shapeMark, shapesMax } from './shape.js';
 import { ShapeCache } from './shape-cache.js';
 import { ShapeDecoder, TailReader } from './shape-decoder.js';
+import { SlicedReader, tooManyParts } from './sliced-reader.js';
 
 /**
  * Encodes values for lanes, in the first of these ways that fits: as a compiled shape, if the receivers can read shapes; as known records
@@ -216,14 +219,43 @@ export class SharedDecoder implements LaneDecoder {
   decode(bytes: Uint8Array, start: number, end: number): unknown {
     const form = start < end ? bytes[start] : undefined;
     this.#heapBytesLeft = (end - start) * heapPerByteMax > this.#heapBytesMax ? this.#heapBytesMax : undefined;
-    if (form === compiledByte) return this.#decodeShape(bytes, start, end);
+    if (form === compiledByte) return this.#decodeShape(bytes, start, end, this.#tail);
     this.#weigh(bytes, start, end);
     if (form !== sharedByte) return this.#decodeAlone(bytes, start, end, form);
     const value = this.#records.read(bytes, start + 1, end);
     if (value !== notRead) return value;
-    const fault = this.#scanner.scan(bytes, start + 1, end, this.#mode);
+    return this.#unpack({ bytes, start: start + 1, end });
+  }
+
+  *decodeInSlices(bytes: Uint8Array): Sliced<unknown> {
+    const readLeaf = (range: ByteRange): unknown => this.#unpack(range);
+    const shared = this.#structures.slice(0, this.#sizes.length);
+    const reader = new SlicedReader({ shared, heapBytesMax: this.#heapBytesMax, readLeaf }, bytes);
+    if (bytes[0] !== compiledByte) return yield* reader.read(0, bytes.length);
+    // A shape is small, but the values in its tail may be large. The first reading finds them, and the second one puts them in their places.
+    const [inner, texts]: [ByteRange[], ByteRange[]] = [[], []];
+    const noteIn = (ranges: ByteRange[]) => (_bytes: Uint8Array, start: number, end: number) => {
+      ranges.push({ bytes, start, end });
+      return '';
+    };
+    this.#decodeShape(bytes, 0, bytes.length, new TailReader(noteIn(inner), noteIn(texts)));
+    const [values, strings]: [unknown[], string[]] = [[], []];
+    for (const { start, end } of inner) {
+      if (bytes[start] === sharedByte) throw malformed(this.#codec.name, `it begins with ${sharedByte}`);
+      values.push(yield* reader.read(start, end));
+    }
+    for (const { start, end } of texts) strings.push(yield* reader.readText(start, end));
+    const tail = new TailReader(
+      () => values.shift(),
+      () => strings.shift() ?? '',
+    );
+    return this.#decodeShape(bytes, 0, bytes.length, tail);
+  }
+
+  #unpack(range: ByteRange): unknown {
+    const fault = this.#scanner.scan(range.bytes, range.start, range.end, this.#mode);
     if (fault !== undefined) throw malformed(this.#codec.name, fault);
-    return unpack(this.#packr, { bytes, start: start + 1, end });
+    return unpack(this.#packr, range);
   }
 
   #weigh(bytes: Uint8Array, start: number, end: number): void {
@@ -233,9 +265,7 @@ export class SharedDecoder implements LaneDecoder {
     const weight = this.#scanner.weigh({ bytes, start: start + 1, end }, mode, this.#heapBytesLeft);
     if (typeof weight === 'string') throw malformed(this.#codec.name, weight);
     this.#heapBytesLeft -= weight;
-    if (this.#heapBytesLeft >= 0) return;
-    const text = `the parts of a value would take more than ${this.#heapBytesMax} bytes of memory; send it in parts`;
-    throw new ClusterError('invalid-value', text);
+    if (this.#heapBytesLeft < 0) throw tooManyParts(this.#heapBytesMax);
   }
 
   #decodeAlone(bytes: Uint8Array, start: number, end: number, form: number | undefined): unknown {
@@ -243,10 +273,10 @@ export class SharedDecoder implements LaneDecoder {
     return raw ?? this.#codec.decodeRange(bytes, start, end);
   }
 
-  #decodeShape(bytes: Uint8Array, start: number, end: number): unknown {
+  #decodeShape(bytes: Uint8Array, start: number, end: number, tail: TailReader): unknown {
     const shape = end - start < 2 ? undefined : this.#shapes[bytes[start + 1] ?? 0];
     if (shape === undefined) throw malformed(this.#codec.name, 'no such shape was defined');
-    const value = shape.read(bytes, start, end, this.#tail);
+    const value = shape.read(bytes, start, end, tail);
     if (value === undefined) throw malformed(this.#codec.name, 'the value does not fit its shape');
     return value;
   }

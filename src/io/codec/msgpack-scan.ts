@@ -219,8 +219,10 @@ export const heapPerByteMax = 320;
 
 const noLimit = -1;
 /** Rough bytes of the heap. A field of a very large object costs as much as a Map, a date or a typed array. */
-const [itemCost, textCost, fieldCost, objectCost, builtInCost] = [16, 24, 48, 56, 200];
-const fastFieldsMax = 128;
+export const heapCosts = { itemCost: 16, textCost: 24, fieldCost: 48, objectCost: 56, builtInCost: 200 } as const;
+const { itemCost, textCost, fieldCost, objectCost, builtInCost } = heapCosts;
+/** An object with more fields is very large. */
+export const fastFieldsMax = 128;
 const truncated = 'it ends too early';
 const bigintBytesMax = 1024;
 const noBytes = new Uint8Array(0);

@@ -41,9 +41,14 @@ export class ShapeDecoder {
   }
 }
 
+type ReadPart<Value> = (bytes: Uint8Array, start: number, end: number) => Value;
+
+const readUtf8: ReadPart<string> = (bytes, start, end) => utf8Slice.call(bytes, start, end);
+
 /** Reads the tail of a value and never beyond it. `isDone` says whether the tail was complete and nothing is left. */
 export class TailReader {
-  readonly #unpack: (bytes: Uint8Array, start: number, end: number) => unknown;
+  readonly #unpack: ReadPart<unknown>;
+  readonly #toText: ReadPart<string>;
   #viewed: Uint8Array | undefined;
   #view: DataView = new DataView(new ArrayBuffer(0));
   #bytes: Uint8Array = noBytes;
@@ -52,8 +57,9 @@ export class TailReader {
   #ok = true;
 
   /** `unpack` reads self-contained bytes, and throws `invalid-value`. */
-  constructor(unpack: (bytes: Uint8Array, start: number, end: number) => unknown) {
+  constructor(unpack: ReadPart<unknown>, toText: ReadPart<string> = readUtf8) {
     this.#unpack = unpack;
+    this.#toText = toText;
   }
 
   /** For reading numbers from the current bytes. */
@@ -81,7 +87,7 @@ export class TailReader {
 
   text(): string {
     const start = this.#block();
-    return start < 0 ? '' : utf8Slice.call(this.#bytes, start, this.#at);
+    return start < 0 ? '' : this.#toText(this.#bytes, start, this.#at);
   }
 
   any(): unknown {

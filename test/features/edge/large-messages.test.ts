@@ -10,6 +10,20 @@ describe('a hub', () => {
     assert.deepEqual(limits, [18, 32, 64]);
   });
 
+  it('keeps the order of short events and of long ones, which it decodes in slices', async function order() {
+    this.timeout(60_000);
+    const pair = new EdgePair(1, { account: { publish: ['/data'] } });
+    await pair.start();
+    const got: unknown[] = [];
+    pair.cluster.node('hub').bus.subscribe('/data', ({ value }) => got.push(value));
+    await pair.cluster.pass(3000);
+    const long = Array.from({ length: 8000 }, (_, at) => ({ at, id: 'b1', value: 1.5 }));
+    const sent = [1, long, 2, new Uint8Array(100_000), long.toReversed(), 3];
+    for (const value of sent) pair.cluster.node('edge').bus.publish('/data', value);
+    await pair.cluster.pass(3000);
+    assert.deepEqual(got, sent);
+  });
+
   it('with a small heap drops a message above that size, and goes on @slow', async function large() {
     this.timeout(60_000);
     const pair = new EdgePair(1, { account: { publish: ['/data'] } });

@@ -17,13 +17,15 @@ import {
 import type { MethodKind } from '../api.js';
 import type { CallHead, Route } from '../call-metadata.js';
 import { readCompositeMetadata } from '../composite-metadata.js';
-import { bringsDefinitions, type LinkValues } from '../link-values.js';
+import { bringsDefinitions, LinkCodec, type LinkValues } from '../link-values.js';
 import { checkItemSize } from '../payload-size.js';
 import { createRawCodec, decodeData, encodeToSend } from '../raw-codec.js';
 import type { Registration, ServedMethod } from './registration.js';
 import type { ErrorOrigin } from '../../../core/error-body.js';
 import { readError, writeError } from '../remote-error.js';
 import { toForeignCodec } from '../foreign-codec.js';
+import { AccountSink, beyondCredit } from './account-sink.js';
+import { LongInputs } from './long-inputs.js';
 import { type FoundHead, RouteCache } from './route-cache.js';
 import { type AnswerPort, ServedCall, type ServingContext } from './served-call.js';
 
@@ -61,11 +63,13 @@ export class RpcServer {
   #revision = 0;
   readonly #rawCodec = createRawCodec();
   readonly #foreignCodecs: readonly Codec[];
+  readonly #longInputs: LongInputs;
   #refusing = false;
 
   constructor(deps: RpcServerDeps, limits: RpcServerLimits) {
     this.#deps = deps;
     this.#limits = limits;
+    this.#longInputs = new LongInputs(deps.shared.clock);
     this.#foreignCodecs = deps.foreignCodecs.map(toForeignCodec);
   }
 
@@ -126,6 +130,14 @@ export class RpcServer {
     if (method instanceof ClusterError) return this.#refuse(stream, method);
     const codec = method.raw ? this.#rawCodec : foreign === undefined ? this.#codecOf(stream.link) : foreign.codec;
     if (codec === undefined) return this.#refuse(stream, this.#unknownType(foreign?.dataType));
+    const { account } = stream.link.peer;
+    if (account !== undefined && codec instanceof LinkCodec) {
+      const port = new StreamPort(stream, codec, this.#deps.origin);
+      port.call = new ServedCall(this.#deps.shared, method, request, port);
+      const sink = new AccountSink(port, port.call, (taker) => this.#longInputs.open(account, codec, taker));
+      sink.start(kind !== 'channel' || payload.dataLength > 0 ? payload : undefined);
+      return sink;
+    }
     let input: unknown;
     try {
       // A channel whose request has no data begins without an item.
@@ -300,9 +312,7 @@ class StreamPort implements AnswerPort, StreamSink {
   onNext(payload: PayloadView): void {
     try {
       const value = decodeData(this.#codec, payload);
-      if (this.call?.receive(value) === false) {
-        this.call.refuse(new ClusterError('protocol', 'the caller sent more items than it had credit for'));
-      }
+      if (this.call?.receive(value) === false) this.call.refuse(beyondCredit());
     } catch (error) {
       this.call?.fail(ClusterError.from(error, 'invalid-value'));
     }

@@ -1,0 +1,67 @@
+import { ClusterError } from '../../../core/errors.js';
+import type { PayloadView } from '../../../core/payload-view.js';
+import type { StreamFault, StreamSink } from '../../link/api.js';
+import type { InputLine, InputTaker } from './long-inputs.js';
+import type { ServedCall } from './served-call.js';
+
+/** The error of a channel whose caller ignores its credit. */
+export function beyondCredit(): ClusterError {
+  return new ClusterError('protocol', 'the caller sent more items than it had credit for');
+}
+
+/** Stands before the sink of a call from an account. Its values may be decoded later, so the call begins and its input ends only after them. */
+export class AccountSink implements StreamSink, InputTaker {
+  readonly #port: StreamSink;
+  readonly #call: ServedCall;
+  readonly #line: InputLine;
+  #state: 'new' | 'started' | 'refused' = 'new';
+
+  constructor(port: StreamSink, call: ServedCall, openLine: (taker: InputTaker) => InputLine) {
+    this.#port = port;
+    this.#call = call;
+    this.#line = openLine(this);
+  }
+
+  /** A channel may begin without an item. */
+  start(payload: PayloadView | undefined): void {
+    if (payload === undefined) this.take(undefined);
+    else this.#line.add(payload);
+  }
+
+  take(value: unknown): void {
+    if (this.#state === 'new') {
+      this.#state = 'started';
+      this.#call.start(value);
+    } else if (!this.#call.receive(value)) this.fail(beyondCredit());
+  }
+
+  fail(error: ClusterError): void {
+    const isCounted = this.#state === 'started' && error.code !== 'protocol';
+    this.#state = 'refused';
+    this.#line.close();
+    if (isCounted) this.#call.fail(error);
+    else this.#call.refuse(error);
+  }
+
+  onNext(payload: PayloadView): void {
+    if (this.#state !== 'refused') this.#line.add(payload);
+  }
+
+  onComplete(): void {
+    this.#line.after(() => this.#port.onComplete());
+  }
+
+  onFail(fault: StreamFault): void {
+    this.#line.close();
+    this.#port.onFail(fault);
+  }
+
+  onCredit(): void {
+    this.#port.onCredit();
+  }
+
+  onCancel(): void {
+    this.#line.close();
+    this.#port.onCancel();
+  }
+}

@@ -1,0 +1,95 @@
+import { Backlog } from '../../../core/backlog.js';
+import type { Clock } from '../../../core/clock.js';
+import { ClusterError } from '../../../core/errors.js';
+import type { PayloadView } from '../../../core/payload-view.js';
+import { type Sliced, SliceQueue } from '../../../core/time/slices.js';
+import type { LinkCodec } from '../link-values.js';
+
+/** A shorter value is decoded in one step, by the fastest way. */
+const longInputBytes = 65_536;
+/** The bytes of one account that may wait. They lie outside the heap. */
+const waitingBytesMax = 268_435_456;
+/** What a waiting value costs besides its bytes. */
+const entryBytes = 4096;
+
+/** The call that gets the values of one stream. The methods MUST NOT throw. */
+export interface InputTaker {
+  take(value: unknown): void;
+  fail(error: ClusterError): void;
+}
+
+/** The values of one stream from an account, in their order. */
+export interface InputLine {
+  /** Decodes a value now if one slice is enough and none waits before it, and else later. */
+  add(payload: PayloadView): void;
+  /** Runs after the values that wait. */
+  after(run: () => void): void;
+  /** Drops the values that wait. */
+  close(): void;
+}
+
+/** Decodes the long values of accounts in slices, one value at a time in the whole node. */
+export class LongInputs {
+  readonly #queue: SliceQueue;
+  readonly #backlog = new Backlog('too many large values of this account wait to be decoded; send them more slowly');
+
+  constructor(clock: Clock) {
+    this.#queue = new SliceQueue(clock);
+  }
+
+  open(account: string, codec: LinkCodec, taker: InputTaker): InputLine {
+    /** Each takes one value out of the queue. */
+    const waiting = new Set<() => void>();
+    let last: (() => void) | undefined;
+    const close = (): void => {
+      last = undefined;
+      for (const leave of waiting) leave();
+    };
+    const fail = (error: unknown): void => {
+      close();
+      taker.fail(ClusterError.from(error, 'invalid-value'));
+    };
+    function* decodeLater(bytes: Uint8Array, leave: () => void): Sliced<void> {
+      try {
+        const value = yield* codec.decodeInSlices(bytes);
+        leave();
+        taker.take(value);
+        if (waiting.size === 0) last?.();
+      } catch (error) {
+        fail(error);
+      }
+    }
+    const wait = (payload: PayloadView): void => {
+      const release = this.#backlog.add(account, payload.dataLength + entryBytes, waitingBytesMax);
+      const leave = (): void => {
+        if (waiting.delete(leave)) release();
+        drop();
+      };
+      const drop = this.#queue.add(
+        decodeLater(payload.isOwned ? payload.data() : new Uint8Array(payload.data()), leave),
+      );
+      waiting.add(leave);
+    };
+    return {
+      add: (payload) => {
+        try {
+          if (waiting.size === 0 && payload.dataLength < longInputBytes) {
+            taker.take(codec.decodeRange(payload.bytes, payload.dataStart, payload.dataEnd));
+            return;
+          }
+          // Chunks of streams are long, but have few parts. They must not wait behind other values.
+          const first = waiting.size === 0 ? codec.decodeInSlices(payload.data()).next() : undefined;
+          if (first?.done === true) taker.take(first.value);
+          else wait(payload);
+        } catch (error) {
+          fail(error);
+        }
+      },
+      after: (run) => {
+        if (waiting.size === 0) run();
+        else last = run;
+      },
+      close,
+    };
+  }
+}

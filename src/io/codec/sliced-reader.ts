@@ -1,0 +1,288 @@
+import { dataDepthMax } from '../../core/data.js';
+import { ClusterError } from '../../core/errors.js';
+import type { Sliced } from '../../core/time/slices.js';
+import { malformed } from './data-codec.js';
+import { type ByteRange, inlineByte, plainByte, sharedByte } from './msgpack-forms.js';
+import { fastFieldsMax, heapCosts, sharedRecordsMax } from './msgpack-scan.js';
+
+/** What the reader needs from the decoder of its lane. */
+export interface SlicedReaderDeps {
+  /** The keys of the records that the lane has defined. */
+  readonly shared: readonly (readonly string[])[];
+  readonly heapBytesMax: number;
+  /** Checks and decodes one value that contains no others. */
+  readonly readLeaf: (range: ByteRange) => unknown;
+}
+
+/** A step is about one number. A slice takes two to five milliseconds. */
+const stepsPerSlice = 32_768;
+const [nestedSteps, fieldSteps, leafSteps, bytesPerStep] = [4, 6, 24, 8];
+const textPieceBytes = stepsPerSlice * bytesPerStep;
+const { itemCost, textCost, fieldCost, objectCost, builtInCost } = heapCosts;
+const { utf8Slice } = Buffer.prototype;
+
+/** The next value has parts, or is a long text. */
+const nested = Symbol('nested');
+
+/** The error for a value whose objects would take too much of the heap. */
+export function tooManyParts(heapBytesMax: number): ClusterError {
+  const text = `the parts of a value would take more than ${heapBytesMax} bytes of memory; send it in parts`;
+  return new ClusterError('invalid-value', text);
+}
+
+/**
+ * Checks and decodes MessagePack with pauses, which msgpackr cannot make. It accepts what `MsgpackScanner` accepts, and gives what msgpackr gives.
+ * All values of one reader share its limit of the heap.
+ */
+export class SlicedReader {
+  readonly #deps: SlicedReaderDeps;
+  readonly #bytes: Uint8Array;
+  readonly #view: DataView;
+  readonly #local = new Map<number, readonly string[]>();
+  #form = plainByte;
+  #at = 0;
+  #end = 0;
+  #steps = 0;
+  #heapBytes = 0;
+
+  constructor(deps: SlicedReaderDeps, bytes: Uint8Array) {
+    this.#deps = deps;
+    this.#bytes = bytes;
+    this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  }
+
+  /** Reads a value that begins with the byte of its form. Throws `invalid-value`. */
+  *read(start: number, end: number): Sliced<unknown> {
+    this.#at = start;
+    this.#end = end;
+    this.#local.clear();
+    this.#form = this.#unsigned(1);
+    if (![plainByte, inlineByte, sharedByte].includes(this.#form)) throw refuse(`it begins with ${this.#form}`);
+    const leaf = this.#leaf();
+    const value = leaf === nested ? yield* this.#nested(0) : leaf;
+    if (this.#at !== end) throw refuse('there are bytes after the value');
+    return value;
+  }
+
+  /** Reads UTF-8. */
+  readText(start: number, end: number): Sliced<string> {
+    this.#at = start;
+    this.#end = end;
+    return this.#longText(end - start);
+  }
+
+  /** Most values are read here, without a generator of their own. At `nested`, nothing was read. */
+  #leaf(): unknown {
+    const start = this.#at;
+    const token = this.#unsigned(1);
+    this.#steps += 1;
+    if (token < 0x40 || (token < 0x80 && this.#form === plainByte)) return token;
+    if (token >= 0xe0) return token - 0x100;
+    if (token >= 0xa0 && token < 0xc0) return this.#shortText(token - 0xa0);
+    const value = token < 0xa0 || token >= 0xdb ? nested : this.#marked(token, start);
+    if (value === nested) this.#at = start;
+    return value;
+  }
+
+  #marked(token: number, start: number): unknown {
+    if (token === 0xc0) return null;
+    if (token === 0xc2 || token === 0xc3) return token === 0xc3;
+    if (token === 0xcb) return this.#view.getFloat64(this.#skip(8));
+    if (token >= 0xcc && token <= 0xce) return this.#unsigned(1 << (token - 0xcc));
+    if (token === 0xd0) return this.#view.getInt8(this.#skip(1));
+    if (token === 0xd1) return this.#view.getInt16(this.#skip(2));
+    if (token === 0xd2) return this.#view.getInt32(this.#skip(4));
+    if (token >= 0xd9) return this.#shortText(this.#unsigned(token - 0xd8));
+    if (token >= 0xc4 && token <= 0xc6) {
+      this.#charge(builtInCost);
+      this.#skip(this.#unsigned(1 << (token - 0xc4)));
+    } else if (token >= 0xd4 || (token >= 0xc7 && token <= 0xc9)) {
+      const length = token >= 0xd4 ? 1 << (token - 0xd4) : this.#unsigned(1 << (token - 0xc7));
+      const type = this.#unsigned(1);
+      if (token === 0xd4 && (type === 0x72 || type === 0x73)) return nested;
+      if (type !== 0) this.#charge(builtInCost);
+      // A long integer takes more time than bytes of its length.
+      if (type === 0x42) this.#steps += length;
+      this.#skip(length);
+    } else if (token !== 0xc1) this.#skip(token === 0xca ? 4 : 8);
+    this.#steps += leafSteps;
+    return this.#deps.readLeaf({ bytes: this.#bytes, start, end: this.#at });
+  }
+
+  #nested(depth: number): Sliced<unknown> {
+    const token = this.#unsigned(1);
+    this.#steps += nestedSteps;
+    if (token < 0x80) return this.#record(this.#findKeys(token & 0x3f), depth);
+    if (token === 0xdb) {
+      this.#charge(textCost);
+      return this.#longText(this.#unsigned(4));
+    }
+    if (token === 0xd4) {
+      this.#charge(builtInCost);
+      const [type, id] = [this.#unsigned(1), this.#unsigned(1) & 0x3f];
+      return type === 0x72 ? this.#define(id, depth) : this.#set(depth);
+    }
+    const count = token < 0xa0 ? token & 0x0f : this.#unsigned(token % 2 === 0 ? 2 : 4);
+    if (token >= 0x90 && token < 0xde) return this.#list(count, depth);
+    return this.#form === plainByte ? this.#object(count, depth) : this.#map(count, depth);
+  }
+
+  *#list(count: number, depth: number): Sliced<unknown[]> {
+    this.#enter(count, depth);
+    // A list that grows has room for 17 items, which is more than the limit of the heap counts.
+    // oxlint-disable-next-line unicorn/no-new-array -- `Array.from` takes 50 times as long
+    const items = new Array<unknown>(count);
+    for (let index = 0; index < count; index += 1) {
+      const leaf = this.#leaf();
+      items[index] = leaf === nested ? yield* this.#nested(depth + 1) : leaf;
+      if (this.#isSliceFull()) yield;
+    }
+    return items;
+  }
+
+  *#object(count: number, depth: number): Sliced<unknown> {
+    this.#charge(objectCost + count * (count > fastFieldsMax ? builtInCost : fieldCost));
+    if (count > 0 && depth >= dataDepthMax) throw refuse(tooDeep);
+    const object: Record<string, unknown> = {};
+    for (let index = 0; index < count; index += 1) {
+      const key = this.#key();
+      const leaf = this.#leaf();
+      object[key] = leaf === nested ? yield* this.#nested(depth + 1) : leaf;
+      if (this.#isSliceFull()) yield;
+    }
+    return object;
+  }
+
+  *#record(keys: readonly string[], depth: number): Sliced<unknown> {
+    this.#enter(keys.length, depth);
+    const object: Record<string, unknown> = {};
+    for (const key of keys) {
+      const leaf = this.#leaf();
+      object[key] = leaf === nested ? yield* this.#nested(depth + 1) : leaf;
+      this.#steps += fieldSteps;
+      if (this.#isSliceFull()) yield;
+    }
+    return object;
+  }
+
+  *#map(count: number, depth: number): Sliced<unknown> {
+    this.#charge(builtInCost + count * fieldCost);
+    const parts = yield* this.#list(count * 2, depth);
+    const map = new Map<unknown, unknown>();
+    for (let index = 0; index < parts.length; index += 2) {
+      map.set(parts[index], parts[index + 1]);
+      this.#steps += fieldSteps;
+      if (this.#isSliceFull()) yield;
+    }
+    return map;
+  }
+
+  *#set(depth: number): Sliced<unknown> {
+    const [items] = yield* this.#list(1, depth);
+    if (!Array.isArray(items)) throw refuse('a set has no list of items');
+    const set = new Set<unknown>();
+    for (const item of items) {
+      set.add(item);
+      this.#steps += fieldSteps;
+      if (this.#isSliceFull()) yield;
+    }
+    return set;
+  }
+
+  /** A record that is defined in place: its keys, and the values of its first use. */
+  *#define(id: number, depth: number): Sliced<unknown> {
+    if (this.#form === plainByte) throw refuse('records are not allowed here');
+    if (this.#form === sharedByte && id < sharedRecordsMax) throw refuse(`record ${id} belongs to the lane`);
+    const token = this.#unsigned(1);
+    if (token !== 0xdc && (token < 0x90 || token >= 0xa0)) throw refuse('a record without keys');
+    const keys: string[] = [];
+    for (let left = token === 0xdc ? this.#unsigned(2) : token - 0x90; left > 0; left -= 1) {
+      this.#charge(builtInCost);
+      keys.push(this.#key());
+      if (this.#isSliceFull()) yield;
+    }
+    this.#local.set(id, keys);
+    return yield* this.#record(keys, depth);
+  }
+
+  *#longText(length: number): Sliced<string> {
+    let text = '';
+    for (let start = this.#skip(length); start < this.#at;) {
+      const end = this.#findCut(start + textPieceBytes);
+      text += this.#toText(start, end);
+      start = end;
+      if (this.#isSliceFull()) yield;
+    }
+    return text;
+  }
+
+  /** A character has at most three bytes after its first one. */
+  #findCut(wanted: number): number {
+    let at = Math.min(wanted, this.#at);
+    while (at < Math.min(wanted + 3, this.#at) && (this.#view.getUint8(at) & 0xc0) === 0x80) at += 1;
+    return at;
+  }
+
+  #findKeys(id: number): readonly string[] {
+    const keys = this.#local.get(id) ?? (this.#form === sharedByte ? this.#deps.shared[id] : undefined);
+    if (keys === undefined) throw refuse(`no record ${id} was defined`);
+    return keys;
+  }
+
+  #key(): string {
+    const token = this.#unsigned(1);
+    const isShort = token >= 0xa0 && token < 0xc0;
+    if (!isShort && token !== 0xd9 && token !== 0xda) throw refuse('a map has a key that is no text');
+    const key = this.#toText(this.#skip(isShort ? token - 0xa0 : this.#unsigned(token - 0xd8)), this.#at);
+    if (key === '__proto__') throw refuse('the key __proto__ is refused');
+    this.#steps += fieldSteps;
+    return key;
+  }
+
+  #shortText(length: number): string {
+    this.#charge(textCost);
+    return this.#toText(this.#skip(length), this.#at);
+  }
+
+  #toText(start: number, end: number): string {
+    this.#steps += 2 + Math.floor((end - start) / bytesPerStep);
+    return utf8Slice.call(this.#bytes, start, end);
+  }
+
+  #enter(count: number, depth: number): void {
+    if (count > this.#end - this.#at) throw refuse(truncated);
+    if (depth >= dataDepthMax) throw refuse(tooDeep);
+    this.#charge(objectCost + count * itemCost);
+  }
+
+  #charge(bytes: number): void {
+    this.#heapBytes += bytes;
+    if (this.#heapBytes > this.#deps.heapBytesMax) throw tooManyParts(this.#deps.heapBytesMax);
+  }
+
+  #unsigned(length: number): number {
+    const start = this.#skip(length);
+    if (length === 1) return this.#view.getUint8(start);
+    return length === 2 ? this.#view.getUint16(start) : this.#view.getUint32(start);
+  }
+
+  /** Returns the start of the skipped bytes. */
+  #skip(length: number): number {
+    if (length > this.#end - this.#at) throw refuse(truncated);
+    this.#at += length;
+    return this.#at - length;
+  }
+
+  #isSliceFull(): boolean {
+    if (this.#steps < stepsPerSlice) return false;
+    this.#steps = 0;
+    return true;
+  }
+}
+
+const truncated = 'it ends too early';
+const tooDeep = `it is nested deeper than ${dataDepthMax}`;
+
+function refuse(why: string): ClusterError {
+  return malformed('application/msgpack', why);
+}
