@@ -6,11 +6,26 @@ export const coveringFiltersMax = 16;
  * new filter is joined with the most similar one: `car/1/door` and `car/2/door` become `car/+/door`. Here a wildcard also matches a leading `$`.
  */
 export function cover(filters: readonly string[], filter: string): readonly string[] {
+  if (filters.some((known) => covers(known, filter))) return filters;
   const joined = filters.map((known) => join(known, filter));
-  if (joined.some((wider, index) => wider === filters[index])) return filters;
   const isFull = filters.length >= coveringFiltersMax;
   const added = isFull ? joined.reduce((best, one) => (precision(one) > precision(best) ? one : best)) : filter;
-  return [...filters.filter((known) => join(added, known) !== added), added];
+  return [...filters.filter((known) => !covers(added, known)), added];
+}
+
+/** Whether `join` gives `wide` itself. It is asked for each filter of a session, so it makes no lists. */
+function covers(wide: string, filter: string): boolean {
+  let at = 0;
+  for (let index = 0; index < wide.length; index += 1) {
+    const sign = wide[index];
+    if (sign === '#') return true;
+    if (sign === '+' && filter[at] !== '#') {
+      const end = filter.indexOf('/', at);
+      at = end < 0 ? filter.length : end;
+    } else if (sign === filter[at]) at += 1;
+    else return at === filter.length && sign === '/' && wide[index + 1] === '#';
+  }
+  return at === filter.length;
 }
 
 /** The narrowest filter that covers both. */
