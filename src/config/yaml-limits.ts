@@ -1,4 +1,5 @@
 import { type CST, type Document, isAlias, isCollection, isNode, isPair, isScalar, Lexer, type Parser } from 'yaml';
+import { countSteps, type Sliced } from '../core/time/slices.js';
 
 /** What one document from outside may cost. A token takes up to 500 bytes while its document is read. */
 export interface YamlLimits {
@@ -15,19 +16,23 @@ export type RefuseExcess = (offset: number, excess: string) => never;
 
 /** The parser and most readers of a tree are recursive. */
 const depthMax = 100;
+/** Tokens or nodes that take some milliseconds. */
+const stepsPerSlice = 2000;
 
 /** The limits for an operator: one document fills at most a quarter of the heap. A heap limit of 0 is unknown, and counts as a small one. */
 export function findYamlLimits(heapLimitBytes: number): YamlLimits {
   return { tokensMax: Math.max(100_000, Math.floor(heapLimitBytes / 2048)), lengthMax: 4_000_000, marksMax: 10_000 };
 }
 
-/** Like `parser.parse`, but it counts each token before the parser gets it. So no tree is built of a document beyond the limits. */
+/** Like `parser.parse`, but it counts each token before the parser gets it. So no tree is built of a document beyond the limits. `undefined` ends a slice. */
 export function* parseWithin(
   parser: Parser,
   text: string,
-  { tokensMax, lengthMax, marksMax }: YamlLimits,
+  limits: YamlLimits | undefined,
   refuse: RefuseExcess,
-): Generator<CST.Token> {
+): Generator<CST.Token | undefined> {
+  const { tokensMax = Infinity, lengthMax = Infinity, marksMax = Infinity } = limits ?? {};
+  const isFull = countSteps(stepsPerSlice);
   let [start, tokens, marks] = [0, 0, 0];
   let isText = false;
   for (const token of new Lexer().lex(text)) {
@@ -38,12 +43,13 @@ export function* parseWithin(
     if (tokens > tokensMax) refuse(offset, `${tokensMax} tokens (names, values, signs and line ends)`);
     if (marks > marksMax) refuse(offset, `${marksMax} aliases and tags`);
     // The stack also has the document, and the value that is being read.
-    if (parser.stack.length > depthMax + 2) refuse(offset, `${depthMax} levels`);
+    if (limits !== undefined && parser.stack.length > depthMax + 2) refuse(offset, `${depthMax} levels`);
     isText = !isText && token === textMark;
     for (const done of parser.next(token)) {
       if (done.type === 'document') [start, tokens, marks] = [offset, 0, 0];
       yield done;
     }
+    if (isFull(1 + token.length / 64)) yield;
   }
   yield* parser.end();
 }
@@ -67,20 +73,22 @@ interface Size {
 }
 
 /** Measures a document with its aliases written out. The parser's own limit overlooks long texts and empty lists. */
-export function checkAliases(
+export function* checkAliases(
   { contents }: Document.Parsed,
   { tokensMax, lengthMax }: YamlLimits,
   refuse: RefuseExcess,
-): void {
+): Sliced<void> {
+  const isFull = countSteps(stepsPerSlice);
   const anchors = new Map<string, Size>();
-  const measure = (node: unknown): Size => {
+  function* measure(node: unknown): Sliced<Size> {
+    if (isFull()) yield;
     if (isAlias(node)) return anchors.get(node.source) ?? { nodes: 1, length: 0, depth: 0 };
     const size = { nodes: 1, length: isScalar(node) ? (node.source?.length ?? 0) : 0, depth: 0 };
     if (isNode(node) && node.anchor !== undefined) anchors.set(node.anchor, size);
     if (!isCollection(node)) return size;
     const offset = node.range?.[0] ?? 0;
-    for (const part of node.items.flatMap((item) => (isPair(item) ? [item.key, item.value] : [item]))) {
-      const { nodes, length, depth } = measure(part);
+    for (const part of partsOf(node.items)) {
+      const { nodes, length, depth } = yield* measure(part);
       size.nodes += nodes;
       size.length += length;
       size.depth = Math.max(size.depth, depth + 1);
@@ -89,6 +97,13 @@ export function checkAliases(
       if (size.depth > depthMax) refuse(offset, `${depthMax} levels`);
     }
     return size;
-  };
-  measure(contents);
+  }
+  yield* measure(contents);
+}
+
+function* partsOf(items: readonly unknown[]): Generator {
+  for (const item of items) {
+    if (isPair(item)) yield item.key;
+    yield isPair(item) ? item.value : item;
+  }
 }

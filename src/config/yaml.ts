@@ -9,16 +9,19 @@ import {
   isSeq,
   LineCounter,
   type Node,
-  type ParsedNode,
   Parser,
+  type Scalar,
   type ScalarTag,
-  visit,
   type YAMLError,
-  YAMLParseError,
 } from 'yaml';
+import { Backlog } from '../core/backlog.js';
+import type { Clock } from '../core/clock.js';
 import { ClusterError, readField } from '../core/errors.js';
+import { finishNow, type Sliced, SliceQueue } from '../core/time/slices.js';
 import type { FieldPath } from './field.js';
 import { checkAliases, parseWithin, type RefuseExcess, type YamlLimits } from './yaml-limits.js';
+import { YamlPieces } from './yaml-pieces.js';
+import { surveyYaml, type YamlSurvey } from './yaml-survey.js';
 import { findYamlHabit, repairYaml } from './yaml-text.js';
 
 /** A position in a file. Lines and columns begin at 1. */
@@ -44,52 +47,117 @@ export interface YamlOptions {
   readonly file?: string;
 }
 
+/** A document as YAML reads it, and with each scalar as it was typed. */
+export interface YamlValues {
+  readonly value: unknown;
+  readonly typed: unknown;
+}
+
 const fileTag: ScalarTag = { tag: '!file', resolve: (name) => name };
 
-/** Parses the documents of a YAML or JSON text, one at a time. This is the only call of the parser. Throws `too-large` beyond the `limits`. */
-export function* parseYaml(
+/** The documents of the texts that `withYaml` holds now. */
+const held = new Map<string, { readonly documents: readonly YamlDocument[]; readonly merge: boolean | undefined }>();
+const queues = new WeakMap<Clock, { readonly queue: SliceQueue; readonly backlog: Backlog }>();
+const waitingLengthMax = 8_000_000;
+/** Each takes some kilobytes, however short it is. */
+const documentsMax = 10_000;
+/** A text up to this length is parsed in some milliseconds. */
+const shortLengthMax = 4096;
+
+/** Parses the documents of a YAML or JSON text, one at a time. Throws `too-large` beyond the `limits`. */
+export function* parseYaml(text: string, options: YamlOptions = {}): Generator<YamlDocument> {
+  const known = (options.limits ?? options.schema) === undefined ? held.get(text) : undefined;
+  if (known !== undefined && known.merge === options.merge) yield* known.documents;
+  else for (const step of parse(text, options, false)) if (step !== undefined) yield step;
+}
+
+/** The same for a node that must do other work meanwhile. `undefined` ends a slice. */
+export function parseYamlInSlices(text: string, options: YamlOptions = {}): Generator<YamlDocument | undefined> {
+  return parse(text, options, true);
+}
+
+/**
+ * Parses a long text in slices, and then calls `use`. Until that has ended, `parseYaml` of this text with the same `merge` takes no time. So readers that
+ * cannot wait, such as the check of a kind, do not parse it again. The texts of one node are parsed one after the other. Throws `overloaded` if
+ * too many with `limits` wait. The callers limit the others.
+ */
+export async function withYaml<Result>(
+  clock: Clock,
+  text: string,
+  use: () => Result | Promise<Result>,
+  options: Omit<YamlOptions, 'schema'> = {},
+): Promise<Result> {
+  const isShort = text.length <= shortLengthMax;
+  if (isShort && options.limits === undefined) return use();
+  const line = queues.get(clock) ?? {
+    queue: new SliceQueue(clock),
+    backlog: new Backlog('too many texts wait to be checked: try again when those are done'),
+  };
+  queues.set(clock, line);
+  const release = options.limits === undefined ? undefined : line.backlog.add('', text.length, waitingLengthMax);
+  const work = collect(parseYamlInSlices(text, options));
+  const entry = { documents: [] as readonly YamlDocument[], merge: options.merge };
+  try {
+    entry.documents = isShort ? finishNow(work) : await line.queue.run(work);
+    held.set(text, entry);
+    return await use();
+  } finally {
+    release?.();
+    if (held.get(text) === entry) held.delete(text);
+  }
+}
+
+function* collect(steps: Iterable<YamlDocument | undefined>): Sliced<YamlDocument[]> {
+  const documents: YamlDocument[] = [];
+  for (const step of steps) {
+    if (step === undefined) yield;
+    else if (documents.push(step) > documentsMax)
+      throw new ClusterError('too-large', `the text has more than ${documentsMax} documents`);
+  }
+  return documents;
+}
+
+/** This is the only call of the parser. */
+function* parse(
   given: string,
-  { limits, file = 'text', ...options }: YamlOptions = {},
-): Generator<YamlDocument> {
+  { limits, file = 'text', ...options }: YamlOptions,
+  cuts: boolean,
+): Generator<YamlDocument | undefined> {
   const text = repairYaml(given);
   const lines = new LineCounter();
   // The pretty errors of the parser quote the line, which may hold a secret.
-  const settings = { prettyErrors: false, stringKeys: true, logLevel: 'error', uniqueKeys: false } as const;
-  const composer = new Composer({ ...settings, customTags: [fileTag], ...options });
-  const parser = new Parser(lines.addNewLine);
+  const fixed = { prettyErrors: false, stringKeys: true, logLevel: 'error', uniqueKeys: false } as const;
+  const settings = { ...fixed, customTags: [fileTag], ...options };
+  const composer = new Composer(settings);
   const refuse: RefuseExcess = (offset, excess) => {
     const { line, col: column } = lines.linePos(offset);
     const message = `the document has more than ${excess}: make it smaller`;
     const details = [{ file, line, column, message }];
     throw new ClusterError('too-large', `${file}:${line}:${column}: ${message}`, { details });
   };
-  // Only `parse` notes the first line.
-  if (limits !== undefined) lines.addNewLine(0);
-  const tokens = limits === undefined ? parser.parse(text) : parseWithin(parser, text, limits, refuse);
-  for (const tree of composer.compose(tokens)) {
-    if (limits !== undefined) checkAliases(tree, limits, refuse);
-    addRepeatedKeys(tree);
-    yield new YamlDocument(text, tree, lines);
+  const onWhole = (offset: number): void => {
+    if (limits !== undefined) refuse(offset, 'some thousand items in a !!set, !!omap or !!pairs');
+  };
+  // The composer gives a document only when it gets the next one.
+  const open: YamlPieces[] = [];
+  function* finish(trees: Iterable<Document.Parsed>): Generator<YamlDocument | undefined> {
+    for (const tree of trees) {
+      open.shift()?.graft(tree);
+      if (limits !== undefined) yield* checkAliases(tree, limits, refuse);
+      yield new YamlDocument(text, tree, lines, yield* surveyYaml(tree));
+    }
   }
-}
-
-/** The parser's own check compares each key with all earlier ones, which takes seconds for 10,000 keys. */
-function addRepeatedKeys(tree: Document.Parsed): void {
-  const { length } = tree.errors;
-  visit(tree, {
-    Map(_place, { items }) {
-      const seen = new Set<unknown>();
-      for (const { key } of items) {
-        if (!isScalar(key)) continue;
-        const offset = key.range?.[0] ?? 0;
-        if (seen.has(key.value)) {
-          tree.errors.push(new YAMLParseError([offset, offset + 1], 'DUPLICATE_KEY', 'Map keys must be unique'));
-        }
-        seen.add(key.value);
-      }
-    },
-  });
-  if (tree.errors.length > length) tree.errors.sort((left, right) => left.pos[0] - right.pos[0]);
+  lines.addNewLine(0);
+  for (const token of parseWithin(new Parser(lines.addNewLine), text, limits, refuse)) {
+    if (cuts && token?.type === 'document') {
+      const pieces = new YamlPieces(composer, settings, onWhole);
+      open.push(pieces);
+      yield* pieces.cut(token);
+    }
+    if (token === undefined) yield;
+    else yield* finish(composer.next(token));
+  }
+  yield* finish(composer.end());
 }
 
 /** One document of a file. */
@@ -98,9 +166,10 @@ export class YamlDocument {
   readonly text: string;
   readonly tree: Document.Parsed;
   readonly lines: LineCounter;
-  #targets: ReadonlyMap<Alias, Node | undefined> | undefined;
+  readonly #survey: YamlSurvey;
 
-  constructor(text: string, tree: Document.Parsed, lines: LineCounter) {
+  constructor(text: string, tree: Document.Parsed, lines: LineCounter, survey: YamlSurvey) {
+    this.#survey = survey;
     this.text = text;
     this.tree = tree;
     this.lines = lines;
@@ -116,7 +185,7 @@ export class YamlDocument {
   findFault({ allowsTags = false } = {}): PlacedFault | undefined {
     const { errors, warnings } = this.tree;
     const tag = warnings.find(({ code }) => code === 'TAG_RESOLVE_FAILED' && !allowsTags);
-    const fault = toFault(errors[0]) ?? findLostValue(this.tree) ?? toFault(tag);
+    const fault = toFault(errors[0]) ?? toLostValue(this.#survey) ?? toFault(tag);
     if (fault === undefined) return undefined;
     const habit = findYamlHabit(this.text);
     if (habit !== undefined) return { ...habit.place, message: `expected ${habit.expected}, found ${habit.found}` };
@@ -125,38 +194,38 @@ export class YamlDocument {
     return { ...this.placeAt(fault.offset), message };
   }
 
-  /** What an alias repeats. The parser's own method searches the document again for each call. */
+  /** What an alias repeats. */
   resolve(alias: Alias): Node | undefined {
-    this.#targets ??= findTargets(this.tree);
-    return this.#targets.get(alias);
+    return alias.resolve(this.tree);
   }
 
   /** The files that the document names with `!file`. */
   namedFiles(): readonly (Place & { readonly name: string })[] {
-    const found: (Place & { name: string })[] = [];
-    visit(this.tree, {
-      Scalar: (_key, { tag, source = '', range }) => {
-        if (tag === '!file') found.push({ name: source, ...this.placeAt(range?.[0] ?? 0) });
-      },
-    });
-    return found;
+    return this.#survey.files.map(({ source = '', range }) => ({ name: source, ...this.placeAt(range?.[0] ?? 0) }));
   }
 
   /** The value as YAML reads it, and with each scalar as it was typed. `!file` gives what `findFile` returns, and its name in `typed`. */
-  values(findFile?: (name: string) => unknown): { readonly value: unknown; readonly typed: unknown } {
-    const scalars: [{ value: unknown; source?: string; tag?: string }, unknown][] = [];
-    visit(this.tree, {
-      Scalar: (place, node) => {
-        if (place !== 'key') scalars.push([node, node.value]);
-      },
-    });
+  values(findFile?: (name: string) => unknown): YamlValues {
+    return finishNow(this.valuesInSlices(findFile));
+  }
+
+  /** The same with a pause. */
+  *valuesInSlices(findFile?: (name: string) => unknown): Sliced<YamlValues> {
+    const { values } = this.#survey;
+    const files = values.filter(({ tag }) => tag === '!file');
+    const value = this.#toValue(files, (node) => findFile?.(node.source ?? '') ?? node.value);
+    yield;
+    return { value, typed: this.#toValue(values, ({ source }) => source) };
+  }
+
+  /** The value of the tree with other values in some of its scalars. */
+  #toValue(scalars: readonly Scalar[], replace: (node: Scalar) => unknown): unknown {
+    const before = scalars.map(({ value }) => value);
     try {
-      for (const [node] of scalars) if (node.tag === '!file') node.value = findFile?.(node.source ?? '') ?? node.value;
-      const value: unknown = this.tree.toJS();
-      for (const [node] of scalars) node.value = node.source;
-      return { value, typed: this.tree.toJS() };
+      for (const node of scalars) node.value = replace(node);
+      return this.tree.toJS();
     } finally {
-      for (const [node, value] of scalars) node.value = value;
+      for (const [index, node] of scalars.entries()) node.value = before[index];
     }
   }
 
@@ -194,18 +263,6 @@ export class YamlDocument {
   }
 }
 
-function findTargets(tree: Document.Parsed): ReadonlyMap<Alias, Node | undefined> {
-  const anchors = new Map<string, Node>();
-  const targets = new Map<Alias, Node | undefined>();
-  visit(tree, {
-    Node(_key, node) {
-      if (isAlias(node)) targets.set(node, anchors.get(node.source));
-      else if (node.anchor !== undefined) anchors.set(node.anchor, node);
-    },
-  });
-  return targets;
-}
-
 function findPart(whole: unknown, step: string | number): { readonly key?: unknown; readonly value?: unknown } {
   if (isSeq(whole)) return { key: whole.items[Number(step)], value: whole.items[Number(step)] };
   return (isMap(whole) ? whole.items.find(({ key }) => isScalar(key) && key.value === step) : undefined) ?? {};
@@ -226,26 +283,7 @@ function toFault(error: YAMLError | undefined): Fault | undefined {
   return { offset: error.pos[0], message };
 }
 
-/** YAML reads `*secret`, `&secret` and `!secret` as marks without a value. A node must not start without its key because of that. */
-function findLostValue(tree: Document<ParsedNode>): Fault | undefined {
-  const offsets: (number | undefined)[] = [];
-  // `resolve` of an alias would search the document again each time.
-  const anchors = new Map<string, Node>();
-  visit(tree, {
-    Collection(_key, node) {
-      if (node.anchor !== undefined) anchors.set(node.anchor, node);
-    },
-    Alias(_key, node, parents) {
-      const target = anchors.get(node.source);
-      if (target === undefined || parents.includes(target)) offsets.push(node.range?.[0]);
-    },
-    Scalar(_key, node) {
-      const { type, source, tag, anchor, range } = node;
-      if (anchor !== undefined) anchors.set(anchor, node);
-      if (type === 'PLAIN' && source === '' && (tag ?? anchor) !== undefined) offsets.push(range?.[0]);
-    },
-  });
-  return offsets.length === 0
-    ? undefined
-    : { offset: offsets[0] ?? 0, message: `YAML finds no value here; ${quotesHint}` };
+/** A node must not start without its key because YAML took that for a mark. */
+function toLostValue({ lostAt: offset }: YamlSurvey): Fault | undefined {
+  return offset === undefined ? undefined : { offset, message: `YAML finds no value here; ${quotesHint}` };
 }

@@ -1,12 +1,15 @@
+import { withYaml } from '../../config/yaml.js';
 import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
 import { errorText, readField, withoutCode } from '../../core/errors.js';
 import type { Logger } from '../../core/logger.js';
 import { type Backoff, retryDelayMs } from '../../core/time/backoff.js';
+import { finishWithPauses } from '../../core/time/slices.js';
+import { createYield } from '../../core/time/turns.js';
 import { endsInTime } from '../../core/time/waiting.js';
 import type { ResourceKind, RunningResource } from '../../host/resource-kind.js';
 import type { ResourceState } from './api.js';
-import { openDocument } from './api/open-document.js';
-import type { StoredResource } from './stored-resource.js';
+import { openInSlices } from './api/open-document.js';
+import { sourceOf, type StoredResource } from './stored-resource.js';
 
 /** What a resource needs from its runner. */
 export interface LocalDeps {
@@ -129,8 +132,18 @@ export class LocalResource {
   }
 
   async #start(kind: ResourceKind): Promise<void> {
-    const document = openDocument(this.#wanted, (reason) => this.#warn(reason));
-    await kind.check(document);
+    const [{ clock }, wanted] = [this.#deps, this.#wanted];
+    const document = await withYaml(clock, sourceOf(wanted), async () => {
+      const pause = createYield(clock);
+      const opened = await finishWithPauses(
+        openInSlices(wanted, (reason) => this.#warn(reason)),
+        pause,
+      );
+      await pause();
+      await kind.check(opened);
+      await pause();
+      return opened;
+    });
     if (this.#running?.update !== undefined && this.#runningKind === kind) {
       await this.#running.update(document);
       return;

@@ -1,6 +1,7 @@
 import { isMap } from 'yaml';
 import { ClusterError, readField } from '../../core/errors.js';
 import { optionError } from '../../core/option-checks.js';
+import { finishWithPauses, type Sliced } from '../../core/time/slices.js';
 import type { YamlDocument } from '../../config/yaml.js';
 import type { ResourceFile } from '../../host/resource-kind.js';
 import type { NodeSelection, ResourceFault, ResourceSource } from './api.js';
@@ -85,12 +86,14 @@ async function readSource(
     await reading.pause?.();
     const source = document.text.slice(contents.range[0] - column + 1, contents.range[2]).replace(/^--- /, '    ');
     try {
-      const resource = toResource(document, source.endsWith('\n') ? source : `${source}\n`, { files, tenant }, digest);
+      const work = toResource(document, source.endsWith('\n') ? source : `${source}\n`, { files, tenant }, digest);
+      const resource = await finishWithPauses(work, reading.pause);
       const first = drafts.get(resource.id);
       if (first !== undefined) throw invalid(`name: ${resource.id} is also at ${first.file}:${first.line}`);
       drafts.set(resource.id, { resource, file, line });
     } catch (error) {
-      faults.push(...placeFaults({ file, line }, locateError(source, error)));
+      const found = await (reading.withYaml?.(source, () => locateError(source, error)) ?? locateError(source, error));
+      faults.push(...placeFaults({ file, line }, found));
     }
   }
 }
@@ -104,12 +107,12 @@ function hintOf({ tree: { errors, warnings } }: YamlDocument): string {
   return hints[(errors[0] ?? warnings[0])?.code ?? ''] ?? '';
 }
 
-function toResource(
+function* toResource(
   document: YamlDocument,
   source: string,
   { files: given, tenant: ofSource }: { readonly files: StoredResource['files']; readonly tenant: string | undefined },
   digest: Digest,
-): StoredResource {
+): Sliced<StoredResource> {
   if (!isMap(document.tree.contents)) {
     throw invalid('a document has the fields kind and name; put a line with --- between two documents');
   }
@@ -119,7 +122,8 @@ function toResource(
     if (file === undefined) throw invalid(`the file ${name} was not sent with the document`);
     files.set(name, file);
   }
-  const { value, typed } = document.values();
+  const { value, typed } = yield* document.valuesInSlices();
+  yield;
   const [kind, name, nodes = {}, needs = []] = ['kind', 'name', 'nodes', 'needs'].map((one) => readField(typed, one));
   if (!isName(kind)) throw optionError('kind', 'give the kind of the document, such as rule', kind);
   if (!isName(name)) throw optionError('name', 'give up to 100 letters, digits, ".", "_", "@" or "-"', name);
@@ -130,7 +134,13 @@ function toResource(
   }
   const id = toResourceId(names, ofSource);
   const hasVariables = namesVariables(id, typed);
-  const content = JSON.stringify([ownFields(value), ownFields(typed), [...files]]);
+  const parts: string[] = [];
+  for (const fields of [value, typed]) {
+    yield;
+    parts.push(JSON.stringify(ownFields(fields)));
+  }
+  const content = `[${parts.join(',')},${JSON.stringify([...files])}]`;
+  yield;
   const resource = {
     id,
     revision: 0,

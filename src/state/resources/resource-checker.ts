@@ -1,12 +1,14 @@
+import { withYaml } from '../../config/yaml.js';
 import type { Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { Listeners } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
+import { finishWithPauses, type Sliced } from '../../core/time/slices.js';
 import { createYield } from '../../core/time/turns.js';
 import { endsInTime, waitUntil } from '../../core/time/waiting.js';
 import type { ResourceKind } from '../../host/resource-kind.js';
 import { kindCallMs } from './local-resource.js';
-import { type DocumentFault, locateError, openDocument } from './api/open-document.js';
+import { type DocumentFault, locateError, openInSlices } from './api/open-document.js';
 import {
   isSelected,
   kindOf,
@@ -41,37 +43,42 @@ export interface CheckerDeps {
 }
 
 /** Checks the documents whose kind this node has. */
-export async function checkHere(
-  { clock, findKind, nodesWithoutTenants }: CheckerDeps,
-  resources: readonly StoredResource[],
-): Promise<Verdict[]> {
+export async function checkHere(deps: CheckerDeps, resources: readonly StoredResource[]): Promise<Verdict[]> {
   const verdicts: Verdict[] = [];
-  const pause = createYield(clock);
+  const pause = createYield(deps.clock);
   for (const resource of resources) {
-    const { id } = resource;
-    const kind = findKind(id);
+    const kind = deps.findKind(resource.id);
     if (kind === undefined) continue;
-    try {
-      const document = openDocument(resource);
-      // Many kinds parse the document again.
-      await pause();
-      if (resource.sourceWithVariables === undefined && namesVariables(id, document.texts)) {
-        throw new ClusterError('incompatible', 'this document names variables: upgrade all nodes, and apply it again');
-      }
-      const older = kindOf(id) === 'tenant' ? nodesWithoutTenants().join(', ') : '';
-      if (older !== '') {
-        throw new ClusterError('incompatible', `upgrade these nodes first, because they know no tenants: ${older}`);
-      }
-      const isDone = await endsInTime(clock, kindCallMs, Promise.resolve(kind.check(document)));
-      if (!isDone) throw new ClusterError('deadline-exceeded', `the check took more than ${kindCallMs} ms`);
-      verdicts.push({ id, faults: [], needs: kind.needs?.(document) ?? [], knowsPlaceholders: true });
-    } catch (error) {
-      await pause();
-      verdicts.push({ id, faults: locateError(sourceOf(resource), error), needs: [] });
-    }
+    verdicts.push(await withYaml(deps.clock, sourceOf(resource), () => checkOne(deps, kind, resource, pause)));
     await pause();
   }
   return verdicts;
+}
+
+async function checkOne(
+  { clock, nodesWithoutTenants }: CheckerDeps,
+  kind: ResourceKind,
+  resource: StoredResource,
+  pause: () => Promise<void>,
+): Promise<Verdict> {
+  const { id } = resource;
+  try {
+    const document = await finishWithPauses(openInSlices(resource), pause);
+    await pause();
+    if (resource.sourceWithVariables === undefined && namesVariables(id, document.texts)) {
+      throw new ClusterError('incompatible', 'this document names variables: upgrade all nodes, and apply it again');
+    }
+    const older = kindOf(id) === 'tenant' ? nodesWithoutTenants().join(', ') : '';
+    if (older !== '') {
+      throw new ClusterError('incompatible', `upgrade these nodes first, because they know no tenants: ${older}`);
+    }
+    const isDone = await endsInTime(clock, kindCallMs, Promise.resolve(kind.check(document)));
+    if (!isDone) throw new ClusterError('deadline-exceeded', `the check took more than ${kindCallMs} ms`);
+    return { id, faults: [], needs: kind.needs?.(document) ?? [], knowsPlaceholders: true };
+  } catch (error) {
+    await pause();
+    return { id, faults: locateError(sourceOf(resource), error), needs: [] };
+  }
 }
 
 /**
@@ -117,16 +124,23 @@ export async function checkInCluster(
     (look) => answers.add(look),
   );
   take(await checkHere(deps, [...open.values()]));
-  take(Array.from(open.values(), (resource) => ({ id: resource.id, needs: [], faults: checkUnused(deps, resource) })));
+  const pause = createYield(clock);
+  for (const resource of open.values()) {
+    const faults = await withYaml(clock, sourceOf(resource), () =>
+      finishWithPauses(checkUnused(deps, resource), pause),
+    );
+    take([{ id: resource.id, needs: [], faults }]);
+    await pause();
+  }
   return verdicts;
 }
 
 /** Settings may be stored before a program watches them. */
-function checkUnused({ kindNames }: CheckerDeps, resource: StoredResource): readonly DocumentFault[] {
+function* checkUnused({ kindNames }: CheckerDeps, resource: StoredResource): Sliced<readonly DocumentFault[]> {
   const kind = kindOf(resource.id);
   const fault =
     kind === 'config'
-      ? findConfigFault(openDocument(resource).fields)
+      ? findConfigFault((yield* openInSlices(resource)).fields)
       : `kind: no selected node has the kind ${kind}; this node has ${kindNames().join(', ')}`;
   return fault === undefined ? [] : locateError(sourceOf(resource), fault);
 }

@@ -1,6 +1,9 @@
+import { withYaml } from '../../config/yaml.js';
+import { Backlog } from '../../core/backlog.js';
 import { ClusterError } from '../../core/errors.js';
 import { createSerializer } from '../../core/time/serializer.js';
-import { createYield } from '../../core/time/turns.js';
+import { finishWithPauses } from '../../core/time/slices.js';
+import { createSharedYield } from '../../core/time/turns.js';
 import type { Registry } from '../registry/api.js';
 import type {
   ResourceChange,
@@ -63,8 +66,10 @@ const triesMax = 50;
 const deletionsMax = 100;
 /** The trees of several longer texts together could fill the heap. */
 const shortLengthMax = 16_384;
-/** Finding the line of a mistake parses its document again. After this many characters, mistakes are shown at the first line. */
-const locatedLengthMax = 10_000;
+/** The characters that may wait to be read and checked, for all operators and for each tenant. A request counts as 1,000 more. */
+const waitingLengthMax = { ofOperators: 16_000_000, ofTenant: 1_000_000 };
+/** Finding the line of a mistake parses its document again. Beyond this many characters, mistakes are shown at the first line. */
+const locatedLengthMax = 16_384;
 
 /** The commands that read and change the resources of the cluster. See `Resources`. */
 export class ResourceEditor {
@@ -73,11 +78,14 @@ export class ResourceEditor {
   readonly #inTurn = createSerializer();
   /** Long texts are read one after the other. Those of tenants do not delay an operator. */
   readonly #longTexts = { ofTenants: createSerializer(), ofOperators: createSerializer() };
+  readonly #backlog = new Backlog('too many documents wait to be checked: try again when those are done');
+  readonly #pause: () => Promise<void>;
   /** The console asks every few seconds, and parsing thousands of documents takes that long. */
-  readonly #shown = new WeakMap<StoredResource, string>();
+  readonly #shown = new WeakMap<StoredResource, Promise<string>>();
 
   constructor(deps: EditorDeps) {
     this.#deps = deps;
+    this.#pause = createSharedYield(deps.clock);
   }
 
   async apply(sources: readonly ResourceSource[]): Promise<ResourceCommit> {
@@ -88,13 +96,13 @@ export class ResourceEditor {
     const edit = await this.#prepare(sources);
     const { log } = await this.#deps.mirror.current();
     const { next } = edit(log);
-    const pause = createYield(this.#deps.clock);
+    const pause = this.#pause;
     const differences: ResourceDifference[] = [];
     for (const { id, action } of compare(log.resources, next)) {
       await pause();
-      const before = this.show(log.resources.get(id));
+      const before = await this.show(log.resources.get(id));
       await pause();
-      differences.push({ id, action, before, after: this.show(next.get(id)) });
+      differences.push({ id, action, before, after: await this.show(next.get(id)) });
     }
     return differences;
   }
@@ -117,12 +125,12 @@ export class ResourceEditor {
 
   async get(filter?: string): Promise<readonly ResourceInfo[]> {
     const { resources } = await this.#newestKnown();
-    const pause = createYield(this.#deps.clock);
+    const pause = this.#pause;
     const infos: ResourceInfo[] = [];
     for (const resource of Array.from(resources.values()).filter(({ id }) => matchesFilter(id, filter))) {
       await pause();
       const { id, revision, nodes } = resource;
-      infos.push({ id, revision, nodes, text: this.show(resource) });
+      infos.push({ id, revision, nodes, text: await this.show(resource) });
     }
     return infos;
   }
@@ -190,9 +198,12 @@ export class ResourceEditor {
   }
 
   /** The YAML for people. */
-  show(resource: StoredResource | undefined): string {
-    if (resource === undefined) return '';
-    const text = this.#shown.get(resource) ?? showResource(resource, this.#deps.findFields(kindOf(resource.id)));
+  show(resource: StoredResource | undefined): Promise<string> {
+    if (resource === undefined) return Promise.resolve('');
+    const { clock, findFields } = this.#deps;
+    const hide = (): Promise<string> =>
+      finishWithPauses(showResource(resource, findFields(kindOf(resource.id))), this.#pause);
+    const text = this.#shown.get(resource) ?? withYaml(clock, sourceOf(resource), hide);
     this.#shown.set(resource, text);
     return text;
   }
@@ -204,11 +215,11 @@ export class ResourceEditor {
     if (!given.some(needsSecrets)) return [given, []];
     const { log } = await this.#deps.mirror.current();
     const used: StoredResource[] = [];
-    const find = (id: string): KnownText | undefined => {
+    const find = async (id: string): Promise<KnownText | undefined> => {
       const resource = log.resources.get(id);
       if (resource === undefined) return undefined;
       used.push(resource);
-      return { stored: sourceOf(resource), shown: this.show(resource) };
+      return { stored: sourceOf(resource), shown: await this.show(resource) };
     };
     const reading = this.#createReading();
     const sources: ResourceSource[] = [];
@@ -219,13 +230,23 @@ export class ResourceEditor {
   }
 
   #createReading(): Reading {
-    return { limits: this.#deps.yamlLimits, pause: createYield(this.#deps.clock) };
+    const { yamlLimits: limits, clock } = this.#deps;
+    return { limits, pause: this.#pause, withYaml: (text, use) => withYaml(clock, text, use) };
   }
 
-  #prepare(given: readonly ResourceSource[]): Promise<Edit> {
-    if (given.reduce((sum, { text }) => sum + text.length, 0) <= shortLengthMax) return this.#prepareNow(given);
-    const { ofTenants, ofOperators } = this.#longTexts;
-    return (given[0]?.tenant === undefined ? ofOperators : ofTenants)(() => this.#prepareNow(given));
+  async #prepare(given: readonly ResourceSource[]): Promise<Edit> {
+    const length = given.reduce((sum, { text }) => sum + text.length, 0);
+    const files = given.flatMap((one) => Object.values(one.files ?? {}));
+    const size = files.reduce((sum, { base64 }) => sum + base64.length, length + 1000);
+    const tenant = given[0]?.tenant;
+    const most = tenant === undefined ? waitingLengthMax.ofOperators : waitingLengthMax.ofTenant;
+    const release = this.#backlog.add(tenant ?? '', size, most);
+    const inTurn = tenant === undefined ? this.#longTexts.ofOperators : this.#longTexts.ofTenants;
+    try {
+      return await (length <= shortLengthMax ? this.#prepareNow(given) : inTurn(() => this.#prepareNow(given)));
+    } finally {
+      release();
+    }
   }
 
   async #prepareNow(given: readonly ResourceSource[]): Promise<Edit> {
@@ -347,8 +368,8 @@ function checkSet(resources: ResourceSet, drafts: ReadonlyMap<string, Draft> = n
     const draft = drafts.get(id);
     if (draft === undefined) throw new ClusterError('invalid-options', `nothing was changed: ${id} ${message}`);
     const source = sourceOf(draft.resource);
-    const found = locatedLength < locatedLengthMax ? locateError(source, message) : [{ line: 1, column: 1, message }];
     locatedLength += source.length;
+    const found = locatedLength <= locatedLengthMax ? locateError(source, message) : [{ line: 1, column: 1, message }];
     faults.push(...placeFaults(draft, found));
   };
   let length = 0;

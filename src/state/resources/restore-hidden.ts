@@ -1,7 +1,8 @@
-import { isAlias, isCollection, isScalar, isSeq, type Scalar, visit } from 'yaml';
+import { isAlias, isCollection, isPair, isScalar, isSeq, type Scalar } from 'yaml';
 import type { FieldPath } from '../../config/field.js';
-import { parseYaml, type YamlDocument } from '../../config/yaml.js';
+import { parseYamlInSlices, type YamlDocument } from '../../config/yaml.js';
 import { readField } from '../../core/errors.js';
+import { countSteps, finishWithPauses, type Sliced } from '../../core/time/slices.js';
 import type { ResourceSource } from './api.js';
 import { type Range, rangeOf, replaceRanges } from './api/hide-secrets.js';
 import { documentsOf, type Reading } from './source-documents.js';
@@ -16,18 +17,18 @@ export interface KnownText {
 /** Puts the stored value in place of each `!hidden`. One without a certain place in the stored document stays, and is then refused as a mistake. */
 export async function restoreHidden(
   source: ResourceSource,
-  find: (id: string) => KnownText | undefined,
+  find: (id: string) => Promise<KnownText | undefined>,
   reading: Reading = {},
 ): Promise<string> {
   const parts: (readonly [Range, string])[] = [];
   let parsed = '';
   for await (const document of documentsOf(source, reading)) {
     parsed = document.text;
-    const hidden = document.tree.errors.length > 0 ? [] : findHidden(document);
-    const known = hidden.length === 0 ? undefined : find(idOf(document, source.tenant));
+    const hidden = document.tree.errors.length > 0 ? [] : await finishWithPauses(findHidden(document), reading.pause);
+    const known = hidden.length === 0 ? undefined : await find(idOf(document, source.tenant));
     if (known === undefined) continue;
     await reading.pause?.();
-    const [[stored], [shown]] = [parseYaml(known.stored), parseYaml(known.shown)];
+    const [stored, shown] = [await parseFirst(known.stored, reading), await parseFirst(known.shown, reading)];
     if (stored === undefined || shown === undefined) continue;
     await reading.pause?.();
     for (const [path, value] of hidden) {
@@ -38,6 +39,14 @@ export async function restoreHidden(
     }
   }
   return parts.length === 0 ? source.text : replaceRanges(parsed, parts);
+}
+
+async function parseFirst(text: string, { pause }: Reading): Promise<YamlDocument | undefined> {
+  for (const step of parseYamlInSlices(text)) {
+    if (step !== undefined) return step;
+    await pause?.();
+  }
+  return undefined;
 }
 
 function rangeWithTag(value: Scalar, text: string): Range {
@@ -54,18 +63,23 @@ export function idOf({ tree }: YamlDocument, tenant: string | undefined): string
 }
 
 /** It follows no alias, because nothing has limited their number yet. */
-function findHidden({ tree }: YamlDocument): readonly (readonly [FieldPath, Scalar])[] {
+function* findHidden({ tree }: YamlDocument): Sliced<readonly (readonly [FieldPath, Scalar])[]> {
   const found: (readonly [FieldPath, Scalar])[] = [];
-  visit(tree, {
-    Scalar: (place, value, above) => {
-      if (place === 'key' || value.tag !== '!hidden') return;
-      const path = above.flatMap((node, at): FieldPath => {
-        if (isSeq(node)) return [node.items.indexOf(above[at + 1] ?? value)];
-        return 'key' in node ? [String(node.key)] : [];
-      });
-      found.push([path, value]);
-    },
-  });
+  const path: (string | number)[] = [];
+  const isFull = countSteps(5000);
+  function* search(node: unknown): Sliced<void> {
+    if (isFull()) yield;
+    if (isScalar(node) && node.tag === '!hidden') found.push([[...path], node]);
+    if (!isCollection(node)) return;
+    for (const [at, item] of node.items.entries()) {
+      const { length } = path;
+      if (isSeq(node)) path.push(at);
+      if (isPair(item)) path.push(String(item.key));
+      yield* search(isPair(item) ? item.value : item);
+      path.length = length;
+    }
+  }
+  yield* search(tree.contents);
   return found;
 }
 

@@ -7,7 +7,7 @@ import { type ResourceSet, sourceOf, type StoredResource } from './stored-resour
 export interface SearchDeps {
   readonly keys: DataKeys;
   readonly clock: Clock;
-  readonly show: (resource: StoredResource) => string;
+  readonly show: (resource: StoredResource) => Promise<string>;
 }
 
 /** Without one of these words no document has a secret, and it need not be parsed. */
@@ -23,7 +23,7 @@ export function createSecretSearch({ keys, clock, show }: SearchDeps): (resource
       const source = sourceOf(resource);
       if (seen.has(resource) || !maybeSecret.test(source)) continue;
       seen.add(resource);
-      if (secretFile.test(source) || show(resource) !== source) return keys.notePlain();
+      if (secretFile.test(source) || (await show(resource)) !== source) return keys.notePlain();
       await pause();
     }
   };

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { sleep } from '../../../src/core/time/waiting.js';
 import { LayoutDecoder } from '../../../src/io/codec/layout-decoder.js';
+import { finishNow } from '../../../src/core/time/slices.js';
 import { showResource } from '../../../src/state/resources/api/hide-secrets.js';
 import type { StoredResource } from '../../../src/state/resources/stored-resource.js';
 import type { BridgeMessage } from '../../../src/features/bridges/api/bridge.js';
@@ -75,7 +76,7 @@ describe('the limits of a bridge', function () {
   it('is shown without the token in its address', () => {
     for (const url of ['nats://hunter2@t0', 'https://t0/hook?sig=hunter2']) {
       assert.equal(
-        showResource({ id: 'bridge/up', source: `server: ${url}` } as StoredResource),
+        finishNow(showResource({ id: 'bridge/up', source: `server: ${url}` } as StoredResource)),
         'server: !hidden secret',
       );
     }

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { loadDocumentKinds } from '../../../src/cli/file-schemas.js';
+import { finishNow } from '../../../src/core/time/slices.js';
 import { hideSecrets } from '../../../src/state/resources/api/hide-secrets.js';
 import { restoreHidden } from '../../../src/state/resources/restore-hidden.js';
 import { Plant } from './plant.js';
@@ -42,10 +43,10 @@ describe('a secret of a resource', () => {
   for (const [kind, fields, open] of planted) {
     it(`is hidden in a ${kind}, and returns when the text is given back`, async () => {
       const stored = `kind: ${kind}\nname: x\n${fields}\n`;
-      const shown = hideSecrets(stored, (await loadDocumentKinds()).get(kind)?.fields);
+      const shown = finishNow(hideSecrets(stored, (await loadDocumentKinds()).get(kind)?.fields));
       assert.doesNotMatch(shown, /S3/);
       for (const part of open) assert.ok(shown.includes(part), `${part} is missing in ${shown}`);
-      const restored = await restoreHidden({ file: 'f', text: shown }, () => ({ stored, shown }));
+      const restored = await restoreHidden({ file: 'f', text: shown }, async () => ({ stored, shown }));
       assert.equal(restored, stored.replaceAll(/# (?:the )?password.*/g, '# hidden'));
     });
   }
@@ -55,10 +56,13 @@ describe('a secret of a resource', () => {
       `kind: config\nname: x\nvalue:\n${items.map((item) => `  - { ${item} }\n`).join('')}`;
     const stored = list('host: a, password: one', 'host: b, password: "t,wo"');
     const restore = (...hosts: readonly string[]): Promise<string> =>
-      restoreHidden({ file: 'f', text: list(...hosts.map((host) => `host: ${host}, password: !hidden`)) }, () => ({
-        stored,
-        shown: hideSecrets(stored, undefined),
-      }));
+      restoreHidden(
+        { file: 'f', text: list(...hosts.map((host) => `host: ${host}, password: !hidden`)) },
+        async () => ({
+          stored,
+          shown: finishNow(hideSecrets(stored, undefined)),
+        }),
+      );
     assert.equal(await restore('b', 'a'), list('host: b, password: "t,wo"', 'host: a, password: one'));
     assert.equal(await restore('b'), list('host: b, password: "t,wo"'));
     assert.equal(await restore('a', 'c'), list('host: a, password: one', 'host: c, password: "t,wo"'));

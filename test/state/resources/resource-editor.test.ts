@@ -42,6 +42,19 @@ describe('commands for resources', function () {
     });
   }
 
+  it('refuse a request while too many characters wait, and take it afterwards', async () => {
+    const plant = await Plant.of({ a: {} });
+    const sources = [{ file: 'f', text: config('c', 1), files: { unused: { base64: 'A'.repeat(9_000_000) } } }];
+    const { resources } = plant.node('a');
+    await plant.settle(resources.get());
+    const both = await plant.settle(Promise.allSettled([resources.diff(sources), resources.diff(sources)]));
+    assert.deepEqual(
+      both.map((one) => (one.status === 'rejected' ? String(one.reason.code) : 'done')),
+      ['done', 'overloaded'],
+    );
+    assert.equal((await plant.settle(resources.diff(sources))).length, 1);
+  });
+
   it('roll back everything or one resource, by a new commit', async () => {
     const plant = await Plant.of({ a: {} });
     await plant.commit(config('x', 1), config('y', 1));

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
 import { read } from '../../../src/config/read.js';
+import { finishNow } from '../../../src/core/time/slices.js';
 import { must } from '../../../src/core/assert.js';
 import { httpLoginFields, jwtLoginFields } from '../../../src/features/broker/logins/login-options.js';
 import { openDocument } from '../../../src/state/resources/api/open-document.js';
@@ -95,7 +96,7 @@ describe('secrets of resources', function () {
       `kind: rule\nname: r\nkey: device\nsteps:\n  - http:\n      TLS:\n        key: ${key}\n        pass_phrase: ${passphrase}\n`;
     const show = async (text: string): Promise<string> => {
       const { drafts } = await readSources([{ file: 'f', text }], () => '');
-      return showResource(must(drafts.get('rule/r'), 'a rule').resource, ruleFields);
+      return finishNow(showResource(must(drafts.get('rule/r'), 'a rule').resource, ruleFields));
     };
     assert.equal(await show(rule('|\n          a\n          b', 'c')), rule('!hidden secret', '!hidden secret'));
     assert.equal(await show(rule('${RULE_A}', '{ env: RULE_B }')), rule('${RULE_A}', '{ env: RULE_B }'));

@@ -56,8 +56,8 @@ export const protocolOperations = [
     right: ['manage', 'resources'],
     audit: false,
     // A source with a text is never read from the disk.
-    answer: async ({ name = '', text }) =>
-      (await import('../products/product-files.js')).readProductFiles([{ file: name || 'product', text }]),
+    answer: async ({ name = '', text }, { clock }) =>
+      (await import('../products/product-files.js')).readSentProducts(clock, { file: name || 'product', text }),
     commands: ['product show'],
   }),
   defineLocalCommand({

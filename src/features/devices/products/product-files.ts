@@ -1,4 +1,7 @@
 import { basename } from 'node:path';
+import { findYamlLimits } from '../../../config/yaml-limits.js';
+import { withYaml } from '../../../config/yaml.js';
+import type { Clock } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { Unlisten } from '../../../core/listeners.js';
 import { CheckedProduct } from '../models/checked-product.js';
@@ -29,6 +32,12 @@ export async function readProductFiles(
       warn,
     ),
   );
+}
+
+/** The same for a text that somebody has sent. It is parsed in slices. Also rejects with `too-large` and `overloaded`. */
+export function readSentProducts(clock: Clock, source: ResourceSource): Promise<readonly ProductModel[]> {
+  const options = { file: source.file, merge: true, limits: findYamlLimits(0) };
+  return withYaml(clock, source.text, () => readProductFiles([source]), options);
 }
 
 /** Gives a node products. The returned function removes them. */

@@ -1,7 +1,7 @@
 import { Observable } from 'rxjs/internal/Observable';
 import { withOverflow } from '../../../cluster/rpc/sources.js';
 import { findYamlLimits } from '../../../config/yaml-limits.js';
-import { parseYaml } from '../../../config/yaml.js';
+import { withYaml } from '../../../config/yaml.js';
 import { CancelSource, type CancelToken } from '../../../core/cancel.js';
 import { after as later } from '../../../core/clock.js';
 import { ClusterError, readField } from '../../../core/errors.js';
@@ -46,8 +46,16 @@ export const serveRules = perNode('service of rules', (node): ServedRules => {
         return { nodes: [node.name], missing: [] };
       },
       tap: ({ name, here = false }) => withOverflow(here ? rules.tap(name) : tapAll(node, name), 'drop-oldest', 4096),
-      check: ({ text }) => check(node, rules, text),
-      try: (request, context) => tryRules(node, rules, request, cancelOf(context)),
+      check: ({ text }) => withSources(node, text, (sources) => check(node, rules, sources)),
+      try: async (request, context) => {
+        // In a list, so that the parsed text is not held during the trial.
+        const [trial] = await withSources(
+          node,
+          request.text,
+          (sources) => [tryRules(node, rules, { ...request, sources }, cancelOf(context))] as const,
+        );
+        return trial;
+      },
     },
     { id: 'node' },
   );
@@ -162,18 +170,25 @@ function tapAll(self: HostNode, name: string): Observable<RuleActivity> {
   });
 }
 
-function toSources(text: unknown): readonly RuleSource[] {
-  if (typeof text === 'string' && text.length <= textLengthMax) {
-    // The compiler has no limits, because it also reads stored rules.
-    Array.from(parseYaml(text, { file: 'rule', limits: findYamlLimits(0) }), () => undefined);
-    // Nothing is sent in a check or a trial. This stand-in fits every secret, and keeps the columns of the text.
-    return [{ file: 'rule', text: text.replaceAll(hiddenText, 'https://hidden'), otherFields: resourceFields }];
+/** Parses the text of a request in slices, so that the compiler need not parse it. Throws `too-large` or `overloaded`. */
+async function withSources<Result>(
+  node: HostNode,
+  given: unknown,
+  use: (sources: readonly RuleSource[]) => Result,
+): Promise<Result> {
+  if (typeof given !== 'string' || given.length > textLengthMax) {
+    throw new ClusterError('invalid-options', `text: give the YAML of a rule, at most ${textLengthMax} characters`);
   }
-  throw new ClusterError('invalid-options', `text: give the YAML of a rule, at most ${textLengthMax} characters`);
+  // Nothing is sent in a check or a trial. This stand-in fits every secret, and keeps the columns of the text.
+  const text = given.replaceAll(hiddenText, 'https://hidden');
+  // The compiler has no limits, because it also reads stored rules.
+  const options = { file: 'rule', limits: findYamlLimits(0) };
+  const sources = [{ file: 'rule', text, otherFields: resourceFields }];
+  return withYaml(node.parts.clock, text, () => use(sources), options);
 }
 
-function check(node: HostNode, served: ServedRules, given: string): RuleCheck {
-  const result = compileRules(toSources(given), node.parts.clock, served.language);
+function check(node: HostNode, served: ServedRules, sources: readonly RuleSource[]): RuleCheck {
+  const result = compileRules(sources, node.parts.clock, served.language);
   if (result.kind === 'faulty') return { faults: result.faults.slice(0, 200), rules: [] };
   return { faults: [], rules: result.rules.map(({ name, text }) => ({ name, flow: served.flowOf(text) })) };
 }
@@ -181,21 +196,21 @@ function check(node: HostNode, served: ServedRules, given: string): RuleCheck {
 async function tryRules(
   node: HostNode,
   served: ServedRules,
-  request: TrialRequest,
+  request: TrialRequest & { readonly sources: readonly RuleSource[] },
   caller: CancelToken,
 ): Promise<TrialResult> {
-  const { text, events, waitMs = 0, answers = {} } = request;
+  const { sources, events, waitMs = 0, answers = {} } = request;
   if (!Array.isArray(events) || events.length > trialEventsMax) {
     throw optionError('events', `give a list of at most ${trialEventsMax}`, events);
   }
   checkInteger('waitMs', waitMs, 0, 366 * 86_400_000);
-  const given = { sources: toSources(text), events: events.map((event) => readTrialEvent(event)), waitMs, answers };
+  const given = { sources, events: events.map((event) => readTrialEvent(event)), waitMs, answers };
   const { clock } = node.parts;
   const cancel = new CancelSource();
   const activity: RuleActivity[] = [];
   const cancelTimer = clock.setTimer(later(clock.now(), trialMsMax), () => cancel.cancel());
   caller.listen(() => cancel.cancel());
-  const names = (): string[] => check(node, served, text).rules.map(({ name }) => name);
+  const names = (): string[] => check(node, served, sources).rules.map(({ name }) => name);
   const { faults, rules } = await runTrial({
     ...given,
     cancel,

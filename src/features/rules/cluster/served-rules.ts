@@ -1,3 +1,6 @@
+import { withYaml } from '../../../config/yaml.js';
+import { finishWithPauses } from '../../../core/time/slices.js';
+import { createYield } from '../../../core/time/turns.js';
 import { Observable } from 'rxjs/internal/Observable';
 import { must } from '../../../core/assert.js';
 import { ClusterError } from '../../../core/errors.js';
@@ -82,10 +85,14 @@ export class ServedRules {
   async info(name: string, key: string | undefined): Promise<RuleInfo> {
     const { text } = this.#compiled(name);
     const state = key === undefined ? undefined : await this.#find(name).runner.describeKey(name, key);
+    const { clock } = this.#node.parts;
+    const shown = await withYaml(clock, text, async () => ({
+      text: await finishWithPauses(hideSecrets(text, ruleFields), createYield(clock)),
+      flow: this.flowOf(text),
+    }));
     return {
       ...this.#row(name),
-      text: hideSecrets(text, ruleFields),
-      flow: this.flowOf(text),
+      ...shown,
       missing: [],
       ...(state === undefined ? {} : { state }),
     };

@@ -3,13 +3,17 @@ import type { Field, FieldPath } from '../../../config/field.js';
 import { secrecyAt } from '../../../config/secret-paths.js';
 import { simplify } from '../../../config/similar-names.js';
 import { parseYaml, type YamlDocument } from '../../../config/yaml.js';
+import { countSteps, type Sliced } from '../../../core/time/slices.js';
 import { kindOf, sourceOf, type StoredResource } from '../stored-resource.js';
 
 /** What people see in place of a secret. Given back to `apply`, it keeps the stored value. */
 export const hiddenText = '!hidden secret';
 
+/** Tokens, or steps of paths, that take some milliseconds. */
+const stepsPerSlice = 4000;
+
 /** The YAML of a resource for people. `fields` is the declaration of its kind, if this node has one. */
-export function showResource(resource: StoredResource, fields?: Field): string {
+export function showResource(resource: StoredResource, fields?: Field): Sliced<string> {
   // Without the mark, an older node has stored the document, and its placeholders are the secrets themselves. Rules always refused those.
   const namesVariables = resource.sourceWithVariables !== undefined || kindOf(resource.id) === 'rule';
   return hideSecrets(sourceOf(resource), fields, namesVariables);
@@ -19,17 +23,19 @@ export function showResource(resource: StoredResource, fields?: Field): string {
  * Hides each value that `fields` declares a secret. Where nothing is declared, as in a config, names and the form of a URL are all that is left
  * to go by. Comments that assign a secret are hidden too.
  */
-export function hideSecrets(source: string, fields: Field | undefined, namesVariables = true): string {
+export function* hideSecrets(source: string, fields: Field | undefined, namesVariables = true): Sliced<string> {
   const [document] = parseYaml(source);
   if (document === undefined) return source;
+  const isFull = countSteps(stepsPerSlice);
   const secrets = new Set<Scalar>();
   for (const [path, value] of scalarsOf(document)) {
+    if (isFull(1 + path.length)) yield;
     const text = value.source ?? '';
     const isOnlyName = value.tag === '!file' || (namesVariables && onlyVariable.test(text));
     if (isOnlyName || text === '' || typeof value.value === 'boolean') continue;
     if (isSecret(fields, path, text)) secrets.add(value);
   }
-  return hideComments(
+  return yield* hideComments(
     replaceRanges(
       source,
       Array.from(secrets, (value) => [rangeOf(value, source), hiddenText]),
@@ -61,7 +67,8 @@ const assignsSecret =
   /(?:key|password|passphrase|pwd|secret|token|authorization)s?(?: is| was| ?[:=]) ?\S|:\/\/[^/@ ]{1,200}@/i;
 
 /** People keep an old password in a comment. */
-function hideComments(source: string): string {
+function* hideComments(source: string): Sliced<string> {
+  const isFull = countSteps(stepsPerSlice);
   if (!source.includes('#')) return source;
   let result = '';
   let isText = false;
@@ -70,6 +77,7 @@ function hideComments(source: string): string {
     const isSecretComment = !isText && token.startsWith('#') && assignsSecret.test(token);
     if (!lexerMarks.has(token)) result += isSecretComment ? '# hidden' : token;
     isText = token === '\u001F';
+    if (isFull()) yield;
   }
   return result;
 }

@@ -2,6 +2,7 @@ import { isCollection, isPair, isScalar } from 'yaml';
 import { must } from '../../../core/assert.js';
 import { base64ToBytes } from '../../../core/base64.js';
 import { errorText, readField, withoutCode } from '../../../core/errors.js';
+import { finishNow, type Sliced } from '../../../core/time/slices.js';
 import { decodeTextFile } from '../../../config/text-file.js';
 import { parseYaml, type YamlDocument } from '../../../config/yaml.js';
 import type { ResourceDocument, ResourceFile } from '../../../host/resource-kind.js';
@@ -15,20 +16,28 @@ const commonFields: ReadonlySet<string> = new Set(['kind', 'name', 'nodes', 'nee
 
 /** Reads a stored resource for its kind. `warn` gets a line for each placeholder that stays a text. */
 export function openDocument(resource: StoredResource, warn?: (message: string) => void): ResourceDocument {
+  return finishNow(openInSlices(resource, warn));
+}
+
+/** The same with pauses, for a call within `withYaml`. */
+export function* openInSlices(resource: StoredResource, warn?: (message: string) => void): Sliced<ResourceDocument> {
   const { id, revision, sourceWithVariables } = resource;
   const source = sourceOf(resource);
   const files = new Map(Object.entries(resource.files));
-  const { value, typed } = parseOne(source).values((name) => contentOf(files.get(name)));
+  const { value, typed } = yield* parseOne(source).valuesInSlices((name) => contentOf(files.get(name)));
+  yield;
   const keepsPlaceholders = revision > 0 && sourceWithVariables === undefined && source.includes('${');
   const tenant = tenantOf(id);
   const read = (given: unknown): ResourceDocument['fields'] => {
     const { tenant: _named, ...rest } = ownFields(given);
     return tenant === undefined ? ownFields(given) : rest;
   };
+  const fields = read(value);
+  yield;
   return {
     name: id.slice(id.indexOf('/') + 1),
     ...(tenant !== undefined && { tenant, isDraft: revision === 0 }),
-    fields: read(value),
+    fields,
     texts: read(typed),
     files,
     source,
