@@ -54,6 +54,13 @@ export const others: readonly Other[] = [
     run: (_options, args) => runProgram('bench/tenants/main.ts', args),
   },
   {
+    name: 'stalls',
+    summary: 'the longest turn of the event loop while one account sends the largest things that a small node takes',
+    smoke: false,
+    ownArguments: true,
+    run: (_options, args) => runProgram('bench/stalls/main.ts', args),
+  },
+  {
     name: 'devices',
     summary: '100,000 simulated devices on three nodes, of which one dies: reports, and CPU time of each callback',
     smoke: false,

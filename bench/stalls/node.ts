@@ -1,0 +1,57 @@
+/** The node under load. It answers each message of its parent with its longest turn since the last one. */
+import { existsSync, openSync, readSync } from 'node:fs';
+import { createConsole, createMqttBroker, createNode, startListener } from '../../src/index.js';
+
+const [name = '', data = '', key = '', seed] = process.argv.slice(2);
+const everything = ['/**'];
+const accounts = {
+  hall: { key, publish: ['/hall/**'], quotas: { messageBytesMax: 60_000_000 } },
+  fleet: { key, publish: everything, subscribe: everything },
+  admin: { key, manage: ['*' as const], publish: everything, subscribe: everything },
+};
+const seeds = seed === undefined ? [] : [seed];
+const node = createNode({
+  name,
+  label: 'stalls',
+  port: 0,
+  seeds,
+  registry: seed === undefined,
+  data,
+  logger: false,
+  accounts,
+});
+await node.start();
+const broker = createMqttBroker(node, { listen: 'mqtt://127.0.0.1:0', logins: [{ kind: 'accounts' }] });
+const httpConsole = createConsole(node, { listen: '127.0.0.1:0', accounts: true });
+await httpConsole.start();
+const listener = await startListener(node, { listen: 'http://127.0.0.1:0' });
+const topics = new Set<string>();
+node.bus.subscribe(['/hall/**', '/device/homeassistant/*/message/**'], ({ topic }) => void topics.add(topic));
+
+const schedulerPath = '/proc/thread-self/schedstat';
+const scheduler = existsSync(schedulerPath) ? openSync(schedulerPath, 'r') : undefined;
+const schedulerText = Buffer.alloc(100);
+
+/** The CPU time of this thread, with garbage collection. Only Linux says it; elsewhere this is the time of all threads. */
+function readCpuMs(): number {
+  if (scheduler === undefined) return Object.values(process.cpuUsage()).reduce((sum, us) => sum + us / 1000, 0);
+  const length = readSync(scheduler, schedulerText, { position: 0 });
+  return Number(schedulerText.toString('latin1', 0, length).split(' ')[0]) / 1e6;
+}
+
+let [last, turnMs] = [readCpuMs(), 0];
+setInterval(() => {
+  const now = readCpuMs();
+  [last, turnMs] = [now, Math.max(turnMs, now - last)];
+}, 1);
+
+process.on('message', (order) => void obey(order));
+process.on('disconnect', () => process.exit());
+process.send?.({ address: node.address, console: httpConsole.url, http: `http://${listener.address}` });
+
+async function obey(order: unknown): Promise<void> {
+  if (order === 'start broker') await broker.start();
+  if (order === 'stop broker') await broker.stop();
+  process.send?.({ turnMs, topics: [...topics], broker: order === 'start broker' ? broker.urls[0] : undefined });
+  if (order === 'longest turn') turnMs = 0;
+}
