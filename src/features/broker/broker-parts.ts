@@ -39,6 +39,7 @@ export function startBrokerParts(deps: PartsDeps): BrokerParts {
     connectionsOf: (slot) => sessions.connectionsOf(slot),
     onUnknown: (connection) => sessions.onUnknown(connection),
     describe: (client) => sessions.describe(client),
+    whenEventsArrived: () => events.whenArrived(),
   });
   const retained = new RetainedReader(cluster, clock);
   const resends = new Resends(clock, limits);

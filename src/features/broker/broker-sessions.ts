@@ -4,7 +4,7 @@ import type { WillFields } from '../../io/mqtt/machine/packets.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import { RemoteSession } from './machine/remote-session.js';
 import type { ClientSession } from './machine/session.js';
-import type { Answer, ClientSummary, DirectNotice, OfConnection, OpenCommand } from './machine/slot/commands.js';
+import { type Answer, type ClientSummary, type DirectNotice, done, type OfConnection, type OpenCommand } from './machine/slot/commands.js';
 import type { ConnectionRecord, DeliveryTerms, WillRecord } from './machine/slot/records.js';
 import { messageToBytes } from './machine/slot/stored-message.js';
 import type { AskedRights } from './access/asked-rights.js';
@@ -176,13 +176,14 @@ export class BrokerSessions {
       clientId,
       connection: { id },
     } = connection.opening;
-    const proceed = (): void => {
+    if (answer.kind !== 'opened' || connection.isAbandoned) return this.#onAnswer(connection, answer, onOpened);
+    const endWait = this.#deps.cluster.wills.wait(clientId, (isDone) => {
       this.#waits.delete(id);
-      this.#onAnswer(connection, answer, onOpened);
-    };
-    if (answer.kind !== 'opened' || !this.#mayWait || connection.isAbandoned) return proceed();
-    const endWait = this.#deps.cluster.wills.wait(clientId, proceed);
-    if (endWait !== undefined) this.#waits.set(id, endWait);
+      // A broker that stops cannot wait, so the client must try another one.
+      this.#onAnswer(connection, isDone || this.#mayWait ? answer : done(codes.unavailable), onOpened);
+    });
+    if (this.#mayWait && endWait !== undefined) this.#waits.set(id, endWait);
+    else endWait?.();
   }
 
   /** A resumed session gets no SUBACK. So its CONNACK and its event `online` wait until QoS 0 messages can reach it. */

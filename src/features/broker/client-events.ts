@@ -2,6 +2,7 @@ import type { LimitedLog } from '../../core/limited-log.js';
 import { topicLengthMax } from '../../core/limits.js';
 import { topicSegment } from '../../core/topic.js';
 import type { ConnectionRecord } from './machine/slot/records.js';
+import { offlineMsMax } from './cluster/offline-events.js';
 import type { BusApi } from '../../cluster/bus/api.js';
 import { busRootOf, findTenant, toOwnName, toOwnText } from '../../core/tenant-names.js';
 
@@ -15,6 +16,8 @@ export class ClientEvents {
   readonly #bus: BusApi;
   readonly #log: LimitedLog;
   readonly #onPresence: OnPresence;
+  /** Stands for all events `offline` that are on their way to other nodes. */
+  #arrived: Promise<void> = Promise.resolve();
 
   constructor(bus: BusApi, log: LimitedLog, onPresence: OnPresence) {
     this.#bus = bus;
@@ -42,19 +45,35 @@ export class ClientEvents {
       const createFields = (): ClientFields => ({ clientId: clusterId, node, remote, user, ...details });
       this.#onPresence(event === 'online', tenant !== undefined, createFields);
     }
-    try {
-      this.#bus.publish(`${root}/mqtt-client/${segment}/${event}`, () => ({
-        clientId,
-        connection: id,
-        node,
-        remote,
-        ...(user === undefined ? {} : { user }),
-        ...details,
-        ...(tenant !== undefined && typeof filter === 'string' && { filter: toOwnText(tenant, filter) }),
-      }));
-    } catch (error) {
-      // A hook of the bus may refuse the topic.
+    this.#send(event, `${root}/mqtt-client/${segment}/${event}`, () => ({
+      clientId,
+      connection: id,
+      node,
+      remote,
+      ...(user === undefined ? {} : { user }),
+      ...details,
+      ...(tenant !== undefined && typeof filter === 'string' && { filter: toOwnText(tenant, filter) }),
+    }));
+  }
+
+  /** Resolves when the events `offline` so far have reached the nodes of their subscribers, or after `offlineMsMax`. */
+  whenArrived(): Promise<void> {
+    return this.#arrived;
+  }
+
+  #send(event: string, topic: string, createFields: () => ClientFields): void {
+    // A hook of the bus may refuse the topic.
+    const report = (error: unknown): void =>
       this.#log.warn('an event on /mqtt-client was not published', { event, error });
+    try {
+      if (event !== 'offline' || this.#bus.staysLocal?.(topic, {}) === true) this.#bus.publish(topic, createFields);
+      else {
+        const earlier = this.#arrived;
+        const confirmed = this.#bus.publishConfirmed(topic, createFields, { timeoutMs: offlineMsMax });
+        this.#arrived = confirmed.catch(report).then(() => earlier);
+      }
+    } catch (error) {
+      report(error);
     }
   }
 }

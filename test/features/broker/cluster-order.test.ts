@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
-import type { SimBrokers } from '../../../src/features/broker/sim/sim-brokers.js';
+import { findWillFaults } from '../../../src/features/broker/sim/sessions-checker.js';
+import { SimBrokers } from '../../../src/features/broker/sim/sim-brokers.js';
 import { type SimClientOptions, SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
+import { withCopies } from '../../../src/testing/sim-cluster.js';
 import { connect, cutOff, heal, nodes, numbers, otherNode, startBrokers } from './cluster-fixture.js';
 
 function slowDown({ cluster }: SimBrokers, from: string, to: string, delayMs: number): void {
@@ -32,6 +34,37 @@ async function comeOnline({ cluster }: SimBrokers, node: string, options: SimCli
 
 function deviceOf(clientId: string, topic: string, qos: 0 | 1 = 1): SimClientOptions {
   return { clientId, clean: true, will: { topic, payload: 'offline', qos, retain: true } };
+}
+
+/** Its number decides its QoS, its session and its will delay. It never connects again by itself. */
+class NumberedDevice {
+  readonly client: SimMqttClient;
+  count = 0;
+  readonly #topic: string;
+  readonly #admitted = new Set<number>();
+
+  constructor(cluster: SimBrokers['cluster'], number: number) {
+    const topic = `state/${number}`;
+    const qos = ([0, 1, 2] as const)[number % 3] ?? 0;
+    const properties = { willDelayInterval: number % 4 < 2 ? 0 : 1 };
+    this.#topic = topic;
+    this.client = new SimMqttClient(cluster, {
+      clientId: `plug${number}`,
+      clean: number % 2 === 0,
+      createWill: () => ({ topic, payload: `offline ${(this.count += 1)}`, qos, retain: true, properties }),
+      onAdmitted: (client) => {
+        this.#admitted.add(this.count);
+        client.publish(topic, `online ${this.count}`, 0, { retain: true });
+      },
+    });
+  }
+
+  findFaults({ messages }: SimMqttClient): string[] {
+    const got = messages.filter(({ topic }) => topic === this.#topic).map(({ payload }) => payload.toString());
+    const { clientId, state } = this.client;
+    const isOnline = state === 'connected' && got.at(-1) === `online ${this.count}`;
+    return [...findWillFaults(got, this.#admitted), ...(isOnline ? [] : [`${clientId} is ${state}: ${got.at(-1)}`])];
+  }
 }
 
 async function readRetained(brokers: SimBrokers, node: string): Promise<string[]> {
@@ -140,6 +173,37 @@ describe('a will in a cluster @slow', function wills() {
     assert.deepEqual(events, ['online', 'offline', 'online']);
   });
 
+  for (const how of ['a takeover', 'a broken connection'] as const) {
+    it(`has its event offline before online at a subscriber behind a slow link, after ${how}`, async () => {
+      const brokers = await startBrokers({ slots: 32 });
+      const clientId = keyOf(brokers, 'a', 'plug', 'b');
+      const events: unknown[] = [];
+      const { bus } = brokers.cluster.node('b');
+      bus.subscribe(`/mqtt-client/${clientId}/{event}`, ({ captures }) => void events.push(captures['event']));
+      await brokers.cluster.pass(200);
+      const first = await connect(brokers, 'c', { clientId });
+      slowDown(brokers, 'c', 'b', 100);
+      if (how === 'a broken connection') first.drop();
+      await brokers.cluster.pass(20);
+      await connect(brokers, 'a', { clientId });
+      assert.deepEqual(events, ['online', 'offline', 'online']);
+    });
+  }
+
+  it('is not overtaken by a client that a stopping broker would admit', async () => {
+    const brokers = await startBrokers({ slots: 32 });
+    const options = deviceOf(keyOf(brokers, 'a', 'plug'), keyOf(brokers, 'c', 'state/'));
+    await connect(brokers, 'a', options);
+    slowDown(brokers, 'a', 'c', 200);
+    const device = new SimMqttClient(brokers.cluster, { ...options, onAdmitted: () => admitted.push('b') });
+    const admitted: string[] = [];
+    device.connect('b');
+    await brokers.cluster.until(() => brokers.broker('a').counters.wills === 1);
+    await brokers.cluster.pass(20);
+    await brokers.cluster.settle(brokers.cluster.stop('b'));
+    assert.deepEqual([admitted, device.state], [[], 'away']);
+  });
+
   it('holds back no client for long because its old node is silent', async () => {
     const brokers = await startBrokers({ slots: 32 });
     const client = await connect(brokers, 'c', { clientId: keyOf(brokers, 'a', 'plug', 'b') });
@@ -148,6 +212,44 @@ describe('a will in a cluster @slow', function wills() {
     await brokers.cluster.pass(1200);
     assert.equal(client.state, 'connected');
   });
+});
+
+describe('devices that connect again while their slots move @slow', function moves() {
+  this.timeout(120_000);
+
+  for (const [at, change] of (['joins', 'stops', 'dies'] as const).entries()) {
+    for (const hasCopies of [false, true]) {
+      it(`stay connected and end as online when a node ${change}${hasCopies ? ', with copies' : ''}`, async () => {
+        const brokers = new SimBrokers(at + 1, nodes, { slots: 32 }, hasCopies ? withCopies(nodes) : {});
+        const { cluster } = brokers;
+        const random = cluster.simulator.random.fork('moves');
+        await brokers.startAll();
+        if (change === 'joins') await cluster.settle(cluster.stop('c'));
+        await cluster.pass(6000);
+        const watcher = await connect(brokers, 'b', { clientId: 'watcher', clean: true, filters: ['state/#'] });
+        const devices = numbers(36).map((number) => new NumberedDevice(cluster, Number(number)));
+        for (const { client } of devices) client.connect('a');
+        await cluster.until(() => devices.every(({ client }) => client.state === 'connected'));
+        for (const from of nodes) for (const to of nodes) if (from !== to) slowDown(brokers, from, to, 1 + random.below(15));
+        let changed: Promise<unknown> = Promise.resolve();
+        if (change === 'joins') changed = brokers.startAll();
+        else if (change === 'stops') changed = cluster.stop('c');
+        else cluster.kill('c', 'reset');
+        for (let step = 0; step < 400; step += 1) {
+          for (const { client } of devices.filter((one) => one.client.state === 'connected' && random.below(8) === 0)) {
+            if (random.below(2) === 0) client.drop();
+            client.connect(client.node === 'a' ? 'b' : 'a');
+          }
+          await cluster.pass(20);
+        }
+        await cluster.settle(changed);
+        await cluster.pass(6000);
+        assert.deepEqual(devices.flatMap((device) => device.findFaults(watcher)), []);
+        const online = devices.map(({ count }) => `online ${count}`);
+        assert.deepEqual((await readRetained(brokers, 'a')).toSorted(), online.toSorted());
+      });
+    }
+  }
 });
 
 describe('a retained value in a cluster that changes while a client subscribes @slow', function changes() {

@@ -33,6 +33,7 @@ import { type Effect, EffectWaits } from './effect-waits.js';
 import { HeldTopics } from './held-topics.js';
 import { MissingNodes } from './missing-nodes.js';
 import { NodeNotices } from './node-notices.js';
+import { OfflineEvents } from './offline-events.js';
 import type { OtherNodes } from './other-nodes.js';
 import { OwnedSlots } from './owned-slots.js';
 import { RetainedWrites } from './retained-writes.js';
@@ -68,6 +69,8 @@ export interface ClusterHandlers {
   /** The slot does not know the client of this connection. */
   onUnknown(connection: string): void;
   describe(client: ClientSummary): ClientSummary;
+  /** See `ClientEvents.whenArrived`. */
+  whenEventsArrived(): Promise<unknown>;
 }
 
 /** One broker's part in the cluster: the slots that it owns, the way to all slots, and what it knows of their routes. */
@@ -117,6 +120,7 @@ export class BrokerCluster {
       ...deps,
       host: this.#createHost(),
       notices: this.notices,
+      offline: new OfflineEvents(clock, peers),
       missing: this.missing,
       revoked: this.revoked,
       runJob,
@@ -282,6 +286,7 @@ export class BrokerCluster {
       return this.retainedWrites.serve(request.slots).then((answer) => ({ confirmed: [], answers: [answer] }));
     }
     const answers: Answer[] = [];
+    if (request.kind === 'offline') return this.#handlers.whenEventsArrived().then(() => ({ confirmed: [], answers }));
     if (request.kind === 'notices') this.notices.receive(request, node);
     else if (request.kind === 'held') this.held.receive(request, node);
     else if (request.kind === 'reports') {

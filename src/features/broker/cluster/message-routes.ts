@@ -62,6 +62,7 @@ export class MessageRoutes {
     if (job.kind === 'offline') {
       counters.clientsLost += 1;
       events.publish('offline', job, { reason: 'its node was lost' });
+      await events.whenArrived();
       return;
     }
     const message = cluster.toMessage(job.message, 'a will or another message that waits to be published');

@@ -16,6 +16,7 @@ import type { ResolvedBrokerLimits } from '../options.js';
 import { type Effect, waitMsMax } from './effect-waits.js';
 import type { MissingNodes } from './missing-nodes.js';
 import type { NodeNotices } from './node-notices.js';
+import { type OfflineEvents, offlineMsMax } from './offline-events.js';
 import type { RevokedSessions } from './revoked-sessions.js';
 import type { SessionKeeping } from './session-keeping.js';
 
@@ -29,6 +30,7 @@ export interface OwnedSlotsDeps {
   readonly placement: Placement;
   readonly host: SlotHost;
   readonly notices: NodeNotices;
+  readonly offline: OfflineEvents;
   readonly missing: MissingNodes;
   readonly revoked: RevokedSessions;
   /** Resolves when the job is done. Jobs MUST begin in the order of the calls. */
@@ -38,9 +40,12 @@ export interface OwnedSlotsDeps {
 interface Owned {
   readonly index: number;
   readonly slot: BrokerSlot;
-  readonly finishedJobs: JobRecord[];
-  /** By client id: how many effects of ended connections are on their way. `undefined` until the stored jobs have begun. */
-  endings: Map<string, number> | undefined;
+  /** `onEnd` is called when the record of the job is deleted, or when this node cannot delete it any more. */
+  readonly finishedJobs: { readonly job: JobRecord; readonly onEnd: () => void }[];
+  /** By client id: how many effects of ended connections are on their way. */
+  readonly endings: Map<string, number>;
+  /** False until the stored jobs have begun. */
+  hasBegun: boolean;
   /** By client id: how many of its QoS 2 messages are being published. */
   readonly receipts: Map<string, number>;
   /** The last write, until it is confirmed. */
@@ -104,6 +109,8 @@ export class OwnedSlots {
     for (const owned of served) this.#commit(owned);
     if (served.some(({ slot }) => slot.gaps.isCrowded)) this.#deps.missing.isCrowded = true;
     for (const [at, { command, slot }] of request.commands.entries()) {
+      if (command.kind === 'close') this.#deps.offline.onClose(command.clientId, node);
+      else if (command.kind === 'open') this.#awaitOffline(slot, command.clientId, node);
       const owned = command.kind === 'subscribe' ? this.#owned.get(slot) : undefined;
       const answer = answers[at];
       if (owned?.route !== owned?.knownRoute && answer?.kind === 'done') {
@@ -121,7 +128,7 @@ export class OwnedSlots {
   /** True if this node owns the client id, and no such effect of the client is on its way. */
   isDone(effect: Effect, clientId: string): boolean {
     const owned = this.#find(this.role.slotOf(clientId));
-    if (owned?.endings === undefined) return false;
+    if (owned?.hasBegun !== true) return false;
     return !(effect === 'wills' ? owned.endings : owned.receipts).has(clientId);
   }
 
@@ -156,6 +163,13 @@ export class OwnedSlots {
     this.#deps.missing.report(gaps);
   }
 
+  #awaitOffline(index: number, clientId: string, node: string): void {
+    const owned = this.#owned.get(index);
+    if (owned === undefined) return;
+    const arrived = this.#deps.offline.onOpen(clientId, node);
+    if (arrived !== undefined) void this.#holdBack(owned, clientId, arrived, offlineMsMax);
+  }
+
   #checkRevoked({ commands }: CommandsRequest): void {
     for (const { slot, command } of commands) {
       if (command.kind !== 'open' && command.kind !== 'close') continue;
@@ -174,7 +188,8 @@ export class OwnedSlots {
       index,
       slot,
       finishedJobs: [],
-      endings: undefined,
+      endings: new Map<string, number>(),
+      hasBegun: false,
       receipts: new Map<string, number>(),
       writing: undefined,
       route: undefined,
@@ -188,14 +203,17 @@ export class OwnedSlots {
   }
 
   #unload(index: number): void {
-    this.#owned.get(index)?.slot.unload();
+    const owned = this.#owned.get(index);
+    owned?.slot.unload();
+    for (const { onEnd } of owned?.finishedJobs.splice(0) ?? []) onEnd();
     this.#owned.delete(index);
     this.#arrived.delete(index);
   }
 
   #commit(owned: Owned): void {
     const { journal, clients } = owned.slot;
-    if (owned.finishedJobs.length > 0) for (const job of owned.finishedJobs.splice(0)) journal.finishJob(job);
+    const finished = owned.finishedJobs.length === 0 ? undefined : owned.finishedJobs.splice(0);
+    if (finished !== undefined) for (const { job } of finished) journal.finishJob(job);
     const { route } = clients.subscriptions;
     const effects = journal.take();
     const earlier = owned.route;
@@ -212,13 +230,14 @@ export class OwnedSlots {
         if (earlier === undefined && owned.slot.gaps.hasReturnedMembers) {
           owned.membersKnown = this.#deps.notices.sendToAll({ kind: 'route', route });
         }
-        owned.endings ??= new Map();
+        owned.hasBegun = true;
         if (effects !== undefined) this.#carryOut(owned, effects);
         return true;
       },
       (error: unknown) => this.#onFailedWrite(owned, error),
     );
     owned.writing = writing;
+    if (finished !== undefined) for (const { onEnd } of finished) void writing.then(onEnd);
   }
 
   /** The senders repeat their commands. If the slot is still here, it begins again from its records. */
@@ -241,8 +260,9 @@ export class OwnedSlots {
     for (const { node, notice, holdsBack } of notices) {
       if (holdsBack === undefined) this.#deps.notices.send(node, notice);
       else {
-        const arrived = new Promise((resolve) => this.#deps.notices.send(node, notice, resolve));
-        void this.#holdBack(owned, holdsBack, arrived, closeMsMax);
+        const arrived = new Promise<boolean>((resolve) => this.#deps.notices.send(node, notice, resolve));
+        const announced = arrived.then((hasArrived) => hasArrived && this.#deps.offline.whenArrived(node));
+        void this.#holdBack(owned, holdsBack, announced, offlineMsMax);
       }
     }
     // Otherwise the next owner runs them.
@@ -250,20 +270,29 @@ export class OwnedSlots {
   }
 
   async #run(owned: Owned, job: JobRecord): Promise<void> {
-    const running = this.#deps.runJob(job);
     const clientId = findEndedClient(job.job);
     const sender = findSender(job.job);
     if (sender !== undefined) addCount(owned.receipts, sender, 1);
-    if (clientId !== undefined && !(await this.#holdBack(owned, clientId, running, waitMsMax))) {
+    const ended = this.#deps.runJob(job).then(() => {
+      if (sender !== undefined) addCount(owned.receipts, sender, -1);
+      return this.#finish(owned, job);
+    });
+    // While the job has a record, the next owner would publish the will again. So the wait includes the deletion.
+    if (clientId !== undefined && !(await this.#holdBack(owned, clientId, ended, waitMsMax))) {
       this.#deps.log.warn('the will of an MQTT client is late and may follow messages of its next connection', {
         clientId: clientId.slice(0, 200),
       });
     }
-    await running;
-    if (sender !== undefined) addCount(owned.receipts, sender, -1);
-    if (owned.finishedJobs.push(job) > 1) return;
-    this.#deps.clock.afterTurn(() => {
-      if (this.#find(owned.index) === owned) this.#commit(owned);
+    await ended;
+  }
+
+  #finish(owned: Owned, job: JobRecord): Promise<void> | undefined {
+    if (this.#owned.get(owned.index) !== owned) return undefined;
+    return new Promise((onEnd) => {
+      if (owned.finishedJobs.push({ job, onEnd }) > 1) return;
+      this.#deps.clock.afterTurn(() => {
+        if (this.#find(owned.index) === owned) this.#commit(owned);
+      });
     });
   }
 
@@ -287,14 +316,11 @@ async function whenConfirmed(served: readonly Owned[]): Promise<number[]> {
   return confirmed;
 }
 
-function addCount(counts: Map<string, number> | undefined, clientId: string, change: 1 | -1): void {
-  const count = (counts?.get(clientId) ?? 0) + change;
-  if (count > 0) counts?.set(clientId, count);
-  else counts?.delete(clientId);
+function addCount(counts: Map<string, number>, clientId: string, change: 1 | -1): void {
+  const count = (counts.get(clientId) ?? 0) + change;
+  if (count > 0) counts.set(clientId, count);
+  else counts.delete(clientId);
 }
-
-/** How long a new connection waits until the old one is closed. Short, because clients often move away from a node that has just died. */
-const closeMsMax = 1000;
 
 /** A node may be missing from the brokers this long before its clients count as lost. The list of a new node is not complete at once. */
 const missingMs = 1000;

@@ -1,5 +1,6 @@
 import { findRandom, type Random } from '../../../core/random.js';
 import type { SimCluster } from '../../../testing/sim-cluster.js';
+import { findWillFaults } from './sessions-checker.js';
 import { SimMqttClient } from './sim-mqtt-client.js';
 
 /** Clients that notice if a will overtakes the next connection of its device, or if a new subscriber misses a retained change. */
@@ -9,6 +10,9 @@ export class OrderClients {
   readonly #cluster: SimCluster;
   readonly #random: Random;
   readonly #seed: number;
+  readonly #admitted = new Set<number>();
+  /** The CONNECT packets of the device so far. */
+  #count = 0;
 
   constructor(cluster: SimCluster, seed: number) {
     this.#cluster = cluster;
@@ -19,8 +23,11 @@ export class OrderClients {
     const device = new SimMqttClient(cluster, {
       clientId: `plug-${seed}`,
       clean: true,
-      will: { topic, payload: 'offline', qos, retain: true },
-      onAdmitted: (client) => client.publish(topic, 'online', qos, { retain: true }),
+      createWill: () => ({ topic, payload: `offline ${(this.#count += 1)}`, qos, retain: true }),
+      onAdmitted: (client) => {
+        this.#admitted.add(this.#count);
+        client.publish(topic, `online ${this.#count}`, qos, { retain: true });
+      },
     });
     this.clients = [device, new SimMqttClient(cluster, { clientId: `watcher-${seed}`, clean: true, filters: [topic] })];
   }
@@ -39,6 +46,12 @@ export class OrderClients {
     if (client === undefined || client.state === 'connecting') return;
     if (this.#random.below(2) === 0) client.drop();
     client.connect(this.#anyNode());
+  }
+
+  /** Looks at all that the subscriber has got. A node that is silent for long may get the messages of two others in any order, so call it only without one. */
+  findWillFaults(): string[] {
+    const live = this.clients[1].messages.filter(({ retain }) => !retain);
+    return findWillFaults(live.map(({ payload }) => payload.toString()), this.#admitted);
   }
 
   /** Changes a retained value while new clients subscribe, and looks at what all subscribers end with. The cluster must be calm. */
@@ -68,7 +81,7 @@ export class OrderClients {
       await this.#cluster.pass(1);
     }
     const find = (): string[] => [
-      ...[watcher, ...newcomers].flatMap((client) => findOldValue(client, `order/${this.#seed}/state`, 'online')),
+      ...[watcher, ...newcomers].flatMap((client) => findOldValue(client, `order/${this.#seed}/state`, `online ${this.#count}`)),
       ...newcomers.flatMap((client) => findOldValue(client, topic, String(last))),
     ];
     await this.#cluster.pass(400);

@@ -48,6 +48,21 @@ export function findRetainedFaults(sent: readonly SentMessage[], got: readonly s
   return [`${kept.payload} is retained, and not the last`];
 }
 
+/**
+ * Judges the live messages of a device that says `online N` on its connection N, whose will is `offline N`. A will must come before anything of a later
+ * connection. `admitted` has the connections that got a CONNACK: any other one may have reached the broker after a later one.
+ */
+export function findWillFaults(got: readonly string[], admitted: ReadonlySet<number>): string[] {
+  let latest = 0;
+  return got.flatMap((payload) => {
+    const [state, text] = payload.split(' ');
+    const number = Number(text);
+    if (state === 'online') latest = Math.max(latest, number);
+    const isLate = state === 'offline' && number < latest && admitted.has(number);
+    return isLate ? [`the will of connection ${number} came after a message of connection ${latest}`] : [];
+  });
+}
+
 /** The clients at the end of a run. */
 export interface ClientsAtEnd {
   /** Clients that share one id. */

@@ -106,6 +106,7 @@ class SessionsRun {
     // What is only slow gets more time.
     if (this.#findFaults(late).length > 0) await cluster.pass(20_000);
     const faults = [...this.#findFaults(late), ...(await this.#order.findFaults())];
+    if (['stop', 'kill', 'two-kills'].includes(this.#failure)) faults.push(...this.#order.findWillFaults());
     if (this.#hasCopies) faults.push(...(await cluster.settle(this.#findStreamFaults())));
     const counts = {
       [this.#failure]: 1,

@@ -16,6 +16,8 @@ export interface SimClientOptions extends Partial<IConnectPacket> {
   readonly clientId: string;
   /** It subscribes to these at QoS 2 whenever it has no session. */
   readonly filters?: readonly string[];
+  /** Gives each connection a will of its own. */
+  readonly createWill?: () => NonNullable<IConnectPacket['will']>;
   /** Called after each CONNACK that admits it. */
   readonly onAdmitted?: (client: SimMqttClient) => void;
 }
@@ -105,7 +107,7 @@ export class SimMqttClient {
   }
 
   #greet(connection: Connection): void {
-    const { clean = false, properties } = this.#options;
+    const { clean = false, properties, createWill } = this.#options;
     const reader = parser({ ...this.#version });
     reader.on('packet', (packet) => this.#connection === connection && this.#onPacket(packet));
     connection.listen({
@@ -120,6 +122,7 @@ export class SimMqttClient {
       cmd: 'connect',
       ...this.#version,
       ...this.#options,
+      ...(createWill && { will: createWill() }),
       clean,
       properties: { sessionExpiryInterval: clean ? 0 : 86_400, ...properties },
     });

@@ -5,6 +5,7 @@ import { toMonotonicMs } from '../../../../src/core/clock.js';
 import { bytesToText } from '../../../../src/core/text.js';
 import { RemoteSession } from '../../../../src/features/broker/machine/remote-session.js';
 import type { BrokerSlot } from '../../../../src/features/broker/machine/slot/broker-slot.js';
+import type { Command } from '../../../../src/features/broker/machine/slot/commands.js';
 import { cover, coveringFiltersMax } from '../../../../src/features/broker/machine/slot/covering-filters.js';
 import { decode, encode } from '../../../../src/features/broker/machine/slot/layout.js';
 import { requestLayout } from '../../../../src/features/broker/machine/slot/peer-wire.js';
@@ -32,22 +33,34 @@ function retainedTopics(slot: BrokerSlot, filter: string): (string | undefined)[
 }
 
 describe('a slot of the MQTT broker', () => {
-  it('disconnects a client if it finds the open will of an earlier connection', () => {
+  describe('with the open will of an earlier connection', () => {
     const [first] = sampleCommands;
     assert.ok(first?.kind === 'open');
-    const earlier = createSlot();
     const will = { message: messageOf('will', 'gone', { publisher: 'me' }), delayMs: 0 };
-    apply(earlier, 'source', [
-      { ...first, will },
-      { ...first, connection: { ...first.connection, id: 'second' } },
-    ]);
-    const records = [...(earlier.journal.take()?.changes ?? [])].flatMap(([key, value]) =>
-      value === undefined ? [] : [[key, value] as const],
-    );
-    const notices = createSlot(records)
-      .journal.take()
-      ?.notices.map(({ notice }) => notice);
-    assert.deepEqual(notices, [{ kind: 'disconnect', connection: 'second', why: 'lost' }]);
+    const open = (id: string, at: number): Command => ({ ...first, will, connection: { ...first.connection, id, at } });
+
+    function findRecords(...commands: Command[]): (readonly [string, Uint8Array])[] {
+      const slot = createSlot();
+      apply(slot, 'source', commands);
+      const changes = [...(slot.journal.take()?.changes ?? [])];
+      return changes.flatMap(([key, value]) => (value === undefined ? [] : [[key, value] as const]));
+    }
+
+    it('disconnects a client that has not waited for it', () => {
+      const merged = new Map([...findRecords(open('first', 1), open('second', 2)), ...findRecords(open('other', 3))]);
+      const notices = createSlot(merged).journal.take()?.notices.map(({ notice }) => notice);
+      assert.deepEqual(notices, [{ kind: 'disconnect', connection: 'other', why: 'lost' }]);
+    });
+
+    it('keeps a client that waits for it, and leaves no record of the wait', () => {
+      const records = findRecords(open('first', 1), open('second', 2), open('third', 3));
+      const { journal } = createSlot(records);
+      const { notices, jobs } = journal.take() ?? assert.fail();
+      assert.deepEqual([notices, jobs.length], [[], 2]);
+      for (const job of jobs) journal.finishJob(job);
+      const deleted = journal.take()?.changes;
+      assert.deepEqual(records.map(([key]) => key).filter((key) => !deleted?.has(key)).toSorted(), ['cme', 'psource', 't']);
+    });
   });
 
   it('opens the records of format 1, and knows the commands that wrote them', () => {

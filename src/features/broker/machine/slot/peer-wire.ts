@@ -138,6 +138,7 @@ export const requestLayout: Layout<PeerRequest> = kinds<PeerRequest>({
   messages: { filter: text, after: text },
   reports: { clientId: text },
   held: { isCrowded: flag, filters: list(text), owners: optional(list(text)) },
+  offline: {},
 });
 
 /** A reply on a link. */

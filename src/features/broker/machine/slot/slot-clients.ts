@@ -52,11 +52,13 @@ export class SlotClients {
     for (const { job } of journal.waitingJobs) this.#checkWill(job);
   }
 
-  /** A merge can bring the will of an earlier connection, which the present one has not waited for. So its client must announce itself again. */
+  /** A merge can bring the will of an earlier connection, which the present one has not waited for. So its client must announce itself again. A slot that has only moved disconnects nobody. */
   #checkWill(job: Job): void {
     if (job.kind !== 'publish' || job.willId === undefined) return;
     const client = this.all.get(findEndedClient(job) ?? '');
-    if (client !== undefined && client.record.connection.id !== job.willId) this.disconnect(client, 'lost');
+    if (client === undefined) return;
+    const { connection } = client.record;
+    if (connection.id !== job.willId && !this.#journal.isAwaited(job.willId, connection)) this.disconnect(client, 'lost');
   }
 
   unload(): void {
@@ -215,6 +217,8 @@ export class SlotClients {
     };
     const client = kept ?? this.#add(clientId, record);
     this.#update(client, record);
+    // A connection that is recorded again has its CONNACK already.
+    if (start !== 'again') this.#journal.awaitWills(clientId, record.connection);
     if (client.session !== undefined) this.queues.renew(client.session);
     this.subscriptions.onConnection(client);
     this.queues.attach(client);

@@ -2,7 +2,7 @@ import { cutForLog } from '../../../../core/log-text.js';
 import { type MonotonicMs, toMonotonicMs } from '../../../../core/clock.js';
 import type { Notice } from './commands.js';
 import { decode, encode, type Layout } from './layout.js';
-import { type Job, type JobRecord, keyMarks, type ProgressRecord, recordLayouts, type Serial } from './records.js';
+import { type ConnectionRecord, type Job, type JobRecord, keyMarks, type ProgressRecord, recordLayouts, type Serial } from './records.js';
 import type { SlotHost } from './slot-host.js';
 import { bytesToMessage } from './stored-message.js';
 
@@ -21,6 +21,8 @@ export class SlotJournal {
   /** The wall time. Sessions and messages in a slot use it as their clock, because they move between nodes. */
   now: MonotonicMs = toMonotonicMs(0);
   readonly #progress = new Map<string, ProgressRecord>();
+  /** By client id: the connections whose wills are open jobs. */
+  readonly #wills = new Map<string, Set<string>>();
   #effects: SlotEffects | undefined;
   #stamp = 0;
   #storedStamp = 0;
@@ -88,10 +90,17 @@ export class SlotJournal {
   }
 
   see(serial: Serial): void {
-    if (this.hasSeen(serial)) return;
-    const record = { number: serial.number, at: this.now };
-    this.#progress.set(serial.source, record);
-    this.write(keyMarks.progress + serial.source, encode(recordLayouts.progress, record));
+    if (!this.hasSeen(serial)) this.#setProgress(serial);
+  }
+
+  /** Stores that a new connection waits for the open wills of its client id, so that the next owner of the slot knows it too. */
+  awaitWills(clientId: string, { at }: ConnectionRecord): void {
+    for (const willId of this.#wills.get(clientId) ?? []) this.#setProgress({ source: toWaitSource(willId), number: at });
+  }
+
+  /** See `awaitWills`. */
+  isAwaited(willId: string, { at }: ConnectionRecord): boolean {
+    return this.#progress.get(toWaitSource(willId))?.number === at;
   }
 
   addJob(job: Job): void {
@@ -104,15 +113,16 @@ export class SlotJournal {
     this.#jobCount -= 1;
     if (job.kind !== 'offline') this.#jobBytes -= job.message.length;
     this.write(keyMarks.job + serialToText(serial), undefined);
+    if (job.kind !== 'publish' || job.willId === undefined) return;
+    const clientId = findEndedClient(job) ?? '';
+    const wills = this.#wills.get(clientId);
+    if (wills?.delete(job.willId) === true && wills.size === 0) this.#wills.delete(clientId);
+    this.#forgetProgress(toWaitSource(job.willId));
   }
 
   /** Forgets sources that have been silent for long. */
   sweep(): void {
-    for (const [source, { at }] of this.#progress) {
-      if (this.now - at < progressMs) continue;
-      this.#progress.delete(source);
-      this.write(keyMarks.progress + source, undefined);
-    }
+    for (const [source, { at }] of this.#progress) if (this.now - at >= progressMs) this.#forgetProgress(source);
   }
 
   /** The effects since the last call; `undefined` if there are none. */
@@ -124,10 +134,24 @@ export class SlotJournal {
     return effects;
   }
 
+  #setProgress({ source, number }: Serial): void {
+    const record = { number, at: this.now };
+    this.#progress.set(source, record);
+    this.write(keyMarks.progress + source, encode(recordLayouts.progress, record));
+  }
+
+  #forgetProgress(source: string): void {
+    if (this.#progress.delete(source)) this.write(keyMarks.progress + source, undefined);
+  }
+
   #run(record: JobRecord): void {
+    const { job } = record;
     this.#jobCount += 1;
-    if (record.job.kind !== 'offline') this.#jobBytes += record.job.message.length;
+    if (job.kind !== 'offline') this.#jobBytes += job.message.length;
     this.#open().jobs.push(record);
+    if (job.kind !== 'publish' || job.willId === undefined) return;
+    const clientId = findEndedClient(job) ?? '';
+    this.#wills.set(clientId, (this.#wills.get(clientId) ?? new Set<string>()).add(job.willId));
   }
 
   #open(): SlotEffects {
@@ -167,6 +191,11 @@ function sizeOf({ key, value }: SlotChange): number {
 
 function isLate({ key, value }: SlotChange): boolean {
   return value === undefined || key.startsWith(keyMarks.progress);
+}
+
+/** A record of progress, because earlier releases know and remove those, and a merge keeps that of the later connection. */
+function toWaitSource(willId: string): string {
+  return `${willId} awaited`;
 }
 
 /** The id of the message that a command or a job carries. */
