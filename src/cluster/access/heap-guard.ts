@@ -28,6 +28,8 @@ export interface HeapShares {
 export const nearShare = 0.7;
 /** From here nobody does. */
 export const fullShare = 0.85;
+/** From here even a strict session drops a message whose publisher cannot be refused any more. The end of the process would lose more. */
+export const lastShare = 0.95;
 /** To refuse a smaller owner would not help the node. */
 const ownerShareMin = 0.02;
 

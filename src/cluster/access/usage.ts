@@ -2,7 +2,7 @@ import type { Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { hashText } from '../../core/hash.js';
 import { RateLimit } from '../../core/time/rate-limit.js';
-import { findHeapShares, fullShare, type HeapReading, type HeapShares, isLargeOwner, nearShare } from './heap-guard.js';
+import { findHeapShares, fullShare, type HeapReading, type HeapShares, isLargeOwner, lastShare, nearShare } from './heap-guard.js';
 import { type Held, type Payer, quotaNames, type Quotas } from './machine/quotas.js';
 
 /** Why an owner gets no more: a quota, or the heap of the node. */
@@ -155,6 +155,17 @@ export class Usage {
     if (refusal !== undefined || !this.hasFullQueues(payer.owner)) return refusal;
     const hasRoom = this.holdsOtherOwners(holdsForEver) && this.#readShares().used < fullShare;
     return hasRoom ? undefined : this.refuseByHeap(payer);
+  }
+
+  /** Like `findLastRefusal`, for a strict session. Its publishers are refused much earlier, so what still arrives has its acknowledgement, or is a will. */
+  findStrictRefusal(payer: Payer, bytes: number): UsageRefusal | undefined {
+    const refusal = this.#findQuotaRefusal(payer, 'queued', bytes);
+    return refusal ?? (this.hasUsedUp(payer.owner, lastShare) ? this.refuseByHeap(payer) : undefined);
+  }
+
+  /** Says whether the queues of an owner are full, and have also taken the room of the copies of other nodes. */
+  hasUsedUp(owner: string, share: number = fullShare): boolean {
+    return this.hasFullQueues(owner) && this.#readShares().used >= share;
   }
 
   /** Says whether something is left behind for the first time, as far as its hash can tell. */

@@ -28,6 +28,7 @@ export interface BrokerFixtureOptions extends BrokerLimits {
   readonly gate?: Partial<ClientGateDeps>;
   readonly devices?: BrokerDevices;
   readonly packetBytesMax?: number;
+  readonly copies?: 2 | 3;
   readonly readHeap?: () => HeapReading;
   /** Only with `readHeap`. */
   readonly onLoss?: (why: string) => void;
@@ -51,6 +52,7 @@ export class BrokerFixture {
     packetBytesMax = 100_000,
     readHeap,
     onLoss,
+    copies,
     ...limits
   }: BrokerFixtureOptions = {}) {
     const { simulator, bus } = this;
@@ -86,6 +88,7 @@ export class BrokerFixture {
         }),
       }),
       devices,
+      copies,
       isAlone: () => true,
     });
     const { connections } = this.#network.host('127.0.0.1');

@@ -24,6 +24,7 @@ describe('the holds of another broker', () => {
       users: { usage },
       limits: { queueMax: 1000 },
       isCrowded: () => false,
+      isStrict: () => false,
       slots: () => [{ clients: { all } }],
     } as unknown as HeldTopicsDeps;
     const [own, other] = [new HeldTopics(deps), new HeldTopics(deps)];

@@ -263,6 +263,32 @@ describe('a broker whose queues fill the heap', () => {
     assert.deepEqual([fixture.broker.counters.droppedFull, losses], [0, []]);
   });
 
+  it('stops another login for as long as it takes with the switch copies', async () => {
+    const { fixture, losses } = await fill({ copies: 3 });
+    const other = await waitBehindAnn(fixture);
+    assert.equal(await publish(other, 'a', 'x'), false);
+    assert.deepEqual([fixture.broker.counters.droppedFull, losses], [0, []]);
+    await fixture.connect('away', ann);
+    await fixture.simulator.runAsync(200);
+    assert.equal(await publish(other, 'a', 'x'), true);
+  });
+
+  for (const topic of ['a', '$p2p/away/a']) {
+    it(`with the switch copies acknowledges no message on ${topic} that its slot has no room for`, async () => {
+      const losses: string[] = [];
+      const onLoss = (why: string): void => void losses.push(why);
+      const fixture = await start({ readHeap, onLoss, copies: 3, inFlightMax: 1000 });
+      await leave(await subscribed(fixture, 'away', { topic: 'a', qos: 1 }, { ...ann, ...stored }));
+      const sender = await fixture.connect('sender', bob);
+      // One burst, so that all of it is on its way before the slot can hold the topic.
+      for (let messageId = 1; messageId <= 400; messageId += 1) sender.send({ ...message(topic, 'x', 1), messageId });
+      await fixture.simulator.runAsync(1000);
+      const acknowledged = sender.packets.filter(({ cmd }) => cmd === 'puback').length;
+      assert.ok(acknowledged > 100 && acknowledged < 400, `${acknowledged} acknowledgements`);
+      assert.deepEqual([sender.packets.at(-1)?.cmd, fixture.broker.counters.droppedFull, losses], ['disconnect', 0, []]);
+    });
+  }
+
   it('reports a message of MQTT 3.1.1 that is acknowledged although it is above a quota', async () => {
     const losses: string[] = [];
     const fixture = await start({ readHeap, onLoss: (why) => losses.push(why), quotas: { messageBytesMax: 1 } });

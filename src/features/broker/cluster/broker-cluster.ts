@@ -126,7 +126,8 @@ export class BrokerCluster {
       runJob,
     });
     const isCrowded = (): boolean => this.missing.isCrowded;
-    this.held = new HeldTopics({ ...deps, peers, isCrowded, slots: () => this.#slots.served() });
+    const isStrict = (): boolean => this.#slots.role.isStrict;
+    this.held = new HeldTopics({ ...deps, peers, isCrowded, isStrict, slots: () => this.#slots.served() });
     peers.start();
     // Placement names the owner of a key, so each slot needs one.
     const keys = new Map<number, string>();

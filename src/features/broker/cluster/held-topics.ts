@@ -17,6 +17,8 @@ export interface HeldTopicsDeps {
   readonly limits: SessionLimits;
   /** See `MissingNodes.isCrowded`. */
   readonly isCrowded: () => boolean;
+  /** The switch `copies` is on. */
+  readonly isStrict: () => boolean;
   readonly slots: () => Iterable<BrokerSlot>;
 }
 
@@ -87,7 +89,7 @@ export class HeldTopics {
   }
 
   #findHeavyQueues(): Omit<Hold, 'isCrowded'> {
-    const { users, limits } = this.#deps;
+    const { users, limits, isStrict } = this.#deps;
     const [filters, recipients, owners] = [new Set<string>(), new Set<string>(), new Set<string>()];
     for (const { clients } of this.#deps.slots()) {
       for (const { clientId, record, session, holding } of clients.all.values()) {
@@ -98,7 +100,7 @@ export class HeldTopics {
       }
     }
     const isForAll =
-      this.#state === 'full' && owners.size > 0 && users?.usage.holdsOtherOwners(isLossless(limits)) === true;
+      this.#state === 'full' && owners.size > 0 && users?.usage.holdsOtherOwners(isStrict() || isLossless(limits)) === true;
     return { filters: [...shorten(filters), ...shorten(recipients)], owners: isForAll ? undefined : [...owners] };
   }
 }

@@ -203,7 +203,9 @@ function combine({ command, answer: known }: Posted, next: Answer): Answer {
   if (known?.kind === 'slots' && next.kind === 'slots') {
     return { kind: 'slots', slots: [...new Set([...known.slots, ...next.slots])] };
   }
-  return command.kind === 'publish' && known?.kind === 'done' && known.code === codes.success ? known : next;
+  if (command.kind !== 'publish' || known?.kind !== 'done' || answerToCode(next) === codes.busy) return next;
+  // One slot without room is enough to withhold the acknowledgement.
+  return known.code === codes.success || known.code === codes.busy ? known : next;
 }
 
 function answer(posted: Posted, value: Answer): void {

@@ -38,6 +38,8 @@ export interface SessionLink {
 
 /** Learns what changes in a session, so that it can be stored. */
 export interface SessionKeeper {
+  /** The switch `copies` is on, so publishers wait for the heap as long as it takes. */
+  readonly isStrict?: boolean;
   /** A delivery is new, was sent, or was released. */
   onDelivery(session: Session, delivery: Delivery): void;
   /** A delivery has ended: the client has the message, or it was dropped. */
@@ -404,9 +406,10 @@ export class Session {
     this.#keeper.onDelivery(this, delivery);
   }
 
-  #findRefusal({ stored, message: { publisher, payload } }: Delivery): UsageRefusal | undefined {
+  #findRefusal({ stored, qos, message: { publisher, payload } }: Delivery): UsageRefusal | undefined {
     const holding = this.#holding;
     if (stored === undefined || publisher === '') return holding?.findRefusal('queued', payload.length);
+    if (qos > 0 && this.#keeper.isStrict === true) return holding?.usage.findStrictRefusal(holding.payer, payload.length);
     return holding?.usage.findLastRefusal(holding.payer, payload.length, isLossless(this.#limits));
   }
 

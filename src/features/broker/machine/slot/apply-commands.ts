@@ -58,13 +58,19 @@ function publish(
   const changed = new Set<BrokerSlot>();
   const isNew = ({ journal }: BrokerSlot): boolean =>
     !journal.hasSeen(serial) && (job === undefined || !journal.hasSeen(job));
+  let code: number = found.size > 0 ? codes.success : codes.noSubscribers;
   for (const [session, subscribers] of found) {
     const slot = slots.get(subscribers[0].slot);
-    if (slot === undefined || !isNew(slot)) continue;
+    if (slot === undefined) continue;
     const subscriptions = subscribers.map(({ subscription }) => subscription);
     const terms = findTerms(session, subscriptions, message);
+    // Before the test for a repetition, whose first answer may have been the same. The publisher of a job waits for no answer.
+    if (job === undefined && slot.clients.queues.mustWithhold(session.clientId, message, terms)) {
+      code = codes.busy;
+      continue;
+    }
     // A connected client gets a message at QoS 0 from its own node.
-    if (terms.qos === 0 && isConnected(slot, session)) continue;
+    if (!isNew(slot) || (terms.qos === 0 && isConnected(slot, session))) continue;
     slot.clients.queues.deliver(session, message, stored, terms);
     if (message.retain) slot.newSubscribers.onReplaced(session.clientId, message.topic);
     changed.add(slot);
@@ -75,7 +81,7 @@ function publish(
     changed.add(slot);
   }
   if (job !== undefined) for (const { journal } of changed) journal.see(job);
-  return found.size > 0 ? codes.success : codes.noSubscribers;
+  return code;
 }
 
 function isConnected({ clients }: BrokerSlot, { clientId }: Session): boolean {

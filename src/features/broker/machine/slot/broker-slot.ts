@@ -1,4 +1,5 @@
 import { toMonotonicMs } from '../../../../core/clock.js';
+import type { Message } from '../../../../io/mqtt/machine/message.js';
 import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
 import type { Session } from '../session.js';
 import { memberTerms } from '../shared-group.js';
@@ -86,7 +87,7 @@ export class BrokerSlot {
     if (job !== undefined) journal.see(job);
     if (command.kind === 'open') return this.#mustWait(command) ? done(codes.busy) : clients.open(command, isRepeated);
     if ('connection' in command) return done(this.#applyOfClient(command, isRepeated));
-    if (command.kind === 'give') return done(isRepeated ? codes.success : this.#give(command, job ?? serial));
+    if (command.kind === 'give') return done(this.#giveOnce(command, serial, isRepeated));
     if (command.kind === 'retain') return done(this.#retain(command.message, serial, isRepeated));
     if (command.kind === 'read') return retained.read(command.filter, command.after);
     if (command.kind === 'list') return { kind: 'clients', clients: this.list(command.clientId) };
@@ -179,11 +180,18 @@ export class BrokerSlot {
       : this.delayed.addOnce(envelope, serial, isRepeated);
   }
 
-  #give({ clientId, message: bytes, terms: given }: GiveCommand, serial: Serial): number {
+  #giveOnce(command: GiveCommand, serial: Serial, isRepeated: boolean): number {
+    const { clientId, terms, job } = command;
+    const message = bytesToMessage(command.message, 0);
+    if (message === undefined) return codes.unspecified;
+    // Nobody waits for the answer about a job, or about the retained message for a new subscription.
+    if (job === undefined && !terms.retain && this.clients.queues.mustWithhold(clientId, message, terms)) return codes.busy;
+    return isRepeated ? codes.success : this.#give(command, message, job ?? serial);
+  }
+
+  #give({ clientId, message: bytes, terms: given }: GiveCommand, message: Message, serial: Serial): number {
     const { clients, journal } = this;
     const client = clients.all.get(clientId);
-    const message = bytesToMessage(bytes, 0);
-    if (message === undefined) return codes.unspecified;
     let terms = given;
     if (given.shared !== undefined) {
       const subscription = client?.session?.subscriptions.get(given.shared);

@@ -50,6 +50,17 @@ export class SlotQueues implements SessionKeeper {
     this.#clients = clients;
   }
 
+  get isStrict(): boolean {
+    return this.#journal.host.isStrict?.() === true;
+  }
+
+  /** True if the message of a client must get no acknowledgement, because its broker has not heard in time that this session has no room. */
+  mustWithhold(clientId: string, { publisher }: Message, { qos }: DeliveryTerms): boolean {
+    if (qos === 0 || publisher === '' || !this.isStrict) return false;
+    const holding = this.#clients.get(clientId)?.holding;
+    return holding?.usage.hasUsedUp(holding.payer.owner) === true;
+  }
+
   /** Fills the sessions, and removes what belongs to none. */
   load(records: ReadonlyMap<string, Uint8Array>): void {
     const journal = this.#journal;
