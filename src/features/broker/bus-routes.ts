@@ -10,6 +10,7 @@ import type {
   BusApi,
   BusEvent,
   BusSubscription,
+  ConfirmOptions,
   ConfirmReport,
   PublishOptions,
   Receipt,
@@ -85,7 +86,7 @@ export class BusRoutes {
     return messageToOptions(message, this.#deps.clock.now()) === undefined ? codes.quota : undefined;
   }
 
-  /** Publishes a message. A message that may be published again has an id. The outcome of such a message waits for the other nodes also at QoS 0, so that nothing overtakes a will. `waitMs` is its time for takers that are away. */
+  /** Publishes a message. A message that may be published again has an id. The outcome of such a message waits for the other nodes also at QoS 0, so that nothing overtakes a will. `waitMs` is its time for takers that are away; a will has none. */
   publish(message: Message, id: string | undefined, waitMs?: number): Outcome {
     const busTopic = findBusTopic(message.topic);
     const options = messageToOptions(message, this.#deps.clock.now());
@@ -101,7 +102,9 @@ export class BusRoutes {
         return this.#keep(message, keeper.keep(busTopic, message.payload, { ...withId, level: confirm, waitMs }));
       }
       if (id === undefined) return this.#send(busTopic, message, options, message.qos > 0);
-      return this.#send(busTopic, message, withMessageId(options, id, message.publisher), true);
+      const named = withMessageId(options, id, message.publisher);
+      if (waitMs !== undefined) return this.#send(busTopic, message, named, true);
+      return this.#sendAlone(busTopic, message, named, willConfirmation);
     } catch (error) {
       return toCode(error);
     } finally {
@@ -160,7 +163,7 @@ export class BusRoutes {
       message.qos > 0 && confirm === 'handled'
         ? undefined
         : bus.forwarding?.publish(busTopic, message.payload, options, isConfirmed);
-    if (sent === undefined) return this.#sendAlone(busTopic, message, options, isConfirmed);
+    if (sent === undefined) return this.#sendAlone(busTopic, message, options, isConfirmed ? usualConfirmation : undefined);
     if (sent.missing === undefined) return sent.reached + this.#reached > 0 ? codes.success : codes.noSubscribers;
     let outcome = this.#outcomes.get(sent.missing);
     if (outcome === undefined) {
@@ -183,16 +186,16 @@ export class BusRoutes {
   }
 
   /** The general way, with a confirmation of its own. */
-  #sendAlone(busTopic: string, message: Message, options: PublishOptions, isConfirmed: boolean): Outcome {
+  #sendAlone(busTopic: string, message: Message, options: PublishOptions, wanted: ConfirmOptions | undefined): Outcome {
     const { bus, isAlone } = this.#deps;
     const waits = message.qos > 0 && this.#deps.confirm === 'handled';
-    if (!isConfirmed || (!waits && (isAlone() || bus.staysLocal?.(busTopic, options) === true))) {
+    if (wanted === undefined || (!waits && (isAlone() || bus.staysLocal?.(busTopic, options) === true))) {
       return judge(bus.publish(busTopic, message.payload, options), this.#reached);
     }
     const confirmed = bus.publishConfirmed(
       busTopic,
       message.payload,
-      waits ? { ...options, level: 'handled', timeoutMs: 30_000 } : options,
+      wanted === usualConfirmation && !waits ? options : { ...options, ...(waits ? handledConfirmation : wanted) },
     );
     // Published already: the count is that of this node.
     const reached = this.#reached;
@@ -261,6 +264,11 @@ export class BusRoutes {
 
 const topicsMax = 10_000;
 const idsMax = 20_000;
+
+const usualConfirmation: ConfirmOptions = {};
+const handledConfirmation: ConfirmOptions = { level: 'handled', timeoutMs: 30_000 };
+/** Longer than the others need to remove a silent node. While it is a member, it could get the next connection of the client before the will. */
+const willConfirmation: ConfirmOptions = { timeoutMs: 20_000 };
 
 /** Short, because many clients resume when a node has just died and cannot answer. */
 const prepareMs = 100;

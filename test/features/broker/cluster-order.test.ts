@@ -190,6 +190,19 @@ describe('a will in a cluster @slow', function wills() {
     });
   }
 
+  it('is awaited for as long as the paused node of a subscriber is a member', async () => {
+    const brokers = await startBrokers({ slots: 32 });
+    const { cluster } = brokers;
+    const will = { topic: 'state', payload: 'offline', qos: 0, retain: false } as const;
+    const options = { clientId: keyOf(brokers, 'a', 'plug', 'b'), clean: true, will };
+    await connect(brokers, 'c', { clientId: 'watcher', clean: true, filters: ['state'] });
+    const device = await connect(brokers, 'a', options);
+    cluster.network.machine('c').loop.pause(30_000);
+    device.connect('b');
+    await cluster.until(() => device.state !== 'connecting');
+    assert.deepEqual([device.state, cluster.node('a').members().length], ['connected', 2]);
+  });
+
   it('is not overtaken by a client that a stopping broker would admit', async () => {
     const brokers = await startBrokers({ slots: 32 });
     const options = deviceOf(keyOf(brokers, 'a', 'plug'), keyOf(brokers, 'c', 'state/'));

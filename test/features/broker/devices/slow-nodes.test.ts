@@ -62,3 +62,27 @@ describe('a client that only reports, while another node is slow', () => {
     assert.equal((await site.cluster.settle(site.cluster.node('b').devices.get('p/3'))).state, 'online');
   });
 });
+
+describe('a device that connects again at another node', () => {
+  it('stays online, however late its old node tells of the end', async function () {
+    this.timeout(60_000);
+    const site = await new DeviceSite(['a', 'b']).start();
+    const { cluster } = site;
+    const found: unknown[] = [];
+    for (const [id, delayMs] of [0, 0, 30, 30, 300, 300].entries()) {
+      const will = { topic: `p/${id}/report`, payload: '{"up":false}', qos: 1, retain: false } as const;
+      const options = { clientId: `plug${id}`, will };
+      const first = await site.connect('a', [`p/${id}/command/+`], options);
+      await site.say(first, will.topic, { up: true });
+      cluster.network.faults.setEdge('a', 'b', { delayMinMs: delayMs, delayMaxMs: delayMs });
+      if (id % 2 === 0) first.drop();
+      const second = await site.connect('b', [`p/${id}/command/+`], options);
+      await site.say(second, will.topic, { up: true });
+      await cluster.pass(3000);
+      const { devices } = cluster.node('b');
+      const { state, node } = await cluster.settle(devices.get(`p/${id}`));
+      found.push([second.state, state, node, (await cluster.settle(devices.read(`p/${id}`))).properties['up']]);
+    }
+    assert.deepEqual(found, found.map(() => ['connected', 'online', 'b', true]));
+  });
+});
