@@ -2,7 +2,15 @@ import type { Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { hashText } from '../../core/hash.js';
 import { RateLimit } from '../../core/time/rate-limit.js';
-import { findHeapShares, fullShare, type HeapReading, type HeapShares, isLargeOwner, lastShare, nearShare } from './heap-guard.js';
+import {
+  findHeapShares,
+  fullShare,
+  type HeapReading,
+  type HeapShares,
+  isLargeOwner,
+  lastShare,
+  nearShare,
+} from './heap-guard.js';
 import { type Held, type Payer, quotaNames, type Quotas } from './machine/quotas.js';
 
 /** Why an owner gets no more: a quota, or the heap of the node. */

@@ -4,7 +4,14 @@ import type { WillFields } from '../../io/mqtt/machine/packets.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import { RemoteSession } from './machine/remote-session.js';
 import type { ClientSession } from './machine/session.js';
-import { type Answer, type ClientSummary, type DirectNotice, done, type OfConnection, type OpenCommand } from './machine/slot/commands.js';
+import {
+  type Answer,
+  type ClientSummary,
+  type DirectNotice,
+  done,
+  type OfConnection,
+  type OpenCommand,
+} from './machine/slot/commands.js';
 import type { ConnectionRecord, DeliveryTerms, WillRecord } from './machine/slot/records.js';
 import { messageToBytes } from './machine/slot/stored-message.js';
 import type { AskedRights } from './access/asked-rights.js';

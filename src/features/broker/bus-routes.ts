@@ -163,7 +163,9 @@ export class BusRoutes {
       message.qos > 0 && confirm === 'handled'
         ? undefined
         : bus.forwarding?.publish(busTopic, message.payload, options, isConfirmed);
-    if (sent === undefined) return this.#sendAlone(busTopic, message, options, isConfirmed ? usualConfirmation : undefined);
+    if (sent === undefined) {
+      return this.#sendAlone(busTopic, message, options, isConfirmed ? usualConfirmation : undefined);
+    }
     if (sent.missing === undefined) return sent.reached + this.#reached > 0 ? codes.success : codes.noSubscribers;
     let outcome = this.#outcomes.get(sent.missing);
     if (outcome === undefined) {

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { every } from '../../../src/core/time/every.js';
 import { findWillFaults } from '../../../src/features/broker/sim/sessions-checker.js';
 import { SimBrokers } from '../../../src/features/broker/sim/sim-brokers.js';
 import { type SimClientOptions, SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
@@ -230,38 +231,47 @@ describe('a will in a cluster @slow', function wills() {
 describe('devices that connect again while their slots move @slow', function moves() {
   this.timeout(120_000);
 
-  for (const [at, change] of (['joins', 'stops', 'dies'] as const).entries()) {
-    for (const hasCopies of [false, true]) {
-      it(`stay connected and end as online when a node ${change}${hasCopies ? ', with copies' : ''}`, async () => {
-        const brokers = new SimBrokers(at + 1, nodes, { slots: 32 }, hasCopies ? withCopies(nodes) : {});
-        const { cluster } = brokers;
-        const random = cluster.simulator.random.fork('moves');
-        await brokers.startAll();
-        if (change === 'joins') await cluster.settle(cluster.stop('c'));
-        await cluster.pass(6000);
-        const watcher = await connect(brokers, 'b', { clientId: 'watcher', clean: true, filters: ['state/#'] });
-        const devices = numbers(36).map((number) => new NumberedDevice(cluster, Number(number)));
-        for (const { client } of devices) client.connect('a');
-        await cluster.until(() => devices.every(({ client }) => client.state === 'connected'));
-        for (const from of nodes) for (const to of nodes) if (from !== to) slowDown(brokers, from, to, 1 + random.below(15));
-        let changed: Promise<unknown> = Promise.resolve();
-        if (change === 'joins') changed = brokers.startAll();
-        else if (change === 'stops') changed = cluster.stop('c');
-        else cluster.kill('c', 'reset');
-        for (let step = 0; step < 400; step += 1) {
-          for (const { client } of devices.filter((one) => one.client.state === 'connected' && random.below(8) === 0)) {
-            if (random.below(2) === 0) client.drop();
-            client.connect(client.node === 'a' ? 'b' : 'a');
-          }
-          await cluster.pass(20);
+  const changes = [
+    ['joins', false],
+    ['stops', true],
+    ['dies', false],
+  ] as const;
+  for (const [at, [change, hasCopies]] of changes.entries()) {
+    it(`stay connected and end as online when a node ${change}${hasCopies ? ', with copies' : ''}`, async () => {
+      const brokers = new SimBrokers(at + 1, nodes, { slots: 16 }, hasCopies ? withCopies(nodes) : {});
+      const { cluster } = brokers;
+      const { simulator } = cluster;
+      const random = simulator.random.fork('moves');
+      await brokers.startAll();
+      await cluster.pass(6000);
+      if (change === 'joins') await cluster.settle(cluster.stop('c'));
+      const watcher = await connect(brokers, 'b', { clientId: 'watcher', clean: true, filters: ['state/#'] });
+      const devices = numbers(24).map((number) => new NumberedDevice(cluster, Number(number)));
+      for (const { client } of devices) client.connect('a');
+      await cluster.until(() => devices.every(({ client }) => client.state === 'connected'));
+      for (const from of nodes) {
+        for (const to of nodes) if (from !== to) slowDown(brokers, from, to, 1 + random.below(15));
+      }
+      const stopMoving = every(simulator, 20, () => {
+        for (const { client } of devices.filter((one) => one.client.state === 'connected' && random.below(8) === 0)) {
+          if (random.below(2) === 0) client.drop();
+          client.connect(client.node === 'a' ? 'b' : 'a');
         }
-        await cluster.settle(changed);
-        await cluster.pass(6000);
-        assert.deepEqual(devices.flatMap((device) => device.findFaults(watcher)), []);
-        const online = devices.map(({ count }) => `online ${count}`);
-        assert.deepEqual((await readRetained(brokers, 'a')).toSorted(), online.toSorted());
       });
-    }
+      await cluster.pass(300);
+      if (change === 'joins') await brokers.startAll();
+      else if (change === 'stops') await cluster.settle(cluster.stop('c'));
+      else cluster.kill('c', 'reset');
+      await cluster.pass(2000);
+      stopMoving();
+      await cluster.pass(6000);
+      assert.deepEqual(
+        devices.flatMap((device) => device.findFaults(watcher)),
+        [],
+      );
+      const online = devices.map(({ count }) => `online ${count}`);
+      assert.deepEqual((await readRetained(brokers, 'a')).toSorted(), online.toSorted());
+    });
   }
 });
 

@@ -285,7 +285,10 @@ describe('a broker whose queues fill the heap', () => {
       await fixture.simulator.runAsync(1000);
       const acknowledged = sender.packets.filter(({ cmd }) => cmd === 'puback').length;
       assert.ok(acknowledged > 100 && acknowledged < 400, `${acknowledged} acknowledgements`);
-      assert.deepEqual([sender.packets.at(-1)?.cmd, fixture.broker.counters.droppedFull, losses], ['disconnect', 0, []]);
+      assert.deepEqual(
+        [sender.packets.at(-1)?.cmd, fixture.broker.counters.droppedFull, losses],
+        ['disconnect', 0, []],
+      );
     });
   }
 

@@ -100,7 +100,9 @@ export class HeldTopics {
       }
     }
     const isForAll =
-      this.#state === 'full' && owners.size > 0 && users?.usage.holdsOtherOwners(isStrict() || isLossless(limits)) === true;
+      this.#state === 'full' &&
+      owners.size > 0 &&
+      users?.usage.holdsOtherOwners(isStrict() || isLossless(limits)) === true;
     return { filters: [...shorten(filters), ...shorten(recipients)], owners: isForAll ? undefined : [...owners] };
   }
 }

@@ -409,7 +409,9 @@ export class Session {
   #findRefusal({ stored, qos, message: { publisher, payload } }: Delivery): UsageRefusal | undefined {
     const holding = this.#holding;
     if (stored === undefined || publisher === '') return holding?.findRefusal('queued', payload.length);
-    if (qos > 0 && this.#keeper.isStrict === true) return holding?.usage.findStrictRefusal(holding.payer, payload.length);
+    if (qos > 0 && this.#keeper.isStrict === true) {
+      return holding?.usage.findStrictRefusal(holding.payer, payload.length);
+    }
     return holding?.usage.findLastRefusal(holding.payer, payload.length, isLossless(this.#limits));
   }
 

@@ -51,7 +51,10 @@ export class OrderClients {
   /** Looks at all that the subscriber has got. A node that is silent for long may get the messages of two others in any order, so call it only without one. */
   findWillFaults(): string[] {
     const live = this.clients[1].messages.filter(({ retain }) => !retain);
-    return findWillFaults(live.map(({ payload }) => payload.toString()), this.#admitted);
+    return findWillFaults(
+      live.map(({ payload }) => payload.toString()),
+      this.#admitted,
+    );
   }
 
   /** Changes a retained value while new clients subscribe, and looks at what all subscribers end with. The cluster must be calm. */
@@ -81,7 +84,9 @@ export class OrderClients {
       await this.#cluster.pass(1);
     }
     const find = (): string[] => [
-      ...[watcher, ...newcomers].flatMap((client) => findOldValue(client, `order/${this.#seed}/state`, `online ${this.#count}`)),
+      ...[watcher, ...newcomers].flatMap((client) =>
+        findOldValue(client, `order/${this.#seed}/state`, `online ${this.#count}`),
+      ),
       ...newcomers.flatMap((client) => findOldValue(client, topic, String(last))),
     ];
     await this.#cluster.pass(400);

@@ -83,6 +83,9 @@ describe('a device that connects again at another node', () => {
       const { state, node } = await cluster.settle(devices.get(`p/${id}`));
       found.push([second.state, state, node, (await cluster.settle(devices.read(`p/${id}`))).properties['up']]);
     }
-    assert.deepEqual(found, found.map(() => ['connected', 'online', 'b', true]));
+    assert.deepEqual(
+      found,
+      found.map(() => ['connected', 'online', 'b', true]),
+    );
   });
 });

@@ -48,7 +48,9 @@ describe('a slot of the MQTT broker', () => {
 
     it('disconnects a client that has not waited for it', () => {
       const merged = new Map([...findRecords(open('first', 1), open('second', 2)), ...findRecords(open('other', 3))]);
-      const notices = createSlot(merged).journal.take()?.notices.map(({ notice }) => notice);
+      const notices = createSlot(merged)
+        .journal.take()
+        ?.notices.map(({ notice }) => notice);
       assert.deepEqual(notices, [{ kind: 'disconnect', connection: 'other', why: 'lost' }]);
     });
 
@@ -59,7 +61,13 @@ describe('a slot of the MQTT broker', () => {
       assert.deepEqual([notices, jobs.length], [[], 2]);
       for (const job of jobs) journal.finishJob(job);
       const deleted = journal.take()?.changes;
-      assert.deepEqual(records.map(([key]) => key).filter((key) => !deleted?.has(key)).toSorted(), ['cme', 'psource', 't']);
+      assert.deepEqual(
+        records
+          .map(([key]) => key)
+          .filter((key) => !deleted?.has(key))
+          .toSorted(),
+        ['cme', 'psource', 't'],
+      );
     });
   });
 

@@ -18,9 +18,13 @@ describe('features/broker/sim/sessions-checker', () => {
   itAccepts('the promised messages', () => judge('a', 'b'));
   itAccepts('a repetition at QoS 1, and any order between two lines', () => judge('c', 'a', 'b', 'c'));
   const judgeWills = (...got: string[]): string[] => findWillFaults(got, new Set([1, 3]));
-  itAccepts('a repeated will before the next connection', () => judgeWills('online 1', 'offline 1', 'offline 1', 'online 3'));
+  itAccepts('a repeated will before the next connection', () =>
+    judgeWills('online 1', 'offline 1', 'offline 1', 'online 3'),
+  );
   itAccepts('the late will of a connection without a CONNACK', () => judgeWills('online 3', 'offline 2'));
-  itRefuses('a will after the next connection', /will of connection 1 came after/, () => judgeWills('online 3', 'offline 1'));
+  itRefuses('a will after the next connection', /will of connection 1 came after/, () =>
+    judgeWills('online 3', 'offline 1'),
+  );
   itRefuses('a lost message', /did not get b/, () => judge('a'));
   itRefuses('a message for another client', /not for it/, () => judge('a', 'b', 'x'));
   itRefuses('a repetition at QoS 2', /got a twice/, () => judge('a', 'b', 'a'));

@@ -185,7 +185,9 @@ export class BrokerSlot {
     const message = bytesToMessage(command.message, 0);
     if (message === undefined) return codes.unspecified;
     // Nobody waits for the answer about a job, or about the retained message for a new subscription.
-    if (job === undefined && !terms.retain && this.clients.queues.mustWithhold(clientId, message, terms)) return codes.busy;
+    if (job === undefined && !terms.retain && this.clients.queues.mustWithhold(clientId, message, terms)) {
+      return codes.busy;
+    }
     return isRepeated ? codes.success : this.#give(command, message, job ?? serial);
   }
 

@@ -58,7 +58,9 @@ export class SlotClients {
     const client = this.all.get(findEndedClient(job) ?? '');
     if (client === undefined) return;
     const { connection } = client.record;
-    if (connection.id !== job.willId && !this.#journal.isAwaited(job.willId, connection)) this.disconnect(client, 'lost');
+    if (connection.id !== job.willId && !this.#journal.isAwaited(job.willId, connection)) {
+      this.disconnect(client, 'lost');
+    }
   }
 
   unload(): void {

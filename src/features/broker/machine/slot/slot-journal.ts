@@ -2,7 +2,15 @@ import { cutForLog } from '../../../../core/log-text.js';
 import { type MonotonicMs, toMonotonicMs } from '../../../../core/clock.js';
 import type { Notice } from './commands.js';
 import { decode, encode, type Layout } from './layout.js';
-import { type ConnectionRecord, type Job, type JobRecord, keyMarks, type ProgressRecord, recordLayouts, type Serial } from './records.js';
+import {
+  type ConnectionRecord,
+  type Job,
+  type JobRecord,
+  keyMarks,
+  type ProgressRecord,
+  recordLayouts,
+  type Serial,
+} from './records.js';
 import type { SlotHost } from './slot-host.js';
 import { bytesToMessage } from './stored-message.js';
 
@@ -95,7 +103,9 @@ export class SlotJournal {
 
   /** Stores that a new connection waits for the open wills of its client id, so that the next owner of the slot knows it too. */
   awaitWills(clientId: string, { at }: ConnectionRecord): void {
-    for (const willId of this.#wills.get(clientId) ?? []) this.#setProgress({ source: toWaitSource(willId), number: at });
+    for (const willId of this.#wills.get(clientId) ?? []) {
+      this.#setProgress({ source: toWaitSource(willId), number: at });
+    }
   }
 
   /** See `awaitWills`. */
