@@ -1,10 +1,11 @@
 import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
 import type { Message } from '../../../../io/mqtt/machine/message.js';
+import type { StoredMessage } from '../delivery.js';
 import type { Session } from '../session.js';
 import type { BrokerSlot } from './broker-slot.js';
 import { type Answer, type CarriedMessage, type CommandsRequest, done, type NumberedCommand } from './commands.js';
 import { findTerms } from './find-terms.js';
-import type { Serial } from './records.js';
+import type { DeliveryTerms, Serial } from './records.js';
 import type { SlotHost, StoredSubscriber } from './slot-host.js';
 import { serialToText } from './slot-journal.js';
 import { filterToPrefix } from './slot-retained.js';
@@ -58,7 +59,7 @@ function publish(
   const changed = new Set<BrokerSlot>();
   const isNew = ({ journal }: BrokerSlot): boolean =>
     !journal.hasSeen(serial) && (job === undefined || !journal.hasSeen(job));
-  let code: number = found.size > 0 ? codes.success : codes.noSubscribers;
+  let isWithheld = false;
   for (const [session, subscribers] of found) {
     const slot = slots.get(subscribers[0].slot);
     if (slot === undefined) continue;
@@ -66,29 +67,37 @@ function publish(
     const terms = findTerms(session, subscriptions, message);
     // Before the test for a repetition, whose first answer may have been the same. The publisher of a job waits for no answer.
     if (job === undefined && slot.clients.queues.mustWithhold(session.clientId, message, terms)) {
-      code = codes.busy;
+      isWithheld = true;
       continue;
     }
-    // A connected client gets a message at QoS 0 from its own node.
-    if (!isNew(slot) || (terms.qos === 0 && isConnected(slot, session))) continue;
+    if (!isNew(slot) || getsFromItsNode(slot, session, terms)) continue;
     slot.clients.queues.deliver(session, message, stored, terms);
     if (message.retain) slot.newSubscribers.onReplaced(session.clientId, message.topic);
     changed.add(slot);
   }
-  for (const slot of slots.values()) {
-    if (!keepsForMissing(slot, message) || !isNew(slot)) continue;
-    slot.gaps.keep(message, stored);
-    changed.add(slot);
-  }
+  for (const slot of keepForMissing(slots, message, stored, isNew)) changed.add(slot);
   if (job !== undefined) for (const { journal } of changed) journal.see(job);
-  return code;
+  if (isWithheld) return codes.busy;
+  return found.size > 0 ? codes.success : codes.noSubscribers;
 }
 
-function isConnected({ clients }: BrokerSlot, { clientId }: Session): boolean {
-  return clients.all.get(clientId)?.record.state === 'connected';
+/** A connected client gets a message at QoS 0 from its own node. */
+function getsFromItsNode({ clients }: BrokerSlot, { clientId }: Session, { qos }: DeliveryTerms): boolean {
+  return qos === 0 && clients.all.get(clientId)?.record.state === 'connected';
 }
 
-/** The little room for missing sessions is for acknowledged messages. */
-function keepsForMissing({ gaps }: BrokerSlot, { qos }: Message): boolean {
-  return gaps.isKeeping && qos > 0;
+/** Returns the slots that have kept it. The little room for missing sessions is for acknowledged messages. */
+function keepForMissing(
+  slots: ReadonlyMap<number, BrokerSlot>,
+  message: Message,
+  stored: StoredMessage,
+  isNew: (slot: BrokerSlot) => boolean,
+): readonly BrokerSlot[] {
+  const keeping: BrokerSlot[] = [];
+  for (const slot of slots.values()) {
+    if (!slot.gaps.isKeeping || message.qos === 0 || !isNew(slot)) continue;
+    slot.gaps.keep(message, stored);
+    keeping.push(slot);
+  }
+  return keeping;
 }
