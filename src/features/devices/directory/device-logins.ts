@@ -6,7 +6,7 @@ import type { Owners } from './directory-calls.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
 import type { HeldDevices } from './held-devices.js';
 import { fullText } from './registrations.js';
-import { openEntry } from './sealed-secrets.js';
+import { hasPlainSecret, openEntry } from './sealed-secrets.js';
 
 /** A device that wants to come online. With `verify` it has to prove a secret. */
 export interface Applicant {
@@ -69,7 +69,7 @@ export class DeviceLogins {
     const { dataKeys, onPlainSecret, logger } = this.#context;
     try {
       const entry = openEntry(dataKeys, name, stored);
-      if (entry === stored && stored.secrets !== undefined) onPlainSecret();
+      if (dataKeys.wouldWarn && hasPlainSecret(stored)) onPlainSecret();
       return entry;
     } catch (error) {
       // The keys report a missing key themselves, and the log of the device gets the refusal.

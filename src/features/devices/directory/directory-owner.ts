@@ -13,7 +13,7 @@ import { roleName } from './idle-records.js';
 import { KeptCommands } from './kept-commands.js';
 import { OwnedRecords, type RecordUpdate } from './owned-records.js';
 import { OwnedSecrets } from './owned-secrets.js';
-import { openEntry } from './sealed-secrets.js';
+import { openEntry, unmarkChange } from './sealed-secrets.js';
 import { RecordIndex } from './record-index.js';
 import { RecordSweeper } from './record-sweeper.js';
 import { SlotQueries } from './slot-queries.js';
@@ -139,7 +139,8 @@ export class DirectoryOwner implements Owners {
     throw new ClusterError('incompatible', `the device directory of this node does not know ${kind}: update it`);
   }
 
-  async #put(name: string, { entry: change, bySelf }: OwnerCalls['put'][0]): Promise<OwnerCalls['put'][1]> {
+  async #put(name: string, { entry: given, bySelf }: OwnerCalls['put'][0]): Promise<OwnerCalls['put'][1]> {
+    const change = unmarkChange(given);
     const before = this.#records.read(name);
     if (bySelf && before.entry !== undefined) return 'unchanged';
     // Any other change leaves the secrets as they are stored, so it needs no key.

@@ -1,10 +1,11 @@
+import { findTenant } from '../../../core/tenant-names.js';
 import type { DataKeys, SecretHolder } from '../../../host/data-keys.js';
 import type { DeviceEntry } from '../api.js';
 import { readHead } from './device-record.js';
 import type { DirectoryContext } from './directory-context.js';
 import type { OwnedRecords } from './owned-records.js';
 import { forEachAtOnce } from './pacer.js';
-import { isSealedWith, openEntry, sealEntry } from './sealed-secrets.js';
+import { isSealedWith, markEntry, openEntry, sealEntry } from './sealed-secrets.js';
 
 /** Records in one write. An entry has up to 16 KiB. */
 const recordsPerWrite = 50;
@@ -30,7 +31,7 @@ export class OwnedSecrets implements SecretHolder {
     if (key !== this.#keys.ids[0]) this.onLoaded(this.#records.role.slotOf(name));
     if (key !== undefined) return sealEntry(this.#keys, key, name, entry);
     this.#context.onPlainSecret();
-    return entry;
+    return findTenant(name) === undefined ? entry : markEntry(entry, 'entry');
   }
 
   /** The slot may have records that need a conversion. */

@@ -1,6 +1,7 @@
 import { findTenant, toClusterName } from '../../../core/tenant-names.js';
 import { countRegistered, type ListSources } from './device-lists.js';
 import type { OwnerCalls } from './directory-calls.js';
+import { markEntry } from './sealed-secrets.js';
 
 /** What this node knows of the registered devices of one tenant. */
 interface Tally {
@@ -26,9 +27,10 @@ export class Registrations {
   }
 
   /** `full`: the device is new, and its tenant has no room. Rejects if records are out of reach. */
-  async put(name: string, input: OwnerCalls['put'][0]): Promise<OwnerCalls['put'][1] | 'full'> {
+  async put(name: string, given: OwnerCalls['put'][0]): Promise<OwnerCalls['put'][1] | 'full'> {
     const { owners } = this.#sources;
     const tenant = findTenant(name);
+    const input = tenant === undefined ? given : { ...given, entry: markEntry(given.entry, 'change') };
     const most = tenant === undefined ? undefined : this.#findMax(tenant);
     if (tenant === undefined || most === undefined) return owners.call(name, 'put', input);
     const { record } = await owners.call(name, 'get', undefined);
