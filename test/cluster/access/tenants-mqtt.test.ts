@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { readField } from '../../../src/core/errors.js';
+import { OwnedNames } from '../../../src/features/broker/access/owned-names.js';
 import { findBusTopic, findMqttTopic, filterToPattern } from '../../../src/io/mqtt/machine/topic-map.js';
 import { leave, message } from '../../features/broker/broker-fixture.js';
 import { allRights, key, publish, subscribe, TenantSite } from './tenant-site.js';
@@ -18,6 +19,52 @@ describe('MQTT clients of tenants', function suite() {
     for (const user of users) clients.push({ user, client: await site.connect(user, clientId, more) });
     return clients;
   }
+
+  for (const [by, value, refused] of [
+    ['client', 'meter-7', 'root'],
+    ['client', 'tenant--acme.meter-7', 'admin@acme'],
+    ['client-pattern', '*-7', 'root'],
+    ['client-pattern', 'meter*', 'root'],
+    ['client-pattern', 'tenant--zeta.*', 'admin@zeta'],
+    ['user-pattern', '*', 'root'],
+    ['user-pattern', '*@acme', 'admin@acme'],
+    ['user', 'admin@zeta', 'admin@zeta'],
+  ] as const) {
+    it(`meet the ${by} ${value} of the deny list only as ${refused}`, async () => {
+      const before = await connectAll('meter-7');
+      await site.read('root', 'clients/deny', { by, value });
+      await site.plant.pass(500);
+      const told = before.filter(({ client }) => client.take().length > 0).map(({ user }) => user);
+      const answers = [];
+      for (const user of users) answers.push(...(await site.greet(user, 'meter-7')).take());
+      await site.read('root', 'clients/allow', { by, value });
+      await site.plant.pass(60_000);
+      assert.deepEqual(
+        [told, answers],
+        [[refused], users.map((user) => `connack ${user === refused ? '0x8a' : '0x0'}`)],
+      );
+    });
+  }
+
+  it('are kept only from the client ids and groups of their own tenant', () => {
+    const names = new OwnedNames({ boilers: ['b-*'], 'fleet@acme': ['f-*'] }, (name) =>
+      ['acme', 'zeta'].includes(name),
+    );
+    const allowed = (name: string): string[] => [...users, 'ann@home'].filter((user) => names.allows(user, name));
+    assert.deepEqual(
+      [allowed('b-1'), allowed('f-1')],
+      [
+        ['admin@acme', 'admin@zeta'],
+        ['admin@zeta', 'root', 'ann@home'],
+      ],
+    );
+  });
+
+  it('keep no device from its client id with an account that has no right', async () => {
+    await site.plant.apply(`{ kind: account, name: idle, key: ${key} }`);
+    await site.connect('idle', 'taken', stored);
+    assert.deepEqual((await site.greet('root', 'taken', stored)).take(), ['connack 0x0']);
+  });
 
   for (const [filter, topic] of [
     ['#', 'room/1'],

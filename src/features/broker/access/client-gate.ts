@@ -22,6 +22,7 @@ import { admissionToGrants, type Admitted, type Login, type Verdict } from './ad
 import { Principal } from '../../../cluster/access/principal.js';
 import { Revocations } from '../../../cluster/access/revocations.js';
 import { withoutUndefined } from '../../../core/option-checks.js';
+import { findTenant, readLoginName, tenantName, toClusterName } from '../../../core/tenant-names.js';
 import type { GuessLimit } from '../../../cluster/access/guess-limit.js';
 import { guardLogin, type Held } from '../../devices/api/limit-guesses.js';
 
@@ -43,6 +44,8 @@ export interface ClientGateDeps {
   readonly ignoresNames?: boolean;
   readonly clientIds?: NamesByUser | undefined;
   readonly sharedGroups?: NamesByUser | undefined;
+  /** Says whether a tenant exists. A user of another login can have an `@` too. */
+  readonly isTenant?: (name: string) => boolean;
   /** The gate of another listener. Both have one deny list, and count reconnects together. */
   readonly sibling?: ClientGate | undefined;
   readonly connectsPerMinuteMax?: number;
@@ -75,8 +78,8 @@ export class ClientGate {
     this.verifiesUsers = logins.length + Object.keys(authMethods).length > 0;
     this.ignoresNames = deps.ignoresNames ?? false;
     this.defaultRights = deps.defaultRights;
-    this.clientIds = new OwnedNames(deps.clientIds);
-    this.#groups = new OwnedNames(deps.sharedGroups);
+    this.clientIds = new OwnedNames(deps.clientIds, deps.isTenant);
+    this.#groups = new OwnedNames(deps.sharedGroups, deps.isTenant);
     this.#delays = sibling === undefined ? new ReconnectDelays(connectsPerMinuteMax) : sibling.#delays;
     this.#log = new LimitedLog(logger, clock);
   }
@@ -87,9 +90,9 @@ export class ClientGate {
   }
 
   /** Calls `proceed` at once, or later if the client connects too often. */
-  pace({ clientId, remote }: ConnectAttempt, proceed: () => void): void {
+  pace({ clientId, user, remote }: ConnectAttempt, proceed: () => void): void {
     const { clock, counters } = this.#deps;
-    const delayMs = this.#delays.take(clientId, remote, clock.now());
+    const delayMs = this.#delays.take(toClusterName(findClaimedTenant(user), clientId), remote, clock.now());
     if (delayMs === 0) return proceed();
     counters.connectsDelayed += 1;
     const fields = { clientId: clientId.slice(0, 200), remote };
@@ -102,7 +105,7 @@ export class ClientGate {
 
   /** Never throws or rejects. */
   authenticate(attempt: ConnectAttempt): Verdict | Promise<Verdict> {
-    if (this.denyList.denies(attempt)) return banned;
+    if (this.#isDenied(attempt)) return banned;
     if (this.verifiesUsers && attempt.password !== undefined) {
       return this.#guard(attempt, () => this.#askLogins(attempt));
     }
@@ -117,7 +120,7 @@ export class ClientGate {
     let exchange: BrokerAuthExchange | undefined;
     const since = this.revocations.count;
     return async (data) => {
-      if (this.denyList.denies(attempt)) return banned;
+      if (this.#isDenied(attempt)) return banned;
       // The secret lies in the exchange, so the password says nothing about a repetition.
       const step = await this.#guard({ ...attempt, password: undefined }, () =>
         askExchange((bytes) => (exchange ??= begin(attempt))(bytes), data, attempt, this.#log),
@@ -125,6 +128,13 @@ export class ClientGate {
       if (step.kind === 'continue') return step;
       return { ...this.#complete(step, attempt, since), ...('data' in step && { data: step.data }) };
     };
+  }
+
+  #isDenied(attempt: ConnectAttempt): boolean {
+    const { denyList } = this;
+    return findClaimedTenant(attempt.user) === undefined
+      ? denyList.denies(attempt)
+      : denyList.deniesBeforeLogin(attempt);
   }
 
   #guard<Answer>(attempt: ConnectAttempt, check: () => Promise<Answer>): Promise<Answer | Held> {
@@ -146,7 +156,8 @@ export class ClientGate {
     const { clientId, remote, user: claimed } = attempt;
     const { user = claimed, untilMs } = admission;
     // The login may have found another user, and the list may have changed meanwhile.
-    if (this.denyList.denies({ clientId, user, remote })) return banned;
+    const tenant = 'principal' in admission ? admission.principal.scope.tenant?.name : undefined;
+    if (this.denyList.denies({ clientId: toClusterName(tenant, clientId), user, remote })) return banned;
     if (untilMs !== undefined && untilMs <= this.#deps.clock.wallMs()) return unknown;
     const names = { clientId, user, remote };
     const asked = 'principal' in admission ? undefined : this.#findAsked(admission, names);
@@ -178,6 +189,12 @@ export class ClientGate {
       ...(user !== undefined && this.verifiesUsers && { revoked: this.revocations.signalOf(user, since) }),
     });
   }
+}
+
+/** It does not ask whether that tenant exists, because the answer to a stranger would show it. */
+function findClaimedTenant(user = ''): string | undefined {
+  const tenant = findTenant(user) ?? readLoginName(user).tenant;
+  return tenant !== undefined && tenantName.pattern.test(tenant) ? tenant : undefined;
 }
 
 const admitted: BrokerAdmission = { kind: 'admitted' };

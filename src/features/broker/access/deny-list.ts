@@ -2,6 +2,7 @@ import type { Clock } from '../../../core/clock.js';
 import { ClusterError, readField } from '../../../core/errors.js';
 import { hashText } from '../../../core/hash.js';
 import { findIpRange, findRemoteIp, isInRange } from '../../../core/ip-range.js';
+import { findTenant, readLoginName } from '../../../core/tenant-names.js';
 import type { ClientNames } from './topic-rules.js';
 import type { Revocation } from '../../../cluster/access/revocations.js';
 
@@ -25,7 +26,7 @@ export interface DenyRecord extends DenyRule {
   readonly changedMs: number;
 }
 
-/** What the list knows of a client. */
+/** What the list knows of a client. Its id is the one in the cluster, which names its tenant. */
 export interface DeniedClient extends ClientNames {
   readonly remote: string;
 }
@@ -66,6 +67,16 @@ export class DenyList {
 
   denies(client: DeniedClient): boolean {
     return this.#records.size > 0 && this.#matches(client, (record) => this.#isActive(record));
+  }
+
+  /** For a client whose tenant is not known yet: only the entries that mean it in every case. */
+  deniesBeforeLogin({ user, remote }: Omit<DeniedClient, 'clientId'>): boolean {
+    if (this.#records.size === 0) return false;
+    if (user !== undefined && this.has({ by: 'user', value: user })) return true;
+    return this.#matches(
+      { clientId: '', user: undefined, remote },
+      (record) => record?.by === 'address' && this.#isActive(record),
+    );
   }
 
   /** Says whether an entry without an end names the client or its user. An address says nothing about a session: a whole fleet can have one. */
@@ -196,8 +207,13 @@ function isLater(record: DenyRecord, other: DenyRecord): boolean {
 
 function findTest({ by, value }: DenyTarget): ((client: DeniedClient, ip: bigint | undefined) => boolean) | undefined {
   const parts = value.split('*');
-  if (by === 'client-pattern') return ({ clientId }) => matchesParts(parts, clientId);
-  if (by === 'user-pattern') return ({ user }) => user !== undefined && matchesParts(parts, user);
+  // A pattern reaches the clients of a tenant only if it names that tenant.
+  const named = findTenant(value) ?? (by === 'user-pattern' ? readLoginName(value).tenant : undefined);
+  const reaches = (clientId: string): boolean => (findTenant(clientId) ?? named) === named;
+  if (by === 'client-pattern') return ({ clientId }) => reaches(clientId) && matchesParts(parts, clientId);
+  if (by === 'user-pattern') {
+    return ({ clientId, user }) => user !== undefined && reaches(clientId) && matchesParts(parts, user);
+  }
   const range = by === 'address' ? findIpRange(value) : undefined;
   return range === undefined || range.freeBits === 0n ? undefined : (_client, ip) => isInRange(ip, range);
 }

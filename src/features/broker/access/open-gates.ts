@@ -56,6 +56,7 @@ export async function openGates(
     }
     const gate = new ClientGate({
       ...shared,
+      isTenant: (name) => parts.access.findTenant(name) !== undefined,
       guesses: guessesOf(node),
       sibling: gates.keys().next().value,
       logins: access.logins.flatMap((login) => logins.get(login) ?? []),

@@ -1,20 +1,34 @@
+import { findTenant, readLoginName } from '../../../core/tenant-names.js';
+
 /**
  * Says who may use a client id, or the name of a shared subscription. A name that matches a pattern of some users belongs to those users. Other
- * names are free, unless the key `*` has patterns for them.
+ * names are free, unless the key `*` has patterns for them. Each tenant has names of its own, so an owner keeps only users of its own tenant away.
  */
 export class OwnedNames {
   readonly #byUser: ReadonlyMap<string, readonly string[]>;
   readonly #others: readonly string[] | undefined;
+  readonly #isTenant: (name: string) => boolean;
 
-  constructor({ '*': others, ...byUser }: Readonly<Record<string, readonly string[]>> = {}) {
+  constructor(
+    { '*': others, ...byUser }: Readonly<Record<string, readonly string[]>> = {},
+    isTenant: (name: string) => boolean = () => false,
+  ) {
+    this.#isTenant = isTenant;
     this.#byUser = new Map(Object.entries(byUser));
     this.#others = others;
   }
 
   allows(user: string | undefined, name: string): boolean {
     if (user !== undefined && matchesSome(this.#byUser.get(user), user, name)) return true;
-    for (const [owner, patterns] of this.#byUser) if (matchesSome(patterns, owner, name)) return false;
+    for (const [owner, patterns] of this.#byUser) {
+      if (matchesSome(patterns, owner, name) && this.#tenantOf(owner) === this.#tenantOf(user)) return false;
+    }
     return this.#others === undefined || matchesSome(this.#others, user, name);
+  }
+
+  #tenantOf(user = ''): string | undefined {
+    const tenant = findTenant(user) ?? readLoginName(user).tenant;
+    return tenant !== undefined && this.#isTenant(tenant) ? tenant : undefined;
   }
 }
 
