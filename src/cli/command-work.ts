@@ -33,9 +33,9 @@ export interface CommonFlags {
 export function createWork({ terminal, connect }: CommandContext, flags: CommonFlags, typed: Work['typed']): NodeWork {
   const { json, timeoutMs } = flags;
   const key = flags.key ?? readVariable(terminal.env, 'SCALEBUS_KEY');
-  const openConsole = (): ReturnType<typeof openClient> => {
+  const openConsole = (signal = terminal.signal): ReturnType<typeof openClient> => {
     const login = findLogin(terminal.env, flags.node, undefined);
-    if (login !== undefined) return openClient(login, terminal);
+    if (login !== undefined) return openClient(login, { env: terminal.env, signal });
     throw new ClusterError('invalid-options', 'this belongs to a user, so the key is not enough: use scalebus login');
   };
   const work: NodeWork = {
@@ -44,7 +44,12 @@ export function createWork({ terminal, connect }: CommandContext, flags: CommonF
     typed,
     timeoutMs,
     key,
-    askConsole: (path, body) => openConsole().ask(path, body, timeoutMs),
+    askConsole: (path, body, options) =>
+      openConsole(options?.outlastsInterrupt === true ? new AbortController().signal : undefined).ask(
+        path,
+        body,
+        timeoutMs,
+      ),
     followConsole: (path) => openConsole().items(path, undefined, terminal.signal),
     usesLogin: () => findLogin(terminal.env, flags.node, key) !== undefined,
     print: (value, lines) => {

@@ -5,14 +5,16 @@ import { resolveBrokerSettings } from '../features/broker/broker-settings.js';
 import { connectGuest } from '../node/guests/connect-guest.js';
 import { holdProcess, NodeClock } from '../io/nodejs/node-clock.js';
 import { createNodeEnvironment, createOptionSources } from '../node/node-environment.js';
-import type { Finding } from '../features/operations/finding.js';
+import { failure, type Finding } from '../features/operations/finding.js';
 import { checkDataFolder, judgeMachine, readMachineFacts } from '../features/operations/machine-checks.js';
 import { checkPort, checkSeeds, type NetworkDeps } from '../features/operations/network-checks.js';
 import { resolveNodeOptions } from '../node/options/node-options.js';
 import { countProcesses } from '../node/processes/supervise.js';
-import type { Flags } from '../config/settings.js';
+import { type Flags, readVariable } from '../config/settings.js';
 import { type Address, addressToText, findAddress } from '../core/address.js';
 import { readProcessFacts } from '../io/nodejs/process-facts.js';
+import { openClient } from './login/console-client.js';
+import { findLogin, type Login } from './login/saved-login.js';
 import { type NodeConfig, resolveNodeConfig } from './node-config.js';
 import type { Terminal } from '../host/commands/terminal.js';
 
@@ -21,7 +23,7 @@ const colors = { ok: pc.green, warning: pc.yellow, failed: pc.red } as const;
 /** `scalebus doctor`. Resolves with false if a node could not work here. Warnings do not count. */
 export async function examine(flags: Flags, terminal: Terminal, json: boolean): Promise<boolean> {
   let hasFailed = false;
-  for await (const finding of runChecks(resolveNodeConfig(flags, terminal.env))) {
+  for await (const finding of runChecks(resolveNodeConfig(flags, terminal.env), terminal)) {
     const { check, result, text, advice } = finding;
     hasFailed ||= result === 'failed';
     terminal.line(json ? toJson(finding) : `${colors[result](result.padEnd(8))}${check}: ${text}`);
@@ -30,7 +32,7 @@ export async function examine(flags: Flags, terminal: Terminal, json: boolean): 
   return !hasFailed;
 }
 
-async function* runChecks(config: NodeConfig): AsyncGenerator<Finding> {
+async function* runChecks(config: NodeConfig, terminal: Terminal): AsyncGenerator<Finding> {
   const { mqtt, processes = 1 } = config;
   const { host, port, data, key, acceptedKeys, tls, seeds = [] } = config.node;
   const listen = host === undefined || port === undefined ? undefined : { host, port };
@@ -53,7 +55,36 @@ async function* runChecks(config: NodeConfig): AsyncGenerator<Finding> {
   for (const address of [http, ...brokers.map((listener) => listener.address)]) {
     if (address !== undefined) yield await checkPort(deps, 'TCP', address);
   }
-  yield* await checkSeeds(deps, seeds, (address) => unstarted.has(address));
+  yield* checkCluster(deps, { seeds, key, unstarted }, terminal);
+}
+
+async function* checkCluster(
+  deps: NetworkDeps,
+  {
+    seeds,
+    key,
+    unstarted,
+  }: { readonly seeds: readonly string[]; readonly key: unknown; readonly unstarted: ReadonlySet<string> },
+  terminal: Terminal,
+): AsyncGenerator<Finding> {
+  const login =
+    key === undefined ? findLogin(terminal.env, readVariable(terminal.env, 'SCALEBUS_NODE'), key) : undefined;
+  // A seed is tried as the node would try it, and no login says whether that works.
+  if (login === undefined || seeds.length > 0)
+    yield* await checkSeeds(deps, seeds, (address) => unstarted.has(address));
+  if (login !== undefined) yield* await askConsole(login, terminal);
+}
+
+/** What the node of the console finds on its machine and in its cluster. */
+async function askConsole(login: Login, terminal: Terminal): Promise<readonly Finding[]> {
+  try {
+    const findings = await openClient(login, terminal).ask<readonly Finding[]>('doctor', undefined, 10_000);
+    return findings.map((finding) => Object.assign(finding, { check: `${finding.check} at ${login.url}` }));
+  } catch (error) {
+    return [
+      failure(`console ${login.url}`, error, 'use scalebus login with the right to view cluster, or scalebus logout'),
+    ];
+  }
 }
 
 /** Returns the addresses of the free ports: no node can answer there before its start. */

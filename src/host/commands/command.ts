@@ -27,8 +27,12 @@ export interface NodeWork extends Work {
   readonly timeoutMs: number;
   /** The key of the cluster. */
   readonly key: string | undefined;
-  /** GET, or POST with a body, to an address below `api/` of the console of the login. Throws `invalid-options` without a login. */
-  readonly askConsole: <Answer>(path: string, body?: object) => Promise<Answer>;
+  /** GET, or POST with a body, to an address below `api/` of the console of the login. Throws `invalid-options` without a login. Ctrl-C ends it, unless it `outlastsInterrupt`. */
+  readonly askConsole: <Answer>(
+    path: string,
+    body?: object,
+    options?: { readonly outlastsInterrupt: boolean },
+  ) => Promise<Answer>;
   /** The items of such an address with server-sent events, until the command is interrupted. */
   readonly followConsole: <Item>(path: string) => AsyncIterable<Item>;
   /** Says whether the command goes to a console with a token, and not to the cluster port. */

@@ -8,6 +8,7 @@ import { ignoringSink } from '../../cluster/link/machine/ignoring-sink.js';
 import { type Links, type StreamAcceptor, streamErrorCodes } from '../../cluster/link/api.js';
 import type { SharedTable } from '../../cluster/table/api.js';
 import type { Registry, RegistryState } from './api.js';
+import type { LentLocks } from './client/lent-locks.js';
 import type { VoterStatus } from './machine/answers.js';
 import type { ResolvedRegistryOptions } from './options.js';
 
@@ -28,6 +29,7 @@ export interface Voters {
 /** The registry of a running node. */
 export interface RunningRegistry {
   readonly registry: Registry;
+  readonly lent: LentLocks;
   /** Takes the channels of voters and clients. A node with another back end has none. */
   readonly accept: StreamAcceptor | undefined;
   /** The addresses of all voters, if this node is one. Otherwise none. */

@@ -3,14 +3,15 @@ import { PushQueue } from '../../core/collections/push-queue.js';
 import { ClusterError } from '../../core/errors.js';
 import type { FeatureRef } from '../../host/feature.js';
 import { itemEvents, liveItems } from '../../host/operations/live.js';
-import type { OperationRequest } from '../../host/operations/operation-request.js';
-import { boolean, fields } from '../../config/kinds.js';
+import type { OperationRequest, RightHolder } from '../../host/operations/operation-request.js';
+import { boolean, duration, fields } from '../../config/kinds.js';
 import { optional, required, whole } from '../../host/operations/inputs.js';
 import { defineOperation } from '../../host/operations/operation.js';
 import { page, takeRows } from '../../host/operations/paging.js';
-import type { Registry, RegistryEvent } from './api.js';
+import type { RegistryEvent } from './api.js';
+import type { NodeRegistry } from './node-registry.js';
 
-const registry: FeatureRef<unknown, Registry> = { name: 'registry' };
+const registry: FeatureRef<unknown, NodeRegistry> = { name: 'registry' };
 const view = { right: ['view', 'registry'] } as const;
 const change = { right: ['manage', 'registry'], audit: ['path'] } as const;
 const below = optional('/ unless given');
@@ -18,6 +19,7 @@ const key = {
   path: required('the key'),
   ifRevision: optional('the revision that the key must have; 0 if it must not exist', whole),
 };
+const ticket = fields({ name: required('the lock'), session: required('what /api/registry/lock has given') });
 
 /** What a console offers of the registry. The commands in `commands/` go past the node, to the voters. */
 export const operations = [
@@ -67,7 +69,54 @@ export const operations = [
     answer: ({ path, ...condition }, { api }) => api(registry).delete(checkPath(path), condition),
     commands: ['registry delete'],
   }),
+  defineOperation({
+    right: change.right,
+    summary: 'take a place in the queue of a lock; it ends unless it is renewed within the time of its session',
+    input: fields({
+      name: required('the lock'),
+      sessionMs: optional(
+        'time after which the place of a silent holder is free',
+        duration({ usual: '5s', least: 500, most: '10m' }),
+      ),
+    }),
+    http: 'POST /api/registry/lock',
+    audit: ['name'],
+    answer: async ({ name, sessionMs }, { api, caller }) =>
+      (await api(registry).load()).lent.enter(caller.name, name, sessionMs),
+    commands: ['registry lock'],
+    differs: 'runs no program',
+  }),
+  defineOperation({
+    right: change.right,
+    summary: 'renew a place in the queue of a lock; the answer has a token if it holds the lock',
+    input: ticket,
+    http: 'POST /api/registry/lock/renew',
+    audit: false,
+    answer: async (input, { api, caller }) => (await api(registry).load()).lent.renew(caller.name, input),
+  }),
+  defineOperation({
+    right: change.right,
+    summary: 'give up a lock, or a place in its queue',
+    input: ticket,
+    http: 'POST /api/registry/unlock',
+    audit: ['name'],
+    answer: async (input, { api, caller }) => (await api(registry).load()).lent.leave(caller.name, input),
+  }),
+  defineOperation({
+    right: requireExport,
+    summary:
+      'give all keys, also those of resources and tokens; it needs the right to manage registry, resources and cluster',
+    http: 'POST /api/registry/export',
+    answer: (_input, { api }) => api(registry).list('/'),
+    commands: ['registry copy'],
+    differs: 'writes to no other registry',
+  }),
 ];
+
+/** It shows the secrets that a backup shows, so it needs the rights for that too. */
+function requireExport(_input: object, caller: RightHolder): void {
+  for (const area of ['registry', 'resources', 'cluster']) caller.require('manage', area);
+}
 
 const waitingChangesMax = 1000;
 

@@ -35,7 +35,8 @@ export async function start(host: RegistryHost): Promise<RunningRegistry> {
       await embedded?.stop();
     }
   };
-  return { registry, accept: embedded?.accept, voters: () => embedded?.voters() ?? [], admin: embedded?.admin, stop };
+  const voters = (): readonly string[] => embedded?.voters() ?? [];
+  return { registry, lent: registry.lent, accept: embedded?.accept, voters, admin: embedded?.admin, stop };
 }
 
 function describeNode({ clusterParts, options, environment }: RegistryHost): OwnFacts {

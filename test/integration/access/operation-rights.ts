@@ -18,6 +18,7 @@ export const addressesByRight: Readonly<Record<string, readonly string[]>> = {
     'POST /api/tokens/revoke',
     'POST /api/password',
     'POST /api/relay',
+    'POST /api/registry/export',
     'POST /api/publish',
     'POST /api/request',
     'POST /api/request-all',
@@ -28,6 +29,9 @@ export const addressesByRight: Readonly<Record<string, readonly string[]>> = {
   'manage registry': [
     'POST /api/registry/put',
     'POST /api/registry/delete',
+    'POST /api/registry/lock',
+    'POST /api/registry/lock/renew',
+    'POST /api/registry/unlock',
     'POST /api/registry/voters/add',
     'POST /api/registry/voters/remove',
   ],

@@ -91,6 +91,11 @@ describe('the OpenAPI document', function document() {
     await check('registry/put', { path: '/tariff', value: 'night' });
     await check('registry', undefined, /night/);
     await check('registry/live?afterRevision=1', undefined, /^(?!.*\/resources)/);
+    await check('registry/lock', { name: 'first' });
+    const { session } = await client.json<{ session: string }>('registry/lock', { name: 'second', sessionMs: 60_000 });
+    await check('registry/lock/renew', { name: 'second', session }, /token/);
+    await check('registry/unlock', { name: 'second', session });
+    await check('registry/export', {}, /\/resources/);
     await check('registry/delete', { path: '/tariff' });
   }
 

@@ -103,9 +103,55 @@ describe('logins of people and scripts', function suite() {
 
   it('says which commands need the key', async () => {
     const env = withToken((await create('root')).token);
-    for (const line of ['registry lock a -- true', 'call scalebus.node invoke']) {
-      assert.match((await run(line, env)).notes, /needs the key of the cluster/, line);
-    }
+    assert.match((await run('call scalebus.node invoke', env)).notes, /needs the key of the cluster/);
+  });
+
+  it('holds a lock in the same queue as the nodes, and records it', async () => {
+    const env = withToken((await create('root')).token);
+    const held = await node.registry.lock('job');
+    assert.equal((await run('registry lock job --wait 0 -- true', env)).code, 4);
+    const waiting = run('registry lock job --session 1m -- false', env);
+    await eventually('it waits', async () => (await node.registry.list('/locks/job')).entries.length === 2);
+    await held.release();
+    const { code, notes } = await waiting;
+    assert.ok(code === 1 && Number(/with token (\d+)/.exec(notes)?.[1]) > held.token, notes);
+    assert.deepEqual((await node.registry.list('/locks/job')).entries, []);
+    assert.match(JSON.stringify(await client.as('root').json('audit')), /registry\/unlock/);
+    const viewer = withToken((await create('viewer')).token);
+    assert.match((await run('registry lock job -- true', viewer)).notes, /lacks the right manage/);
+  });
+
+  it('ends the command of a lock when its token is revoked, and closes no session of a node', async () => {
+    const { id, token } = await create('root');
+    const held = await node.registry.lock('other');
+    await bearer(token).json('registry/unlock', { name: 'other', session: (await node.registry.session()).id });
+    assert.equal((await node.registry.list('/locks/other')).entries.length, 1);
+    await held.release();
+    const terminal = new KeptTerminal();
+    Object.assign(terminal.env, withToken(token), { PATH: process.env['PATH'] });
+    const running = createProgram(terminal).run('registry lock other --session 3s -- sleep 600'.split(' '));
+    await eventually('it holds the lock', () => terminal.notes.join().includes('holding'));
+    await client.as('root').json('tokens/revoke', { id });
+    await running;
+    assert.match(terminal.notes.join(), /lock other was lost/);
+    await (await node.registry.lock('other')).release();
+  });
+
+  it('copies the registry with the rights of a backup, and runs the doctor', async () => {
+    const { node: target } = await consoles.start({
+      name: 'target',
+      seeds: [],
+      registry: true,
+      data: consoles.folder(),
+    });
+    const copy = `registry copy --to ${target.address} --overwrite`;
+    const some = withToken((await create('root', { rights: { manage: ['registry'] } })).token);
+    assert.match((await run(copy, some)).notes, /lacks the right manage for "resources"/);
+    const { id, token } = await create('root');
+    assert.match((await run(copy, withToken(token))).out, /keys are equal/);
+    assert.notEqual(await target.registry.get(`/scalebus/tokens/${id}`), undefined);
+    const { out } = await run('doctor --listen 127.0.0.1:0', withToken(token));
+    assert.ok(out.includes(` at ${client.url}: `) && !out.includes('seeds'), out);
   });
 
   it('makes a backup and joins a group, with the rights for it', async () => {

@@ -16,6 +16,11 @@ export interface CopyOptions {
   readonly report: (line: string) => void;
 }
 
+/** What a copy reads. */
+export interface CopySource {
+  list(path: string): Promise<RegistryListing>;
+}
+
 /** Every store accepts a commit of this size at its defaults. */
 const writesMax = 100;
 const charactersMax = 50_000;
@@ -23,7 +28,7 @@ const followPauseMs = 1000;
 const counterPath = '/registry-copy';
 
 /** Makes the lasting keys of the target equal to those of the source. Ephemeral keys come back with their owners. */
-export async function copyRegistry(source: Registry, target: Registry, options: CopyOptions): Promise<void> {
+export async function copyRegistry(source: CopySource, target: Registry, options: CopyOptions): Promise<void> {
   const { clock, until, report } = options;
   let copied = lastingValues(await target.list('/'));
   if (copied.size > 0 && !options.overwrite) {
@@ -47,7 +52,7 @@ export async function copyRegistry(source: Registry, target: Registry, options: 
   }
 }
 
-async function revisionOf(registry: Registry): Promise<number> {
+async function revisionOf(registry: CopySource): Promise<number> {
   return (await registry.list(counterPath)).revision;
 }
 

@@ -32,6 +32,7 @@ import type {
 import type { ClientContext } from './client-context.js';
 import { EphemeralKeys } from './ephemeral-keys.js';
 import { guardBackend } from './guarded-backend.js';
+import { LentLocks } from './lent-locks.js';
 import { Locks } from './locks.js';
 import { type OwnFacts, ServiceDirectory } from './service-directory.js';
 import { SessionKeeper } from './session-keeper.js';
@@ -51,6 +52,7 @@ const watchNames = new Set(['afterRevision']);
 
 /** The `Registry` of one process, on any back end. It opens a session at once. */
 export class RegistryClient implements Registry {
+  readonly lent: LentLocks;
   readonly #context: ClientContext;
   readonly #nodeName: string;
   readonly #stopped = new AbortController();
@@ -74,6 +76,7 @@ export class RegistryClient implements Registry {
       onState: (state) => this.#state.next(state),
     });
     this.#locks = new Locks(context, () => this.session());
+    this.lent = new LentLocks(context.backend);
     this.#directory = new ServiceDirectory(context, this, options.describe);
   }
 

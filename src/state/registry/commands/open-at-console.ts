@@ -2,7 +2,8 @@ import type { NodeWork } from '../../../host/commands/command.js';
 import type { MemberView } from '../../../host/commands/guest-node.js';
 import { eachPage, type Rows } from '../../../host/operations/paging.js';
 import type { Registry, RegistryEvent, RegistryReadOptions } from '../api.js';
-import type { RegistryEntry } from '../api/registry-backend.js';
+import type { RegistryEntry, RegistryListing } from '../api/registry-backend.js';
+import type { CopySource } from '../client/copy-registry.js';
 import type { VoterStatus } from '../machine/answers.js';
 import type { ShownVoters } from './change-voters.js';
 
@@ -30,6 +31,23 @@ export async function* watchAtConsole(
   }
   const query = new URLSearchParams({ path, afterRevision: String(revision) });
   yield* work.followConsole<RegistryEvent>(`registry/live?${query.toString()}`);
+}
+
+/** The source of a copy. Only all keys together come with their secrets, and that is recorded. The last round follows Ctrl-C. */
+export function exportAtConsole({ askConsole }: NodeWork): CopySource {
+  const options = { outlastsInterrupt: true };
+  return {
+    list: async (path) => {
+      if (path === '/') return askConsole<RegistryListing>('registry/export', {}, options);
+      const query = `registry?${new URLSearchParams({ path }).toString()}`;
+      const { revision, rows } = await askConsole<Rows<RegistryEntry> & { readonly revision: number }>(
+        query,
+        undefined,
+        options,
+      );
+      return { revision, entries: rows };
+    },
+  };
 }
 
 /** The registry as a command with a login gets it. The console checks the rights, and records the changes. */

@@ -3,21 +3,21 @@ import { onAbort } from '../../../core/abort-listener.js';
 import { ClusterError, errorText } from '../../../core/errors.js';
 import {
   defineGroup,
-  defineLocalCommand,
   defineNodeCommand,
   type GuestWork,
   type NodeWork,
   type Work,
 } from '../../../host/commands/command.js';
 import { anyText, flag, toggle, whole } from '../../../host/operations/inputs.js';
-import { type Entry, needsKey } from '../../../host/operations/operation.js';
+import { type Entry } from '../../../host/operations/operation.js';
 import { NodeClock } from '../../../io/nodejs/node-clock.js';
 import type { Registry, RegistryEvent } from '../api.js';
 import type { RegistryEntry } from '../api/registry-backend.js';
-import { copyRegistry } from '../client/copy-registry.js';
+import { copyRegistry, type CopySource } from '../client/copy-registry.js';
 import type { Voters } from '../node-registry.js';
 import { changeVoters, showVoters } from './change-voters.js';
-import { openAtConsole, type RegistryBasics, watchAtConsole } from './open-at-console.js';
+import { lockAtConsole } from './lock-at-console.js';
+import { exportAtConsole, openAtConsole, type RegistryBasics, watchAtConsole } from './open-at-console.js';
 import { runLocked } from './run-locked.js';
 import { escapeControls } from '../../../core/log-text.js';
 
@@ -26,7 +26,7 @@ export type RegistryPlace = { readonly address: string } | { readonly file: stri
 
 /** A connection to a registry. */
 export interface OpenRegistry extends Voters {
-  readonly registry: Parameters<typeof copyRegistry>[0];
+  readonly registry: Registry;
 }
 
 /** Connects to a registry while `use` runs. */
@@ -56,7 +56,6 @@ export function createRegistryCommands(withRegistry: WithRegistry): readonly Ent
     const runAt = (place: RegistryPlace): Promise<void> =>
       withRegistry(work, { ...place, key: work.key, timeoutMs: work.timeoutMs, sessionMs }, run);
     if (path !== undefined) return runAt({ file: path });
-    if (work.usesLogin()) throw needsKey('this command talks to the voters themselves, so it');
     return work.connect((connected) => {
       const place = { address: connected.guest.host.address };
       return change === undefined ? runAt(place) : reportChange(connected, change, () => runAt(place));
@@ -162,28 +161,34 @@ function lockAndCopyCommands(use: Use, withRegistry: WithRegistry): readonly Ent
           duration({ usual: '5s' }),
         ),
       }),
-      noAddress: 'It runs a program, and the lock lasts as long as that process.',
-      run: (work, input) => use(work, input, ({ registry }) => runLocked(work.terminal, registry, input)),
+      run: (work, input) =>
+        isAtConsole(work, input)
+          ? runLocked(work.terminal, lockAtConsole(work, input.sessionMs), input)
+          : use(work, input, ({ registry }) => runLocked(work.terminal, registry, input)),
     }),
-    defineLocalCommand({
+    defineNodeCommand({
       usage: 'registry copy',
       summary: 'copy all lasting keys to another registry',
       flags: fields({
-        from: flag('--from <PLACE>', 'a YAML file with a registry block, or HOST:PORT of a voter', place),
-        to: flag('--to <PLACE>', 'the same for the target', place),
+        from: flag(
+          '--from <PLACE>',
+          'a YAML file with a registry block, or HOST:PORT of a voter; the registry of the cluster unless given',
+        ),
+        to: flag('--to <PLACE>', 'a YAML file with a registry block, or HOST:PORT of a voter', place),
         follow: flag('--follow', 'copy later changes too, until Ctrl-C', toggle),
         overwrite: flag('--overwrite', 'replace all keys of a target that is not empty', toggle),
         resetTokens: flag('--reset-tokens', 'do not keep fencing tokens growing', toggle),
       }),
-      noAddress: 'It connects to a second registry, which the caller names.',
       run: (work, { from, to, follow, ...rest }) => {
         if (from === to) throw new ClusterError('invalid-options', '--from and --to must be different registries');
         const { terminal } = work;
         const until = follow ? { until: terminal.signal } : {};
         const options = { ...rest, ...until, clock: new NodeClock(), report: (line: string) => terminal.line(line) };
-        return withRegistry(work, toPlace(from), (source) =>
-          withRegistry(work, toPlace(to), (target) => copyRegistry(source.registry, target.registry, options)),
-        );
+        const { key } = work;
+        const copy = (source: CopySource): Promise<void> =>
+          withRegistry(work, { ...toPlace(to), key }, (target) => copyRegistry(source, target.registry, options));
+        if (from !== undefined) return withRegistry(work, { ...toPlace(from), key }, ({ registry }) => copy(registry));
+        return isAtConsole(work, {}) ? copy(exportAtConsole(work)) : use(work, {}, ({ registry }) => copy(registry));
       },
     }),
   ];

@@ -3,7 +3,7 @@ import { constants } from 'node:os';
 import { onAbort } from '../../../core/abort-listener.js';
 import { after } from '../../../core/clock.js';
 import { ClusterError, readField } from '../../../core/errors.js';
-import type { Registry, RegistryLock } from '../api.js';
+import type { RegistryLock } from '../api.js';
 import { CommandFailure } from '../../../host/commands/exit-code.js';
 import type { Terminal } from '../../../host/commands/terminal.js';
 
@@ -14,10 +14,18 @@ interface LockInput {
   readonly sessionMs: number;
 }
 
+/** What the command needs of its lock. */
+export type CommandLock = Pick<RegistryLock, 'token' | 'isHeld' | 'lost' | 'release'>;
+
+/** A registry, or a console. */
+export interface LockSource {
+  lock(name: string, options: { readonly signal: AbortSignal; readonly waitMs: number }): Promise<CommandLock>;
+}
+
 const hasGroups = process.platform !== 'win32';
 
 /** `scalebus registry lock`: runs a command while the lock is held, and ends it when the lock is lost. */
-export async function runLocked(terminal: Terminal, registry: Registry, input: LockInput): Promise<void> {
+export async function runLocked(terminal: Terminal, registry: LockSource, input: LockInput): Promise<void> {
   const { name, waitMs = Infinity } = input;
   const { clock, signal } = terminal;
   const cancelNote = clock.setTimer(after(clock.now(), 500), () => terminal.note(`waiting for lock ${name}`));
@@ -32,7 +40,7 @@ export async function runLocked(terminal: Terminal, registry: Registry, input: L
   }
 }
 
-async function runCommand(terminal: Terminal, lock: RegistryLock, input: LockInput): Promise<number> {
+async function runCommand(terminal: Terminal, lock: CommandLock, input: LockInput): Promise<number> {
   const [command = '', ...args] = input.command;
   const { clock } = terminal;
   const env = { ...terminal.env, SCALEBUS_LOCK_TOKEN: String(lock.token) };

@@ -1,0 +1,66 @@
+import { ClusterError } from '../../../core/errors.js';
+import type { RegistryBackend, RegistryEntry } from '../api/registry-backend.js';
+import { nameToPath } from '../api/registry-checks.js';
+
+/** A place in the queue of a lock, by the id of its session. */
+export interface LockTicket {
+  readonly name: string;
+  readonly session: string;
+}
+
+/** `token` is there as soon as the place has the lock. */
+export interface LockState {
+  readonly token?: number;
+}
+
+/**
+ * The locks of users of a console. Each has a session of its own, which only its user renews. So it ends with the process of that user, and
+ * not with this node, and the node remembers nothing.
+ */
+export class LentLocks {
+  readonly #backend: RegistryBackend;
+
+  constructor(backend: RegistryBackend) {
+    this.#backend = backend;
+  }
+
+  /** Takes a place. If the answer is lost, the place ends with its session. */
+  async enter(user: string, name: string, sessionMs: number): Promise<LockTicket & { readonly sessionMs: number }> {
+    const queue = toQueue(name);
+    const granted = await this.#backend.openSession(sessionMs);
+    const path = toPlace(queue, granted.id);
+    await this.#backend.commit({ writes: [{ type: 'put', path, value: user, session: granted.id }] });
+    return { name, session: granted.id, sessionMs: granted.sessionMs };
+  }
+
+  /** Renews the session. Throws `not-found` if the place is lost. */
+  async renew(user: string, ticket: LockTicket): Promise<LockState> {
+    const { entries } = await this.#backend.list(toQueue(ticket.name), false);
+    const own = entries.find((entry) => isOwn(entry, user, ticket));
+    if (own === undefined || !(await this.#backend.renewSession(ticket.session))) {
+      throw new ClusterError('not-found', `the place in the queue of lock ${ticket.name} was lost`);
+    }
+    const isFirst = entries.every(({ session, created }) => session === undefined || created >= own.created);
+    return isFirst ? { token: own.created } : {};
+  }
+
+  /** Gives the place up. A place that is lost already is no error. */
+  async leave(user: string, ticket: LockTicket): Promise<void> {
+    const entry = await this.#backend.get(toPlace(toQueue(ticket.name), ticket.session), false);
+    if (entry !== undefined && isOwn(entry, user, ticket)) await this.#backend.closeSession(ticket.session);
+  }
+}
+
+function toQueue(name: string): string {
+  return nameToPath('/locks', name);
+}
+
+/** The places of nodes end with a number. */
+function toPlace(queue: string, session: string): string {
+  return `${queue}/${encodeURIComponent(session)}-login`;
+}
+
+/** No console writes a key with a session, so this proves that the session was opened for this user. */
+function isOwn({ path, session, value }: RegistryEntry, user: string, ticket: LockTicket): boolean {
+  return session === ticket.session && value === user && path === toPlace(toQueue(ticket.name), session);
+}
