@@ -1,4 +1,5 @@
 /** `npm run bench -- mqtt`: the broker beside mosquitto, aedes and bare sockets, with the same clients. */
+import { readField } from '../../src/core/errors.js';
 import { join } from 'node:path';
 import { entries } from '../contenders.js';
 import { type Agent, Crew } from '../harness/agents.js';
@@ -158,9 +159,16 @@ function measureLogins(count: number, options: BenchOptions): Promise<void> {
       await side?.brokers[0]?.ask('register', 200);
       await side?.clients.ask('connect', 200);
     }
+    await side?.brokers[0]?.ask('begin');
     const scalebus = Number(await side?.clients.ask('reconnect')) / 1000;
+    const cpuUs = Number(readField(await side?.brokers[0]?.ask('end'), 'cpuUs'));
     const title = `${count.toLocaleString('en')} devices with encrypted secrets reconnect at once (s)`;
-    show(options, title, { scalebus, goal: 10 }, options.smoke ? [] : [['scalebus', 'goal', 1]]);
+    show(
+      options,
+      title,
+      { scalebus, 'CPU of the node': cpuUs / 1e6, goal: 10 },
+      options.smoke ? [] : [['scalebus', 'goal', 1]],
+    );
   });
 }
 
