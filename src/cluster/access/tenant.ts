@@ -4,6 +4,9 @@ import { type Payer, type Quotas, quotaNames } from './machine/quotas.js';
 import { quotaFields } from './quota-fields.js';
 import { toClusterName } from '../../core/tenant-names.js';
 
+/** The usual `ruleBytesMax`. */
+export const usualRuleBytes = 64 * 1024 * 1024;
+
 /** The fields of the kind `tenant`. */
 export const tenantFields = fields({
   /** How much all its logins together may use on each node. */
@@ -20,6 +23,8 @@ export const tenantFields = fields({
   registeredDevicesMax: count({ least: 0 }),
   /** The most that each of its streams keeps. */
   streamBytesMax: size({ usual: '256MiB' }),
+  /** The memory of all its rules on each node: keys, windows, and events and steps that wait. */
+  ruleBytesMax: size({ usual: '64MiB', least: 65_536 }),
 });
 
 /** A customer with names and topics of its own. */

@@ -75,11 +75,12 @@ export class WindowLimit {
 /** Allows each key once in a period. Above `keysMax` the oldest key is forgotten, and may pass too early. */
 export class KeyLimit {
   readonly #periodMs: number;
-  readonly #passedAtMs: BoundedMap<string, number>;
+  readonly #passedAtMs: KeyTimes;
 
-  constructor(periodMs: number, keysMax: number) {
+  /** `keys` is their most, or a table with a limit of its own. */
+  constructor(periodMs: number, keys: number | KeyTimes) {
     this.#periodMs = periodMs;
-    this.#passedAtMs = new BoundedMap(keysMax);
+    this.#passedAtMs = typeof keys === 'number' ? new BoundedMap(keys) : keys;
   }
 
   /** Says whether the key may pass now. Its period then begins. */
@@ -89,3 +90,6 @@ export class KeyLimit {
     return true;
   }
 }
+
+/** A time for each key. It may forget keys. */
+export type KeyTimes = Pick<BoundedMap<string, number>, 'get' | 'set' | 'delete'>;

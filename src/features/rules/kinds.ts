@@ -13,6 +13,7 @@ import type { DocumentKind, ResourceDocument, ResourceKind } from '../../host/re
 import type { HostNode } from '../../host/host-node.js';
 import { startRunner } from './cluster/node-runners.js';
 import { serveRules } from './cluster/rule-service.js';
+import { limitTenantMemory } from './cluster/tenant-memory.js';
 import { readTable } from './cluster/rule-tables.js';
 import type { FeatureHost, KindContext } from '../../host/feature.js';
 import { namesTenant } from '../../state/resources/api/open-document.js';
@@ -59,12 +60,16 @@ export function createRuleKind(
     check: (document) => void compiled.set(document, checkTables(document, compile(document))),
     start: async (first) => {
       let newest = first;
+      const unwatch = first.tenant === undefined ? undefined : limitTenantMemory(node, first.tenant);
       const started = await startRunner(
         node,
         [ruleOf(first)],
         {},
         { tenant: first.tenant, openTable: async (name, _file, _onChange, keyName) => tableOf(newest, name, keyName) },
-      );
+      ).catch((error: unknown) => {
+        unwatch?.();
+        throw error;
+      });
       return {
         update: (document) => {
           newest = document;
@@ -72,7 +77,8 @@ export function createRuleKind(
         },
         note: () => started.runner.stats()[0]?.note,
         // A rule that only moves to other nodes takes its state along.
-        stop: (reason) => started.stop(reason === 'removed' && !exists(`rule/${first.name}`) ? 'deleted' : reason),
+        stop: (reason) =>
+          started.stop(reason === 'removed' && !exists(`rule/${first.name}`) ? 'deleted' : reason).finally(unwatch),
       };
     },
   };

@@ -9,7 +9,7 @@ import { type CreateNode, readStep, type StepPlan } from './flow/flow-plan.js';
 import { flowFields, readFlow } from './flow/flow-reader.js';
 import { buildFlow, type OnFailure, type RunActions } from './flow/flow-runner.js';
 import { outlastsOutputs, waitOfStep } from './flow/flow-waits.js';
-import { meterFlow } from './flow/metered-steps.js';
+import { meterFilter, meterFlow } from './flow/metered-steps.js';
 import { Budget } from '../../expression/budget.js';
 import { builtInNames, ExpressionCompiler } from '../../expression/expression-compiler.js';
 import type { PlacedText, ReportFault, WallClock } from '../../expression/api.js';
@@ -121,7 +121,7 @@ export class RuleReader {
       from: from.map(({ text }) => text),
       placement: fields.get('placement'),
       key: key ?? (hasEach ? stateKeyOf : undefined),
-      filters,
+      filters: budget === undefined ? filters : filters.map((create) => meterFilter(create, budget)),
       budget,
       mayWait: outlastsOutputs(flow) || unplanned.some((one) => isUsed(one, field) && waitOfStep(one.step) !== 'none'),
       capturesOf: createCaptureReader(scope.patterns),

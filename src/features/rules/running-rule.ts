@@ -15,6 +15,9 @@ import { buildForEvents, buildForOutputs } from './rule-program.js';
 import type { CompiledRule } from './rule-reader.js';
 import { groupOf, RuleTaker } from './rule-taker.js';
 import type { RuleRunnerDeps, RuleStats, RunnerSettings } from './runner-options.js';
+import { Backlog } from './share/backlog.js';
+import { messageToHeapBytes } from './share/heap-bytes.js';
+import { TenantShare } from './share/tenant-share.js';
 import { readAlarmRequest } from './state/alarm-requests.js';
 import { alarmTopic } from './state/alarm-topic.js';
 import { KeyedRule, type KeyedRuleDeps } from './state/keyed-rule.js';
@@ -40,6 +43,9 @@ export class RunningRule {
   /** Both only under the switch `copies`. */
   readonly #taker: RuleTaker | undefined;
   readonly #createOutputs: (() => KeptOutputs) | undefined;
+  /** Both only for the rule of a tenant. Its events wait here, where their bytes are counted, and not in the bus. */
+  readonly #share: TenantShare | undefined;
+  readonly #backlog: Backlog<BusEvent> | undefined;
   #unlisted: Promise<unknown> | undefined;
   /** Acknowledged events of a rule without state whose outputs are not kept yet. */
   #keepingCount = 0;
@@ -58,6 +64,8 @@ export class RunningRule {
     this.#removed = new RemovedDevices(rule);
     this.monitor = new RuleMonitor(rule.name, deps);
     const { takers, clock } = deps;
+    this.#share = rule.budget && TenantShare.of(rule.budget);
+    this.#backlog = this.#share && this.#createBacklog(this.#share);
     if (takers === undefined) return;
     const refused = (error: ClusterError): void => this.monitor.outputFailed(error);
     this.#taker = new RuleTaker(takers, rule.name, (event, id) => this.#onEvent(event, id));
@@ -93,7 +101,7 @@ export class RunningRule {
       throw error;
     }
     if (!stays || next.plan.alarm === undefined) this.#clearAlarms(before);
-    this.#joins?.close();
+    this.#closeJoins(joins);
     [this.rule, this.#run, this.#joins, this.#removed] = [next, run, joins, new RemovedDevices(next)];
     this.#useForWaiting(next, joins, run);
     this.monitor.lastError = undefined;
@@ -121,6 +129,7 @@ export class RunningRule {
     const { clock } = this.#deps;
     const { drainMs } = this.#options;
     this.unsubscribe(reason);
+    if (this.#backlog !== undefined) await this.#backlog.drain(isDeleted ? 0 : drainMs);
     if (isDeleted) this.#clearAlarms(this.keyed);
     const roles = [this.keyed ?? [], this.#waiting?.keyed ?? []].flat();
     await Promise.all(roles.map((role) => (isDeleted ? role.erase() : role.leave(drainMs, reason === 'removed'))));
@@ -129,7 +138,7 @@ export class RunningRule {
     await Promise.all(this.#running);
     giveUp();
     this.#cancel.cancel();
-    this.#joins?.close();
+    this.#closeJoins(undefined);
     await this.#unlisted;
   }
 
@@ -148,7 +157,9 @@ export class RunningRule {
   async #openJoins({ joins: plans, file }: CompiledRule): Promise<RuleJoins> {
     const host = this.#host();
     const hasLatest = plans.some(({ kind }) => kind === 'latest');
-    const joins = new RuleJoins(hasLatest ? (this.#joins?.latest ?? new LatestValues(host.codec)) : undefined);
+    const joins = new RuleJoins(
+      hasLatest ? (this.#joins?.latest ?? new LatestValues(host.codec, this.#share?.keys)) : undefined,
+    );
     try {
       for (const plan of plans) await joins.open(plan, host, file, () => this.keyed?.state.reload(this.rule.plan));
       return joins;
@@ -156,6 +167,12 @@ export class RunningRule {
       joins.close();
       throw error;
     }
+  }
+
+  /** The next version may go on with the latest values. */
+  #closeJoins(next: RuleJoins | undefined): void {
+    this.#joins?.close();
+    if (this.#joins?.latest !== next?.latest) this.#joins?.latest?.release();
   }
 
   #createKeyed({ plan, role }: CompiledRule, cluster: RuleCluster | undefined): KeyedRule | undefined {
@@ -187,7 +204,7 @@ export class RunningRule {
 
   #toParts(cluster: RuleCluster | undefined): Omit<KeyedRuleDeps, 'joins' | 'run'> {
     const parts = { ...this.#options, clock: this.#deps.clock, codec: this.#host().codec, monitor: this.monitor };
-    return { ...parts, cluster, budget: this.rule.budget, createOutputs: this.#createOutputs };
+    return { ...parts, cluster, share: this.#share, createOutputs: this.#createOutputs };
   }
 
   #useForWaiting(rule: CompiledRule, joins: RuleJoins | undefined, run: RunActions): void {
@@ -247,7 +264,7 @@ export class RunningRule {
     }
     if (from.length > 0) {
       wanted.set([placement, ...from].join('\n'), () =>
-        bus.subscribe(from, (event) => this.#onEvent(event), { ...options, group }),
+        bus.subscribe(from, (event) => this.#onBusEvent(event), { ...options, group }),
       );
     }
     if (plan.alarm !== undefined) wanted.set('alarm', () => this.#respond());
@@ -314,6 +331,19 @@ export class RunningRule {
     const isKept = await outputs.kept();
     this.#keepingCount -= 1;
     if (!isKept) throw new ClusterError('stopped', 'the rule has stopped before its outputs were kept');
+  }
+
+  #createBacklog(share: TenantShare): Backlog<BusEvent> {
+    const isBusy = (): boolean => this.#running.size >= (share.hasBusySteps ? 1 : this.#options.concurrencyMax);
+    // The outputs of a rule with state wait in its outbox.
+    const mayRun = (): boolean => !share.budget.isLowFor('event') && (this.keyed !== undefined || !isBusy());
+    const { monitor } = this;
+    return new Backlog({ clock: this.#deps.clock, share, monitor, mayRun, run: (event) => void this.#onEvent(event) });
+  }
+
+  #onBusEvent(event: BusEvent): void | Promise<void> {
+    if (this.#backlog === undefined) return this.#onEvent(event);
+    return this.#backlog.isBusy ? this.#backlog.add(event, messageToHeapBytes(event)) : void this.#onEvent(event);
   }
 
   #onEvent(given: BusEvent, id?: string): void | Promise<void> {

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
 import { message } from '../../features/broker/broker-fixture.js';
 import { subscribe, TenantSite } from './tenant-site.js';
 
@@ -47,6 +48,84 @@ describe('the rule of a tenant', () => {
       assert.deepEqual([device.take().length, reader.take().length], [200, 200]);
     });
   }
+
+  for (const [what, fields] of [
+    ['events', `where: ${costly}, to: /out`],
+    [
+      'events at the owners of their keys',
+      `each: '"one"', where: ${costly}, select: 'previous == -1 ? 0 : value', to: /out`,
+    ],
+  ]) {
+    it(`delays ${what} while its share is low, and keeps their order`, async () => {
+      const { plant, node } = await TenantSite.start({}, ['b', 'c']);
+      await plant.apply(`{ kind: rule, name: r, tenant: acme, from: /in/*, ${fields} }`);
+      await plant.pass(5000);
+      const got: number[] = [];
+      node.bus.subscribe('/$tenant/acme/out', ({ value }) => void got.push(Number(value)));
+      await plant.pass(500);
+      for (const n of numbers(120)) node.bus.publish(`/$tenant/acme/in/${n % 3}`, n);
+      await plant.pass(3000);
+      const inOrder = (list: number[]): number[][] => numbers(3).map((rest) => list.filter((n) => n % 3 === rest));
+      assert.deepEqual(inOrder(got), inOrder(numbers(120)));
+    });
+  }
+
+  describe('with little memory', () => {
+    let site: TenantSite;
+    const metrics = new ProcessMetrics();
+    const read = (name: string, label: string): number =>
+      Number(
+        new RegExp(`^scalebus_tenant_rule_${name}\\{(?=.*"small")(?=.*"${label}").*\\} (\\d+)`, 'm').exec(
+          metrics.toPrometheusText(),
+        )?.[1],
+      );
+    before(async () => {
+      site = await TenantSite.start({ metrics });
+      await site.plant.apply(
+        '{ kind: tenant, name: small, ruleBytesMax: 512KiB }',
+        '{ kind: rule, name: idle, tenant: small, from: /idle, to: /out }',
+      );
+    });
+
+    for (const [part, parts, what, fields] of [
+      ['keys', 2, 'windows', 'each: value.n, window: 1h, aggregate: { all: { last: value } }, to: /out'],
+      ['keys', 2, 'latest values', "with: { l: { latest: '/in/{n}' } }, where: 'false', to: /out"],
+      ['events', 8, 'events behind a delay', 'steps: [{ delay: 1h }]'],
+      [
+        'outputs',
+        8,
+        'outputs behind a delay',
+        'each: value.text.size(), where: previous != value, steps: [{ delay: 1h }]',
+      ],
+      [
+        'steps',
+        8,
+        'steps that wait',
+        `steps: [{ parallel: [${numbers(40)
+          .map(() => '{ delay: 1h }')
+          .join()}] }]`,
+      ],
+      ['repeats', 16, 'keys of every', 'key: value.n, every: 1h, to: /out'],
+    ] as const) {
+      it(`limits and counts its ${what}`, async () => {
+        const { plant, node } = site;
+        const before = read('overflows_total', part);
+        await plant.apply(`{ kind: rule, name: r, tenant: small, from: '/in/{n}', ${fields} }`);
+        await plant.pass(3000);
+        for (const n of numbers(300)) {
+          node.bus.publish(`/$tenant/small/in/${n}`, { n, text: 'x'.repeat(1000) });
+          if (n % 10 === 0) await plant.pass(50);
+        }
+        await plant.pass(1000);
+        const [bytes, bytesMax] = [read('bytes', part), (512 * 1024) / parts];
+        assert.ok(bytes > bytesMax / 2 && bytes < bytesMax * 1.1, `${bytes} of ${bytesMax} bytes`);
+        assert.ok(read('overflows_total', part) > (before || 0));
+        await plant.settle(node.resources.delete(['rule/tenant--small.r']));
+        await plant.pass(6000);
+        for (const one of ['keys', 'events', 'outputs', 'steps']) assert.equal(read('bytes', one), 0, one);
+      });
+    }
+  });
 
   it('starts without an error if it joins the latest values', async () => {
     const site = await TenantSite.start();

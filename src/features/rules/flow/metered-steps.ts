@@ -1,11 +1,17 @@
 import type { Budget } from '../../../expression/budget.js';
 import type { RuleValue } from '../api.js';
-import type { FlowPlan, StepPlan, StepWork } from './flow-plan.js';
+import { messageToHeapBytes } from '../share/heap-bytes.js';
+import { withShare } from '../share/shared-times.js';
+import { TenantShare } from '../share/tenant-share.js';
+import type { CreateNode, FlowPlan, StepPlan, StepWork } from './flow-plan.js';
 
 const actionSteps = 30;
 
 /** What it costs to report that a step has failed for an item. */
 const failureSteps = 200;
+
+/** The promises and the timer of a step that waits. */
+const waitBytes = 1000;
 
 /** Makes the actions of a tenant's rule pay, because `forEach` repeats also those that have no expression. */
 export function meterFlow(flow: FlowPlan, budget: Budget): FlowPlan {
@@ -21,11 +27,20 @@ export function meterFlow(flow: FlowPlan, budget: Budget): FlowPlan {
   return { ...flow, actions: meterList(flow.actions), onFailure: flow.onFailure && meterList(flow.onFailure) };
 }
 
+/** Makes a filter of a tenant's rule keep its keys in the memory of that tenant. */
+export function meterFilter(create: CreateNode, budget: Budget): CreateNode {
+  return (context) => create(withShare(context, TenantShare.of(budget)));
+}
+
 function meterAction(work: Exclude<StepWork, { steps: unknown }>, budget: Budget): StepWork {
+  const share = TenantShare.of(budget);
+  const { steps } = share;
   return {
     ...work,
     create: (context) => {
-      const node = work.create({ ...context, select: context.select && meterValue(context.select, budget) });
+      const node = work.create(
+        withShare({ ...context, select: context.select && meterValue(context.select, budget) }, share),
+      );
       return {
         kind: node.kind,
         handle: (message, output) => {
@@ -33,7 +48,14 @@ function meterAction(work: Exclude<StepWork, { steps: unknown }>, budget: Budget
           budget.weigh(message.headers);
           // Without `select` the action sends the value of the event, which no expression has paid for.
           if (context.select === undefined) budget.weigh(message.value);
-          return node.handle(message, output);
+          if (work.wait === 'none') return node.handle(message, output);
+          // A step that waits holds the event and the results of all steps before it.
+          const bytes = waitBytes + messageToHeapBytes(message);
+          if (!steps.hasRoom(bytes)) throw steps.refuse();
+          const running = node.handle(message, output);
+          if (running === undefined) return undefined;
+          steps.bytes += bytes;
+          return running.finally(() => (steps.bytes -= bytes));
         },
       };
     },

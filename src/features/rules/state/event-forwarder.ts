@@ -5,6 +5,7 @@ import { Pending } from '../../../core/pending.js';
 import type { RuleEvent } from '../machine/rule-effects.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { RuleMonitor } from '../rule-monitor.js';
+import type { TenantShare } from '../share/tenant-share.js';
 import { readList, type RuleRole, writeList } from './rule-role.js';
 
 /** What the forwarder needs. */
@@ -14,6 +15,7 @@ export interface ForwarderDeps {
   readonly codec: Codec;
   readonly monitor: RuleMonitor;
   readonly clockId: number;
+  readonly share?: TenantShare | undefined;
 }
 
 /** Longest wait of an event for the owner of its key. */
@@ -69,9 +71,9 @@ export class EventForwarder {
     const fields = [key, takenMs, topic, value, headers, source, captures];
     if (id !== undefined) fields.push(id);
     const bytes = writeList(this.#deps.codec, fields);
-    if (this.#bytes + bytes.length > waitingBytesMax) {
-      const error = new ClusterError('overloaded', 'too many events wait for the owners of their keys');
-      if (id !== undefined && bytes.length <= waitingBytesMax) return Promise.reject(error);
+    const error = this.#findRefusal(bytes.length);
+    if (error !== undefined) {
+      if (id !== undefined && this.#canFit(bytes.length)) return Promise.reject(error);
       this.#lose(1, error);
       return undefined;
     }
@@ -82,11 +84,11 @@ export class EventForwarder {
       batch = { writer: new ByteWriter(), count: 0, kept: undefined };
       line.batches.push(batch);
     }
-    this.#bytes -= batch.writer.length;
+    this.#count(-batch.writer.length);
     batch.writer.block(bytes);
     if (id === undefined) batch.count += 1;
     else batch.kept ??= new Pending();
-    this.#bytes += batch.writer.length;
+    this.#count(batch.writer.length);
     if (known === undefined) void this.#open(line);
     else if (line.openCount > 0 && !this.#isTimerSet) this.#sendSoon();
     return id === undefined ? undefined : batch.kept?.promise;
@@ -99,6 +101,17 @@ export class EventForwarder {
     if (line === undefined) return;
     this.#send(line);
     await line.lastCall;
+  }
+
+  #findRefusal(bytes: number): ClusterError | undefined {
+    const account = this.#deps.share?.events;
+    if (account?.hasRoom(bytes) === false) return account.refuse();
+    if (this.#bytes + bytes <= waitingBytesMax) return undefined;
+    return new ClusterError('overloaded', 'too many events wait for the owners of their keys');
+  }
+
+  #canFit(bytes: number): boolean {
+    return bytes <= Math.min(waitingBytesMax, this.#deps.share?.events.bytesMax ?? Infinity);
   }
 
   async #open(line: Line): Promise<void> {
@@ -126,15 +139,23 @@ export class EventForwarder {
     line.openCount += 1;
     try {
       const body = writeList(codec, ['events', clockId, writer.view()]);
-      await role.call({ key: line.key, body, repeat: true, ordered: true, timeoutMs: forwardMsMax });
-      kept?.resolve();
+      const answer = await role.call({ key: line.key, body, repeat: true, ordered: true, timeoutMs: forwardMsMax });
+      const [refusal] = kept === undefined ? [] : readList<[unknown]>(codec, answer);
+      // The owner has taken the events without an id all the same.
+      if (typeof refusal === 'string') kept?.reject(new ClusterError('overloaded', refusal));
+      else kept?.resolve();
     } catch (error) {
       kept?.reject(error);
       this.#lose(count, error);
     }
-    this.#bytes -= writer.length;
+    this.#count(-writer.length);
     line.openCount -= 1;
     if (line.openCount === 0) this.#send(line);
+  }
+
+  #count(bytes: number): void {
+    this.#bytes += bytes;
+    if (this.#deps.share !== undefined) this.#deps.share.events.bytes += bytes;
   }
 
   #lose(count: number, error: unknown): void {

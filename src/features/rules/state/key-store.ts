@@ -9,6 +9,8 @@ import { WakeList } from '../machine/wake-list.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { RecordSide } from '../../../state/placement/api.js';
 import type { RuleMonitor } from '../rule-monitor.js';
+import { KeyMemory } from '../share/key-memory.js';
+import type { TenantShare } from '../share/tenant-share.js';
 import type { OwnedSlot } from './owned-slot.js';
 import type { RuleCluster } from './rule-host.js';
 import { isStateKey, type RuleRole, type SlotChange } from './rule-role.js';
@@ -21,6 +23,7 @@ export interface KeyStoreDeps {
   readonly codec: Codec;
   readonly monitor: RuleMonitor;
   readonly keysMax: number;
+  readonly share?: TenantShare | undefined;
 }
 
 /** A search for idle keys reads all records. After one that found few, the next waits for this time. */
@@ -35,6 +38,8 @@ export class KeyStore {
   size: number = 0;
   /** Keys that are decoded. */
   changedCount: number = 0;
+  /** Only the rule of a tenant has it. */
+  readonly memory: KeyMemory | undefined;
   readonly #deps: KeyStoreDeps;
   /** The key that was unused for longest is the last. */
   readonly #idle: { readonly slot: OwnedSlot; readonly key: string; readonly usedMs: number }[] = [];
@@ -45,6 +50,7 @@ export class KeyStore {
   constructor(deps: KeyStoreDeps, machine: RuleMachine) {
     this.#deps = deps;
     this.machine = machine;
+    this.memory = deps.share && new KeyMemory(deps.share);
   }
 
   /** After a change the state MUST be given to `save`. */
@@ -57,6 +63,7 @@ export class KeyStore {
 
   /** Finds a key, or makes room for it. Throws `overloaded`. */
   open(slot: OwnedSlot, key: string, nowMs: number): KeyState {
+    if (this.memory !== undefined) this.#makeRoom(this.memory, slot, key, nowMs);
     const known = this.find(slot, key);
     if (known !== undefined) return known;
     const { keysMax } = this.#deps;
@@ -80,6 +87,8 @@ export class KeyStore {
     const isKept = !state.isBlank;
     if (isKept !== state.isStored) this.#count(slot, isKept ? 1 : -1);
     else if (!isKept) return;
+    if (isKept !== state.isStored) this.memory?.set(slot, key, isKept ? 0 : undefined);
+    if (this.memory !== undefined && !slot.changed.has(key)) this.memory.onDecoded(slot, key);
     state.isStored = isKept;
     const { size } = slot.changed;
     this.changedCount += slot.changed.set(key, state).size - size;
@@ -91,6 +100,7 @@ export class KeyStore {
     if (readRecordHead(record).shape !== this.machine.plan.shape) this.#deps.monitor.reset(1);
     state.wakeMs = undefined;
     this.#count(slot, 1);
+    this.memory?.set(slot, key, record.length);
     this.save(slot, state);
   }
 
@@ -106,9 +116,12 @@ export class KeyStore {
   takeChanges(slot: OwnedSlot): SlotChange[] {
     const { changed, changes } = slot;
     slot.changes = [];
+    this.memory?.onWritten(slot);
     if (changed.size === 0) return changes;
     for (const state of changed.values()) {
-      changes.push({ key: state.key, value: state.isStored ? this.#encode(state) : undefined });
+      const value = state.isStored ? this.#encode(state) : undefined;
+      changes.push({ key: state.key, value });
+      this.memory?.set(slot, state.key, value?.length);
     }
     this.changedCount -= changed.size;
     slot.changed = new Map();
@@ -130,6 +143,7 @@ export class KeyStore {
     this.changedCount -= slot.changed.size;
     slot.changed.clear();
     slot.alarms.clear();
+    this.memory?.unload(slot);
     if (this.size === 0) this.wakes = new WakeList();
   }
 
@@ -160,6 +174,10 @@ export class KeyStore {
   #count(slot: OwnedSlot, change: number): void {
     slot.keyCount += change;
     this.size += change;
+  }
+
+  #makeRoom(memory: KeyMemory, slot: OwnedSlot, key: string, nowMs: number): void {
+    memory.checkRoom(!memory.has(slot, key), () => this.#forgetOne(nowMs));
   }
 
   #forgetOne(nowMs: number): boolean {

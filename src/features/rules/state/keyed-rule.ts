@@ -1,6 +1,6 @@
 import { must } from '../../../core/assert.js';
 import { after } from '../../../core/clock.js';
-import { ClusterError, readField } from '../../../core/errors.js';
+import { ClusterError, errorText, readField, withoutCode } from '../../../core/errors.js';
 import { sleep } from '../../../core/time/waiting.js';
 import { KeyState } from '../machine/key-state.js';
 import type { RuleEvent } from '../machine/rule-effects.js';
@@ -8,6 +8,8 @@ import { type RulePlan, singleKey } from '../machine/rule-plan.js';
 import type { CallResult, OwnedCall, PlacementRole } from '../../../state/placement/api.js';
 import type { Alarm, AlarmRequest, RuleKeyInfo } from '../api/rule-state.js';
 import { findFillMax } from '../rule-hops.js';
+import { Backlog } from '../share/backlog.js';
+import { messageToHeapBytes } from '../share/heap-bytes.js';
 import { EventForwarder, type ForwardedEvent, forwardMsMax, readEvents } from './event-forwarder.js';
 import { OwnedSlot } from './owned-slot.js';
 import { isOfOtherProduct } from './removed-devices.js';
@@ -51,12 +53,14 @@ export class KeyedRule {
   readonly #slots = new Map<number, OwnedSlot>();
   readonly #role: RuleRole;
   readonly #forwarder: EventForwarder;
+  /** For the rule of a tenant: the events that have reached this node as the owner of their keys. */
+  readonly #backlog: Backlog<ForwardedEvent> | undefined;
   readonly #keepsEvents: boolean;
   /** Slots that ended without a handover. */
   #lostCount = 0;
 
   constructor(deps: KeyedRuleDeps, plan: RulePlan, { keepsEvents = false, ...given }: KeyedRole) {
-    const { cluster } = deps;
+    const { cluster, share } = deps;
     const { name } = given;
     this.#deps = deps;
     this.#keepsEvents = keepsEvents;
@@ -70,6 +74,8 @@ export class KeyedRule {
           };
     this.state = new RuleState({ ...deps, placed: this.#role.placed, slots: this.#slots }, plan);
     this.#forwarder = new EventForwarder({ ...deps, role: this.#role, clockId: cluster?.clockId ?? 0 });
+    const mayRun = (): boolean => share?.budget.isLowFor('work') !== true && this.state.store.memory?.isHeavy !== true;
+    this.#backlog = share && new Backlog({ ...deps, share, mayRun, run: (taken) => this.#takeDelayed(taken) });
   }
 
   /** Active alarms on this node. */
@@ -103,7 +109,8 @@ export class KeyedRule {
     if (id !== undefined || slot === undefined || this.#forwarder.isBusy(index) || !placed.isServing(index)) {
       return this.#forwarder.add(index, taken);
     }
-    state.take(slot, taken);
+    if (this.#backlog !== undefined && this.#backlog.size > 0) this.#backlog.add(taken, messageToHeapBytes(event));
+    else state.take(slot, taken);
     state.writeIfMany();
     return undefined;
   }
@@ -168,9 +175,10 @@ export class KeyedRule {
     const { clock } = this.#deps;
     const { state } = this;
     const untilMs = after(clock.now(), drainMs);
-    while ((!this.#forwarder.isIdle || state.outbox.size > 0) && clock.now() < untilMs) {
+    while ((!this.#forwarder.isIdle || state.outbox.size + (this.#backlog?.size ?? 0) > 0) && clock.now() < untilMs) {
       await sleep(clock, 10);
     }
+    this.#backlog?.drop();
     state.outbox.stop();
     state.time.stop();
     for (const index of this.#slots.keys()) this.#flush(index);
@@ -181,6 +189,7 @@ export class KeyedRule {
 
   /** Deletes all that this node has of the rule. */
   erase(): Promise<void> {
+    this.#backlog?.drop();
     this.state.outbox.stop();
     this.state.time.stop();
     return this.#role.placed.erase();
@@ -255,46 +264,84 @@ export class KeyedRule {
     return state.alarm;
   }
 
-  /** An event keeps the time at which the first node took it, also if it has waited for a new owner. */
-  #takeForwarded(slot: OwnedSlot, clockId: number, bytes: Uint8Array): void {
-    const { codec, cluster } = this.#deps;
+  /**
+   * An event keeps the time at which the first node took it, also if it has waited for a new owner. Returns why it has refused events with an id.
+   * Their senders repeat them, so a busy rule drops none. Nobody repeats the other events, so it takes these in any case.
+   */
+  #takeForwarded(slot: OwnedSlot, clockId: number, bytes: Uint8Array): string | undefined {
+    const { codec, cluster, share } = this.#deps;
     const nowMs = this.state.time.now();
     const aheadMs = cluster?.aheadOf(clockId) ?? 0;
     const events = readEvents(codec, bytes);
     const kept = events.filter(({ id }) => id !== undefined);
-    // Their senders repeat these events, so a full rule refuses them and drops none.
-    if (kept.length > 0) {
-      this.state.checkRoom(Math.max(...kept.map(({ event }) => findFillMax(event.headers))));
-      this.#deps.budget?.checkRoom('work');
-    }
-    for (const { key, takenMs, event, id } of this.#dropRepeated(slot, events, nowMs)) {
-      const ageMs = nowMs - takenMs - aheadMs;
-      if (this.#keepsEvents && id !== undefined) this.state.keep(slot, { ...event, id });
-      else {
-        this.state.take(slot, { key, event, id, takenMs: ageMs < 0 || ageMs > forwardMsMax ? nowMs : nowMs - ageMs });
+    const fillMax = Math.max(...kept.map(({ event }) => findFillMax(event.headers)));
+    const isStored = this.#findStored(slot);
+    const ids = new Set<string>();
+    let refusal: string | undefined;
+    for (const { key, event, id, takenMs } of events) {
+      if (id !== undefined) {
+        if (ids.has(id) || isStored(id)) continue;
+        // The share of a tenant can run low within one call.
+        if (ids.size === 0 || share !== undefined) refusal ??= this.#findRefusal(fillMax);
+        if (refusal !== undefined) continue;
+        ids.add(id);
       }
+      const ageMs = nowMs - takenMs - aheadMs;
+      this.#takeOne(slot, { key, event, id, takenMs: ageMs < 0 || ageMs > forwardMsMax ? nowMs : nowMs - ageMs });
+    }
+    this.#remember(slot, [...ids], events);
+    return refusal;
+  }
+
+  #takeOne(slot: OwnedSlot, taken: ForwardedEvent): void {
+    const { event, id } = taken;
+    if (id === undefined && this.#backlog?.isBusy === true) this.#backlog.add(taken, messageToHeapBytes(event));
+    else if (this.#keepsEvents && id !== undefined) this.state.keep(slot, { ...event, id });
+    else this.state.take(slot, taken);
+  }
+
+  /** The ids go into the same write as the effects of their events. */
+  #remember(slot: OwnedSlot, ids: readonly string[], [first]: readonly ForwardedEvent[]): void {
+    if (ids.length === 0) return;
+    const { codec, share } = this.#deps;
+    const idsMax = first?.key === singleKey ? singleIdsMax : slotIdsMax;
+    slot.changes.push(...(slot.seen ??= new SeenIds(share?.ids)).add(codec, ids, this.state.time.now(), idsMax));
+  }
+
+  #findRefusal(fillMax: number): string | undefined {
+    try {
+      this.state.checkRoom(fillMax);
+      this.#deps.share?.budget.checkRoom('work');
+      return this.state.store.memory?.isHeavy === true ? 'the keys of the rule wait for their write' : undefined;
+    } catch (error) {
+      if (readField(error, 'code') !== 'overloaded') throw error;
+      this.#deps.monitor.report(error);
+      return withoutCode(errorText(error));
     }
   }
 
-  /** The ids of the other events go into the same write as their effects. */
-  #dropRepeated(slot: OwnedSlot, events: readonly ForwardedEvent[], nowMs: number): readonly ForwardedEvent[] {
-    const ids = new Set<string>();
+  /** Says whether the event with an id has had its effect already. */
+  #findStored(slot: OwnedSlot): (id: string) => boolean {
     let stored: ReadonlySet<string> | undefined;
-    const isNew = ({ id }: ForwardedEvent): boolean => {
-      if (id === undefined) return true;
+    return (id) => {
       const record = slot.seen?.findRecord(id);
-      if (record !== undefined) {
-        // If placement has refused that write, the effect of the event is gone too.
-        stored ??= new Set(Array.from(this.#role.placed.records(slot.index), ([name]) => name));
-        if (stored.has(record)) return false;
-      }
-      return ids.size < ids.add(id).size;
+      if (record === undefined) return false;
+      // If placement has refused that write, the effect of the event is gone too.
+      stored ??= new Set(Array.from(this.#role.placed.records(slot.index), ([name]) => name));
+      return stored.has(record);
     };
-    const fresh = events.filter(isNew);
-    if (ids.size === 0) return fresh;
-    const idsMax = fresh[0]?.key === singleKey ? singleIdsMax : slotIdsMax;
-    slot.changes.push(...(slot.seen ??= new SeenIds()).add(this.#deps.codec, [...ids], nowMs, idsMax));
-    return fresh;
+  }
+
+  /** An event that has waited for the steps of its tenant counts at the present time, because the timers of its key have gone on. */
+  #takeDelayed({ key, event }: ForwardedEvent): void {
+    const { state } = this;
+    const { placed } = this.#role;
+    const index = placed.slotOf(key);
+    const slot = state.slot(index);
+    const taken = { key, event, takenMs: state.time.now(), id: undefined };
+    if (slot === undefined || !placed.isServing(index)) return void this.#forwarder.add(index, taken);
+    state.take(slot, taken);
+    return state.writeIfMany();
   }
 }
 

@@ -1,6 +1,8 @@
 import { ClusterError } from '../../../core/errors.js';
 import { valueBytesMax, weigh } from '../machine/key-state.js';
 import type { Codec } from '../../../io/codec/api.js';
+import { toHeapBytes } from '../share/heap-bytes.js';
+import type { MemoryAccount } from '../share/tenant-share.js';
 import type { OwnedSlot } from './owned-slot.js';
 import { isPartialReport, joinReports } from './partial-reports.js';
 import { latestMark, readList, type SlotChange, writeList } from './rule-role.js';
@@ -17,19 +19,27 @@ export class LatestValues {
   readonly #values = new Map<string, unknown>();
   /** One iterator for all removals: a new one would walk over the removed entries each time. */
   #oldest: Iterator<string, undefined> | undefined;
+  readonly #account: MemoryAccount | undefined;
 
-  constructor(codec: Codec) {
+  /** With the account of a tenant it refuses a value for which that has no room. */
+  constructor(codec: Codec, account?: MemoryAccount) {
     this.#codec = codec;
+    this.#account = account;
+  }
+
+  /** The rule no longer uses the values. */
+  release(): void {
+    if (this.#account !== undefined) for (const topic of this.#values.keys()) this.#delete(topic);
   }
 
   get(topic: string): unknown {
     return this.#values.get(topic);
   }
 
-  /** Returns the topic that had to make room. Throws `too-large`. */
+  /** Returns the topic that had to make room. Throws `too-large` or `overloaded`. */
   set(topic: string, given: unknown): string | undefined {
     const earlier = this.#values.get(topic);
-    this.#values.delete(topic);
+    this.#delete(topic);
     if (weigh(given) > valueBytesMax) {
       throw new ClusterError(
         'too-large',
@@ -39,18 +49,19 @@ export class LatestValues {
     const value = joinReports(topic, earlier, given);
     if (value !== given && weigh(value) > valueBytesMax) {
       // Fields with ever new names must not end the value.
-      this.#values.set(topic, given);
+      this.#put(topic, given);
       throw new ClusterError(
         'too-large',
         `latest holds at most ${valueBytesMax} bytes, so ${topic} has lost its earlier fields`,
       );
     }
-    if (this.#values.set(topic, value ?? null).size <= topicsMax) {
+    this.#put(topic, value ?? null);
+    if (this.#values.size <= topicsMax) {
       this.#oldest = undefined;
       return undefined;
     }
     const { value: oldest = '' } = (this.#oldest ??= this.#values.keys()).next();
-    this.#values.delete(oldest);
+    this.#delete(oldest);
     return oldest;
   }
 
@@ -65,9 +76,29 @@ export class LatestValues {
     const heard = this.#values.get(topic);
     if (isPartialReport(topic, heard)) {
       const value = joinReports(topic, readList(this.#codec, record)[0], heard);
-      if (weigh(value) <= valueBytesMax) this.#values.set(topic, value);
+      if (weigh(value) <= valueBytesMax) this.#put(topic, value);
     }
     if (this.#values.has(topic) || this.#values.size >= topicsMax) slot?.changes.push(this.toChange(topic));
-    else this.#values.set(topic, readList(this.#codec, record)[0]);
+    else this.#put(topic, readList(this.#codec, record)[0]);
   }
+
+  #put(topic: string, value: unknown): void {
+    const account = this.#account;
+    if (account !== undefined) {
+      const bytes = toBytes(topic, value) - toBytes(topic, this.#values.get(topic));
+      if (!account.hasRoom(bytes)) throw account.refuse();
+      account.bytes += bytes;
+    }
+    this.#values.set(topic, value);
+  }
+
+  #delete(topic: string): void {
+    if (this.#account !== undefined) this.#account.bytes -= toBytes(topic, this.#values.get(topic));
+    this.#values.delete(topic);
+  }
+}
+
+/** The value and its record. */
+function toBytes(topic: string, value: unknown): number {
+  return value === undefined ? 0 : 300 + 4 * topic.length + toHeapBytes(value) + weigh(value);
 }

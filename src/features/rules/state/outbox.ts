@@ -1,9 +1,11 @@
 import { BoundedQueue } from '../../../core/collections/bounded-queue.js';
 import { after, type Clock } from '../../../core/clock.js';
-import { type Budget, shareRetryMs } from '../../../expression/budget.js';
+import { shareRetryMs } from '../../../expression/budget.js';
 import type { KeyOutput } from '../machine/rule-effects.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { KeptOutputs } from '../kept-outputs.js';
+import { messageToHeapBytes } from '../share/heap-bytes.js';
+import type { TenantShare } from '../share/tenant-share.js';
 import type { OwnedSlot, PendingOutput } from './owned-slot.js';
 import { outputMark, readList, writeList } from './rule-role.js';
 
@@ -12,7 +14,7 @@ export interface OutboxDeps {
   readonly clock: Clock;
   readonly codec: Codec;
   /** The share of a tenant. Outputs and timers wait while it is low. */
-  readonly budget?: Budget | undefined;
+  readonly share?: TenantShare | undefined;
   readonly concurrencyMax: number;
   /** Runs the actions. It never throws or rejects. */
   run(output: KeyOutput): Promise<void> | undefined;
@@ -56,13 +58,15 @@ export class Outbox {
     const number = slot.outputCount;
     const value = writeList(this.#deps.codec, [key, number, output]);
     slot.changes.push({ key: outputMark + output.id, value });
-    this.#hold({ slot, key, number, output, bytes: value.length, hasEnded: false, isFirst: false, next: undefined });
+    const bytes = this.#weigh(output, value);
+    this.#hold({ slot, key, number, output, bytes, hasEnded: false, isFirst: false, next: undefined });
   }
 
   /** Takes the record of an earlier owner. */
   adopt(slot: OwnedSlot, record: Uint8Array): void {
     const [key, number, output] = readList<[string, number, KeyOutput]>(this.#deps.codec, record);
-    this.#hold({ slot, key, number, output, bytes: record.length, hasEnded: false, isFirst: false, next: undefined });
+    const bytes = this.#weigh(output, record);
+    this.#hold({ slot, key, number, output, bytes, hasEnded: false, isFirst: false, next: undefined });
   }
 
   confirmed(outputs: readonly PendingOutput[]): void {
@@ -86,7 +90,7 @@ export class Outbox {
 
   released(slot: OwnedSlot): void {
     this.#size -= slot.pending.size;
-    for (const { bytes } of slot.pending) this.#bytes -= bytes;
+    for (const { bytes } of slot.pending) this.#count(-bytes);
     slot.pending.clear();
   }
 
@@ -101,12 +105,26 @@ export class Outbox {
     slot.unconfirmed.push(pending);
     slot.pending.add(pending);
     this.#size += 1;
-    this.#bytes += pending.bytes;
+    this.#count(pending.bytes);
+  }
+
+  #weigh(output: KeyOutput, record: Uint8Array): number {
+    return record.length + (this.#deps.share === undefined ? 0 : messageToHeapBytes(output));
+  }
+
+  #count(bytes: number): void {
+    this.#bytes += bytes;
+    if (this.#deps.share !== undefined) this.#deps.share.outputs.bytes += bytes;
+  }
+
+  #mustWait(): boolean {
+    const { share } = this.#deps;
+    return share !== undefined && (share.budget.isLowFor('work') || (this.#runningCount > 0 && share.hasBusySteps));
   }
 
   #runNext(): void {
     while (this.#runningCount < this.#deps.concurrencyMax && !this.#isStopped) {
-      if (this.#queue.size > 0 && this.#deps.budget?.isLowFor('work') === true) return this.#runLater();
+      if (this.#queue.size > 0 && this.#mustWait()) return this.#runLater();
       const pending = this.#queue.shift();
       if (pending === undefined) return;
       if (pending.slot.phase === 'released') continue;
@@ -149,7 +167,7 @@ export class Outbox {
     for (; pending?.hasEnded === true; pending = pending.next) {
       slot.pending.delete(pending);
       this.#size -= 1;
-      this.#bytes -= pending.bytes;
+      this.#count(-pending.bytes);
       this.#finished.push(pending);
     }
     if (pending === undefined) slot.lastOutputs.delete(key);

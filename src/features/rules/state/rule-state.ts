@@ -5,6 +5,7 @@ import type { KeyState } from '../machine/key-state.js';
 import type { KeyOutput, RuleEffects } from '../machine/rule-effects.js';
 import { RuleMachine } from '../machine/rule-machine.js';
 import { type RulePlan, singleKey } from '../machine/rule-plan.js';
+import { messageToHeapBytes } from '../share/heap-bytes.js';
 import type { ForwardedEvent } from './event-forwarder.js';
 import { KeyStore, type KeyStoreDeps } from './key-store.js';
 import { Outbox, type OutboxDeps } from './outbox.js';
@@ -15,8 +16,7 @@ import { RuleTime } from './rule-time.js';
 import { SeenIds } from './seen-ids.js';
 
 /** What the state of a rule needs. */
-export interface RuleStateDeps
-  extends KeyStoreDeps, Pick<OutboxDeps, 'run' | 'createOutputs' | 'concurrencyMax' | 'budget'> {
+export interface RuleStateDeps extends KeyStoreDeps, Pick<OutboxDeps, 'run' | 'createOutputs' | 'concurrencyMax'> {
   readonly clock: Clock;
   joins(): RuleJoins;
 }
@@ -69,6 +69,8 @@ export class RuleState {
 
   /** Throws `overloaded` if the outputs that wait fill this part of their limit. */
   checkRoom(fillMax: number): void {
+    const outputs = this.#deps.share?.outputs;
+    if (outputs !== undefined && outputs.fill >= fillMax) throw outputs.refuse();
     if (this.outbox.fill < fillMax) return;
     throw new ClusterError('overloaded', `${this.outbox.size} outputs wait for the actions of the rule`);
   }
@@ -81,6 +83,7 @@ export class RuleState {
     try {
       if (id === undefined) this.checkRoom(1);
       state = store.open(slot, key, takenMs);
+      store.memory?.hold(slot, messageToHeapBytes(event));
       const outcome = store.machine.take(state, event, Math.max(takenMs, Math.min(state.usedMs, takenMs + 60_000)));
       monitor.ended(outcome, outcome === 'out' ? (this.#lastOutput ?? event) : event);
     } catch (error) {
@@ -104,7 +107,7 @@ export class RuleState {
 
   /** Limits the memory of a burst. */
   writeIfMany(): void {
-    if (this.store.changedCount >= changedMax) this.writeAll();
+    if (this.store.changedCount >= changedMax || this.store.memory?.isHeavy === true) this.writeAll();
   }
 
   writeAll(): void {
@@ -113,6 +116,7 @@ export class RuleState {
 
   /** Gives the changes of a slot to placement, and runs the actions when the copy has them. */
   write(slot: OwnedSlot): void {
+    this.store.memory?.onWritten(slot);
     if (slot.changed.size + slot.changes.length + slot.unconfirmed.length === 0) return;
     const outputs = slot.unconfirmed.splice(0);
     const writes = splitChanges(this.store.takeChanges(slot)).map((part) =>
@@ -146,6 +150,7 @@ export class RuleState {
     slot.phase = 'released';
     this.store.unload(slot);
     this.outbox.released(slot);
+    slot.seen?.release();
   }
 
   /** Reads all keys again: for another version of the rule, or with timers that end later by `shiftMs`. */
@@ -195,7 +200,7 @@ export class RuleState {
         else if (key.startsWith(outputMark)) {
           if (isNew) this.outbox.adopt(slot, record);
         } else if (key.startsWith(seenMark)) {
-          if (isNew) (slot.seen ??= new SeenIds()).adopt(codec, record);
+          if (isNew) (slot.seen ??= new SeenIds(this.#deps.share?.ids)).adopt(codec, record);
         } else if (latest === undefined) slot.changes.push({ key, value: undefined });
         else latest.adopt(slot, key, record);
       } catch (error) {
@@ -275,7 +280,7 @@ export class RuleState {
 
   #wakeKey(key: string, nowMs: number): void {
     const { store } = this;
-    const { placed, slots } = this.#deps;
+    const { placed, slots, share } = this.#deps;
     const slot = slots.get(placed.slotOf(key));
     if (slot?.phase !== 'loaded') return;
     if (!placed.isServing(slot.index)) {
@@ -284,13 +289,16 @@ export class RuleState {
       return void store.wakes.add(key, nowMs + quietMs / 2);
     }
     if (nowMs < slot.quietUntilMs) return void store.wakes.add(key, slot.quietUntilMs);
-    if (this.#deps.budget?.isLowFor('work') === true) return void store.wakes.add(key, nowMs + shareRetryMs);
+    if (share !== undefined && (share.budget.isLowFor('work') || share.outputs.fill >= 0.5)) {
+      return void store.wakes.add(key, nowMs + shareRetryMs);
+    }
     const state = store.find(slot, key);
     if (state?.wakeMs === undefined || state.wakeMs > nowMs) return;
     state.wakeMs = undefined;
     store.machine.advance(state, nowMs);
     store.save(slot, state);
     this.#writeMs = Math.min(this.#writeMs, nowMs + writeAfterMs);
+    if (store.memory?.isHeavy === true) this.writeAll();
   }
 
   /** Timers use half of the outbox at most, so that events still fit. */

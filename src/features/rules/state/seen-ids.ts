@@ -1,8 +1,12 @@
 import type { Codec } from '../../../io/codec/api.js';
+import type { MemoryAccount } from '../share/tenant-share.js';
 import { readList, seenMark, type SlotChange, writeList } from './rule-role.js';
 
 /** A device sends a report again within this time. */
 const keepMs = 600_000;
+
+/** What an id or a batch takes beside its text. */
+const idBytes = 80;
 
 /** The ids of one call. */
 interface Batch {
@@ -18,6 +22,17 @@ export class SeenIds {
   readonly #batches: Batch[] = [];
   #isSorted = true;
   #next = 0;
+  readonly #account: MemoryAccount | undefined;
+
+  /** With the account of a tenant it forgets old ids while that is full. */
+  constructor(account?: MemoryAccount) {
+    this.#account = account;
+  }
+
+  /** The slot has left this node. */
+  release(): void {
+    for (const batch of this.#batches.splice(0)) this.#count(batch, -1);
+  }
 
   /** The key of the record that names an id. */
   findRecord(id: string): string | undefined {
@@ -38,8 +53,12 @@ export class SeenIds {
     this.#isSorted = true;
     const changes: SlotChange[] = [];
     for (let [old] = this.#batches; old !== undefined; [old] = this.#batches) {
-      if (this.#numbers.size <= idsMax && atMs - old.atMs <= keepMs) break;
+      if (this.#numbers.size <= idsMax && atMs - old.atMs <= keepMs) {
+        if (this.#account === undefined || this.#account.fill < 1) break;
+        this.#account.overCount += old.ids.length;
+      }
       this.#batches.shift();
+      this.#count(old, -1);
       for (const id of old.ids) if (this.#numbers.get(id) === old.number) this.#numbers.delete(id);
       changes.push({ key: seenMark + old.number, value: undefined });
     }
@@ -49,7 +68,13 @@ export class SeenIds {
     return changes;
   }
 
+  #count({ ids }: Batch, sign: 1 | -1): void {
+    if (this.#account === undefined) return;
+    this.#account.bytes += sign * ids.reduce((bytes, id) => bytes + idBytes + 2 * id.length, idBytes);
+  }
+
   #hold(batch: Batch): void {
+    this.#count(batch, 1);
     this.#batches.push(batch);
     this.#next = Math.max(this.#next, batch.number + 1);
     for (const id of batch.ids) this.#numbers.set(id, batch.number);

@@ -1,15 +1,18 @@
 import type { Clock } from '../../../core/clock.js';
-import { KeyLimit } from '../../../core/time/rate-limit.js';
+import { KeyLimit, type KeyTimes } from '../../../core/time/rate-limit.js';
 import type { RuleCounters, RuleMessage, RuleNode, RuleStep } from '../api.js';
 import type { FileField } from '../fields/file-field.js';
 import { actionFields } from '../options.js';
+import { createTimes } from '../share/shared-times.js';
 
 /** `every`: in that time at most one message of each key goes on. The key is the rule's `key`, or else the topic. */
 export const everyMs: RuleStep<number> = {
   role: 'filter',
   read: (field: FileField) => field.read(actionFields.everyMs),
-  compile: (periodMs, { clock, counters, key = topicOf }) =>
-    new Throttle(clock, { periodMs, key, keysMax: throttleKeysMax }, counters),
+  compile: (periodMs, context) => {
+    const { clock, counters, key = topicOf } = context;
+    return new Throttle(clock, { periodMs, key, keysMax: createTimes(context, throttleKeysMax) }, counters);
+  },
 };
 
 /** Keys that a throttle remembers: enough for the devices of one node. */
@@ -21,8 +24,8 @@ export interface ThrottleOptions {
   readonly periodMs: number;
   /** What is throttled separately, for example each device. */
   readonly key: (message: RuleMessage) => string;
-  /** Keys that are remembered. Beyond it the oldest key is forgotten and may pass too early. */
-  readonly keysMax: number;
+  /** Keys that are remembered, or a table that limits them. Beyond it the oldest key is forgotten and may pass too early. */
+  readonly keysMax: number | KeyTimes;
 }
 
 /** Passes one message of each key in a period and drops the others. Its memory does not move to another node. */

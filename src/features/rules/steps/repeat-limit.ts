@@ -1,7 +1,8 @@
-import { BoundedMap } from '../../../core/collections/bounded-map.js';
 import { hashText } from '../../../core/hash.js';
+import type { KeyTimes } from '../../../core/time/rate-limit.js';
 import type { RuleServices } from '../api/rule-services.js';
 import type { RuleContext } from '../api.js';
+import { createTimes } from '../share/shared-times.js';
 import { servicesOf } from './step-parts.js';
 
 /** The shared map that has, for each rule, step and key, the time of the last message. */
@@ -19,11 +20,12 @@ export class RepeatLimit {
   readonly #periodMs: number;
   readonly #shared: ReturnType<RuleServices['map']>;
   /** By the monotonic clock; infinite while a message is on its way. */
-  readonly #closedUntil = new BoundedMap<string, number>(keysMax);
+  readonly #closedUntil: KeyTimes;
 
   constructor(context: RuleContext, periodMs: number) {
     this.#context = context;
     this.#periodMs = periodMs;
+    this.#closedUntil = createTimes(context, keysMax);
     this.#shared = servicesOf(context).map(repeatLimitMap);
   }
 

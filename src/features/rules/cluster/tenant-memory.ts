@@ -1,0 +1,63 @@
+import { usualRuleBytes } from '../../../cluster/access/tenant.js';
+import { LimitedLog } from '../../../core/limited-log.js';
+import { Budget } from '../../../expression/budget.js';
+import type { HostNode } from '../../../host/host-node.js';
+import { perNode } from '../../../host/host-of.js';
+import { CounterMetrics, type CounterReading } from '../../../io/metrics/counter-metrics.js';
+import { TenantShare } from '../share/tenant-share.js';
+
+interface Watch {
+  readonly metrics: CounterMetrics;
+  ruleCount: number;
+}
+
+const watchesOf = perNode('memory of the rules of tenants', () => new Map<string, Watch>());
+
+/** Gives the rules of a tenant their limit, and reports their memory until each caller has called the result. */
+export function limitTenantMemory(node: HostNode, tenant: string): () => void {
+  const watches = watchesOf(node);
+  const watch = watches.get(tenant) ?? { metrics: startWatch(node, tenant), ruleCount: 0 };
+  watches.set(tenant, watch);
+  watch.ruleCount += 1;
+  return () => {
+    watch.ruleCount -= 1;
+    if (watch.ruleCount > 0) return;
+    watches.delete(tenant);
+    watch.metrics.stop();
+  };
+}
+
+function startWatch({ parts }: HostNode, tenant: string): CounterMetrics {
+  const share = TenantShare.of(Budget.of(parts.clock, tenant));
+  share.findBytesMax = () => parts.access.findTenant(tenant)?.ruleBytesMax ?? usualRuleBytes;
+  // The metrics still have the counts of the tenant's earlier rules.
+  for (const account of share.accounts) account.overCount = 0;
+  const log = new LimitedLog(parts.logger, parts.clock, 1);
+  const told = new Map<string, number>();
+  return new CounterMetrics(parts, () => {
+    for (const { part, overCount } of share.accounts) {
+      if (overCount === (told.get(part) ?? 0)) continue;
+      told.set(part, overCount);
+      log.warn('the rules of a tenant have no memory left: raise its ruleBytesMax', { tenant, part });
+    }
+    return toReadings(share, tenant);
+  });
+}
+
+function toReadings({ accounts }: TenantShare, tenant: string): CounterReading[] {
+  const help = 'Memory of the rules of a tenant at this node, by part';
+  return [
+    ...accounts.map(({ part, bytes }) => ({
+      name: 'scalebus_tenant_rule_bytes',
+      help,
+      labels: { tenant, part },
+      value: bytes,
+    })),
+    {
+      name: 'scalebus_tenant_rule_overflows_total',
+      help: 'What the rules of a tenant have refused or forgotten for lack of memory, by part',
+      labels: { tenant },
+      events: Object.fromEntries(accounts.map(({ part, overCount }) => [part, overCount])),
+    },
+  ];
+}

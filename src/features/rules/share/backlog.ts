@@ -1,0 +1,107 @@
+import { after, type Clock } from '../../../core/clock.js';
+import { BoundedQueue } from '../../../core/collections/bounded-queue.js';
+import { sleep } from '../../../core/time/waiting.js';
+import type { RuleMonitor } from '../rule-monitor.js';
+import type { TenantShare } from './tenant-share.js';
+
+/** What a backlog needs. */
+export interface BacklogDeps<Item> {
+  readonly clock: Clock;
+  readonly share: TenantShare;
+  readonly monitor: RuleMonitor;
+  /** Says whether the next item can run now. */
+  mayRun(): boolean;
+  /** It never throws. */
+  run(item: Item): void;
+}
+
+interface Line {
+  readonly size: number;
+  runOne(): boolean;
+}
+
+/** In this time fewer steps come back than a share can hold, so none are wasted. */
+const retryMs = 20;
+
+/** Items in one turn of the event loop. An event can be too cheap for the budget to end the turn. */
+const turnItemsMax = 5000;
+
+/** The backlogs of each tenant that have items, in the order of their turns. */
+const waitingLines = new WeakMap<TenantShare, Set<Line>>();
+
+/** The events of one rule that wait for the steps of their tenant, in order. The rules of a tenant take turns. */
+export class Backlog<Item> implements Line {
+  readonly #deps: BacklogDeps<Item>;
+  readonly #queue = new BoundedQueue<readonly [item: Item, bytes: number]>(2 ** 30);
+
+  constructor(deps: BacklogDeps<Item>) {
+    this.#deps = deps;
+  }
+
+  get size(): number {
+    return this.#queue.size;
+  }
+
+  /** True if a new item must be given to `add`. */
+  get isBusy(): boolean {
+    return this.#queue.size > 0 || !this.#deps.mayRun();
+  }
+
+  /** Without room in the memory of the tenant the item is lost, and counted. */
+  add(item: Item, bytes: number): void {
+    const { clock, share, monitor } = this.#deps;
+    if (!share.events.hasRoom(bytes)) {
+      monitor.counters.lost += 1;
+      return monitor.report(share.events.refuse());
+    }
+    share.events.bytes += bytes;
+    this.#queue.push([item, bytes]);
+    const lines = waitingLines.get(share);
+    if (lines !== undefined) return void lines.add(this);
+    waitingLines.set(share, new Set([this]));
+    return runLater(clock, share);
+  }
+
+  /** False if it is empty, or must go on waiting. */
+  runOne(): boolean {
+    const next = this.#queue.size > 0 && this.#deps.mayRun() ? this.#queue.shift() : undefined;
+    if (next === undefined) return false;
+    this.#deps.share.events.bytes -= next[1];
+    this.#deps.run(next[0]);
+    return true;
+  }
+
+  /** Waits up to this time for its items, and drops the rest. */
+  async drain(waitMs: number): Promise<void> {
+    const { clock } = this.#deps;
+    const untilMs = after(clock.now(), waitMs);
+    while (this.size > 0 && clock.now() < untilMs) await sleep(clock, retryMs);
+    this.drop();
+  }
+
+  /** Gives up all items, and counts them as lost. */
+  drop(): void {
+    const { share, monitor } = this.#deps;
+    monitor.counters.lost += this.#queue.size;
+    for (let next = this.#queue.shift(); next !== undefined; next = this.#queue.shift()) share.events.bytes -= next[1];
+  }
+}
+
+function runLater(clock: Clock, share: TenantShare): void {
+  clock.setTimer(after(clock.now(), retryMs), () => {
+    const lines = waitingLines.get(share) ?? new Set();
+    const blocked: Line[] = [];
+    let left = turnItemsMax;
+    // A line that has run goes to the end of the set, so this loop meets it again.
+    for (const line of lines) {
+      if ((left -= 1) < 0) break;
+      lines.delete(line);
+      if (line.runOne()) lines.add(line);
+      else if (line.size > 0) blocked.push(line);
+    }
+    const next = new Set([...blocked, ...lines]);
+    if (next.size === 0) return void waitingLines.delete(share);
+    waitingLines.set(share, next);
+    return runLater(clock, share);
+  });
+}

@@ -1,0 +1,118 @@
+import { BoundedMap } from '../../../core/collections/bounded-map.js';
+import { ClusterError } from '../../../core/errors.js';
+import { hashText } from '../../../core/hash.js';
+import type { KeyTimes } from '../../../core/time/rate-limit.js';
+import type { Budget } from '../../../expression/budget.js';
+
+/** The parts of `ruleBytesMax`, with their names for people. Each has its own room, so a flood of events cannot take that of an alarm. */
+const parts = {
+  keys: [1 / 2, 'keys, windows and latest values'],
+  events: [1 / 8, 'events that wait'],
+  outputs: [1 / 8, 'outputs that wait for their actions'],
+  steps: [1 / 8, 'steps that wait'],
+  ids: [1 / 16, 'ids of acknowledged events'],
+  repeats: [1 / 16, 'keys of every'],
+} as const;
+
+/** What the rules of a tenant use memory for. */
+export type MemoryPart = keyof typeof parts;
+
+const repeatBytes = 256;
+const repeatKeyMax = 64;
+
+/** The bytes of one part. */
+export class MemoryAccount {
+  readonly part: MemoryPart;
+  bytes: number = 0;
+  /** What was refused or forgotten for lack of room. */
+  overCount: number = 0;
+  readonly #share: TenantShare;
+
+  constructor(share: TenantShare, part: MemoryPart) {
+    this.#share = share;
+    this.part = part;
+  }
+
+  get bytesMax(): number {
+    return Math.floor(this.#share.findBytesMax() * parts[this.part][0]);
+  }
+
+  get fill(): number {
+    return this.bytes / this.bytesMax;
+  }
+
+  hasRoom(bytes: number): boolean {
+    return this.bytes + bytes <= this.bytesMax;
+  }
+
+  /** Counts a refusal, and makes its error. */
+  refuse(): ClusterError {
+    this.overCount += 1;
+    const what = `${this.bytesMax} bytes for ${parts[this.part][1]}`;
+    return new ClusterError('overloaded', `the rules of the tenant have used their ${what}; see its ruleBytesMax`);
+  }
+}
+
+/** The memory of all rules of one tenant on one node, beside their steps. See docs/decisions/0071-share-of-rules.md. */
+export class TenantShare {
+  static readonly #byBudget = new WeakMap<Budget, TenantShare>();
+  readonly budget: Budget;
+  readonly keys: MemoryAccount = new MemoryAccount(this, 'keys');
+  readonly events: MemoryAccount = new MemoryAccount(this, 'events');
+  readonly outputs: MemoryAccount = new MemoryAccount(this, 'outputs');
+  readonly steps: MemoryAccount = new MemoryAccount(this, 'steps');
+  readonly ids: MemoryAccount = new MemoryAccount(this, 'ids');
+  readonly repeats: MemoryAccount = new MemoryAccount(this, 'repeats');
+  /** The heap of keys that are decoded until their next write. */
+  decodedBytes: number = 0;
+  /** The node sets it before a rule runs. */
+  findBytesMax: () => number = () => Infinity;
+  #times: BoundedMap<string, number> | undefined;
+  #timesMax = 0;
+  #tableCount = 0;
+
+  private constructor(budget: Budget) {
+    this.budget = budget;
+  }
+
+  /** The share of the tenant that has this budget. */
+  static of(budget: Budget): TenantShare {
+    const share = this.#byBudget.get(budget) ?? new TenantShare(budget);
+    this.#byBudget.set(budget, share);
+    return share;
+  }
+
+  get accounts(): readonly MemoryAccount[] {
+    return [this.keys, this.events, this.outputs, this.steps, this.ids, this.repeats];
+  }
+
+  /** True if a rule whose steps wait already should begin no further ones. */
+  get hasBusySteps(): boolean {
+    return this.steps.fill >= 0.5;
+  }
+
+  /** The times of one step with `every`. All steps share one table, which forgets its oldest key. */
+  createTimes(): KeyTimes {
+    this.#tableCount += 1;
+    const table = this.#tableCount;
+    const toKey = (key: string): string =>
+      key.length <= repeatKeyMax ? `${table}/${key}` : `${table}#${hashText(key)}#${hashText(key, table)}`;
+    return {
+      get: (key) => this.#times?.get(toKey(key)),
+      set: (key, timeMs) => this.#setTime(toKey(key), timeMs),
+      delete: (key) => this.#times?.delete(toKey(key)) ?? false,
+    };
+  }
+
+  #setTime(key: string, timeMs: number): void {
+    const max = Math.floor(this.repeats.bytesMax / repeatBytes);
+    if (this.#times === undefined || max !== this.#timesMax) {
+      const before = this.#times ?? [];
+      [this.#times, this.#timesMax] = [new BoundedMap(max), max];
+      for (const entry of before) this.#times.set(...entry);
+    }
+    if (this.#times.size >= max && !this.#times.has(key)) this.repeats.overCount += 1;
+    this.#times.set(key, timeMs);
+    this.repeats.bytes = this.#times.size * repeatBytes;
+  }
+}
