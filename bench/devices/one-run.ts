@@ -28,7 +28,7 @@ let last: { readonly atMs: number; readonly usedMs: number } | undefined;
 const set = Reflect.get(Routes.prototype, 'set');
 Routes.prototype.set = function countRow(peer, key, value) {
   rowBytes += key.length + value.length;
-  set.call(this, peer, key, value);
+  return set.call(this, peer, key, value);
 };
 
 const result = await loseNode(Number(process.argv[2]), 1024, (phase) => {

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { ByteWriter, emptyBytes } from '../../../src/core/bytes.js';
 import { headersMax } from '../../../src/core/limits.js';
+import { silentLogger } from '../../../src/core/logger.js';
 import type { Gap } from '../../../src/cluster/bus/api.js';
 import type { Stream } from '../../../src/cluster/link/api.js';
 import {
@@ -10,6 +11,8 @@ import {
   writePlainHead,
   writeRecord,
 } from '../../../src/cluster/bus/machine/bus-frame.js';
+import { SharedTables } from '../../../src/cluster/table/shared-tables.js';
+import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
 import { TestCluster } from './three-nodes.js';
 
 describe('bus, what receivers cannot read', () => {
@@ -50,6 +53,30 @@ describe('bus, what receivers cannot read', () => {
     assert.equal(answers.length, 300);
     await cluster.stop();
   });
+
+  for (const row of ['e /broken', 'r /broken', 'b lane', 'h 7']) {
+    it(`reports the subscription "${row}" that it cannot read, and keeps the link`, async () => {
+      const reports: unknown[] = [];
+      const cluster = new TestCluster(1, {
+        logger: { ...silentLogger, warn: (_text, fields) => reports.push(fields) },
+      });
+      await cluster.add('a');
+      const { links, membership } = cluster.hub.add('x');
+      const tables = new SharedTables({
+        links,
+        membership,
+        clock: cluster.sim,
+        logger: silentLogger,
+        metrics: noMetrics,
+      });
+      tables.open('interest').set(row, Uint8Array.of(0));
+      await tables.start();
+      await cluster.sim.runAsync(500);
+      assert.deepEqual([reports, links.findLink('a')?.up], [[{ node: 'x', row }], true]);
+      await tables.stop();
+      await cluster.stop();
+    });
+  }
 
   const unreadable: Readonly<Record<string, (body: ByteWriter) => void>> = {
     'more headers than there may be': (body) => {

@@ -98,6 +98,7 @@ export class ClusterOutlet implements Outlet {
         onRoom: () => this.#notifyRoom(),
       },
       onEnded: (peer) => this.#acceptor.ended(peer),
+      onMalformedRow: (peer, key) => this.#onMalformedRow(peer, key),
       onGroups: (peer, groups) => this.#checkStrategies(peer, groups),
       onRoom: () => this.#notifyRoom(),
     });
@@ -391,6 +392,14 @@ export class ClusterOutlet implements Outlet {
     const text = 'a node sent events that this one cannot read: check that both run compatible versions';
     this.#faults.warn(text, node, { node });
     peer?.link?.close('protocol');
+  }
+
+  /** The link stays, because a new one would bring the same row. */
+  #onMalformedRow({ id: { name: node } }: Peer, row: string): void {
+    this.#meter.malformed.add();
+    const text =
+      'a subscription of a node cannot be read, and gets no events from this one: check that both run compatible versions';
+    this.#faults.warn(text, node, { node, row });
   }
 
   #notifyRoom(): void {

@@ -20,6 +20,8 @@ export interface PeerDirectoryDeps {
   onEnded(peer: Peer): void;
   /** A peer has members in these groups. */
   onGroups(peer: Peer, groups: readonly GroupInterest[]): void;
+  /** A subscription of the peer cannot be read, so it gets no events. */
+  onMalformedRow(peer: Peer, key: string): void;
   /** A waiting source may be able to continue, because a peer, its link or its interest changed. */
   onRoom(): void;
 }
@@ -111,7 +113,7 @@ export class PeerDirectory {
     const peer = this.get(change.node);
     if (peer === undefined) return;
     if (change.kind === 'removed') this.routes.remove(peer, change.key);
-    else this.routes.set(peer, change.key, change.value);
+    else if (!this.routes.set(peer, change.key, change.value)) this.#deps.onMalformedRow(peer, change.key);
     const key = findInterestKey(change.key);
     if (key?.kind === 'lane' || key?.kind === 'member') this.#fitLane(peer, change.key, key.lane);
     const interest = peer.interest.get(change.key);

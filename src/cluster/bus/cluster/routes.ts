@@ -44,12 +44,6 @@ export class Routes {
   /** The value of the last pattern row, and its decoded form. */
   #readValue: Uint8Array | undefined;
   #readInterest: PatternInterest | undefined;
-  #malformedRows = 0;
-
-  /** Number of rows that could not be read. */
-  get malformedRows(): number {
-    return this.#malformedRows;
-  }
 
   find(topic: string): PeerRoute {
     return this.#events.size === 0 ? emptyRoute : this.#events.find(topic).match;
@@ -73,25 +67,24 @@ export class Routes {
     return Array.from(responders, ([peer, held]) => ({ node: peer.id.name, ...held }));
   }
 
-  /** Adds or replaces a row of a peer. */
-  set(peer: Peer, keyText: string, value: Uint8Array): void {
+  /** Adds or replaces a row of a peer. Returns false if it is malformed; the earlier row is then removed. */
+  set(peer: Peer, keyText: string, value: Uint8Array): boolean {
     this.remove(peer, keyText);
     const key = findInterestKey(keyText);
     // A row of a later build cannot be routed here.
-    if (key === undefined) return;
+    if (key === undefined) return true;
     if (key.kind === 'hashed' || key.kind === 'indexed') {
-      this.#setBucket(peer, key, readHashes(value));
-      return;
+      const hashes = readHashes(value);
+      this.#setBucket(peer, key, hashes);
+      return hashes !== undefined;
     }
     const want = this.#toWant(peer, key, value);
-    if (want === undefined) {
-      this.#malformedRows += 1;
-      return;
-    }
+    if (want === undefined) return false;
     peer.interest.set(keyText, want);
     const patterns = patternsOf(want);
     for (const pattern of patterns) this.#trieOf(key).add(pattern, want);
     if (key.kind !== 'requests') this.followers?.set(want, patterns);
+    return true;
   }
 
   remove(peer: Peer, keyText: string): void {
