@@ -4,7 +4,7 @@ import { distinctUntilChanged } from 'rxjs/internal/operators/distinctUntilChang
 import { map } from 'rxjs/internal/operators/map';
 import { onAbort, unlessAborted } from '../../../core/abort-listener.js';
 import { after } from '../../../core/clock.js';
-import { ClusterError, readField } from '../../../core/errors.js';
+import { ClusterError, errorText, readField, withoutCode } from '../../../core/errors.js';
 import { checkNumber, checkOptionNames, optionError } from '../../../core/option-checks.js';
 import { endsInTime } from '../../../core/time/waiting.js';
 import type { RegistryEntry } from '../api/registry-backend.js';
@@ -53,11 +53,16 @@ export class Locks {
     const cancel = (cause: unknown): void =>
       end(new ClusterError('cancelled', `the wait for lock ${name} was cancelled`, { cause, ran: false }));
     const listeners = [signal && onAbort(signal, cancel), onAbort(stopped, end)];
+    let outage: unknown;
     if (waitMs > 0 && waitMs < Infinity) {
-      listeners.push(clock.setTimer(after(clock.now(), waitMs), () => end(notGranted(name, waitMs))));
+      listeners.push(clock.setTimer(after(clock.now(), waitMs), () => end(notGranted(name, waitMs, outage))));
     }
     try {
-      const attempt = (): Promise<RegistryLock> => this.#attempt(request);
+      const attempt = (): Promise<RegistryLock> =>
+        this.#attempt(request, () => (outage = undefined)).catch((error: unknown) => {
+          outage = error;
+          throw error;
+        });
       return await (request.mayWait ? repeat(clock, ended.signal, attempt) : attempt());
     } finally {
       for (const unlisten of listeners) unlisten?.();
@@ -77,12 +82,13 @@ export class Locks {
     });
   }
 
-  async #attempt({ name, queue, value, mayWait, signal }: LockRequest): Promise<RegistryLock> {
+  async #attempt({ name, queue, value, mayWait, signal }: LockRequest, onQueued: () => void): Promise<RegistryLock> {
     const session = await unlessAborted(this.#session(), signal);
     this.#serial += 1;
     const place = new QueuePlace(this.#context, queue, session, this.#serial);
     try {
       let listing = await unlessAborted(place.enter(value), signal);
+      onQueued();
       for (;;) {
         const { own, before } = place.locate(listing);
         if (before === undefined) return new HeldLock(this.#context, place, name, own.created);
@@ -105,6 +111,10 @@ function findHolder(queue: Iterable<RegistryEntry>): Leader | undefined {
   return holder;
 }
 
-function notGranted(name: string, waitMs: number): ClusterError {
-  return new ClusterError('deadline-exceeded', `lock ${name} was not granted within ${waitMs} ms`, { ran: false });
+/** With `cause`, it was the registry that failed, and no other holder that was in the way. */
+function notGranted(name: string, waitMs: number, cause?: unknown): ClusterError {
+  const text = `lock ${name} was not granted within ${waitMs} ms`;
+  return cause === undefined
+    ? new ClusterError('deadline-exceeded', text, { ran: false })
+    : new ClusterError('deadline-exceeded', `${text}: ${withoutCode(errorText(cause))}`, { ran: false, cause });
 }

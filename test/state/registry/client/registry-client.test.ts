@@ -40,6 +40,19 @@ describe('registry/client/registry-client', () => {
     await assert.rejects(settle(client.lock('job', { wait: '0.2s' })), /not granted within 200 ms/);
   });
 
+  it('says why a lock was not granted, unless another holder was the reason', async () => {
+    const options = testClientOptions('a', simulator, 10_000);
+    const backend = memory.connect(options);
+    let failures = Infinity;
+    const commit: typeof backend.commit = (asked) =>
+      (failures -= 1) >= 0 ? Promise.reject(new ClusterError('unavailable', 'no space')) : backend.commit(asked);
+    const client = new RegistryClient({ ...backend, commit }, options);
+    await assert.rejects(settle(client.lock('job', { waitMs: 2000 })), /within 2000 ms: no space$/);
+    await settle(memory.client('b').lock('job'));
+    failures = 1;
+    await assert.rejects(settle(client.lock('job', { waitMs: 2000 })), /within 2000 ms$/);
+  });
+
   it('finishes a release after a short outage, and keeps a waiter over a long one', async () => {
     const [a, b] = [memory.client('a'), memory.client('b')];
     const held = await settle(a.lock('job'));

@@ -61,7 +61,8 @@ export class EtcdBackend implements RegistryBackend {
   follow(path: string, afterRevision: number, follower: ChangeFollower): Unlisten {
     const ended = new AbortController();
     // Compaction removes a deletion at its own revision without a report. So the watch starts one revision early.
-    const body = { create_request: { ...this.#range(path), start_revision: Math.max(1, afterRevision) } };
+    const start = { start_revision: Math.max(1, afterRevision), progress_notify: true };
+    const body = { create_request: { ...this.#range(path), ...start } };
     const onResult = (result: unknown): void => {
       if (readField(result, 'compact_revision') !== undefined) {
         throw new ClusterError('compacted', `the changes after revision ${afterRevision} are gone`);
@@ -101,6 +102,10 @@ export class EtcdBackend implements RegistryBackend {
   /** One message of a watch never has only a part of a revision. */
   #changesOf(result: unknown, root: string): Map<number, RegistryChange[]> {
     const byRevision = new Map<number, RegistryChange[]>();
+    // A report of progress. Without it, a watch of a quiet path would connect again at a revision that is long compacted.
+    if (['created', 'canceled', 'events'].every((name) => readField(result, name) === undefined)) {
+      return byRevision.set(revisionOf(result), []);
+    }
     for (const event of listOf(result, 'events')) {
       const entry = this.#toEntry(readField(event, 'kv'));
       if (!isWithin(entry.path, root)) continue;

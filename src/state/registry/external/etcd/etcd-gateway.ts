@@ -1,6 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { Address } from '../../../../core/address.js';
 import { ClusterError, errorText, readField } from '../../../../core/errors.js';
+import { FaultLog } from '../../../../core/fault-log.js';
 import type { RegistryContext } from '../../api/registry-backend.js';
 import type { ServerListOptions } from '../../store-options.js';
 import { ServerList } from '../server-list.js';
@@ -8,6 +9,22 @@ import { awaitStore, resultUnknown, unavailable } from '../store-calls.js';
 import { HttpClient, type HttpRequest } from '../../../../io/http-client/http-client.js';
 import { WatchedTls } from '../../../../io/tls/certificates.js';
 import { onAbort } from '../../../../core/abort-listener.js';
+
+/** Answers in plain text of a server that runs no call, with what to do. */
+const setupFaults: readonly (readonly [answer: RegExp, todo: string])[] = [
+  [
+    /^404 page not found/,
+    'its JSON gateway is off, or it is older than 3.4; add enable-grpc-gateway: true to its config file',
+  ],
+  [
+    /^CommonName of client/,
+    'with logins on, its gateway refuses a client certificate that has a common name; use one without, and give username and password',
+  ],
+  [/^Client sent an HTTP request to an HTTPS server/, 'it needs TLS; begin its address with https://'],
+];
+
+const quotaText =
+  'etcd has reached its quota; run etcdctl compact, defrag and alarm disarm, and start it with --auto-compaction-retention=1h';
 
 /** Calls the JSON gateway of etcd 3.4 or later. It repeats a call only if the server surely did not run it. */
 export class EtcdGateway {
@@ -19,12 +36,14 @@ export class EtcdGateway {
   /** The limit is near the longest text of JavaScript. */
   readonly #client = new HttpClient({ answerBytesMax: 500_000_000, socketsMax: 128 });
   readonly #watches = new Set<AbortController>();
+  readonly #faults: FaultLog;
   #token: string | undefined;
   #login: Promise<void> | undefined;
 
   constructor(context: RegistryContext, options: ServerListOptions) {
     this.#context = context;
     this.#options = options;
+    this.#faults = new FaultLog(context.clock, context.logger);
     this.#servers = new ServerList(options, 2379);
     this.root = this.#servers.root;
     this.#tls = this.#servers.tls && new WatchedTls(this.#servers.tls, context);
@@ -53,7 +72,7 @@ export class EtcdGateway {
       const opened = this.#client.stream({ ...request, signal: ended.signal });
       const input = await awaitStore(this.#context.clock, this.#context.timeoutMs, opened);
       for await (const line of linesOf(input)) {
-        const result = readField(this.#parse(line), 'result');
+        const result = readField(this.#parse(line, input.statusCode), 'result');
         const reason = readField(result, 'cancel_reason');
         if (typeof reason === 'string') throw this.#refusal(reason);
         onResult(result);
@@ -91,7 +110,9 @@ export class EtcdGateway {
     try {
       const answered = this.#client.request({ ...request, signal: ended.signal });
       const { status, text } = await awaitStore(this.#context.clock, timeoutMs, answered);
-      const answer = this.#parse(text);
+      const [, todo] = setupFaults.find(([answer]) => status >= 400 && status < 500 && answer.test(text)) ?? [];
+      if (todo !== undefined) throw unavailable(`etcd at ${this.#servers.failed(server)}`, todo);
+      const answer = this.#parse(text, status);
       if (status !== 200) throw new Error(`HTTP status ${status}`);
       return answer;
     } catch (error) {
@@ -114,8 +135,17 @@ export class EtcdGateway {
     return { ...server, tls, method: 'POST', path: `/v3/${path}`, headers, body: JSON.stringify(body) };
   }
 
-  #parse(json: string): unknown {
-    const answer: unknown = JSON.parse(json);
+  #parse(text: string, status = 200): unknown {
+    let answer: unknown;
+    try {
+      answer = JSON.parse(text);
+    } catch (cause) {
+      const start = text
+        .slice(0, 200)
+        .replaceAll(/[\s\p{Cc}]+/gu, ' ')
+        .trim();
+      throw new Error(`HTTP status ${status}, and no JSON of etcd: ${start}`, { cause });
+    }
     const error = readField(answer, 'message') ?? readField(answer, 'error');
     if (error !== undefined) throw this.#refusal(errorText(error));
     return answer;
@@ -126,6 +156,11 @@ export class EtcdGateway {
     if (message.includes('lease not found')) return new ClusterError('not-found', message);
     if (/too many operations|too large|larger than max/.test(message)) {
       return new ClusterError('too-large', `${message}; raise --max-txn-ops or --max-request-bytes of etcd`);
+    }
+    if (message.includes('database space exceeded')) {
+      this.#faults.warn(quotaText, 'etcd', { why: message });
+      // It is no certain refusal: etcd applies the write that raises its alarm, and gives this error for it too.
+      return resultUnknown(message, quotaText);
     }
     if (!/auth|permission denied|user name/.test(message)) return new Error(message);
     // Tokens expire, so the next attempt logs in again.

@@ -1,22 +1,30 @@
 import { ClusterError } from '../../../../core/errors.js';
+import type { FaultLog } from '../../../../core/fault-log.js';
 import type { CommitPlan } from '../../machine/commit-plan.js';
 import { unavailable } from '../store-calls.js';
 import { pathsUpFrom, transactionsKept, ZnodeMirror } from './znode-mirror.js';
 import { escapePath, type Head, readEntry, readHead, readHistory, writeHead } from './znode-records.js';
-import type { ZookeeperClient } from './zookeeper-client.js';
+import type { Znode, ZookeeperClient } from './zookeeper-client.js';
 import { anyVersion, multi, type Operation, operations, results, writePacket } from './zookeeper-wire.js';
 
 const readsAtOnce = 64;
+const lossText =
+  'the servers have lost data that this node has seen; give them their data back, or restart all nodes to go on with what they have';
 
 /** Reads and writes the znodes that docs/reference/formats.md describes. Call one method at a time. */
 export class ZnodeStore {
   readonly #client: ZookeeperClient;
   readonly #root: string;
   readonly #requestBytesMax: number;
+  readonly #faults: FaultLog;
   #mirror: ZnodeMirror | undefined;
   #headVersion = 0;
+  #headBirth = '';
+  /** The servers were restored from a backup. Other nodes may since have written as many transactions as this one has seen. */
+  #wentBack = false;
 
-  constructor(client: ZookeeperClient, root: string, requestBytesMax: number) {
+  constructor(client: ZookeeperClient, root: string, requestBytesMax: number, faults: FaultLog) {
+    this.#faults = faults;
     this.#client = client;
     this.#root = root;
     this.#requestBytesMax = requestBytesMax;
@@ -70,8 +78,9 @@ export class ZnodeStore {
 
   async #readHead(): Promise<Head> {
     const client = this.#client;
-    const found = await client.read(`${this.#root}/head`, true);
+    const found = await this.#findHead();
     if (found !== undefined) {
+      this.#headBirth = found.birth;
       this.#headVersion = found.version;
       return readHead(found.text);
     }
@@ -87,6 +96,23 @@ export class ZnodeStore {
       results.nodeExists,
     );
     return this.#readHead();
+  }
+
+  /** Rejects if data is lost. Going on would count the revisions again, and so give out the tokens of locks a second time. */
+  async #findHead(): Promise<Znode | undefined> {
+    const seen = this.#mirror?.transactions ?? 0;
+    const read = (): Promise<Znode | undefined> => this.#client.read(`${this.#root}/head`, true);
+    const isKnown = (head: Znode | undefined): boolean =>
+      seen === 0 || (!this.#wentBack && head?.birth === this.#headBirth && readHead(head.text).transactions >= seen);
+    const first = await read();
+    if (isKnown(first)) return first;
+    // This server may only be behind the others.
+    await this.barrier();
+    const current = await read();
+    if (isKnown(current)) return current;
+    this.#wentBack ||= current?.birth === this.#headBirth;
+    this.#faults.warn(`ZooKeeper: ${lossText}`, this.#root, { namespace: this.#root });
+    throw unavailable('ZooKeeper', lossText);
   }
 
   /** Returns false if the needed changes are gone. */

@@ -1,4 +1,5 @@
 import { must } from '../../../../core/assert.js';
+import { FaultLog } from '../../../../core/fault-log.js';
 import type { Unlisten } from '../../../../core/listeners.js';
 import { bytesToText } from '../../../../core/text.js';
 import { createSerializer } from '../../../../core/time/serializer.js';
@@ -52,8 +53,13 @@ export class ZookeeperBackend implements RegistryBackend {
     const tls = servers.tls && new WatchedTls(servers.tls, context);
     this.#deps = { clock: context.clock, servers, tls, login, sessionMs: context.timeoutMs * 2, onWatch };
     this.#sessionsPath = `${servers.root}/sessions`;
-    this.#client = new ZookeeperClient(this.#deps);
-    this.#store = new ZnodeStore(this.#client, servers.root, requestBytesMax);
+    this.#client = new ZookeeperClient({ ...this.#deps, startsOver: true });
+    this.#store = new ZnodeStore(
+      this.#client,
+      servers.root,
+      requestBytesMax,
+      new FaultLog(context.clock, context.logger),
+    );
     this.#reads = new Batches(context, Infinity, async (reads) => {
       const mirror = await this.#inOrder(() => this.#readCurrent());
       return reads.map(() => mirror);
@@ -106,6 +112,8 @@ export class ZookeeperBackend implements RegistryBackend {
   async closeSession(id: string): Promise<void> {
     this.#sessions.get(id)?.close();
     this.#sessions.delete(id);
+    // In a ZooKeeper that has lost its data, this id may be that of another node. The read rejects then.
+    await this.#inOrder(() => this.#store.refresh());
     await this.#client.call([operations.delete, `${this.#sessionsPath}/${id}`, anyVersion], results.noNode);
     await this.#sweep();
   }
@@ -149,8 +157,14 @@ export class ZookeeperBackend implements RegistryBackend {
     const orphans = await this.#inOrder(async () => {
       const { sessions, keys } = await this.#store.refresh();
       // The sessions are read after the keys, so a missing session has ended and is not just new.
-      const open = new Set(await this.#client.children(this.#sessionsPath));
-      return [...sessions].flatMap(([path, id]) => (open.has(id) ? [] : (keys.get(path) ?? [])));
+      const find = async (): Promise<RegistryEntry[]> => {
+        const open = new Set(await this.#client.children(this.#sessionsPath));
+        return [...sessions].flatMap(([path, id]) => (open.has(id) ? [] : (keys.get(path) ?? [])));
+      };
+      if ((await find()).length === 0) return [];
+      // The client may have started over at a server that is behind.
+      await this.#store.barrier();
+      return find();
     });
     // The youngest keys go first, so that a waiter of the ended session never appears as the holder of a lock.
     const ordered = orphans.toSorted((left, right) => right.created - left.created);

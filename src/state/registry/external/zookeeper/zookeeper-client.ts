@@ -26,11 +26,18 @@ export interface ZookeeperClientDeps {
   readonly login: string | undefined;
   readonly sessionMs: number;
   readonly onWatch: () => void;
+  /**
+   * If no server takes the connection, the client begins again without its session. A server that has lost its data closes the connection of
+   * a client that has seen more, and gives no reason. The owner MUST have no ephemeral znode, and MUST notice lost data itself.
+   */
+  readonly startsOver?: boolean;
 }
 
 /** The data of a znode. */
 export interface Znode {
   readonly text: string;
+  /** The transaction and the time of its creation. They tell it from an earlier znode of the same path. */
+  readonly birth: string;
   readonly version: number;
   readonly hasChildren: boolean;
 }
@@ -43,7 +50,17 @@ const allRights = 31;
 const refusals = new Map([
   [-102, 'access is denied; check the username and password'],
   [-111, 'another program has put a znode below the keys of the registry; remove it'],
+  [-114, 'the server has refused the access list of a new znode; check that it takes logins by digest'],
   [-115, 'the login failed'],
+  [-119, 'this server is read-only, because it has lost its majority'],
+  [-120, 'a local session cannot have ephemeral znodes; set localSessionsUpgradingEnabled=true at the servers'],
+  [
+    -124,
+    'the server demands a login of another kind, and SASL is not supported; ' +
+      'list x509 or digest in enforce.auth.schemes of the servers, and give tls or username',
+  ],
+  [-125, 'the quota of the namespace is used up; raise it with setquota'],
+  [-127, 'the server is overloaded, and has dropped the request'],
 ]);
 
 /** One session of ZooKeeper, which moves to another server if needed. It sends no pings: only calls keep it alive. After its end, the next call opens a new one. */
@@ -92,11 +109,14 @@ export class ZookeeperClient {
     const answer = await this.call([operations.getData, path, watch], results.noNode);
     if (answer === undefined) return undefined;
     const text = bytesToText(readBytes(answer));
-    // The record Stat has four fields before the version, and four more before the number of children.
-    answer.skip(32);
+    // The record Stat begins with the transactions of the creation and of the last change, and their times, of eight bytes each.
+    const birth = Array.from({ length: 8 }, () => readInt(answer))
+      .filter((_, at) => at % 4 < 2)
+      .join();
     const version = readInt(answer);
+    // Four more fields come before the number of children.
     answer.skip(20);
-    return { text, version, hasChildren: readInt(answer) > 0 };
+    return { text, birth, version, hasChildren: readInt(answer) > 0 };
   }
 
   async children(path: string): Promise<string[]> {
@@ -126,6 +146,9 @@ export class ZookeeperClient {
     const tls = await this.#deps.tls?.current();
     for (let attempt = 0; ; attempt += 1) {
       if (this.#isClosed) throw unavailable('ZooKeeper', 'the client is closed');
+      if (attempt === servers.count && this.#deps.startsOver === true) {
+        [this.#lastSeen, this.#session] = [[0, 0], noSession];
+      }
       const socket = new ZookeeperSocket(clock, servers, tls, onWatch);
       this.#socket = socket;
       try {

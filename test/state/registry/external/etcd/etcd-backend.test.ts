@@ -7,21 +7,42 @@ import { NodeClock } from '../../../../../src/io/nodejs/node-clock.js';
 import { testClientOptions } from '../../../../../src/state/registry/sim/test-client.js';
 
 describe('a commit to etcd', () => {
-  it('has an unknown result and is not repeated if a proxy answers with an error', async () => {
-    let requests = 0;
-    const proxy = createServer((_request, response) => {
-      requests += 1;
-      response.writeHead(504).end('{}');
+  const cases = [
+    ['has an unknown result and is not repeated if a proxy answers with an error', 504, '{}', 'link-lost', /504/],
+    ['shows an answer that is no JSON', 502, '<h1>Bad\nGateway</h1>', 'link-lost', /502.*Bad Gateway/],
+    ['names the setting of the gateway', 404, '404 page not found\n', 'unavailable', /enable-grpc-gateway/],
+    [
+      'names a certificate that the gateway refuses',
+      400,
+      'CommonName of client sending a request',
+      'unavailable',
+      /common name/,
+    ],
+    [
+      'has an unknown result at the quota',
+      429,
+      '{"message":"etcdserver: mvcc: database space exceeded"}',
+      'link-lost',
+      /defrag/,
+    ],
+  ] as const;
+  for (const [title, status, text, code, message] of cases) {
+    it(title, async () => {
+      let requests = 0;
+      const proxy = createServer((_request, response) => {
+        requests += 1;
+        response.writeHead(status).end(text);
+      });
+      await once(proxy.listen(0, '127.0.0.1'), 'listening');
+      const servers = `127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+      const backend = new EtcdBackend(testClientOptions('a', new NodeClock(), 10_000), { servers });
+      try {
+        await assert.rejects(backend.commit({ writes: [] }), { code, message });
+        assert.equal(requests, code === 'link-lost' ? 1 : 2);
+      } finally {
+        await backend.close();
+        proxy.close();
+      }
     });
-    await once(proxy.listen(0, '127.0.0.1'), 'listening');
-    const servers = `127.0.0.1:${(proxy.address() as AddressInfo).port}`;
-    const backend = new EtcdBackend(testClientOptions('a', new NodeClock(), 10_000), { servers });
-    try {
-      await assert.rejects(backend.commit({ writes: [] }), { code: 'link-lost' });
-      assert.equal(requests, 1);
-    } finally {
-      await backend.close();
-      proxy.close();
-    }
-  });
+  }
 });
