@@ -6,6 +6,8 @@ import type { Address } from '../../core/address.js';
 import { ClusterError, readField } from '../../core/errors.js';
 import { bytesToText } from '../../core/text.js';
 import type { ConnectTls } from '../tls/tls-options.js';
+import { findProxy, type HttpProxy } from './find-proxy.js';
+import { ProxyRoute } from './proxy-route.js';
 
 /** One request. With `tls` it is HTTPS. */
 export interface HttpRequest extends Address {
@@ -14,6 +16,8 @@ export interface HttpRequest extends Address {
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body?: string | Uint8Array | undefined;
+  /** `false`: none. @defaultValue the one that the variables of the process name */
+  readonly proxy?: HttpProxy | false | undefined;
   /** Ends the request and its connection. Give the deadline here, unless `close` is called at the deadline. */
   readonly signal?: AbortSignal | undefined;
 }
@@ -41,6 +45,8 @@ export interface HttpClientOptions {
 export class HttpClient {
   readonly #options: HttpClientOptions;
   readonly #agents: { readonly plain: http.Agent; readonly secure: https.Agent } | undefined;
+  /** Proxies come from settings, so there are few. */
+  readonly #routes = new Map<string, ProxyRoute>();
   #isClosed = false;
 
   constructor(options: HttpClientOptions) {
@@ -81,17 +87,22 @@ export class HttpClient {
     this.#isClosed = true;
     this.#agents?.plain.destroy();
     this.#agents?.secure.destroy();
+    for (const route of this.#routes.values()) route.close();
   }
 
   #send(request: HttpRequest, agent: http.Agent | false | undefined): Promise<http.IncomingMessage> {
-    const { body, tls, ...head } = request;
+    const { body, tls, proxy = findProxy(request, tls !== undefined, process.env) ?? false, ...head } = request;
     // Node.js gives no length to the body of a DELETE.
     const length = body === undefined ? {} : { 'content-length': Buffer.byteLength(body) };
     return new Promise((resolve, reject) => {
       if (this.#isClosed) throw new ClusterError('cancelled', 'the connection was closed');
       let isAnswered = false;
       const options = { ...head, ...tls, headers: { ...head.headers, ...length }, agent };
-      const sent = (tls === undefined ? http : https).request(options, (response) => {
+      const sent =
+        proxy === false
+          ? (tls === undefined ? http : https).request(options)
+          : this.#routeOf(proxy).request({ ...head, ...tls }, tls !== undefined, length);
+      sent.on('response', (response) => {
         isAnswered = true;
         resolve(response);
       });
@@ -102,6 +113,15 @@ export class HttpClient {
       });
       sent.end(body);
     });
+  }
+
+  #routeOf(proxy: HttpProxy): ProxyRoute {
+    const key = JSON.stringify(proxy);
+    const maxSockets = this.#options.socketsMax ?? Infinity;
+    // An idle connection ends after five seconds, as the shared ones of Node.js do.
+    const route = this.#routes.get(key) ?? new ProxyRoute(proxy, { keepAlive: true, maxSockets, timeout: 5000 });
+    this.#routes.set(key, route);
+    return route;
   }
 }
 

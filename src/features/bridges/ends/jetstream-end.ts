@@ -24,6 +24,8 @@ interface Session {
   readonly jetstream: typeof JetStream;
   readonly connection: Nats.NatsConnection;
   readonly context: BridgeContext;
+  /** Options of each use of JetStream's API. */
+  readonly api: { readonly domain?: string };
 }
 
 interface Source {
@@ -45,7 +47,7 @@ const tooLargeCodes = new Set<unknown>([10_054, 10_097]);
 export const jetstreamEnd: BridgeEnd = {
   async configure(plan) {
     requireOneHost(plan);
-    const { credentials, start } = take(plan.settings, jetstreamFields);
+    const { credentials, start, domain } = take(plan.settings, jetstreamFields);
     const sources = plan.subscriptions.map((item, route): Source => {
       const subject = requireText(item, 'remoteTopic', 'give a subject, such as orders.>');
       const hash = createHash('sha256').update(`${plan.name} ${subject}`).digest('hex').slice(0, 8);
@@ -86,12 +88,18 @@ export const jetstreamEnd: BridgeEnd = {
         };
         context.cancel.listen(() => void close().catch(onLost));
         connection.closed().then(onLost, onLost);
-        const session = { nats, jetstream, connection, context: { ...context, onLost } };
+        const session = {
+          nats,
+          jetstream,
+          connection,
+          context: { ...context, onLost },
+          api: domain === undefined ? {} : { domain },
+        };
         return {
           hasDeadlines: true,
           send: (batch) => publish(session, batch),
           async receive(deliver) {
-            for (const source of sources) await consume(session, source, deliver);
+            for (const source of sources) await consume(session, source, deliver).catch(explainDomain(domain));
           },
           close: () => (connection.isClosed() ? close() : connection.flush().then(close)),
         };
@@ -99,6 +107,14 @@ export const jetstreamEnd: BridgeEnd = {
     };
   },
 };
+
+/** The client says only that nobody has answered. */
+function explainDomain(domain: string | undefined): (cause: unknown) => never {
+  return (cause) => {
+    if (domain === undefined || readField(cause, 'name') !== 'JetStreamNotEnabled') throw cause;
+    throw new ClusterError('unavailable', `no JetStream answers in the domain ${domain}`, { cause });
+  };
+}
 
 function toLogin({ username, password }: BridgeServer): { user?: string; pass?: string; token?: string } {
   if (username !== undefined && password !== undefined) return { user: username, pass: password };
@@ -117,8 +133,8 @@ function waitForGreeting(server: BridgeServer, { cancel }: BridgeContext): Promi
 }
 
 async function publish(session: Session, batch: readonly BridgeMessage[]): Promise<BridgeFailure[]> {
-  const { nats, jetstream, connection, context } = session;
-  const client = jetstream.jetstream(connection, { timeout: context.sendTimeoutMs });
+  const { nats, jetstream, connection, context, api } = session;
+  const client = jetstream.jetstream(connection, { ...api, timeout: context.sendTimeoutMs });
   const outcome = new Outcome(batch, context);
   const items = outcome.encode((message) => {
     const headers = nats.headers();
@@ -159,9 +175,9 @@ async function toRefusal(session: Session, error: unknown, subject: string): Pro
   }
   const isSilent = error instanceof session.nats.TimeoutError;
   if (isSilent ? await hasNoStream(session, subject) : readField(error, 'name') === 'JetStreamNotEnabled') {
-    return { kind: 'retry', reason: `no stream of JetStream has the subject ${subject}` };
+    return { kind: 'retry', needsWitness: true, reason: `no stream of JetStream has the subject ${subject}` };
   }
-  if (/permissions violation for publish/i.test(reason)) return { kind: 'retry', reason };
+  if (/permissions violation for publish/i.test(reason)) return { kind: 'retry', needsWitness: true, reason };
   // A full stream and a full subject have the same code.
   if (readField(error, 'name') === 'JetStreamApiError') return { kind: 'unclear', reason };
   throw isSilent
@@ -170,8 +186,12 @@ async function toRefusal(session: Session, error: unknown, subject: string): Pro
 }
 
 /** While a plain subscriber listens to a subject without a stream, a message gets no answer at all. */
-async function hasNoStream({ jetstream, connection, context }: Session, subject: string): Promise<boolean> {
-  const manager = await jetstream.jetstreamManager(connection, { checkAPI: false, timeout: context.connectTimeoutMs });
+async function hasNoStream({ jetstream, connection, context, api }: Session, subject: string): Promise<boolean> {
+  const manager = await jetstream.jetstreamManager(connection, {
+    ...api,
+    checkAPI: false,
+    timeout: context.connectTimeoutMs,
+  });
   return manager.streams.find(subject).then(
     () => false,
     (error: unknown) => readField(error, 'name') === 'StreamNotFoundError',
@@ -199,8 +219,8 @@ async function consume(
   source: Source,
   deliver: (batch: readonly ReceivedMessage[]) => Promise<void>,
 ): Promise<void> {
-  const { jetstream, connection, context } = session;
-  const manager = await jetstream.jetstreamManager(connection, { checkAPI: false });
+  const { jetstream, connection, context, api } = session;
+  const manager = await jetstream.jetstreamManager(connection, { ...api, checkAPI: false });
   const stream = source.stream ?? (await manager.streams.find(source.subject));
   const info = await manager.consumers.info(stream, source.consumer).catch((error: unknown) => {
     if (readField(error, 'code') !== jetstream.JetStreamApiCodes.ConsumerNotFound) throw error;

@@ -124,6 +124,8 @@ export const kafkaFields = fields({
   partitioner: choice(['murmur2', 'crc32', 'round-robin'], { usual: 'murmur2' }),
   /** Kafka: after this time without a heartbeat, the group gives the partitions to another member. */
   sessionTimeoutMs: duration({ usual: '15s', least: '1s', bare: 'ms' }),
+  /** Kafka: the largest size of a received batch after decompression. */
+  decodedMax: size({ usual: '64MiB', least: 1024, most: '1GiB' }),
   ...reading,
 });
 
@@ -141,6 +143,8 @@ export const httpFields = fields({
   headers: map(orEmpty(bridgeSecret)),
   /** HTTP: signs each request, as Standard Webhooks describes. */
   secret: signingSecret,
+  /** HTTP: the address of a proxy, or `false`. @defaultValue as `HTTP_PROXY` and `HTTPS_PROXY` say, with `NODE_USE_ENV_PROXY=1` */
+  proxy: either([choice([false]), bridgeSecret], { expected: 'an address or false' }),
   /** HTTP: how the body is compressed. */
   compression: choice(['none', 'gzip'], { usual: 'none' }),
   /** HTTP: a path that answers GET while the server works. */
@@ -227,10 +231,17 @@ export const redisForwardFields = fields({
   maxLength: count(),
 });
 
+const domain = converted(anyText, (text) => {
+  if (/^[^\s.*>]+$/.test(text)) return text;
+  throw new Error('give the name of a domain, without spaces, dots or wildcards');
+});
+
 /** The fields of a JetStream bridge. */
 export const jetstreamFields = fields({
   /** JetStream: the content of a `.creds` file. */
   credentials: bridgeSecret,
+  /** JetStream: the domain that has the streams. @defaultValue that of the server */
+  domain,
   start: reading.start,
 });
 

@@ -5,6 +5,7 @@ import { LimitedLog } from '../../../../core/limited-log.js';
 import type { BridgeContext, BridgeEnd, BridgeLink, BridgePlan, BridgeServer } from '../../api/bridge.js';
 import { firstHost, requireNoSubscriptions, requireOneHost } from '../clients.js';
 import { type Item, Outcome, type Refusal } from '../outcome.js';
+import { findProxy, type HttpProxy, urlToProxy } from '../../../../io/http-client/find-proxy.js';
 import { HttpClient, type HttpRequest } from '../../../../io/http-client/http-client.js';
 import { createElasticsearchFormat, createJsonFormat, createNdjsonFormat, type HttpFormat } from './http-formats.js';
 import { toError, toRefusal } from './http-refusals.js';
@@ -13,11 +14,13 @@ import { take } from '../../file/fields.js';
 import { httpFields } from '../options.js';
 
 type Secret = (() => Promise<string>) | undefined;
+type Place = Pick<HttpRequest, 'host' | 'port' | 'tls'> & { readonly proxy: HttpProxy | false };
 
 interface HttpSettings {
   readonly format: HttpFormat;
   readonly headers: readonly (readonly [name: string, value: Secret])[];
   readonly secret: Secret;
+  readonly proxy: Secret | false;
   readonly isCompressed: boolean;
   readonly healthPath: string | undefined;
 }
@@ -39,9 +42,8 @@ export const httpEnd: BridgeEnd = {
     return {
       async connect(server, context) {
         // A webhook may expect nothing but its posts.
-        if (settings.healthPath === undefined) {
-          (await context.dial(server, placeOf(server).port)).destroy();
-        } else await checkHealth(settings, server, context);
+        if (settings.healthPath === undefined) await checkPort(settings, server, context);
+        else await checkHealth(settings, server, context);
         return openLink(settings, server, context);
       },
       probe: (server, context) => checkHealth(settings, server, context),
@@ -53,7 +55,7 @@ function readSettings(plan: BridgePlan): HttpSettings {
   const { settings } = plan;
   requireOneHost(plan);
   requireNoSubscriptions(plan);
-  const { format, headers = {}, secret, compression, healthPath } = take(settings, httpFields);
+  const { format, headers = {}, secret, proxy, compression, healthPath } = take(settings, httpFields);
   const wrong = Object.keys(headers).find((name) => !/^[\w!#$%&'*+.^`|~-]+$/.test(name));
   if (wrong !== undefined) {
     throw (settings.group('headers') ?? settings).fault(wrong, 'give the name of an HTTP header');
@@ -62,6 +64,7 @@ function readSettings(plan: BridgePlan): HttpSettings {
     format: formats[format](plan),
     headers: Object.entries(headers).map(([name, read]) => [name.toLowerCase(), read]),
     secret,
+    proxy,
     isCompressed: compression === 'gzip',
     healthPath,
   };
@@ -86,8 +89,20 @@ function openClient({ cancel }: BridgeContext): HttpClient {
   return client;
 }
 
-function placeOf(server: BridgeServer): Pick<HttpRequest, 'host' | 'port' | 'tls'> {
-  return { ...firstHost(server, server.tls === undefined ? 80 : 443), tls: server.tls };
+async function readPlace(settings: HttpSettings, server: BridgeServer): Promise<Place> {
+  const { tls } = server;
+  const address = firstHost(server, tls === undefined ? 80 : 443);
+  const given = settings.proxy === false ? false : await settings.proxy?.();
+  if (given === false) return { ...address, tls, proxy: false };
+  const proxy = given === undefined ? findProxy(address, tls !== undefined, process.env) : urlToProxy(given, 'proxy');
+  return { ...address, tls, proxy: proxy ?? false };
+}
+
+/** Behind a proxy, the name of the server may mean nothing here. */
+async function checkPort(settings: HttpSettings, server: BridgeServer, context: BridgeContext): Promise<void> {
+  const { proxy, port } = await readPlace(settings, server);
+  const first = proxy === false ? server : { ...server, hosts: [proxy], tls: undefined };
+  (await context.dial(first, port)).destroy();
 }
 
 async function checkHealth(settings: HttpSettings, server: BridgeServer, context: BridgeContext): Promise<void> {
@@ -96,7 +111,7 @@ async function checkHealth(settings: HttpSettings, server: BridgeServer, context
   try {
     const headers = await readHeaders(settings, server);
     const answer = await client.request({
-      ...placeOf(server),
+      ...(await readPlace(settings, server)),
       method: healthPath === undefined ? 'HEAD' : 'GET',
       path: escapePath(healthPath ?? server.path),
       headers,
@@ -113,6 +128,7 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
   const encoding = isCompressed ? { 'content-encoding': 'gzip' } : {};
   const headers = { 'content-type': format.contentType, ...encoding, ...(await readHeaders(settings, server)) };
   const secret = await settings.secret?.();
+  const place = await readPlace(settings, server);
   const path = escapePath(server.path);
   const query = new URLSearchParams(path.split('?')[1]);
   const client = openClient(context);
@@ -132,7 +148,7 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
           );
     const body = isCompressed ? await compress(plain) : plain;
     const answer = await client.request({
-      ...placeOf(server),
+      ...place,
       method: 'POST',
       path,
       headers: { ...headers, ...signature },

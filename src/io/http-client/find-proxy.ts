@@ -1,0 +1,57 @@
+/** Which proxy a request takes. */
+import { type Address, findAddress, isLoopbackHost } from '../../core/address.js';
+import { ClusterError } from '../../core/errors.js';
+import { findIp, findIpRange, isInRange } from '../../core/ip-range.js';
+
+/** A forward proxy for HTTP. */
+export interface HttpProxy extends Address {
+  /** The connection to the proxy itself has TLS. */
+  readonly isSecure: boolean;
+  /** The header `Proxy-Authorization`. */
+  readonly authorization: string | undefined;
+}
+
+type Variables = Readonly<Record<string, string | undefined>>;
+
+/** Throws `invalid-options`, without the text, which may have a password. `name` says where it comes from. */
+export function urlToProxy(text: string, name: string): HttpProxy {
+  const whole = text.includes('://') ? text : `http://${text}`;
+  const url = URL.canParse(whole) ? new URL(whole) : undefined;
+  if (url === undefined || !/^https?:$/.test(url.protocol)) {
+    throw new ClusterError('invalid-options', `${name}: give the address of an HTTP proxy, such as http://proxy:3128`);
+  }
+  const isSecure = url.protocol === 'https:';
+  const login = `${url.username}:${url.password}`;
+  const bytes = login.replaceAll(/%([\da-f]{2})/gi, (_, hex: string) => String.fromCodePoint(Number.parseInt(hex, 16)));
+  return {
+    host: url.hostname.replaceAll(/[[\]]/g, ''),
+    port: Number(url.port === '' ? (isSecure ? 443 : 80) : url.port),
+    isSecure,
+    authorization: login === ':' ? undefined : `Basic ${btoa(bytes)}`,
+  };
+}
+
+/**
+ * The proxy that the usual variables name. As in Node.js, they count only with `NODE_USE_ENV_PROXY=1`: many machines have them for other
+ * programs, and their nodes reach the servers directly.
+ */
+export function findProxy(server: Address, isSecure: boolean, variables: Variables): HttpProxy | undefined {
+  if (variables['NODE_USE_ENV_PROXY'] !== '1') return undefined;
+  const read = (name: string): string => variables[name.toLowerCase()] ?? variables[name] ?? '';
+  const name = isSecure ? 'HTTPS_PROXY' : 'HTTP_PROXY';
+  const exceptions =
+    read('NO_PROXY')
+      .toLowerCase()
+      .match(/[^\s,]+/g) ?? [];
+  const isDirect = isLoopbackHost(server.host) || exceptions.some((entry) => isNamedBy(entry, server));
+  return isDirect || read(name) === '' ? undefined : urlToProxy(read(name), name);
+}
+
+function isNamedBy(entry: string, { host, port }: Address): boolean {
+  if (entry === '*') return true;
+  const named = (findIpRange(entry) === undefined ? findAddress(entry, port) : undefined) ?? { host: entry, port };
+  if (named.port !== port) return false;
+  const range = findIpRange(named.host);
+  if (range !== undefined) return isInRange(findIp(host), range);
+  return `.${host.toLowerCase()}`.endsWith(`.${named.host.replace(/^\*?\./, '')}`);
+}

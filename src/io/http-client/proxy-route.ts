@@ -1,0 +1,95 @@
+import http from 'node:http';
+import https from 'node:https';
+import { isIP, type Socket } from 'node:net';
+import { connect, type ConnectionOptions } from 'node:tls';
+import { callbackify } from 'node:util';
+import { type Address, addressToText } from '../../core/address.js';
+import { ClusterError } from '../../core/errors.js';
+import { findSystemCode } from '../transport/transport-errors.js';
+import type { HttpProxy } from './find-proxy.js';
+
+/** A request, as Node.js takes it. */
+export interface RouteRequest extends Address, Omit<https.RequestOptions, keyof Address | 'headers'> {
+  readonly path: string;
+  readonly headers: Readonly<Record<string, string>>;
+}
+
+/** Node.js does not give the signal of a request to its agent. */
+type TunnelOptions = ConnectionOptions & Address & { readonly tunnelSignal?: AbortSignal | undefined };
+
+/**
+ * Headers that speak to the proxy. With a wrong length, the author of a rule could hide a second request in the first one, or get the next request
+ * on this connection. Either would reach past the servers that the author may use.
+ */
+const proxyHeader =
+  /^(?:proxy-.*|host|connection|keep-alive|upgrade|te|trailer|expect|max-forwards|transfer-encoding|content-length)$/i;
+
+/** The connections through one proxy. HTTPS takes a tunnel, so the proxy sees only host and port, and the server's certificate is checked as usual. */
+export class ProxyRoute {
+  readonly #proxy: HttpProxy;
+  readonly #direct: http.Agent;
+  readonly #tunnels: https.Agent;
+  readonly #opening = new Set<http.ClientRequest>();
+
+  constructor(proxy: HttpProxy, options: http.AgentOptions) {
+    this.#proxy = proxy;
+    this.#direct = new (proxy.isSecure ? https : http).Agent(options);
+    this.#tunnels = Object.assign(new https.Agent(options), {
+      createConnection: callbackify(async (target: TunnelOptions) =>
+        connect({ ...target, socket: await this.#openTunnel(target) }),
+      ),
+    });
+  }
+
+  /** `framing` has the headers that say where the body ends. */
+  request(request: RouteRequest, isSecure: boolean, framing: http.OutgoingHttpHeaders): http.ClientRequest {
+    const { method, path, signal } = request;
+    if (isSecure) {
+      const options = { ...request, headers: { ...request.headers, ...framing }, tunnelSignal: signal };
+      return https.request({ ...options, agent: this.#tunnels });
+    }
+    const host = addressToText(request).replace(/:80$/, '');
+    const kept = Object.entries(request.headers).filter(([name]) => !proxyHeader.test(name));
+    return this.#ask({
+      method,
+      signal,
+      // Without the slash, a path could go on with the name of the host.
+      path: `http://${host}${path.startsWith('/') ? '' : '/'}${path}`,
+      headers: { ...Object.fromEntries(kept), ...framing, host },
+      agent: this.#direct,
+    });
+  }
+
+  close(): void {
+    this.#direct.destroy();
+    this.#tunnels.destroy();
+    for (const request of this.#opening) request.destroy();
+  }
+
+  #ask(options: Omit<http.RequestOptions, 'headers'> & { headers: http.OutgoingHttpHeaders }): http.ClientRequest {
+    const { host, port, isSecure, authorization } = this.#proxy;
+    const login = authorization === undefined ? {} : { 'proxy-authorization': authorization };
+    // Node.js would check the proxy's certificate against the header `host`.
+    const servername = isIP(host) === 0 ? host : '';
+    const all = { ...options, host, port, servername, headers: { ...options.headers, ...login } };
+    return (isSecure ? https : http).request(all);
+  }
+
+  #openTunnel(target: TunnelOptions): Promise<Socket> {
+    const path = addressToText(target);
+    const signal = target.tunnelSignal;
+    const asked = this.#ask({ method: 'CONNECT', path, headers: { host: path }, signal, agent: this.#direct });
+    this.#opening.add(asked);
+    return new Promise<Socket>((resolve, reject) => {
+      const fail = (words: string, cause?: unknown): void =>
+        reject(new ClusterError('unavailable', `the proxy ${addressToText(this.#proxy)} ${words}`, { cause }));
+      asked.on('error', (error) => fail(`gave no answer: ${findSystemCode(error) ?? error.message}`, error));
+      asked.on('connect', ({ statusCode = 0 }, socket) => {
+        if (statusCode >= 200 && statusCode < 300) return resolve(socket);
+        socket.destroy();
+        return fail(`refuses ${path} with the status ${statusCode}${statusCode === 407 ? ': check its login' : ''}`);
+      });
+      asked.end();
+    }).finally(() => this.#opening.delete(asked));
+  }
+}
