@@ -17,6 +17,13 @@ export function isKafkaTopic(name: string): boolean {
   return /^(?!\.{1,2}$|__)[\w.-]{1,249}$/.test(name);
 }
 
+/** Kafka's name and words for an error code. `isPassing`: Kafka says that it may end by itself. */
+export function describeCode(kafka: Kafka, code: number): { id: string; reason: string; isPassing: boolean } {
+  const id = kafka.protocolErrorsCodesById[code] ?? `error ${code}`;
+  const known = kafka.protocolErrors[id];
+  return { id, reason: `Kafka: ${known?.message ?? id}`, isPassing: known?.canRetry === true };
+}
+
 /** An error and all that it contains, the outermost first. */
 export function nestedErrors(error: unknown): unknown[] {
   if (error === undefined || error === null) return [];

@@ -88,11 +88,13 @@ function readWriter(given: Given, { settings, forwards }: BridgePlan, kafka: Kaf
   };
 }
 
-function readReader({ group, start, sessionTimeoutMs }: Given, { name, subscriptions }: BridgePlan): ReaderSettings {
+function readReader(given: Given, { name, subscriptions }: BridgePlan): ReaderSettings {
+  const { group, start, sessionTimeoutMs, decodedMax } = given;
   return {
     group: group ?? `scalebus-${name}`,
     start,
     sessionTimeoutMs,
+    decodedBytesMax: decodedMax,
     topics: subscriptions.map((subscription) => {
       const topic = requireText(subscription, 'remoteTopic', topicTodo);
       if (!isKafkaTopic(topic)) throw subscription.fault('remoteTopic', topicTodo);

@@ -1,32 +1,28 @@
-import type { Broker, ConnectionPool, Consumer, fetchV12, KafkaRecord, RecordsBatch } from '@platformatic/kafka';
+import type { Broker, ConnectionPool, Consumer } from '@platformatic/kafka';
+import { emptyBytes } from '../../../../core/bytes.js';
 import { ClusterError } from '../../../../core/errors.js';
 import { sleep } from '../../../../core/time/waiting.js';
 import type { ReceivedMessage } from '../../api/bridge.js';
+import { toBuffer } from '../clients.js';
 import { groupBy } from '../outcome.js';
+import { type FetchedPartition, fetchPartitions, type Position } from './fetch-partitions.js';
 import { destroyOnCancel, explain, type KafkaClient } from './kafka-client.js';
+import { PartitionReading } from './partition-reading.js';
+import type { FetchedRecord } from './read-batches.js';
 
 /** How records are read. */
 export interface ReaderSettings {
   readonly group: string;
   readonly start: 'earliest' | 'latest';
   readonly sessionTimeoutMs: number;
+  readonly decodedBytesMax: number;
   /** The topic of each subscription. */
   readonly topics: readonly string[];
 }
 
-interface Position {
-  readonly topic: string;
-  readonly partition: number;
-  /** The next record to read. */
-  offset: bigint;
-}
-
 type Deliver = (batch: readonly ReceivedMessage[]) => Promise<void>;
 
-const fetchBytesMax = 1_048_576;
 const idleWaitMs = 200;
-const deliverCountMax = 1000;
-const readCommitted = 1;
 
 /**
  * A member of a consumer group. It fetches, delivers, and then commits. The client keeps the membership. Its own stream of messages is not used,
@@ -113,17 +109,20 @@ export class KafkaReader {
       if (byLeader.size === 0) {
         await sleep(clock, idleWaitMs);
       }
+      const faults: (ClusterError | undefined)[] = [];
       const moved = await Promise.all(
         Array.from(byLeader, async ([leader, positions]) => {
           const answers = await this.#fetch(brokers.get(leader), positions, waitMs);
           for (const [position, answer] of answers) {
-            await this.#deliver(position, answer, topics.get(position.topic)?.id ?? id, deliver);
+            faults.push(await this.#deliver(position, answer, topics.get(position.topic)?.id ?? id, deliver));
           }
           return answers.map(([position]) => position);
         }),
       );
       const served = new Set(moved.flat());
       await this.#commit([...served]);
+      const fault = faults.find((one) => one !== undefined);
+      if (fault !== undefined) throw fault;
       // Kafka fills a fetch in the order of the request, so the partitions that got nothing go first.
       this.#positions.sort((one, other) => Number(served.has(one)) - Number(served.has(other)));
       waitMs = served.size === 0 ? idleWaitMs : 0;
@@ -162,56 +161,38 @@ export class KafkaReader {
     broker: Broker | undefined,
     positions: Position[],
     waitMs: number,
-  ): Promise<[Position, fetchV12.FetchResponsePartition][]> {
+  ): Promise<[Position, FetchedPartition][]> {
     if (broker === undefined) throw new ClusterError('unavailable', 'Kafka: a partition has no leader');
-    const wanted = positions.map(({ topic, partition, offset }) => ({
-      topicId: topic,
-      partitions: [
-        {
-          partition,
-          fetchOffset: offset,
-          currentLeaderEpoch: -1,
-          lastFetchedEpoch: -1,
-          partitionMaxBytes: fetchBytesMax,
-        },
-      ],
-    }));
-    const connection = await this.#fetchPool.get(broker);
-    const { api } = this.#client.kafka.fetchV12;
-    const { responses } = await api.async(connection, waitMs, 1, fetchBytesMax, readCommitted, 0, -1, wanted, [], '');
-    const answers = new Map(
-      responses.flatMap(({ topicId, partitions }) =>
-        partitions.map((one) => [`${topicId}:${one.partitionIndex}`, one]),
-      ),
-    );
+    const fetched = await fetchPartitions(this.#client.kafka, await this.#fetchPool.get(broker), positions, waitMs);
+    const answers = new Map(fetched.map((one) => [`${one.topic}:${one.partition}`, one]));
     return positions.flatMap((position) => {
       const answer = answers.get(`${position.topic}:${position.partition}`);
-      return answer?.records?.[0] === undefined ? [] : [[position, answer]];
+      return answer === undefined || answer.bytes.length === 0 ? [] : [[position, answer]];
     });
   }
 
-  /** `topicId` differs between clusters, and after a topic was deleted and created again. */
+  /**
+   * Resolves with the error of a batch that cannot be read, after it has delivered those before it. `topicId` differs between clusters, and after
+   * a topic was deleted and created again.
+   */
   async #deliver(
     position: Position,
-    answer: fetchV12.FetchResponsePartition,
+    answer: FetchedPartition,
     topicId: string,
     deliver: Deliver,
-  ): Promise<void> {
+  ): Promise<ClusterError | undefined> {
     const { topic, partition } = position;
     const routes = this.#settings.topics.flatMap((name, route) => (name === topic ? [route] : []));
-    const messages = committedBatches(answer).flatMap(({ firstOffset, records }) =>
-      records.flatMap((record) => {
-        const offset = firstOffset + BigInt(record.offsetDelta);
-        return offset < position.offset
-          ? []
-          : routes.map((route) => toMessage(record, route, topic, `${topicId}-${partition}-${offset}`));
-      }),
-    );
-    for (let at = 0; at < messages.length; at += deliverCountMax) {
-      await deliver(messages.slice(at, at + deliverCountMax));
+    const reading = new PartitionReading(this.#client.kafka, answer, position.offset, this.#settings.decodedBytesMax);
+    for await (const records of reading.chunks()) {
+      await deliver(
+        records.flatMap((record) =>
+          routes.map((route) => toMessage(record, route, topic, `${topicId}-${partition}-${record.offset}`)),
+        ),
+      );
     }
-    const last = answer.records?.at(-1);
-    if (last !== undefined) position.offset = last.firstOffset + BigInt(last.lastOffsetDelta + 1);
+    position.offset = reading.offset;
+    return reading.fault;
   }
 
   async #commit(positions: readonly Position[]): Promise<void> {
@@ -222,32 +203,17 @@ export class KafkaReader {
   }
 }
 
-function toMessage({ key, value, headers }: KafkaRecord, route: number, topic: string, id: string): ReceivedMessage {
+function toMessage({ key, value, headers }: FetchedRecord, route: number, topic: string, id: string): ReceivedMessage {
   return {
     route,
     topic,
     id,
-    payload: value ?? new Uint8Array(),
-    headers: Object.fromEntries(headers.map(([name, text]) => [String(name ?? ''), String(text ?? '')])),
-    ...(key === null ? {} : { key: key.toString() }),
+    payload: value ?? emptyBytes,
+    headers: Object.fromEntries(headers.map(([name, text]) => [toText(name), toText(text)])),
+    ...(key === undefined ? {} : { key: toText(key) }),
   };
 }
 
-const transactionalFlag = 0x10;
-const controlFlag = 0x20;
-
-/** The batches of a fetch without the markers of transactions and without aborted transactions. */
-function committedBatches({ records = [], abortedTransactions }: fetchV12.FetchResponsePartition): RecordsBatch[] {
-  const ahead = abortedTransactions.toSorted((one, other) => Number(other.firstOffset - one.firstOffset));
-  const aborting = new Set<bigint>();
-  return records.filter(({ attributes, producerId, firstOffset, lastOffsetDelta }) => {
-    const lastOffset = firstOffset + BigInt(lastOffsetDelta);
-    for (let next = ahead.at(-1); next !== undefined && next.firstOffset <= lastOffset; next = ahead.at(-1)) {
-      aborting.add(next.producerId);
-      ahead.pop();
-    }
-    if ((attributes & controlFlag) === 0) return (attributes & transactionalFlag) === 0 || !aborting.has(producerId);
-    aborting.delete(producerId);
-    return false;
-  });
+function toText(bytes: Uint8Array = emptyBytes): string {
+  return toBuffer(bytes).toString();
 }

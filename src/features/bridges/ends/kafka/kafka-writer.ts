@@ -7,7 +7,14 @@ import { positionPrefixOf } from '../clients.js';
 import { groupBy, type Item, Outcome, type Refusal } from '../outcome.js';
 import { valueToText } from '../values.js';
 import type { OfEvent } from '../../file/field-kinds.js';
-import { destroyOnCancel, explain, isKafkaTopic, type KafkaClient, nestedErrors } from './kafka-client.js';
+import {
+  describeCode,
+  destroyOnCancel,
+  explain,
+  isKafkaTopic,
+  type KafkaClient,
+  nestedErrors,
+} from './kafka-client.js';
 import { murmur2 } from './murmur2.js';
 import { type PartitionBatch, produce } from './produce.js';
 import { recordsToBatch } from './record-batch.js';
@@ -35,15 +42,18 @@ interface Request extends Group, PartitionBatch {
   result?: 'stored' | Refusal;
 }
 
-/** Errors that concern records or one topic. All others concern the link. */
-const refusalKinds = new Map<unknown, Refusal['kind']>([
-  ['MESSAGE_TOO_LARGE', 'too-large'],
-  ['RECORD_LIST_TOO_LARGE', 'too-large'],
-  ['INVALID_RECORD', 'refused'],
-  ['INVALID_TIMESTAMP', 'refused'],
-  ['INVALID_TOPIC_EXCEPTION', 'refused'],
-  ['TOPIC_AUTHORIZATION_FAILED', 'retry'],
+/** Errors that Kafka gives before it stores anything, for records or for the settings of one topic. */
+const refusalKinds = new Map<unknown, Omit<Refusal, 'reason'>>([
+  ['MESSAGE_TOO_LARGE', { kind: 'too-large' }],
+  ['RECORD_LIST_TOO_LARGE', { kind: 'too-large' }],
+  ['INVALID_RECORD', { kind: 'unclear' }],
+  ['INVALID_TIMESTAMP', { kind: 'unclear' }],
+  ['CORRUPT_MESSAGE', { kind: 'unclear' }],
+  ['INVALID_TOPIC_EXCEPTION', { kind: 'refused', needsWitness: true }],
+  ['TOPIC_AUTHORIZATION_FAILED', { kind: 'retry', needsWitness: true }],
 ]);
+/** Errors of the producer or of its login. Kafka itself marks those that end after a while. Any other one may come from a record. */
+const producerError = /PRODUCER|SEQUENCE|CLUSTER_AUTHORIZATION|UNSUPPORTED_VERSION/;
 
 const attemptsMax = 4;
 const retryMs = 100;
@@ -56,6 +66,8 @@ export class KafkaWriter {
   readonly #producer: Producer;
   readonly #sequences = new Map<string, number>();
   #identity: ProducerInfo | undefined;
+  /** A failed request may be stored. Kafka would take other records with its sequence numbers for a repetition, and drop them. */
+  #isUnsure = false;
 
   constructor(client: KafkaClient, settings: WriterSettings) {
     this.#client = client;
@@ -76,9 +88,6 @@ export class KafkaWriter {
   async send(batch: readonly BridgeMessage[]): Promise<BridgeFailure[]> {
     const outcome = new Outcome(batch, this.#client.context);
     const { counts, missing } = await this.#lookUp(batch);
-    if (this.#settings.idempotent) {
-      this.#identity ??= await this.#producer.initIdempotentProducer({ producerId: -1n, producerEpoch: -1 });
-    }
     const placed = outcome.encode((message) => {
       const key = Buffer.from(message.key);
       const count = counts.get(message.topic);
@@ -149,9 +158,18 @@ export class KafkaWriter {
     return (partitioner === 'crc32' ? crc32(key) : murmur2(key)) % count;
   }
 
+  async #identify(): Promise<void> {
+    if (!this.#settings.idempotent || (this.#identity !== undefined && !this.#isUnsure)) return;
+    this.#identity = await this.#producer.initIdempotentProducer({ producerId: -1n, producerEpoch: -1 });
+    this.#sequences.clear();
+    this.#isUnsure = false;
+  }
+
   /** Resolves with the refusal of each group that is not stored. A repetition has the same bytes, so Kafka recognises it. */
   async #store(groups: readonly Group[]): Promise<(Refusal | undefined)[]> {
     const { kafka, context } = this.#client;
+    if (groups.length === 0) return [];
+    await this.#identify();
     const head = {
       compression: this.#settings.compression,
       producer: this.#identity,
@@ -188,7 +206,6 @@ export class KafkaWriter {
   /** Rejects unless each request has a result afterwards. */
   async #sendTo(leader: Broker | undefined, requests: readonly Request[], isFirst: boolean): Promise<void> {
     if (leader === undefined) throw new ClusterError('unavailable', 'Kafka: a partition has no leader');
-    const { protocolErrors, protocolErrorsCodesById } = this.#client.kafka;
     const codes = await produce(this.#client, await this.#producer.connections.get(leader), requests);
     let failure: string | undefined;
     for (const [at, request] of requests.entries()) {
@@ -200,12 +217,13 @@ export class KafkaWriter {
         );
         continue;
       }
-      const id = protocolErrorsCodesById[codes[at] ?? -1] ?? `error ${codes[at]}`;
-      const reason = `Kafka: ${protocolErrors[id]?.message ?? id}`;
+      const { id, reason, isPassing } = describeCode(this.#client.kafka, codes[at] ?? -1);
+      const known = refusalKinds.get(id);
+      const isOfLink = known === undefined && (isPassing || producerError.test(id));
       // An earlier attempt may be stored. Then its sequence numbers must not be used for other records.
-      const kind = isFirst ? refusalKinds.get(id) : undefined;
-      if (kind === undefined) failure = reason;
-      else request.result = { kind, reason };
+      if (isOfLink || !isFirst) failure = reason;
+      else request.result = { kind: 'unclear', ...known, reason };
+      if (known === undefined && request.result !== undefined) this.#isUnsure = true;
     }
     if (failure !== undefined) throw new ClusterError('unavailable', failure);
   }
@@ -213,11 +231,15 @@ export class KafkaWriter {
 
 function toTopicRefusal(topic: string, error: unknown): Refusal {
   if (errorText(error).startsWith('Unknown topic')) {
-    return { kind: 'retry', reason: `Kafka has no topic ${topic}: create it, or set create_topics` };
+    return {
+      kind: 'retry',
+      needsWitness: true,
+      reason: `Kafka has no topic ${topic}: create it, or set create_topics`,
+    };
   }
-  const kind = refusalKinds.get(readField(nestedErrors(error).at(-1), 'apiId'));
-  if (kind === undefined) throw error;
-  return { kind, reason: `${withoutCode(explain(error).message)} (${topic})` };
+  const known = refusalKinds.get(readField(nestedErrors(error).at(-1), 'apiId'));
+  if (known === undefined) throw error;
+  return { ...known, reason: `${withoutCode(explain(error).message)} (${topic})` };
 }
 
 function placeOf({ topic, partition }: Group): string {

@@ -3,6 +3,7 @@ import type { CompressionAlgorithmValue, ProducerInfo } from '@platformatic/kafk
 import { ByteWriter } from '../../../../core/bytes.js';
 import type { BridgeMessage } from '../../api/bridge.js';
 import { idHeader, positionHeader, toBuffer } from '../clients.js';
+import { codecNames, compress } from './codecs.js';
 import type { Kafka } from './kafka-client.js';
 
 /** A message with its key as bytes. */
@@ -20,7 +21,8 @@ export interface BatchHead {
   readonly positionPrefix: string;
 }
 
-const headBytes = 61;
+/** What a batch has before its records. */
+export const batchHeadBytes = 61;
 const idName = Buffer.from(idHeader);
 const positionName = Buffer.from(positionHeader);
 
@@ -43,13 +45,12 @@ export function recordsToBatch(kafka: Kafka, records: readonly KafkaRecord[], he
     writeBytes(all, one.view());
     index += 1;
   }
-  const { bitmask, compressSync } = kafka.compressionsAlgorithms[head.compression];
-  const batch = Buffer.concat([Buffer.alloc(headBytes), compressSync(toBuffer(all.view()))]);
+  const batch = Buffer.concat([Buffer.alloc(batchHeadBytes), compress(kafka, head.compression, toBuffer(all.view()))]);
   const [leaderEpoch, version] = [-1, 2];
   batch.writeInt32BE(batch.length - 12, 8);
   batch.writeInt32BE(leaderEpoch, 12);
   batch.writeInt8(version, 16);
-  batch.writeInt16BE(bitmask, 21);
+  batch.writeInt16BE(codecNames.indexOf(head.compression), 21);
   batch.writeInt32BE(records.length - 1, 23);
   batch.writeBigInt64BE(BigInt(firstMs), 27);
   batch.writeBigInt64BE(BigInt(lastMs), 35);

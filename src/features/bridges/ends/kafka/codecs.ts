@@ -1,0 +1,92 @@
+/** Compresses and decompresses the records of a batch, in the frames of Kafka's Java client. */
+import { promisify } from 'node:util';
+import zlib from 'node:zlib';
+import type { CompressionAlgorithmValue } from '@platformatic/kafka';
+import { ByteReader } from '../../../../core/bytes.js';
+import { ClusterError, errorText, readField } from '../../../../core/errors.js';
+import { toBuffer } from '../clients.js';
+import { readLz4Frame } from '../lz4-frame.js';
+import type { Kafka } from './kafka-client.js';
+
+/** By their number in the attributes of a batch. */
+export const codecNames: readonly CompressionAlgorithmValue[] = ['none', 'gzip', 'snappy', 'lz4', 'zstd'];
+
+const decoders: Partial<Record<'gunzip' | 'zstdDecompress', typeof zlib.gunzip>> = zlib;
+
+/** snappy-java begins with a mark, its version, and the oldest version that can read the blocks. */
+const snappyHead = Buffer.from('\x82SNAPPY\0\0\0\0\x01\0\0\0\x01', 'latin1');
+const snappyMark = snappyHead.subarray(0, 8);
+const snappyBlockBytes = 32 * 1024;
+
+/** The client library frames each codec as Java does, except snappy. */
+export function compress(kafka: Kafka, codec: CompressionAlgorithmValue, plain: Buffer): Buffer {
+  const { compressSync } = kafka.compressionsAlgorithms[codec];
+  if (codec !== 'snappy') return compressSync(plain);
+  const parts: Buffer[] = [snappyHead];
+  for (let at = 0; at < plain.length; at += snappyBlockBytes) {
+    const block = compressSync(plain.subarray(at, at + snappyBlockBytes));
+    const length = Buffer.alloc(4);
+    length.writeUInt32BE(block.length);
+    parts.push(length, block);
+  }
+  return Buffer.concat(parts);
+}
+
+/** Rejects with `too-large` before it has taken much more memory than `bytesMax`. */
+export async function decompress(
+  kafka: Kafka,
+  codec: CompressionAlgorithmValue,
+  packed: Buffer,
+  bytesMax: number,
+): Promise<Buffer> {
+  if (codec === 'none') return packed;
+  if (codec === 'snappy') return decodeSnappy(kafka, packed, bytesMax);
+  if (codec === 'lz4') return decodeLz4(packed, bytesMax);
+  const decode = decoders[codec === 'gzip' ? 'gunzip' : 'zstdDecompress'];
+  if (decode === undefined) throw new ClusterError('unavailable', 'zstd needs Node.js 22.15 or later');
+  return promisify(decode)(packed, { maxOutputLength: bytesMax }).catch((error: unknown) => {
+    throw readField(error, 'code') === 'ERR_BUFFER_TOO_LARGE' ? tooLarge(bytesMax) : error;
+  });
+}
+
+function decodeLz4(packed: Buffer, bytesMax: number): Buffer {
+  try {
+    return toBuffer(readLz4Frame(packed, bytesMax));
+  } catch (error) {
+    throw errorText(error).includes('larger than') ? tooLarge(bytesMax) : error;
+  }
+}
+
+function decodeSnappy(kafka: Kafka, packed: Buffer, bytesMax: number): Buffer {
+  // librdkafka writes one bare block.
+  const blocks = hasSnappyMark(packed, 0) ? findSnappyBlocks(packed) : [packed];
+  // A block begins with its decoded size, and the decoder holds it to that.
+  const size = blocks.reduce((sum, block) => sum + new ByteReader(block).varint(), 0);
+  if (size > bytesMax) throw tooLarge(bytesMax);
+  try {
+    return Buffer.concat(blocks.map((block) => kafka.compressionsAlgorithms.snappy.decompressSync(block)));
+  } catch (cause) {
+    // Its own message is "unreachable", from WebAssembly.
+    throw new ClusterError('protocol', 'a block is damaged', { cause });
+  }
+}
+
+function findSnappyBlocks(packed: Buffer): Buffer[] {
+  const blocks: Buffer[] = [];
+  const reader = new ByteReader(packed);
+  while (reader.ok && reader.remaining > 0) {
+    // Streams may follow each other, each with its head.
+    if (hasSnappyMark(packed, reader.offset)) reader.skip(snappyHead.length);
+    else blocks.push(toBuffer(reader.bytes(reader.u32())));
+  }
+  if (!reader.ok) throw new ClusterError('protocol', 'a block is cut off');
+  return blocks;
+}
+
+function hasSnappyMark(packed: Buffer, at: number): boolean {
+  return snappyMark.equals(packed.subarray(at, at + snappyMark.length));
+}
+
+function tooLarge(bytesMax: number): ClusterError {
+  return new ClusterError('too-large', `it has more than ${bytesMax} bytes`);
+}

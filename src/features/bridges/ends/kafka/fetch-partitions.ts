@@ -1,0 +1,83 @@
+import type { Connection, Reader, Writer } from '@platformatic/kafka';
+import { ClusterError } from '../../../../core/errors.js';
+import { describeCode, type Kafka } from './kafka-client.js';
+
+/** Where a partition is read. */
+export interface Position {
+  readonly topic: string;
+  readonly partition: number;
+  /** The next record to read. */
+  offset: bigint;
+}
+
+/** The answer for one partition. */
+export interface FetchedPartition {
+  readonly topic: string;
+  readonly partition: number;
+  readonly errorCode: number;
+  readonly aborted: readonly { readonly producerId: bigint; readonly firstOffset: bigint }[];
+  /** Record batches, as the broker has them. */
+  readonly bytes: Buffer;
+}
+
+/** The last version without tagged fields, which the client library cannot skip. */
+const [fetchKey, fetchVersion] = [1, 11];
+const fetchBytesMax = 1_048_576;
+const readCommitted = 1;
+const none = -1;
+
+/** Sends one Fetch request, and decodes no record. Rejects if a partition has an error. */
+export async function fetchPartitions(
+  kafka: Kafka,
+  connection: Connection,
+  positions: readonly Position[],
+  waitMs: number,
+): Promise<FetchedPartition[]> {
+  const write = (): Writer => writeRequest(kafka.Writer.create(), positions, waitMs);
+  const read = (_id: number, _key: number, _version: number, reader: Reader): FetchedPartition[] =>
+    readAnswer(kafka, reader);
+  const answers = await new Promise<FetchedPartition[]>((resolve, reject) => {
+    connection.send(fetchKey, fetchVersion, write, read, false, false, (error, answer) => {
+      if (Array.isArray(answer)) resolve(answer);
+      else reject(error);
+    });
+  });
+  const failed = answers.find(({ errorCode }) => errorCode !== 0);
+  if (failed === undefined) return answers;
+  const { topic, partition, errorCode } = failed;
+  throw new ClusterError('unavailable', `${describeCode(kafka, errorCode).reason} (${topic}, partition ${partition})`);
+}
+
+function writeRequest(writer: Writer, positions: readonly Position[], waitMs: number): Writer {
+  const [replica, bytesMin, session, sessionEpoch, leaderEpoch] = [none, 1, 0, none, none];
+  writer.appendInt32(replica).appendInt32(waitMs).appendInt32(bytesMin).appendInt32(fetchBytesMax);
+  writer.appendInt8(readCommitted).appendInt32(session).appendInt32(sessionEpoch).appendInt32(positions.length);
+  // Each position names its topic, because their order decides which ones get a share of a full answer.
+  for (const { topic, partition, offset } of positions) {
+    writer.appendString(topic, false).appendInt32(1).appendInt32(partition).appendInt32(leaderEpoch);
+    writer.appendInt64(offset).appendInt64(BigInt(none)).appendInt32(fetchBytesMax);
+  }
+  const [forgottenTopics, rack] = [0, ''];
+  return writer.appendInt32(forgottenTopics).appendString(rack, false);
+}
+
+function readAnswer(kafka: Kafka, reader: Reader): FetchedPartition[] {
+  const list = <Item>(read: () => Item): Item[] => reader.readArray(read, false, false);
+  const [throttleBytes, sessionBytes, marksBytes, replicaBytes] = [4, 4, 24, 4];
+  const code = reader.skip(throttleBytes).readInt16();
+  if (code !== 0) throw new ClusterError('unavailable', describeCode(kafka, code).reason);
+  reader.skip(sessionBytes);
+  return list(() => {
+    const topic = reader.readString(false);
+    return list(() => {
+      const partition = reader.readInt32();
+      const errorCode = reader.readInt16();
+      reader.skip(marksBytes);
+      const aborted = list(() => ({ producerId: reader.readInt64(), firstOffset: reader.readInt64() }));
+      const length = reader.skip(replicaBytes).readInt32();
+      const bytes = length > 0 ? reader.buffer.slice(reader.position, reader.position + length) : Buffer.alloc(0);
+      reader.skip(bytes.length);
+      return { topic, partition, errorCode, aborted, bytes };
+    });
+  }).flat();
+}

@@ -1,0 +1,75 @@
+import { ClusterError, errorText, readField, withoutCode } from '../../../../core/errors.js';
+import type { FetchedPartition } from './fetch-partitions.js';
+import type { Kafka } from './kafka-client.js';
+import { type FetchedBatch, type FetchedRecord, readRecords, splitBatches } from './read-batches.js';
+
+const chunkRecordsMax = 1000;
+/** A record keeps its whole decoded batch in memory. */
+const chunkBytesMax = 4 * 1024 * 1024;
+
+/** The committed records in the answer for one partition. It decodes a batch only when the earlier ones are taken. */
+export class PartitionReading {
+  /** Where the next fetch begins, once all chunks are taken. */
+  offset: bigint;
+  /** Why the chunks have ended early. */
+  fault: ClusterError | undefined;
+  readonly #kafka: Kafka;
+  readonly #answer: FetchedPartition;
+  readonly #bytesMax: number;
+
+  constructor(kafka: Kafka, answer: FetchedPartition, offset: bigint, bytesMax: number) {
+    this.#kafka = kafka;
+    this.#answer = answer;
+    this.offset = offset;
+    this.#bytesMax = bytesMax;
+  }
+
+  async *chunks(): AsyncGenerator<FetchedRecord[]> {
+    const isCommitted = createCommitFilter(this.#answer);
+    let chunk: FetchedRecord[] = [];
+    let bytes = 0;
+    let current: FetchedBatch | undefined;
+    try {
+      for (const batch of splitBatches(this.#kafka, this.#answer.bytes)) {
+        current = batch;
+        for (const record of isCommitted(batch) ? await readRecords(this.#kafka, batch, this.#bytesMax) : []) {
+          if (record.offset < this.offset) continue;
+          chunk.push(record);
+          this.offset = record.offset + 1n;
+          bytes += record.size;
+          if (chunk.length < chunkRecordsMax && bytes < chunkBytesMax) continue;
+          yield chunk;
+          [chunk, bytes] = [[], 0];
+        }
+        if (batch.nextOffset > this.offset) this.offset = batch.nextOffset;
+        current = undefined;
+      }
+    } catch (error) {
+      this.fault = this.#explain(error, current);
+    }
+    if (chunk.length > 0) yield chunk;
+  }
+
+  #explain(cause: unknown, batch: FetchedBatch | undefined): ClusterError {
+    const { topic, partition } = this.#answer;
+    const place = batch === undefined ? '' : `, offset ${batch.firstOffset} (compression: ${batch.codec ?? '?'})`;
+    const todo = readField(cause, 'code') === 'too-large' ? '; raise decodedMax' : '';
+    const text = `Kafka: cannot read ${topic}, partition ${partition}${place}: ${withoutCode(errorText(cause))}${todo}`;
+    return new ClusterError('protocol', text, { cause });
+  }
+}
+
+/** Leaves out the markers of transactions, and aborted transactions. It must see all batches, in order. */
+function createCommitFilter({ aborted }: FetchedPartition): (batch: FetchedBatch) => boolean {
+  const ahead = aborted.toSorted((one, other) => Number(other.firstOffset - one.firstOffset));
+  const aborting = new Set<bigint>();
+  return ({ isControl, isTransactional, producerId, nextOffset }) => {
+    for (let next = ahead.at(-1); next !== undefined && next.firstOffset < nextOffset; next = ahead.at(-1)) {
+      aborting.add(next.producerId);
+      ahead.pop();
+    }
+    if (!isControl) return !isTransactional || !aborting.has(producerId);
+    aborting.delete(producerId);
+    return false;
+  };
+}

@@ -1,0 +1,115 @@
+/** Reads Kafka's record batches, version 2. The client library cannot read Java's snappy, checks no CRC, and has no limit for decoded bytes. */
+import { ByteReader } from '../../../../core/bytes.js';
+import { ClusterError } from '../../../../core/errors.js';
+import { codecNames, decompress } from './codecs.js';
+import type { Kafka } from './kafka-client.js';
+import { batchHeadBytes } from './record-batch.js';
+
+/** A batch whose records are not decoded yet. */
+export interface FetchedBatch {
+  readonly firstOffset: bigint;
+  /** The offset after it. Compaction may have removed its last records. */
+  readonly nextOffset: bigint;
+  readonly producerId: bigint;
+  readonly isTransactional: boolean;
+  /** It marks the end of a transaction. */
+  readonly isControl: boolean;
+  /** `undefined` for a number that Kafka 4 does not have. */
+  readonly codec: (typeof codecNames)[number] | undefined;
+  readonly bytes: Buffer;
+}
+
+/** One record. */
+export interface FetchedRecord {
+  readonly offset: bigint;
+  /** Its bytes in the decoded batch. */
+  readonly size: number;
+  readonly key: Uint8Array | undefined;
+  readonly value: Uint8Array | undefined;
+  readonly headers: readonly (readonly [name: Uint8Array | undefined, value: Uint8Array | undefined])[];
+}
+
+/** The offset and the length. */
+const prefixBytes = 12;
+const versionAt = 16;
+/** An empty header has two bytes, and needs a hundred in memory. */
+const headersMax = 100_000;
+
+/** The whole batches in the answer for one partition, which may end with a part of the next one. */
+export function* splitBatches(kafka: Kafka, all: Buffer): Generator<FetchedBatch> {
+  for (let at = 0; at + prefixBytes <= all.length;) {
+    const end = at + prefixBytes + all.readUInt32BE(at + 8);
+    if (end > all.length) break;
+    yield readHead(kafka, all.subarray(at, end));
+    at = end;
+  }
+}
+
+function readHead(kafka: Kafka, bytes: Buffer): FetchedBatch {
+  const firstOffset = bytes.readBigInt64BE(0);
+  if ((bytes[versionAt] ?? 2) < 2) {
+    throw new ClusterError('protocol', `offset ${firstOffset} has the format of Kafka 0.10 or earlier`);
+  }
+  const isWhole =
+    bytes.length >= batchHeadBytes &&
+    bytes[versionAt] === 2 &&
+    bytes.readUInt32BE(17) === kafka.crc32c(bytes.subarray(21)) >>> 0;
+  if (!isWhole) throw new ClusterError('protocol', `the batch at offset ${firstOffset} is damaged`);
+  const attributes = bytes.readUInt16BE(21);
+  return {
+    firstOffset,
+    nextOffset: firstOffset + BigInt(bytes.readUInt32BE(23) + 1),
+    producerId: bytes.readBigInt64BE(43),
+    isTransactional: (attributes & 0x10) !== 0,
+    isControl: (attributes & 0x20) !== 0,
+    codec: codecNames[attributes & 0x07],
+    bytes,
+  };
+}
+
+/** Decodes a batch. Its records are read one by one, and a damaged one throws when its turn comes. */
+export async function readRecords(
+  kafka: Kafka,
+  { bytes, codec, firstOffset }: FetchedBatch,
+  bytesMax: number,
+): Promise<Iterable<FetchedRecord>> {
+  const count = bytes.readUInt32BE(57);
+  if (count === 0) return [];
+  if (codec === undefined) throw new ClusterError('protocol', 'its codec is unknown');
+  return eachRecord(await decompress(kafka, codec, bytes.subarray(batchHeadBytes), bytesMax), count, firstOffset);
+}
+
+function* eachRecord(plain: Buffer, count: number, firstOffset: bigint): Generator<FetchedRecord> {
+  const reader = new ByteReader(plain);
+  for (let index = 0; index < count; index += 1) {
+    const size = readCount(reader);
+    const end = reader.offset + size;
+    reader.skip(1);
+    // The distance in time may have 64 bits, and is not needed.
+    for (let byte = 0x80; byte >= 0x80;) byte = reader.u8();
+    const offset = firstOffset + BigInt(readCount(reader));
+    const key = readBytes(reader);
+    const value = readBytes(reader);
+    const length = readCount(reader);
+    if (length > headersMax) throw new ClusterError('protocol', `offset ${offset} has ${length} headers`);
+    const headers = Array.from({ length }, () => [readBytes(reader), readBytes(reader)] as const);
+    if (!reader.ok || reader.offset !== end) throw new ClusterError('protocol', `its record ${index} is damaged`);
+    yield { offset, size, key, value, headers };
+  }
+}
+
+/** Kafka writes a positive number as the varint of its double. */
+function readCount(reader: ByteReader): number {
+  const double = reader.varint();
+  if (double % 2 === 0) return double / 2;
+  reader.fail();
+  return 0;
+}
+
+/** The length -1, which is written as 1, means none. */
+function readBytes(reader: ByteReader): Uint8Array | undefined {
+  const double = reader.varint();
+  if (double % 2 === 0) return reader.bytes(double / 2);
+  if (double !== 1) reader.fail();
+  return undefined;
+}
