@@ -35,6 +35,8 @@ export interface RunningResource {
   update?(document: ResourceDocument): void | Promise<void>;
   /** What the person who applied the running version should know. */
   note?(): string | undefined;
+  /** Why it cannot do its work now, because of something outside. Reports then show it as failed, but the resources that need it go on. */
+  trouble?(): string | undefined;
   /** `removed`: the document was deleted, or no longer selects this node. */
   stop(reason: 'removed' | 'replaced' | 'node-stops'): void | Promise<void>;
 }

@@ -4,6 +4,7 @@ import { connect } from '@nats-io/transport-node';
 import { freePort } from '../../bench/harness/ports.js';
 import { checkBridgeEnd } from '../../src/testing/index.js';
 import { assertExactlyOnce, EndRig, guideFile, tlsFiles } from '../features/bridges/ends/end-rig.js';
+import { checkContract } from '../features/bridges/contract/contract.js';
 import { eventually } from '../integration/process-fixture.js';
 import { skipWithout } from './needs.js';
 import { startServer } from './small-server.js';
@@ -83,6 +84,24 @@ describe('a bridge to a real JetStream', () => {
     { receives: true },
   );
 
+  checkContract('jetstream', rig, async () => {
+    const { server, manager, client, read, fields } = await start();
+    for (const name of ['first', 'second']) await manager.streams.add({ name, subjects: [`${name}.>`] });
+    await manager.streams.add({ name: 'full', max_msgs: 1, discard: 'new' });
+    await client.publish('full', '0');
+    return {
+      fields,
+      forward: (place) => ({ remote_topic: `{value.n < 0 ? 'full' : '${place}.all'}` }),
+      stored: async (place) => (await read(place)).map(({ value }) => value),
+      poison: { n: -1 },
+      refuse: (isRefusing) => manager.streams.update('first', { max_msgs: isRefusing ? 7 : -1, discard: 'new' }),
+      refusal: /maximum messages exceeded/,
+      stall: (isStalled) => server.signal(isStalled ? 'SIGSTOP' : 'SIGCONT'),
+      kill: () => server.kill(),
+      start: () => server.start(),
+    };
+  });
+
   it('runs the file of the guide', async () => {
     const { server, client, read } = await start();
     const orders = rig.collect('/jetstream/orders/new');
@@ -91,6 +110,31 @@ describe('a bridge to a real JetStream', () => {
     await client.publish('orders.new', '{"item":"boiler"}');
     await rig.until(({ counters }) => counters.delivered === 1 && orders.length > 0);
     assert.deepEqual([orders, (await read('readings'))[0]?.key], [[{ item: 'boiler' }], 'readings/boiler/b1']);
+  });
+
+  it('reads and writes the streams of another domain, through a leaf node', async () => {
+    const [hubPort, leafPort, linkPort] = [await freePort(), await freePort(), await freePort()];
+    for (const [port, domain, leafnodes] of [
+      [hubPort, 'hub', `listen: 127.0.0.1:${linkPort}`],
+      [leafPort, 'plant', `remotes: [{ url: "nats://127.0.0.1:${linkPort}" }]`],
+    ] as const) {
+      const conf = `listen: 127.0.0.1:${port}\njetstream { store_dir: data, domain: ${domain} }\nleafnodes { ${leafnodes} }`;
+      const server = await startServer(port, ['/usr/sbin/nats-server', '-c', 'conf'], { conf });
+      rig.onEnd(() => server.remove());
+    }
+    const hub = await connect({ servers: `127.0.0.1:${hubPort}` });
+    rig.onEnd(() => hub.close());
+    await (await jetstreamManager(hub)).streams.add({ name: 'out', subjects: ['out.>'] });
+    const got = rig.collect('/in');
+    const fields = { server: `nats://127.0.0.1:${leafPort}`, subscription: [{ remote_topic: 'out.>', to: '/in' }] };
+    await rig.start({ ...fields, domain: 'other' });
+    await rig.fails(/no JetStream answers in the domain other/);
+    await rig.start({ ...fields, domain: 'hub' });
+    await rig.node.bridges.start('writer', { server: fields.server, domain: 'hub', forwards: ['/out/**'] });
+    await rig.node.bridges.send('writer', '/out/a', 7);
+    await rig.until(() => got.length > 0);
+    assert.deepEqual(got, [7]);
+    await assert.rejects(rig.start({ ...fields, domain: 'a.b' }), /domain/);
   });
 
   it('gives the server no commands, and delays only a subject without a stream', async () => {
@@ -117,7 +161,9 @@ describe('a bridge to a real JetStream', () => {
     connection.subscribe('plain');
     await connection.flush();
     await rig.start({ ...fields, send_timeout: '1s', retry: { attempts: 1 } });
-    await Promise.all([rig.send('/plain', 1), rig.send('/out/a', 2)]);
+    await rig.send('/plain', 1);
+    await rig.until(({ trouble = '' }) => trouble.includes('no stream'));
+    await rig.send('/out/a', 2);
     await rig.settled(1, 1);
   });
 

@@ -2,18 +2,14 @@ import assert from 'node:assert/strict';
 import { createPrivateKey } from 'node:crypto';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import type { Socket } from 'node:net';
-import { Consumer, Producer, stringDeserializers } from '@platformatic/kafka';
-import {
-  createKafkaTopic,
-  fetchKafka,
-  kafkaClientOptions,
-  startKafka,
-  withKafkaAdmin,
-} from '../../bench/harness/kafka-server.js';
+import { compressionsAlgorithms, Consumer, Producer, stringDeserializers } from '@platformatic/kafka';
+import { buildJava, JavaProcess } from '../../bench/harness/java.js';
+import { createKafkaTopic, kafkaClientOptions, startKafka, withKafkaAdmin } from '../../bench/harness/kafka-server.js';
 import { freePort } from '../../bench/harness/ports.js';
 import type { StoreServer } from '../../bench/harness/store-servers.js';
 import { checkBridgeEnd } from '../../src/testing/index.js';
 import { assertExactlyOnce, EndRig, guideFile, readTls, tlsFiles } from '../features/bridges/ends/end-rig.js';
+import { checkContract } from '../features/bridges/contract/contract.js';
 import { eventually } from '../integration/process-fixture.js';
 import { skipBecause } from './needs.js';
 
@@ -23,12 +19,13 @@ describe('a bridge to a real Kafka', function kafkaBridge() {
   let broker: StoreServer;
   let remove: (() => Promise<void>) | undefined;
   let startSecond: () => Promise<StoreServer>;
+  let java: JavaProcess;
   let securePort = 0;
   let server = '';
   let topicCount = 0;
 
   before(async function start() {
-    const build = fetchKafka();
+    const build = buildJava({ project: 'test/servers/kafka', files: ['test/servers/kafka/JavaClient.java'] });
     if ('missing' in build) skipBecause(this, build.missing);
     const { cert, key } = readTls();
     securePort = await freePort();
@@ -36,7 +33,8 @@ describe('a bridge to a real Kafka', function kafkaBridge() {
     const controllerPort = await freePort();
     broker = await startKafka(build.classPath, { controllerPort, secure: { port: securePort, pem } });
     startSecond = () => startKafka(build.classPath, { controllerPort, id: 2 });
-    remove = () => broker.remove();
+    java = new JavaProcess(build.classPath, ['-XX:TieredStopAtLevel=1', 'JavaClient', `127.0.0.1:${broker.port}`]);
+    remove = () => java.stop().then(() => broker.remove());
     server = `kafka://127.0.0.1:${broker.port}`;
   });
   after(() => remove?.());
@@ -118,6 +116,45 @@ describe('a bridge to a real Kafka', function kafkaBridge() {
     { receives: true },
   );
 
+  /** With a limit of 0 ms, the time of each record is too early. */
+  function refuseRecords(topic: string, isRefusing: boolean): Promise<void> {
+    const configs = isRefusing ? [{ name: 'message.timestamp.before.max.ms', value: '0' }] : [];
+    return withKafkaAdmin(broker.port, (admin) =>
+      admin.alterConfigs({ resources: [{ resourceType: 2, resourceName: topic, configs }] }),
+    );
+  }
+
+  /** A broker learns of a setting a moment after its controller. */
+  async function untilRefusing(topic: string): Promise<void> {
+    await refuseRecords(topic, true);
+    const producer = new Producer({ ...kafkaClientOptions(broker.port), retries: 0 });
+    const probe = { messages: [{ topic, value: Buffer.from('null'), timestamp: 1n }] };
+    await eventually('the setting counts', () =>
+      producer.send(probe).then(
+        () => false,
+        () => true,
+      ),
+    );
+    await producer.close();
+  }
+
+  let strictTopic: string | undefined;
+  checkContract('kafka', rig, async () => {
+    const topics = { first: await newTopic(2), second: await newTopic(1) };
+    if (strictTopic === undefined) await untilRefusing((strictTopic = await newTopic(1)));
+    return {
+      fields: { server },
+      forward: (place) => ({ remote_topic: `{value.n < 0 ? '${strictTopic}' : '${topics[place]}'}` }),
+      stored: async (place) => (await read(topics[place])).flatMap(({ value }) => (value === null ? [] : [value])),
+      poison: { n: -1 },
+      refuse: (isRefusing) => (isRefusing ? untilRefusing(topics.first) : refuseRecords(topics.first, false)),
+      refusal: /timestamp/,
+      stall: (isStalled) => broker.signal(isStalled ? 'SIGSTOP' : 'SIGCONT'),
+      kill: () => broker.kill(),
+      start: () => broker.start(),
+    };
+  });
+
   it('runs the file of the guide', async () => {
     await newTopic(3, 'readings');
     await put(await newTopic(2, 'orders'), [{ item: 'boiler' }]);
@@ -150,6 +187,51 @@ describe('a bridge to a real Kafka', function kafkaBridge() {
       });
     });
   }
+
+  // The batches have several blocks of snappy and of lz4.
+  const texts = Array.from({ length: 1500 }, (_, n) => `${n}${'x'.repeat(200)}`);
+
+  async function writeWithJava(topic: string, codec: string): Promise<void> {
+    java.writeLine(`write ${topic} ${codec} ${texts.length} 200`);
+    assert.equal(await java.readLine(), 'done');
+  }
+
+  for (const codec of ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const) {
+    it(`reads what Java wrote, and Java reads what it wrote, with the codec ${codec}`, async function exchange() {
+      if (!compressionsAlgorithms[codec].available) skipBecause(this, 'zstd needs Node.js 22.15');
+      const [out, source] = [await newTopic(1), await newTopic(1)];
+      const got = rig.collect('/in');
+      await writeWithJava(source, codec);
+      const subscription = [{ remote_topic: source, to: '/in', value: '[value, headers.unit]' }];
+      await rig.start({
+        ...forwardTo(out, { headers: { unit: 'K' } }),
+        group: source,
+        subscription,
+        compression: codec,
+      });
+      await rig.send('/out/a', ...texts);
+      await rig.until(({ counters }) => counters.delivered === texts.length && got.length >= texts.length);
+      assert.deepEqual(
+        got,
+        texts.map((text) => [text, '°C']),
+      );
+      java.writeLine(`read ${out} ${texts.length}`);
+      for (const text of texts) assert.equal(await java.readLine(), `/out/a K ${text}`);
+    });
+  }
+
+  it('names a batch that decodes to more than its limit, and skips nothing', async () => {
+    const topic = await newTopic(1);
+    const got = rig.collect('/in');
+    await put(topic, ['small']);
+    await writeWithJava(topic, 'lz4');
+    await rig.start({ ...readFrom(topic), decoded_max: '100KB' });
+    await rig.fails(/partition 0, offset 1 \(compression: lz4\).*raise decodedMax/);
+    assert.deepEqual(got, ['small']);
+    await rig.start(readFrom(topic));
+    await rig.until(() => got.length > texts.length);
+    assert.deepEqual(got, ['small', ...texts]);
+  });
 
   it('delays only the messages of a missing topic', async () => {
     const fields = { server, retry: { attempts: 1000 }, forwards: [{ from: '/out/{name}', remote_topic: '{name}' }] };

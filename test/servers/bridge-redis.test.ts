@@ -3,6 +3,7 @@ import { createClient } from '@redis/client';
 import { freePort } from '../../bench/harness/ports.js';
 import { checkBridgeEnd } from '../../src/testing/index.js';
 import { assertExactlyOnce, EndRig, guideFile, tlsFiles } from '../features/bridges/ends/end-rig.js';
+import { checkContract } from '../features/bridges/contract/contract.js';
 import { eventually } from '../integration/process-fixture.js';
 import { skipWithout } from './needs.js';
 import { startServer } from './small-server.js';
@@ -59,6 +60,22 @@ describe('a bridge to a real Redis', () => {
     },
     { receives: true },
   );
+
+  checkContract('redis', rig, async () => {
+    const { server, client, read, fields } = await start();
+    await client.xAdd('exhausted', '18446744073709551615-18446744073709551615', { payload: '0' });
+    return {
+      fields: { ...fields, subscription: [] },
+      forward: (place) => ({ remote_topic: `{value.n < 0 ? 'exhausted' : '${place}'}` }),
+      stored: async (place) => (await read(place)).map(({ value }) => value),
+      poison: { n: -1 },
+      refuse: (isRefusing) => client.aclSetUser('default', isRefusing ? 'resetkeys' : 'allkeys'),
+      refusal: /NOPERM/,
+      stall: (isStalled) => server.signal(isStalled ? 'SIGSTOP' : 'SIGCONT'),
+      kill: () => server.kill(),
+      start: () => server.start(),
+    };
+  });
 
   it('runs the file of the guide', async () => {
     const { server, client, read } = await start();

@@ -21,7 +21,10 @@ export function useModuleProblems({ view, modules }: SessionInfo): readonly Prob
     ...(reports.data ?? []).flatMap(({ node, resources }) =>
       resources
         .filter(({ state }) => state === 'failed')
-        .map(({ id }): Problem => ({ tone: 'bad', text: `${id} has failed on ${node}.`, view: 'resources' })),
+        .map(({ id, running, reason = '' }): Problem => {
+          const text = running === true ? `${id} is not ready on ${node}: ${reason}` : `${id} has failed on ${node}.`;
+          return { tone: 'bad', text, view: 'resources' };
+        }),
     ),
     ...(reports.data ?? []).flatMap(({ node, concerns = [] }) =>
       concerns.map(({ kind, subject, message, remedy }): Problem => ({

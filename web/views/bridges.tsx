@@ -28,7 +28,7 @@ export function Bridges({ session }: ViewProps): VNode {
 }
 
 function Bridge({ bridge, mayChange }: { bridge: BridgeInfo; mayChange: boolean }): VNode {
-  const { name, type, state, counters, intake, received, parts } = bridge;
+  const { name, type, state, trouble, counters, intake, received, parts } = bridge;
   const send = (action: 'pause' | 'resume' | 'replay') => () => post(`bridges/${action}`, { name });
   const reasons = Object.entries({ ...counters.dropped, missed: intake.missed }).filter(([, count]) => count > 0);
   const actions = (
@@ -52,11 +52,13 @@ function Bridge({ bridge, mayChange }: { bridge: BridgeInfo; mayChange: boolean 
       tools={
         <>
           <Badge of={state} />
+          {trouble !== undefined && <Badge of="not ready" />}
           {mayChange && actions}
         </>
       }
     >
       <div class="stack">
+        {trouble !== undefined && <p class="notice bad">It cannot write, and its queue goes on filling: {trouble}</p>}
         <Figures
           of={[
             ['Delivered', counters.delivered, `${numberToText(counters.repeated)} sent again`],

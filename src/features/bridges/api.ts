@@ -58,6 +58,8 @@ export interface BridgePartInfo {
   readonly part: number;
   readonly node: string;
   readonly state: BridgeState;
+  /** Why it cannot write, in the words of the server. */
+  readonly trouble?: string;
   /** The names of its streams. */
   readonly queue: string;
   readonly deadLetters: string;
@@ -71,6 +73,10 @@ export interface BridgeInfo {
   readonly type: string;
   /** The worst state of its parts. */
   readonly state: BridgeState;
+  /** Every part is connected and can write. The queue fills either way. Absent in the answer of a node of an earlier release. */
+  readonly ready?: boolean;
+  /** That of the first part that has one. */
+  readonly trouble?: string;
   /** The sum of the parts that answer. */
   readonly counters: BridgeCounters;
   readonly intake: BridgeIntakeCounters;

@@ -1,4 +1,4 @@
-import type { NodeReport } from './bridge-reports.js';
+import { isReady, type NodeReport } from './bridge-reports.js';
 import type { MetricLabels } from '../../io/metrics/api.js';
 import { CounterMetrics } from '../../io/metrics/counter-metrics.js';
 import type { HostParts } from '../../host/host-parts.js';
@@ -6,6 +6,7 @@ import type { HostParts } from '../../host/host-parts.js';
 const helps = {
   scalebus_bridge_messages: 'Messages of the queue of a bridge since it was made, by state',
   scalebus_bridge_dropped: 'Messages that have left the queue without delivery, by reason',
+  scalebus_bridge_ready: '1 while a part of a bridge is connected and can write',
   scalebus_bridge_server: '1 for the state that a server of a bridge is in',
   scalebus_bridge_arriving: 'Events in the memory of this node that wait for the queue',
 };
@@ -53,8 +54,10 @@ export function showBridge({ metrics, clock }: HostParts, report: () => NodeRepo
 
 function toSeries({ name: bridge, parts, intake }: NodeReport): readonly Series[] {
   const all: Series[] = [['scalebus_bridge_arriving', { bridge }, intake.arriving]];
-  for (const { part: index, counters, servers } of parts) {
-    const part = String(index);
+  for (const info of parts) {
+    const { counters, servers } = info;
+    const part = String(info.part);
+    all.push(['scalebus_bridge_ready', { bridge, part }, Number(isReady(info))]);
     const { dropped, ...states } = counters;
     for (const [state, count] of Object.entries(states)) {
       all.push(['scalebus_bridge_messages', { bridge, part, state }, count]);

@@ -1,8 +1,8 @@
 import { noProgress } from './machine/progress.js';
-import type { BridgeInfo, BridgeState } from './api.js';
+import type { BridgeInfo, BridgePartInfo, BridgeState } from './api.js';
 
 /** A bridge as one node sees it. */
-export interface NodeReport extends Omit<BridgeInfo, 'state' | 'counters'> {
+export interface NodeReport extends Omit<BridgeInfo, 'state' | 'ready' | 'trouble' | 'counters'> {
   /** The parts that the bridge should have. */
   readonly count: number;
 }
@@ -17,6 +17,11 @@ export function createNodeCounters(): Pick<BridgeInfo, 'intake' | 'received'> {
 
 const worstFirst: readonly BridgeState[] = ['away', 'connecting', 'paused', 'backup', 'connected'];
 
+/** Says whether a part is connected and can write. */
+export function isReady({ state, trouble }: BridgePartInfo): boolean {
+  return (state === 'connected' || state === 'backup') && trouble === undefined;
+}
+
 /** Adds up the reports of all nodes. */
 export function joinReports(name: string, reports: readonly NodeReport[]): BridgeInfo {
   const [first = { ...createNodeCounters(), type: 'unknown', count: 1 }, ...others] = reports;
@@ -24,10 +29,14 @@ export function joinReports(name: string, reports: readonly NodeReport[]): Bridg
   const present = new Set(parts.map(({ part }) => part).filter((part) => part < first.count));
   const worst = worstFirst.find((state) => parts.some((part) => part.state === state));
   const counters = parts.map((part) => part.counters);
+  const state = worst === undefined || present.size < first.count ? 'away' : worst;
+  const trouble = parts.find((part) => part.trouble !== undefined)?.trouble;
   return {
     name,
     type: first.type,
-    state: worst === undefined || present.size < first.count ? 'away' : worst,
+    state,
+    ready: state !== 'away' && parts.every(isReady),
+    ...(trouble === undefined ? {} : { trouble }),
     counters: {
       ...addUp({ taken: 0, delivered: 0, waiting: 0, inFlight: 0, repeated: 0 }, counters),
       dropped: addUp(

@@ -28,6 +28,7 @@ export function createKinds(host: FeatureHost, { exists }: KindContext): Record<
     start: async (document) => {
       let newest = document;
       await run(document);
+      const bridges = await load();
       // The node stops its bridges itself, after all that may publish.
       return {
         update: async (next) => {
@@ -35,6 +36,10 @@ export function createKinds(host: FeatureHost, { exists }: KindContext): Record<
           newest = next;
         },
         note: () => (copiesOf(host) !== undefined && selectsNodes(newest) ? oneCopyText : undefined),
+        trouble: () => {
+          const words = bridges.findTrouble(document.name);
+          return words === undefined ? undefined : `it cannot write, and its queue goes on filling: ${words}`;
+        },
         stop: async (reason) => {
           const { name } = document;
           if (reason === 'removed') await (await load()).end(name, exists(`bridge/${name}`) ? 'moved' : 'deleted');

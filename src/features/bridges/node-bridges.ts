@@ -117,6 +117,12 @@ export class NodeBridges {
     return running === undefined ? this.peers.send(name, message) : sendHere(running.bridge, message);
   }
 
+  /** Why a part of the bridge on this node has not been able to write for some time. */
+  findTrouble(name: string): string | undefined {
+    const runners = this.#running.get(name)?.bridge.runners.values() ?? [];
+    return Array.from(runners, ({ lastingTrouble }) => lastingTrouble).find((trouble) => trouble !== undefined);
+  }
+
   /** Reads the database that a bridge of this node writes. */
   history(name: string, ...query: Parameters<ReadDeviceHistory>): ReturnType<ReadDeviceHistory> {
     const running = this.#running.get(name);

@@ -78,6 +78,7 @@ export class PartRunner {
       part: this.#part,
       node: this.#parts.self,
       state: this.#state(),
+      ...(error === undefined ? {} : { trouble: error }),
       queue: queueName(this.file.name, this.#part),
       deadLetters: this.#dead.name,
       counters: this.#sender.window.counters(this.home.log.end),
@@ -89,6 +90,11 @@ export class PartRunner {
         ...health?.[index],
       })),
     };
+  }
+
+  /** Why it cannot write, if that has lasted longer than a failover. */
+  get lastingTrouble(): string | undefined {
+    return this.#parts.clock.now() - this.#workedMs < troubleMs ? undefined : this.#findTrouble();
   }
 
   /** Resolves with the number of skipped messages. */
@@ -156,19 +162,25 @@ export class PartRunner {
     if (this.#isStopped) throw new ClusterError('unavailable', `bridge ${name} has moved or changed: replay again`);
   }
 
-  /** Why waiting messages cannot be written, in the words of the server. */
+  get #hasBacklog(): boolean {
+    const { waiting, inFlight } = this.#sender.window.counters(this.home.log.end);
+    return waiting + inFlight > 0;
+  }
+
+  /** Why messages cannot be written, in the words of the server. */
   #findTrouble(): string | undefined {
-    const { window } = this.#sender;
-    const { waiting, inFlight } = window.counters(this.home.log.end);
-    if (this.#links === undefined || waiting + inFlight === 0) return undefined;
-    return window.trouble === undefined ? this.#links.lastError : this.file.secrets.describe(window.trouble);
+    const links = this.#links;
+    const { trouble } = this.#sender.window;
+    if (links === undefined) return undefined;
+    if (!this.#hasBacklog) return links.failover.active === undefined ? links.lastError : undefined;
+    return trouble === undefined ? links.lastError : this.file.secrets.describe(trouble);
   }
 
   #showTrouble(): void {
     const { clock, concerns, name } = this.#parts;
-    const trouble = this.#findTrouble();
-    if (trouble === undefined) this.#workedMs = clock.now();
-    if (clock.now() - this.#workedMs < troubleMs) return this.#clearConcern?.();
+    if (this.#findTrouble() === undefined) this.#workedMs = clock.now();
+    const trouble = this.lastingTrouble;
+    if (trouble === undefined || !this.#hasBacklog) return this.#clearConcern?.();
     this.#clearConcern = concerns.raise({
       kind: 'stopped',
       subject: `bridge ${name}, part ${this.#part}`,

@@ -67,6 +67,8 @@ export interface ResourceState {
   readonly state: 'starting' | 'ready' | 'failed' | 'unused';
   /** The error, what it waits for, or a note about its last change. */
   readonly reason?: string;
+  /** With `failed`: it runs, but something outside keeps it from its work. Its node and the resources that need it stay ready. */
+  readonly running?: true;
 }
 
 /** What a node reports. `unused`: it has no registry, or is of an older release. */

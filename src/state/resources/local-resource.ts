@@ -50,6 +50,12 @@ export class LocalResource {
     return this.#state;
   }
 
+  /** What people are told. `state` alone decides whether other resources may start. */
+  get shownState(): ResourceState {
+    const reason = this.#state.state === 'ready' ? this.#running?.trouble?.() : undefined;
+    return reason === undefined ? this.#state : { id: this.#state.id, state: 'failed', reason, running: true };
+  }
+
   get needs(): readonly string[] {
     return this.#wanted.needs;
   }

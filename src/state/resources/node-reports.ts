@@ -48,8 +48,9 @@ function withWeakPoints(node: HostNode, report: NodeReport): NodeReport {
 function readReport({ node, runner, mirror: { fault } }: ReportSources, wanted: number): NodeReport {
   const parts = [...node.startup.parts()];
   if (fault !== undefined) parts.push({ name: 'registry', state: 'failed', reason: withoutCode(fault.message) });
-  const resources = runner.states();
-  const states = new Set([...parts, ...resources].map(({ state }) => state));
+  const resources = runner.shownStates();
+  // An outage of another system must not fail each `apply`, or hold up a rolling restart.
+  const states = new Set([...parts, ...runner.states()].map(({ state }) => state));
   if (runner.revision < wanted && fault === undefined) states.add('starting');
   const state = (['starting', 'failed'] as const).find((one) => states.has(one)) ?? 'ready';
   const report: NodeReport = { node: node.name, state, revision: runner.revision, parts, resources };

@@ -47,6 +47,11 @@ export class ResourceRunner {
     return Array.from(this.#locals.values(), ({ state }) => state);
   }
 
+  /** Like `states`, with the troubles of running resources. Those change without a pass. */
+  shownStates(): readonly ResourceState[] {
+    return Array.from(this.#locals.values(), ({ shownState }) => shownState);
+  }
+
   /** To call when resources, kinds or parts of the node have changed. Resolves when everything was tried. */
   refresh(): Promise<void> {
     this.#isDue = true;

@@ -7,17 +7,14 @@ describe('the delivery of a bridge', function () {
   it('gives up only the messages that cannot be delivered, and replays them with their ids', async () => {
     const lab = await new BridgeLab().open({ forwards: [{ from: '/plant/*', value: 'value.text' }] });
     const { cluster, node, targets } = lab;
-    targets[0].judge = ({ topic }) => (topic === 'plant/secret' ? 0x87 : 0);
+    targets[0].judge = ({ topic }) => (topic === 'plant/secret' ? 0x99 : 0);
     node.bus.publish('/plant/a', { other: 1 });
     node.bus.publish('/plant/a', { text: 'x'.repeat(20_000) });
     void node.bridges.send('up', '/plant/secret', { text: 'refused' }, { id: 'order 1' });
     node.bus.publish('/plant/a', { text: 'good' });
     assert.ok((await lab.time(() => lab.texts.includes('good'))) < 100);
     await cluster.pass(1000);
-    assert.match(
-      (await lab.deadReasons()).join('\n'),
-      /^mapping: value.text.*\ntoo-large: .*\nrefused: not authorized/,
-    );
+    assert.match((await lab.deadReasons()).join('\n'), /^mapping: value.text.*\ntoo-large: .*\nrefused: .*code 0x99/);
     assert.match(lab.logged.join(), /has given up a message/);
     targets[0].judge = () => 0;
     for (const count of [3, 2]) {
@@ -26,15 +23,6 @@ describe('the delivery of a bridge', function () {
     }
     assert.deepEqual([lab.texts, lab.arrivals[1]?.id], [['good', 'refused'], 'order 1']);
     assert.equal((await lab.info()).counters.dropped.mapping, 3);
-  });
-
-  it('finds the message at which an MQTT 3.1.1 server closes the connection', async () => {
-    const lab = await new BridgeLab().open({ proto_ver: 4, backup_server: [] });
-    lab.targets[0].judge = ({ payload }) => (payload.toString() === '30' ? 'close' : 0);
-    lab.publish(60);
-    await lab.cluster.pass(60_000);
-    assert.deepEqual([...new Set(lab.texts)].map(Number), lab.published.toSpliced(29, 1));
-    assert.equal((await lab.deadReasons()).length, 1);
   });
 
   it('lets only its key wait while a message is tried again', async () => {
@@ -96,7 +84,7 @@ describe('the delivery of a bridge', function () {
     await cluster.settle(node.bridges.resume('up'));
     await cluster.settle(sendAll());
     assert.equal(lab.texts.length, 8);
-    targets[0].judge = () => 0x87;
+    targets[0].judge = () => 0x99;
     await assert.rejects(cluster.settle(sendAll()), { code: 'rejected' });
   });
 

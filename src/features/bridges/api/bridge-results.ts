@@ -9,6 +9,12 @@ export interface BridgeFailure {
    */
   readonly kind: 'retry' | 'refused' | 'too-large' | 'unclear';
   readonly reason: string;
+  /**
+   * The server may say the same of every message, as for a missing topic or right. So the message is given up only if another one of its forward
+   * has passed since its last failure; until then its key waits. Unlike `unclear`, it needs an answer for each message, and keeps the link.
+   * @defaultValue false
+   */
+  readonly needsWitness?: boolean;
 }
 
 /** At every moment, `taken = delivered + waiting + inFlight + dropped`. They are stored with the queue. */

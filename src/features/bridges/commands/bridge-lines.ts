@@ -3,12 +3,13 @@ import type { BridgeInfo, BridgeServerInfo } from '../api.js';
 import { escapeControls } from '../../../core/log-text.js';
 
 /** A bridge in a list. */
-export function bridgeToLine({ name, type, state, counters, intake }: BridgeInfo): string {
+export function bridgeToLine({ name, type, state, trouble, counters, intake }: BridgeInfo): string {
   const { taken, delivered, waiting, inFlight, repeated } = counters;
   const dropped = Object.values(counters.dropped).reduce((sum, count) => sum + count, 0);
   const sum = `${taken} taken = ${delivered} delivered + ${waiting} waiting + ${inFlight} in flight + ${dropped} dropped`;
   const missed = intake.missed > 0 ? pc.yellow(`; ${intake.missed} missed`) : '';
-  return `${pc.cyan(name)} (${type}) ${state === 'connected' ? state : pc.yellow(state)}: ${sum}; ${repeated} repeated${missed}`;
+  const words = trouble === undefined ? '' : `; ${pc.red('not ready')}: ${escapeControls(trouble)}`;
+  return `${pc.cyan(name)} (${type}) ${state === 'connected' ? state : pc.yellow(state)}: ${sum}; ${repeated} repeated${missed}${words}`;
 }
 
 /** A bridge with its parts and servers. */

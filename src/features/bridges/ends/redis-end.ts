@@ -35,6 +35,9 @@ interface Client {
 type Entry = [id: Buffer, fields: Buffer[] | null];
 type Deliver = (batch: readonly ReceivedMessage[]) => Promise<void>;
 
+/** States of the whole server, at which the next server is tried. Any other error may come from one key or entry. */
+const serverError =
+  /^(?:OOM|READONLY|LOADING|MISCONF|NOAUTH|BUSY|MASTERDOWN|NOREPLICAS|CLUSTERDOWN|MOVED|NOPERM(?!.*(?:key|channel)))\b/;
 const readCount = '500';
 const pingPeriodMs = 5000;
 /** Entries that another consumer has not confirmed for this time are taken over. */
@@ -144,8 +147,9 @@ class RedisLink {
           await client.run(...item.data);
         } catch (error) {
           const reason = errorText(error);
-          if (!/^(?:WRONGTYPE|NOPERM.*(?:key|channel))/.test(reason)) throw error;
-          outcome.fail([item], { kind: reason.startsWith('NOPERM') ? 'retry' : 'refused', reason });
+          if (!(error instanceof this.#redis.ErrorReply) || serverError.test(reason)) throw error;
+          // Each command has its own answer, so no batch needs to be halved.
+          outcome.fail([item], { kind: reason.startsWith('NOPERM') ? 'retry' : 'refused', needsWitness: true, reason });
         }
       });
     await Promise.all(sent);

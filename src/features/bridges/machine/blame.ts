@@ -16,6 +16,8 @@ export interface Accused {
   /** Its forward. Only messages of the same forward speak for the server: a table can fail while another one works. */
   readonly route?: number;
   suspicion?: Suspicion;
+  /** The `passes` of its forward at its last failure that needs a witness. */
+  passesSeen?: number;
 }
 
 /** `likely`: others pass, and the message gets a few more attempts. `open`: nothing has passed since it failed. */
@@ -94,6 +96,15 @@ export class Blame {
     route.failures = 0;
     route.newFailures = 0;
     return 'server';
+  }
+
+  /** The message has failed in a way that needs a witness. Returns true if another one has passed since it last failed so. */
+  findWitness(item: Accused, reason: string): boolean {
+    const route = this.#recordOf(item);
+    const hasWitness = (item.passesSeen ?? Infinity) < route.passes;
+    item.passesSeen = route.passes;
+    if (!hasWitness) route.trouble = reason;
+    return hasWitness;
   }
 
   /** A person has given up the message. */

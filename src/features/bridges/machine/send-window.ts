@@ -39,6 +39,8 @@ const itemsMax = 100_000;
 const bytesMax = 64 * 1024 * 1024;
 /** The pause of a message that fails while others pass. */
 const strikeMs = 250;
+/** A refused message that waits for a witness begins with a long pause: its attempts may cost the connection, and a witness ends the pause. */
+const refusedDoublings = 4;
 
 /** The part of a queue that is in memory. It makes batches, keeps the order of each key, and counts what becomes of each record. */
 export class SendWindow<Item extends WindowItem> {
@@ -48,7 +50,7 @@ export class SendWindow<Item extends WindowItem> {
   /** What the last sender has left open and this one has not read yet, the newest first. */
   readonly #unread: [first: number, next: number][];
   readonly #flying = new Set<readonly Item[]>();
-  readonly #held = new Map<string, { untilMs: number; readonly items: Item[] }>();
+  readonly #held = new Map<string, { untilMs: number; readonly items: Item[]; readonly isSuspect: boolean }>();
   readonly #blame = new Blame();
   #serverFault: string | undefined;
   /** By sequence. Finished items are removed from time to time. */
@@ -155,8 +157,9 @@ export class SendWindow<Item extends WindowItem> {
         this.#counts.delivered += 1;
         if (this.#blame.passed(nowMs, item)) this.#hurrySuspects(nowMs, item);
       } else if (failure.kind === 'unclear') unclear.push([item, failure.reason]);
-      else if (failure.kind !== 'retry') givenUp.push({ item, reason: failure.kind, text: failure.reason });
-      else if (!this.#hold(nowMs, item)) givenUp.push({ item, reason: 'attempts', text: failure.reason });
+      else if (!this.#hold(nowMs, item, failure)) {
+        givenUp.push({ item, reason: failure.kind === 'retry' ? 'attempts' : failure.kind, text: failure.reason });
+      }
     }
     return [...givenUp, ...this.#narrow(nowMs, unclear)];
   }
@@ -261,21 +264,24 @@ export class SendWindow<Item extends WindowItem> {
     return batch;
   }
 
-  /** Returns false after the last attempt. Only the first message of a key uses up attempts: the others may have failed because of it. */
-  #hold(nowMs: number, item: Item): boolean {
+  /** Returns false if it is given up. Only the first message of a key uses up attempts: the others may have failed because of it. */
+  #hold(nowMs: number, item: Item, { kind, reason, needsWitness = false }: BridgeFailure): boolean {
+    const mayGiveUp = !needsWitness || this.#blame.findWitness(item, reason);
+    const isRefused = kind !== 'retry';
+    if (isRefused && mayGiveUp) return false;
     const held = this.#held.get(item.key);
     held?.items.push(item);
     if (held !== undefined) return true;
     // Without jitter, the keys of a failed batch come back as one batch.
-    const untilMs = nowMs + retryDelayMs(this.#rules, item.attempts);
+    const untilMs = nowMs + retryDelayMs(this.#rules, item.attempts + (isRefused ? refusedDoublings : 0));
     item.attempts += 1;
-    if (item.attempts >= this.#rules.attempts) return false;
-    this.#holdUntil(untilMs, item);
+    if (mayGiveUp && item.attempts >= this.#rules.attempts) return false;
+    this.#holdUntil(untilMs, item, isRefused);
     return true;
   }
 
-  #holdUntil(untilMs: number, item: Item): void {
-    this.#held.set(item.key, { untilMs, items: [item] });
+  #holdUntil(untilMs: number, item: Item, isSuspect: boolean): void {
+    this.#held.set(item.key, { untilMs, items: [item], isSuspect });
     this.#heldUntilMs = Math.min(this.#heldUntilMs, untilMs);
   }
 
@@ -297,14 +303,13 @@ export class SendWindow<Item extends WindowItem> {
     if (verdict === 'message') return [{ item, reason: 'refused', text }];
     if (verdict === 'server') this.#serverFault = text;
     const pauseMs = verdict === 'likely' ? strikeMs : retryDelayMs(this.#rules, (item.suspicion?.failures ?? 1) - 1);
-    this.#holdUntil(nowMs + pauseMs, item);
+    this.#holdUntil(nowMs + pauseMs, item, true);
     return [];
   }
 
   #hurrySuspects(nowMs: number, { route }: Item): void {
     for (const held of this.#held.values()) {
-      const [first] = held.items;
-      if (first?.suspicion === undefined || first.route !== route) continue;
+      if (!held.isSuspect || held.items[0]?.route !== route) continue;
       held.untilMs = Math.min(held.untilMs, nowMs + strikeMs);
       this.#heldUntilMs = Math.min(this.#heldUntilMs, held.untilMs);
     }

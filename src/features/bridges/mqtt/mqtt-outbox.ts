@@ -21,6 +21,10 @@ export class LinkHistory {
   ends = 0;
   /** Messages that must still go one by one. */
   singles = 0;
+  /** How many messages the server has taken. */
+  passes = 0;
+  /** Messages at which the server has closed the connection although they went alone, with `passes` at that end, until that is reported. */
+  readonly closers: WeakMap<BridgeMessage, number | 'reported'> = new WeakMap();
 }
 
 interface Batch {
@@ -38,13 +42,20 @@ export interface Ticket {
   readonly message: BridgeMessage;
 }
 
-const endsMax = 4;
-const refusals: ReadonlyMap<number, BridgeFailure['kind']> = new Map([
-  [codes.tooLarge, 'too-large'],
-  [codes.notAuthorized, 'refused'],
-  [codes.topicInvalid, 'refused'],
-  [codes.payloadInvalid, 'refused'],
+type Verdict = Pick<BridgeFailure, 'kind' | 'needsWitness'>;
+
+const endsMax = 3;
+const refused: Verdict = { kind: 'refused' };
+const doubted: Verdict = { kind: 'refused', needsWitness: true };
+const delayed: Verdict = { kind: 'retry', needsWitness: true };
+const verdicts: ReadonlyMap<number, Verdict> = new Map([
+  [codes.tooLarge, { kind: 'too-large' }],
+  [codes.notAuthorized, doubted],
+  [codes.topicInvalid, doubted],
+  [codes.payloadInvalid, refused],
 ]);
+const closingText =
+  'the server closes the connection at this message: it may be too large, or its topic is not allowed';
 
 /** The batches of one connection. */
 export class MqttOutbox {
@@ -71,12 +82,15 @@ export class MqttOutbox {
     const history = this.#history;
     for (const batch of this.#batches) {
       for (let message = batch.messages[batch.sent]; message !== undefined; message = batch.messages[batch.sent]) {
-        if (machine.room <= 0 || (history.singles > 0 && machine.oldest !== undefined)) return;
+        const closedAt = history.closers.get(message);
+        const goesAlone = history.singles > 0 || closedAt !== undefined;
+        if (machine.room <= 0 || (goesAlone && machine.oldest !== undefined)) return;
         const ticket = { batch, index: batch.sent, message };
         batch.sent += 1;
         const packet = this.#toPacket(message, wallMs);
-        if (history.confirmed.has(message)) this.answer(ticket, 0);
-        else if (typeof packet === 'string') this.#refuse(ticket, 'refused', packet);
+        if (history.confirmed.has(message)) this.#confirm(ticket);
+        else if (typeof packet === 'string') this.#refuse(ticket, refused, packet);
+        else if (closedAt === history.passes) this.#refuse(ticket, doubted, closingText);
         else {
           if (history.singles > 0) history.singles -= 1;
           machine.publish(nowMs, packet, ticket);
@@ -86,10 +100,10 @@ export class MqttOutbox {
   }
 
   answer(ticket: Ticket, code: number): void {
-    if (code >= 0x80) this.#refuse(ticket, refusals.get(code) ?? 'retry', serverCodeToText(code));
+    if (code >= 0x80) this.#refuse(ticket, verdicts.get(code) ?? delayed, serverCodeToText(code));
     else {
-      ticket.batch.confirmed.push(ticket.message);
-      this.#finishIfComplete(ticket.batch);
+      this.#history.passes += 1;
+      this.#confirm(ticket);
     }
   }
 
@@ -106,14 +120,12 @@ export class MqttOutbox {
     if (suspect === undefined) return;
     history.ends = suspect === history.suspect ? history.ends + 1 : 1;
     history.suspect = suspect;
-    if (history.ends >= 2) history.singles = unconfirmed + 1;
+    if (history.ends >= endsMax || history.closers.has(suspect)) history.closers.set(suspect, history.passes);
+    else if (history.ends >= 2) history.singles = unconfirmed + 1;
   }
 
   /** Returns the reason if the message cannot be sent. */
   #toPacket(message: BridgeMessage, wallMs: number): ClientMessage | string {
-    if (message === this.#history.suspect && this.#history.ends >= endsMax) {
-      return 'the server closes the connection at this message: it may be too large, or its topic is not allowed';
-    }
     const { topic, payload, headers, id, route, timeMs } = message;
     let properties = this.#findProperties(message);
     if (properties === undefined) return 'MQTT does not allow this topic, or a header is longer than 65535 bytes';
@@ -149,14 +161,24 @@ export class MqttOutbox {
     return properties;
   }
 
-  #refuse({ batch, index }: Ticket, kind: BridgeFailure['kind'], reason: string): void {
-    batch.failures.push({ index, kind, reason });
+  #confirm({ batch, message }: Ticket): void {
+    batch.confirmed.push(message);
+    this.#finishIfComplete(batch);
+  }
+
+  #refuse({ batch, index }: Ticket, verdict: Verdict, reason: string): void {
+    batch.failures.push({ index, ...verdict, reason });
     this.#finishIfComplete(batch);
   }
 
   #finishIfComplete(batch: Batch): void {
     if (batch.confirmed.length + batch.failures.length < batch.messages.length) return;
     this.#batches.delete(batch);
+    for (const { index, reason } of batch.failures) {
+      const message = batch.messages[index];
+      // Its next attempt reaches the server again, which may be well by then.
+      if (message !== undefined && reason === closingText) this.#history.closers.set(message, 'reported');
+    }
     batch.done.resolve(batch.failures);
   }
 }

@@ -1,5 +1,6 @@
 import pc from 'picocolors';
 import { timeToText } from '../../../core/date-text.js';
+import { escapeControls } from '../../../core/log-text.js';
 import type {
   NodeReport,
   ResourceChange,
@@ -49,9 +50,11 @@ export function reportToLines(report: NodeReport): readonly string[] {
       (one) =>
         one.state === 'starting' || one.state === 'failed' || (one.state === 'ready' && one.reason !== undefined),
     )
-    .map(
-      (one) => `  ${'id' in one ? one.id : one.name} ${one.state}${one.reason === undefined ? '' : `: ${one.reason}`}`,
-    );
+    .map((one) => {
+      const word = 'running' in one ? pc.red('not ready') : one.state;
+      const reason = 'running' in one ? escapeControls(one.reason ?? '') : one.reason;
+      return `  ${'id' in one ? one.id : one.name} ${word}${reason === undefined ? '' : `: ${reason}`}`;
+    });
   const advice = concerns.flatMap(({ kind, subject, message, remedy }) => [
     `  ${subject} ${(kind === 'at-risk' ? pc.yellow : pc.red)(kind)}: ${message}`,
     `    ${remedy}`,

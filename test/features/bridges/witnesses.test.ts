@@ -1,0 +1,74 @@
+import assert from 'node:assert/strict';
+import { BridgeLab } from './bridge-lab.js';
+
+const refusals = [
+  ['"not authorized"', 5, 0x87, /not authorized/],
+  ['"quota exceeded"', 5, 0x97, /quota/],
+  ['a closed connection in MQTT 3.1.1', 4, 'close', /close[sd] the connection/],
+] as const;
+
+describe('a refusal that needs a witness @slow', function () {
+  this.timeout(120_000);
+
+  for (const [name, version, answer, words] of refusals) {
+    const open = (): Promise<BridgeLab> =>
+      new BridgeLab().open({ proto_ver: version, backup_server: [], retry: { attempts: 2 } });
+
+    it(`makes no dead letter while every message gets ${name}`, async () => {
+      const lab = await open();
+      lab.targets[0].judge = () => answer;
+      lab.publish(30, 3);
+      await lab.cluster.pass(120_000);
+      const { ready, trouble = '' } = await lab.info();
+      assert.equal(ready, false);
+      assert.match(trouble, words);
+      lab.targets[0].judge = () => 0;
+      await lab.cluster.pass(45_000);
+      const healed = await lab.info();
+      assert.deepEqual([healed.counters.delivered, healed.ready, healed.trouble], [30, true, undefined]);
+    });
+
+    it(`gives up one message that gets ${name}, and other devices wait less than 5 s`, async () => {
+      for (const pauseMs of [0, 3000, 20_000]) {
+        const lab = await open();
+        lab.targets[0].judge = ({ payload }) => (payload.toString() === '1' ? answer : 0);
+        lab.publish(1, 2);
+        await lab.cluster.pass(pauseMs);
+        for (let round = 0; round < 4; round += 1) {
+          lab.publish(2, 2);
+          const other = String(lab.published.at(-2));
+          assert.ok((await lab.time(() => lab.texts.includes(other))) < 5000, `${pauseMs} ${round}`);
+          await lab.cluster.pass(400);
+        }
+        await lab.cluster.pass(31_000);
+        const own = [...new Set(lab.texts)].filter((text) => Number(text) % 2 === 1);
+        assert.deepEqual([own, (await lab.deadReasons()).length], [['3', '5', '7', '9'], 1]);
+      }
+    });
+  }
+
+  it('finds two messages of one batch at which an MQTT 3.1.1 server closes the connection', async () => {
+    const lab = await new BridgeLab().open({ proto_ver: 4, backup_server: [] });
+    lab.targets[0].judge = ({ payload }) => (['30', '41'].includes(payload.toString()) ? 'close' : 0);
+    lab.publish(60);
+    await lab.cluster.pass(120_000);
+    assert.deepEqual(
+      [...new Set(lab.texts)].map(Number),
+      lab.published.filter((value) => value !== 30 && value !== 41),
+    );
+    assert.equal((await lab.deadReasons()).length, 2);
+  });
+
+  it('keeps up with many devices whose topics are not allowed, on one connection', async () => {
+    const lab = await new BridgeLab().open();
+    lab.targets[0].judge = ({ payload }) => (Number(payload.toString()) % 2 === 1 ? 0x87 : 0);
+    for (let round = 0; round < 10; round += 1) {
+      lab.publish(100, 50);
+      await lab.cluster.pass(200);
+    }
+    await lab.cluster.pass(1000);
+    const { delivered, dropped } = (await lab.info()).counters;
+    assert.deepEqual([delivered, lab.targets[0].logins.length], [500, 1]);
+    assert.ok(dropped.refused >= 400, String(dropped.refused));
+  });
+});
