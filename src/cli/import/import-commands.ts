@@ -8,7 +8,7 @@ export const importCommands = [
     usage: 'import <file>',
     summary: 'write our files from the config of another system, such as mosquitto.conf, and name what is left out',
     flags: fields({
-      as: flag('--as <FORMAT>', 'what the file is, such as mosquitto; by default its name and content show it'),
+      as: flag('--as <FORMAT>', 'what the file is, mosquitto or nanomq; by default its name and content show it'),
       out: flag('--out <DIR>', 'folder for the new files', path({ usual: '.' })),
       force: flag('--force', 'replace files that exist', toggle),
       json,

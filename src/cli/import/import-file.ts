@@ -7,9 +7,10 @@ import type { Work } from '../../host/commands/command.js';
 import { readFiles } from '../../io/nodejs/watched-files.js';
 import type { ImportFormat, SourceFiles } from './import-format.js';
 import { mosquittoFormat } from './mosquitto-format.js';
+import { nanomqFormat } from './nanomq-format.js';
 
 /** A new format is one more entry. */
-const formats: readonly ImportFormat[] = [mosquittoFormat];
+const formats: readonly ImportFormat[] = [nanomqFormat, mosquittoFormat];
 
 /** The arguments and flags of `scalebus import`. */
 export interface ImportInput {

@@ -1,11 +1,8 @@
-import { basename } from 'node:path';
-import { Scalar } from 'yaml';
 import { addressToText, findAddress } from '../../core/address.js';
 import { withoutUndefined } from '../../core/option-checks.js';
 import { parseFilter } from '../../io/mqtt/machine/topic-filter.js';
+import { drawName, type Note, toTlsFiles, toVariable, unlessEmpty } from './bridge-resource.js';
 import type { ConfLine, ConfSection } from './mosquitto-lines.js';
-
-type Note = (text: string) => void;
 
 /** Converts a `connection` to a resource, with a name that `names` does not have yet. `undefined` if it is left out. */
 export function convertBridge(section: ConfSection, names: Set<string>, note: Note): object | undefined {
@@ -34,18 +31,6 @@ export function convertBridge(section: ConfSection, names: Set<string>, note: No
     forwards: unlessEmpty(forwards),
     subscription: unlessEmpty(subscription),
   });
-}
-
-function unlessEmpty<Item>(items: readonly Item[]): readonly Item[] | undefined {
-  return items.length === 0 ? undefined : items;
-}
-
-function drawName(given: string, names: Set<string>): string {
-  const stem = given.replaceAll(/[^\w-]|^-/g, '_').slice(0, 56);
-  let name = stem;
-  for (let count = 2; names.has(name); count += 1) name = `${stem}-${count}`;
-  names.add(name);
-  return name;
 }
 
 function readServers(line: ConfLine, scheme: string): readonly string[] {
@@ -96,26 +81,16 @@ function readTls(section: ConfSection, name: string, note: Note): object | undef
     for (const line of section.takeAll('bridge_certfile', 'bridge_keyfile')) line.leaveOut('its bridge has no TLS');
     return undefined;
   }
-  if (key !== undefined) note(`bridge ${name}: copy ${key} into /run/secrets/bridges on the node`);
-  return withoutUndefined({
-    ca: ca === undefined ? undefined : attach(ca),
-    cert: cert === undefined ? undefined : attach(cert),
-    key: key === undefined ? undefined : { file: basename(key) },
-  });
-}
-
-function attach(path: string): Scalar {
-  return Object.assign(new Scalar(path), { tag: '!file' });
+  return toTlsFiles(name, [ca, cert, key], note);
 }
 
 function readLogin(section: ConfSection, name: string, note: Note): object {
   const clientId = section.take('remote_clientid', 'clientid')?.value();
   const hasPassword = section.take('remote_password', 'password') !== undefined;
-  const env = `BRIDGE_${name.toUpperCase().replaceAll('-', '_')}_PASSWORD`;
-  if (hasPassword) note(`bridge ${name}: give the node its password in the variable ${env}`);
+  const password = hasPassword ? toVariable(name, 'password', note) : undefined;
   if (clientId === undefined) note(`bridge ${name}: it gets a new client id; set clientId if the server checks it`);
   const username = section.take('remote_username', 'username')?.value();
-  return { clientId, username, password: hasPassword ? { env } : undefined };
+  return { clientId, username, password };
 }
 
 function readConnection(section: ConfSection): object {

@@ -1,0 +1,115 @@
+import { ClusterError } from '../../core/errors.js';
+import type { HoconObject, HoconValue } from './hocon.js';
+import type { LeftOut } from './import-format.js';
+
+/** An object of a HOCON file, which knows what nobody has read. Each method throws `invalid-options` for a value of another kind. */
+export class HoconBlock {
+  readonly #file: string;
+  readonly #path: string;
+  readonly #fields: HoconObject;
+  readonly #read = new Set<string>();
+  readonly #inner: HoconBlock[] = [];
+  readonly #leftOut: LeftOut[] = [];
+
+  constructor(file: string, path: string, fields: HoconObject) {
+    this.#file = file;
+    this.#path = path;
+    this.#fields = fields;
+  }
+
+  names(): readonly string[] {
+    return [...this.#fields.keys()];
+  }
+
+  /** An empty text counts as missing. */
+  text(name: string): string | undefined {
+    const content = this.#take(name)?.content;
+    if (typeof content === 'object') throw this.fault(name, 'a text');
+    return content === '' ? undefined : content;
+  }
+
+  number(name: string, least: number, most: number): number | undefined {
+    const text = this.text(name);
+    if (text === undefined) return undefined;
+    if (/^\d+$/.test(text) && Number(text) >= least && Number(text) <= most) return Number(text);
+    throw this.fault(name, `a whole number from ${least} to ${most}`);
+  }
+
+  flag(name: string): boolean | undefined {
+    const text = this.text(name);
+    if (text !== undefined && !/^(?:true|false|on|off|yes|no|0|1)$/i.test(text))
+      throw this.fault(name, 'true or false');
+    return text === undefined ? undefined : /^(?:true|on|yes|1)$/i.test(text);
+  }
+
+  /** A time with its unit. A number counts seconds. */
+  time(name: string): string | undefined {
+    const text = this.text(name)?.replace(/^\d+$/, '$&s');
+    if (text !== undefined && !/^\d+(?:ms|[smhd])$/.test(text)) throw this.fault(name, 'a time, such as 60s');
+    return text;
+  }
+
+  /** One text, or a list of them. */
+  texts(name: string): readonly string[] {
+    return this.#items(name).map(({ content }) => {
+      if (typeof content !== 'string') throw this.fault(name, 'a list of texts');
+      return content;
+    });
+  }
+
+  block(name: string): HoconBlock | undefined {
+    const content = this.#take(name)?.content;
+    if (content === undefined) return undefined;
+    if (!(content instanceof Map)) throw this.fault(name, 'a block in braces');
+    return this.#open(name, content);
+  }
+
+  /** A list of blocks. A text in it stands for a block with the field `short`. */
+  blocks(name: string, short: string): readonly HoconBlock[] {
+    return this.#items(name).map((item) => {
+      if (typeof item.content === 'string') return this.#open(name, new Map([[short, item]]));
+      if (!(item.content instanceof Map)) throw this.fault(name, 'a list of blocks in braces');
+      return this.#open(name, item.content);
+    });
+  }
+
+  /** Names a field that was read, if the block has it. */
+  leaveOut(name: string, why: string): void {
+    const line = this.#take(name)?.line;
+    if (line !== undefined) this.#leftOut.push({ file: this.#file, line, option: this.#path + name, why });
+  }
+
+  /** Nothing of this block is used, for the reason that belongs to one of its fields. */
+  leaveOutAll(name: string, why: string): void {
+    this.leaveOut(name, why);
+    for (const other of this.names()) this.#read.add(other);
+  }
+
+  /** All that is left out, also in the blocks below. `findReason` gets the name of a field that nobody has read. */
+  listLeftOut(findReason: (name: string) => string): readonly LeftOut[] {
+    for (const name of this.names()) if (!this.#read.has(name)) this.leaveOut(name, findReason(this.#path + name));
+    return [...this.#leftOut, ...this.#inner.flatMap((block) => block.listLeftOut(findReason))];
+  }
+
+  fault(name: string, expected: string): ClusterError {
+    const { line = 1 } = this.#fields.get(name) ?? this.#fields.values().next().value ?? {};
+    return new ClusterError('invalid-options', `${this.#file}:${line}: ${this.#path}${name}: expected ${expected}`);
+  }
+
+  #items(name: string): readonly HoconValue[] {
+    const value = this.#take(name);
+    if (value === undefined) return [];
+    return typeof value.content === 'string' || value.content instanceof Map ? [value] : value.content;
+  }
+
+  #take(name: string): HoconValue | undefined {
+    this.#read.add(name);
+    return this.#fields.get(name);
+  }
+
+  #open(name: string, fields: HoconObject): HoconBlock {
+    const block = new HoconBlock(this.#file, `${this.#path}${name}.`, fields);
+    this.#inner.push(block);
+    return block;
+  }
+}

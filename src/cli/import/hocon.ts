@@ -1,0 +1,129 @@
+/**
+ * The part of HOCON that NanoMQ reads. The libraries for HOCON forget the line of a value, which the import must name, and follow includes over the
+ * network.
+ */
+import { ClusterError } from '../../core/errors.js';
+import type { SourceFile } from './import-format.js';
+
+/** A value with its line. Numbers and flags stay texts, because a password may look like one. */
+export interface HoconValue {
+  readonly line: number;
+  readonly content: string | readonly HoconValue[] | HoconObject;
+}
+
+/** An `include` is a field of that name. */
+export type HoconObject = Map<string, HoconValue>;
+
+const depthMax = 32;
+const blanks = /(?:\s+|(?:#|\/\/)[^\n]*)/y;
+const quoted = /"""[^]*?"""|"[^"\\\n]*(?:\\.[^"\\\n]*)*"/y;
+const bareKey = /[^\s.=:{}[\],#"]+/y;
+/** `//` begins a comment only after a blank, because people leave out the quotes of an address. */
+const bareValue = /[^\n\r,{}[\]#"]+/y;
+
+/** Throws `invalid-options` with the line of a mistake. No error quotes the text, which may be a secret. */
+export function readHocon(source: SourceFile): HoconObject {
+  return new HoconReader(source).readFile();
+}
+
+class HoconReader {
+  readonly #source: SourceFile;
+  #at = 0;
+  #line = 1;
+
+  constructor(source: SourceFile) {
+    this.#source = source;
+  }
+
+  readFile(): HoconObject {
+    const object = this.#readFields(0, this.#skip('{') ? '}' : undefined);
+    if (this.#peek() !== undefined) throw this.#fault('the end of the file');
+    return object;
+  }
+
+  #readFields(depth: number, end: '}' | undefined): HoconObject {
+    const object: HoconObject = new Map();
+    while (end === undefined ? this.#peek() !== undefined : !this.#skip(end)) {
+      if (this.#skip(',')) continue;
+      const line = this.#line;
+      const [first, ...inner] = this.#readPath(depth);
+      const hasSign = this.#skip('=') || this.#skip(':');
+      if (!hasSign && first !== 'include' && !['{', '['].includes(this.#peek() ?? '')) throw this.#fault('= or {');
+      let value = { line, content: this.#readValue(depth + 1 + inner.length).content };
+      for (const name of inner.toReversed()) value = { line, content: new Map([[name, value]]) };
+      merge(object, first, value);
+    }
+    return object;
+  }
+
+  #readPath(depth: number): readonly [string, ...string[]] {
+    const path: [string, ...string[]] = [this.#readKey()];
+    while (this.#take(/\./y) !== undefined && depth + path.length <= depthMax) path.push(this.#readKey());
+    return path;
+  }
+
+  #readKey(): string {
+    const key = this.#readQuoted() ?? this.#take(bareKey);
+    if (key === undefined) throw this.#fault(this.#peek() === undefined ? 'a closing }' : 'the name of a setting');
+    return key;
+  }
+
+  #readValue(depth: number): HoconValue {
+    if (depth > depthMax) throw this.#fault(`at most ${depthMax} levels`);
+    if (this.#skip('{')) return { line: this.#line, content: this.#readFields(depth, '}') };
+    const line = this.#line;
+    if (this.#skip('[')) {
+      const items: HoconValue[] = [];
+      while (!this.#skip(']')) if (!this.#skip(',')) items.push(this.#readValue(depth + 1));
+      return { line, content: items };
+    }
+    const text =
+      this.#readQuoted() ??
+      this.#take(bareValue)
+        ?.split(/\s\/\//, 1)[0]
+        ?.trim();
+    if (text === undefined) throw this.#fault('a value');
+    return { line, content: text };
+  }
+
+  #readQuoted(): string | undefined {
+    const text = this.#take(quoted);
+    if (text === undefined) return undefined;
+    if (text.startsWith('"""')) return text.slice(3, -3);
+    // Other backslashes stay, as in a path of Windows.
+    return text.slice(1, -1).replaceAll(/\\(["\\/])/g, '$1');
+  }
+
+  /** The next character that is no blank and no comment. */
+  #peek(): string | undefined {
+    while (this.#take(blanks) !== undefined);
+    return this.#source.text[this.#at];
+  }
+
+  #skip(character: string): boolean {
+    if (this.#peek() !== character) return false;
+    this.#at += 1;
+    return true;
+  }
+
+  #take(pattern: RegExp): string | undefined {
+    pattern.lastIndex = this.#at;
+    const found = pattern.exec(this.#source.text)?.[0];
+    if (found === undefined) return undefined;
+    this.#at += found.length;
+    this.#line += found.split('\n').length - 1;
+    return found;
+  }
+
+  #fault(expected: string): ClusterError {
+    return new ClusterError('invalid-options', `${this.#source.path}:${this.#line}: expected ${expected}`);
+  }
+}
+
+/** Objects of one name are joined. Anything else replaces the earlier value. */
+function merge(object: HoconObject, name: string, value: HoconValue): void {
+  const earlier = object.get(name)?.content;
+  if (earlier instanceof Map && value.content instanceof Map) {
+    for (const [inner, each] of value.content) merge(earlier, inner, each);
+  } else object.set(name, value);
+}

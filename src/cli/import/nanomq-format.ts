@@ -1,0 +1,185 @@
+import { dirname, resolve } from 'node:path';
+import { ClusterError } from '../../core/errors.js';
+import { withoutUndefined } from '../../core/option-checks.js';
+import { parseFilter } from '../../io/mqtt/machine/topic-filter.js';
+import { drawName, type Note, toTlsFiles, toVariable, unlessEmpty } from './bridge-resource.js';
+import { HoconBlock } from './hocon-block.js';
+import { readHocon } from './hocon.js';
+import type { Imported, ImportFormat, SourceFile } from './import-format.js';
+
+/** The MQTT bridges in a config file of NanoMQ 0.19 and later. */
+export const nanomqFormat: ImportFormat = {
+  name: 'nanomq',
+  recognizes: ({ text }) => /^[ \t]*bridges(?:\.mqtt\b|[ \t=:]*\{)/m.test(text),
+  convert: async (source) => convert(source),
+};
+
+const reasons: readonly (readonly [RegExp, string])[] = [
+  [/(?:^|\.)include$/, 'import that file by itself'],
+  [/^(?!bridges\.mqtt\.)/, 'only MQTT bridges are converted'],
+  [/\.quic_\w+$/, 'Node.js has no QUIC'],
+  [/\.(?:cache|max_send_queue_len)$/, 'the queue is in the data folder; its limits are queue.bytes and queue.messages'],
+  [/\.max_recv_queue_len$/, 'the server is slowed down instead'],
+  [/\.max_parallel_processes$/, 'see parts'],
+  [/\.(?:resend_\w+|retry_qos_0)$/, 'all messages are queued, and go again at each new connection'],
+  [/\.cancel_timeout$/, 'a message waits until it is confirmed; see queue.age'],
+  [/\.transparent$/, 'subscriptions of clients are not passed on; list the topics in subscription'],
+];
+
+function convert(source: SourceFile): Imported {
+  const notes = new Set<string>();
+  const top = new HoconBlock(source.path, '', readHocon(source));
+  const all = top.block('bridges')?.block('mqtt');
+  if (all === undefined || all.names().includes('nodes')) {
+    const todo = 'the forms before NanoMQ 0.19 are not read';
+    throw new ClusterError('invalid-options', `${source.path} has no block bridges.mqtt.NAME; ${todo}`);
+  }
+  const names = new Set<string>();
+  const bridges = all.names().flatMap((given) => {
+    const block = given === 'cache' || given === 'include' ? undefined : all.block(given);
+    if (block === undefined) return [];
+    const name = drawName(given || 'bridge', names);
+    return convertBridge(block, { name, folder: dirname(source.path), note: (text) => void notes.add(text) }) ?? [];
+  });
+  if (bridges.length > 0) notes.add('run scalebus apply -f bridges.yaml; the node needs a registry and a data folder');
+  const leftOut = top.listLeftOut(
+    (option) => reasons.find(([pattern]) => pattern.test(option))?.[1] ?? 'a bridge has no such setting',
+  );
+  return {
+    files: new Map(bridges.length === 0 ? [] : [['bridges.yaml', bridges]]),
+    leftOut: leftOut.toSorted((left, right) => left.line - right.line),
+    notes: [...notes],
+  };
+}
+
+interface Target {
+  readonly name: string;
+  /** Where relative paths begin. */
+  readonly folder: string;
+  readonly note: Note;
+}
+
+function convertBridge(block: HoconBlock, target: Target): object | undefined {
+  const { name, note } = target;
+  if (block.flag('enable') === false) return void block.leaveOutAll('enable', 'its bridge is switched off');
+  const [server, ...others] = readServers(block);
+  const forwards = block.blocks('forwards', 'local_topic').flatMap(readForward);
+  const subscription = block.blocks('subscription', 'remote_topic').flatMap(readSubscription);
+  if (server === undefined || forwards.length + subscription.length === 0) {
+    return void block.leaveOutAll('server', 'its bridge has no address or no topic that can be used');
+  }
+  const clientId = block.text('clientid');
+  if (clientId === undefined) note(`bridge ${name}: it gets a new client id; set clientId if the server checks it`);
+  return withoutUndefined({
+    kind: 'bridge',
+    name,
+    server,
+    backupServer: unlessEmpty(others),
+    tls: readTls(block, [server, ...others], target),
+    clientId,
+    username: block.text('username'),
+    password: block.text('password') === undefined ? undefined : toVariable(name, 'password', note),
+    // The defaults of NanoMQ, where ours differ.
+    protoVer: block.number('proto_ver', 3, 5) ?? 4,
+    cleanStart: block.flag('clean_start') ?? true,
+    keepalive: block.time('keepalive') ?? '60s',
+    backoffMax: block.time('backoff_max'),
+    noLocalV4: block.flag('no_local_v4'),
+    connProperties: readProperties(block.block('conn_properties')),
+    will: readWill(block.block('will')),
+    forwards: unlessEmpty(forwards),
+    subscription: unlessEmpty(subscription),
+  });
+}
+
+function readServers(block: HoconBlock): readonly string[] {
+  if (!block.names().includes('server')) throw block.fault('server', 'an address, such as mqtt-tcp://broker:1883');
+  const isHybrid = block.flag('hybrid_bridging') === true;
+  if (!isHybrid) block.leaveOut('hybrid_servers', 'hybrid_bridging is off');
+  const addresses = ['server', 'backup_server', ...(isHybrid ? ['hybrid_servers'] : [])].flatMap((name) => {
+    const all = block.texts(name);
+    const usable = all.filter((address) => !address.startsWith('mqtt-quic:'));
+    if (usable.length < all.length) block.leaveOut(name, 'Node.js has no QUIC; add the TLS port of that server');
+    if (usable.every((address) => /^(?:(?:tls\+)?mqtt-tcp|mqtts?|tcp|ssl|tls):\/\/[^\s/@]+\/?$/.test(address))) {
+      return usable;
+    }
+    throw block.fault(name, 'an address, such as mqtt-tcp://broker:1883');
+  });
+  return [...new Set(addresses)];
+}
+
+/** Here the field `tls` turns TLS on for every server, and in NanoMQ the scheme does. */
+function readTls(block: HoconBlock, servers: readonly string[], { name, folder, note }: Target): object | undefined {
+  const secure = servers.filter((address) => /^(?:tls|ssl|mqtts)/.test(address));
+  if (secure.length === 0) return void block.leaveOut('ssl', 'no address of its bridge has TLS');
+  const ssl = block.block('ssl');
+  if (ssl === undefined) return undefined;
+  if (secure.length < servers.length) {
+    note(`bridge ${name}: tls counts for all its servers; write a plain one as { server: ADDRESS, tls: false }`);
+  }
+  if (ssl.flag('verify_peer') === false) {
+    ssl.leaveOut('verify_peer', 'the certificate of the server is checked; tls.verify turns that off');
+  }
+  const paths = ['cacertfile', 'certfile', 'keyfile'].map((field) => {
+    const path = ssl.text(field);
+    return path === undefined ? undefined : resolve(folder, path);
+  });
+  return withoutUndefined({
+    ...toTlsFiles(name, paths, note),
+    passphrase: ssl.text('key_password') === undefined ? undefined : toVariable(name, 'passphrase', note),
+    servername: ssl.text('server_name'),
+  });
+}
+
+function readProperties(block: HoconBlock | undefined): object | undefined {
+  if (block === undefined) return undefined;
+  const user = block.block('user_property');
+  const packetBytes = block.number('maximum_packet_size', 1, 0xffff_ffff);
+  return withoutUndefined({
+    sessionExpiryInterval: block.time('session_expiry_interval'),
+    receiveMaximum: block.number('receive_maximum', 1, 0xffff),
+    maximumPacketSize: packetBytes === undefined ? undefined : Math.max(128, Math.min(packetBytes, 32 * 2 ** 20)),
+    userProperty: user && Object.fromEntries(user.names().map((name) => [name, user.text(name) ?? ''])),
+  });
+}
+
+function readWill(block: HoconBlock | undefined): object | undefined {
+  if (block === undefined) return undefined;
+  const willDelayInterval = block.block('properties')?.time('will_delay_interval');
+  return withoutUndefined({
+    topic: block.text('topic'),
+    payload: block.text('payload'),
+    qos: block.number('qos', 0, 2),
+    retain: block.flag('retain'),
+    properties: willDelayInterval === undefined ? undefined : { willDelayInterval },
+  });
+}
+
+function readForward(block: HoconBlock): readonly object[] {
+  return readRoute(block, 'local_topic', { remoteTopic: block.text('remote_topic') });
+}
+
+function readSubscription(block: HoconBlock): readonly object[] {
+  return readRoute(block, block.names().includes('topic') ? 'topic' : 'remote_topic', {
+    localTopic: block.text('local_topic'),
+    noLocal: block.flag('nolocal'),
+    retainAsPublished: block.flag('retain_as_published'),
+    retainHandling: block.number('retain_handling', 0, 2),
+  });
+}
+
+function readRoute(block: HoconBlock, filterField: string, own: Readonly<Record<string, unknown>>): readonly object[] {
+  const filter = block.text(filterField) ?? '';
+  if (parseFilter(filter) === undefined) throw block.fault(filterField, 'an MQTT topic filter');
+  const route = withoutUndefined({
+    [filterField === 'local_topic' ? 'localTopic' : 'remoteTopic']: filter,
+    ...own,
+    prefix: block.text('prefix'),
+    suffix: block.text('suffix'),
+    qos: block.number('qos', 0, 2),
+    retain: block.text('retain') === '2' ? undefined : block.flag('retain'),
+  });
+  if (!Object.values(route).some((value) => /[{}]/.test(String(value)))) return [route];
+  block.leaveOutAll(filterField, 'a brace in a topic would begin an expression');
+  return [];
+}
