@@ -5,7 +5,7 @@ import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify, stripVTControlCharacters } from 'node:util';
-import { connectAsync } from 'mqtt';
+import { connectAsync, type MqttClient } from 'mqtt';
 import { startMosquitto, untilListening } from '../../bench/harness/mosquitto.js';
 import { freePort } from '../../bench/harness/ports.js';
 import { createProgram } from '../../src/cli/commands.js';
@@ -232,4 +232,97 @@ describe('a bridge to mosquitto', function () {
       await eventually('the metrics', () => /scalebus_bridge_messages\{.*"delivered".*\} 1/.test(node.metricsText()));
     });
   }
+
+  for (const protoVer of [4, 5]) {
+    it(`keeps the newer retained values of both sides after an outage, with version ${protoVer}`, async () => {
+      const [far, own] = [await freePort(), await freePort()];
+      await mosquitto(far);
+      const routes = { forwards: [{ localTopic: 'site/#' }], subscription: [{ remoteTopic: 'site/#' }] };
+      const node = await startNode({ ...routes, server: urlOf(far), protoVer });
+      await createMqttBroker(node, { listen: `127.0.0.1:${own}`, confirm: 'handled', slots: 4 }).start();
+      const [here, there] = [await watch(own, 'site/#'), await watch(far, 'site/#')];
+      const retain = ({ client }: typeof here, topic: string, text: string): Promise<unknown> =>
+        client.publishAsync(`site/${topic}`, text, { qos: 1, retain: true });
+      for (const topic of ['changed', 'deleted', 'both']) await retain(here, topic, 'old');
+      await untilEmpty(node, 'connected');
+      await node.bridges.pause('up');
+      await retain(there, 'both', 'far');
+      await retain(there, 'theirs', 'far');
+      await retain(here, 'changed', 'new');
+      await retain(here, 'deleted', '');
+      await retain(here, 'both', 'new');
+      await node.bridges.resume('up');
+      await untilEmpty(node, 'connected');
+      // A bridge takes messages in order, so this one comes after all that its subscription has brought.
+      await eventually('the last message', async () => {
+        await there.client.publishAsync('site/last', 'last', { qos: 1 });
+        return here.seen.some(({ text }) => text === 'last');
+      });
+      const expected = ['site/both new', 'site/changed new', 'site/theirs far'];
+      assert.deepEqual([await listRetained(own), await listRetained(far)], [expected, expected]);
+    });
+
+    it(`does not run commands again that a backup server has collected, with version ${protoVer}`, async () => {
+      const [first, backup] = [await freePort(), await freePort()];
+      await mosquitto(backup);
+      const { node, commands, logged } = await startReceiver({ protoVer }, first, backup);
+      const { client } = await watch(backup, 'unused');
+      await untilHeard(client, commands, 'before');
+      const server = await mosquitto(first);
+      await eventually('the end of the session', () => logged.some((line) => line.includes('has ended its session')));
+      await client.publishAsync('commands/open', 'old', { qos: 1 });
+      server.kill('SIGKILL');
+      await untilEmpty(node, 'backup');
+      await untilHeard(client, commands, 'after');
+      assert.deepEqual([...new Set(commands)], ['before', 'after']);
+    });
+  }
+
+  it('keeps its session if the backup is the same cluster', async () => {
+    const [first, backup] = [await freePort(), await freePort()];
+    const server = await mosquitto(first, [`listener ${backup} 127.0.0.1`, 'log_dest topic', 'log_type notice']);
+    const { client, seen } = await watch(first, '$SYS/broker/log/N');
+    const { node, commands } = await startReceiver({ clientId: 'plant' }, first, backup);
+    const count = (text: string): number => seen.filter((one) => one.text.includes(text)).length;
+    await eventually('the test of the two servers', () => count('Client plant-probe disconnected') === 3);
+    await node.bridges.pause('up');
+    await client.publishAsync('commands/open', 'kept', { qos: 1 });
+    await node.bridges.resume('up');
+    await eventually('the kept command', () => commands.includes('kept'));
+    assert.deepEqual([count(' as plant ('), server.exitCode], [2, null]);
+  });
 });
+
+async function startReceiver(fields: object, first: number, backup: number) {
+  const [commands, logged]: [unknown[], string[]] = [[], []];
+  const keep = (line: string): void => void logged.push(line);
+  const logger = { error: keep, warn: keep, info: keep, debug: keep };
+  const node = createNode({ port: 0, seeds: [], data: join(folder, 'data'), logger });
+  ends.push(() => node.stop());
+  await node.start();
+  node.bus.subscribe('/command', ({ value }) => commands.push(value));
+  await node.bridges.start('up', {
+    ...fields,
+    server: [urlOf(first), urlOf(backup)],
+    probe: { every: '50ms', successes: 1, over: '0s' },
+    backoff: '10ms',
+    subscription: [{ remoteTopic: 'commands/#', to: '/command' }],
+  });
+  return { node, commands, logged };
+}
+
+function untilHeard(client: MqttClient, commands: readonly unknown[], text: string): Promise<void> {
+  return eventually(`the command ${text}`, async () => {
+    await client.publishAsync('commands/open', text, { qos: 1 });
+    return commands.includes(text);
+  });
+}
+
+/** Retained messages come before a live one that is published after the subscription. */
+async function listRetained(port: number): Promise<string[]> {
+  const { client, seen } = await watch(port, 'site/#');
+  await client.subscribeAsync('end');
+  await client.publishAsync('end', 'end');
+  await eventually('the end of the retained messages', () => seen.some(({ topic }) => topic === 'end'));
+  return seen.flatMap(({ topic, text }) => (['end', 'last'].includes(text) ? [] : `${topic} ${text}`)).toSorted();
+}

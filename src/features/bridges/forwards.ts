@@ -3,6 +3,7 @@ import { toJson } from '../../core/plain-json.js';
 import { textInto, utf8Length } from '../../core/text.js';
 import { matchesSegments, readCaptures, segmentToText, topicToSegments } from '../../core/topic.js';
 import {
+  backHeader,
   fromHeader,
   idHeader,
   loopMark,
@@ -191,7 +192,7 @@ function addressOf(match: Match, event: BusEvent, origin: string): Address {
   const isKnown = address !== undefined && forward.isFixedByTopic;
   if (isKnown && forward.headers.length === 0 && isSame(address.given, given)) return address;
   const topic = isKnown ? address.topic : forward.topic(event);
-  const headers = withoutHeaders(given, [fromHeader, idHeader, traceTopicHeader]);
+  const headers = withoutHeaders(given, [fromHeader, backHeader, idHeader, traceTopicHeader]);
   for (const [name, read] of forward.headers) headers[name] = read(event);
   headers[viaHeader] = [...readHops(given), loopMark(origin, topic)].join(',');
   match.address = { given, topic, key: isKnown ? address.key : keyOf(forward, event), headers };

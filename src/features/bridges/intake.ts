@@ -8,6 +8,7 @@ import type { BridgeSendOptions } from './api.js';
 import type { BusEvent, BusSubscription } from '../../cluster/bus/api.js';
 import type { Claim, KeptEvent } from '../../state/takers/api.js';
 import { type BridgeParts, queueName, type Receipt } from './bridge-parts.js';
+import { Echoes } from './echoes.js';
 import type { BridgeFile } from './file/read-bridge.js';
 import { Forwards, keyOf, type Match, toEvent } from './forwards.js';
 import { QueueWriter } from './queue-writer.js';
@@ -24,6 +25,7 @@ export class Intake {
   readonly #parts: BridgeParts;
   readonly #writers: QueueWriter[] = [];
   readonly #awaited = new Map<string, Pending>();
+  readonly #echoes: Echoes;
   #file: BridgeFile;
   #forwards = new Forwards([]);
   #subscription: BusSubscription | undefined;
@@ -32,6 +34,7 @@ export class Intake {
   constructor(file: BridgeFile, parts: BridgeParts) {
     this.#file = file;
     this.#parts = parts;
+    this.#echoes = new Echoes(parts);
   }
 
   /** Events that both versions forward are not missed. */
@@ -106,6 +109,7 @@ export class Intake {
     const { clock, logger, intake, name: bridge } = this.#parts;
     this.#subscription?.stop();
     this.#claim?.release();
+    this.#echoes.stop();
     await within(clock, 3000, Promise.all(this.#writers.map((writer) => writer.drained()))).catch(() => {
       logger.error('a bridge stops with messages that have not reached its queue', { bridge, count: intake.arriving });
     });
@@ -154,6 +158,10 @@ export class Intake {
       const id = mayRepeat ? `${keptId}-${index}` : newId();
       if (match.forward.where?.(toEvent(event, match, id)) === false) {
         intake.filtered += 1;
+        return undefined;
+      }
+      if (sent === undefined && this.#echoes.has(this.#file, event, match)) {
+        intake.looped += 1;
         return undefined;
       }
       const key = sent?.key;

@@ -3,7 +3,7 @@ import { Alarm } from '../../core/time/alarm.js';
 import { within } from '../../core/time/waiting.js';
 import { readRouteMark } from './machine/marks.js';
 import { notePastForwards } from './machine/past-forwards.js';
-import { type Progress, progressToBytes } from './machine/progress.js';
+import { type Progress, progressToBytes, type SendProgress } from './machine/progress.js';
 import type { BridgePartInfo, BridgeState } from './api.js';
 import type { StreamEvent } from '../../state/streams/api.js';
 import { type BridgeParts, type QueueHome, queueName } from './bridge-parts.js';
@@ -12,6 +12,7 @@ import type { BridgeFile } from './file/read-bridge.js';
 import { Receiver } from './receiver.js';
 import { Sender } from './sender.js';
 import { ServerLinks } from './server-links.js';
+import { findWaitingRetained } from './waiting-retained.js';
 
 /** After a crash, what was delivered in this time is sent again. */
 const saveMs = 100;
@@ -247,10 +248,13 @@ export class PartRunner {
   #connect(): ServerLinks {
     const { file } = this;
     const receives = file.subscriptions.length > 0 && this.#part < file.parts;
+    const progress = (): SendProgress => this.#sender.window.progress();
+    const backlog = { file, parts: this.#parts, home: this.home, past: this.#progress.past, progress };
     return new ServerLinks(file, this.#parts, {
       part: this.#part,
       origin: this.#progress.origin,
       deliver: receives ? (batch) => this.#receiver.deliver(batch) : undefined,
+      findRetained: (isWanted, cancel) => findWaitingRetained(backlog, isWanted, cancel),
       onOpen: () => this.#sender.run(),
       onClosed: () => this.#sender.window.recall(),
     });

@@ -6,6 +6,8 @@ import { retryDelayMs } from '../../core/time/backoff.js';
 import { createSerializer } from '../../core/time/serializer.js';
 import { sleep } from '../../core/time/waiting.js';
 import {
+  backHeader,
+  backMark,
   fromHeader,
   idHeader,
   loopMark,
@@ -134,6 +136,8 @@ export class Receiver {
     if (route.where?.(event) === false) return 'filtered';
     const topic = route.topic(event);
     headers[fromHeader] = loopMark(name, topic);
+    const { place } = this.#file;
+    if (place !== undefined) headers[backHeader] = backMark(place, message.topic, topic);
     const plain = topic.startsWith('/mqtt/') ? payload : decoded;
     const value = route.value === undefined ? plain : route.value(event);
     const options = key === undefined ? { headers } : { headers, key };

@@ -4,6 +4,7 @@ import { LimitedLog } from '../../core/limited-log.js';
 import type { Unlisten } from '../../core/listeners.js';
 import { Alarm } from '../../core/time/alarm.js';
 import { sleep } from '../../core/time/waiting.js';
+import { toOrigin } from './machine/marks.js';
 import { bytesToProgress, fitProgress, noProgress, type Progress } from './machine/progress.js';
 import { type BridgeDeps, type BridgeParts, type QueueHome, queueName } from './bridge-parts.js';
 import { createNodeCounters, type NodeReport } from './bridge-reports.js';
@@ -140,6 +141,6 @@ export class RunningBridge {
     const stored = bytes === undefined ? undefined : bytesToProgress(bytes);
     if (stored?.queue === home.log.id) return fitProgress(stored, home.log.next);
     const { id = home.log.id } = await (await queues.open(queueName(name, 0))).info();
-    return { ...noProgress, queue: home.log.id, origin: id.slice(0, 12) };
+    return { ...noProgress, queue: home.log.id, origin: toOrigin(id) };
   }
 }

@@ -1,5 +1,5 @@
 import { must } from '../../core/assert.js';
-import { CancelSource } from '../../core/cancel.js';
+import { CancelSource, type CancelToken } from '../../core/cancel.js';
 import { ClusterError, readField } from '../../core/errors.js';
 import { LimitedLog } from '../../core/limited-log.js';
 import { Alarm } from '../../core/time/alarm.js';
@@ -12,8 +12,10 @@ import type {
   BridgeMessage,
   BridgeServer,
   ReceivedMessage,
+  WaitingRetained,
 } from './api/bridge.js';
 import type { BridgeParts } from './bridge-parts.js';
+import { LeftSessions } from './left-sessions.js';
 import { traceBatch } from './send-spans.js';
 import type { BridgeFile } from './file/read-bridge.js';
 
@@ -23,6 +25,7 @@ export interface LinkUser {
   readonly origin: string;
   /** Missing if the part has no subscriptions. */
   readonly deliver: ((batch: readonly ReceivedMessage[]) => Promise<void>) | undefined;
+  findRetained(isWanted: (topic: string) => boolean, cancel: CancelToken): Promise<WaitingRetained | undefined>;
   onOpen(): void;
   /** Nothing that is in flight will be answered. */
   onClosed(): void;
@@ -54,6 +57,7 @@ export class ServerLinks {
   readonly #user: LinkUser;
   readonly #alarm: Alarm;
   readonly #log: LimitedLog;
+  readonly #leftSessions: LeftSessions;
   readonly #stopped = new CancelSource();
   readonly #effects: FailoverEffects = {
     connect: (server) => void this.#connect(server),
@@ -72,6 +76,7 @@ export class ServerLinks {
     this.#user = user;
     this.failover = new Failover(file.servers.length, file.failover, parts.random);
     this.#log = new LimitedLog(parts.logger, parts.clock, 2 * file.servers.length);
+    this.#leftSessions = new LeftSessions(file, parts, (...given) => this.#endSession(...given));
     this.#alarm = new Alarm(parts.clock, () => this.#tick());
     this.#tick();
   }
@@ -137,6 +142,14 @@ export class ServerLinks {
     this.#tick();
     this.#receive(attempt).catch((error: unknown) => this.#fail(attempt, error));
     this.#user.onOpen();
+    if (this.#file.connector.endSession !== undefined) void this.#leftSessions.use(server, attempt.cancel);
+  }
+
+  async #endSession(left: number, active: number, cancel: CancelToken): Promise<boolean> {
+    const context = this.#context(cancel, () => undefined);
+    return (
+      (await this.#file.connector.endSession?.(await this.#open(left), await this.#open(active), context)) === true
+    );
   }
 
   async #receive(attempt: Attempt): Promise<void> {
@@ -224,7 +237,7 @@ export class ServerLinks {
     return entry.open(this.#file.tlsSchemes.includes(entry.scheme));
   }
 
-  #context(cancel: CancelSource, onLost: BridgeContext['onLost']): BridgeContext {
+  #context(cancel: CancelToken, onLost: BridgeContext['onLost']): BridgeContext {
     const { clock, logger } = this.#parts;
     const { parts, connectTimeoutMs, sendTimeoutMs } = this.#file;
     const { part, origin } = this.#user;
@@ -234,7 +247,9 @@ export class ServerLinks {
       if (cancel.cancelled) throw new ClusterError('cancelled', 'the connection is no longer needed');
       return connection;
     };
-    return { clock, logger, part, parts, origin, connectTimeoutMs, sendTimeoutMs, cancel, onLost, dial };
+    const findRetained: BridgeContext['findRetained'] =
+      this.#file.forwards.length === 0 ? undefined : (isWanted) => this.#user.findRetained(isWanted, cancel);
+    return { clock, logger, part, parts, origin, connectTimeoutMs, sendTimeoutMs, cancel, onLost, findRetained, dial };
   }
 
   #describe(server: number): Record<string, unknown> {

@@ -99,15 +99,54 @@ describe('the subscriptions of a bridge', function () {
     assert.deepEqual([counters.taken, intake.looped, received.looped], [1, 1, 1]);
   });
 
-  it('end a loop over several bridges by the hop count', async () => {
-    const { lab } = await openEcho({ hops_max: 3 });
-    await lab.apply(
-      { server: 'echo://t0', backup_server: [], forwards: [], subscription: [{ to: '/plant/0' }] },
-      'down',
-    );
-    lab.publish(1);
-    await lab.cluster.pass(1000);
-    const { counters, intake } = await lab.info();
-    assert.deepEqual([counters.delivered, intake.looped], [3, 1]);
+  for (const [title, forward, delivered] of [
+    ['by the mark of the sender, if the topic stays', { from: '/plant/**' }, 1],
+    ['by the hop count, if the topic changes', { from: '/plant/**', remoteTopic: '{messageId}' }, 3],
+    ['by the hop count, if a forward may add to a message', { from: '/plant/**', where: 'true', value: 'value' }, 3],
+  ] as const) {
+    it(`end a loop over several bridges ${title}`, async () => {
+      const { lab } = await openEcho({ hops_max: 3, forwards: [forward] });
+      await lab.apply(
+        { server: 'echo://t0', backup_server: [], forwards: [], subscription: [{ to: '/plant/0' }] },
+        'down',
+      );
+      lab.publish(1);
+      await lab.cluster.pass(1000);
+      const { counters, intake } = await lab.info();
+      assert.deepEqual([counters.delivered, intake.looped], [delivered, 1]);
+    });
+  }
+
+  for (const [title, fields, delivered] of [
+    ['do not go back to their MQTT server through another bridge', { server: 'mqtt://t0:1883' }, 0],
+    ['go on to another server', { server: 'tcp://t1:1883' }, 1],
+    ['go on to another user of their server', { username: 'other' }, 1],
+    ['go on to another topic of their server', { forwards: [{ localTopic: 'site/#', prefix: 'copy/' }] }, 1],
+  ] as const) {
+    it(title, async () => {
+      const lab = await new BridgeLab().open({ protoVer: 4, forwards: [{ localTopic: 'site/#' }], ...fields });
+      lab.targets[0].retained = ['site/door'];
+      await lab.apply({ protoVer: 4, forwards: [], subscription: [{ remoteTopic: 'site/#' }] }, 'down');
+      await lab.cluster.pass(6000);
+      const { counters, intake } = await lab.info();
+      assert.deepEqual([counters.delivered, intake.looped], [delivered, 1 - delivered]);
+    });
+  }
+
+  it('begin with a warning if a retained message of the same topic never leaves the queue', async () => {
+    const lab = new BridgeLab();
+    const [target] = lab.targets;
+    target.set('killed');
+    const routes = { forwards: [{ localTopic: 'site/#' }], subscription: [{ remoteTopic: 'site/#' }] };
+    await lab.open({ ...routes, backup_server: [], sendTimeout: '20s', retry: { attempts: 1000 } });
+    lab.node.bus.publish('/mqtt/site/door', 'open', { headers: { 'mqtt-retain': '1' } });
+    const seen: unknown[] = [];
+    lab.node.bus.subscribe('/mqtt/site/lamp', ({ value }) => seen.push(value));
+    await lab.cluster.pass(100);
+    target.retained = ['site/lamp'];
+    target.judge = () => 0x97;
+    target.set();
+    assert.ok((await lab.time(() => seen.length > 0)) > 20_000);
+    assert.ok(lab.logged.some((line) => line.includes('retained messages still wait')));
   });
 });

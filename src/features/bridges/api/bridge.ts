@@ -67,6 +67,11 @@ export interface BridgeConnector {
   connect(server: BridgeServer, context: BridgeContext): Promise<BridgeLink>;
   /** Checks a server while another one is in use, and MUST NOT disturb that link. @defaultValue `connect`, then `close` */
   probe?(server: BridgeServer, context: BridgeContext): Promise<void>;
+  /**
+   * Ends what the backup server `left` collects for the subscriptions, and MUST NOT disturb the link to `active`. Resolves with true if there was
+   * such a session. After a rejection the bridge tries again.
+   */
+  endSession?(left: BridgeServer, active: BridgeServer, context: BridgeContext): Promise<boolean>;
   /** Opens a connection for one read of the stored reports of a device. `cancel` follows when the reader stops. */
   history?(server: BridgeServer, cancel: CancelToken): Promise<ReadDeviceHistory>;
 }
@@ -107,8 +112,18 @@ export interface BridgeContext {
   readonly cancel: CancelToken;
   /** Reports that the link has broken. The bridge closes it and connects again. */
   readonly onLost: (error: unknown) => void;
+  /** Finds the retained messages of the queue whose remote topic `isWanted`. Missing if the bridge sends nothing. */
+  readonly findRetained?: ((isWanted: (topic: string) => boolean) => Promise<WaitingRetained | undefined>) | undefined;
   /** Opens TCP or TLS to the first host of a server. It also works in the simulator. */
   dial(server: BridgeServer, defaultPort: number): Promise<Connection>;
+}
+
+/** Retained messages that a server has not confirmed yet. */
+export interface WaitingRetained {
+  /** Their remote topics, at most 100,000. */
+  readonly topics: ReadonlySet<string>;
+  /** Resolves when they have left the queue, when the queue stands still, or when the link ends. */
+  readonly sent: Promise<void>;
 }
 
 /** An open connection to one server. */

@@ -38,6 +38,8 @@ export interface BridgeFile extends BridgeRules {
   readonly name: string;
   readonly type: string;
   readonly servers: readonly ServerEntry[];
+  /** The same for MQTT bridges with the same first server. At other ends, one topic can have several meanings, such as tags. */
+  readonly place: string | undefined;
   readonly tlsSchemes: readonly string[];
   readonly forwards: readonly Forward[];
   readonly subscriptions: readonly Route[];
@@ -79,7 +81,9 @@ export async function readBridge(
   if (forwards.length + subscriptions.length === 0) {
     throw top.fault('forwards', 'give at least one forward or subscription');
   }
-  return { ...rules, name, type, servers, tlsSchemes: entry.tlsSchemes, forwards, subscriptions, connector, secrets };
+  const place = type === 'mqtt' ? servers[0].place : undefined;
+  const { tlsSchemes } = entry;
+  return { ...rules, name, type, servers, place, tlsSchemes, forwards, subscriptions, connector, secrets };
 }
 
 function chooseEnd(

@@ -10,6 +10,8 @@ import { mark, type ServerAddress } from './server-address.js';
 export interface ServerEntry extends Pick<BridgeServer, 'url' | 'scheme'> {
   /** Its address for people, without the query and the long parts of an HTTP path, which may be tokens. */
   readonly label: string;
+  /** Its hosts and its user, as they were typed. Another user may see other topics under the same names. */
+  readonly place: string;
   /** Reads the current secrets. */
   open(isTlsScheme: boolean): Promise<BridgeServer>;
 }
@@ -27,8 +29,12 @@ export function readServers(top: Fields, secrets: SecretKeeper): readonly [Serve
     hybridBridging = true,
     ...common
   } = top.take(serverFields);
-  const toEntry = (given: (typeof server)[number]): ServerEntry =>
-    'server' in given ? toServer(given.server, given, common, secrets) : toServer(given, {}, common, secrets);
+  const typed = new Map(top.describe());
+  const toEntry = (given: (typeof server)[number]): ServerEntry => {
+    const [address, own]: [ServerAddress, Login] = 'server' in given ? [given.server, given] : [given, {}];
+    const user = own.username === undefined ? (address.username ?? typed.get('username')) : typed.get('server');
+    return { ...toServer(address, own, common, secrets), place: JSON.stringify([address.hosts, address.path, user]) };
+  };
   const [first, ...others] = [...server, ...backupServer].map(toEntry);
   if (first === undefined) throw top.fault('server', 'give an address, such as tcp://broker:1883');
   // Files of NanoMQ often repeat the first server in this list.
@@ -37,7 +43,12 @@ export function readServers(top: Fields, secrets: SecretKeeper): readonly [Serve
   return [first, ...others];
 }
 
-function toServer(address: ServerAddress, own: Login, common: Login, secrets: SecretKeeper): ServerEntry {
+function toServer(
+  address: ServerAddress,
+  own: Login,
+  common: Login,
+  secrets: SecretKeeper,
+): Omit<ServerEntry, 'place'> {
   const { scheme } = address;
   const url = address.url.replaceAll(new RegExp(`${mark}(\\w+)${mark}`, 'g'), '$${$1}');
   const fill = (text: string): ReadText => fillVariables(text, secrets);

@@ -6,12 +6,24 @@ export const idHeader = 'scalebus-id';
 export const viaHeader = 'scalebus-via';
 /** On the bus: the bridge that has received the event. That bridge does not forward it. */
 export const fromHeader = 'scalebus-from';
+/** On the bus: the server and the topic that the event came from. No bridge sends it back there. */
+export const backHeader = 'scalebus-back';
 /** In the queue and the dead letters: a `RouteMark`. */
 export const routeHeader = 'scalebus-route';
 
 /** The mark includes the topic, because an answer on another topic often keeps the headers of its request, and is no loop. */
 export function loopMark(origin: string, topic: string): string {
   return hashText(topic, hashText(origin)).toString(36);
+}
+
+/** The value of `backHeader`. It has the local topic too, so it says nothing about an answer that has kept the headers. */
+export function backMark(place: string, remoteTopic: string, topic: string): string {
+  return loopMark(`${place} ${remoteTopic}`, topic);
+}
+
+/** What tells a bridge from those of other clusters, from the id of its first queue. */
+export function toOrigin(queueId: string): string {
+  return queueId.slice(0, 12);
 }
 
 /** The marks of a message. */

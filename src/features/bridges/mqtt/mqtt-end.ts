@@ -1,27 +1,90 @@
 import { textToBytes } from '../../../core/text.js';
+import { createSerializer } from '../../../core/time/serializer.js';
 import type { ClientLogin } from '../../../io/mqtt/machine/client/client-packets.js';
 import type { BridgeConnector, BridgeContext, BridgeEnd, BridgePlan, BridgeServer } from '../api/bridge.js';
 import { MqttLink } from './mqtt-link.js';
 import { LinkHistory } from './mqtt-outbox.js';
-import { readMqttSettings } from './mqtt-settings.js';
+import { type MqttSettings, readMqttSettings } from './mqtt-settings.js';
 
 /** Another MQTT broker. */
 export const mqttEnd: BridgeEnd = { configure };
+
+/** A session of a probe that nobody ends is gone after this time, with MQTT 5. */
+const probeSessionSeconds = 60;
 
 function configure(plan: BridgePlan): BridgeConnector {
   const settings = readMqttSettings(plan);
   if (plan.urls.some((url) => url.includes(','))) {
     throw plan.settings.fault('server', 'give one host, and the others in backupServer');
   }
-  const histories: LinkHistory[] = [];
-  const nameOf = ({ origin = '' }: BridgeContext): string => settings.clientId ?? `${plan.name}-${origin}`;
-  const open = async (
+  const client = new MqttClient(plan.name, settings);
+  const connector: BridgeConnector = {
+    connect: (server, context) => client.connect(server, context),
+    probe: (server, context) => client.probe(server, context),
+  };
+  if (settings.login.cleanStart || settings.subscriptions.length === 0) return connector;
+  return { ...connector, endSession: (left, active, context) => client.endSession(left, active, context) };
+}
+
+/** What one part keeps from one connection to the next. */
+interface Part {
+  readonly history: LinkHistory;
+  /** A probe would end the session by which `endSession` tests whether two servers are one cluster. */
+  readonly inTurn: ReturnType<typeof createSerializer>;
+}
+
+/** The connections of one bridge. */
+class MqttClient {
+  readonly #name: string;
+  readonly #settings: MqttSettings;
+  readonly #parts: Part[] = [];
+
+  constructor(name: string, settings: MqttSettings) {
+    this.#name = name;
+    this.#settings = settings;
+  }
+
+  connect(server: BridgeServer, context: BridgeContext): Promise<MqttLink> {
+    return this.#open(server, context, {}, this.#partOf(context).history);
+  }
+
+  async probe(server: BridgeServer, context: BridgeContext): Promise<void> {
+    await this.#partOf(context).inTurn(() => this.#visit(server, context, this.#probeIdOf(context), 'end'));
+  }
+
+  /** Servers of one cluster have one session, and that one is in use. */
+  endSession(left: BridgeServer, active: BridgeServer, context: BridgeContext): Promise<boolean> {
+    const [ownId, probeId] = [this.#idOf(context), this.#probeIdOf(context)];
+    return this.#partOf(context).inTurn(async () => {
+      await this.#visit(left, context, probeId, 'keep');
+      const isShared = await this.#visit(active, context, probeId, 'keep');
+      const keepsSessions = !isShared && (await this.#visit(left, context, probeId, 'keep'));
+      await this.#visit(active, context, probeId, 'end');
+      if (!keepsSessions) return false;
+      await this.#visit(left, context, probeId, 'end');
+      const wasThere = await this.#visit(left, context, ownId, 'keep');
+      await this.#visit(left, context, ownId, 'end');
+      return wasThere;
+    });
+  }
+
+  /** Connects without a will, and closes. Resolves with true if the server had a session to keep. */
+  async #visit(server: BridgeServer, context: BridgeContext, clientId: string, fate: 'keep' | 'end'): Promise<boolean> {
+    const properties = { ...this.#settings.login.properties, sessionExpiry: fate === 'keep' ? probeSessionSeconds : 0 };
+    const login = { clientId, cleanStart: fate === 'end', will: undefined, properties };
+    const link = await this.#open(server, context, login, new LinkHistory());
+    await link.close();
+    return link.isSessionPresent;
+  }
+
+  async #open(
     server: BridgeServer,
     context: BridgeContext,
     own: Partial<ClientLogin>,
     history: LinkHistory,
-  ): Promise<MqttLink> => {
-    const name = own.clientId ?? nameOf(context);
+  ): Promise<MqttLink> {
+    const settings = this.#settings;
+    const name = own.clientId ?? this.#idOf(context);
     const clientId = context.part === 0 ? name : `${name}-${context.part}`;
     const password = server.password === undefined ? undefined : textToBytes(server.password);
     const login = { ...settings.login, ...own, clientId, user: server.username, password };
@@ -29,20 +92,18 @@ function configure(plan: BridgePlan): BridgeConnector {
     const link = new MqttLink(connection, { settings, context, login, history, group: name.replaceAll(/[/+#]/g, '-') });
     await link.opened;
     return link;
-  };
-  return {
-    connect: (server, context) => open(server, context, {}, (histories[context.part] ??= new LinkHistory())),
-    probe: async (server, context) => {
-      // Its own client id, because the servers may be one cluster, which would end the session that is in use.
-      const clientId = settings.probeClientId ?? `${nameOf(context)}-probe`;
-      const properties = { ...settings.login.properties, sessionExpiry: 0 };
-      const link = await open(
-        server,
-        context,
-        { clientId, cleanStart: true, will: undefined, properties },
-        new LinkHistory(),
-      );
-      await link.close();
-    },
-  };
+  }
+
+  #idOf({ origin = '' }: BridgeContext): string {
+    return this.#settings.clientId ?? `${this.#name}-${origin}`;
+  }
+
+  /** Its own client id, because the servers may be one cluster, which would end the session that is in use. */
+  #probeIdOf(context: BridgeContext): string {
+    return this.#settings.probeClientId ?? `${this.#idOf(context)}-probe`;
+  }
+
+  #partOf({ part }: BridgeContext): Part {
+    return (this.#parts[part] ??= { history: new LinkHistory(), inTurn: createSerializer() });
+  }
 }

@@ -5,7 +5,9 @@ import type { ReceivedMessage } from '../api/bridge.js';
 import type { MqttSettings } from './mqtt-settings.js';
 
 /** A message that is not acknowledged yet. */
-interface Arrival extends ReceivedMessage, Pick<PublishPacket, 'qos' | 'packetId'> {}
+interface Arrival extends ReceivedMessage, Pick<PublishPacket, 'qos' | 'packetId'> {
+  readonly headers?: Record<string, string>;
+}
 
 const messagesMax = 10_000;
 const bytesMax = 32 * 1024 * 1024;
@@ -16,6 +18,8 @@ export class MqttInbox {
   readonly #filters: readonly string[];
   readonly #arrivals: Arrival[] = [];
   #bytes = 0;
+  #outdated: ReadonlySet<string> | undefined;
+  #hasPassedOver = false;
 
   constructor({ subscriptions }: MqttSettings) {
     this.#subscriptions = subscriptions;
@@ -30,10 +34,25 @@ export class MqttInbox {
     return this.#arrivals.length >= messagesMax || this.#bytes >= bytesMax;
   }
 
+  isSubscribed(topic: string): boolean {
+    return this.#filters.some((filter) => matchesFilter(filter, topic));
+  }
+
+  /**
+   * The bridge is about to replace what the server retains on these topics. Their messages still reach the subscribers, but are not retained
+   * here, or the two sides would swap their values.
+   */
+  setOutdated(topics: ReadonlySet<string> | undefined): void {
+    this.#outdated = topics;
+    for (const arrival of this.#arrivals) this.#passOverOutdated(arrival);
+  }
+
   /** What to subscribe to. The parts of a split bridge share each subscription as this group. */
   filters(group: string | undefined): readonly SubscribeFilter[] {
     // MQTT forbids No Local in a shared subscription.
-    return this.#subscriptions.map((item) => {
+    return this.#subscriptions.map((given) => {
+      // One of those messages may have come after ours. Only the server knows which one it has kept.
+      const item = this.#hasPassedOver && given.retainHandling === 1 ? { ...given, retainHandling: 0 as const } : given;
       if (parseFilter(item.filter)?.group !== undefined) return { ...item, noLocal: false };
       return group === undefined ? item : { ...item, filter: `$share/${group}/${item.filter}`, noLocal: false };
     });
@@ -47,7 +66,9 @@ export class MqttInbox {
     if (this.#subscriptions[route]?.retain ?? retain) headers['mqtt-retain'] = '1';
     if (properties.messageExpiry !== undefined) headers['mqtt-expiry-ms'] = String(properties.messageExpiry * 1000);
     this.#bytes += payload.length;
-    this.#arrivals.push({ route, topic, payload: new Uint8Array(payload), headers, qos, packetId });
+    const arrival = { route, topic, payload: new Uint8Array(payload), headers, qos, packetId };
+    this.#passOverOutdated(arrival);
+    this.#arrivals.push(arrival);
   }
 
   /** A message that is only acknowledged, in its turn. */
@@ -58,5 +79,11 @@ export class MqttInbox {
   take(): readonly Arrival[] {
     this.#bytes = 0;
     return this.#arrivals.splice(0);
+  }
+
+  #passOverOutdated({ topic, headers }: Arrival): void {
+    if (this.#outdated?.has(topic) !== true || headers?.['mqtt-retain'] === undefined) return;
+    delete headers['mqtt-retain'];
+    this.#hasPassedOver = true;
   }
 }

@@ -37,6 +37,8 @@ const bufferedBytesMax = 1024 * 1024;
 export class MqttLink implements BridgeLink {
   readonly batchesMax = 4;
   readonly hasDeadlines = true;
+  /** The server had a session of this client. */
+  isSessionPresent = false;
   readonly #connection: Connection;
   readonly #parts: LinkParts;
   readonly #client: ClientConnection<Ticket>;
@@ -75,14 +77,19 @@ export class MqttLink implements BridgeLink {
     return done;
   }
 
-  receive(deliver: Deliver): Promise<void> {
+  /** A subscription brings what the server retains. So newer retained messages of the queue go first. */
+  async receive(deliver: Deliver): Promise<void> {
     const { context, group } = this.#parts;
+    const waiting = await context.findRetained?.((topic) => this.#inbox.isSubscribed(topic));
+    this.#inbox.setOutdated(waiting?.topics);
     this.#deliver = deliver;
+    void this.#deliverAll();
+    await waiting?.sent;
+    if (this.#error !== undefined) return;
+    this.#inbox.setOutdated(undefined);
     this.#subscribedAt = context.clock.now();
     this.#client.machine.subscribe(context.clock.now(), this.#inbox.filters(context.parts > 1 ? group : undefined));
-    void this.#deliverAll();
     this.#run();
-    return Promise.resolve();
   }
 
   close(): Promise<void> {
@@ -111,7 +118,10 @@ export class MqttLink implements BridgeLink {
         );
         this.#closed.resolve();
       },
-      connected: () => this.#client.machine.ping(context.clock.now()),
+      connected: ({ sessionPresent }) => {
+        this.isSessionPresent = sessionPresent;
+        this.#client.machine.ping(context.clock.now());
+      },
       message: (packet) => {
         if (packet.retain && packet.qos > 0 && (this.#retainedCount += 1) === usualServerQueue) this.#warnOfRetained();
         this.#inbox.add(packet);

@@ -1,0 +1,62 @@
+import type { Unlisten } from '../../core/listeners.js';
+import type { BusEvent } from '../../cluster/bus/api.js';
+import { type BridgeParts, queueName } from './bridge-parts.js';
+import type { BridgeFile } from './file/read-bridge.js';
+import type { Match } from './forwards.js';
+import { toEvent } from './forwards.js';
+import { backHeader, backMark, loopMark, readHops, toOrigin } from './machine/marks.js';
+
+/** Finds the events that another bridge has received, and that this one would only send back to where they came from. */
+export class Echoes {
+  readonly #parts: BridgeParts;
+  readonly #unlisten: Unlisten;
+  #origin: string | undefined;
+  #isAsking = false;
+
+  constructor(parts: BridgeParts) {
+    this.#parts = parts;
+    this.#unlisten = parts.queues.listen(() => void this.#askOrigin());
+    void this.#askOrigin();
+  }
+
+  has(file: BridgeFile, event: BusEvent, match: Match): boolean {
+    const back = event.headers[backHeader];
+    const hops = readHops(event.headers);
+    if (back === undefined && hops.length === 0) return false;
+    // Such a forward may add to a message once, and end the loop by its condition.
+    if (match.forward.where !== undefined && match.forward.value !== undefined) return false;
+    const topic = findRemoteTopic(event, match);
+    if (topic === undefined) return false;
+    if (file.place !== undefined && back === backMark(file.place, topic, event.topic)) return true;
+    if (this.#origin === undefined) void this.#askOrigin();
+    return this.#origin !== undefined && hops.includes(loopMark(this.#origin, topic));
+  }
+
+  stop(): void {
+    this.#unlisten();
+  }
+
+  async #askOrigin(): Promise<void> {
+    const { queues, name: bridge, logger } = this.#parts;
+    const queue = queueName(bridge, 0);
+    if (this.#origin !== undefined || this.#isAsking || !queues.has(queue)) return;
+    this.#isAsking = true;
+    try {
+      const { id } = await (await queues.open(queue)).info();
+      if (id !== undefined) this.#origin = toOrigin(id);
+    } catch (error) {
+      // Until the next attempt, the number of hops ends a loop.
+      logger.debug('a bridge does not know its own mark yet', { bridge, error });
+    }
+    this.#isAsking = false;
+  }
+}
+
+function findRemoteTopic(event: BusEvent, match: Match): string | undefined {
+  try {
+    return match.forward.topic(toEvent(event, match, ''));
+  } catch {
+    // The sender meets the same error, and makes a dead letter.
+    return undefined;
+  }
+}
