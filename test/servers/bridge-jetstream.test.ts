@@ -1,9 +1,13 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createConnection } from 'node:net';
+import { pipeline } from 'node:stream';
+import { createServer } from 'node:tls';
 import { jetstreamManager } from '@nats-io/jetstream';
 import { connect } from '@nats-io/transport-node';
 import { freePort } from '../../bench/harness/ports.js';
 import { checkBridgeEnd } from '../../src/testing/index.js';
-import { assertExactlyOnce, EndRig, guideFile, tlsFiles } from '../features/bridges/ends/end-rig.js';
+import { assertExactlyOnce, EndRig, guideFile, readTls, tlsFiles } from '../features/bridges/ends/end-rig.js';
 import { checkContract } from '../features/bridges/contract/contract.js';
 import { eventually } from '../integration/process-fixture.js';
 import { skipWithout } from './needs.js';
@@ -135,6 +139,34 @@ describe('a bridge to a real JetStream', () => {
     await rig.until(() => got.length > 0);
     assert.deepEqual(got, [7]);
     await assert.rejects(rig.start({ ...fields, domain: 'a.b' }), /domain/);
+  });
+
+  it('begins with TLS on request, and encodes what NATS does not allow in a header', async () => {
+    const port = await freePort();
+    const conf = `listen: 127.0.0.1:${port}\njetstream { store_dir: data }\nallow_non_tls: true
+      tls { cert_file: "${tlsFiles.cert}", key_file: "${tlsFiles.key}" }`;
+    const server = await startServer(port, ['/usr/sbin/nats-server', '-c', 'conf'], { conf });
+    rig.onEnd(() => server.remove());
+    // The server of Debian is too old for `handshake_first`.
+    const front = createServer(readTls(), (socket) =>
+      pipeline(socket, createConnection(port, '127.0.0.1'), socket, () => socket.destroy()),
+    );
+    const frontPort = await freePort();
+    await once(front.listen(frontPort, '127.0.0.1'), 'listening');
+    rig.onEnd(() => front.close());
+    const connection = await connect({ servers: `127.0.0.1:${port}`, tls: null });
+    rig.onEnd(() => connection.close());
+    const { streams } = await jetstreamManager(connection);
+    await streams.add({ name: 'out', subjects: ['out.>'] });
+    await rig.start({
+      server: `nats://127.0.0.1:${frontPort}`,
+      ssl: login.ssl,
+      handshake_first: true,
+      forwards: ['/out/**'],
+    });
+    await rig.node.bridges.send('test', '/out/a', 1, { headers: { '锅 a:b': 'x\ny' } });
+    await rig.settled(1);
+    assert.equal((await streams.getMessage('out', { seq: 1 }))?.header.get('%E9%94%85%20a%3Ab'), 'x%0Ay');
   });
 
   it('gives the server no commands, and delays only a subject without a stream', async () => {

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
-import { connect } from 'node:net';
+import { connect, isIP } from 'node:net';
+import { connect as connectTls } from 'node:tls';
 import type * as JetStream from '@nats-io/jetstream';
 import type * as Nats from '@nats-io/transport-node';
 import { after } from '../../../core/clock.js';
@@ -47,7 +48,7 @@ const tooLargeCodes = new Set<unknown>([10_054, 10_097]);
 export const jetstreamEnd: BridgeEnd = {
   async configure(plan) {
     requireOneHost(plan);
-    const { credentials, start, domain } = take(plan.settings, jetstreamFields);
+    const { credentials, start, domain, handshakeFirst } = take(plan.settings, jetstreamFields);
     const sources = plan.subscriptions.map((item, route): Source => {
       const subject = requireText(item, 'remoteTopic', 'give a subject, such as orders.>');
       const hash = createHash('sha256').update(`${plan.name} ${subject}`).digest('hex').slice(0, 8);
@@ -67,7 +68,8 @@ export const jetstreamEnd: BridgeEnd = {
           credentials === undefined
             ? toLogin(server)
             : { authenticator: nats.credsAuthenticator(textToBytes(`${await credentials()}\n`)) };
-        await waitForGreeting(server, context);
+        const tls = handshakeFirst ? { rejectUnauthorized: true, ...server.tls } : server.tls;
+        await waitForGreeting({ ...server, tls: handshakeFirst ? tls : undefined }, context);
         const connection = await nats.connect({
           servers: hostToText(firstHost(server, 4222)),
           name: `scalebus-${plan.name}`,
@@ -76,7 +78,7 @@ export const jetstreamEnd: BridgeEnd = {
           timeout: context.connectTimeoutMs,
           pingInterval: 5000,
           ...login,
-          ...(server.tls === undefined ? {} : { tls: server.tls }),
+          ...(tls === undefined ? {} : { tls: { ...tls, handshakeFirst } }),
         });
         let isClosed = false;
         const close = (): Promise<void> => {
@@ -124,7 +126,9 @@ function toLogin({ username, password }: BridgeServer): { user?: string; pass?: 
 
 /** The client cannot close a socket whose server has not greeted. Each attempt at a server that hangs would leave one open. */
 function waitForGreeting(server: BridgeServer, { cancel }: BridgeContext): Promise<unknown> {
-  const socket = connect(firstHost(server, 4222));
+  const address = firstHost(server, 4222);
+  const named = isIP(address.host) === 0 ? { servername: address.host } : {};
+  const socket = server.tls === undefined ? connect(address) : connectTls({ ...address, ...named, ...server.tls });
   cancel.listen(() => socket.destroy());
   return new Promise((resolve, reject) => {
     socket.on('data', resolve).on('error', reject);
@@ -139,7 +143,11 @@ async function publish(session: Session, batch: readonly BridgeMessage[]): Promi
   const items = outcome.encode((message) => {
     const headers = nats.headers();
     // Headers of NATS are commands: one of them deletes the stream's messages.
-    for (const [name, value] of headersOf(message, context)) if (!/^nats-/i.test(name)) headers.set(name, value);
+    for (const [name, value] of headersOf(message, context)) {
+      if (name === '' || /^nats-/i.test(name)) continue;
+      // MQTT 5 allows any text in both.
+      headers.set(name.replaceAll(/[^!-9;-~]+/g, encodeURIComponent), value.replaceAll(/[\r\n]+/g, encodeURIComponent));
+    }
     return { subject: toSubject(message.topic), headers };
   });
   await Promise.all(

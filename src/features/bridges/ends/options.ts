@@ -242,6 +242,8 @@ export const jetstreamFields = fields({
   credentials: bridgeSecret,
   /** JetStream: the domain that has the streams. @defaultValue that of the server */
   domain,
+  /** JetStream: begins with TLS, for a server with `handshake_first`. */
+  handshakeFirst: boolean({ usual: false }),
   start: reading.start,
 });
 
