@@ -49,7 +49,7 @@ interface Peer<Loaded> {
 const peers: { readonly [Name in keyof Peers]: Peer<Peers[Name]> } = {
   kafka: {
     install: '@platformatic/kafka@1',
-    versions: { '@platformatic/kafka': ['1.35.0', '2.0.0'] },
+    versions: { '@platformatic/kafka': ['1.35.0'] },
     load: (fail) => import('@platformatic/kafka').catch(fail),
   },
   mysql: {
