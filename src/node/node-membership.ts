@@ -29,6 +29,9 @@ export interface NodeMembership extends Membership {
   attachStreams(links: Links): void;
 }
 
+/** Between sites, links are looked at less often, so a relay is found later. */
+const wanFailAfterMs = 10_000;
+
 /** Membership by gossip, or by the list of the option `nodes`. */
 export function createMembership(
   environment: NodeEnvironment,
@@ -45,7 +48,8 @@ export function createMembership(
   };
   const ownRandom = random.fork('membership');
   if (options.nodes !== undefined) {
-    return new StaticMembership({ clock, random: ownRandom, logger }, { ...common, nodes: options.nodes });
+    const times = options.profile.kind === 'wan' ? { failAfterMs: wanFailAfterMs } : {};
+    return new StaticMembership({ clock, random: ownRandom, logger }, { ...common, ...times, nodes: options.nodes });
   }
   const { metrics, cipher, secrets, resolver } = environment;
   return new SwimMembership(

@@ -1,6 +1,6 @@
 import { findAddress } from '../../core/address.js';
 import { emptyBytes } from '../../core/bytes.js';
-import { after, type CancelTimer, type Clock } from '../../core/clock.js';
+import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { memberMetadataBytesMax, wireVersion, wireVersionMin } from '../../core/limits.js';
 import type { Unlisten } from '../../core/listeners.js';
@@ -48,13 +48,14 @@ export interface StaticMembershipOptions {
   readonly metadata?: Uint8Array;
   /** Cluster keys for the links. Nothing is encrypted here. @defaultValue none */
   readonly keys?: readonly Uint8Array[];
+  /** After this time as a suspect, a member counts as failed and its state is dropped. @defaultValue 4500 */
+  readonly failAfterMs?: number;
 }
 
-/**
- * After this time without a link, a member counts as failed and its state is dropped. With a lower value, a short
- * interruption would look like a failure.
- */
-const failAfterMs = 10_000;
+/** With the time to notice a silent link and to take the data over, this stays within 10 s. A lower value would make a short pause a failure. */
+const usualFailAfterMs = 4500;
+/** Nothing listens at the port of a suspect, so its process has ended. */
+const refusedFailAfterMs = 1000;
 
 /** Epoch of a member that no link has reached yet. Links dial such a member by name and address. */
 export const unknownEpoch = 0;
@@ -62,7 +63,7 @@ export const unknownEpoch = 0;
 /**
  * Membership by a fixed list, for clusters that never change and networks that gossip cannot pass. It sends nothing
  * itself. All nodes on the list are members at once, `suspect` and with an unknown epoch. A link that reaches one
- * makes it `alive`; the end of that link makes it `suspect`. After `failAfterMs` without a link, that life has
+ * makes it `alive`; the end or the silence of that link makes it `suspect`. After `failAfterMs` more, that life has
  * failed, and the member is `suspect` with an unknown epoch until its next life.
  *
  * Metadata and table digests of other nodes do not travel here, and there is no user gossip. Tables are repaired over
@@ -79,7 +80,8 @@ export class StaticMembership implements Membership {
   readonly #notifier: MemberNotifier;
   readonly #digests = new TableDigests();
   readonly #members = new Map<string, Member>();
-  readonly #failTimers = new Map<string, CancelTimer>();
+  readonly #failTimers = new Map<string, { readonly failAt: MonotonicMs; readonly cancel: CancelTimer }>();
+  readonly #failAfterMs: number;
   readonly #lastEpochs = new LastEpochs();
   readonly #random: Random;
   #self: Member;
@@ -92,6 +94,7 @@ export class StaticMembership implements Membership {
       throw new ClusterError('invalid-options', `${address} of ${name} is not host:port`);
     }
     this.#clock = clock;
+    this.#failAfterMs = options.failAfterMs ?? usualFailAfterMs;
     this.#random = random.fork('epoch');
     this.keyRing = options.keys === undefined || options.keys.length === 0 ? undefined : new KeyRing(options.keys);
     this.#notifier = new MemberNotifier(clock);
@@ -143,11 +146,9 @@ export class StaticMembership implements Membership {
     const { name, epoch } = evidence.node;
     const member = this.#members.get(name);
     if (this.#stopped || member === undefined || member === this.#self) return;
-    // Without gossip, a member could not object.
-    if (evidence.kind === 'silent') return;
     if (evidence.kind === 'heard') this.#hear(member, epoch);
     // The end of a link to an earlier life says nothing about this one.
-    else if (epoch === member.epoch && member.status === 'alive') this.#suspect(member);
+    else if (epoch === member.epoch && epoch !== unknownEpoch) this.#suspect(member, evidence.kind);
     this.#notifier.flushLater();
   }
 
@@ -192,14 +193,14 @@ export class StaticMembership implements Membership {
 
   async stop(): Promise<void> {
     this.#stopped = true;
-    for (const cancel of this.#failTimers.values()) cancel();
+    for (const { cancel } of this.#failTimers.values()) cancel();
     this.#failTimers.clear();
   }
 
   #hear(member: Member, epoch: number): void {
     if (epoch < member.epoch) return;
     this.#lastEpochs.note(member.name, epoch);
-    this.#failTimers.get(member.name)?.();
+    this.#failTimers.get(member.name)?.cancel();
     this.#failTimers.delete(member.name);
     if (epoch > member.epoch) {
       if (member.epoch !== unknownEpoch) this.#change('failed', { ...member, status: 'failed' });
@@ -209,17 +210,21 @@ export class StaticMembership implements Membership {
     }
   }
 
-  #suspect(member: Member): void {
-    this.#change('suspect', { ...member, status: 'suspect' });
-    const failAt = after(this.#clock.now(), failAfterMs);
-    this.#failTimers.get(member.name)?.();
+  #suspect(member: Member, kind: LinkEvidence['kind']): void {
+    const known = this.#failTimers.get(member.name);
+    // A member that is alive may have a relayed link, and only a firewall refuses the direct one.
+    const hasEnded = kind === 'refused' && known !== undefined;
+    const failAt = after(this.#clock.now(), hasEnded ? refusedFailAfterMs : this.#failAfterMs);
+    if (known === undefined) this.#change('suspect', { ...member, status: 'suspect' });
+    else if (known.failAt <= failAt) return;
+    known?.cancel();
     const cancel = this.#clock.setTimer(failAt, () => {
       this.#failTimers.delete(member.name);
       this.#change('failed', { ...member, status: 'failed' });
       this.#change('joined', { ...member, epoch: unknownEpoch, status: 'suspect' });
       this.#notifier.flush();
     });
-    this.#failTimers.set(member.name, cancel);
+    this.#failTimers.set(member.name, { failAt, cancel });
   }
 
   #change(kind: MemberEvent['kind'], member: Member): void {
