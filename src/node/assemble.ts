@@ -12,6 +12,7 @@ import {
   resolveLinkOptions,
 } from '../cluster/link/link-options.js';
 import { capabilitiesOf, createOwnEngine, type EngineFactory } from '../cluster/link/link-engine.js';
+import { copiesCapability, folderCapability } from '../host/member-traits.js';
 import { relayCapability } from '../cluster/link/relay.js';
 import { rsocketJsEngines } from '../cluster/link/rsocket-js-engine.js';
 import { loadRsocketJs } from '../cluster/link/rsocket-js-module.js';
@@ -225,6 +226,8 @@ function createLinks(
         traceCapability,
         placementCapability,
         relayCapability,
+        ...(options.data === undefined ? [] : [folderCapability]),
+        ...(options.copies === undefined ? [] : [copiesCapability]),
       ],
       ...nodeLinkTimes,
       ...(options.profile.kind === 'wan' ? { watchMs: wanWatchMs } : {}),

@@ -1,17 +1,29 @@
 import { ClusterError } from '../../core/errors.js';
-import { defineFeature } from '../../host/feature.js';
+import { defineFeature, type Feature } from '../../host/feature.js';
 import type { HostNode } from '../../host/host-node.js';
 import { hostOf } from '../../host/host-of.js';
 import type { HostParts } from '../../host/host-parts.js';
 import { registry } from '../registry/feature.js';
 import type { Placement } from './api.js';
+import { hasStoredRole } from './api/stored-roles.js';
+import { folderContract } from './folder-contract.js';
+import type { PlacementHostOptions, RunningPlacement } from './start.js';
 
 /** One owner and one copy for each key. */
-export const placement = defineFeature({
+export const placement: Feature<RunningPlacement, unknown, PlacementHostOptions> = defineFeature({
   name: 'placement',
   uses: [registry],
   startsWhileDraining: true,
   load: () => import('./start.js'),
+  onJoined: async (host) => {
+    const state = host.storage?.state;
+    if (state === undefined) return;
+    host.clusterParts.rpc.register(
+      folderContract,
+      { ends: async ({ role }) => (hasStoredRole(state, role) ? (await host.use(placement)).readEnds(role) : []) },
+      { id: 'node' },
+    );
+  },
 });
 
 /** What a module that is built on a node takes from it: a gateway, a rule runner, a module of the program. */

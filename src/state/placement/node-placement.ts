@@ -27,6 +27,7 @@ import { PeerChannels } from './peer-channels.js';
 import { nodeRow, nodeRowValue, readRoleKey } from './placement-rows.js';
 import { PresentNodes } from './present-nodes.js';
 import { RoleHome } from './role-home.js';
+import type { MemberFolders } from './role-outsiders.js';
 import type { SlotCounts } from './slot-counts.js';
 import { findSlots, RoleView } from './role-view.js';
 
@@ -44,6 +45,7 @@ export interface NodePlacementDeps {
   readonly startup: Pick<Startup, 'add'>;
   /** Missing without a data folder. */
   readonly state: StateStore | undefined;
+  readonly folders: MemberFolders;
   /** The switch of the node. */
   readonly copies: Copies | undefined;
   /** Called only for strict roles. */
@@ -145,7 +147,7 @@ export class NodePlacement implements Placement {
       const text = `role ${name} has ${view.slots} slots on other nodes, and ${slots} here: it must be the same on every node`;
       throw new ClusterError('invalid-options', text);
     }
-    const { table, clock, logger, state, registry, concerns, copies } = this.#deps;
+    const { table, clock, logger, state, registry, concerns, copies, folders } = this.#deps;
     const home = new RoleHome(role, {
       self: this.#self,
       clock,
@@ -154,6 +156,7 @@ export class NodePlacement implements Placement {
       table,
       view,
       state,
+      folders,
       registry,
       copies,
       machine: this.#machine,

@@ -1,9 +1,11 @@
 import type { Concerns } from '../../host/concerns.js';
 import type { RoleInfo } from './api.js';
+import { claimsPath } from './claim-text.js';
 import type { RoleContext } from './machine/role-context.js';
 
 /** Tells the operator when keys of a role have stopped or changes were given up. */
 export class RoleConcerns {
+  readonly #role: string;
   readonly #subject: string;
   readonly #concerns: Pick<Concerns, 'raise'>;
   #dropped = 0;
@@ -14,6 +16,7 @@ export class RoleConcerns {
   #clearOneDisk: (() => void) | undefined;
 
   constructor(role: string, concerns: Pick<Concerns, 'raise'>) {
+    this.#role = role;
     this.#subject = `keys of ${role}`;
     this.#concerns = concerns;
   }
@@ -36,24 +39,32 @@ export class RoleConcerns {
   }
 
   /** The slots that have stopped, and the nodes that they wait for. */
-  findWaiting({ slots, directory, ledger, absent }: RoleContext): RoleInfo['waiting'] {
+  findWaiting({ slots, directory, ledger, absent, outsidersAhead }: RoleContext): RoleInfo['waiting'] {
     if (!this.#areStopped || ledger === undefined) return { slots: 0, nodes: [] };
     const unowned = slots.filter(({ index, ownership }) => (ownership ?? directory.ownerOf(index)) === undefined);
     const nodes = unowned.flatMap(({ index }) =>
-      ledger.knows(index) ? (ledger.entryOf(index)?.holders ?? []) : absent,
+      ledger.knows(index) ? (ledger.entryOf(index)?.holders ?? []) : [...absent, ...outsidersAhead],
     );
     return { slots: unowned.length, nodes: [...new Set(nodes)].filter((node) => !ledger.isLost(node)).toSorted() };
   }
 
   /** Called regularly. */
   check(context: RoleContext): void {
-    const { ranking, settings, self, now } = context;
+    const { ranking, settings, self, now, outsidersAhead } = context;
     const { slots, nodes } = this.findWaiting(context);
     this.#areStopped = slots > 0;
     this.#aloneSince = ranking.hasOther(self) ? undefined : (this.#aloneSince ?? now);
     const isAlone = now - (this.#aloneSince ?? now) > aloneMs;
     this.#setOneDisk(isAlone && settings.confirmAlone && settings.needsTwoHosts === true);
-    if (slots > 0) {
+    for (const node of outsidersAhead) if (slots === 0 || context.peers.has(node)) outsidersAhead.delete(node);
+    const ahead = nodes.filter((node) => outsidersAhead.has(node));
+    if (ahead.length > 0) {
+      this.#raiseStopped(
+        `The strict keys of ${slots} slots have stopped, because the registry does not know them, and node ${ahead.join(' and ')} may have newer records.`,
+        `Let ${ahead.join(' and ')} define these keys again. To give up what only these nodes have, run ` +
+          `\`scalebus registry put ${claimsPath}/${encodeURIComponent(this.#role)}/lost ${ahead.join()}\`.`,
+      );
+    } else if (slots > 0) {
       this.#raiseStopped(
         `The strict keys of ${slots} slots have stopped, because no node that has their records is here.`,
         `Start ${nodes.join(', ')} with their data folders. If those are lost for good, run \`scalebus lose NAME\` for each of them. ` +

@@ -23,6 +23,7 @@ import type { RoleStance } from './placement-rows.js';
 import { RoleCallbacks } from './role-callbacks.js';
 import { RoleConcerns } from './role-concerns.js';
 import { RoleMode } from './role-mode.js';
+import { type MemberFolders, RoleOutsiders } from './role-outsiders.js';
 import { RolePhases } from './role-phases.js';
 import { chooseSettings } from './role-settings.js';
 import { RoleStanding } from './role-standing.js';
@@ -44,6 +45,7 @@ export interface RoleHomeDeps {
   readonly machine: PlacementMachine;
   readonly view: RoleView;
   readonly state: StateStore | undefined;
+  readonly folders: MemberFolders;
   readonly registry: () => Registry;
   readonly copies: Copies | undefined;
   /** Where a node runs: copies are kept on other hosts. */
@@ -111,6 +113,9 @@ export class RoleHome implements PlacedRole {
     );
     const { context } = this.#machine;
     context.peers = view.nodes;
+    const isOutside = (node: string): boolean =>
+      !(view.nodes.has(node) && machine.view.present.has(node)) && context.ledger?.isLost(node) !== true;
+    context.outsiders = new RoleOutsiders({ role: this.name, folders: deps.folders, logger, isOutside });
     this.#store?.load(context);
     machine.roles.set(this.name, this.#machine);
     this.#phases = new RolePhases(context, view, this.#store?.members ?? [], logger);

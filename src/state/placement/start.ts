@@ -4,7 +4,10 @@ import { CounterMetrics, type CounterReading } from '../../io/metrics/counter-me
 import { concernsOf } from '../../host/concerns.js';
 import { copiesOf } from '../../host/copies.js';
 import type { FeatureHost } from '../../host/feature.js';
+import { findStoringMembers } from '../../host/member-traits.js';
 import { registry } from '../registry/feature.js';
+import { folderContract, type SlotEnd } from './folder-contract.js';
+import { readSlotEnds } from './stored/read-slot-ends.js';
 
 /** The options of the node that placement reads. */
 export type PlacementHostOptions = Pick<NodePlacementDeps, 'exposeStacks' | 'transferBytesPerSecond'>;
@@ -12,16 +15,22 @@ export type PlacementHostOptions = Pick<NodePlacementDeps, 'exposeStacks' | 'tra
 /** The placement of a running node. */
 export interface RunningPlacement {
   readonly placement: Placement;
+  /** How far the data folder is in each slot of a strict role. */
+  readEnds(role: string): readonly SlotEnd[];
   /** Hands over what this node owns. */
   stop(): Promise<void>;
   /** Ends calls too. It comes last, because services of a stopping node may still call the owners of keys. */
   close(): void;
 }
 
+const folderAnswerMs = 2000;
+
 /** Lets a node own keys and call their owners. */
 export function start(host: FeatureHost<PlacementHostOptions>): RunningPlacement {
   const { environment, startup } = host;
-  const { links, membership, placementTable: table } = host.clusterParts;
+  const { links, membership, rpc, placementTable: table } = host.clusterParts;
+  const state = host.storage?.state;
+  const client = rpc.client(folderContract);
   const { clock, logger } = environment;
   const { exposeStacks, transferBytesPerSecond } = host.options;
   const shared = { links, membership, table, clock, logger, startup, exposeStacks, transferBytesPerSecond };
@@ -29,7 +38,11 @@ export function start(host: FeatureHost<PlacementHostOptions>): RunningPlacement
     ...shared,
     concerns: concernsOf(host),
     copies: copiesOf(host),
-    state: host.storage?.state,
+    state,
+    folders: {
+      members: () => findStoringMembers({ membership, links }),
+      ends: (node, role) => client.ends({ role }, { node, timeoutMs: folderAnswerMs }),
+    },
     registry: () => host.api(registry),
   });
   const metrics = new CounterMetrics(environment, () => readMetrics(placement));
@@ -37,7 +50,8 @@ export function start(host: FeatureHost<PlacementHostOptions>): RunningPlacement
     placement.close();
     metrics.stop();
   };
-  return { placement, close, stop: () => placement.stop() };
+  const readEnds = (role: string): readonly SlotEnd[] => (state === undefined ? [] : readSlotEnds(state, role));
+  return { placement, readEnds, close, stop: () => placement.stop() };
 }
 
 function readMetrics(placement: NodePlacement): readonly CounterReading[] {

@@ -2,6 +2,7 @@ import { assert } from '../../core/assert.js';
 import { concernsOf } from '../../host/concerns.js';
 import { copiesOf } from '../../host/copies.js';
 import type { FeatureHost } from '../../host/feature.js';
+import { findStoringMembers } from '../../host/member-traits.js';
 import { countNamedNodes } from '../../host/named-nodes.js';
 import type { LaneCodec } from '../../io/codec/api.js';
 import { canGenerate } from '../../io/codec/generate.js';
@@ -62,6 +63,7 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
           ...shared,
           concerns: concernsOf(host),
           ownCopies: copiesOf(host),
+          storingMembers: () => findStoringMembers(host.clusterParts),
           namedNodeCount: () => countNamedNodes(host.options, host.address),
           local,
           logs,

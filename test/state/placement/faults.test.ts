@@ -246,6 +246,53 @@ describe('strict keys after a new registry', function newRegistry() {
     assert.ok(nodes.role(nodes.placesOf('k').owner).tokenOf(slot) > token);
   });
 
+  describe('and a member with newer records that has not joined the role', () => {
+    /** The folders of a and b name only each other. */
+    async function restartWithOldHolders(): Promise<void> {
+      nodes = new PlacedNodes(1, ['a', 'b', 'c', 'd'], { strict: true, slots: 1 });
+      useNewRegistry();
+      await start('a', 'b');
+      await nodes.call('a', 'k', 'one', patient);
+      await nodes.cluster.pass(1000);
+      kill('a', 'b');
+      const backups = ['a', 'b'].map((name) => ({ name, files: nodes.cluster.disk(name).backUp() }));
+      await start('a', 'b', 'c');
+      await nodes.cluster.pass(7000);
+      kill('b');
+      await nodes.call('a', 'k', 'two', patient);
+      kill('a', 'c');
+      for (const { name, files } of backups) nodes.cluster.disk(name).restore(files);
+      useNewRegistry();
+      await nodes.start('c', { ...options, joins: false });
+      await start('a', 'b');
+      await assert.rejects(nodes.call('a', 'k', '', { timeoutMs: 5000 }), { code: 'unavailable' });
+    }
+
+    it('wait until it joins', async () => {
+      await restartWithOldHolders();
+      nodes.join('c');
+      assert.equal(await nodes.call('a', 'k', '', patient), 'one two');
+    });
+
+    it('go on without it after the command that the concern names', async () => {
+      await restartWithOldHolders();
+      const [, path = '', value = ''] = /registry put (\S+) (\S+)`/.exec(concerns('stopped').join()) ?? [];
+      await nodes.cluster.settle(nodes.cluster.node('a').registry.put(path, value));
+      assert.equal(await nodes.call('a', 'k', '', patient), 'one');
+    });
+  });
+
+  it('do not wait for a member that has left the role with older records', async () => {
+    const { owner, copy, third } = await begin(true);
+    await nodes.stop(copy);
+    await nodes.call(owner, 'k', 'two', patient);
+    kill(owner, third);
+    useNewRegistry();
+    await nodes.start(copy, { ...options, joins: false });
+    await start(owner, third);
+    assert.equal(await nodes.call(owner, 'k', '', patient), 'one two');
+  });
+
   for (const end of ['return', 'are given up']) {
     it(`stop and say so while both holders may be away, until they ${end}`, async () => {
       const { owner, copy, third } = await begin(true);

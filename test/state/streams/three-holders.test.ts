@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
+import { Pending } from '../../../src/core/pending.js';
 import { concernsOf } from '../../../src/host/concerns.js';
+import { hostOf } from '../../../src/host/host-of.js';
 import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
 import type { ReadOptions, StreamEvent, StreamGap, StreamSettings } from '../../../src/state/streams/api.js';
 import { HolderCluster } from './holder-cluster.js';
@@ -64,6 +66,39 @@ describe('a stream with three holders', () => {
         await assert.rejects(nodes.read('c'), { code: 'unavailable' });
       });
     }
+
+    it('does not go on with two old copies while a member that they do not name is starting', async () => {
+      await begin(['a', 'b'], { strict: true });
+      const { cluster } = nodes;
+      cluster.failPower('a', 'b');
+      const backups = ['a', 'b'].map((name) => ({ name, files: cluster.disk(name).backUp() }));
+      await nodes.start('a', 'b');
+      await nodes.append('a', 'one');
+      await nodes.start('c');
+      cluster.kill('b', 'reset');
+      await nodes.append('a', 'two');
+      cluster.failPower('a', 'c');
+      for (const { name, files } of backups) cluster.disk(name).restore(files);
+      nodes.options = { registry: new MemoryRegistry(cluster.network.machine('registry').clock) };
+      const starting = cluster.start('c', { data: 'data', ...nodes.options });
+      const opening = new Pending();
+      const host = hostOf(cluster.node('c'));
+      const use = host.use.bind(host);
+      host.use = (feature) => (feature.name === 'streams' ? opening.promise.then(() => use(feature)) : use(feature));
+      await nodes.start('a', 'b');
+      await cluster.pass(15_000);
+      assert.match(concernsOf(cluster.node('a')).list()[0]?.message ?? '', /node c may have records/);
+      opening.resolve();
+      await cluster.settle(starting);
+      assert.equal((await nodes.append('a', 'three')).sequence, 3);
+      assert.deepEqual(await nodes.read('a'), ['one', 'two', 'three']);
+    });
+
+    it('is not begun empty by a new node while a living holder waits for the others', async () => {
+      await begin(['a', 'b'], { strict: true });
+      await restartWithWipedA('b', 'c');
+      await assert.rejects(nodes.define('c', { strict: true }), { code: 'unavailable' });
+    });
 
     it('says that it has trusted the seeds, and keeps the records of a node that they do not name', async () => {
       await restartWithOldCopies(['a', 'b', 'c']);

@@ -2,6 +2,7 @@ import type { MonotonicMs } from '../../../core/clock.js';
 import type { ClusterView } from './cluster-view.js';
 import type { HolderLeases } from './holder-leases.js';
 import type { Lease } from './lease.js';
+import type { Outsiders } from './outsiders.js';
 import type { OwnerDirectory } from './owner-directory.js';
 import { endsPartial } from './partial-terms.js';
 import type { PlacementLimits } from './placement-limits.js';
@@ -74,6 +75,9 @@ export class RoleContext {
   missesMembers = false;
   /** In a strict role with records: the nodes that may have some too, and are away. */
   absent: readonly string[] = [];
+  outsiders: Outsiders | undefined;
+  /** Those of them that have kept a slot from getting an owner. */
+  readonly outsidersAhead: Set<string> = new Set();
   /** This node leaves its slots to the others until its disk works again. */
   isStandingBy = false;
   /** Another node of the role differs in `strict`, and one of the two is about to change. */

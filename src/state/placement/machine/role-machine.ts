@@ -363,6 +363,7 @@ export class RoleMachine {
 
   /** Handovers have a limit of their own, and a node that is alone asks nobody. */
   #takeOver(slot: SlotState): void {
+    if (!this.#takeovers.mayBegin(slot)) return;
     if (!slot.isOffered && this.context.view.present.size > 0) {
       if (!this.#step.mayWork()) return;
       this.#step.spend(takeoverRecords);

@@ -1,5 +1,6 @@
 import type { MonotonicMs } from '../../../core/clock.js';
 import type { History } from './history.js';
+import type { OutsideEnds } from './outsiders.js';
 import type { PackedRecord } from './record-memory.js';
 import type { RecordUnion } from './record-union.js';
 import { SlotContents } from './slot-contents.js';
@@ -53,6 +54,8 @@ export interface Question {
   /** In a strict role: what the registry said when the question began, and whether that owner had surely stopped. */
   readonly entry: LedgerEntry | undefined;
   readonly wasFree: boolean;
+  /** Only for a slot that the registry does not know. It is from the beginning, because a member may promise and then join. */
+  readonly outside: OutsideEnds | undefined;
   /** A holder has said that the old owner has no lease of it, or when the holders were last asked that. */
   isOusted: boolean;
   oustedAt: number;

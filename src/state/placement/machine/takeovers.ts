@@ -1,6 +1,7 @@
 import type { MonotonicMs } from '../../../core/clock.js';
 import { addPiece } from './following.js';
 import type { History } from './history.js';
+import { findAhead, type Outsiders } from './outsiders.js';
 import { staysPartial } from './partial-terms.js';
 import type { RecordsMessage } from './placement-messages.js';
 import { isStranger, type MergeRecords, RecordUnion, type Standing } from './record-union.js';
@@ -25,9 +26,14 @@ export class Takeovers {
     this.#started = started;
   }
 
+  /** False while `begin` would lack the answer of a member that has not joined the role. */
+  mayBegin(slot: SlotState): boolean {
+    return this.#findOutsiders(slot)?.areAwaited(this.#context.now) !== true;
+  }
+
   /** Asks everybody whether this node may own the slot. */
   begin(slot: SlotState): void {
-    const { view, directory, ledger } = this.#context;
+    const { view, directory, ledger, now } = this.#context;
     const entry = ledger?.entryOf(slot.index);
     const highest = Math.max(slot.promised?.counter ?? 0, directory.highestOf(slot.index), entry?.term.counter ?? 0);
     const term: Term = { counter: highest + 1, node: view.self.name, epoch: view.self.epoch };
@@ -41,6 +47,7 @@ export class Takeovers {
       collection: undefined,
       entry,
       wasFree: this.#isFree(entry),
+      outside: this.#findOutsiders(slot)?.endsOf(slot.index, now),
       isOusted: false,
       oustedAt: Number.NEGATIVE_INFINITY,
       isClaiming: false,
@@ -263,7 +270,16 @@ export class Takeovers {
     const { ledger } = this.#context;
     const all = this.#sourcesOf(slot, question);
     if (ledger === undefined) return chooseSources(all);
-    return this.#lacksHolders(slot) ? [] : chooseStrictSources(all, question.entry, ledger);
+    if (this.#lacksHolders(slot)) return [];
+    const chosen = chooseStrictSources(all, question.entry, ledger);
+    const ahead = question.outside === undefined ? [] : findAhead(question.outside, chosen);
+    for (const node of ahead) this.#context.outsidersAhead.add(node);
+    return ahead.length > 0 ? [] : chosen;
+  }
+
+  #findOutsiders({ index }: SlotState): Outsiders | undefined {
+    const { ledger, outsiders } = this.#context;
+    return ledger?.knows(index) === false ? outsiders : undefined;
   }
 
   /** True if the registry does not know the holders of a strict slot, and both of them may be among the nodes that are away. */

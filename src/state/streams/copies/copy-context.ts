@@ -15,6 +15,8 @@ export interface CopyParts extends Pick<
   readonly concerns: Concerns;
   /** The other members with a data folder, suspect ones included. */
   readonly dataNodes: () => readonly DataNode[];
+  /** The living members that may have a data folder. Those that are starting are not among `dataNodes` yet. */
+  readonly storingMembers: () => readonly string[];
   /** How many nodes the options of this node name, itself included. Seeds may be only a part of the cluster. */
   readonly namedNodeCount: () => number;
   /** The host in the address of a member. */

@@ -36,11 +36,11 @@ export interface WaitingStatus extends TermHistory {
   readonly isDamaged?: boolean;
 }
 
-/** What a node has of a stream. With `isFailing`, it has records but cannot be the home. */
+/** What a node has of a stream. With `isFailing`, it has records but cannot be the home, and `lastTerm` is the number of its newest term. */
 export type HolderStatus =
   | HomeStatus
   | WaitingStatus
-  | { readonly kind: 'none' | 'removed'; readonly isFailing?: boolean };
+  | { readonly kind: 'none' | 'removed'; readonly isFailing?: boolean; readonly lastTerm?: number };
 
 /** Names some records of a stream. */
 export interface RangeRequest extends StreamIdentity, SequenceRange {}

@@ -1,6 +1,6 @@
-import { findFork, holdersOfTerm, isBetterHome, type Candidate } from '../machine/term-history.js';
+import { findFork, holdersOfTerm, isBetterHome, reachedTerms, type Candidate } from '../machine/term-history.js';
 import type { CopyParts } from './copy-context.js';
-import type { HolderStatus, HomeStatus, WaitingStatus } from './copy-peer.js';
+import type { HolderStatus, HomeStatus, StreamIdentity, WaitingStatus } from './copy-peer.js';
 import type { HeldRow } from './held-stream.js';
 
 /** What a node said when it was asked for a stream. */
@@ -23,6 +23,8 @@ export class OtherHolders {
   readonly hasAllAnswers: boolean;
   /** Those that have answered, and hold back no records because of their disk. */
   readonly working: readonly string[];
+  /** Those that have shown all that they have, or hold back only records of an earlier term. */
+  readonly heard: readonly string[];
   readonly isRemoved: boolean;
   /** For a strict stream, a home that has missed the change to `strict` does not count. */
   readonly hasHome: boolean;
@@ -46,6 +48,10 @@ export class OtherHolders {
     this.away = partners.filter((name) => name !== own.node && !answers.some(({ node }) => node === name));
     this.hasAllAnswers = answers.length === asked.length;
     this.working = answers.filter(({ status }) => !('isFailing' in status)).map(({ node }) => node);
+    const ownTerm = reachedTerms(own).at(-1)?.number ?? 0;
+    const isHeard = ({ status }: (typeof answers)[number]): boolean =>
+      !('isFailing' in status) || (status.lastTerm ?? ownTerm) < ownTerm;
+    this.heard = answers.filter(isHeard).map(({ node }) => node);
     this.isRemoved = answers.some(({ status }) => status.kind === 'removed');
     this.hasHome = answers.some(({ status }) => {
       if (status.kind !== 'home' || (row.definition.strict === true && status.isStrict === false)) return false;
@@ -61,6 +67,15 @@ export class OtherHolders {
     this.missing = [...nodes].filter((name) => name !== own.node && !holders.some(({ node }) => node === name));
     this.hasPartner = holders.some(({ node }) => nodes.has(node));
   }
+}
+
+/** True if another node has records of a stream with this name, or does not say. */
+export async function mayBeHeld(identity: StreamIdentity, parts: CopyParts): Promise<boolean> {
+  const results = await Promise.allSettled(parts.dataNodes().map(({ name }) => parts.peer(name).status(identity)));
+  return results.some((result) => {
+    if (result.status === 'rejected') return true;
+    return 'isFailing' in result.value || ('terms' in result.value && result.value.terms.length > 0);
+  });
 }
 
 /** Asks every node with a data folder. */

@@ -95,7 +95,8 @@ export class StreamHolder {
   }
 
   status(): HolderStatus {
-    if (this.#isEnded || this.#hasDiskFailed) return { kind: 'none', isFailing: true };
+    const lastTerm = this.row.terms.at(-1)?.number ?? 0;
+    if (this.#isEnded || this.#hasDiskFailed) return { kind: 'none', isFailing: true, lastTerm };
     const { history, isDamaged } = this.#held;
     const { id, holder } = this.row;
     return this.#home === undefined

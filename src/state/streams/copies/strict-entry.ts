@@ -173,12 +173,13 @@ export class StrictEntry {
   /**
    * The nodes that a new registry waits for. One that answers without its holder has lost its disk, and may have gone on with a node that is away.
    * So it is passed over only by two holders of the same term, or by any two if the options name exactly as many nodes as are here. Fewer seeds say
-   * nothing about who is away.
+   * nothing about who is away. A living member that has not shown its disk is awaited too, because the terms here may be too old to name it.
    */
-  #findAway({ hasPartner, ids, missing, working }: OtherHolders): readonly string[] {
-    const { dataNodes, namedNodeCount } = this.#parts;
+  #findAway({ hasPartner, ids, missing, working, heard }: OtherHolders): readonly string[] {
+    const { dataNodes, namedNodeCount, storingMembers } = this.#parts;
+    const unheard = [...dataNodes().map(({ name }) => name), ...storingMembers()].filter((one) => !heard.includes(one));
     const mayPass = hasPartner || (ids.length > 0 && dataNodes().length + 1 === namedNodeCount());
-    return missing.filter((node) => !mayPass || !working.includes(node));
+    return [...new Set([...missing.filter((node) => !mayPass || !working.includes(node)), ...unheard])];
   }
 
   /** Like `checkRecords`, for a node that is the home already or defines the stream. */

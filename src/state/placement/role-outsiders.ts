@@ -1,0 +1,75 @@
+import type { MonotonicMs } from '../../core/clock.js';
+import type { Logger } from '../../core/logger.js';
+import type { SlotEnd } from './folder-contract.js';
+import type { OutsideEnds, Outsiders } from './machine/outsiders.js';
+
+/** The data folders of the other members. */
+export interface MemberFolders {
+  /** The living members that may have one. */
+  members(): readonly string[];
+  ends(node: string, role: string): Promise<readonly SlotEnd[]>;
+}
+
+/** What `RoleOutsiders` needs. */
+export interface RoleOutsidersDeps {
+  readonly role: string;
+  readonly folders: MemberFolders;
+  readonly logger: Logger;
+  /** False for a member that answers as a node of the role, or whose records are given up. */
+  readonly isOutside: (node: string) => boolean;
+}
+
+interface Inquiry {
+  readonly sinceMs: number;
+  askAtMs: number;
+  ends: readonly SlotEnd[] | undefined;
+}
+
+/** After this time the operator is told which member does not answer. The slots wait on. */
+const patienceMs = 10_000;
+const askAgainMs = 200;
+/** Between two looks that are further apart, a member may have joined the role and left it again. */
+const answerMs = 5000;
+
+/** Asks the outsiders of a role, only while a slot needs their answers. */
+export class RoleOutsiders implements Outsiders {
+  readonly #deps: RoleOutsidersDeps;
+  #inquiries: ReadonlyMap<string, Inquiry> = new Map();
+  #lookedAt = Number.NEGATIVE_INFINITY;
+
+  constructor(deps: RoleOutsidersDeps) {
+    this.#deps = deps;
+  }
+
+  areAwaited(now: MonotonicMs): boolean {
+    return [...this.#look(now).values()].some(({ ends, sinceMs }) => ends === undefined && now - sinceMs < patienceMs);
+  }
+
+  endsOf(slot: number, now: MonotonicMs): OutsideEnds {
+    return new Map(Array.from(this.#look(now), ([node, { ends }]) => [node, ends && (ends[slot] ?? [0, 0])]));
+  }
+
+  #look(now: MonotonicMs): ReadonlyMap<string, Inquiry> {
+    if (now === this.#lookedAt) return this.#inquiries;
+    const { folders, isOutside } = this.#deps;
+    const known = now - this.#lookedAt > answerMs ? undefined : this.#inquiries;
+    const outside = folders.members().filter(isOutside);
+    this.#lookedAt = now;
+    this.#inquiries = new Map(
+      outside.map((node) => [node, known?.get(node) ?? { sinceMs: now, askAtMs: now, ends: undefined }]),
+    );
+    for (const [node, inquiry] of this.#inquiries) if (now >= inquiry.askAtMs) void this.#ask(node, inquiry);
+    return this.#inquiries;
+  }
+
+  async #ask(node: string, inquiry: Inquiry): Promise<void> {
+    const { folders, role, logger } = this.#deps;
+    inquiry.askAtMs = Number.POSITIVE_INFINITY;
+    try {
+      inquiry.ends = await folders.ends(node, role);
+    } catch (error) {
+      logger.debug('a member has not said which strict records it has, and is asked again', { role, node, error });
+      inquiry.askAtMs = this.#lookedAt + askAgainMs;
+    }
+  }
+}

@@ -1,0 +1,16 @@
+import type { StateStore } from '../../../io/storage/state-store.js';
+import type { SlotEnd } from '../folder-contract.js';
+import { factsKey, StoredFormat, strictKey } from './stored-format.js';
+
+/** Reads the heads of a strict role without its records. Throws `incompatible`. */
+export function readSlotEnds(state: StateStore, role: string): readonly SlotEnd[] {
+  const format = new StoredFormat(role);
+  const heads = state.table(format.headTable);
+  const facts = heads.get(factsKey);
+  if (facts === undefined || !heads.has(strictKey)) return [];
+  return Array.from({ length: format.readFacts(facts).slots }, (_, slot) => {
+    const head = heads.get(`h${slot}`);
+    const newest = head && format.readHead(head, heads.get(`n${slot}`)).history.newest;
+    return [newest?.term.counter ?? 0, newest?.last ?? 0];
+  });
+}
