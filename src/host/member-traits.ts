@@ -1,10 +1,11 @@
+import { traitMark } from '../cluster/link/api.js';
 import type { ClusterParts } from './cluster-parts.js';
 
 /** Says in hello that a node has a data folder. Its rows and services say that only later in its start. */
-export const folderCapability = 'data-folder';
+export const folderCapability: string = `${traitMark}data-folder`;
 
 /** Says in hello that a node has the switch `copies`. */
-export const copiesCapability = 'copies';
+export const copiesCapability: string = `${traitMark}copies`;
 
 /** The other living members that have a data folder, or that have no link yet and may have one. Linked nodes of earlier releases are left out. */
 export function findStoringMembers({ membership, links }: Pick<ClusterParts, 'membership' | 'links'>): string[] {

@@ -42,6 +42,9 @@ export type StreamKind = 'rpc' | 'bus' | 'table' | 'swim' | 'placement' | 'mqtt'
  */
 export type LinkRole = 'peer' | 'guest' | 'stock';
 
+/** Begins a capability that is a trait of one node. It counts whether the other side has it or not. */
+export const traitMark = 'has:';
+
 /** The other end of a link. Hello proved what is said here. */
 export interface LinkPeer extends NodeId {
   /** Set for a guest that proved an account of its own instead of the cluster key. It may only make calls, and only those that accounts are for. */
@@ -50,7 +53,7 @@ export interface LinkPeer extends NodeId {
   readonly address: string;
   /** The highest wire version that both sides support. */
   readonly wireVersion: number;
-  /** Optional features that both sides support. */
+  /** Optional features that both sides support, and the traits of the peer. */
   readonly capabilities: ReadonlySet<string>;
   /** Only for an RSocket client: the media type of data that its SETUP named. */
   readonly dataType?: string;

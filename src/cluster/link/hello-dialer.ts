@@ -3,7 +3,7 @@ import type { WireVersions } from '../../core/limits.js';
 import type { PayloadView } from '../../core/payload-view.js';
 import { bytesToText } from '../../core/text.js';
 
-import type { LinkEnd, LinkPeer, StreamFault, StreamSink } from './api.js';
+import { type LinkEnd, type LinkPeer, type StreamFault, type StreamSink, traitMark } from './api.js';
 import type { Secrets } from '../../core/secrets.js';
 import { connectionErrorCodes } from './machine/frame.js';
 import {
@@ -229,7 +229,7 @@ export function toPeer(message: HelloMessage, version: number, ours: readonly st
     role: message.role,
     address: message.address,
     wireVersion: version,
-    capabilities: new Set(message.capabilities.filter((capability) => ours.includes(capability))),
+    capabilities: new Set(message.capabilities.filter((one) => ours.includes(one) || one.startsWith(traitMark))),
   };
 }
 

@@ -66,6 +66,8 @@ export interface BridgeDeps {
   readonly queues: Queues;
   /** Only under the switch `copies`. */
   readonly takers?: Takers | undefined;
+  /** Also without the switch, because other nodes may have it. */
+  readonly claims?: Pick<Takers, 'claim' | 'remove'>;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;

@@ -47,7 +47,7 @@ export class Intake {
     this.#file = file;
     this.#forwards = new Forwards(file.forwards);
     if (patterns.length === 0) return this.withdraw();
-    const { bus, logger, name, takers } = this.#parts;
+    const { bus, logger, name, claims } = this.#parts;
     const group = `bridge-${name}-${file.intake}`;
     this.#subscription?.update(patterns);
     this.#subscription ??= bus.subscribe(patterns, (event) => this.#onEvent(event, byBus), {
@@ -59,7 +59,7 @@ export class Intake {
     });
     const take = (event: KeptEvent): Promise<unknown> | undefined =>
       this.#onEvent({ ...event, captures: {} }, { keptId: event.id });
-    this.#claim = takers?.claim({ kind: 'bridge', name, patterns, group, take });
+    this.#claim = claims?.claim({ kind: 'bridge', name, patterns, group, take });
     await this.#subscription.ready({ scope: 'cluster', timeoutMs: 2000 }).catch((error: unknown) => {
       logger.info('a node does not know a new bridge yet', { bridge: name, error });
     });

@@ -11,7 +11,7 @@ import type { RuleFunctions } from '../../expression/api.js';
 import type { Secrets } from '../../core/secrets.js';
 import { createTlsDialer } from '../../io/transport/tls-connections.js';
 import type { NodeStreams } from '../../state/streams/api/engine.js';
-import { keeperOf } from '../../state/takers/api/keeper-of.js';
+import { keeperOf, nodeTakersOf } from '../../state/takers/api/keeper-of.js';
 import { concernsOf } from '../../host/concerns.js';
 import type { HostNode } from '../../host/host-node.js';
 import { checkRunning } from '../../host/running-node.js';
@@ -95,7 +95,7 @@ export class NodeBridges {
   async end(name: string, reason: 'ended' | 'moved' | 'deleted'): Promise<void> {
     const intake = this.#running.get(name)?.bridge.intake;
     if (reason === 'moved') intake?.handOver();
-    const unlisted = reason === 'deleted' ? this.#shared.takers?.remove('bridge', name) : intake?.withdraw();
+    const unlisted = reason === 'deleted' ? this.#shared.claims?.remove('bridge', name) : intake?.withdraw();
     await Promise.all([unlisted, this.stop(name)]);
   }
 
@@ -168,6 +168,7 @@ function createShared({ node, streams, secrets }: NodeBridgesDeps, peers: Bridge
     bus: node.bus,
     queues: createQueues(streams),
     takers: keeperOf(node),
+    claims: nodeTakersOf(node),
     clock,
     random: random.fork('bridges'),
     logger,

@@ -6,6 +6,7 @@ import type { FeatureHost } from '../../host/feature.js';
 import { placement } from '../../state/placement/feature.js';
 import { registry } from '../../state/registry/feature.js';
 import { streams } from '../../state/streams/feature.js';
+import { nodeTakersOf } from '../../state/takers/api/keeper-of.js';
 import { findDisagreement, findWeakPoints, type Keeping } from './weak-points.js';
 
 /** Nodes that start together have found each other after this time. */
@@ -46,5 +47,6 @@ function readKeeping(node: FeatureHost): Keeping {
       return place?.home === node.name ? { name, definition: place.definition } : [];
     }),
     roles: node.find(placement)?.placement.info() ?? [],
+    unlisted: nodeTakersOf(node).unlisted,
   };
 }

@@ -26,6 +26,8 @@ export interface Keeping {
   /** The streams whose home this node is. */
   readonly streams: readonly { readonly name: string; readonly definition: StreamDefinition }[];
   readonly roles: readonly KeptRole[];
+  /** The rules and bridges of this node for which no acknowledgement waits, such as `rule cool`. */
+  readonly unlisted: readonly string[];
 }
 
 const setSwitch = 'set `copies: 3` on three nodes';
@@ -39,6 +41,7 @@ export function findWeakPoints(keeping: Keeping): readonly WeakPoint[] {
     ...keeping.streams.flatMap(({ name, definition }) => judgeStream(name, definition, keeping.copies)),
     ...keeping.roles.flatMap((role) => judgeRole(role)),
     ...judgeReports(keeping),
+    ...judgeUnlisted(keeping),
   ];
 }
 
@@ -59,7 +62,10 @@ function judgeSwitch({ dataNodes, copies, hasRegistry }: Keeping): readonly Weak
   }
   const groups = findDisagreement(dataNodes);
   if (groups === undefined) return [];
-  const message = `it is ${groups}, so some data may be kept less safely than you expect`;
+  const harm = dataNodes.every((one) => one.copies !== undefined)
+    ? 'some data may be kept less safely than you expect'
+    : 'a node without it acknowledges reports that a rule, bridge or stream can miss, and its rules can lose their outputs';
+  const message = `it is ${groups}, so ${harm}`;
   return [{ subject, message, remedy: 'give all nodes with a data folder the same value, and restart them in turn' }];
 }
 
@@ -113,6 +119,13 @@ function judgeReports({ roles, copies }: Keeping): readonly WeakPoint[] {
   return [{ subject: 'reports of devices', message, remedy: setSwitch }];
 }
 
+function judgeUnlisted({ unlisted, dataNodes, self }: Keeping): readonly WeakPoint[] {
+  if (!dataNodes.some(({ copies }) => copies !== undefined)) return [];
+  const message = `acknowledgements do not wait for it on ${self}, which has no data folder, so it can miss reports`;
+  const remedy = 'run it on nodes with a data folder and the option `copies`';
+  return unlisted.map((subject) => ({ subject, message, remedy }));
+}
+
 function remedyOf(own: string, copies: Copies | undefined): string {
   return copies === undefined ? `${own}, or ${setSwitch}` : own;
 }
@@ -121,6 +134,7 @@ const roleWords: ReadonlyMap<string, string> = new Map([
   ['mqtt', 'MQTT sessions and retained messages'],
   ['devices', 'devices'],
   ['$shared', 'shared data'],
+  ['$later', 'events of publishAt'],
 ]);
 
 /** What a person calls the keys of a role. */

@@ -3,7 +3,7 @@ import { OwnEvent, SharedEvent } from '../../cluster/bus/event.js';
 import { createSubscriptionFilter } from '../../cluster/bus/subscription-filter.js';
 import { BoundedMap } from '../../core/collections/bounded-map.js';
 import { ClusterError } from '../../core/errors.js';
-import type { Claim, KeptEvent } from '../../state/takers/api.js';
+import type { Claim, KeptEvent, TakerRole } from '../../state/takers/api.js';
 import type { CompiledRule } from './rule-reader.js';
 import type { RuleTakers } from './runner-options.js';
 
@@ -18,7 +18,7 @@ export function groupOf(rule: string): string {
   return `rule/${rule}`;
 }
 
-/** Under the switch `copies`: lists a rule as a taker, and gives it the events that wait for their acknowledgement. */
+/** Lists a rule as a taker, and gives it the events that wait for their acknowledgement. */
 export class RuleTaker {
   readonly #takers: RuleTakers;
   readonly #name: string;
@@ -34,7 +34,7 @@ export class RuleTaker {
   }
 
   /** Resolves when no node acknowledges without this version of the rule. */
-  async use({ name, from, role }: CompiledRule): Promise<void> {
+  async use({ name, from, role }: CompiledRule, roles: readonly TakerRole[]): Promise<void> {
     if (from.length === 0) return this.stop('ended');
     const filter = createSubscriptionFilter(from);
     const take = (kept: KeptEvent): Promise<void> | undefined => {
@@ -46,7 +46,8 @@ export class RuleTaker {
     };
     // With state, the owner of the key decides, so the way over another member would only be longer.
     const isLocalFirst = role !== undefined;
-    this.#claim = this.#takers.claim({ kind: 'rule', name, patterns: from, group: groupOf(name), isLocalFirst, take });
+    const taker = { kind: 'rule', name, patterns: from, group: groupOf(name) } as const;
+    this.#claim = this.#takers.claim({ ...taker, roles: roles.length > 0 ? roles : undefined, isLocalFirst, take });
     await this.#claim.known();
   }
 

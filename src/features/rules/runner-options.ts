@@ -20,8 +20,10 @@ export interface RuleRunnerDeps {
   readonly services?: RuleServices;
   /** Only rules with state or with `with` need it. */
   readonly host?: RuleHost;
-  /** Only under the switch `copies`. */
+  /** Missing outside a node. */
   readonly takers?: RuleTakers | undefined;
+  /** The node runs without the switch `copies`. Its rules take the reports of nodes that have it, and keep nothing more for that. */
+  readonly isPlain?: boolean;
 }
 
 /** How rules run. */

@@ -40,8 +40,8 @@ export class RunningRule {
   readonly #running = new Set<Promise<void>>();
   /** By a text that changes when the subscription must change. */
   readonly #subscriptions = new Map<string, BusSubscription>();
-  /** Both only under the switch `copies`. */
   readonly #taker: RuleTaker | undefined;
+  /** Only under the switch `copies`. */
   readonly #createOutputs: (() => KeptOutputs) | undefined;
   /** Both only for the rule of a tenant. Its events wait here, where their bytes are counted, and not in the bus. */
   readonly #share: TenantShare | undefined;
@@ -69,6 +69,7 @@ export class RunningRule {
     if (takers === undefined) return;
     const refused = (error: ClusterError): void => this.monitor.outputFailed(error);
     this.#taker = new RuleTaker(takers, rule.name, (event, id) => this.#onEvent(event, id));
+    if (deps.isPlain === true) return;
     this.#createOutputs = () => new KeptOutputs({ takers, clock, cancel: this.#cancel, refused });
   }
 
@@ -82,7 +83,11 @@ export class RunningRule {
     const cluster = next.role === undefined && !keepsEvents ? undefined : await this.#host().cluster?.();
     const joins = next.role === undefined && next.joins.length === 0 ? undefined : await this.#openJoins(next);
     await this.#switchTo(next, run, joins, cluster);
-    if (this.#taker !== undefined) await this.#taker.use(next);
+    const roles = this.#createOutputs === undefined ? [] : [this.keyed ?? [], this.#waiting?.keyed ?? []].flat();
+    await this.#taker?.use(
+      next,
+      roles.map(({ role }) => role),
+    );
   }
 
   async #switchTo(
@@ -178,7 +183,7 @@ export class RunningRule {
   #createKeyed({ plan, role }: CompiledRule, cluster: RuleCluster | undefined): KeyedRule | undefined {
     if (role === undefined) return undefined;
     const joins = (): RuleJoins => must(this.#joins, 'the joins of a rule with state');
-    const strict = role.strict ?? this.#taker !== undefined;
+    const strict = role.strict ?? this.#createOutputs !== undefined;
     const deps = { ...this.#toParts(cluster), joins };
     const keyed = new KeyedRule({ ...deps, run: (output) => this.#run(output) }, plan, { name: role.name, strict });
     if (this.#isPaused) keyed.state.pause(true);
@@ -191,7 +196,7 @@ export class RunningRule {
   }
 
   #keepsEvents({ role, mayWait }: CompiledRule): boolean {
-    return this.#taker !== undefined && role === undefined && mayWait;
+    return this.#createOutputs !== undefined && role === undefined && mayWait;
   }
 
   #openWaiting(next: CompiledRule, cluster: RuleCluster | undefined): void {
@@ -371,13 +376,15 @@ export class RunningRule {
   }
 
   #act(event: RuleEvent, id: string | undefined): void | Promise<void> {
-    if (id !== undefined && this.rule.mayWait) return this.#waiting?.add(event, `${this.rule.name}/${id}`);
+    if (id !== undefined && this.#keepsEvents(this.rule)) return this.#waiting?.add(event, `${this.rule.name}/${id}`);
     if (id !== undefined) this.#checkRoom(event);
     this.monitor.counters.matched += 1;
     const outputs = id === undefined ? undefined : this.#createOutputs?.();
     if (outputs !== undefined) return this.#runKept({ ...event, id: `${this.rule.name}/${id}` }, outputs);
     const wait = this.#run(event);
-    return wait === undefined ? undefined : this.#track(wait);
+    const tracked = wait === undefined ? undefined : this.#track(wait);
+    // Steps may take longer than a device waits for its acknowledgement.
+    return id === undefined ? tracked : undefined;
   }
 
   #toEvent(given: BusEvent): RuleEvent {

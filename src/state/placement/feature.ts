@@ -1,9 +1,11 @@
 import { ClusterError } from '../../core/errors.js';
+import { copiesOf } from '../../host/copies.js';
 import { defineFeature, type Feature } from '../../host/feature.js';
 import type { HostNode } from '../../host/host-node.js';
 import { hostOf } from '../../host/host-of.js';
 import type { HostParts } from '../../host/host-parts.js';
 import { registry } from '../registry/feature.js';
+import { takers } from '../takers/feature.js';
 import type { Placement } from './api.js';
 import { hasStoredRole } from './api/stored-roles.js';
 import { folderContract } from './folder-contract.js';
@@ -12,7 +14,7 @@ import type { PlacementHostOptions, RunningPlacement } from './start.js';
 /** One owner and one copy for each key. */
 export const placement: Feature<RunningPlacement, unknown, PlacementHostOptions> = defineFeature({
   name: 'placement',
-  uses: [registry],
+  uses: [registry, takers],
   startsWhileDraining: true,
   load: () => import('./start.js'),
   onJoined: async (host) => {
@@ -23,6 +25,8 @@ export const placement: Feature<RunningPlacement, unknown, PlacementHostOptions>
       { ends: async ({ role }) => (hasStoredRole(state, role) ? (await host.use(placement)).readEnds(role) : []) },
       { id: 'node' },
     );
+    // Rules of other nodes may need this one for their copies.
+    if (copiesOf(host) !== undefined) await host.use(placement);
   },
 });
 

@@ -13,8 +13,9 @@ import { PlacementMachine, tickMs } from './machine/placement-machine.js';
 import { readItem } from './machine/placement-wire.js';
 import type { Links } from '../../cluster/link/api.js';
 import type { Membership } from '../../cluster/membership/api.js';
-import type { KeyCall, KeyPlacement, PlacedRole, Placement, PlacementRole, RoleInfo } from './api.js';
+import type { KeyCall, KeyPlacement, PlacedRole, Placement, RoleInfo } from './api.js';
 import type { Registry } from '../registry/api.js';
+import type { TakerRole } from '../takers/api.js';
 import type { Concerns } from '../../host/concerns.js';
 import type { Copies } from '../../host/copies.js';
 import type { Startup } from '../../host/startup.js';
@@ -27,6 +28,7 @@ import { PeerChannels } from './peer-channels.js';
 import { nodeRow, nodeRowValue, readRoleKey } from './placement-rows.js';
 import { PresentNodes } from './present-nodes.js';
 import { RoleHome } from './role-home.js';
+import type { RoleDefinition } from './role-home-deps.js';
 import type { MemberFolders } from './role-outsiders.js';
 import type { SlotCounts } from './slot-counts.js';
 import { findSlots, RoleView } from './role-view.js';
@@ -135,10 +137,33 @@ export class NodePlacement implements Placement {
     return this.#counts;
   }
 
-  join(role: PlacementRole): PlacedRole {
+  /** See `TakerCopiesDeps.placement`. */
+  keepCopies({ name, slots, strict }: TakerRole): void {
+    if (this.#homes.get(name)?.isCopyOnly === false) return;
+    // Its owners merge, so only they can say what a merge loses.
+    this.join({ name, slots, strict, isLossless: true, isCopyOnly: true, handle: refuseCall });
+  }
+
+  findCopyOnly(role: string): RoleHome | undefined {
+    const home = this.#homes.get(role);
+    return home?.isCopyOnly === true ? home : undefined;
+  }
+
+  join(role: RoleDefinition): PlacedRole {
     if (this.#stopping !== undefined) throw new ClusterError('stopped', `node ${this.#self} was stopped`);
     checkRole(role);
     const { name, slots = slotsDefault } = role;
+    const copies = this.findCopyOnly(name);
+    if (copies?.slots === slots) {
+      copies.redefine(role);
+      return copies;
+    }
+    copies?.end();
+    return this.#createHome(role, slots);
+  }
+
+  #createHome(role: RoleDefinition, slots: number): PlacedRole {
+    const { name } = role;
     if (this.#homes.has(name)) throw new ClusterError('in-use', `this node has joined the role ${name} already`);
     const known = this.#findView(name);
     const isUsable = known !== undefined && (known.slots === slots || known.nodes.size > 0);
@@ -338,6 +363,10 @@ export class NodePlacement implements Placement {
   #count(event: string): void {
     this.#counts[event] = (this.#counts[event] ?? 0) + 1;
   }
+}
+
+function refuseCall(): never {
+  throw new ClusterError('unavailable', 'this node only keeps copies of the role', { ran: false });
 }
 
 function stateOf(owner: string | undefined, ranked: readonly string[]): KeyPlacement['state'] {

@@ -6,43 +6,43 @@ import { checkValue } from './slot-changes.js';
 
 /** Calls the functions of a module. An error in them is logged, and never reaches the state machine. */
 export class RoleCallbacks {
-  readonly #role: PlacementRole;
+  role: PlacementRole;
   readonly #logger: Logger;
   readonly #dropped: () => void;
 
   /** `dropped` is called for each record of which a merge gave up changes. */
   constructor(role: PlacementRole, logger: Logger, dropped: () => void) {
     this.#dropped = dropped;
-    this.#role = role;
+    this.role = role;
     this.#logger = logger;
   }
 
   loaded(slot: number): void {
     try {
-      this.#role.loaded?.(slot);
+      this.role.loaded?.(slot);
     } catch (error) {
-      this.#logger.error('a role failed to load a slot', { role: this.#role.name, slot, error });
+      this.#logger.error('a role failed to load a slot', { role: this.role.name, slot, error });
     }
   }
 
   released(slot: number, reason: 'handed-over' | 'lost'): void {
     try {
-      this.#role.released?.(slot, reason);
+      this.role.released?.(slot, reason);
     } catch (error) {
-      this.#logger.error('a role failed to release a slot', { role: this.#role.name, slot, error });
+      this.#logger.error('a role failed to release a slot', { role: this.role.name, slot, error });
     }
   }
 
   merge(key: string, sides: readonly RecordSide[]): Uint8Array | undefined {
     if (key.startsWith(ownKeyMark)) return mergeAnswers(sides);
-    if (this.#role.merge === undefined) return this.#keepFirst(sides);
+    if (this.role.merge === undefined) return this.#keepFirst(sides);
     try {
-      const value = this.#role.merge(key, sides, this.#dropped);
+      const value = this.role.merge(key, sides, this.#dropped);
       checkValue(key, value);
       return value;
     } catch (error) {
       this.#logger.error('a role failed to merge a record, so the first side stays', {
-        role: this.#role.name,
+        role: this.role.name,
         key,
         error,
       });

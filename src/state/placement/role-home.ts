@@ -1,63 +1,32 @@
-import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
+import { after, type MonotonicMs } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
-import type { Logger } from '../../core/logger.js';
 import { countHolders, findCopy } from './machine/confirmations.js';
 import { keyToSlot } from './machine/key-slot.js';
 import type { PlacementMachine } from './machine/placement-machine.js';
 import type { KeyChange } from './machine/placement-messages.js';
-import { valueBytesMax } from './machine/placement-wire.js';
 import type { Candidate } from './machine/ranking.js';
-import type { PlacementEvent, RoleSettings } from './machine/role-context.js';
+import type { RoleSettings } from './machine/role-context.js';
 import type { RoleMachine } from './machine/role-machine.js';
 import type { SlotState } from './machine/slot-state.js';
-import type { PlacedRole, PlacementRole, RoleInfo, WriteReceipt } from './api.js';
-import type { SharedTable } from '../../cluster/table/api.js';
+import type { PlacedRole, RoleInfo, WriteReceipt } from './api.js';
 import type { SlotContents } from './machine/slot-contents.js';
-import type { Concerns } from '../../host/concerns.js';
-import type { Copies } from '../../host/copies.js';
-import type { Registry } from '../registry/api.js';
-import type { StateStore } from '../../io/storage/state-store.js';
 import { ownKeyMark } from './answer-memory.js';
 import { checkKey } from './check-role.js';
 import type { RoleStance } from './placement-rows.js';
 import { RoleCallbacks } from './role-callbacks.js';
 import { RoleConcerns } from './role-concerns.js';
 import { RoleMode } from './role-mode.js';
-import { type MemberFolders, RoleOutsiders } from './role-outsiders.js';
+import type { RoleDefinition, RoleHomeDeps } from './role-home-deps.js';
+import { RoleOutsiders } from './role-outsiders.js';
 import { RolePhases } from './role-phases.js';
 import { chooseSettings } from './role-settings.js';
 import { RoleStanding } from './role-standing.js';
 import { RoleStore } from './stored/role-store.js';
 import { OwnRows } from './own-rows.js';
-import type { RoleView } from './role-view.js';
 import type { ArrivedCall } from './arrived-call.js';
 import { SlotCalls } from './slot-calls.js';
-import { checkValue, SlotChanges } from './slot-changes.js';
+import { checkChanges, checkValue, SlotChanges } from './slot-changes.js';
 import { countRecords, countSlots, type SlotCounts } from './slot-counts.js';
-
-/** What a role needs of its node. */
-export interface RoleHomeDeps {
-  readonly self: string;
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly concerns: Pick<Concerns, 'raise'>;
-  readonly table: SharedTable;
-  readonly machine: PlacementMachine;
-  readonly view: RoleView;
-  readonly state: StateStore | undefined;
-  readonly folders: MemberFolders;
-  readonly registry: () => Registry;
-  readonly copies: Copies | undefined;
-  /** Where a node runs: copies are kept on other hosts. */
-  readonly hostOf: (node: string) => string;
-  readonly count: (event: PlacementEvent) => void;
-  /** This node owns more slots. */
-  readonly moved: () => void;
-  /** The role is left. */
-  readonly ended: () => void;
-  /** The role is erased, so a later one of its name lacks no records. */
-  readonly erased: () => void;
-}
 
 /** One role on a node that joined it. */
 export class RoleHome implements PlacedRole {
@@ -66,7 +35,7 @@ export class RoleHome implements PlacedRole {
   /** Resolves when each slot has an owner and those of this node have their copies, or when the role is left. */
   readonly ready: Promise<void>;
   #whenReady: (() => void) | undefined;
-  readonly #definition: PlacementRole;
+  #definition: RoleDefinition;
   readonly #deps: RoleHomeDeps;
   readonly #machine: RoleMachine;
   readonly #rows: OwnRows;
@@ -86,7 +55,7 @@ export class RoleHome implements PlacedRole {
   #leaving: { readonly left: Promise<void>; readonly untilMs: MonotonicMs } | undefined;
   #whenLeft: (() => void) | undefined;
 
-  constructor(definition: PlacementRole, deps: RoleHomeDeps) {
+  constructor(definition: RoleDefinition, deps: RoleHomeDeps) {
     const { clock, machine, view, table, logger, state } = deps;
     this.#definition = definition;
     this.#deps = deps;
@@ -95,7 +64,8 @@ export class RoleHome implements PlacedRole {
     this.ready = new Promise((resolve) => {
       this.#whenReady = resolve;
     });
-    const { format = 1, strict: wantsStrict = false, stored = true } = definition;
+    const { format = 1, stored = true } = definition;
+    const wantsStrict = (): boolean => this.#definition.strict === true;
     this.#concerns = new RoleConcerns(this.name, deps.concerns);
     this.#callbacks = new RoleCallbacks(definition, logger, () => {
       deps.count('dropped-changes');
@@ -126,7 +96,12 @@ export class RoleHome implements PlacedRole {
       { table, clock, slots: context.slots },
     );
     this.#changes = new SlotChanges(this.#machine, clock);
-    this.#calls = new SlotCalls({ role: definition, machine: this.#machine, changes: this.#changes, clock });
+    this.#calls = new SlotCalls({
+      role: () => this.#definition,
+      machine: this.#machine,
+      changes: this.#changes,
+      clock,
+    });
   }
 
   get format(): number {
@@ -141,6 +116,18 @@ export class RoleHome implements PlacedRole {
   /** False if the role needs a second node. */
   get confirmsAlone(): boolean {
     return this.#definition.strict !== true && this.#machine.context.settings.confirmAlone;
+  }
+
+  get isCopyOnly(): boolean {
+    return this.#definition.isCopyOnly === true;
+  }
+
+  /** Gives a role that owns no slot another definition with the same slots and format. The copies stay. */
+  redefine(definition: RoleDefinition): void {
+    this.#definition = definition;
+    this.#callbacks.role = definition;
+    this.#rows.setMode(this.isStrict, this.#stance(this.#machine.context.standing));
+    this.nodesChanged();
   }
 
   slotOf(key: string): number {
@@ -232,6 +219,8 @@ export class RoleHome implements PlacedRole {
 
   async erase(): Promise<void> {
     this.#leaving ??= { left: Promise.resolve(), untilMs: this.#deps.clock.now() };
+    // A later role of this name would wait for ever for the listed holders. After `leave` the ledger is closed, and the claims stay.
+    this.#mode.ledger?.endClaims();
     if (this.#deps.machine.roles.get(this.name) === this.#machine) this.end();
     this.#deps.erased();
     await this.#store?.erase();
@@ -245,10 +234,16 @@ export class RoleHome implements PlacedRole {
   nodesChanged(): void {
     const { self, view, hostOf, clock, machine } = this.#deps;
     const candidates: Candidate[] = [];
-    for (const [name, { phase }] of [[self, { phase: this.#rows.phase }] as const, ...view.nodes]) {
+    const own = { phase: this.#rows.phase, stance: this.#stance('unknown') };
+    for (const [name, { phase, stance }] of [[self, own] as const, ...view.nodes]) {
       const isPresent = name === self || machine.view.present.has(name);
       if (!isPresent || phase === 'leaving') continue;
-      candidates.push({ name, host: hostOf(name), isSettled: phase === 'settled' });
+      candidates.push({
+        name,
+        host: hostOf(name),
+        isSettled: phase === 'settled',
+        isCopyOnly: stance?.isCopyOnly === true,
+      });
     }
     this.#store?.setFacts(this.#phases.members('new'), 1);
     this.#machine.context.settings = this.#settings();
@@ -294,7 +289,9 @@ export class RoleHome implements PlacedRole {
   }
 
   rankedFor(slot: number): readonly string[] {
-    return this.#machine.context.ranking.orderOf(slot).map(({ name }) => name);
+    return this.#machine.context.ranking
+      .orderOf(slot)
+      .flatMap(({ name, isCopyOnly }) => (isCopyOnly === true ? [] : name));
   }
 
   /** The node stops, or has left the role: nobody gets an answer from here any more. */
@@ -357,13 +354,15 @@ export class RoleHome implements PlacedRole {
   }
 
   #stance(standing: RoleStance['standing']): RoleStance {
-    return { wantsStrict: this.#definition.strict === true, isFirm: this.#mode.isFirm, standing };
+    const { strict = false, isCopyOnly } = this.#definition;
+    return { wantsStrict: strict, isFirm: this.#mode.isFirm, standing, ...(isCopyOnly && { isCopyOnly }) };
   }
 
   #settings(): RoleSettings {
     return {
       ...chooseSettings(this.#definition, this.#deps.copies, this.#deps.view),
       slots: this.slots,
+      isCopyOnly: this.isCopyOnly,
       isShared: this.#definition.isShared?.bind(this.#definition),
       merge: (key, sides) => {
         this.#deps.count('merged-records');
@@ -437,17 +436,6 @@ export class RoleHome implements PlacedRole {
 
 function* recordsOf({ contents }: SlotState): Iterable<readonly [key: string, value: Uint8Array]> {
   for (const [key, { value }] of contents.records) if (!key.startsWith(ownKeyMark)) yield [key, value];
-}
-
-function checkChanges(changes: readonly KeyChange[]): void {
-  let bytes = 0;
-  for (const { key, value } of changes) {
-    checkKey(key);
-    bytes += value?.length ?? 0;
-  }
-  if (bytes > valueBytesMax) {
-    throw new ClusterError('too-large', `a write has at most ${valueBytesMax} bytes, not ${bytes}`);
-  }
 }
 
 /** Unconfirmed changes are sent at every second tick. */

@@ -7,7 +7,7 @@ import type { RoleView } from './role-view.js';
 export interface RoleModeParts {
   readonly view: RoleView;
   /** What the definition on this node asks for. */
-  readonly wantsStrict: boolean;
+  readonly wantsStrict: () => boolean;
   /** The data folder says that the role was strict. */
   readonly wasStrict: boolean;
   readonly ledgerDeps: () => RegistryLedgerDeps;
@@ -31,7 +31,7 @@ export class RoleMode {
   constructor(parts: RoleModeParts) {
     this.#parts = parts;
     this.isFirm = parts.wasStrict;
-    const isStrict = parts.wasStrict || this.#mustBeStrict || (parts.wantsStrict && !this.#isOpposed);
+    const isStrict = parts.wasStrict || this.#mustBeStrict || (parts.wantsStrict() && !this.#isOpposed);
     if (isStrict) this.#open();
   }
 
@@ -74,7 +74,7 @@ export class RoleMode {
   #noteObjectors(now: MonotonicMs): boolean {
     const { view, wantsStrict } = this.#parts;
     const isStrict = this.ledger !== undefined;
-    let isAgreed = wantsStrict !== isStrict;
+    let isAgreed = wantsStrict() !== isStrict;
     for (const [node, row] of view.nodes) {
       if (wishOf(row) === isStrict) {
         this.#objectors.set(node, now);
@@ -104,7 +104,7 @@ export class RoleMode {
   get #mustBeStrict(): boolean {
     const rows = this.#rows;
     if (rows.some(({ strict, stance }) => !strict && stance === undefined)) return false;
-    if (this.#hasEnded && !this.#parts.wantsStrict && !rows.some(wishOf)) return false;
+    if (this.#hasEnded && !this.#parts.wantsStrict() && !rows.some(wishOf)) return false;
     return rows.some(({ strict, stance }) => strict && (stance?.isFirm ?? true));
   }
 }

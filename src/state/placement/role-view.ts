@@ -57,7 +57,9 @@ export class RoleView {
 
   /** The order in which the other nodes should own a slot. */
   rankedFor(slot: number): readonly string[] {
-    const staying = [...this.nodes].filter(([, { phase }]) => phase !== 'leaving');
+    const staying = [...this.nodes].filter(
+      ([, { phase, stance }]) => phase !== 'leaving' && stance?.isCopyOnly !== true,
+    );
     const ranking = new Ranking(
       staying.map(([name, { phase }]) => ({ name, host: '', isSettled: phase === 'settled' })),
     );

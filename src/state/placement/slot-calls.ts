@@ -10,7 +10,7 @@ import type { SlotChanges } from './slot-changes.js';
 
 /** What the calls of a role need. */
 export interface SlotCallsParts {
-  readonly role: PlacementRole;
+  readonly role: () => PlacementRole;
   readonly machine: RoleMachine;
   readonly changes: SlotChanges;
   readonly clock: Clock;
@@ -126,7 +126,7 @@ export class SlotCalls {
     call.entered?.();
     let result: CallResult | Promise<CallResult>;
     try {
-      result = this.#parts.role.handle({ key, slot, body, from, remainingMs: Math.max(0, call.deadlineAt - now) });
+      result = this.#parts.role().handle({ key, slot, body, from, remainingMs: Math.max(0, call.deadlineAt - now) });
     } catch (error) {
       this.#fail(slot, call, error);
       return;
@@ -184,7 +184,7 @@ export class SlotCalls {
 
   #checkDrained(slot: number): void {
     if (!this.#draining.has(slot) || this.#running[slot] !== 0) return;
-    this.#parts.role.flush?.(slot);
+    this.#parts.role().flush?.(slot);
     this.#parts.changes.flush(slot);
     this.#parts.machine.drained(slot, this.#parts.clock.now());
   }

@@ -4,6 +4,7 @@ import type { KeyChange } from './machine/placement-messages.js';
 import { valueBytesMax } from './machine/placement-wire.js';
 import type { RoleMachine } from './machine/role-machine.js';
 import type { RecordChange } from './api.js';
+import { checkKey } from './check-role.js';
 
 /** Called with the number of copies when changes are confirmed; without it when the slot was lost before, or with the reason why nothing changed. */
 export type Confirmed = (copies: number | undefined, fault?: unknown) => void;
@@ -147,4 +148,16 @@ function findRecord({ records, index }: PendingSlot, key: string): PendingRecord
 function answer({ records, readers }: PendingSlot, copies: number | undefined): void {
   for (const { waiting } of records) for (const done of waiting) done(copies);
   if (readers !== undefined) for (const done of readers) done(copies);
+}
+
+/** Throws for a wrong key, and `too-large` if the changes do not fit into one write. */
+export function checkChanges(changes: readonly KeyChange[]): void {
+  let bytes = 0;
+  for (const { key, value } of changes) {
+    checkKey(key);
+    bytes += value?.length ?? 0;
+  }
+  if (bytes > valueBytesMax) {
+    throw new ClusterError('too-large', `a write has at most ${valueBytesMax} bytes, not ${bytes}`);
+  }
 }

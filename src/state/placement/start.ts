@@ -6,6 +6,9 @@ import { copiesOf } from '../../host/copies.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { findStoringMembers } from '../../host/member-traits.js';
 import { registry } from '../registry/feature.js';
+import { nodeTakersOf } from '../takers/api/keeper-of.js';
+import { hasStoredRole } from './api/stored-roles.js';
+import { TakerCopies } from './taker-copies.js';
 import { folderContract, type SlotEnd } from './folder-contract.js';
 import { readSlotEnds } from './stored/read-slot-ends.js';
 
@@ -45,13 +48,23 @@ export function start(host: FeatureHost<PlacementHostOptions>): RunningPlacement
     },
     registry: () => host.api(registry),
   });
+  const isStored = (role: string): boolean => state !== undefined && hasStoredRole(state, role);
+  const takerCopies =
+    copiesOf(host) === undefined
+      ? undefined
+      : new TakerCopies({ self: host.name, clock, logger, takers: nodeTakersOf(host), placement, isStored });
+  const stop = (): Promise<void> => {
+    takerCopies?.stop();
+    return placement.stop();
+  };
   const metrics = new CounterMetrics(environment, () => readMetrics(placement));
   const close = (): void => {
+    takerCopies?.stop();
     placement.close();
     metrics.stop();
   };
   const readEnds = (role: string): readonly SlotEnd[] => (state === undefined ? [] : readSlotEnds(state, role));
-  return { placement, readEnds, close, stop: () => placement.stop() };
+  return { placement, readEnds, close, stop };
 }
 
 function readMetrics(placement: NodePlacement): readonly CounterReading[] {

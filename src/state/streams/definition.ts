@@ -58,8 +58,8 @@ export function checkSameDefinition(stream: string, known: StreamDefinition, giv
 /** Size of the files of a stream that keeps only the newest records of each topic. */
 const cleanedFileBytes = 0x40_0000;
 
-/** The options of the log that keeps a stream. */
-export function toLogOptions(definition: StreamDefinition): LogOptions {
+/** The options of the log that keeps a stream. `hasSwitch`: the node has the option `copies`. */
+export function toLogOptions(definition: StreamDefinition, hasSwitch: boolean): LogOptions {
   const { retention = {}, whenFull = 'drop-oldest', strict = false } = definition;
   const { ageMs, eventsPerTopic } = retention;
   // A stream that refuses checks these limits itself.
@@ -72,8 +72,8 @@ export function toLogOptions(definition: StreamDefinition): LogOptions {
       ...(ageMs === undefined ? undefined : { ageMs }),
       ...(bytes === undefined ? undefined : { bytes }),
       ...(events === undefined ? undefined : { records: events }),
-      // A strict stream deletes only what its retention names.
-      whenFull: strict ? 'refuse' : whenFull,
+      // Such a stream deletes only what its retention names.
+      whenFull: strict || hasSwitch ? 'refuse' : whenFull,
     },
   };
 }

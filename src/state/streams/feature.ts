@@ -1,5 +1,6 @@
 import { callLater } from '../../host/call-later.js';
 import { defineFeature, type Feature } from '../../host/feature.js';
+import { placement } from '../placement/feature.js';
 import { registry } from '../registry/feature.js';
 import { takers } from '../takers/feature.js';
 import type { Streams } from './api.js';
@@ -8,7 +9,7 @@ import type { RunningStreams, StreamsHostOptions } from './start.js';
 /** Recorded events and their consumers. */
 export const streams: Feature<RunningStreams, Streams, StreamsHostOptions> = defineFeature({
   name: 'streams',
-  uses: [takers, registry],
+  uses: [takers, registry, placement],
   stops: 'storage',
   startsWhileDraining: true,
   load: () => import('./start.js'),

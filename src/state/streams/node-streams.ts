@@ -12,6 +12,7 @@ import { checkAppendOptions } from './append-options.js';
 import { checkSameDefinition, checkStreamName, readDefinition, textOf } from './definition.js';
 import { createKeptAppends } from './kept-appends.js';
 import type { LocalStreams } from './local-streams.js';
+import type { CopiedScheduler } from './copied-scheduler.js';
 import { HomeConflicts } from './home-conflicts.js';
 import { isKeptAlike, resolveKeeping, toShown } from './keeping.js';
 import { mergeSources } from './reading/merge-sources.js';
@@ -36,6 +37,10 @@ export interface NodeStreamsParts
   readonly servers?: () => readonly string[];
   /** True if all nodes that the registry lists for a strict stream are declared lost. */
   readonly isGivenUp?: (stream: string) => Promise<boolean>;
+  /** A node that the registry lists for a strict stream, and that is not declared lost. */
+  readonly findListedNode?: (stream: string) => Promise<string | undefined>;
+  /** Only under the switch `copies`. */
+  readonly scheduler?: Pick<CopiedScheduler, 'schedule'> | undefined;
   /** Rejects when a stream would collect its own records. */
   readonly checkSources?: (stream: string, definition: StreamDefinition) => Promise<void>;
   readonly codec: Codec;
@@ -201,7 +206,7 @@ export class NodeStreams implements Streams {
     checkStreamName('the name of a stream', name);
     await this.#forgetRemoved(name);
     const { directory } = this.#parts;
-    const holder = await this.#waitForHolders(name);
+    const holder = (await this.#waitForHolders(name)) ?? (await this.#findListedNode(name));
     if (directory.find(name) !== undefined) return this.#use(name);
     if (holder !== undefined) throw unservedError(name, holder);
     throw new ClusterError('not-found', `no node defined a stream ${name}; streams are listed by list()`);
@@ -222,11 +227,13 @@ export class NodeStreams implements Streams {
     const atMs = Number(at);
     if (!Number.isFinite(atMs)) throw optionError('at', 'give a Date or milliseconds since 1970', at);
     checkAppendOptions({ topic, headers });
-    const { local } = this.#parts;
+    const { local, scheduler, usualCopies } = this.#parts;
     if (local === undefined) {
       throw new ClusterError('unavailable', 'this node has no data folder to keep the event in: give the option data');
     }
-    await local.scheduler.schedule({ topic, value, headers }, atMs);
+    // While the switch is turned on node by node, there may be no second node for a copy.
+    const copied = usualCopies?.() === undefined ? undefined : scheduler;
+    await (copied ?? local.scheduler).schedule({ topic, value, headers }, atMs);
   }
 
   async remove(name: string): Promise<void> {
@@ -267,7 +274,7 @@ export class NodeStreams implements Streams {
     const holder = await this.#waitForHolders(name);
     if (directory.find(name) !== undefined) return;
     const usual = usualCopies?.();
-    if (holder !== undefined && usual !== undefined) throw unservedError(name, holder);
+    if (holder !== undefined && (usual !== undefined || given.strict === true)) throw unservedError(name, holder);
     const definition = resolveKeeping(given, { usual });
     const home = local ?? (usual === undefined ? undefined : this.#chooseHome(name));
     if (home === undefined) {
@@ -323,6 +330,18 @@ export class NodeStreams implements Streams {
     } catch (error) {
       logger.debug('the registry did not answer for a stream', { stream: name, error });
       return false;
+    }
+  }
+
+  /** A node that has just started has never heard of a stream whose holders are all away. Only the registry knows it then. */
+  async #findListedNode(name: string): Promise<string | undefined> {
+    const { findListedNode, directory, clock, logger } = this.#parts;
+    if (findListedNode === undefined || directory.find(name) !== undefined) return undefined;
+    try {
+      return await within(clock, answerWaitMs, findListedNode(name), 'the registry is silent');
+    } catch (error) {
+      logger.debug('the registry did not answer for a stream', { stream: name, error });
+      return undefined;
     }
   }
 

@@ -20,10 +20,17 @@ export interface SchedulerParts {
   readonly logger: Logger;
 }
 
+/** An event that waits for its time. */
+export interface LaterEvent {
+  readonly topic: string;
+  readonly value: unknown;
+  readonly headers: Readonly<Record<string, string>>;
+}
+
 /** Events that may wait at one node. */
 export const scheduledMax = 100_000;
 /** Longest wait of one timer. The wall clock may change, so it is read again at least this often. */
-const lookMs = 60_000;
+export const lookMs = 60_000;
 
 /**
  * Publishes events at a later time, by the wall clock. They are stored, so they survive a restart; those whose time came while the node was away are
@@ -43,7 +50,7 @@ export class Scheduler {
     this.#parts = parts;
     this.#table = parts.store.table('scheduled');
     this.#patientTable = new PatientTable(this.#table, parts.clock);
-    const keys = Array.from(this.#table.entries(), ([key]) => key).toSorted((a, b) => numberOf(a) - numberOf(b));
+    const keys = sortKeys(Array.from(this.#table.entries(), ([key]) => key));
     for (const key of keys) {
       this.#waiting.add(Number(key.split(' ')[0]), key);
       this.#lastNumber = numberOf(key);
@@ -52,22 +59,12 @@ export class Scheduler {
   }
 
   /** Resolves when the event is stored. */
-  async schedule(
-    event: { readonly topic: string; readonly value: unknown; readonly headers: Readonly<Record<string, string>> },
-    atMs: number,
-  ): Promise<void> {
+  async schedule(event: LaterEvent, atMs: number): Promise<void> {
     if (this.#waiting.size >= scheduledMax) {
       throw new ClusterError('overloaded', `${scheduledMax} events wait for their time at this node`);
     }
     const key = `${atMs} ${(this.#lastNumber += 1)}`;
-    const writer = new ByteWriter();
-    writer.text(event.topic);
-    const start = writer.beginBlock();
-    const head = { source: this.#parts.self, headers: event.headers, id: undefined, key: undefined, edge: undefined };
-    writeRecordHead(writer, { ...head, missed: undefined });
-    writer.endBlock(start);
-    writer.bytes(this.#parts.codec.encode(event.value));
-    this.#table.put(key, writer.view());
+    this.#table.put(key, laterEventToBytes(event, this.#parts));
     this.#waiting.add(atMs, key);
     this.#setTimer();
     await storedOrUnknown(this.#parts.store.stored());
@@ -95,17 +92,43 @@ export class Scheduler {
   /** A crash between both steps repeats the event after the restart; the other order would lose it. */
   #publish(key: string): void {
     const { bus, codec, logger } = this.#parts;
-    const reader = new ByteReader(this.#table.get(key) ?? new Uint8Array(0));
-    const topic = reader.text(4096);
-    const headBytes = reader.block(65_536);
-    const head = readRecordHead(headBytes, 0, headBytes.length);
+    const { topic, encoded, headers } = readLaterEvent(this.#table.get(key) ?? new Uint8Array(0));
     try {
-      bus.publish(topic, codec.decode(reader.rest()), { headers: head?.headers ?? {} });
+      bus.publish(topic, codec.decode(encoded), { headers });
     } catch (error) {
       logger.error('an event could not be published at its time', { topic, error });
     }
     this.#patientTable.delete(key);
   }
+}
+
+/** Throws `invalid-value`. */
+export function laterEventToBytes(
+  event: LaterEvent,
+  { self, codec }: Pick<SchedulerParts, 'self' | 'codec'>,
+): Uint8Array {
+  const writer = new ByteWriter();
+  writer.text(event.topic);
+  const start = writer.beginBlock();
+  const head = { source: self, headers: event.headers, id: undefined, key: undefined, edge: undefined };
+  writeRecordHead(writer, { ...head, missed: undefined });
+  writer.endBlock(start);
+  writer.bytes(codec.encode(event.value));
+  return writer.view();
+}
+
+/** Reads what `laterEventToBytes` wrote, and leaves the value encoded. */
+export function readLaterEvent(bytes: Uint8Array): Omit<LaterEvent, 'value'> & { readonly encoded: Uint8Array } {
+  const reader = new ByteReader(bytes);
+  const topic = reader.text(4096);
+  const headBytes = reader.block(65_536);
+  const head = readRecordHead(headBytes, 0, headBytes.length);
+  return { topic, headers: head?.headers ?? {}, encoded: reader.rest() };
+}
+
+/** Puts the keys of events into the order in which they were made. */
+export function sortKeys(keys: readonly string[]): readonly string[] {
+  return keys.toSorted((a, b) => numberOf(a) - numberOf(b));
 }
 
 function numberOf(key: string): number {

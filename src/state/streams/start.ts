@@ -9,11 +9,14 @@ import { canGenerate } from '../../io/codec/generate.js';
 import { LayoutDecoder } from '../../io/codec/layout-decoder.js';
 import { createMsgpackCodec } from '../../io/codec/msgpack-codec.js';
 import type { Logs } from '../../io/storage/log.js';
+import { hasStoredRole, watchRole } from '../placement/api/stored-roles.js';
+import { placement } from '../placement/feature.js';
 import { registry } from '../registry/feature.js';
 import { keeperOf } from '../takers/api/keeper-of.js';
 import { bytesToHex } from '../../io/storage/machine/log-id.js';
 import { type StreamsExtension, streamsExtension } from './api/extension.js';
-import { areHoldersLost } from './copies/strict-entry.js';
+import { CopiedScheduler, laterRole } from './copied-scheduler.js';
+import { areHoldersLost, findListedNode } from './copies/strict-entry.js';
 import { ForeignTakers } from './foreign-takers.js';
 import { findUsualCopies } from './keeping.js';
 import { LocalStreams } from './local-streams.js';
@@ -50,7 +53,8 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
   const directory = new StreamDirectory(self, streamTable, homes);
   const logs = storage && reportDrops(storage.logs, concernsOf(host));
   let isStarting = true;
-  const streams = createStreams(host, { codec, directory, extension, logs, isStarting: () => isStarting });
+  const scheduler = await startScheduler(host, codec);
+  const streams = createStreams(host, { codec, directory, extension, logs, scheduler, isStarting: () => isStarting });
   const { local } = streams;
   // Before the logs are opened, which takes time: older nodes take a missing service for proof that their stream was removed.
   if (local !== undefined) rpc.register(streamContract, streamHandlers(local, keeperOf(host)), { id: 'node' });
@@ -76,6 +80,7 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
   const foreignTakers = takers && new ForeignTakers(directory, takers, clock);
   const stop = async (): Promise<void> => {
     foreignTakers?.stop();
+    scheduler?.stop();
     extension.stop();
     try {
       await copies?.stop();
@@ -86,7 +91,24 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
   return { streams, directory, stop };
 }
 
+/** Under the switch `copies`, each node takes part in the events of `publishAt` as soon as the cluster has any. */
+async function startScheduler(host: FeatureHost, codec: LaneCodec): Promise<CopiedScheduler | undefined> {
+  const { name: self, environment, storage, stopAsked } = host;
+  const { clock, logger, secrets } = environment;
+  const takers = keeperOf(host);
+  if (takers === undefined || storage === undefined) return undefined;
+  const life = bytesToHex(secrets.randomBytes(8), 0, 8);
+  const running = await host.use(placement);
+  const scheduler = new CopiedScheduler({ self, life, clock, logger, codec, takers, placement: running.placement });
+  const join = (): void => (stopAsked.cancelled ? undefined : scheduler.join());
+  if (hasStoredRole(storage.state, laterRole)) join();
+  // Placement reads the same row first.
+  stopAsked.listen(watchRole(host.clusterParts.placementTable, laterRole, () => clock.afterTurn(join)));
+  return scheduler;
+}
+
 interface StreamParts {
+  readonly scheduler: CopiedScheduler | undefined;
   readonly codec: LaneCodec;
   readonly directory: StreamDirectory;
   readonly extension: StreamsExtension;
@@ -96,7 +118,7 @@ interface StreamParts {
 
 function createStreams(
   host: FeatureHost<StreamsHostOptions>,
-  { codec, directory, extension, logs, isStarting }: StreamParts,
+  { codec, directory, extension, logs, scheduler, isStarting }: StreamParts,
 ): NodeStreams {
   const { name: self, clusterParts, options, environment, storage } = host;
   const { bus, rpc, links } = clusterParts;
@@ -143,6 +165,9 @@ function createStreams(
   const decoder = new LayoutDecoder(codec, options.codeGeneration && canGenerate());
   const servers = (): readonly string[] => rpc.instances(streamContract.name).map(({ node }) => node);
   const isGivenUp = (stream: string): Promise<boolean> => areHoldersLost(host.api(registry), stream);
-  const streams = new NodeStreams({ ...shared, isGivenUp, decoder, local, findHost, servers, checkSources });
+  const findListed = async (stream: string): Promise<string | undefined> =>
+    host.api(registry).isPresent ? findListedNode(host.api(registry), stream) : undefined;
+  const asks = { isGivenUp, findListedNode: findListed, findHost, servers, checkSources };
+  const streams = new NodeStreams({ ...shared, ...asks, decoder, local, scheduler });
   return streams;
 }

@@ -1,5 +1,6 @@
 import type { BusEvent, ConfirmLevel, PublishOptions } from '../../cluster/bus/api.js';
 import type { ClusterError } from '../../core/errors.js';
+import type { Unlisten } from '../../core/listeners.js';
 
 /** Publishes events that must not be lost. A _taker_ is a stream, bridge or rule that selects their topic. It counts also while its node is away. */
 export interface Keeper {
@@ -66,6 +67,27 @@ export interface Taker {
   readonly patterns: readonly string[];
   /** The group of a bridge or rule. Its strategy chooses the node for each event. */
   readonly group?: string;
+  /** Where a rule keeps its state. If it runs on few nodes, the others keep copies of these. */
+  readonly roles?: readonly TakerRole[] | undefined;
+}
+
+/** A role of placement. */
+export interface TakerRole {
+  readonly name: string;
+  readonly slots: number;
+  readonly strict: boolean;
+}
+
+/** The takers of the cluster, as a node knows them. */
+export interface TakerDirectory {
+  /** By their ids. */
+  readonly listed: ReadonlyMap<string, Taker>;
+  /** Those of the newest version on a node with the switch `copies`; `undefined` if there is none. */
+  rolesOf(id: string): readonly TakerRole[] | undefined;
+  /** The nodes with the switch `copies` that run a bridge or rule, also those that are away. */
+  nodesOf(id: string): readonly string[];
+  /** Hears of each change. It gets the id of a taker that is deleted, which may be before or after the list shows that. */
+  listen(listener: (deletedId: string | undefined) => void): Unlisten;
 }
 
 /** A taker that runs on this node. */

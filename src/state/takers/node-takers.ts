@@ -5,19 +5,32 @@ import type { Draft } from '../../cluster/bus/hooks.js';
 import { outsideCalls } from '../../cluster/rpc/call-scope.js';
 import type { ServiceClient } from '../../cluster/rpc/service-types.js';
 import { ClusterError } from '../../core/errors.js';
-import type { Unlisten } from '../../core/listeners.js';
+import { Listeners, type Unlisten } from '../../core/listeners.js';
 import { Pending } from '../../core/pending.js';
 import { textToBytes } from '../../core/text.js';
 import { every } from '../../core/time/every.js';
 import { sleep } from '../../core/time/waiting.js';
 import { findTopicFault } from '../../core/topic.js';
 import { concernsOf } from '../../host/concerns.js';
+import { copiesOf } from '../../host/copies.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { bytesToHex } from '../../io/storage/machine/log-id.js';
 import type { Registry } from '../registry/api.js';
 import { watchLostNodes } from '../registry/api/lost-nodes.js';
 import { registry } from '../registry/feature.js';
-import type { Claim, KeepOptions, KeepOutcome, KeptEvent, KeptOutput, TakerClaim, TakerKind, Takers } from './api.js';
+import type {
+  Claim,
+  KeepOptions,
+  KeepOutcome,
+  KeptEvent,
+  KeptOutput,
+  Taker,
+  TakerClaim,
+  TakerDirectory,
+  TakerKind,
+  TakerRole,
+  Takers,
+} from './api.js';
 import { Keeping } from './keeping.js';
 import { OwnTakers } from './own-takers.js';
 import { entryToPath, type TakerEntry, takerId } from './taker-entry.js';
@@ -43,13 +56,15 @@ interface Kept {
 }
 
 /** The takers of the cluster as one node knows them, and its lines to them. */
-export class NodeTakers implements Takers {
+export class NodeTakers implements Takers, TakerDirectory {
   readonly #host: FeatureHost;
   readonly #list: TakerList;
   readonly #own: OwnTakers;
   readonly #lines = new Map<string, TakerLine>();
   readonly #loaded = new Pending();
   readonly #ends: Unlisten[] = [];
+  readonly #changes = new Listeners<string | undefined>();
+  readonly #isPlain: boolean;
   readonly #idPrefix: string;
   #idCount = 0;
   #client: ServiceClient<typeof takersContract.methods> | undefined;
@@ -63,15 +78,39 @@ export class NodeTakers implements Takers {
     const newSalt = (): string => bytesToHex(secrets.randomBytes(8), 0, 8);
     const deps = { registry: (): Registry => host.api(registry), clock, logger };
     this.#host = host;
+    this.#isPlain = copiesOf(host) === undefined;
     this.#idPrefix = `${newSalt()}-`;
     this.#list = new TakerList({ ...deps, changed: () => this.#changed() });
     this.#own = new OwnTakers({
       ...deps,
       self: host.name,
+      isPlain: this.#isPlain,
       list: this.#list,
       newSalt,
       announce: () => this.#announce(),
     });
+  }
+
+  /** See `OwnTakers.unlisted`. */
+  get unlisted(): readonly string[] {
+    return this.#own.unlisted;
+  }
+
+  get listed(): ReadonlyMap<string, Taker> {
+    return this.#list.newest;
+  }
+
+  rolesOf(id: string): readonly TakerRole[] | undefined {
+    const newest = this.#findSwitched(id).at(-1);
+    return newest && (newest.roles ?? []);
+  }
+
+  nodesOf(id: string): readonly string[] {
+    return this.#findSwitched(id).flatMap(({ node }) => node ?? []);
+  }
+
+  listen(listener: (deletedId: string | undefined) => void): Unlisten {
+    return this.#changes.add(listener);
   }
 
   start(): void {
@@ -93,6 +132,7 @@ export class NodeTakers implements Takers {
         (error) => environment.logger.warn('the takers of lost nodes are not removed', { error }),
       ),
     );
+    this.#own.wake();
     this.#tick(0);
   }
 
@@ -152,6 +192,7 @@ export class NodeTakers implements Takers {
 
   async removeListed(kind: TakerKind, name: string): Promise<void> {
     const id = takerId({ kind, name });
+    this.#changes.tell(id);
     if (this.#list.newest.has(id) && this.#own.find(id) === undefined) await this.remove(kind, name);
   }
 
@@ -235,15 +276,23 @@ export class NodeTakers implements Takers {
     return own === undefined ? undefined : this.#takeHere(id, event);
   }
 
-  /** The node that the group chooses, if it is another one. A member without an entry runs without the switch, and takes no events in this way. */
+  /** The node that the group chooses, if it is another one. A member without the switch keeps less, so it is chosen only if the taker has no other. */
   #findOther(taker: TakerEntry, group: string, topic: string, key: string | undefined): string | undefined {
     const { name: self, clusterParts } = this.#host;
     for (let except: ReadonlySet<string> | undefined; ;) {
       const node = clusterParts.bus.bypass.findMember(group, topic, key, except);
       if (node === undefined || node === self) return undefined;
-      if (this.#list.entries.has(entryToPath({ ...taker, node }))) return node;
+      const entry = this.#list.entries.get(entryToPath({ ...taker, node }));
+      if (entry !== undefined && (entry.isPlain !== true || this.#findSwitched(takerId(taker)).length === 0)) {
+        return node;
+      }
       except = new Set(except).add(node);
     }
+  }
+
+  /** The entries of nodes with the switch, the newest last. */
+  #findSwitched(id: string): readonly TakerEntry[] {
+    return Array.from(this.#list.entriesOf(id), ([, entry]) => entry).filter(({ isPlain }) => isPlain !== true);
   }
 
   async #takeHere(id: string, event: KeptEvent): Promise<void> {
@@ -260,6 +309,7 @@ export class NodeTakers implements Takers {
       this.#lines.delete(id);
       line.end();
     }
+    this.#changes.tell(undefined);
   }
 
   async #announce(): Promise<void> {
@@ -276,7 +326,7 @@ export class NodeTakers implements Takers {
   /** A check does not wait for the one before it, which may hang at a leader that is paused. */
   #tick(count: number): void {
     const list = this.#list;
-    this.#showUnknown();
+    if (!this.#isPlain) this.#showUnknown();
     if (list.isFresh && count % checkTicks !== 0) return;
     (count % readTicks === 0 ? list.read() : list.check()).then(
       () => (this.#isStopped ? undefined : this.#own.sync()),

@@ -11,6 +11,8 @@ import { leaseMs, type TakerList } from './taker-list.js';
 /** What the writer needs. */
 export interface OwnTakersDeps {
   readonly self: string;
+  /** This node runs without the switch `copies`. It writes nothing before `wake`. */
+  readonly isPlain: boolean;
   readonly registry: () => Pick<Registry, 'commit'>;
   readonly list: TakerList;
   readonly clock: Clock;
@@ -55,9 +57,24 @@ export class OwnTakers {
   #isSyncing = false;
   /** The next round compares all entries. Otherwise it looks only at the takers that were claimed or ended. */
   #isRepairDue = false;
+  #isAsleep: boolean;
 
   constructor(deps: OwnTakersDeps) {
     this.#deps = deps;
+    this.#isAsleep = deps.isPlain;
+  }
+
+  /** The ids of the takers that no node waits for, because this one is asleep. */
+  get unlisted(): readonly string[] {
+    return this.#isAsleep ? [...this.#own.keys()] : [];
+  }
+
+  /** Lists the takers that were claimed so far. */
+  wake(): void {
+    if (!this.#isAsleep) return;
+    this.#isAsleep = false;
+    for (const own of this.#own.values()) this.#new.add(own);
+    void this.#request();
   }
 
   find(id: string): TakerClaim | undefined {
@@ -66,10 +83,11 @@ export class OwnTakers {
 
   claim(claim: TakerClaim): Claim {
     const id = takerId(claim);
-    const entry = claim.kind === 'stream' ? claim : { ...claim, node: this.#deps.self };
+    const { self: node, isPlain } = this.#deps;
+    const entry = claim.kind === 'stream' ? claim : { ...claim, node, isPlain: isPlain || undefined };
     const own = { claim, entry, path: entryToPath(entry) };
     this.#own.set(id, own);
-    this.#new.add(own);
+    if (!this.#isAsleep) this.#new.add(own);
     this.#ending.delete(id);
     const synced = this.#request();
     const release = (): boolean => this.#own.get(id) === own && this.#own.delete(id);
@@ -77,7 +95,9 @@ export class OwnTakers {
       known: () => this.#await(synced),
       release,
       handOver: () => {
-        if (release()) this.#ending.set(id, { isEverywhere: false, dueMs: this.#deps.clock.now() + handOverMs });
+        if (release() && !this.#isAsleep) {
+          this.#ending.set(id, { isEverywhere: false, dueMs: this.#deps.clock.now() + handOverMs });
+        }
       },
       withdraw: async () => (release() ? this.end(id, false) : undefined),
     };
@@ -86,7 +106,7 @@ export class OwnTakers {
   /** Deletes the entry of this node, or all entries of a taker. */
   end(id: string, isEverywhere: boolean): Promise<void> {
     this.#own.delete(id);
-    this.#ending.set(id, { isEverywhere, dueMs: 0 });
+    if (!this.#isAsleep) this.#ending.set(id, { isEverywhere, dueMs: 0 });
     return this.#await(this.#request());
   }
 
@@ -102,6 +122,7 @@ export class OwnTakers {
   }
 
   #request(): Promise<void> {
+    if (this.#isAsleep) return Promise.resolve();
     const pending = this.#waiting[0] ?? new Pending();
     if (this.#waiting.length === 0) this.#waiting.push(pending);
     this.#startSync();
@@ -115,7 +136,7 @@ export class OwnTakers {
   }
 
   async #await(synced: Promise<void>): Promise<void> {
-    await endsInTime(this.#deps.clock, waitMaxMs, synced);
+    if (!this.#isAsleep) await endsInTime(this.#deps.clock, waitMaxMs, synced);
   }
 
   async #syncAll(): Promise<void> {

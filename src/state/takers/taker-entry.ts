@@ -1,7 +1,7 @@
 import { readField } from '../../core/errors.js';
 import { parsePattern } from '../../core/topic.js';
 import { nameToPath } from '../registry/api/registry-checks.js';
-import type { Taker } from './api.js';
+import type { Taker, TakerRole } from './api.js';
 
 /** Every change below this key also writes the key itself, so one read shows whether anything has changed. Its value is the salt of ids. */
 export const takersRoot = '/takers';
@@ -9,6 +9,8 @@ export const takersRoot = '/takers';
 /** A key of the registry. A stream has one. A bridge or rule has one for each node that runs it. */
 export interface TakerEntry extends Taker {
   readonly node?: string;
+  /** That node runs without the switch `copies`. */
+  readonly isPlain?: true | undefined;
 }
 
 /** Names a taker in logs and maps. It is the id of its subscription too. */
@@ -23,8 +25,8 @@ export function entryToPath({ kind, name, node }: Omit<TakerEntry, 'patterns'>):
 }
 
 /** Equal entries have equal texts. */
-export function entryToText({ kind, name, patterns, group, node }: TakerEntry): string {
-  return JSON.stringify({ kind, name, patterns, group, node });
+export function entryToText({ kind, name, patterns, group, node, roles, isPlain }: TakerEntry): string {
+  return JSON.stringify({ kind, name, patterns, group, node, roles, isPlain });
 }
 
 /** Throws for a value that this release did not write. */
@@ -38,11 +40,19 @@ export function textToEntry(text: string): TakerEntry {
 function isEntry(value: unknown): value is TakerEntry {
   const kind = readField(value, 'kind');
   const patterns = readField(value, 'patterns');
+  const roles = readField(value, 'roles') ?? [];
   const texts = kind === 'stream' ? ['name'] : ['name', 'group', 'node'];
   return (
     (kind === 'stream' || kind === 'bridge' || kind === 'rule') &&
     texts.every((name) => typeof readField(value, name) === 'string') &&
     Array.isArray(patterns) &&
-    patterns.every((pattern) => typeof pattern === 'string')
+    patterns.every((pattern) => typeof pattern === 'string') &&
+    Array.isArray(roles) &&
+    roles.every(isRole)
   );
+}
+
+function isRole(value: unknown): value is TakerRole {
+  const types = { name: 'string', slots: 'number', strict: 'boolean' };
+  return Object.entries(types).every(([field, type]) => typeof readField(value, field) === type);
 }

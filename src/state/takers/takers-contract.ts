@@ -1,7 +1,7 @@
 import { call, defineService } from '../../cluster/rpc/contract.js';
 import type { KeptEvent } from './api.js';
 
-/** The internal service of nodes with the switch `copies`. */
+/** The internal service of nodes that follow the takers. */
 export const takersContract = defineService('scalebus.takers', {
   version: '1.0.0',
   methods: {

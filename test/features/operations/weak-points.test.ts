@@ -56,7 +56,7 @@ describe('what one failure can lose', () => {
     const lines = weakPointsToLines(await cluster.settle(cluster.node('c').resources.status()));
     assert.deepEqual(lines.map(stripVTControlCharacters), [
       'What one failure can lose:',
-      '  option copies: it is 3 on a, b; not set on c, so some data may be kept less safely than you expect',
+      '  option copies: it is 3 on a, b; not set on c, so a node without it acknowledges reports that a rule, bridge or stream can miss, and its rules can lose their outputs',
       '    give all nodes with a data folder the same value, and restart them in turn',
     ]);
     await cluster.until(() => warnings.some((text) => text.includes('disagree about the option copies')));

@@ -265,7 +265,9 @@ describe('strict keys after a new registry', function newRegistry() {
       useNewRegistry();
       await nodes.start('c', { ...options, joins: false });
       await start('a', 'b');
-      await assert.rejects(nodes.call('a', 'k', '', { timeoutMs: 5000 }), { code: 'unavailable' });
+      await assert.rejects(nodes.call('a', 'k', '', { timeoutMs: 5000 }), {
+        code: /^(unavailable|deadline-exceeded)$/,
+      });
     }
 
     it('wait until it joins', async () => {

@@ -21,7 +21,7 @@ describe('stored data in a cluster by a list of nodes', function () {
       nodes.join(name);
     }
     await nodes.call('a', 'k', 'one', patient);
-    await nodes.calm();
+    await cluster.pass(7000);
     ({ owner: victim, copy: healthy } = nodes.placesOf('k'));
     await cluster.settle(cluster.node(victim).streams.define('jobs'));
     await cluster.pass(2000);
@@ -41,15 +41,14 @@ describe('stored data in a cluster by a list of nodes', function () {
       }
       await writeWithin(10_000, word);
       cluster.network.faults.heal();
-      await cluster.until(() => nodes.role(victim).isServing(nodes.role(victim).slotOf('k')), 30_000);
-      await nodes.calm();
+      await cluster.until(() => nodes.role(victim).isServing(nodes.role(victim).slotOf('k')), 20_000);
     }
     assert.equal(await nodes.call(victim, 'k', '', patient), 'one two three');
   });
 
   async function writeWithin(simulatedMs: number, word: string): Promise<string> {
     const { streams } = nodes.cluster.node(healthy);
-    const appended = streams.open('jobs').then((stream) => stream.append(word, { id: word, timeoutMs: 30_000 }));
+    const appended = streams.open('jobs').then((stream) => stream.append(word, { id: word }));
     const both = Promise.all([nodes.send(healthy, 'k', word, patient), appended]);
     return (await nodes.cluster.settle(both, simulatedMs))[0];
   }

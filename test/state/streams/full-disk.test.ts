@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { StreamEvent, StreamGap } from '../../../src/state/streams/api.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
 
 const data = { data: 'data' };
 const accounts = { edge1: 'the key of the first edge' };
@@ -42,6 +42,18 @@ describe('a stream on a disk with faults', () => {
     assert.deepEqual(values, ['before', 'after']);
     assert.ok(gaps.some(({ reason }) => reason === 'not-recorded'));
     await cluster.settle(cluster.stop('a'), 60_000);
+  });
+
+  it('deletes nothing for a full disk under the switch copies, also with one copy of its own', async () => {
+    const cluster = new SimCluster(54, ['a']);
+    const { streams } = await cluster.settle(cluster.start('a', withCopies(['a'])));
+    const stream = await cluster.settle(streams.define('log', { copies: 1, retention: { bytes: '2MB' } }));
+    for (let count = 0; count < 20; count += 1) await cluster.settle(stream.append(new Uint8Array(50_000)));
+    const { faults, names } = cluster.disk('a');
+    faults.totalBytes = names.usedBytes;
+    await cluster.pass(60_000);
+    await assert.rejects(cluster.settle(stream.append(new Uint8Array(50_000))), { code: 'disk-full' });
+    assert.equal((await readAll(cluster, 'a', 'log'))[0].length, 20);
   });
 
   it('does not take an id for stored whose record the disk refused', async () => {

@@ -111,6 +111,13 @@ describe('a stream with three holders', () => {
     });
   });
 
+  it('is unavailable, and not unknown, to a new node while all its holders are away', async () => {
+    await begin(['a', 'b'], { strict: true });
+    nodes.killAll();
+    await nodes.start('c');
+    await assert.rejects(nodes.info('c'), { code: 'unavailable' });
+  });
+
   it('ends no read early at a home that has missed its successor', async () => {
     await begin(['a', 'b', 'c'], { copies: 3, strict: true });
     const { faults } = nodes.cluster.network;

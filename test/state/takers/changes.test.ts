@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../src/core/assert.js';
+import { readField } from '../../../src/core/errors.js';
 import { sleep } from '../../../src/core/time/waiting.js';
 import type { ReceivedMessage } from '../../../src/features/bridges/api/bridge.js';
 import { type Arrival, SimTarget } from '../../../src/features/bridges/sim/sim-target.js';
@@ -101,6 +102,60 @@ describe('takers that change or fail', function () {
     await cluster.pass(100);
     assert.deepEqual(outputs, values);
   });
+
+  for (const text of [ruleOn('a'), bridgeOn('a')]) {
+    it(`waits for the ${text.split(/\s/)[1]} of a node that restarts to get the switch @slow`, async () => {
+      const { copies: _copies, ...plain } = withCopies(names);
+      await cluster.settle(cluster.stop('a'));
+      await cluster.settle(cluster.start('a', plain));
+      const outputs: unknown[] = [];
+      cluster.node('b').bus.subscribe('/out', ({ value }) => void outputs.push(value));
+      await apply(text);
+      await cluster.pass(2000);
+      assert.equal((await keep('b', 1)).kind, 'kept');
+      await cluster.pass(2000);
+      await cluster.settle(cluster.stop('a'));
+      const waiting = takersOf('b').keep('/in/x', 2);
+      await cluster.pass(2000);
+      await start('a');
+      assert.equal((await cluster.settle(waiting)).kind, 'kept');
+      await cluster.pass(5000);
+      assert.equal(outputs.length + arrivals.length, 2);
+    });
+  }
+
+  const alarmOn = (nodes: string): string =>
+    `kind: rule\nname: hot\nnodes: [${nodes}]\nfrom: '/in/{id}'\neach: id\nalarm: { raise: value > 5 }\n`;
+
+  it('keeps the state of a rule whose only node is declared lost @slow', async () => {
+    await apply(alarmOn('a'));
+    assert.equal((await keep('b', 9)).kind, 'kept');
+    await cluster.pass(1000);
+    cluster.kill('a', 'reset');
+    await cluster.settle(cluster.node('c').registry.put(lostNodePath('a'), ''));
+    await cluster.pass(5000);
+    await apply(alarmOn('b'));
+    assert.deepEqual(await changesAfter(1), ['cleared']);
+  });
+
+  for (const nodes of ['a', 'a, b, c']) {
+    it(`begins a rule on ${nodes} without the state of a deleted one @slow`, async () => {
+      await apply(alarmOn(nodes));
+      assert.equal((await keep('b', 9)).kind, 'kept');
+      await cluster.settle(cluster.node('b').resources.delete(['rule/hot']));
+      await cluster.pass(1000);
+      await apply(alarmOn(nodes));
+      assert.deepEqual(await changesAfter(9), ['raised']);
+    });
+  }
+
+  async function changesAfter(report: number): Promise<readonly unknown[]> {
+    const changes: unknown[] = [];
+    cluster.node('c').bus.subscribe('/alarm/hot/*', ({ value }) => void changes.push(readField(value, 'change')));
+    assert.equal((await keep('c', report)).kind, 'kept');
+    await cluster.pass(2000);
+    return changes;
+  }
 
   it('waits for the stream of a node without the switch, until that node removes it @slow', async () => {
     const { copies: _copies, ...plain } = withCopies(names);

@@ -10,7 +10,7 @@ import { createLocalHost } from './local-host.js';
 import { joinRuleCluster } from './rule-cluster.js';
 import { serveRules } from './rule-service.js';
 import { perNode } from '../../../host/host-of.js';
-import { keeperOf } from '../../../state/takers/api/keeper-of.js';
+import { keeperOf, nodeTakersOf } from '../../../state/takers/api/keeper-of.js';
 import { shared } from '../../shared/feature.js';
 import { toTenantDeps } from './tenant-rules.js';
 
@@ -53,7 +53,8 @@ export async function startRunner(
     clock: parts.clock,
     logger: parts.logger,
     services: actionServicesOf(node),
-    takers: keeperOf(node),
+    takers: nodeTakersOf(node),
+    isPlain: keeperOf(node) === undefined,
     host: { ...host, ...ownHost },
   };
   const runner = new RuleRunner(tenant === undefined ? deps : toTenantDeps(deps, tenant, parts.access), rules, options);

@@ -6,6 +6,7 @@ import { KeyState } from '../machine/key-state.js';
 import type { RuleEvent } from '../machine/rule-effects.js';
 import { type RulePlan, singleKey } from '../machine/rule-plan.js';
 import type { CallResult, OwnedCall, PlacementRole } from '../../../state/placement/api.js';
+import type { TakerRole } from '../../../state/takers/api.js';
 import type { Alarm, AlarmRequest, RuleKeyInfo } from '../api/rule-state.js';
 import { findFillMax } from '../rule-hops.js';
 import { Backlog } from '../share/backlog.js';
@@ -21,7 +22,7 @@ import { SeenIds } from './seen-ids.js';
 export type KeyedRuleDeps = Omit<RuleStateDeps, 'placed' | 'slots'>;
 
 /** The role of a rule in placement. */
-export interface KeyedRole extends Pick<PlacementRole, 'name' | 'strict' | 'confirmAlone' | 'isLossless'> {
+export interface KeyedRole extends Pick<PlacementRole, 'name' | 'strict' | 'isLossless'> {
   /** The rule has no state. Its events go to the actions as they are, see `WaitingEvents`. */
   readonly keepsEvents?: boolean;
 }
@@ -49,6 +50,8 @@ type OwnerRequest =
 /** A rule with state as a role of placement: brings events and requests to the owner of their key. */
 export class KeyedRule {
   readonly state: RuleState;
+  /** What other nodes need to keep copies. */
+  readonly role: TakerRole;
   readonly #deps: KeyedRuleDeps;
   readonly #slots = new Map<number, OwnedSlot>();
   readonly #role: RuleRole;
@@ -65,6 +68,7 @@ export class KeyedRule {
     this.#deps = deps;
     this.#keepsEvents = keepsEvents;
     const role = { ...this.#callbacks(), ...given, slots: plan.nextAt === undefined ? (cluster?.slots ?? 1) : 1 };
+    this.role = { name, slots: role.slots, strict: given.strict === true };
     this.#role =
       cluster === undefined
         ? createLocalRole(role)

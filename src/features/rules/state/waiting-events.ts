@@ -15,8 +15,8 @@ export class WaitingEvents {
 
   constructor(deps: Omit<KeyedRuleDeps, 'joins'>, plan: RulePlan) {
     const joins = new RuleJoins(undefined);
-    // The halves of a partition only add events. And a rule that runs on one node must not stop the reports for ever.
-    const role = { name: `rule-steps/${plan.name}`, keepsEvents: true, isLossless: true, confirmAlone: true };
+    // The halves of a partition only add events.
+    const role = { name: `rule-steps/${plan.name}`, keepsEvents: true, isLossless: true };
     this.keyed = new KeyedRule({ ...deps, joins: () => joins }, plan, role);
     this.#keys = this.keyed.findSlotKeys();
   }

@@ -1,8 +1,20 @@
+import type { SharedTable } from '../../../cluster/table/api.js';
+import type { Unlisten } from '../../../core/listeners.js';
 import type { StateStore } from '../../../io/storage/state-store.js';
+import { roleKey } from '../placement-rows.js';
 
 /** The table of the state that has the facts and the heads of a role. */
 export function headTableOf(role: string): string {
   return `placement/heads/${role}`;
+}
+
+/** Calls `see` now if another node has joined a role, and whenever one says something about it. `table` is that of placement. */
+export function watchRole(table: SharedTable, role: string, see: () => void): Unlisten {
+  const key = roleKey(role);
+  if (table.nodes().some((node) => table.rowsOf(node).has(key))) see();
+  return table.listen((change) => {
+    if (change.kind === 'set' && change.key === key) see();
+  });
 }
 
 /** Says whether this node has taken part in a role with this state. It starts nothing. */

@@ -66,7 +66,7 @@ export class Handovers {
     const { ranking, self, now, view, settings } = this.#context;
     const { followers, strict } = ownership;
     if (now < ownership.handoverAt || (strict !== undefined && !isListed(strict))) return undefined;
-    const order = ranking.orderOf(slot.index);
+    const order = ranking.orderOf(slot.index).filter(({ isCopyOnly }) => isCopyOnly !== true);
     const target = ranking.has(self) ? order[0] : order.find(({ name }) => followers.get(name)?.isSilent !== true);
     // Without a lease it would not ask for the slot, and nobody would serve meanwhile.
     if (target === undefined || (settings.lease && view.mayLackLease(target.name, now))) return undefined;

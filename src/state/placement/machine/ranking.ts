@@ -6,6 +6,8 @@ export interface Candidate {
   readonly host: string;
   /** False while it has just joined: then it keeps copies if nobody else can, and owns slots if no other node is settled. */
   readonly isSettled: boolean;
+  /** It keeps copies, and owns no slot. */
+  readonly isCopyOnly?: boolean;
 }
 
 /**
@@ -21,7 +23,13 @@ export class Ranking {
     // The name decides between equal scores.
     this.#candidates = candidates
       .toSorted((left, right) => (left.name < right.name ? -1 : 1))
-      .map((one) => ({ name: one.name, host: one.host, isSettled: one.isSettled, hash: hashText(one.name) }));
+      .map(({ name, host, isSettled, isCopyOnly = false }) => ({
+        name,
+        host,
+        isSettled,
+        isCopyOnly,
+        hash: hashText(name),
+      }));
   }
 
   get size(): number {
@@ -36,7 +44,7 @@ export class Ranking {
     let best = Number.NEGATIVE_INFINITY;
     for (const one of this.#candidates) {
       const score = scoreOf(slotHash, one);
-      if (score <= best) continue;
+      if (score <= best || one.isCopyOnly === true) continue;
       best = score;
       first = one.name;
     }
@@ -46,6 +54,11 @@ export class Ranking {
 
   has(node: string): boolean {
     return this.#candidates.some(({ name }) => name === node);
+  }
+
+  /** True if this node may own slots; without a name, if there is such a node. */
+  hasOwner(node?: string): boolean {
+    return this.#candidates.some(({ name, isCopyOnly }) => isCopyOnly !== true && name === (node ?? name));
   }
 
   isNew(node: string): boolean {
@@ -94,6 +107,6 @@ export class Ranking {
   }
 }
 
-function scoreOf(slotHash: number, { hash, isSettled }: Candidate & { readonly hash: number }): number {
-  return addHash(slotHash, hash) + (isSettled ? 2 ** 32 : 0);
+function scoreOf(slotHash: number, { hash, isSettled, isCopyOnly }: Candidate & { readonly hash: number }): number {
+  return addHash(slotHash, hash) + (isSettled ? 2 ** 32 : 0) - (isCopyOnly === true ? 2 ** 34 : 0);
 }

@@ -113,7 +113,8 @@ export class RoleContext {
 
   /** True if this node leaves, and the others are too few to go on with its slots. */
   get isClosing(): boolean {
-    return this.ranking.size < (this.settings.confirmAlone ? 1 : 2) && !this.ranking.has(this.self);
+    const { ranking, settings, self } = this;
+    return !ranking.has(self) && (ranking.size < (settings.confirmAlone ? 1 : 2) || !ranking.hasOwner());
   }
 
   /** True if this node may become the owner of slots now. */
@@ -186,6 +187,8 @@ export interface RoleSettings {
   readonly confirmAlone: boolean;
   /** A change is confirmed only when two hosts have it, if the role has nodes on two. */
   readonly needsTwoHosts?: boolean;
+  /** This node keeps copies for the others, and owns no slot. */
+  readonly isCopyOnly?: boolean;
   readonly isShared?: ((key: string) => boolean) | undefined;
   readonly merge: MergeRecords;
 }

@@ -389,7 +389,10 @@ export class RoleMachine {
   }
 
   #onTake(slot: SlotState): void {
-    if (slot.ownership !== undefined || slot.question !== undefined || this.context.isStandingBy) return;
+    const { isStandingBy, settings } = this.context;
+    if (slot.ownership !== undefined || slot.question !== undefined || isStandingBy || settings.isCopyOnly === true) {
+      return;
+    }
     slot.isOffered = true;
     slot.askAt = this.context.now;
     this.#care(slot);

@@ -258,7 +258,7 @@ export class Takeovers {
     else if (sources.length === 0) {
       effects.count('no-holder');
       this.stop(slot);
-    } else if (only !== undefined && !slot.wasPassedOn && ranking.has(only) && ledger === undefined) {
+    } else if (only !== undefined && !slot.wasPassedOn && ranking.hasOwner(only) && ledger === undefined) {
       // That node can go on at once; the records move later.
       slot.wasPassedOn = true;
       this.stop(slot);

@@ -2,7 +2,7 @@ import { emptyBytes } from '../../../core/bytes.js';
 import { after, type CancelTimer } from '../../../core/clock.js';
 import { ClusterError, readField } from '../../../core/errors.js';
 import type { Unlisten } from '../../../core/listeners.js';
-import { sleep, waitUntil } from '../../../core/time/waiting.js';
+import { waitUntil } from '../../../core/time/waiting.js';
 import type { StateChange, StateTable } from '../../../io/storage/state-store.js';
 import type { StreamDefinition } from '../api.js';
 import { checkSameDefinition } from '../definition.js';
@@ -26,7 +26,6 @@ import type {
 } from './copy-peer.js';
 import { bytesToHeldRow, type HeldRow, heldTable } from './held-stream.js';
 import { InheritedCopies } from './inherited-copies.js';
-import { mayBeHeld } from './other-holders.js';
 import { StreamHolder } from './stream-holder.js';
 import { StrictEntry } from './strict-entry.js';
 
@@ -88,7 +87,6 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
 
   /** Makes this node the home of a new stream. If the stream exists, resolves when it has a home. */
   async create(stream: string, definition: StreamDefinition): Promise<void> {
-    if (definition.strict === true && (await this.#isHeldElsewhere(stream))) return;
     const known = this.#holders.get(stream);
     if (known !== undefined) {
       checkSameDefinition(stream, known.row.definition, definition);
@@ -193,23 +191,6 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
   #forget(stream: string, id: string): void {
     this.#removed.put(id, emptyBytes);
     this.#parts.directory.forgetHome(stream);
-  }
-
-  /**
-   * A new registry does not know a strict stream whose holders still look for a home, and would let this node begin it empty. Resolves with true
-   * when it has a home, and with false if no other node has it.
-   */
-  async #isHeldElsewhere(stream: string): Promise<boolean> {
-    const { clock, directory } = this.#parts;
-    const untilMs = clock.now() + homeWaitMs;
-    while (!this.#holders.has(stream) && (await mayBeHeld({ stream, id: '' }, this.#parts))) {
-      if (directory.find(stream)?.present === true) return true;
-      if (this.#isStopping || clock.now() >= untilMs) {
-        throw new ClusterError('unavailable', `stream ${stream} may exist on another node, but it has no home yet`);
-      }
-      await sleep(clock, lookMs);
-    }
-    return false;
   }
 
   #waitForHome(stream: string): Promise<boolean> {

@@ -40,7 +40,7 @@ export interface WaitingStatus extends TermHistory {
 export type HolderStatus =
   | HomeStatus
   | WaitingStatus
-  | { readonly kind: 'none' | 'removed'; readonly isFailing?: boolean; readonly lastTerm?: number };
+  | { readonly kind: 'none' | 'removed'; readonly isFailing?: boolean; readonly lastTerm?: number | undefined };
 
 /** Names some records of a stream. */
 export interface RangeRequest extends StreamIdentity, SequenceRange {}

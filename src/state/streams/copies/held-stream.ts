@@ -103,7 +103,10 @@ export class HeldStream {
   async open(): Promise<void> {
     if (this.#log !== undefined) return;
     const { stream, definition } = this.#row;
-    this.#log = await this.#parts.logs.open(logName(stream), toLogOptions(definition));
+    this.#log = await this.#parts.logs.open(
+      logName(stream),
+      toLogOptions(definition, this.#parts.ownCopies !== undefined),
+    );
     this.hasLostEnd ||= this.#log.loss !== undefined;
     this.#use(this.#log);
   }

@@ -1,6 +1,6 @@
 import { findFork, holdersOfTerm, isBetterHome, reachedTerms, type Candidate } from '../machine/term-history.js';
 import type { CopyParts } from './copy-context.js';
-import type { HolderStatus, HomeStatus, StreamIdentity, WaitingStatus } from './copy-peer.js';
+import type { HolderStatus, HomeStatus, WaitingStatus } from './copy-peer.js';
 import type { HeldRow } from './held-stream.js';
 
 /** What a node said when it was asked for a stream. */
@@ -67,15 +67,6 @@ export class OtherHolders {
     this.missing = [...nodes].filter((name) => name !== own.node && !holders.some(({ node }) => node === name));
     this.hasPartner = holders.some(({ node }) => nodes.has(node));
   }
-}
-
-/** True if another node has records of a stream with this name, or does not say. */
-export async function mayBeHeld(identity: StreamIdentity, parts: CopyParts): Promise<boolean> {
-  const results = await Promise.allSettled(parts.dataNodes().map(({ name }) => parts.peer(name).status(identity)));
-  return results.some((result) => {
-    if (result.status === 'rejected') return true;
-    return 'isFailing' in result.value || ('terms' in result.value && result.value.terms.length > 0);
-  });
 }
 
 /** Asks every node with a data folder. */

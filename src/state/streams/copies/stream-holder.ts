@@ -95,10 +95,9 @@ export class StreamHolder {
   }
 
   status(): HolderStatus {
-    const lastTerm = this.row.terms.at(-1)?.number ?? 0;
-    if (this.#isEnded || this.#hasDiskFailed) return { kind: 'none', isFailing: true, lastTerm };
+    const { id, holder, terms } = this.row;
+    if (this.#isEnded || this.#hasDiskFailed) return { kind: 'none', isFailing: true, lastTerm: terms.at(-1)?.number };
     const { history, isDamaged } = this.#held;
-    const { id, holder } = this.row;
     return this.#home === undefined
       ? { kind: 'holder', id, holder, isDamaged, ...history }
       : { kind: 'home', id, isStrict: this.#strict !== undefined, ...this.#home.copyNames, ...history };

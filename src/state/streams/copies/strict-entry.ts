@@ -278,6 +278,16 @@ export async function areHoldersLost(registry: CopyParts['registry'], stream: st
   return isEntry(entry) && isAllLost(registry, entry);
 }
 
+/** A node that the registry lists for a stream, and that is not declared lost. */
+export async function findListedNode(registry: CopyParts['registry'], stream: string): Promise<string | undefined> {
+  const found = await registry.get(pathOf(stream));
+  const entry: unknown = found === undefined ? undefined : JSON.parse(found.value);
+  if (!isEntry(entry)) return undefined;
+  const nodes = [...new Set([entry.home, ...Object.values(entry.nodes ?? {})])];
+  const lost = await findLost(registry, nodes);
+  return nodes.find((node) => !lost.includes(node));
+}
+
 async function isAllLost(registry: CopyParts['registry'], { holders, nodes }: Entry): Promise<boolean> {
   const names = holders.flatMap((one) => nodes?.[one] ?? []);
   return (await findLost(registry, names)).length === holders.length;

@@ -4,7 +4,7 @@ import { perNode } from '../../../host/host-of.js';
 import type { Takers } from '../api.js';
 import { NodeTakers } from '../node-takers.js';
 
-/** The takers of a node with the switch `copies`. They exist before the node starts, and withhold until it knows them. */
+/** The takers of a node. They exist before it starts, and withhold until it knows them. Without the switch `copies` they only take claims. */
 export const nodeTakersOf = perNode('takers', (host) => new NodeTakers(host));
 
 /** `undefined` without the switch `copies`: nothing is kept then beyond what the bus confirms. */

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { must } from '../../../../src/core/assert.js';
 import { nodeRunners, startRunner } from '../../../../src/features/rules/cluster/node-runners.js';
 import { textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
-import { concernsOf } from '../../../../src/host/concerns.js';
 import type { KeepOutcome } from '../../../../src/state/takers/api.js';
 import { keeperOf } from '../../../../src/state/takers/api/keeper-of.js';
 import { SimCluster, withCopies } from '../../../../src/testing/sim-cluster.js';
@@ -67,19 +66,22 @@ describe('a rule without state under the switch copies', function () {
     );
   });
 
-  it('tells the operator while its events have one disk @slow', async () => {
-    const text = '{ name: pass, from: /in/**, steps: [{ delay: 1s }, { to: /out }] }';
-    const concerns = (): string[] =>
-      concernsOf(cluster.node('a'))
-        .list()
-        .map(({ kind, subject }) => `${kind}: ${subject}`);
-    await startRule('a', text);
-    await cluster.pass(12_000);
-    assert.deepEqual(concerns(), ['at-risk: keys of rule-steps/pass']);
-    await startRule('b', text);
-    await cluster.pass(3000);
-    assert.deepEqual(concerns(), []);
-  });
+  for (const next of ['a', 'b']) {
+    it(`runs the steps on ${next} although the only node of the rule has lost its disk @slow`, async () => {
+      const text = '{ name: pass, from: /in/**, steps: [{ delay: 5s }, { to: /out }] }';
+      await startRule('a', text);
+      assert.equal((await keep('b', 1)).kind, 'kept');
+      cluster.kill('a', 'reset');
+      cluster.disk('a').erase();
+      const outputs: unknown[] = [];
+      cluster.node('c').bus.subscribe('/out', ({ value }) => void outputs.push(value));
+      await cluster.pass(8000);
+      if (next === 'a') await start('a');
+      await startRule(next, text);
+      await cluster.pass(12_000);
+      assert.deepEqual(outputs, [1]);
+    });
+  }
 
   async function start(...some: readonly string[]): Promise<void> {
     await cluster.settle(Promise.all(some.map((name) => cluster.start(name, withCopies(names)))));

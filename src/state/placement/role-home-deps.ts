@@ -1,0 +1,41 @@
+import type { Clock } from '../../core/clock.js';
+import type { Logger } from '../../core/logger.js';
+import type { SharedTable } from '../../cluster/table/api.js';
+import type { Concerns } from '../../host/concerns.js';
+import type { Copies } from '../../host/copies.js';
+import type { Registry } from '../registry/api.js';
+import type { StateStore } from '../../io/storage/state-store.js';
+import type { RoleView } from './role-view.js';
+import type { PlacementRole } from './api.js';
+import type { PlacementMachine } from './machine/placement-machine.js';
+import type { PlacementEvent } from './machine/role-context.js';
+import type { MemberFolders } from './role-outsiders.js';
+
+/** What a role needs of its node. */
+export interface RoleHomeDeps {
+  readonly self: string;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly concerns: Pick<Concerns, 'raise'>;
+  readonly table: SharedTable;
+  readonly machine: PlacementMachine;
+  readonly view: RoleView;
+  readonly state: StateStore | undefined;
+  readonly folders: MemberFolders;
+  readonly registry: () => Registry;
+  readonly copies: Copies | undefined;
+  /** Where a node runs: copies are kept on other hosts. */
+  readonly hostOf: (node: string) => string;
+  readonly count: (event: PlacementEvent) => void;
+  /** This node owns more slots. */
+  readonly moved: () => void;
+  /** The role is left. */
+  readonly ended: () => void;
+  /** The role is erased, so a later one of its name lacks no records. */
+  readonly erased: () => void;
+}
+
+/** A role as a module gives it, or one of which this node only keeps copies. */
+export interface RoleDefinition extends PlacementRole {
+  readonly isCopyOnly?: true;
+}

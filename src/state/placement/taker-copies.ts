@@ -1,0 +1,99 @@
+import type { Clock } from '../../core/clock.js';
+import type { Unlisten } from '../../core/listeners.js';
+import type { Logger } from '../../core/logger.js';
+import { every } from '../../core/time/every.js';
+import type { TakerDirectory, TakerRole } from '../takers/api.js';
+import type { PlacedRole } from './api.js';
+
+/** What `TakerCopies` needs. */
+export interface TakerCopiesDeps {
+  readonly self: string;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly takers: TakerDirectory;
+  readonly placement: {
+    /** Joins a role only to keep copies, or changes what it asks for. Does nothing if this node runs the role. */
+    keepCopies(role: TakerRole): void;
+    findCopyOnly(role: string): PlacedRole | undefined;
+  };
+  readonly isStored: (role: string) => boolean;
+}
+
+/** With this many nodes of its own, a rule goes on with two disks when one of them fails. */
+const enoughNodes = 3;
+const lookMs = 100;
+const unlistMs = 5000;
+
+/**
+ * Keeps copies of the roles of rules that run on too few nodes, so that their receipts mean two disks. The copies stay when such a rule is not
+ * listed any more, because its only node may have been declared lost. They go when it is deleted.
+ */
+export class TakerCopies {
+  readonly #deps: TakerCopiesDeps;
+  /** The names of the roles that this node keeps, by the id of their taker. */
+  readonly #kept = new Map<string, readonly string[]>();
+  /** Deleted takers that the list still shows, with the time after which they count as new ones. */
+  readonly #deleted = new Map<string, number>();
+  readonly #ends: readonly Unlisten[];
+  #isChanged = true;
+
+  constructor(deps: TakerCopiesDeps) {
+    this.#deps = deps;
+    this.#ends = [deps.takers.listen((id) => this.#changed(id)), every(deps.clock, lookMs, () => this.#look())];
+  }
+
+  stop(): void {
+    for (const end of this.#ends) end();
+  }
+
+  /** A rule of the same name may begin at once, and must not find the old state. */
+  #changed(deletedId: string | undefined): void {
+    const { takers, clock } = this.#deps;
+    this.#isChanged = true;
+    if (deletedId !== undefined) {
+      this.#deleted.set(deletedId, clock.now() + unlistMs);
+      this.#drop(deletedId, []);
+    }
+    for (const id of this.#deleted.keys()) if (!takers.listed.has(id)) this.#deleted.delete(id);
+  }
+
+  #look(): void {
+    if (!this.#isChanged) return;
+    for (const [id, untilMs] of this.#deleted) if (this.#deps.clock.now() > untilMs) this.#deleted.delete(id);
+    this.#isChanged = this.#deleted.size > 0;
+    for (const id of this.#deps.takers.listed.keys()) if (!this.#deleted.has(id)) this.#follow(id);
+  }
+
+  #follow(id: string): void {
+    const { self, takers, placement, isStored, logger } = this.#deps;
+    const roles = takers.rolesOf(id);
+    if (roles === undefined) return;
+    const names = roles.map(({ name }) => name);
+    this.#drop(id, names);
+    if (roles.length === 0) return;
+    const nodes = takers.nodesOf(id);
+    if (nodes.includes(self)) return;
+    // A node that has been a holder may be the only one that is left.
+    if (nodes.length >= enoughNodes && !this.#kept.has(id) && !names.some(isStored)) return;
+    this.#kept.set(id, names);
+    for (const role of roles) {
+      try {
+        placement.keepCopies(role);
+      } catch (error) {
+        logger.warn('this node cannot keep a copy for a rule of other nodes', { role: role.name, error });
+      }
+    }
+  }
+
+  #drop(id: string, staying: readonly string[]): void {
+    const { placement, logger } = this.#deps;
+    for (const role of this.#kept.get(id) ?? []) {
+      if (staying.includes(role)) continue;
+      placement
+        .findCopyOnly(role)
+        ?.erase()
+        .catch((error: unknown) => logger.warn('the copy of a rule that is gone was not deleted', { role, error }));
+    }
+    if (staying.length === 0) this.#kept.delete(id);
+  }
+}

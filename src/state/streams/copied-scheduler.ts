@@ -1,0 +1,120 @@
+import { emptyBytes } from '../../core/bytes.js';
+import { after } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import { Alarm } from '../../core/time/alarm.js';
+import { TimerQueue } from '../../core/time/timer-queue.js';
+import type { CallResult, OwnedCall, PlacedRole, Placement } from '../placement/api.js';
+import type { Takers } from '../takers/api.js';
+import {
+  type LaterEvent,
+  laterEventToBytes,
+  lookMs,
+  readLaterEvent,
+  scheduledMax,
+  type SchedulerParts,
+  sortKeys,
+} from './scheduler.js';
+
+/** The role of the events that wait for their time. It has one slot, so that they keep their order. */
+export const laterRole = '$later';
+
+/** What a `CopiedScheduler` needs. */
+export interface CopiedSchedulerParts extends Pick<SchedulerParts, 'self' | 'codec' | 'clock' | 'logger'> {
+  readonly placement: Placement;
+  readonly takers: Pick<Takers, 'keepOutput'>;
+  /** Unique for this life of the node. */
+  readonly life: string;
+}
+
+/** Longer than a takeover. */
+const scheduleMs = 15_000;
+const retryMs = 100;
+
+/** Under the switch `copies`: keeps the events of `publishAt` as strict keys. An event stays until the takers of its topic have it. */
+export class CopiedScheduler {
+  readonly #parts: CopiedSchedulerParts;
+  readonly #alarm: Alarm;
+  #role: PlacedRole | undefined;
+  /** Empty unless this node is the owner. */
+  #waiting = new TimerQueue<string>();
+  #lastNumber = 0;
+
+  constructor(parts: CopiedSchedulerParts) {
+    this.#parts = parts;
+    this.#alarm = new Alarm(parts.clock, () => this.#publishDue());
+  }
+
+  /** Takes part in the role. A cluster that never calls `publishAt` does not have it. */
+  join(): void {
+    this.#role ??= this.#parts.placement.join({
+      name: laterRole,
+      slots: 1,
+      strict: true,
+      handle: (call) => this.#store(call),
+      loaded: () => this.#load(),
+      released: () => void (this.#waiting = new TimerQueue()),
+    });
+  }
+
+  /** Resolves when two disks or more have the event. */
+  async schedule(event: LaterEvent, atMs: number): Promise<void> {
+    const { placement, life } = this.#parts;
+    const body = laterEventToBytes(event, this.#parts);
+    this.join();
+    const key = `${atMs} ${(this.#lastNumber += 1)} ${life}`;
+    await placement.call({ role: laterRole, key, body, repeat: true, timeoutMs: scheduleMs });
+  }
+
+  stop(): void {
+    this.#alarm.stop();
+  }
+
+  #store({ key, body }: OwnedCall): CallResult {
+    const waiting = this.#waiting;
+    if (waiting.size >= scheduledMax) {
+      throw new ClusterError('overloaded', `${scheduledMax} events wait for their time in this cluster`);
+    }
+    const confirmed = (): void => {
+      waiting.add(Number(key.split(' ')[0]), key);
+      this.#setAlarm(0);
+    };
+    return { answer: emptyBytes, change: { value: body }, confirmed };
+  }
+
+  #load(): void {
+    const keys = Array.from(this.#role?.records(0) ?? [], ([key]) => key);
+    for (const key of sortKeys(keys)) this.#waiting.add(Number(key.split(' ')[0]), key);
+    this.#setAlarm(0);
+  }
+
+  #setAlarm(leastMs: number): void {
+    if (this.#waiting.size === 0) return;
+    const { clock } = this.#parts;
+    this.#alarm.set(after(clock.now(), Math.min(lookMs, Math.max(leastMs, this.#waiting.nextMs - clock.wallMs()))));
+  }
+
+  #publishDue(): void {
+    const role = this.#role;
+    if (role?.isServing(0) !== true) return this.#setAlarm(retryMs);
+    const nowMs = this.#parts.clock.wallMs();
+    for (let key = this.#waiting.take(nowMs); key !== undefined; key = this.#waiting.take(nowMs)) {
+      void this.#publish(role, key);
+    }
+    this.#setAlarm(0);
+  }
+
+  async #publish(role: PlacedRole, key: string): Promise<void> {
+    const { takers, codec, logger } = this.#parts;
+    const { topic, encoded, headers } = readLaterEvent(role.read(key) ?? emptyBytes);
+    try {
+      const outcome = await takers.keepOutput(topic, codec.decode(encoded), { headers, id: key }).outcome;
+      if (outcome.kind === 'retry') return;
+      if (outcome.kind === 'refused') throw outcome.error;
+    } catch (error) {
+      logger.error('an event could not be published at its time', { topic, error });
+    }
+    await role.write(key, undefined).catch((error: unknown) => {
+      logger.debug('the next owner publishes an event once more', { key, error });
+    });
+  }
+}
