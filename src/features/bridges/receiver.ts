@@ -123,7 +123,8 @@ export class Receiver {
 
   async #publish(route: Route, message: ReceivedMessage): Promise<'filtered' | 'published' | 'unheard'> {
     const { self, name } = this.#parts;
-    const { payload, key } = message;
+    const { payload, key, unreadable } = message;
+    if (unreadable !== undefined) throw new ClusterError('damaged', unreadable);
     const headers = headersOf(message);
     const decoded = route.decode === undefined ? payload : route.decode(payload);
     const event: BusEvent = {
@@ -196,7 +197,12 @@ export class Receiver {
     // Without a route, a replay does not publish it.
     const isCut = payload.length > letterBytesMax;
     const among = joinTraits(this.#file.subscriptions);
-    const mark = routeMarkToText({ kind: 'received', index: isCut ? -1 : route, waiter: '', among });
+    const mark = routeMarkToText({
+      kind: 'received',
+      index: isCut || message.unreadable !== undefined ? -1 : route,
+      waiter: '',
+      among,
+    });
     const headers = { ...Object.fromEntries(kept), [routeHeader]: mark, [topicHeader]: topic.slice(0, 2048) };
     const letter = {
       topic: `/bridge/${name}/received`,

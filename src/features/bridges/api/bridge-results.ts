@@ -5,9 +5,10 @@ export interface BridgeFailure {
   /**
    * `retry`: it comes again after a pause, and its key waits; later messages of this key in the batch SHOULD fail too. `refused` and `too-large`:
    * it goes to the dead letters. `unclear`: the server has answered with an error that the message or the server may have caused. Give it for all
-   * messages of the failed request: the bridge sends them in halves, and gives one up only if others pass.
+   * messages of the failed request: the bridge sends them in halves, and gives one up only if others pass. `wait`: the part of the server
+   * that has its key is away. Like `retry`, but it uses no attempt, whatever passes elsewhere.
    */
-  readonly kind: 'retry' | 'refused' | 'too-large' | 'unclear';
+  readonly kind: 'retry' | 'refused' | 'too-large' | 'unclear' | 'wait';
   readonly reason: string;
   /**
    * The server may say the same of every message, as for a missing topic or right. So the message is given up only if another one of its forward

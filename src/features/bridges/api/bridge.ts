@@ -181,4 +181,6 @@ export interface ReceivedMessage {
   readonly key?: string;
   /** The same in each repetition, such as topic, partition and offset. The header `scalebus-id` goes before it. */
   readonly id?: string;
+  /** Why the end could not unpack `payload`. The message goes to the dead letters as it is, and a replay does not publish it. */
+  readonly unreadable?: string;
 }

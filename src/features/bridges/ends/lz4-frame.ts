@@ -35,7 +35,7 @@ function unpackBlock(block: ByteReader, output: ByteWriter, bytesMax: number): v
   while (block.ok && block.remaining > 0) {
     const token = block.u8();
     append(output, block.bytes(readLength(block, token >> 4)), bytesMax);
-    if (!block.ok || block.remaining === 0) break;
+    if (block.remaining === 0) break;
     const distance = block.u8() + block.u8() * 0x100;
     const length = readLength(block, token & 15) + matchBytesMin;
     if (distance === 0 || distance > output.length) throw new RangeError('a block of LZ4 copies from before its start');

@@ -19,7 +19,7 @@ export type Attempt<Data> = (items: readonly Item<Data>[]) => Promise<Refusal | 
 export class Outcome {
   readonly #batch: readonly BridgeMessage[];
   readonly #refusals = new Map<number, Refusal>();
-  /** The lanes of messages that have failed without a clear reason. */
+  /** The lanes of messages that have failed without a clear reason, or wait for their server. */
   readonly #unclear = new Map<string, Refusal>();
   readonly #clock: Clock;
   readonly #searchEnd: MonotonicMs;
@@ -50,7 +50,7 @@ export class Outcome {
   fail(items: readonly Item<unknown>[], refusal: Refusal): void {
     for (const { index, message } of items) {
       this.#refusals.set(index, refusal);
-      if (refusal.kind === 'unclear') this.#unclear.set(laneOf(message), refusal);
+      if (refusal.kind === 'unclear' || refusal.kind === 'wait') this.#unclear.set(laneOf(message), refusal);
     }
   }
 
@@ -102,7 +102,7 @@ function laneOf({ route, topic, key }: BridgeMessage): string {
 }
 
 function comesAgain({ kind }: Refusal): boolean {
-  return kind === 'retry' || kind === 'unclear';
+  return kind === 'retry' || kind === 'unclear' || kind === 'wait';
 }
 
 /** Groups values by a key, and keeps their order. */

@@ -39,6 +39,8 @@ const itemsMax = 100_000;
 const bytesMax = 64 * 1024 * 1024;
 /** The pause of a message that fails while others pass. */
 const strikeMs = 250;
+/** The pause of a key whose part of the server is away. */
+const waitMs = 2000;
 /** A refused message that waits for a witness begins with a long pause: its attempts may cost the connection, and a witness ends the pause. */
 const refusedDoublings = 4;
 
@@ -51,6 +53,8 @@ export class SendWindow<Item extends WindowItem> {
   readonly #unread: [first: number, next: number][];
   readonly #flying = new Set<readonly Item[]>();
   readonly #held = new Map<string, { untilMs: number; readonly items: Item[]; readonly isSuspect: boolean }>();
+  /** Why a key waits for its part of the server, until one of its messages is finished. */
+  readonly #waiting = new Map<string, string>();
   readonly #blame = new Blame();
   #serverFault: string | undefined;
   /** By sequence. Finished items are removed from time to time. */
@@ -92,9 +96,9 @@ export class SendWindow<Item extends WindowItem> {
     return this.#flying.size;
   }
 
-  /** What the server has said, while the messages of a forward fail and none passes. */
+  /** What the server has said, while the messages of a forward fail and none passes, or while keys wait for it. */
   get trouble(): string | undefined {
-    return this.#blame.trouble;
+    return this.#blame.trouble ?? this.#waiting.values().next().value;
   }
 
   /** When `take` may have a batch. */
@@ -157,6 +161,7 @@ export class SendWindow<Item extends WindowItem> {
         this.#counts.delivered += 1;
         if (this.#blame.passed(nowMs, item)) this.#hurrySuspects(nowMs, item);
       } else if (failure.kind === 'unclear') unclear.push([item, failure.reason]);
+      else if (failure.kind === 'wait') this.#wait(nowMs, item, failure.reason);
       else if (!this.#hold(nowMs, item, failure)) {
         givenUp.push({ item, reason: failure.kind === 'retry' ? 'attempts' : failure.kind, text: failure.reason });
       }
@@ -280,6 +285,13 @@ export class SendWindow<Item extends WindowItem> {
     return true;
   }
 
+  #wait(nowMs: number, item: Item, reason: string): void {
+    const held = this.#held.get(item.key);
+    if (held === undefined) this.#holdUntil(nowMs + waitMs, item, false);
+    else held.items.push(item);
+    this.#waiting.set(item.key, reason);
+  }
+
   #holdUntil(untilMs: number, item: Item, isSuspect: boolean): void {
     this.#held.set(item.key, { untilMs, items: [item], isSuspect });
     this.#heldUntilMs = Math.min(this.#heldUntilMs, untilMs);
@@ -351,6 +363,7 @@ export class SendWindow<Item extends WindowItem> {
 
   #finish(item: Item): void {
     item.stage = 'finished';
+    if (this.#waiting.size > 0) this.#waiting.delete(item.key);
     this.#size -= 1;
     this.#bytes -= item.bytes + (item.keptBytes ?? 0);
   }

@@ -63,6 +63,21 @@ describe('the send window of a bridge', function () {
     for (let seed = 1; seed <= 100; seed += 1) runSeed(seed);
   });
 
+  it('holds a key that waits for its server, and uses no attempt while others pass', () => {
+    const window = new SendWindow<WindowItem>(rules, noProgress);
+    const add = (key: string): void =>
+      window.add(0, { sequence: window.wanted, key, bytes: 1, attempts: 0, stage: 'new' }, true);
+    add('away');
+    for (let round = 1; round <= 3 * rules.attempts; round += 1) {
+      add('here');
+      const batch = window.take(round * 5000) ?? [];
+      assert.deepEqual(window.settle(round * 5000, batch, [{ index: 0, kind: 'wait', reason: 'no broker' }]), []);
+      assert.deepEqual([batch.map(({ key }) => key), window.trouble], [['away', 'here'], 'no broker']);
+    }
+    window.settle(60_000, window.take(60_000) ?? [], []);
+    assert.deepEqual([window.counters(11).delivered, window.trouble], [10, undefined]);
+  });
+
   it('reads a progress of version 1, also after its log has lost its end', () => {
     const stored = bytesToProgress(readFileSync(new URL('progress-1.json', import.meta.url)));
     const window = new SendWindow(rules, stored);
