@@ -1,54 +1,26 @@
 /**
  * Writes the package's JavaScript into a folder: one file for each entry and what they share, with dependencies left outside.
  * 250 small files cost a process 100 ms and more before its first line runs; see decision 0008.
- * In the ES modules names are not shortened, and a comment names the source of each part. So stack traces need no source maps, which would double the package.
+ * The code is CommonJS, and the entries for `import` pass on its names; see decision 0065.
+ * Names are not shortened, and a comment names the source of each part. So stack traces need no source maps, which would double the package.
  */
+import assert from 'node:assert/strict';
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
-import { dirname, join, relative, resolve } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { dirname, join, posix, relative, resolve } from 'node:path';
 import { build, type BuildOptions, type Metafile, type Plugin, type PluginBuild, transform } from 'esbuild';
 import { buildPage } from './build-page.js';
 import { buildSchemas } from './described-fields.js';
+import { findModuleOnly, isModuleOnly, readLicences, takeOwnParts } from './package/dependencies.js';
+import { loaderCode, toCommonJs } from './package/to-commonjs.js';
 
 const checkout = resolve(import.meta.dirname, '..');
 const [folder = 'dist'] = process.argv.slice(2);
 const outdir = resolve(checkout, folder);
 
-/** The parts of RxJS that the package imports, and the one CommonJS file that loads them all. */
-const rxjsParts = new Set<string>();
-const rxjsFile = join(outdir, 'chunks', 'rxjs.cjs');
-const rxjsName = 'scalebus:rxjs';
+const libraries = ['src/index.ts', 'src/testing/index.ts'];
+const program = 'src/cli/main.ts';
 
-/**
- * In Node, RxJS is CommonJS. Each part that an ES module imports is scanned for its export names. One CommonJS file
- * that requires all parts is scanned only once, which saves a third of the load time. It still loads the user's copy of
- * RxJS.
- */
-const throughOneFile: Plugin = {
-  name: 'rxjs',
-  setup(bundler) {
-    bundler.onResolve({ filter: /^rxjs\/internal\// }, ({ path }) => {
-      rxjsParts.add(path);
-      return { path: rxjsName, external: true };
-    });
-  },
-};
-
-/** Every start checks options. Loading all of valibot costs about 15 ms of CPU, so the few functions that are used become part of the code. */
-const ownValibot: Plugin = {
-  name: 'valibot',
-  setup(bundler) {
-    const path = fileURLToPath(import.meta.resolve('valibot'));
-    const license = readFileSync(join(dirname(path), '../LICENSE.md'), 'utf8');
-    bundler.onResolve({ filter: /^valibot$/ }, () => ({ path, sideEffects: false }));
-    bundler.onLoad({ filter: /[\\/]valibot[\\/]dist[\\/]/ }, () => ({
-      contents: `/*! valibot\n${license}*/\n${readFileSync(path, 'utf8')}`,
-    }));
-  },
-};
-
-/** The page of the console is a module beside the other chunks. So both formats share it, and it works in a program that is bundled again. */
+/** The page of the console is a module beside the other chunks. So it works in a program that is bundled again. */
 const pageFile = './page.cjs';
 const pageCode = `import page from '${pageFile}'; export const readPackedPage = async () => page;`;
 const builtPage: Plugin = {
@@ -77,14 +49,15 @@ const builtSchemas: Plugin = {
 rmSync(join(outdir, 'chunks'), { recursive: true, force: true });
 const options = {
   absWorkingDir: checkout,
-  entryPoints: ['src/index.ts', 'src/testing/index.ts', 'src/cli/main.ts'],
+  entryPoints: [...libraries, program],
   outbase: 'src',
   outdir,
+  outExtension: { '.js': '.cjs' },
   chunkNames: 'chunks/[name]-[hash]',
   bundle: true,
   splitting: true,
   packages: 'external',
-  plugins: [builtPage, builtSchemas, ownValibot, throughOneFile],
+  plugins: [builtPage, builtSchemas, takeOwnParts],
   format: 'esm',
   platform: 'node',
   target: 'node20.19',
@@ -94,7 +67,7 @@ const options = {
 const draft = await build({ ...options, write: false });
 const { metafile } = await build({
   ...options,
-  plugins: [builtPage, builtSchemas, ownValibot, throughOneFile, keepCoreTogether(draft.metafile)],
+  plugins: [...options.plugins, keepCoreTogether(draft.metafile)],
   // The added imports only decide about the chunks.
   logOverride: { 'ignored-bare-import': 'silent' },
 });
@@ -123,20 +96,33 @@ function keepCoreTogether({ inputs, outputs }: Metafile): Plugin {
   };
 }
 
-const require = createRequire(import.meta.url);
-const lines = [...rxjsParts].toSorted().flatMap((part) => {
-  const names = Object.keys(require(part) as object);
-  return names.map((name) => `exports.${name} = require('${part}').${name};\n`);
-});
-writeFileSync(rxjsFile, lines.join(''));
+const loaderFile = join(outdir, 'chunks/loader.cjs');
+writeFileSync(loaderFile, loaderCode);
 writeFileSync(join(outdir, 'chunks', pageFile), `module.exports = ${JSON.stringify(await buildPage())};\n`);
+writeFileSync(join(outdir, 'chunks/LICENSES.txt'), toAscii(readLicences()));
 
-for (const output of Object.keys(metafile.outputs)) {
-  if (!output.endsWith('.js')) continue;
+for (const [output, { entryPoint = '' }] of Object.entries(metafile.outputs)) {
   const file = join(checkout, output);
-  const path = relative(dirname(file), rxjsFile).replaceAll('\\', '/');
-  const text = await dropComments(readFileSync(file, 'utf8'));
-  writeFileSync(file, toAscii(text).replaceAll(rxjsName, path.startsWith('.') ? path : `./${path}`));
+  const findAwaited = (path?: string): string[] =>
+    findModuleOnly(metafile.outputs, path === undefined ? output : posix.join(output, '..', path));
+  const { code, names } = toCommonJs(await dropComments(readFileSync(file, 'utf8')), {
+    file: output,
+    loader: `./${relative(dirname(file), loaderFile).replaceAll('\\', '/')}`,
+    isProgram: entryPoint === program,
+    isModuleOnly,
+    findAwaited,
+  });
+  writeFileSync(file, toAscii(code));
+  const moduleFile = file.replace(/\.cjs$/, '.js');
+  if (entryPoint === program) {
+    // An import would scan the whole file for the names of its exports.
+    const start = "await createRequire(import.meta.url)('./main.cjs');";
+    writeFileSync(moduleFile, `#!/usr/bin/env node\nimport { createRequire } from 'node:module';\n${start}\n`);
+  } else if (libraries.includes(entryPoint)) {
+    assert.deepEqual(findAwaited(), [], `${entryPoint} must load packages that are only ES modules by import()`);
+    writeFileSync(file, 'Object.defineProperty(module.exports, "__esModule", { value: true });\n', { flag: 'a' });
+    writeFileSync(moduleFile, `export {\n${names.map((name) => `  ${name},\n`).join('')}} from './index.cjs';\n`);
+  }
 }
 
 /** esbuild keeps the comments inside classes and objects, which only take room here. Licenses and the names of the source files stay. */
@@ -159,38 +145,6 @@ function toAscii(code: string): string {
       .join(''),
   );
 }
-
-const commonFile = join(outdir, 'chunks/commonjs.cjs');
-
-/**
- * A CommonJS copy for tools that cannot `require()` ES modules, such as Jest. Node itself takes the ES modules for `require()` too.
- * Both entries are in one file, so that they share their classes.
- */
-await build({
-  stdin: {
-    contents: `
-      exports.main = () => require('./src/index.ts');
-      exports.testing = () => require('./src/testing/index.ts');`,
-    resolveDir: checkout,
-  },
-  outfile: commonFile,
-  bundle: true,
-  plugins: [builtPage, ownValibot, { name: 'packages', setup: leavePackagesOut }],
-  format: 'cjs',
-  platform: 'node',
-  target: 'node20.19',
-  // This saves 400 KB of the tarball. Functions, classes and public methods keep their names, so a stack trace can still be read.
-  minify: true,
-  keepNames: true,
-  lineLimit: 160,
-  supported: { 'dynamic-import': false },
-  define: { 'import.meta.url': 'bundleUrl' },
-  banner: { js: "const bundleUrl = require('node:url').pathToFileURL(__filename).href;" },
-  logLevel: 'warning',
-});
-writeFileSync(commonFile, toAscii(readFileSync(commonFile, 'utf8')));
-writeFileSync(join(outdir, 'index.cjs'), "module.exports = require('./chunks/commonjs.cjs').main();\n");
-writeFileSync(join(outdir, 'testing/index.cjs'), "module.exports = require('../chunks/commonjs.cjs').testing();\n");
 
 // The NestJS entries import the package by its name. So the other entries never mention NestJS, which most users do not have.
 for (const format of ['esm', 'cjs'] as const) {
@@ -226,12 +180,4 @@ for (const format of ['esm', 'cjs'] as const) {
 
 function usePublicEntry(bundler: PluginBuild): void {
   bundler.onResolve({ filter: /^\.\.\// }, () => ({ path: 'scalebus', external: true }));
-}
-
-/** Leaves out every package but those that consist of ES modules alone: a tool that needs this copy cannot require them. */
-function leavePackagesOut(bundler: PluginBuild): void {
-  const isModuleOnly = /^@marcbachmann\/cel-js(\/|$)/;
-  bundler.onResolve({ filter: /^[^./]/ }, ({ path, kind }) =>
-    kind === 'entry-point' || isModuleOnly.test(path) ? undefined : { path, external: true },
-  );
 }

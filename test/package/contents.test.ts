@@ -1,8 +1,9 @@
 /** What the tarball has, and how large it is. */
 import assert from 'node:assert/strict';
-import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { rootFolder } from '../integration/process-fixture.js';
+import { findBrokenLinks } from '../docs/links.js';
 import { installedFolder, installTimeoutMs, packInto, type UserFolder } from './user-folder.js';
 
 const packedBytesMax = 3_000_000;
@@ -11,11 +12,13 @@ describe('the tarball', function tarball() {
   this.timeout(installTimeoutMs);
   let folder: UserFolder;
   let packed: string;
+  let installed: string;
   let files: readonly string[];
 
   before(async () => {
     folder = await installedFolder();
     packed = await packInto(folder);
+    installed = join(folder.path, 'node_modules/scalebus');
     files = (await folder.type(`tar -tzf ${packed}`)).replaceAll(/^package\//gm, '').split('\n');
   });
 
@@ -27,7 +30,7 @@ describe('the tarball', function tarball() {
   it('has its code in ASCII, because one wider character doubles the memory that a file takes', async () => {
     const code = await folder.type(`tar -xzf ${packed} package/dist/chunks && ls package/dist/chunks`);
     const names = code.trim().split('\n');
-    assert.ok(names.includes('commonjs.cjs'));
+    assert.ok(names.includes('page.cjs'));
     const read = (name: string): string => readFileSync(join(folder.path, 'package/dist/chunks', name), 'utf8');
     assert.deepEqual(
       names.filter((name) => /\P{ASCII}/u.test(read(name))),
@@ -51,20 +54,57 @@ describe('the tarball', function tarball() {
     );
   });
 
-  for (const [format, flags] of [
-    ['an ES module', ''],
-    ['CommonJS', '--no-experimental-require-module'],
+  it('has the code of a node once', () => {
+    const dist = join(installed, 'dist');
+    const holders = readdirSync(dist, { recursive: true, encoding: 'utf8' })
+      .filter((name) => /\.c?js$/.test(name))
+      .filter((name) => readFileSync(join(dist, name), 'utf8').includes('function createNode('));
+    assert.equal(holders.length, 1, holders.join());
+  });
+
+  it('has every file and heading that its documents link to', () => {
+    const documents = files.filter((path) => path.endsWith('.md'));
+    assert.ok(documents.includes('README.md') && documents.includes('docs/guide/rules.md'));
+    assert.deepEqual(findBrokenLinks(installed, documents), []);
+  });
+
+  it('finds each name that its chunks require, also in the packages that the user has got', async () => {
+    folder.write(
+      'node_modules/scalebus/dist/chunks/names.mjs',
+      `import assert from 'node:assert/strict';
+      import { readdirSync, readFileSync } from 'node:fs';
+      import { createRequire } from 'node:module';
+      const require = createRequire(import.meta.url);
+      const read = (name) => readFileSync(new URL(name, import.meta.url), 'utf8');
+      const code = readdirSync(import.meta.dirname).filter((name) => name.endsWith('.cjs')).map(read).join('');
+      for (const [, name] of code.matchAll(/\\$loader\\.kept\\("(.+?)"\\)/g)) require('./loader.cjs').keep(name)(await import(name));
+      let count = 0;
+      for (const [, fields, path] of code.matchAll(/^const (.+) = require\\("(.+)"\\);$/gm)) {
+        for (const [, name] of fields.matchAll(/[{,] ([\\w$]+)/g)) assert.ok(name in require(path), name + ' of ' + path);
+        if (/^[\\w$]+$/.test(fields)) assert.equal(require(path).__esModule && require(path).default, undefined, path);
+        count += 1;
+      }
+      console.log(String(count));`,
+    );
+    try {
+      assert.ok(Number(await folder.type('node node_modules/scalebus/dist/chunks/names.mjs')) > 100);
+    } finally {
+      rmSync(join(installed, 'dist/chunks/names.mjs'));
+    }
+  });
+
+  for (const [format, load] of [
+    ['import', "(await import('scalebus'))"],
+    ['require', "require('scalebus')"],
   ] as const) {
-    it(`names its functions in a stack trace, as ${format}`, async () => {
+    it(`names its functions in a stack trace, and their source above them, after ${format}`, async () => {
       folder.write(
         'stack.cjs',
-        "try { require('scalebus').createNode({ name: 'no name' }) } catch (e) { console.log(e.stack) }",
+        `(async () => ${load}.createNode({ name: 'no name' }))().catch((e) => console.log(e.stack))`,
       );
-      const stack = await folder.type(`node ${flags} stack.cjs`);
+      const stack = await folder.type('node stack.cjs');
       const [, file = '', line = ''] =
-        /at (?:\w+\.)?createNode .*?\((?:file:\/\/)?(.+):(\d+):\d+\)/.exec(stack) ?? assert.fail(stack);
-      assert.equal(file.endsWith('.cjs'), format === 'CommonJS', file);
-      if (format === 'CommonJS') return;
+        /at (?:\w+\.)?createNode .*?\((.+):(\d+):\d+\)/.exec(stack) ?? assert.fail(stack);
       const before = readFileSync(file, 'utf8').split('\n').slice(0, Number(line));
       assert.match(before.findLast((text) => text.startsWith('// src/')) ?? '', /create-node\.ts$/);
     });

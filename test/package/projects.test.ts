@@ -50,10 +50,13 @@ describe('the package in a project', function projects() {
 
   it('loads one chunk for a program that only uses the bus, without the later modules', () => {
     const dist = join(folder.path, 'node_modules/scalebus/dist');
-    const [chunk = '', ...others] = readFileSync(join(dist, 'index.js'), 'utf8').match(/chunks\/[\w-]+\.js/g) ?? [];
+    const required = readFileSync(join(dist, 'index.cjs'), 'utf8').match(/chunks\/[\w-]+\.cjs/g) ?? [];
+    const [chunk = '', ...others] = required;
     assert.deepEqual(others, []);
     assert.equal(
-      /^\/\/ src\/(protocol\/(raft|mqtt|placement)|stream)\/.*/m.exec(readFileSync(join(dist, chunk), 'utf8'))?.[0],
+      /^\/\/ src\/(features\/\w+\/machine\/|state\/(registry|streams)\/machine\/|.*(placement-machine|read-packet)).*/m.exec(
+        readFileSync(join(dist, chunk), 'utf8'),
+      )?.[0],
       undefined,
     );
   });
@@ -73,6 +76,16 @@ describe('the package in a project', function projects() {
       console.log(required.createNode === imported.createNode, imported.createLocalBus().observe('/a') instanceof Observable);`,
     );
     assert.equal(await folder.type('node copies.mjs'), 'true true\n');
+    assert.equal(await folder.type('node --no-experimental-require-module copies.mjs'), 'true true\n');
+  });
+
+  it('gives a page only the code that it uses', async () => {
+    const bundle = async (name: string): Promise<string> => {
+      folder.write('page.js', `import * as client from 'scalebus/browser'; console.log(client.${name});`);
+      return folder.type('npx esbuild page.js --bundle --format=esm');
+    };
+    assert.match(await bundle('connect'), /WebSocket/);
+    assert.doesNotMatch(await bundle('ClusterError'), /WebSocket/);
   });
 
   for (const [output, options] of [
@@ -111,8 +124,17 @@ describe('the package in a project', function projects() {
     if (process.env['CI'] !== 'true') this.skip();
     const own = new UserFolder();
     try {
-      await own.type(`npm install ${await packInto(own)} jest@30`);
+      await own.type(`npm install ${await packInto(own)} jest@30 rsocket-core@0.0.27`);
       own.write('rule.yaml', rule);
+      own.write(
+        'client.test.js',
+        `const { createNode } = require('scalebus');
+        test('loads an optional package', async () => {
+          const node = createNode({ label: '${drawLabel()}', port: 0, seeds: [], engine: 'rsocket-js' });
+          await node.start();
+          await node.stop();
+        });`,
+      );
       const body = program(drawLabel()).replaceAll(/: (?:Promise<void>|ClusterNode)/g, '');
       own.write(
         'bus.test.js',
@@ -120,7 +142,7 @@ describe('the package in a project', function projects() {
         const { checkRuleNode } = require('scalebus/testing');
         ${body.replace('void main();', "test('gets its event', main);")}`,
       );
-      assert.match(await own.type('npx jest 2>&1'), /got \{"twice":41\} function[^]*1 passed/);
+      assert.match(await own.type('npx jest 2>&1'), /got \{"twice":41\} function[^]*2 passed/);
     } finally {
       await own.stop();
       own.remove();

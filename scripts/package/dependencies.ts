@@ -1,0 +1,62 @@
+/** How the package's CommonJS code gets each dependency: required, imported before its chunk is loaded, or as a part of the code. */
+import { existsSync, readFileSync } from 'node:fs';
+import { createRequire, isBuiltin } from 'node:module';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import type { Metafile, Plugin } from 'esbuild';
+
+/**
+ * The packages that become part of the code, with the files of their licences.
+ * Every start checks options, and loading all of valibot costs about 15 ms of CPU. The others are ES modules, which Jest cannot load.
+ */
+const ownParts = { valibot: 'LICENSE.md', '@marcbachmann/cel-js': 'LICENSE', cborg: 'LICENSE' };
+
+/** Takes the functions that are used of those packages into the code. */
+export const takeOwnParts: Plugin = {
+  name: 'own-parts',
+  setup(bundler) {
+    const filter = new RegExp(`^(?:${Object.keys(ownParts).join('|')})(?:/|$)`);
+    bundler.onResolve({ filter }, ({ path }) => ({
+      path: fileURLToPath(import.meta.resolve(path)),
+      sideEffects: false,
+    }));
+  },
+};
+
+/** The licences of the packages that `takeOwnParts` takes. */
+export function readLicences(): string {
+  return Object.entries(ownParts)
+    .map(([name, file]) => {
+      const folder = findPackageFolder(fileURLToPath(import.meta.resolve(name)));
+      return `The code in this folder contains parts of ${name}, under this licence:\n\n${readFileSync(join(folder, file), 'utf8')}`;
+    })
+    .join('\n\n');
+}
+
+const require = createRequire(import.meta.url);
+
+/** Whether an import names a package that has no CommonJS form. Some supported versions of Node.js cannot require such a package. */
+export function isModuleOnly(name: string): boolean {
+  if (name.startsWith('.') || isBuiltin(name)) return false;
+  const file = require.resolve(name);
+  if (!file.endsWith('.js')) return file.endsWith('.mjs');
+  const manifest = readFileSync(join(findPackageFolder(file), 'package.json'), 'utf8');
+  return (JSON.parse(manifest) as { readonly type?: string }).type === 'module';
+}
+
+/** The packages without a CommonJS form that an output imports, also through other outputs. */
+export function findModuleOnly(outputs: Metafile['outputs'], output: string): string[] {
+  const files = new Set([output]);
+  const packages = new Set<string>();
+  for (const file of files) {
+    for (const { path, kind, external } of outputs[file]?.imports ?? []) {
+      if (kind === 'import-statement') (external === true ? packages : files).add(path);
+    }
+  }
+  return [...packages].filter((name) => isModuleOnly(name));
+}
+
+function findPackageFolder(path: string): string {
+  const folder = dirname(path);
+  return existsSync(join(folder, 'package.json')) ? folder : findPackageFolder(folder);
+}
