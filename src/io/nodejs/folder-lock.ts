@@ -1,6 +1,7 @@
 import { createHash, randomBytes } from 'node:crypto';
-import { open, readdir, realpath, rename, rm } from 'node:fs/promises';
+import { mkdtemp, open, readdir, realpath, rename, rm, symlink } from 'node:fs/promises';
 import { createConnection, createServer, type Server } from 'node:net';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ClusterError } from '../../core/errors.js';
 import { utf8Length } from '../../core/text.js';
@@ -82,18 +83,29 @@ function answers(path: string): Promise<boolean> {
   });
 }
 
-/** The system takes paths of sockets up to about 100 bytes. Linux reaches any folder by a short one. */
+/** The system takes paths of sockets up to about 100 bytes. Linux reaches any folder by a short one; other systems need a link. */
 async function atShortPath<T>(folder: string, name: string, use: (path: string) => Promise<T>): Promise<T> {
   const path = join(folder, name);
   if (utf8Length(path) <= socketPathMax) return use(path);
-  if (process.platform !== 'linux') {
-    throw new ClusterError('invalid-options', `the path of the data folder is too long for a lock: ${folder}`);
-  }
+  if (process.platform !== 'linux') return throughLink(folder, name, use);
   const handle = await open(folder, 'r');
   try {
     return await use(`/proc/self/fd/${handle.fd}/${name}`);
   } finally {
     await handle.close();
+  }
+}
+
+/** The link is in a new folder that only this user can change. */
+async function throughLink<T>(folder: string, name: string, use: (path: string) => Promise<T>): Promise<T> {
+  const fits = utf8Length(join(tmpdir(), 'scalebus-XXXXXX/d', name)) <= socketPathMax;
+  const place = await mkdtemp(join(fits ? tmpdir() : '/tmp', 'scalebus-'));
+  try {
+    await symlink(await realpath(folder), join(place, 'd'));
+    return await use(join(place, 'd', name));
+  } finally {
+    // This removes the link, and does not follow it.
+    await rm(place, { recursive: true });
   }
 }
 

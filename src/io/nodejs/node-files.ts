@@ -6,6 +6,7 @@ import type { DiskSpace, FileEntry, Files, OpenFile } from '../storage/files.js'
 import { lockFolder } from './folder-lock.js';
 import { findSystemCode } from '../transport/transport-errors.js';
 import { fileMode, folderMode } from './private-folder.js';
+import { fromDiskName, repeatWhileBlocked, toDiskPath } from './windows-files.js';
 
 /** A data folder on a real disk. */
 export class NodeFiles implements Files {
@@ -28,7 +29,7 @@ export class NodeFiles implements Files {
       const entries = await readdir(path, { withFileTypes: true }).catch(ignoreMissing);
       return Promise.all(
         (entries ?? []).map(async (entry) => ({
-          name: entry.name,
+          name: fromDiskName(entry.name),
           // A file that is removed meanwhile has no bytes either.
           bytes: entry.isFile() ? ((await stat(join(path, entry.name)).catch(ignoreMissing))?.size ?? 0) : 0,
         })),
@@ -47,7 +48,7 @@ export class NodeFiles implements Files {
   }
 
   rename(from: string, to: string): Promise<void> {
-    return attempt(from, () => rename(this.#path(from), this.#path(to)));
+    return attempt(from, () => repeatWhileBlocked(() => rename(this.#path(from), this.#path(to))));
   }
 
   remove(path: string): Promise<void> {
@@ -81,7 +82,7 @@ export class NodeFiles implements Files {
   }
 
   #path(path: string): string {
-    return path === '' ? this.#root : join(this.#root, path);
+    return path === '' ? this.#root : toDiskPath(this.#root, path);
   }
 }
 

@@ -4,6 +4,7 @@ import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { NodeFiles } from '../../../src/io/nodejs/node-files.js';
 import { makeFolder } from '../storage/real-folder.js';
+import { asOnSystem } from './other-system.js';
 
 describe('the lock of a data folder', () => {
   it('names the process that has the folder, and leaves nothing behind', async () => {
@@ -50,19 +51,25 @@ describe('the lock of a data folder', () => {
     }
   });
 
-  it('works in a folder whose path is too long for a socket', async function long() {
-    if (process.platform !== 'linux') this.skip();
-    const { path, remove } = makeFolder();
-    const deep = join(path, 'd'.repeat(120));
-    mkdirSync(deep);
-    try {
-      const unlock = await new NodeFiles(deep).lock();
-      await assert.rejects(new NodeFiles(deep).lock(), { code: 'in-use' });
-      await unlock();
-    } finally {
-      remove();
-    }
-  });
+  for (const system of ['linux', 'darwin'] as const) {
+    it(`works in a folder whose path is too long for a socket, as on ${system}`, async function long() {
+      if (process.platform !== 'linux' && process.platform !== system) this.skip();
+      const { path, remove } = makeFolder();
+      const deep = join(path, 'd'.repeat(120));
+      mkdirSync(deep);
+      writeFileSync(join(deep, 'kept'), '');
+      try {
+        await asOnSystem(system, async () => {
+          const unlock = await new NodeFiles(deep).lock();
+          await assert.rejects(new NodeFiles(deep).lock(), { code: 'in-use' });
+          await unlock();
+        });
+        assert.deepEqual(readdirSync(deep), ['kept']);
+      } finally {
+        remove();
+      }
+    });
+  }
 
   it('says why a folder cannot be used', async () => {
     const { path, remove } = makeFolder();
