@@ -2,6 +2,11 @@ import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
+import { readMetrics } from '../../scripts/monitoring.js';
+import { bytesToText } from '../../src/core/text.js';
+import { mergeMetricLines, readMetricLines } from '../../src/io/metrics/metrics-page.js';
+import { ProcessMetrics } from '../../src/io/metrics/process-metrics.js';
+import { NodeClock } from '../../src/io/nodejs/node-clock.js';
 import { RealBrokers } from '../integration/real-brokers.js';
 import { skipWithout } from './needs.js';
 
@@ -24,6 +29,43 @@ describe('the files for a deployment, read by their own tools', () => {
     }));
     const file = real.file('panels.yaml', JSON.stringify({ groups: [{ name: 'panels', rules }] }));
     assert.match(run('promtool', 'check', 'rules', file), /SUCCESS: \d{2,} rules/);
+  });
+
+  it('Prometheus accepts the alert rules', function rules() {
+    skipWithout(this, ['promtool', '--version']);
+    assert.match(
+      run('promtool', 'check', 'rules', '--lint-fatal', 'deploy/prometheus-alerts.yaml'),
+      /SUCCESS: \d{2,} rules/,
+    );
+  });
+
+  it('Prometheus objects to no metric but the released ones in milliseconds', async function names() {
+    skipWithout(this, ['promtool', '--version']);
+    const [clock, metrics] = [new NodeClock(), new ProcessMetrics()];
+    await real.start({}, { metrics });
+    const live = bytesToText(
+      await mergeMetricLines(clock, await readMetricLines({ clock, metrics }, { processes: 1 })),
+    );
+    assert.match(live, /^scalebus_mqtt_clients\b/m);
+    // The features that this node does not run are checked by their names in the reference.
+    const others = readMetrics(readFileSync('docs/reference/metrics.md', 'utf8'))
+      .filter(({ name }) => !live.includes(`# TYPE ${name} `))
+      .map(
+        ({ name }) => `# HELP ${name} x\n# TYPE ${name} ${name.endsWith('_total') ? 'counter' : 'gauge'}\n${name} 0\n`,
+      );
+    const input = live + others.join('');
+    const { stdout, stderr } = spawnSync('promtool', ['check', 'metrics'], { input, encoding: 'utf8' });
+    const released = [
+      'consumer_oldest_ms',
+      'edge_hub_away_ms',
+      'edge_oldest_ms',
+      'process_busy_ms_total',
+      'process_cpu_ms_total',
+    ];
+    assert.deepEqual(
+      (stdout + stderr).trim().split('\n'),
+      released.map((name) => `scalebus_${name} metric names should not contain abbreviated units`),
+    );
   });
 
   it('Prometheus raises the alerts for a lost node and lost events, and no others', function alerts() {
