@@ -28,7 +28,7 @@ async function edge(rig: Rig, node: MeasuredNode): Promise<void> {
   await hall.start();
   const values = {
     '450,000 empty objects': () => rig.list(450_000, () => ({})),
-    '140,000 readings': () => rig.list(140_000, (at) => ({ at, id: 'b1', value: 1.5 })),
+    '135,000 readings': () => rig.list(135_000, (at) => ({ at, id: 'b1', value: 1.5 })),
     '2,000,000 numbers': () => rig.list(2_000_000, (at) => at + 0.5),
     'an object of 150,000 fields': () => Object.fromEntries(rig.list(150_000, (at) => [`field${at}`, at])),
     'a Map of 300,000 entries': () => new Map(rig.list(300_000, (at) => [`key${at}`, at])),
@@ -52,12 +52,12 @@ async function yaml(rig: Rig, node: MeasuredNode): Promise<void> {
   const config = (name: string, value: string): object => ({ text: `kind: config\nname: ${name}\nvalue:${value}\n` });
   const apply = (name: string, value: string, status?: number) => () =>
     askApi(node, 'resources/apply', config(name, value), status);
-  const fields = rig.list(36_000, (at) => `\n  f${at}: ${at}`).join('');
-  await rig.measure('apply a map of 36,000 fields', apply('map', `\n  password: open sesame${fields}`));
+  const fields = rig.list(32_000, (at) => `\n  f${at}: ${at}`).join('');
+  await rig.measure('apply a map of 32,000 fields', apply('map', `\n  password: open sesame${fields}`));
   await rig.measure('apply it again with !hidden', apply('map', `\n  password: !hidden secret${fields}0`));
-  await rig.measure('apply a list of 70,000 numbers', apply('list', ` [${rig.list(70_000, (at) => at).join(',')}]`));
-  const rows = JSON.stringify(rig.list(14_000, (at) => ({ at, id: 'b1' })));
-  await rig.measure('diff with 14,000 objects', () => askApi(node, 'resources/diff', config('list', ` ${rows}`)));
+  await rig.measure('apply a list of 64,000 numbers', apply('list', ` [${rig.list(64_000, (at) => at).join(',')}]`));
+  const objects = JSON.stringify(rig.list(12_000, (at) => ({ at, id: 'b1' })));
+  await rig.measure('diff with 12,000 objects', () => askApi(node, 'resources/diff', config('list', ` ${objects}`)));
   const aliases = `\n  a: &a []\n  b: &b [${rig.list(9000, () => '*a').join(',')}]\n  c: *b`;
   await rig.measure('apply 9,000 aliases', apply('aliases', aliases));
   await rig.measure('apply a text of 1 MB', apply('text', ` "${rig.list(1000, () => 'a'.repeat(1000)).join('')}"`));
@@ -154,8 +154,9 @@ async function templates(rig: Rig, node: MeasuredNode): Promise<void> {
   for (const [id, body] of Object.entries(bodies)) {
     await rig.measure(`first runs of ${id}`, async () => {
       await announce(id, 'plain', '{{ value }}');
-      for (const at of [1, 2, 3, 4])
+      for (const at of [1, 2, 3, 4]) {
         await announce(id, `e${at}`, `{% for a in range(999) %}${body.repeat(at)}{% endfor %}`);
+}
       await report(id);
     });
   }

@@ -65,12 +65,13 @@ export class Rig {
     await run();
     const allMs = Math.round(performance.now() - start);
     let turnMs = 0;
-    for (let round = 0, last = Infinity; last > 6 && round < 20; round += 1) {
+    for (let round = 0, last = Infinity; last > 15 && round < 10; round += 1) {
       await pause(300);
       last = await this.#takeTurnMs();
       turnMs = Math.max(turnMs, last);
     }
     this.rows.push({ name, turnMs: Math.round(turnMs), allMs });
+    console.error(`${name}: ${Math.round(turnMs)} ms`);
   }
 
   async stop(): Promise<void> {

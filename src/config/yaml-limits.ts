@@ -31,19 +31,20 @@ export function* parseWithin(
   limits: YamlLimits | undefined,
   refuse: RefuseExcess,
 ): Generator<CST.Token | undefined> {
-  const { tokensMax = Infinity, lengthMax = Infinity, marksMax = Infinity } = limits ?? {};
+  const { tokensMax, lengthMax, marksMax } = limits ?? noLimits;
+  // The stack also has the document, and the value that is being read.
+  const stackMax = limits === undefined ? Infinity : depthMax + 2;
   const isFull = countSteps(stepsPerSlice);
   let [start, tokens, marks] = [0, 0, 0];
   let isText = false;
   for (const token of new Lexer().lex(text)) {
     const { offset } = parser;
     tokens += weigh(token, isText);
-    if (!isText && (token.startsWith('*') || token.startsWith('!'))) marks += 1;
+    if (!isText && isMark(token)) marks += 1;
     if (offset + token.length - start > lengthMax) refuse(offset, `${lengthMax} characters`);
     if (tokens > tokensMax) refuse(offset, `${tokensMax} tokens (names, values, signs and line ends)`);
     if (marks > marksMax) refuse(offset, `${marksMax} aliases and tags`);
-    // The stack also has the document, and the value that is being read.
-    if (limits !== undefined && parser.stack.length > depthMax + 2) refuse(offset, `${depthMax} levels`);
+    if (parser.stack.length > stackMax) refuse(offset, `${depthMax} levels`);
     isText = !isText && token === textMark;
     for (const done of parser.next(token)) {
       if (done.type === 'document') [start, tokens, marks] = [offset, 0, 0];
@@ -52,6 +53,12 @@ export function* parseWithin(
     if (isFull(1 + token.length / 64)) yield;
   }
   yield* parser.end();
+}
+
+const noLimits: YamlLimits = { tokensMax: Infinity, lengthMax: Infinity, marksMax: Infinity };
+
+function isMark(token: string): boolean {
+  return token.startsWith('*') || token.startsWith('!');
 }
 
 /** The lexer puts it before each text without quotes. */
@@ -83,7 +90,7 @@ export function* checkAliases(
   function* measure(node: unknown): Sliced<Size> {
     if (isFull()) yield;
     if (isAlias(node)) return anchors.get(node.source) ?? { nodes: 1, length: 0, depth: 0 };
-    const size = { nodes: 1, length: isScalar(node) ? (node.source?.length ?? 0) : 0, depth: 0 };
+    const size = { nodes: 1, length: lengthOf(node), depth: 0 };
     if (isNode(node) && node.anchor !== undefined) anchors.set(node.anchor, size);
     if (!isCollection(node)) return size;
     const offset = node.range?.[0] ?? 0;
@@ -99,6 +106,10 @@ export function* checkAliases(
     return size;
   }
   yield* measure(contents);
+}
+
+function lengthOf(node: unknown): number {
+  return isScalar(node) ? (node.source?.length ?? 0) : 0;
 }
 
 function* partsOf(items: readonly unknown[]): Generator {

@@ -1,4 +1,5 @@
 import { Composer, type CST, type Document, isCollection, isNode, isPair, type YAMLError } from 'yaml';
+import { must } from '../core/assert.js';
 import type { Sliced } from '../core/time/slices.js';
 
 type Collection = CST.BlockMap | CST.BlockSequence | CST.FlowCollection;
@@ -52,13 +53,12 @@ export class YamlPieces {
     const items: readonly Item[] = token.items;
     const nodes: unknown[] = [];
     let [from, weight, end] = [0, 0, token.offset];
-    for (const [index, { start, key, sep, value }] of items.entries()) {
-      weight += 1 + start.length + (sep?.length ?? 0);
+    for (const [index, item] of items.entries()) {
+      const { start, key, value } = item;
+      weight += weigh(item);
       if (isCollectionToken(key)) weight += yield* this.#cutIn(key, start, isCut);
-      if (isCollectionToken(value)) weight += yield* this.#cutIn(value, sep ?? start, isCut);
-      // A comment or a comma at the end of a collection stays there.
-      const isTrailer = index === items.length - 1 && (key ?? sep ?? value) === undefined;
-      if (weight < pieceWeight || !isCut || isTrailer) continue;
+      if (isCollectionToken(value)) weight += yield* this.#cutIn(value, marksOfValue(item), isCut);
+      if (weight < pieceWeight || !isCut || isTrailer(items, index)) continue;
       nodes.push(...this.#compose(token, items.slice(from, index + 1), from === 0 ? undefined : end));
       [from, weight, end] = [index + 1, 0, endOf(nodes.at(-1)) ?? end];
       yield;
@@ -80,18 +80,21 @@ export class YamlPieces {
       all.push({ ...emptyItem(token, offset), start: [{ type: 'comma', offset, indent, source: ',' }] });
       piece.end = [{ type: isMap ? 'flow-map-end' : 'flow-seq-end', offset, indent, source: isMap ? '}' : ']' }];
     }
-    const { yaml, tags } = this.#findDirectives();
-    const composer = new Composer({ ...this.#options, version: yaml.version });
-    Object.assign(composer.streamInfo().directives.tags, tags);
-    const [tree] = composer.compose([
-      { type: 'document', offset, start: [], value: Object.assign(piece, { items: all }) },
-    ]);
-    if (this.#errors.length < errorsMax) this.#errors.push(...(tree?.errors ?? []));
-    if (this.#warnings.length < errorsMax) this.#warnings.push(...(tree?.warnings ?? []));
-    const made: readonly unknown[] = isCollection(tree?.contents) ? tree.contents.items : [];
+    const made = this.#toNodes(Object.assign(piece, { items: all }));
     const nodes = made.slice(end === undefined ? 0 : 1, piece.type === 'flow-collection' ? -1 : undefined);
     if (this.#cut.size > 0) for (const node of nodes) this.#graftIn(node);
     return nodes;
+  }
+
+  #toNodes(value: Collection): readonly unknown[] {
+    const { yaml, tags } = this.#findDirectives();
+    const composer = new Composer({ ...this.#options, version: yaml.version });
+    Object.assign(composer.streamInfo().directives.tags, tags);
+    const [first] = composer.compose([{ type: 'document', offset: value.offset, start: [], value }]);
+    const { errors, warnings, contents } = must(first, 'a document');
+    if (this.#errors.length < errorsMax) this.#errors.push(...errors);
+    if (this.#warnings.length < errorsMax) this.#warnings.push(...warnings);
+    return isCollection(contents) ? contents.items : [];
   }
 
   #graftIn(node: unknown): void {
@@ -113,6 +116,20 @@ export class YamlPieces {
   #findDirectives(): ReturnType<Composer['streamInfo']>['directives'] {
     return (this.#directives ??= this.#composer.streamInfo().directives);
   }
+}
+
+function weigh({ start, sep = [] }: Item): number {
+  return 1 + start.length + sep.length;
+}
+
+function marksOfValue({ start, sep = start }: Item): readonly CST.SourceToken[] {
+  return sep;
+}
+
+/** A comment or a comma at the end of a collection stays there. */
+function isTrailer(items: readonly Item[], index: number): boolean {
+  const { key, sep, value } = items[index] ?? {};
+  return index === items.length - 1 && (key ?? sep ?? value) === undefined;
 }
 
 function isCollectionToken(token: CST.Token | null | undefined): token is Collection {

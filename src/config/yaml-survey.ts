@@ -38,12 +38,12 @@ export function* surveyYaml(tree: Document.Parsed): Sliced<YamlSurvey> {
   const seeLeaf = (node: unknown, isKey: boolean): void => {
     if (isAlias(node)) {
       const target = anchors.get(node.source);
-      if (target === undefined || around.has(target)) lost.push(node.range?.[0] ?? 0);
+      if (target === undefined || around.has(target)) lost.push(startOf(node));
       tie(node, target);
     } else if (isScalar(node)) {
-      const { type, source, tag, anchor, range } = node;
+      const { type, source, tag, anchor } = node;
       if (anchor !== undefined) anchors.set(anchor, node);
-      if (type === 'PLAIN' && source === '' && (tag ?? anchor) !== undefined) lost.push(range?.[0] ?? 0);
+      if (type === 'PLAIN' && source === '' && (tag ?? anchor) !== undefined) lost.push(startOf(node));
       if (tag === '!file') files.push(node);
       if (!isKey) values.push(node);
     }
@@ -54,7 +54,7 @@ export function* surveyYaml(tree: Document.Parsed): Sliced<YamlSurvey> {
     const keys = isMap(node) ? new Set<unknown>() : undefined;
     for (const item of node.items) {
       const [key, value] = isPair(item) ? [item.key, item.value] : [undefined, item];
-      if (isScalar(key) && keys?.has(key.value) === true) repeated.push(key.range?.[0] ?? 0);
+      if (isScalar(key) && keys?.has(key.value) === true) repeated.push(startOf(key));
       if (isScalar(key)) keys?.add(key.value);
       if (isCollection(key)) yield* walk(key);
       else seeLeaf(key, true);
@@ -78,4 +78,8 @@ function tie(alias: Alias, target: Target | undefined): void {
   const aliasResolveCache = target === undefined ? [] : [target];
   alias.resolve = (tree, context) =>
     context === undefined ? target : Alias.prototype.resolve.call(alias, tree, { ...context, aliasResolveCache });
+}
+
+function startOf({ range }: Alias | Scalar): number {
+  return range?.[0] ?? 0;
 }

@@ -111,8 +111,9 @@ function* collect(steps: Iterable<YamlDocument | undefined>): Sliced<YamlDocumen
   const documents: YamlDocument[] = [];
   for (const step of steps) {
     if (step === undefined) yield;
-    else if (documents.push(step) > documentsMax)
+    else if (documents.push(step) > documentsMax) {
       throw new ClusterError('too-large', `the text has more than ${documentsMax} documents`);
+}
   }
   return documents;
 }

@@ -48,7 +48,7 @@ describe('YAML that is parsed in slices', function () {
     const items = fc.array(fc.jsonValue({ maxDepth: 2 }), { minLength: 1, maxLength: 5 });
     const property = fc.property(items, styles, signs, fc.nat(), (some, collectionStyle, sign, place) => {
       const list = Array.from({ length: 1100 }, (_, at) => some[at % some.length]);
-      const text = stringify({ list, map: { ...list.slice(400) } }, { collectionStyle, aliasDuplicateObjects: false });
+      const text = stringify({ list, map: Object.fromEntries(list.slice(400).entries()) }, { collectionStyle, aliasDuplicateObjects: false });
       compare(text.slice(0, place % text.length) + sign + text.slice(place % text.length));
     });
     fc.assert(property, runs);
@@ -57,7 +57,7 @@ describe('YAML that is parsed in slices', function () {
   it('finds a mistake and a repeated key in an early piece, at their places', () => {
     for (const wrong of ['k0: 1\n', ' a: b: c\n', 'a: [1,,2]\n']) {
       const text = many(2000, (at) => (at === 700 ? wrong : `k${at}: 1\n`));
-      const [sliced] = [...parseYamlInSlices(text)].filter((step) => step !== undefined);
+      const sliced = [...parseYamlInSlices(text)].find((step) => step !== undefined);
       const [whole] = parseYaml(text);
       assert.notEqual(sliced?.findFault(), undefined);
       assert.deepEqual(sliced?.findFault(), whole?.findFault());

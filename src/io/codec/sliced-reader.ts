@@ -24,6 +24,9 @@ const { utf8Slice } = Buffer.prototype;
 /** The next value has parts, or is a long text. */
 const nested = Symbol('nested');
 
+/** The extensions for the definition of a record and for a set. */
+const nestedTypes: ReadonlySet<number> = new Set([0x72, 0x73]);
+
 /** The error for a value whose objects would take too much of the heap. */
 export function tooManyParts(heapBytesMax: number): ClusterError {
   const text = `the parts of a value would take more than ${heapBytesMax} bytes of memory; send it in parts`;
@@ -93,13 +96,18 @@ export class SlicedReader {
     if (token === 0xd1) return this.#view.getInt16(this.#skip(2));
     if (token === 0xd2) return this.#view.getInt32(this.#skip(4));
     if (token >= 0xd9) return this.#shortText(this.#unsigned(token - 0xd8));
+    return this.#rare(token, start);
+  }
+
+  /** Finds the end of bytes, an extension or a rare number, and lets msgpackr read it. */
+  #rare(token: number, start: number): unknown {
     if (token >= 0xc4 && token <= 0xc6) {
       this.#charge(builtInCost);
       this.#skip(this.#unsigned(1 << (token - 0xc4)));
     } else if (token >= 0xd4 || (token >= 0xc7 && token <= 0xc9)) {
       const length = token >= 0xd4 ? 1 << (token - 0xd4) : this.#unsigned(1 << (token - 0xc7));
       const type = this.#unsigned(1);
-      if (token === 0xd4 && (type === 0x72 || type === 0x73)) return nested;
+      if (token === 0xd4 && nestedTypes.has(type)) return nested;
       if (type !== 0) this.#charge(builtInCost);
       // A long integer takes more time than bytes of its length.
       if (type === 0x42) this.#steps += length;

@@ -92,10 +92,14 @@ async function readSource(
       if (first !== undefined) throw invalid(`name: ${resource.id} is also at ${first.file}:${first.line}`);
       drafts.set(resource.id, { resource, file, line });
     } catch (error) {
-      const found = await (reading.withYaml?.(source, () => locateError(source, error)) ?? locateError(source, error));
+      const found = await locate(source, error, reading);
       faults.push(...placeFaults({ file, line }, found));
     }
   }
+}
+
+async function locate(source: string, error: unknown, { withYaml }: Reading): Promise<readonly DocumentFault[]> {
+  return withYaml?.(source, () => locateError(source, error)) ?? locateError(source, error);
 }
 
 const hints: Readonly<Record<string, string>> = {

@@ -67,12 +67,8 @@ describe('decoding in slices', function () {
       for (const { bytes, inSlices, atOnce } of send(value)) {
         for (const damaged of [bytes.with(place % bytes.length, byte), bytes.subarray(0, place % bytes.length)]) {
           const outcome = attempt(() => finishNow(inSlices(damaged)));
-          if (typeof outcome === 'string') assert.equal(outcome, 'invalid-value');
-          else
-            assert.notEqual(
-              attempt(() => atOnce(damaged)),
-              'invalid-value',
-            );
+          const whole = attempt(() => atOnce(damaged));
+          assert.ok(outcome === 'invalid-value' || (outcome instanceof Uint8Array && whole instanceof Uint8Array));
         }
       }
     });

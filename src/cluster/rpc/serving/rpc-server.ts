@@ -130,18 +130,23 @@ export class RpcServer {
     if (method instanceof ClusterError) return this.#refuse(stream, method);
     const codec = method.raw ? this.#rawCodec : foreign === undefined ? this.#codecOf(stream.link) : foreign.codec;
     if (codec === undefined) return this.#refuse(stream, this.#unknownType(foreign?.dataType));
+    return this.#begin(incoming, method, request, codec);
+  }
+
+  #begin({ stream, payload }: IncomingStream, method: ServedMethod, request: CallHead, codec: Codec): StreamSink {
+    // A channel whose request has no data begins without an item.
+    const hasInput = method.kind !== 'channel' || payload.dataLength > 0;
     const { account } = stream.link.peer;
     if (account !== undefined && codec instanceof LinkCodec) {
       const port = new StreamPort(stream, codec, this.#deps.origin);
       port.call = new ServedCall(this.#deps.shared, method, request, port);
       const sink = new AccountSink(port, port.call, (taker) => this.#longInputs.open(account, codec, taker));
-      sink.start(kind !== 'channel' || payload.dataLength > 0 ? payload : undefined);
+      sink.start(hasInput ? payload : undefined);
       return sink;
     }
     let input: unknown;
     try {
-      // A channel whose request has no data begins without an item.
-      if (kind !== 'channel' || payload.dataLength > 0) input = decodeData(codec, payload);
+      if (hasInput) input = decodeData(codec, payload);
     } catch (error) {
       return this.#refuse(stream, ClusterError.from(error, 'invalid-value'));
     }
