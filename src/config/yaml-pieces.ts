@@ -1,4 +1,14 @@
-import { Composer, type CST, type Document, isCollection, isNode, isPair, type YAMLError } from 'yaml';
+import {
+  Composer,
+  CST,
+  type Document,
+  isCollection,
+  isNode,
+  isPair,
+  isScalar,
+  type YAMLError,
+  YAMLParseError,
+} from 'yaml';
 import { must } from '../core/assert.js';
 import type { Sliced } from '../core/time/slices.js';
 
@@ -8,6 +18,8 @@ type ComposerOptions = ConstructorParameters<typeof Composer>[0];
 
 /** Names, values and comments of one piece, which takes some milliseconds. */
 const pieceWeight = 2000;
+/** The composer reads a text in double quotes character by character. */
+const textPieceLength = 32_768;
 /** Nobody reads more, and each one has a stack trace. */
 const errorsMax = 1000;
 /** The composer rebuilds the items of these, so it must see all of them. */
@@ -23,6 +35,8 @@ export class YamlPieces {
   readonly #onWhole: (offset: number) => void;
   /** The nodes that were cut out, by the start of their collection and the end of its empty item. */
   readonly #cut = new Map<string, readonly unknown[]>();
+  /** The long texts that were taken out, by their offsets. */
+  readonly #texts = new Map<number, string>();
   readonly #errors: YAMLError[] = [];
   readonly #warnings: YAMLError[] = [];
   #directives: ReturnType<Composer['streamInfo']>['directives'] | undefined;
@@ -36,14 +50,45 @@ export class YamlPieces {
 
   /** Takes the large collections out of a document, before the composer gets it. */
   *cut({ start, value }: CST.Document): Sliced<void> {
-    if (isCollectionToken(value)) yield* this.#cutIn(value, start, true);
+    if (isLarge(value)) yield* this.#cutPart(value, start, true);
   }
 
   /** Completes what the composer has made of the rest. */
   graft(tree: Document.Parsed): void {
-    if (this.#cut.size > 0) this.#graftIn(tree.contents);
+    if (this.#cut.size + this.#texts.size > 0) this.#graftIn(tree.contents);
     if (this.#errors.length > 0) tree.errors = [...this.#errors, ...tree.errors].toSorted(byOffset);
     if (this.#warnings.length > 0) tree.warnings = [...this.#warnings, ...tree.warnings].toSorted(byOffset);
+  }
+
+  *#cutPart(token: Collection | CST.FlowScalar, marks: readonly CST.SourceToken[], mayCut: boolean): Sliced<number> {
+    if ('items' in token) return yield* this.#cutIn(token, marks, mayCut);
+    // A tag decides what the text means.
+    if (!marks.some(({ type }) => type === 'tag')) yield* this.#cutText(token);
+    return 0;
+  }
+
+  /** Leaves a text of the same length in single quotes, which is read at once. */
+  *#cutText(token: CST.FlowScalar): Sliced<void> {
+    const { source, offset, indent } = token;
+    const parts: string[] = [];
+    // A piece ends neither in an escape nor in white space, which may be folded.
+    const ending = /[^\\]{9}[^\s\\"]/g;
+    const onError = (at: number, code: YAMLError['code'], message: string): void => {
+      if (this.#errors.length < errorsMax) this.#errors.push(new YAMLParseError([at, at + 1], code, message));
+    };
+    for (let start = 1; start < source.length;) {
+      ending.lastIndex = start + textPieceLength;
+      const end = ending.test(source) ? ending.lastIndex : source.length;
+      const piece = `"${source.slice(start, end)}${end < source.length ? '"' : ''}`;
+      const part = { type: 'double-quoted-scalar', offset: offset + start - 1, indent, source: piece } as const;
+      const { value } = CST.resolveAsScalar(part, true, onError);
+      // The composer gives a chain of single characters, which takes 32 bytes for each. Reading it makes it one text.
+      parts.push(value.split('\n').join('\n'));
+      start = end;
+      yield;
+    }
+    this.#texts.set(offset, parts.join(''));
+    Object.assign(token, { type: 'single-quoted-scalar', source: `'${'x'.repeat(source.length - 2)}'` });
   }
 
   /** Returns the weight of what is left. `marks` stand before the collection. */
@@ -56,8 +101,8 @@ export class YamlPieces {
     for (const [index, item] of items.entries()) {
       const { start, key, value } = item;
       weight += weigh(item);
-      if (isCollectionToken(key)) weight += yield* this.#cutIn(key, start, isCut);
-      if (isCollectionToken(value)) weight += yield* this.#cutIn(value, marksOfValue(item), isCut);
+      if (isLarge(key)) weight += yield* this.#cutPart(key, start, isCut);
+      if (isLarge(value)) weight += yield* this.#cutPart(value, marksOfValue(item), isCut);
       if (weight < pieceWeight || !isCut || isTrailer(items, index)) continue;
       nodes.push(...this.#compose(token, items.slice(from, index + 1), from === 0 ? undefined : end));
       [from, weight, end] = [index + 1, 0, endOf(nodes.at(-1)) ?? end];
@@ -82,7 +127,7 @@ export class YamlPieces {
     }
     const made = this.#toNodes(Object.assign(piece, { items: all }));
     const nodes = made.slice(end === undefined ? 0 : 1, piece.type === 'flow-collection' ? -1 : undefined);
-    if (this.#cut.size > 0) for (const node of nodes) this.#graftIn(node);
+    if (this.#cut.size + this.#texts.size > 0) for (const node of nodes) this.#graftIn(node);
     return nodes;
   }
 
@@ -98,6 +143,12 @@ export class YamlPieces {
   }
 
   #graftIn(node: unknown): void {
+    const text = isScalar(node) && node.type === 'QUOTE_SINGLE' ? this.#texts.get(node.range?.[0] ?? -1) : undefined;
+    if (isScalar(node) && text !== undefined) Object.assign(node, { type: 'QUOTE_DOUBLE', value: text, source: text });
+    else this.#graftItems(node);
+  }
+
+  #graftItems(node: unknown): void {
     if (isPair(node)) for (const part of [node.key, node.value]) this.#graftIn(part);
     if (!isCollection(node)) return;
     for (const item of node.items) this.#graftIn(item);
@@ -132,7 +183,9 @@ function isTrailer(items: readonly Item[], index: number): boolean {
   return index === items.length - 1 && (key ?? sep ?? value) === undefined;
 }
 
-function isCollectionToken(token: CST.Token | null | undefined): token is Collection {
+/** It may take long to compose. */
+function isLarge(token: CST.Token | null | undefined): token is Collection | CST.FlowScalar {
+  if (token?.type === 'double-quoted-scalar') return token.source.length > textPieceLength;
   return token?.type === 'block-map' || token?.type === 'block-seq' || token?.type === 'flow-collection';
 }
 

@@ -33,6 +33,7 @@ describe('YAML that is parsed in slices', function () {
     'lists and maps in brackets': `{a: [${many(1500, (at) => `${at}, # c\n `)}], ${many(900, (at) => `k${at}: ,`)}}`,
     'a list that ends with a piece': `[${many(1000, () => '1,')}1]\n---\n[${many(1001, () => '1,')}]`,
     'a document with directives': `%YAML 1.1\n%TAG !s! tag:yaml.org,2002:\n---\n${many(800, () => '- yes\n- !s!str 1\n')}`,
+    'a long text with escapes': `a: "${many(4000, (at) => `word ${at} of it \\u00e4\\"${at % 3 === 0 ? ' \n\n  ' : ''}`)}" # c\nb: 1`,
     'a set': `a: !!set\n${many(900, (at) => `  ? k${at}\n`)}`,
   };
   for (const [name, text] of Object.entries(texts)) {
@@ -48,7 +49,10 @@ describe('YAML that is parsed in slices', function () {
     const items = fc.array(fc.jsonValue({ maxDepth: 2 }), { minLength: 1, maxLength: 5 });
     const property = fc.property(items, styles, signs, fc.nat(), (some, collectionStyle, sign, place) => {
       const list = Array.from({ length: 1100 }, (_, at) => some[at % some.length]);
-      const text = stringify({ list, map: Object.fromEntries(list.slice(400).entries()) }, { collectionStyle, aliasDuplicateObjects: false });
+      const text = stringify(
+        { list, map: Object.fromEntries(list.slice(400).entries()) },
+        { collectionStyle, aliasDuplicateObjects: false },
+      );
       compare(text.slice(0, place % text.length) + sign + text.slice(place % text.length));
     });
     fc.assert(property, runs);

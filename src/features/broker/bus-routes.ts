@@ -1,6 +1,7 @@
 import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
 import { BoundedMap } from '../../core/collections/bounded-map.js';
 import { ClusterError } from '../../core/errors.js';
+import { countSteps, type Sliced, SliceQueue } from '../../core/time/slices.js';
 import type { Message } from '../../io/mqtt/machine/message.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import { Router } from './machine/router.js';
@@ -47,6 +48,9 @@ export class BusRoutes {
   readonly #deps: BusRoutesDeps;
   readonly #router = new Router();
   readonly #interest: Interest;
+  /** One queue adds and removes the filters of large sessions, so those of ended sessions cannot pile up. */
+  readonly #slices: SliceQueue;
+  #isStopped = false;
   /** The ids of the last messages of jobs. */
   readonly #ids = new BoundedMap<string, true>(idsMax);
   /** MQTT topics by bus topic. The router finds the same string again without hashing it. */
@@ -63,6 +67,7 @@ export class BusRoutes {
 
   constructor(deps: BusRoutesDeps) {
     this.#deps = deps;
+    this.#slices = new SliceQueue(deps.clock);
     this.#interest = new Interest(deps, (event) => this.#onEvent(event));
   }
 
@@ -146,6 +151,36 @@ export class BusRoutes {
     return end;
   }
 
+  /** Like `prepare`, for a session with many filters. It calls `add` for some of them in each turn. An early end leaves out the rest. */
+  resume<Item extends { readonly filter: string }>(items: readonly Item[], add: (item: Item) => void, use: () => void): () => void {
+    let endWait: (() => void) | undefined;
+    const drop = this.#slices.add(
+      visitFilters(items, add, () => {
+        // Each question to the other nodes is about all filters so far.
+        endWait = this.prepare(items.slice(0, 1).map(({ filter }) => filter), use);
+      }),
+    );
+    return () => {
+      drop();
+      (endWait ?? use)();
+    };
+  }
+
+  /** Ends all subscriptions of a session with many filters. It gets no more messages, and its filters are removed in the next turns. */
+  unsubscribeAll(session: ClientSession): void {
+    this.#slices.add(this.#forget(this.#router.retire(session)));
+  }
+
+  *#forget(filters: Iterable<string>): Sliced<void> {
+    const isFull = countSteps(sliceSteps);
+    for (const filter of filters) {
+      if (this.#isStopped) return;
+      this.#deps.onFilter(filter, -1);
+      this.#interest.delete(filter);
+      if (isFull(stepsOf(filter))) yield;
+    }
+  }
+
   unsubscribe(session: ClientSession, filter: string): void {
     this.#router.delete(session, filter);
     this.#deps.onFilter(filter, -1);
@@ -153,6 +188,7 @@ export class BusRoutes {
   }
 
   stop(): void {
+    this.#isStopped = true;
     this.#interest.stop();
     this.#intake?.stop();
   }
@@ -262,6 +298,24 @@ export class BusRoutes {
     this.#ids.set(id, true);
     return false;
   }
+}
+
+/** A session with more filters is resumed and ended in slices. */
+export const fewFiltersMax = 200;
+const sliceSteps = 10 * fewFiltersMax;
+
+/** A long filter may have many levels. */
+function stepsOf(filter: string): number {
+  return 8 + filter.length / 16;
+}
+
+function* visitFilters<Item extends { readonly filter: string }>(items: readonly Item[], visit: (item: Item) => void, done: () => void): Sliced<void> {
+  const isFull = countSteps(sliceSteps);
+  for (const item of items) {
+    visit(item);
+    if (isFull(stepsOf(item.filter))) yield;
+  }
+  done();
 }
 
 const topicsMax = 10_000;

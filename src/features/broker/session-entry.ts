@@ -7,11 +7,11 @@ import { Session, type SessionKeeper, type Subscription } from './machine/sessio
 import type { Answer, OfConnection, OpenCommand } from './machine/slot/commands.js';
 import { countRelease, nameMessage } from './machine/slot/packet-uses.js';
 import { toEnvelope } from './machine/slot/slot-delayed.js';
-import type { DeliveryTerms, PacketUses } from './machine/slot/records.js';
+import type { DeliveryTerms, PacketUses, PlainSubscription } from './machine/slot/records.js';
 import type { BrokerCounters } from './broker-counters.js';
 import type { ClientReports } from './client-reports.js';
 import type { ResolvedBrokerLimits } from './options.js';
-import type { BusRoutes } from './bus-routes.js';
+import { type BusRoutes, fewFiltersMax } from './bus-routes.js';
 import type { ClientEvents } from './client-events.js';
 import type { BrokerCluster } from './cluster/broker-cluster.js';
 import type { Outcome } from './cluster/outcome.js';
@@ -78,9 +78,13 @@ export class SessionEntry implements OfConnection {
       ? this.#createRemote()
       : new Session(this.clientId, deps.keeper, deps.limits, client.holding);
     this.session.expiryMs = opening.expiryMs;
-    for (const subscription of opened.subscriptions) {
-      void this.#add({ ...subscription, mayRead: (topic, publisher) => client.mayRead(topic, publisher) });
-    }
+    for (const subscription of opened.subscriptions) this.restore(subscription);
+  }
+
+  /** Takes a subscription that the slot has already. */
+  restore(subscription: PlainSubscription): void {
+    const client = this.#client;
+    void this.#add({ ...subscription, mayRead: (topic, publisher) => client.mayRead(topic, publisher) });
   }
 
   get isStored(): boolean {
@@ -220,6 +224,7 @@ export class SessionEntry implements OfConnection {
     const { session } = this;
     this.#hasEnded = true;
     session.detach();
+    if (session.subscriptions.size > fewFiltersMax) this.#removeAll();
     for (const subscription of session.subscriptions.values()) this.#remove(subscription);
     if (session instanceof RemoteSession) return;
     for (const { shared = '', message } of session.takeShared(() => true)) {
@@ -266,6 +271,17 @@ export class SessionEntry implements OfConnection {
     if (!this.isStored) this.#deps.counters.subscriptions -= 1;
     this.#client.holding.add('filters', this.isStored ? 0 : -1, -findFilterCost(text));
     if (group === undefined) this.#deps.busRoutes.unsubscribe(this.session, filter);
+  }
+
+  #removeAll(): void {
+    const { subscriptions } = this.session;
+    const count = this.isStored ? 0 : subscriptions.size;
+    let cost = 0;
+    for (const text of subscriptions.keys()) cost += findFilterCost(text);
+    subscriptions.clear();
+    this.#deps.counters.subscriptions -= count;
+    this.#client.holding.add('filters', -count, -cost);
+    this.#deps.busRoutes.unsubscribeAll(this.session);
   }
 
   #store(subscription: Subscription): Promise<void> {

@@ -1,6 +1,7 @@
 import { heapCosts, type Payer } from '../../cluster/access/machine/quotas.js';
 import { throwRefusal, type Usage } from '../../cluster/access/usage.js';
 import { createMsgpackCodec } from '../../io/codec/msgpack-codec.js';
+import { findDecodedSize } from '../../io/codec/sliced-reader.js';
 
 /** The quotas of one edge at its hub. Its streams have none, because their records must arrive. */
 export interface EdgeQuotas {
@@ -13,6 +14,8 @@ export interface EdgeQuotas {
 /** The size of a message is that of its value as MessagePack, whatever the link has sent. */
 export function createEdgeQuotas(usage: Usage, payer: Payer): EdgeQuotas {
   const codec = payer.quotas.messageBytesMax === undefined ? undefined : createMsgpackCodec();
+  const sizeOf = (value: unknown): number =>
+    codec === undefined ? 0 : (findDecodedSize(value) ?? codec.encode(value).length);
   return {
     connect: () => {
       throwRefusal(usage.findRefusal(payer, 'connections'));
@@ -20,6 +23,6 @@ export function createEdgeQuotas(usage: Usage, payer: Payer): EdgeQuotas {
       holding.add('connections', 1, heapCosts.connection);
       return () => holding.close();
     },
-    takeMessage: (value) => throwRefusal(usage.takeMessage(payer, codec?.encode(value).length ?? 0)),
+    takeMessage: (value) => throwRefusal(usage.takeMessage(payer, sizeOf(value))),
   };
 }

@@ -27,6 +27,14 @@ const nested = Symbol('nested');
 /** The extensions for the definition of a record and for a set. */
 const nestedTypes: ReadonlySet<number> = new Set([0x72, 0x73]);
 
+const sizes = new WeakMap<object, number>();
+const notedBytesMin = 65_536;
+
+/** About the bytes of a large list or object that a reader has made, as MessagePack without records. Encoding it again would take long. */
+export function findDecodedSize(value: unknown): number | undefined {
+  return typeof value === 'object' && value !== null ? sizes.get(value) : undefined;
+}
+
 /** The error for a value whose objects would take too much of the heap. */
 export function tooManyParts(heapBytesMax: number): ClusterError {
   const text = `the parts of a value would take more than ${heapBytesMax} bytes of memory; send it in parts`;
@@ -47,6 +55,8 @@ export class SlicedReader {
   #end = 0;
   #steps = 0;
   #heapBytes = 0;
+  /** The bytes that records have saved so far. */
+  #savedBytes = 0;
 
   constructor(deps: SlicedReaderDeps, bytes: Uint8Array) {
     this.#deps = deps;
@@ -136,6 +146,7 @@ export class SlicedReader {
   }
 
   *#list(count: number, depth: number): Sliced<unknown[]> {
+    const from = this.#plainAt;
     this.#enter(count, depth);
     // A list that grows has room for 17 items, which is more than the limit of the heap counts.
     // oxlint-disable-next-line unicorn/no-new-array -- `Array.from` takes 50 times as long
@@ -145,10 +156,11 @@ export class SlicedReader {
       items[index] = leaf === nested ? yield* this.#nested(depth + 1) : leaf;
       if (this.#isSliceFull()) yield;
     }
-    return items;
+    return this.#note(items, from);
   }
 
   *#object(count: number, depth: number): Sliced<unknown> {
+    const from = this.#plainAt;
     this.#charge(objectCost + count * (count > fastFieldsMax ? builtInCost : fieldCost));
     if (count > 0 && depth >= dataDepthMax) throw refuse(tooDeep);
     const object: Record<string, unknown> = {};
@@ -158,22 +170,26 @@ export class SlicedReader {
       object[key] = leaf === nested ? yield* this.#nested(depth + 1) : leaf;
       if (this.#isSliceFull()) yield;
     }
-    return object;
+    return this.#note(object, from);
   }
 
   *#record(keys: readonly string[], depth: number): Sliced<unknown> {
+    const from = this.#plainAt;
+    this.#savedBytes += 2;
     this.#enter(keys.length, depth);
     const object: Record<string, unknown> = {};
     for (const key of keys) {
+      this.#savedBytes += 1 + key.length;
       const leaf = this.#leaf();
       object[key] = leaf === nested ? yield* this.#nested(depth + 1) : leaf;
       this.#steps += fieldSteps;
       if (this.#isSliceFull()) yield;
     }
-    return object;
+    return this.#note(object, from);
   }
 
   *#map(count: number, depth: number): Sliced<unknown> {
+    const from = this.#plainAt;
     this.#charge(builtInCost + count * fieldCost);
     const parts = yield* this.#list(count * 2, depth);
     const map = new Map<unknown, unknown>();
@@ -182,10 +198,11 @@ export class SlicedReader {
       this.#steps += fieldSteps;
       if (this.#isSliceFull()) yield;
     }
-    return map;
+    return this.#note(map, from);
   }
 
   *#set(depth: number): Sliced<unknown> {
+    const from = this.#plainAt;
     const [items] = yield* this.#list(1, depth);
     if (!Array.isArray(items)) throw refuse('a set has no list of items');
     const set = new Set<unknown>();
@@ -194,13 +211,14 @@ export class SlicedReader {
       this.#steps += fieldSteps;
       if (this.#isSliceFull()) yield;
     }
-    return set;
+    return this.#note(set, from);
   }
 
   /** A record that is defined in place: its keys, and the values of its first use. */
   *#define(id: number, depth: number): Sliced<unknown> {
     if (this.#form === plainByte) throw refuse('records are not allowed here');
     if (this.#form === sharedByte && id < sharedRecordsMax) throw refuse(`record ${id} belongs to the lane`);
+    const start = this.#at;
     const token = this.#unsigned(1);
     if (token !== 0xdc && (token < 0x90 || token >= 0xa0)) throw refuse('a record without keys');
     const keys: string[] = [];
@@ -210,6 +228,7 @@ export class SlicedReader {
       if (this.#isSliceFull()) yield;
     }
     this.#local.set(id, keys);
+    this.#savedBytes -= this.#at - start + 2;
     return yield* this.#record(keys, depth);
   }
 
@@ -229,6 +248,15 @@ export class SlicedReader {
     let at = Math.min(wanted, this.#at);
     while (at < Math.min(wanted + 3, this.#at) && (this.#view.getUint8(at) & 0xc0) === 0x80) at += 1;
     return at;
+  }
+
+  get #plainAt(): number {
+    return this.#at + this.#savedBytes;
+  }
+
+  #note<Value extends object>(value: Value, from: number): Value {
+    if (this.#plainAt - from >= notedBytesMin) sizes.set(value, this.#plainAt - from);
+    return value;
   }
 
   #findKeys(id: number): readonly string[] {

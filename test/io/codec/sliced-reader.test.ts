@@ -4,6 +4,7 @@ import { readField } from '../../../src/core/errors.js';
 import { must } from '../../../src/core/assert.js';
 import { finishNow } from '../../../src/core/time/slices.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
+import { findDecodedSize } from '../../../src/io/codec/sliced-reader.js';
 
 const runs = { seed: Number(process.env['FUZZ_SEED'] ?? 1), numRuns: Number(process.env['FUZZ_RUNS'] ?? 150) };
 const many = <Item>(length: number, make: (at: number) => Item): Item[] => Array.from({ length }, (_, at) => make(at));
@@ -73,6 +74,15 @@ describe('decoding in slices', function () {
       }
     });
     fc.assert(property, runs);
+  });
+
+  it('knows the size of a large value without records, whatever its form', () => {
+    const value = many(5000, (at) => ({ at, id: 'b1', value: 1.5 }));
+    for (const { bytes, inSlices } of send({ kind: 'event', value })) {
+      const size = findDecodedSize(readField(finishNow(inSlices(bytes)), 'value'));
+      // With records, the numbers from 64 to 127 take one more byte.
+      assert.ok(Math.abs(Number(size) - createMsgpackCodec().encode(value).length) <= 64);
+    }
   });
 
   const large = {

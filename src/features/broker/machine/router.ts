@@ -50,6 +50,21 @@ export class Router {
     this.#forget();
   }
 
+  /** From now on a session gets no messages. Each step of the result removes one of its filters from the tree. */
+  retire(session: ClientSession): Iterable<string> {
+    const own = this.#subscribers.get(session);
+    this.#subscribers.delete(session);
+    this.#forget();
+    return this.#remove(own ?? []);
+  }
+
+  *#remove(subscribers: Iterable<readonly [string, Subscriber]>): Generator<string> {
+    for (const [filter, subscriber] of subscribers) {
+      this.#tree.delete(filter, subscriber);
+      yield filter;
+    }
+  }
+
   /** Gives a message to every client that subscribed to its topic. Returns how many there are. */
   route(message: Message, now: MonotonicMs): number {
     const targets = this.#known.get(message.topic) ?? this.#find(message.topic);
@@ -75,7 +90,7 @@ export class Router {
     const found = new Map<ClientSession, Subscription[]>();
     this.#tree.match(topic, (subscribers) => {
       for (const { session, subscription } of subscribers) {
-        if (subscription.mayRead?.(topic) === false) continue;
+        if (!this.#subscribers.has(session) || subscription.mayRead?.(topic) === false) continue;
         const known = found.get(session);
         if (known === undefined) found.set(session, [subscription]);
         else known.push(subscription);
