@@ -30,7 +30,7 @@ async function edge(rig: Rig, node: MeasuredNode): Promise<void> {
     '450,000 empty objects': () => rig.list(450_000, () => ({})),
     '135,000 readings': () => rig.list(135_000, (at) => ({ at, id: 'b1', value: 1.5 })),
     '2,000,000 numbers': () => rig.list(2_000_000, (at) => at + 0.5),
-    'an object of 150,000 fields': () => Object.fromEntries(rig.list(150_000, (at) => [`field${at}`, at])),
+    'an object of 65,000 fields': () => Object.fromEntries(rig.list(65_000, (at) => [`field${at}`, at])),
     'a Map of 300,000 entries': () => new Map(rig.list(300_000, (at) => [`key${at}`, at])),
     '150,000 dates': () => rig.list(150_000, (at) => new Date(at)),
     'a text of 17 MB': () => rig.list(8500, () => 'ä'.repeat(1000)).join(''),
@@ -129,7 +129,9 @@ async function templates(rig: Rig, node: MeasuredNode): Promise<void> {
   const client = await connect();
   const { protocol, host, port } = client.options;
   const listener = {
-    connect: `${protocol}://fleet:${encodeURIComponent(key)}@${host}:${port}`,
+    connect: `${protocol}://${host}:${port}`,
+    user: 'fleet',
+    password: key,
     protocol: 'homeassistant',
   };
   await askApi(node, 'resources/apply', { text: JSON.stringify({ kind: 'listener', name: 'home', ...listener }) });
@@ -156,7 +158,7 @@ async function templates(rig: Rig, node: MeasuredNode): Promise<void> {
       await announce(id, 'plain', '{{ value }}');
       for (const at of [1, 2, 3, 4]) {
         await announce(id, `e${at}`, `{% for a in range(999) %}${body.repeat(at)}{% endfor %}`);
-}
+      }
       await report(id);
     });
   }

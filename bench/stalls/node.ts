@@ -21,7 +21,11 @@ const node = createNode({
   accounts,
 });
 await node.start();
-const broker = createMqttBroker(node, { listen: 'mqtt://127.0.0.1:0', logins: [{ kind: 'accounts' }] });
+const broker = createMqttBroker(node, {
+  listen: 'mqtt://127.0.0.1:0',
+  logins: [{ kind: 'accounts' }],
+  connectTimeout: '2m',
+});
 const httpConsole = createConsole(node, { listen: '127.0.0.1:0', accounts: true });
 await httpConsole.start();
 const listener = await startListener(node, { listen: 'http://127.0.0.1:0' });

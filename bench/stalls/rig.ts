@@ -90,8 +90,18 @@ export class Rig {
 /** Starts the broker of a node, and returns a function that connects a client. */
 export async function startBroker(node: MeasuredNode): Promise<(options?: IClientOptions) => Promise<MqttClient>> {
   const url = String(readField(await node.ask('start broker'), 'broker'));
-  const login = { username: 'fleet', password: key, protocolVersion: 5, reconnectPeriod: 0 } as const;
-  return (options) => mqtt.connectAsync(url, { ...login, ...options }, false);
+  const login = {
+    username: 'fleet',
+    password: key,
+    protocolVersion: 5,
+    reconnectPeriod: 0,
+    connectTimeout: 120_000,
+  } as const;
+  return async (options) => {
+    const client = await mqtt.connectAsync(url, { ...login, ...options }, false);
+    // A connection that is taken over may be reset.
+    return client.on('error', (error) => assert.equal(readField(error, 'code'), 'ECONNRESET'));
+  };
 }
 
 /** Sends a request to the API, and checks the status of the answer. */

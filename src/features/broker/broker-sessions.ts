@@ -15,6 +15,7 @@ import {
 import type { ConnectionRecord, DeliveryTerms, WillRecord } from './machine/slot/records.js';
 import { messageToBytes } from './machine/slot/stored-message.js';
 import type { AskedRights } from './access/asked-rights.js';
+import { fewFiltersMax } from './bus-routes.js';
 import type { ConnectionNotice } from './cluster/broker-cluster.js';
 import { type SessionClient, type SessionDeps, SessionEntry } from './session-entry.js';
 
@@ -198,6 +199,10 @@ export class BrokerSessions {
     const { id } = connection.opening.connection;
     const subscriptions =
       answer.kind === 'opened' && this.#mayWait && !connection.isAbandoned ? answer.subscriptions : [];
+    if (answer.kind === 'opened' && answer.subscriptions.length > fewFiltersMax) {
+      this.#resumeLarge(connection, answer, onOpened);
+      return;
+    }
     const filters = subscriptions.flatMap(({ group, filter }) => (group === undefined ? [filter] : []));
     const endWait = this.#deps.busRoutes.prepare(filters, () => {
       this.#waits.delete(id);
@@ -206,10 +211,23 @@ export class BrokerSessions {
     if (endWait !== undefined) this.#waits.set(id, endWait);
   }
 
-  #onOpened(connection: Connection, answer: Answer, onOpened: OnOpened): void {
+  /** The wait ends early only for a connection that ends too, so that one needs no more of its filters. */
+  #resumeLarge(connection: Connection, answer: Extract<Answer, { kind: 'opened' }>, onOpened: OnOpened): void {
+    const { opening, client } = connection;
+    const entry = new SessionEntry(this.#deps, opening, client, { ...answer, subscriptions: [] });
+    const use = (): void => {
+      this.#waits.delete(opening.connection.id);
+      this.#onOpened(connection, answer, onOpened, entry);
+    };
+    if (!this.#mayWait || connection.isAbandoned) return use();
+    const endWait = this.#deps.busRoutes.resume(answer.subscriptions, (one) => entry.restore(one), use);
+    this.#waits.set(opening.connection.id, endWait);
+  }
+
+  #onOpened(connection: Connection, answer: Answer, onOpened: OnOpened, resumed?: SessionEntry): void {
     const { opening, client, entry: early } = connection;
     if (answer.kind === 'opened') {
-      const entry = new SessionEntry(this.#deps, opening, client, answer);
+      const entry = resumed ?? new SessionEntry(this.#deps, opening, client, answer);
       connection.entry = entry;
       this.#deps.events.publish('online', opening, { sessionPresent: entry.isPresent });
       if (!onOpened(entry)) this.leave(entry, 'the connection ended before CONNACK', false);

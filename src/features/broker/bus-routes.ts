@@ -152,12 +152,19 @@ export class BusRoutes {
   }
 
   /** Like `prepare`, for a session with many filters. It calls `add` for some of them in each turn. An early end leaves out the rest. */
-  resume<Item extends { readonly filter: string }>(items: readonly Item[], add: (item: Item) => void, use: () => void): () => void {
+  resume<Item extends { readonly filter: string }>(
+    items: readonly Item[],
+    add: (item: Item) => void,
+    use: () => void,
+  ): () => void {
     let endWait: (() => void) | undefined;
     const drop = this.#slices.add(
       visitFilters(items, add, () => {
         // Each question to the other nodes is about all filters so far.
-        endWait = this.prepare(items.slice(0, 1).map(({ filter }) => filter), use);
+        endWait = this.prepare(
+          items.slice(0, 1).map(({ filter }) => filter),
+          use,
+        );
       }),
     );
     return () => {
@@ -309,7 +316,11 @@ function stepsOf(filter: string): number {
   return 8 + filter.length / 16;
 }
 
-function* visitFilters<Item extends { readonly filter: string }>(items: readonly Item[], visit: (item: Item) => void, done: () => void): Sliced<void> {
+function* visitFilters<Item extends { readonly filter: string }>(
+  items: readonly Item[],
+  visit: (item: Item) => void,
+  done: () => void,
+): Sliced<void> {
   const isFull = countSteps(sliceSteps);
   for (const item of items) {
     visit(item);

@@ -173,10 +173,10 @@ export class SessionEntry implements OfConnection {
     return this.isStored || subscription.group !== undefined ? Promise.all([onBus, this.#store(subscription)]) : onBus;
   }
 
-  /** Publishes `subscribed` for the new subscriptions. Programs answer this event with messages, so it waits like the SUBACK. */
-  announce(): void {
-    const subscriptions = this.#unannounced ?? [];
-    this.#unannounced = undefined;
+  /** Publishes `subscribed` for the first new subscriptions. Programs answer this event with messages, so it waits like the SUBACK. */
+  announce(most = Infinity): void {
+    const subscriptions = this.#unannounced?.splice(0, most) ?? [];
+    if (this.#unannounced?.length === 0) this.#unannounced = undefined;
     for (const { text, qos } of subscriptions) {
       this.#deps.events.publish('subscribed', this.#opening, { filter: text, qos });
     }

@@ -60,7 +60,14 @@ export class SubscriptionRequests {
       waits = this.#deps.isOpen() ? this.#takePiece(request) : 'stop';
       if (waits === 'stop') return;
     }
-    await this.#finishLater(waits, () => this.#answer(request));
+    await Promise.all(waits);
+    if (this.#deps.isOpen()) this.#answer(request);
+    for (let left = request.news.length - pieceFiltersMax; left > 0 && this.#deps.isOpen(); left -= pieceFiltersMax) {
+      await sleep(clock, 1);
+      this.#deps.entry.announce(pieceFiltersMax);
+    }
+    this.isWaiting = false;
+    if (this.#deps.isOpen()) this.#deps.proceed();
   }
 
   /** Carries out the next filters. Returns what must end before the answer. */
@@ -99,7 +106,7 @@ export class SubscriptionRequests {
     const { terms, send, entry } = this.#deps;
     send(withReason(terms, granted, (reason) => writeSuback(terms.level, packetId, granted, reason)));
     for (const one of news) this.#sendRetained(one.subscription, one.wanted.retainHandling, one.isNew);
-    entry.announce();
+    entry.announce(pieceFiltersMax);
   }
 
   unsubscribe({ packetId, filters }: UnsubscribePacket): 'more' | 'wait' {

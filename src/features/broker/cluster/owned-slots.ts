@@ -1,6 +1,7 @@
 import type { Clock } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { LimitedLog } from '../../../core/limited-log.js';
+import { type Sliced, SliceQueue } from '../../../core/time/slices.js';
 import { endsInTime } from '../../../core/time/waiting.js';
 import { applyCommands } from '../machine/slot/apply-commands.js';
 import { BrokerSlot } from '../machine/slot/broker-slot.js';
@@ -66,12 +67,16 @@ export class OwnedSlots {
   readonly #owned = new Map<number, Owned>();
   /** Owned slots whose records are not read yet. */
   readonly #arrived = new Set<number>();
+  /** Slots with many filters that are being read, each with the function that gives it up. The node does not answer for them yet. */
+  readonly #loading = new Map<number, () => void>();
+  readonly #slices: SliceQueue;
   #missingSince = new Map<string, number>();
   #sweepAt = 0;
 
   constructor(deps: OwnedSlotsDeps) {
     const { placement, limits, clock, notices } = deps;
     this.#deps = deps;
+    this.#slices = new SliceQueue(clock);
     this.role = placement.join({
       name: 'mqtt',
       format: slotFormat,
@@ -183,7 +188,30 @@ export class OwnedSlots {
     if (index >= this.role.slots || !this.role.isServing(index)) return undefined;
     if (!this.#arrived.delete(index)) return this.#owned.get(index);
     const start = { records: this.role.records(index), absence: missing.findAbsence(this.role, index) };
-    const slot = new BrokerSlot(index, host, start, clock.wallMs());
+    const slot = new BrokerSlot(index, host, clock.wallMs());
+    const work = slot.load(start);
+    if (work.next().done === true) return this.#own(index, slot);
+    const drop = this.#slices.add(this.#loadRest(index, slot, work));
+    this.#loading.set(index, () => {
+      drop();
+      slot.unload();
+    });
+    return undefined;
+  }
+
+  *#loadRest(index: number, slot: BrokerSlot, work: Sliced<void>): Sliced<void> {
+    yield* work;
+    // Without its lease the node may not write. It gets the lease back, or loses the slot.
+    if (!this.role.isServing(index)) {
+      this.#unload(index);
+      this.#arrived.add(index);
+      return;
+    }
+    this.#loading.delete(index);
+    this.#own(index, slot);
+  }
+
+  #own(index: number, slot: BrokerSlot): Owned {
     const owned = {
       index,
       slot,
@@ -203,6 +231,8 @@ export class OwnedSlots {
   }
 
   #unload(index: number): void {
+    this.#loading.get(index)?.();
+    this.#loading.delete(index);
     const owned = this.#owned.get(index);
     owned?.slot.unload();
     for (const { onEnd } of owned?.finishedJobs.splice(0) ?? []) onEnd();

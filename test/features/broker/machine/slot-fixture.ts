@@ -1,3 +1,4 @@
+import { finishNow } from '../../../../src/core/time/slices.js';
 import assert from 'node:assert/strict';
 import { createBrokerCounters } from '../../../../src/features/broker/broker-counters.js';
 import { type BrokerLimits, brokerLimits } from '../../../../src/features/broker/options.js';
@@ -37,7 +38,9 @@ export function createSlot(
     onExpired: () => undefined,
     onUnreadable,
   };
-  return new BrokerSlot(0, host, { records }, startMs);
+  const slot = new BrokerSlot(0, host, startMs);
+  finishNow(slot.load({ records }));
+  return slot;
 }
 
 export function toRequest(source: string, commands: readonly Command[]): CommandsRequest {

@@ -1,5 +1,6 @@
 import { toMonotonicMs } from '../../../../core/clock.js';
 import type { Message } from '../../../../io/mqtt/machine/message.js';
+import type { Sliced } from '../../../../core/time/slices.js';
 import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
 import type { Session } from '../session.js';
 import { memberTerms } from '../shared-group.js';
@@ -39,18 +40,22 @@ export class BrokerSlot {
   readonly gaps: SlotGaps;
   readonly newSubscribers: NewSubscribers = new NewSubscribers();
 
-  constructor(index: number, host: SlotHost, { records, absence }: SlotStart, wallMs: number) {
+  constructor(index: number, host: SlotHost, wallMs: number) {
     this.journal = new SlotJournal(index, host);
     this.clients = new SlotClients(this.journal);
     this.retained = new SlotRetained(this.journal);
     this.delayed = new SlotDelayed(this.journal);
     this.gaps = new SlotGaps(this.journal, this.clients);
     this.setTime(wallMs);
+  }
+
+  /** Reads its records, with pauses if it has many filters. Until that has ended, only `unload` may be called. */
+  *load({ records, absence }: SlotStart): Sliced<void> {
     const all = [...records];
     const others = new Map(all.filter(([key]) => !key.startsWith(keyMarks.retained)));
     this.journal.load(others);
     this.gaps.load(others);
-    this.clients.load(others);
+    yield* this.clients.load(others);
     this.gaps.start(others, absence);
     this.retained.load(all.filter(([key]) => key.startsWith(keyMarks.retained) && !key.startsWith(delayedKeyPrefix)));
     this.delayed.load(all.filter(([key]) => key.startsWith(delayedKeyPrefix)));

@@ -1,3 +1,4 @@
+import { countSteps, type Sliced } from '../../../../core/time/slices.js';
 import type { Message, MessageFields } from '../../../../io/mqtt/machine/message.js';
 import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
 import { Session } from '../session.js';
@@ -34,8 +35,9 @@ export class SlotClients {
   }
 
   /** Sessions send nothing until the node of their connection has called `check`: that node may be on the other side of a partition. */
-  load(records: ReadonlyMap<string, Uint8Array>): void {
+  *load(records: ReadonlyMap<string, Uint8Array>): Sliced<void> {
     const journal = this.#journal;
+    const isFull = countSteps(loadStepsPerSlice);
     for (const [clientId, record] of journal.read(records, keyMarks.client, recordLayouts.client)) {
       this.#add(clientId, record);
     }
@@ -45,6 +47,7 @@ export class SlotClients {
       if (client !== undefined && (client.record.isStored || isShared)) {
         this.subscriptions.restore(client, this.sessionOf(client), found.subscription);
       } else journal.write(keyMarks.subscription + key, undefined);
+      if (isFull(8 + key.length / 16)) yield;
     }
     this.queues.load(records);
     this.uses.load(records, (clientId) => this.all.get(clientId)?.record.isStored === true);
@@ -337,6 +340,9 @@ export function hasSession({ isStored, state }: ClientRecord): boolean {
 function endOf({ isStored, state, leftAt, expiryMs }: ClientRecord): number {
   return leftAt + (!isStored && state === 'lost' ? lostMs : expiryMs);
 }
+
+/** About 1,000 short filters. */
+const loadStepsPerSlice = 10_000;
 
 /** How long a lost connection is remembered, so that it can be ended when a partition heals. */
 const lostMs = 86_400_000;

@@ -1,0 +1,58 @@
+import assert from 'node:assert/strict';
+import { readField } from '../../../src/core/errors.js';
+import { BrokerFixture, leave, message } from './broker-fixture.js';
+import { connect, otherNode, publish, startBrokers } from './cluster-fixture.js';
+
+const filters = Array.from({ length: 1200 }, (_, at) => `a/${at}`);
+const stored = { clean: false, properties: { sessionExpiryInterval: 3600 } };
+
+async function storeSession(): Promise<BrokerFixture> {
+  const fixture = await new BrokerFixture().start();
+  const client = await fixture.connect('large', stored);
+  client.send({ cmd: 'subscribe', messageId: 1, subscriptions: filters.map((topic) => ({ topic, qos: 1 })) });
+  await fixture.simulator.runAsync(200);
+  await leave(client);
+  return fixture;
+}
+
+describe('a stored session with many filters', () => {
+  it('has all of them at its CONNACK, also after a takeover', async () => {
+    const fixture = await storeSession();
+    const sender = await fixture.connect('sender');
+    for (const round of ['resumed', 'taken']) {
+      const client = await fixture.connect('large', stored);
+      for (const topic of ['a/0', 'a/1199']) await sender.say(message(topic, round, 0));
+      assert.deepEqual(client.take(), [`publish a/0 q0 ${round}`, `publish a/1199 q0 ${round}`]);
+    }
+  });
+
+  it('gets an event for each of them', async () => {
+    const fixture = await new BrokerFixture().start();
+    const client = await fixture.connect('large', stored);
+    const announced: unknown[] = [];
+    fixture.bus.subscribe('/mqtt-client/large/subscribed', ({ value }) => announced.push(readField(value, 'filter')));
+    client.send({ cmd: 'subscribe', messageId: 1, subscriptions: filters.map((topic) => ({ topic, qos: 1 })) });
+    await fixture.simulator.runAsync(200);
+    assert.deepEqual(announced, filters);
+  });
+
+  it('moves to another node with all of them', async function moves() {
+    this.timeout(120_000);
+    const brokers = await startBrokers();
+    const client = await connect(brokers, 'a', { clientId: 'me', filters });
+    client.drop();
+    const { owner } = brokers.placeOf('me');
+    brokers.cluster.kill(owner, 'reset');
+    await publish(brokers, otherNode(owner), 'a/999', ['meanwhile']);
+    assert.deepEqual((await connect(brokers, otherNode(owner), client)).payloads, ['meanwhile']);
+  });
+
+  it('leaves no filter behind when it ends', async () => {
+    const fixture = await storeSession();
+    await fixture.connect('large', stored);
+    const client = await fixture.connect('large');
+    await fixture.simulator.runAsync(200);
+    assert.equal(fixture.broker.counters.subscriptions, 0);
+    assert.deepEqual(await client.say(message('a/1199', 'x', 1)), ['puback 1 0x10']);
+  });
+});
