@@ -3,8 +3,8 @@ import { existsSync } from 'node:fs';
 import * as fc from 'fast-check';
 import { freePort } from '../../bench/harness/ports.js';
 import { EndRig, guideFile, startMs } from '../features/bridges/ends/end-rig.js';
+import { clickHouse, startClickHouse, startInflux } from './bridge-databases/http-databases.js';
 import { skipBecause, skipWithout } from './needs.js';
-import { startServer } from './small-server.js';
 
 async function post(url: string, body: string | URLSearchParams): Promise<string> {
   const response = await fetch(url, { method: 'POST', body });
@@ -20,8 +20,7 @@ describe('a bridge to a real database with HTTP', function httpBridge() {
   it('runs the file of the guide for InfluxDB, and each text stays in its field or is refused', async function influx() {
     skipWithout(this, ['influxd', 'version']);
     const port = await freePort();
-    const conf = `reporting-enabled = false\nreporting-disabled = true\nbind-address = "127.0.0.1:${await freePort()}"\n[meta]\ndir = "meta"\n[data]\ndir = "data"\nwal-dir = "wal"\n[http]\nbind-address = "127.0.0.1:${port}"`;
-    const server = await startServer(port, ['influxd', '-config', 'conf'], { conf });
+    const server = await startInflux(port);
     rig.onEnd(() => server.remove());
     const query = async (q: string) => {
       const text = await post(`http://127.0.0.1:${port}/query?db=plant&epoch=ms`, new URLSearchParams({ q }));
@@ -69,17 +68,36 @@ describe('a bridge to a real database with HTTP', function httpBridge() {
       [startMs + 1, 1e16, '{"code":"E4"}', null, '8901260222780000001'],
     ]);
     assert.match(rig.warnings.join(), /the type that the server has/);
+
+    for (const [precision, timeMs] of Object.entries({
+      n: startMs,
+      ns: startMs,
+      u: startMs,
+      us: startMs,
+      ms: startMs,
+      s: startMs - 123,
+    })) {
+      const address = `http://127.0.0.1:${port}/write?precision=${precision}&db=plant`;
+      const forward = { from: '/out', remote_topic: `timed_${precision}`, time: String(startMs) };
+      for (const one of [forward, { from: '/out', remote_topic: `plain_${precision}` }]) {
+        const fields = { server: address, format: 'influx', ack: 'delivered', forwards: [one] };
+        await rig.start(fields);
+        await rig.send('/out', 1, 2, 3);
+      }
+      assert.deepEqual(await query(`SELECT * FROM timed_${precision}`), [[timeMs, 3]], precision);
+      const points = await query(`SELECT value FROM plain_${precision} WHERE time > now() - 1h`);
+      assert.deepEqual(
+        points.map(([, value]) => value),
+        [1, 2, 3],
+        precision,
+      );
+    }
   });
 
-  it('runs the file of the guide for ClickHouse', async function clickHouse() {
-    if (!existsSync('/usr/sbin/clickhouse-server')) skipBecause(this, 'clickhouse-server is not installed');
+  it('runs the file of the guide for ClickHouse', async function ndjson() {
+    if (!existsSync(clickHouse)) skipBecause(this, 'clickhouse-server is not installed');
     const port = await freePort();
-    const user = '<password/><networks><ip>127.0.0.1</ip></networks><profile>default</profile><quota>default</quota>';
-    const conf = `<yandex><listen_host>127.0.0.1</listen_host><http_port>${port}</http_port><path>./</path><mark_cache_size>1000000</mark_cache_size>
-      <logger><console>1</console></logger><profiles><default/></profiles><quotas><default/></quotas><users><default>${user}</default></users></yandex>`;
-    const server = await startServer(port, ['/usr/sbin/clickhouse-server', '--config-file=config.xml'], {
-      'config.xml': conf,
-    });
+    const server = await startClickHouse(port);
     rig.onEnd(() => server.remove());
     const { fields, setup } = guideFile('http', 'clickhouse', port);
     await post(`http://127.0.0.1:${port}`, setup);

@@ -129,8 +129,9 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
   const headers = { 'content-type': format.contentType, ...encoding, ...(await readHeaders(settings, server)) };
   const secret = await settings.secret?.();
   const place = await readPlace(settings, server);
-  const path = escapePath(server.path);
-  const query = new URLSearchParams(path.split('?')[1]);
+  const typed = escapePath(server.path);
+  const query = new URLSearchParams(typed.split('?')[1]);
+  const path = format.toPath?.(typed, query) ?? typed;
   const client = openClient(context);
 
   const log = new LimitedLog(context.logger, context.clock);

@@ -14,6 +14,8 @@ export interface HttpFormat {
   /** Throws if the message does not fit the format. `query` is that of the server's address. */
   encode(message: BridgeMessage, query: URLSearchParams): string;
   join(parts: readonly string[]): string;
+  /** The path and query of the requests, if they differ from those of the server's address. */
+  toPath?(path: string, query: URLSearchParams): string;
   /** Reads a refusal. Returns what it has learned, if `encode` may now give something that the server takes. */
   learn?(text: string): string | undefined;
   /** Reads the result for each of `count` messages from a successful answer. */

@@ -31,6 +31,10 @@ export function createInfluxFormat({ forwards, urls, settings }: BridgePlan): Ht
     const { tags = {}, time, integers, paths } = take(forward, influxFields);
     return { tags: Object.entries(tags), time, paths, integers: new Set(integers) };
   });
+  // Versions 1 and 2 have different names for microseconds, and version 1 takes an unknown name for nanoseconds. All read nanoseconds by default.
+  // The default time needs them too, because its last digits keep two points apart.
+  const hasOwnTimes = routes.every(({ time }) => time !== undefined);
+  const keepsPrecision = (query: URLSearchParams): boolean => hasOwnTimes && unitOf(query) >= 1_000_000n;
   // By measurement and field: the types that the server has named in refusals.
   const types = new BoundedMap<string, string>(10_000);
   return {
@@ -59,10 +63,14 @@ export function createInfluxFormat({ forwards, urls, settings }: BridgePlan): Ht
       });
       if (fields.length === 0) throw new ClusterError('invalid-value', 'a point needs at least one field');
       // Points of one series and time replace each other. The position keeps two of one millisecond apart, and is the same in a repetition.
-      const [timeMs, rest] =
-        time === undefined ? [Math.floor(message.timeMs), message.sequence % 1e6] : [toTimeMs(time(message.event)), 0];
-      return `${series.join()} ${fields.join()} ${(BigInt(timeMs) * 1_000_000n + BigInt(rest)) / unitOf(query)}`;
+      const point = `${series.join()} ${fields.join()}`;
+      if (time === undefined) {
+        return `${point} ${BigInt(Math.floor(message.timeMs)) * 1_000_000n + BigInt(message.sequence % 1e6)}`;
+      }
+      const units = (BigInt(toTimeMs(time(message.event))) * 1_000_000n) / unitOf(query);
+      return `${point} ${keepsPrecision(query) ? units : units * unitOf(query)}`;
     },
+    toPath: (path, query) => (keepsPrecision(query) ? path : withoutPrecision(path)),
     join: joinLines,
     learn(text) {
       const [conflict, name, measurement, type] = typeConflict.exec(text.slice(0, 2000).replaceAll('\\"', '"')) ?? [];
@@ -70,6 +78,17 @@ export function createInfluxFormat({ forwards, urls, settings }: BridgePlan): Ht
       return conflict;
     },
   };
+}
+
+/** The other parameters stay as they were typed. */
+function withoutPrecision(path: string): string {
+  const start = path.indexOf('?') + 1;
+  if (start === 0) return path;
+  const rest = path
+    .slice(start)
+    .split('&')
+    .filter((part) => !new URLSearchParams(part).has('precision'));
+  return rest.length === 0 ? path.slice(0, start - 1) : path.slice(0, start) + rest.join('&');
 }
 
 const typeConflict = /input field "([^"]+)" on measurement "([^"]+)" is type \w+, already exists as type (\w+)/;
