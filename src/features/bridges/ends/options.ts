@@ -195,6 +195,9 @@ const history = fields({
   properties: anyText,
 });
 
+const scalarTypes = ['text', 'number', 'integer', 'boolean', 'time', 'json', 'bytes'] as const;
+const columnType = choice([...scalarTypes, 'text-list', 'number-list', 'integer-list', 'boolean-list']);
+
 /** What an item of `forwards` has in a bridge to PostgreSQL or MySQL. */
 export const rowFields = fields({
   /** SQL: the name of the table, without quotes. */
@@ -211,6 +214,10 @@ export const rowFields = fields({
   each,
   /** SQL: the columns that identify a row to replace. @defaultValue rows are only added */
   upsert: texts,
+  /** SQL: `upsert` keeps a row that is newer in this column. With `false` it replaces every row. @defaultValue `history.time`, or else `timeColumn` */
+  upsertTime: either([choice([false]), anyText], { expected: 'the name of a column, or false' }),
+  /** SQL: creates the table if it is missing: `true`, or the type of each column. @defaultValue false */
+  createTable: either([boolean(), map(columnType)], { expected: 'true, or the type of each column' }),
   /** SQL: lets the history of devices read this table. */
   history,
 });

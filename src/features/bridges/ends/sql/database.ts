@@ -1,35 +1,58 @@
 import type { Socket } from 'node:net';
 import type { Refusal } from '../outcome.js';
+import type { TablePlan } from './table-plan.js';
 import type { DatabaseLogin } from '../../../../io/sql/sql-drivers.js';
 
-/** A parameter of a statement. */
-export type Cell = string | number | boolean | Uint8Array | null;
+/** A parameter of a statement. A list is only for a column that is an array. */
+export type Cell = string | number | boolean | Uint8Array | null | readonly Cell[];
 
 /** The types of columns whose values need a conversion. Only a `binary` column reads bytes as they are. */
 export type ColumnKind = 'time' | 'json' | 'number' | 'binary' | 'other';
+
+/** The type of a column. For an array of PostgreSQL, `kind` is that of its items. */
+export interface ColumnType {
+  readonly kind: ColumnKind;
+  readonly isArray: boolean;
+}
+
+/** What an INSERT does with a row that exists. All names are quoted. */
+export interface Conflict {
+  readonly table: string;
+  readonly columns: readonly string[];
+  /** Without keys, the row stays as it is. */
+  readonly keys: readonly string[];
+  /** The row also stays if this column is later than in the new one. NULL is the earliest time. */
+  readonly time: string | undefined;
+}
 
 /** An open connection. Its time zone is UTC. */
 export interface Database {
   /** The server closes the connection at a larger statement. */
   readonly statementBytesMax: number;
   /** Runs a statement with `?` for each parameter. */
-  query(sql: string, cells?: readonly Cell[]): Promise<{ rows: unknown[][]; kinds: ColumnKind[] }>;
+  query(sql: string, cells?: readonly Cell[]): Promise<{ rows: unknown[][]; types: ColumnType[] }>;
+  /** Creates the table with its indexes, or nothing. Rejects if it exists. */
+  create(plan: TablePlan): Promise<void>;
   close(): Promise<void>;
 }
 
 /** What differs between PostgreSQL and MySQL. */
 export interface Dialect {
   readonly defaultPort: number;
-  readonly quote: string;
+  /** Makes an identifier of a name, which may have a schema before a dot. */
+  readonly quote: (name: string) => string;
   /** Its numbers have no NaN and no infinity, so these are stored as NULL. */
   readonly lacksNan?: boolean;
   /** Rejects if the server is a read-only copy. The caller owns the socket. */
   connect(login: DatabaseLogin, socket: Socket, onError: (error: unknown) => void): Promise<Database>;
-  /** The end of an INSERT. Without keys, a row that exists stays as it is. */
-  onConflict(columns: readonly string[], keys: readonly string[]): string;
+  /** The end of an INSERT. */
+  onConflict(conflict: Conflict): string;
   time(timeMs: number): string;
+  /** The cell for a text in a binary column. */
+  binary(text: string): Cell;
   /** SQL for the milliseconds since 1970 of a column. */
   epochMs(column: string): string;
-  /** `undefined` if the error is surely not caused by a value. */
-  findRefusal(error: unknown): Refusal['kind'] | undefined;
+  /** `undefined` if the error is surely not caused by a value. `columns` are those that the statement fills. */
+  findRefusal(error: unknown, columns: readonly string[]): Refusal['kind'] | undefined;
+  isMissingTable(error: unknown): boolean;
 }

@@ -2,6 +2,7 @@ import type { FieldPacket } from 'mysql2/promise';
 import { ClusterError, readField } from '../../../../core/errors.js';
 import { timeToText } from '../values.js';
 import type { ColumnKind, Database, Dialect } from './database.js';
+import type { PlannedType, TablePlan } from './table-plan.js';
 import { databasePorts, loadMysqlDriver } from '../../../../io/sql/sql-drivers.js';
 
 /** TIMESTAMP, DATE and DATETIME. */
@@ -9,8 +10,8 @@ const timeTypes = new Set([7, 10, 12]);
 const numberTypes = new Set([0, 1, 2, 3, 4, 5, 8, 9, 246]);
 const jsonType = 245;
 const binaryCharacterSet = 63;
-/** Errors of values with a general SQL state: a cut value, a wrong value, no partition for it, a CHECK. */
-const valueErrors = new Set<unknown>([1265, 1366, 1526, 3819]);
+/** Errors of values with a general SQL state: a cut value, a wrong value, a CHECK. A missing partition is not here, because it may refuse every row. */
+const valueErrors = new Set<unknown>([1265, 1366, 3819]);
 /** The connection, a read-only transaction, the login, a deadlock, a cancel; a missing table or column. */
 const serverStates = /^(?:(?:08|25|28|40|70)...|42S02|42S22)$/;
 /** A full disk or table, a lock that lasts too long, a read-only server. */
@@ -21,29 +22,39 @@ export async function loadMysql(): Promise<Dialect> {
   const connect = await loadMysqlDriver('this bridge');
   return {
     defaultPort: databasePorts.mysql,
-    quote: '`',
+    quote,
     lacksNan: true,
     async connect(login, socket, onError) {
       const client = await connect(login, socket, onError, { charset: 'utf8mb4', timezone: 'Z', rowsAsArray: true });
       const query: Database['query'] = async (sql, cells = []) => {
         const [result, fields]: [unknown, FieldPacket[]] = await client.query(sql, [...cells]);
-        return Array.isArray(result) ? { rows: result, kinds: fields.map(kindOf) } : { rows: [], kinds: [] };
+        if (!Array.isArray(result)) return { rows: [], types: [] };
+        return { rows: result, types: fields.map((field) => ({ kind: kindOf(field), isArray: false })) };
       };
       // The client escapes with backslashes, which other modes and character sets misread. The strict mode refuses a value instead of cutting it.
       await query("SET NAMES utf8mb4, SESSION sql_mode = 'STRICT_ALL_TABLES', time_zone = '+00:00', autocommit = 1");
       const [bytesMax, readOnly] = (await query('SELECT @@max_allowed_packet, @@read_only')).rows[0] ?? [];
       if (readOnly !== 0 && readOnly !== 'OFF') throw new ClusterError('unavailable', 'this server is read-only');
-      return { statementBytesMax: Number(bytesMax), query, close: () => client.end() };
+      return {
+        statementBytesMax: Number(bytesMax),
+        query,
+        create: (plan) => create(query, plan),
+        close: () => client.end(),
+      };
     },
     // INSERT IGNORE would also hide wrong values.
-    onConflict(columns, keys) {
-      const changes =
-        keys.length === 0
-          ? columns.slice(0, 1).map((column) => `${column} = ${column}`)
-          : columns.map((column) => `${column} = VALUES(${column})`);
+    onConflict({ columns, keys, time }) {
+      if (keys.length === 0) return `ON DUPLICATE KEY UPDATE ${columns[0]} = ${columns[0]}`;
+      // Later assignments see the new time. The condition has the same result with it.
+      const changes = columns.map((column) =>
+        time === undefined
+          ? `${column} = VALUES(${column})`
+          : `${column} = IF(${time} IS NULL OR VALUES(${time}) >= ${time}, VALUES(${column}), ${column})`,
+      );
       return `ON DUPLICATE KEY UPDATE ${changes.join()}`;
     },
     time: (timeMs) => timeToText(timeMs).slice(0, -1).replace('T', ' '),
+    binary: (text) => text,
     epochMs: (column) => `TIMESTAMPDIFF(MICROSECOND, '1970-01-01', ${column}) DIV 1000`,
     findRefusal(error) {
       const state = String(readField(error, 'sqlState'));
@@ -53,7 +64,40 @@ export async function loadMysql(): Promise<Dialect> {
       // Only an answer of the server has a state.
       return !/^\w{5}$/.test(state) || serverStates.test(state) || serverErrors.has(errno) ? undefined : 'unclear';
     },
+    isMissingTable: (error) => readField(error, 'sqlState') === '42S02',
   };
+}
+
+function quote(name: string): string {
+  return name.replaceAll(/[^.]+/g, '`$&`');
+}
+
+const typeNames: Partial<Record<PlannedType, string>> = {
+  text: 'longtext',
+  number: 'double',
+  integer: 'bigint',
+  boolean: 'boolean',
+  time: 'datetime(3)',
+  bytes: 'longblob',
+};
+/** The usual collations take `B1`, `b1` and `b1 ` for one key. These of MySQL and of MariaDB do not. */
+const exactCollations = ['utf8mb4_0900_bin', 'utf8mb4_nopad_bin'];
+/** An index of InnoDB has at most 3072 bytes, and a character needs four. */
+const indexCharactersMax = 750;
+
+async function create(query: Database['query'], { table, types, key, index }: TablePlan): Promise<void> {
+  const sql = 'SELECT collation_name FROM information_schema.collations WHERE collation_name IN (?, ?)';
+  const known = new Set((await query(sql, exactCollations)).rows.flat());
+  const collation = exactCollations.find((name) => known.has(name)) ?? 'utf8mb4_bin';
+  const short = [...new Set([...key, ...index])].filter((name) => ['text', 'bytes'].includes(types.get(name) ?? ''));
+  const length = Math.min(255, Math.floor(indexCharactersMax / short.length));
+  const parts = Array.from(types, ([name, type]) => {
+    if (!short.includes(name)) return `${quote(name)} ${typeNames[type] ?? 'json'}`;
+    return `${quote(name)} ${type === 'text' ? 'varchar' : 'varbinary'}(${length})`;
+  });
+  if (key.length > 0) parts.push(`PRIMARY KEY (${key.map(quote).join()})`);
+  if (index.length > 0) parts.push(`INDEX (${index.map(quote).join()})`);
+  await query(`CREATE TABLE ${quote(table)} (${parts.join()}) CHARACTER SET utf8mb4 COLLATE ${collation}`);
 }
 
 function kindOf(field: FieldPacket): ColumnKind {

@@ -1,6 +1,8 @@
 import { ClusterError, readField } from '../../../../core/errors.js';
 import { timeToText } from '../values.js';
-import type { ColumnKind, Dialect } from './database.js';
+import type { ColumnKind, ColumnType, Database, Dialect } from './database.js';
+import { createPostgresqlTable, quote } from './postgresql-tables.js';
+import type { PostgresqlClient } from '../../../../io/sql/postgresql-client.js';
 import { databasePorts, loadPostgresqlDriver } from '../../../../io/sql/sql-drivers.js';
 
 /** By the fixed numbers of the built-in types. */
@@ -13,6 +15,8 @@ const kinds = new Map<number, ColumnKind>([
   ...[20, 21, 23, 700, 701, 1700].map((type) => [type, 'number'] as const),
   // BYTEA
   [17, 'binary'],
+  // BOOL, TEXT, CHAR, VARCHAR and UUID
+  ...[16, 25, 1042, 1043, 2950].map((type) => [type, 'other'] as const),
 ]);
 
 /** The connection, a read-only server, the login, a deadlock, resources, locks, a cancel, the system; a missing table or column. */
@@ -23,7 +27,7 @@ export async function loadPostgresql(): Promise<Dialect> {
   const connect = await loadPostgresqlDriver('this bridge');
   return {
     defaultPort: databasePorts.postgresql,
-    quote: '"',
+    quote,
     async connect(login, socket, onError) {
       // A function, because for an empty password the client would send that of this machine's environment.
       const client = await connect(login, socket, onError, { password: () => login.password });
@@ -31,30 +35,60 @@ export async function loadPostgresql(): Promise<Dialect> {
         "SELECT set_config('TimeZone', 'UTC', false), current_setting('transaction_read_only') AS copy",
       );
       if (readField(state.rows[0], 'copy') === 'on') throw new ClusterError('unavailable', 'this server is read-only');
+      const typeOf = createTypeReader(client);
+      const query: Database['query'] = async (sql, cells = []) => {
+        let count = 0;
+        const text = cells.length === 0 ? sql : sql.replaceAll('?', () => `$${(count += 1)}`);
+        const { rows, fields } = await client.query<unknown[]>({ text, values: [...cells], rowMode: 'array' });
+        return { rows, types: await Promise.all(fields.map(({ dataTypeID }) => typeOf(dataTypeID))) };
+      };
       return {
         statementBytesMax: 2 ** 29,
-        async query(sql, cells = []) {
-          let count = 0;
-          const text = sql.replaceAll('?', () => `$${(count += 1)}`);
-          const { rows, fields } = await client.query<unknown[]>({ text, values: [...cells], rowMode: 'array' });
-          return { rows, kinds: fields.map(({ dataTypeID }) => kinds.get(dataTypeID) ?? 'other') };
-        },
+        query,
+        create: (plan) => createPostgresqlTable(query, plan),
         close: () => client.end(),
       };
     },
-    onConflict: (columns, keys) =>
-      keys.length === 0
-        ? 'ON CONFLICT DO NOTHING'
-        : `ON CONFLICT (${keys.join()}) DO UPDATE SET ${columns.map((column) => `${column} = EXCLUDED.${column}`).join()}`,
+    onConflict({ table, columns, keys, time }) {
+      if (keys.length === 0) return 'ON CONFLICT DO NOTHING';
+      const changes = columns.map((column) => `${column} = EXCLUDED.${column}`);
+      const where = time === undefined ? '' : ` WHERE ${table}.${time} IS NULL OR EXCLUDED.${time} >= ${table}.${time}`;
+      return `ON CONFLICT (${keys.join()}) DO UPDATE SET ${changes.join()}${where}`;
+    },
     time: timeToText,
+    // The server would read each backslash of a text as an escape. Only its form for hexadecimal digits keeps that meaning.
+    binary: (text) => (/^\\x[\da-f]*$/i.test(text) ? text : Buffer.from(text)),
     epochMs: (column) => `FLOOR(EXTRACT(EPOCH FROM ${column}) * 1000)`,
-    findRefusal(error) {
+    findRefusal(error, columns) {
       const state = String(readField(error, 'code'));
       if (state === '22001' || state === '54000') return 'too-large';
+      // A new column that needs a value, or a missing partition, may refuse every row.
+      const column = readField(error, 'column');
+      const isUnfilled = state === '23502' && typeof column === 'string' && !columns.includes(column);
+      if (isUnfilled || readField(error, 'routine') === 'ExecFindPartition') return 'unclear';
       // A key twice in one statement, a wrong value, a constraint, a trigger.
       if (/^(?:2[123]...|P0001)$/.test(state)) return 'refused';
       // Only an answer of the server has a severity.
       return readField(error, 'severity') === undefined || serverStates.test(state) ? undefined : 'unclear';
     },
+    isMissingTable: (error) => readField(error, 'code') === '42P01',
+  };
+}
+
+/** The items of an array may be a domain, which counts as its base type. */
+const itemTypeSql = `SELECT COALESCE(NULLIF(item.typbasetype, 0), item.oid) AS item
+  FROM pg_catalog.pg_type list JOIN pg_catalog.pg_type item ON item.oid = list.typelem WHERE list.typcategory = 'A' AND list.oid =`;
+
+/** Arrays of enums and of extensions have no fixed numbers, so the catalog is asked, once for each type. */
+function createTypeReader(client: PostgresqlClient): (type: number) => Promise<ColumnType> {
+  const known = new Map(Array.from(kinds, ([type, kind]): [number, ColumnType] => [type, { kind, isArray: false }]));
+  return async (type) => {
+    let found = known.get(type);
+    if (found === undefined) {
+      const item = readField((await client.query(`${itemTypeSql} ${type}`)).rows[0], 'item');
+      found = { kind: kinds.get(Number(item)) ?? 'other', isArray: item !== undefined };
+      known.set(type, found);
+    }
+    return found;
   };
 }

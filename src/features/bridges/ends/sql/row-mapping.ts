@@ -3,6 +3,7 @@ import { requireText } from '../clients.js';
 import { fieldsOf } from '../values.js';
 import { take } from '../../file/fields.js';
 import { rowFields } from '../options.js';
+import { findTablePlan, type TablePlan } from './table-plan.js';
 import type { Resolved } from '../../../../config/field.js';
 
 /** How the messages of one forward become rows. */
@@ -11,6 +12,10 @@ export interface RowMapping {
   readonly columns: readonly string[];
   /** The columns that identify a row to replace. Empty if rows are only added. */
   readonly upsert: readonly string[];
+  /** A row is not replaced by a row that is earlier in this column. */
+  readonly upsertTime: string | undefined;
+  /** Present if a missing table is created. */
+  readonly plan: TablePlan | undefined;
   readonly history: HistoryColumns | undefined;
   /** Values in the order of `columns`. */
   toRows(message: BridgeMessage): unknown[][];
@@ -26,11 +31,27 @@ export interface HistoryColumns {
   readonly values: readonly string[];
 }
 
-/** Names are quoted in statements. These characters need no escape there. */
+/** Names are quoted in statements. These characters need no escape there, and none is the mark of a parameter. */
 const plainName = /^[\p{L}\p{N}_ $-]{1,64}$/u;
 
-/** Reads one item of `forwards`. */
-export function readRowMapping(forward: BridgeSettings): RowMapping {
+/** Reads the items of `forwards`. */
+export function readRowMappings(forwards: readonly BridgeSettings[]): RowMapping[] {
+  const all = forwards.map((forward) => ({ forward, mapping: readRowMapping(forward) }));
+  for (const { forward, mapping } of all) {
+    const odd = [...(mapping.plan?.types.keys() ?? [])].find((name) => !plainName.test(name));
+    if (odd !== undefined) throw forward.fault('createTable', `name the column ${odd} with letters, digits and _`);
+    const plan = all.find((other) => other.mapping.plan?.table === mapping.table)?.mapping.plan;
+    if (plan === undefined) continue;
+    // The bridge changes no table, so a column that the first creation lacks would stop it for ever.
+    const lacking = mapping.columns.find((name) => !plan.types.has(name));
+    if (lacking !== undefined) throw forward.fault('table', `add ${lacking} to the first createTable of this table`);
+    const empty = plan.key.find((name) => !mapping.columns.includes(name));
+    if (empty !== undefined) throw forward.fault('columns', `fill ${empty}, which is in the key of the created table`);
+  }
+  return all.map(({ mapping }) => mapping);
+}
+
+function readRowMapping(forward: BridgeSettings): RowMapping {
   const given = take(forward, rowFields);
   const { each, upsert = [], history } = given;
   const table = requireText(forward, 'table', 'give the name of the table');
@@ -57,16 +78,35 @@ export function readRowMapping(forward: BridgeSettings): RowMapping {
     throw forward.fault('upsert', `give some of ${columns.join(', ')}`);
   }
   checkHistory(forward, history ?? {}, columns);
+  const time = findTimeColumn(forward, given, columns);
   return {
     table,
     columns,
     upsert,
+    upsertTime: comparesTime(given, time) ? time : undefined,
+    plan: findTablePlan(forward, given, { table, columns, time }),
     history: history && toHistory(history, mapped, each && [each.name, each.value]),
     toRows(message) {
       const row = sources.map(({ read }) => read(message));
       return each === undefined ? [row] : fieldsOf(each.of(message.event), 'each.of').map((field) => row.concat(field));
     },
   };
+}
+
+function findTimeColumn(
+  forward: BridgeSettings,
+  { upsert = [], upsertTime, history, timeColumn }: Resolved<typeof rowFields>,
+  columns: readonly string[],
+): string | undefined {
+  if (typeof upsertTime !== 'string') return history?.time ?? timeColumn;
+  if (upsert.length === 0) throw forward.fault('upsertTime', 'add upsert, or remove this field');
+  if (!columns.includes(upsertTime)) throw forward.fault('upsertTime', `give one of ${columns.join(', ')}`);
+  return upsertTime;
+}
+
+/** Rows that have the time in their key never differ in it. */
+function comparesTime({ upsert = [], upsertTime }: Resolved<typeof rowFields>, time: string | undefined): boolean {
+  return upsert.length > 0 && upsertTime !== false && !upsert.some((name) => name === time);
 }
 
 function checkHistory(

@@ -14,7 +14,7 @@ import { groupBy, Outcome } from '../outcome.js';
 import type { Database, Dialect } from './database.js';
 import { loadMysql } from './mysql.js';
 import { loadPostgresql } from './postgresql.js';
-import { readRowMapping, type RowMapping } from './row-mapping.js';
+import { readRowMappings, type RowMapping } from './row-mapping.js';
 import { SqlTable } from './sql-table.js';
 import type { Logger } from '../../../../core/logger.js';
 import type { DatabaseLogin } from '../../../../io/sql/sql-drivers.js';
@@ -38,7 +38,7 @@ function createSqlEnd(load: () => Promise<Dialect>): BridgeEnd {
           throw plan.settings.fault('server', `add the database, as in ${plan.type}://db/plant`);
         }
       }
-      const mappings = plan.forwards.map(readRowMapping);
+      const mappings = readRowMappings(plan.forwards);
       const dialect = await load();
       const connect: BridgeConnector['connect'] = async (server, context) => {
         const { database, tables } = await open(dialect, mappings, server, context);
@@ -59,8 +59,9 @@ function createSqlEnd(load: () => Promise<Dialect>): BridgeEnd {
       return {
         connect,
         async history(server, cancel) {
-          // The query reports a broken connection.
-          const { database, tables } = await open(dialect, [mapping], server, { cancel, onLost: () => undefined });
+          // A read creates no table. The query reports a broken connection.
+          const reading = [{ ...mapping, plan: undefined }];
+          const { database, tables } = await open(dialect, reading, server, { cancel, onLost: () => undefined });
           return async function* read(device, range) {
             for (const table of tables) yield* table.history(columns, device, range);
             await database.close();
@@ -84,7 +85,12 @@ async function open(
     context.cancel.listen(() => socket.destroy());
     const database = await connecting;
     const tables = mappings.map((mapping) => new SqlTable(mapping, database, dialect));
-    for (const table of tables) await table.open();
+    for (const table of tables) {
+      if (await table.createIfMissing()) {
+        context.logger?.info('a bridge has created its table', { table: table.mapping.table });
+      }
+    }
+    for (const table of tables) await table.readTypes();
     return { database, tables };
   } catch (error) {
     socket.destroy();
@@ -125,15 +131,15 @@ async function write(
   context: BridgeContext,
 ): Promise<BridgeFailure[]> {
   const outcome = new Outcome(batch, context);
+  // The server takes many values that were converted for an earlier type, so waiting for an error is not enough.
+  for (const table of new Set(batch.map((message) => routeOf(tables, message)))) await table.readTypes();
   const all = outcome.encode((message) => routeOf(tables, message).toRows(message));
   for (const items of groupBy(all, ({ message }) => routeOf(tables, message).mapping.table).values()) {
     // Two forwards may write the same table, so only neighbours share a statement.
     let start = 0;
     for (const [at, { message }] of items.entries()) {
       if (items[at + 1]?.message.route === message.route) continue;
-      await outcome.send(items.slice(start, at + 1), (some) =>
-        routeOf(tables, message).insert(some.flatMap(({ data }) => data)),
-      );
+      await outcome.send(items.slice(start, at + 1), (some) => routeOf(tables, message).insert(some));
       start = at + 1;
     }
   }

@@ -1,56 +1,119 @@
-import { isUtf8 } from 'node:buffer';
-import { isBytes } from '../../../../core/data.js';
+import { isDeepStrictEqual } from 'node:util';
 import { timeToDate } from '../../../../core/date-text.js';
 import { parseJson } from '../../../../core/parse-json.js';
-import { ClusterError, errorText } from '../../../../core/errors.js';
+import { ClusterError, errorText, withoutCode } from '../../../../core/errors.js';
 import { toJson } from '../../../../core/plain-json.js';
 import type { BridgeMessage } from '../../api/bridge.js';
 import type { DeviceRef } from '../../../devices/api/device.js';
 import type { DevicePoint } from '../../../devices/api.js';
-import { toBuffer } from '../clients.js';
-import { groupBy, type Refusal } from '../outcome.js';
-import { fieldsOf, toTimeMs, valueToText } from '../values.js';
-import type { Cell, ColumnKind, Database, Dialect } from './database.js';
+import { groupBy, type Item, type Refusal } from '../outcome.js';
+import { fieldsOf } from '../values.js';
+import { cellToValue, escapedBytesMax, isEarlier, toCell } from './cells.js';
+import type { Cell, ColumnType, Database, Dialect } from './database.js';
 import type { HistoryColumns, RowMapping } from './row-mapping.js';
 
 /** The limit of PostgreSQL. */
 const cellCountMax = 65_535;
 const pageRows = 5000;
 
+/** The rows of a message, and the types of the columns that they were converted for. */
+export interface Rows {
+  readonly cells: readonly Cell[][];
+  readonly types: readonly ColumnType[];
+}
+
 /** One table on one connection. */
 export class SqlTable {
   readonly mapping: RowMapping;
   readonly #database: Database;
   readonly #dialect: Dialect;
-  #kinds: readonly ColumnKind[] = [];
+  readonly #quote: Dialect['quote'];
+  /** The place of `upsertTime` in a row, or -1. */
+  readonly #timeAt: number;
+  /** The same list until a type changes. */
+  #types: readonly ColumnType[] = [];
 
   constructor(mapping: RowMapping, database: Database, dialect: Dialect) {
     this.mapping = mapping;
     this.#database = database;
     this.#dialect = dialect;
+    this.#quote = dialect.quote;
+    this.#timeAt = mapping.columns.findIndex((name) => name === mapping.upsertTime);
   }
 
-  /** Reads the types of the columns. Rejects if the table or a column is missing. */
-  async open(): Promise<void> {
+  /** Resolves with true if it has created the table. A table that exists needs no right to create one. */
+  async createIfMissing(): Promise<boolean> {
+    const { plan } = this.mapping;
+    if (plan === undefined || (await this.#exists())) return false;
+    try {
+      await this.#database.create(plan);
+      return true;
+    } catch (error) {
+      // Another part of the bridge may have been faster.
+      if (await this.#exists()) return false;
+      throw new ClusterError('unavailable', `cannot create the table ${plan.table}: ${errorText(error)}`, {
+        cause: error,
+      });
+    }
+  }
+
+  /** Reads the types of the columns, and resolves with true if they have changed. Rejects if the table or a column is missing. */
+  async readTypes(): Promise<boolean> {
     const { table, columns } = this.mapping;
-    this.#kinds = (
-      await this.#database.query(`SELECT ${columns.map(this.#quote).join()} FROM ${this.#quote(table)} LIMIT 0`)
-    ).kinds;
+    const sql = `SELECT ${columns.map(this.#quote).join()} FROM ${this.#quote(table)} LIMIT 0`;
+    const { types } = await this.#database.query(sql);
+    if (isDeepStrictEqual(types, this.#types)) return false;
+    this.#types = types;
+    return true;
   }
 
-  toRows(message: BridgeMessage): Cell[][] {
-    return this.mapping.toRows(message).map((row) => row.map((value, at) => this.#toCell(value, this.#kinds[at])));
+  /** Throws if a value does not fit its column. */
+  toRows(message: BridgeMessage): Rows {
+    const types = this.#types;
+    const cells = this.mapping
+      .toRows(message)
+      .map((row) => row.map((value, at) => toCell(value, types[at], this.#dialect)));
+    // PostgreSQL takes NaN for the largest number, so no row would ever replace this one.
+    if (types[this.#timeAt]?.kind === 'number' && !cells.every((row) => Number.isFinite(Number(row[this.#timeAt])))) {
+      throw new ClusterError('invalid-value', `the column ${this.mapping.upsertTime} needs a number`);
+    }
+    return { cells, types };
   }
 
   /** Writes all rows or none. */
-  async insert(all: readonly Cell[][]): Promise<Refusal | undefined> {
+  async insert(items: readonly Item<Rows>[]): Promise<Refusal | undefined> {
+    const refusal = await this.#insertConverted(items);
+    if (refusal === undefined || items.length > 1) return refusal;
+    // The table may have changed during this batch. Then the message is not at fault.
+    return (await this.readTypes()) ? this.#insertConverted(items) : refusal;
+  }
+
+  async #exists(): Promise<boolean> {
+    try {
+      await this.readTypes();
+      return true;
+    } catch (error) {
+      if (this.#dialect.isMissingTable(error)) return false;
+      throw error;
+    }
+  }
+
+  async #insertConverted(items: readonly Item<Rows>[]): Promise<Refusal | undefined> {
+    let all: Cell[][];
+    try {
+      all = items.flatMap(({ data, message }) => (data.types === this.#types ? data : this.toRows(message)).cells);
+    } catch (error) {
+      return { kind: 'refused', reason: withoutCode(errorText(error)) };
+    }
     if (all.length === 0) return undefined;
-    const rows = this.#lastOfEachKey(all);
+    const rows = this.#newestOfEachKey(all);
     const cells = rows.flat();
     const columns = this.mapping.columns.map(this.#quote);
     const places = `(${columns.map(() => '?').join()})`;
-    const conflict = this.#dialect.onConflict(columns, this.mapping.upsert.map(this.#quote));
-    const sql = `INSERT INTO ${this.#quote(this.mapping.table)} (${columns.join()}) VALUES ${rows.map(() => places).join()} ${conflict}`;
+    const table = this.#quote(this.mapping.table);
+    const keys = this.mapping.upsert.map(this.#quote);
+    const conflict = this.#dialect.onConflict({ table, columns, keys, time: columns[this.#timeAt] });
+    const sql = `INSERT INTO ${table} (${columns.join()}) VALUES ${rows.map(() => places).join()} ${conflict}`;
     if (
       cells.length > cellCountMax ||
       cells.reduce<number>((sum, cell) => sum + escapedBytesMax(cell), sql.length) > this.#database.statementBytesMax
@@ -61,7 +124,7 @@ export class SqlTable {
       await this.#database.query(sql, cells);
       return undefined;
     } catch (error) {
-      const kind = this.#dialect.findRefusal(error);
+      const kind = this.#dialect.findRefusal(error, this.mapping.columns);
       if (kind === undefined) throw error;
       return { kind, reason: errorText(error).slice(0, 300) };
     }
@@ -73,7 +136,8 @@ export class SqlTable {
     device: DeviceRef,
     { fromMs, toMs }: { fromMs: number; toMs: number },
   ): AsyncIterable<DevicePoint> {
-    const kind = this.#kinds[this.mapping.columns.indexOf(columns.time)];
+    const type = this.#types[this.mapping.columns.indexOf(columns.time)];
+    const kind = type?.kind;
     const time = this.#quote(columns.time);
     const keys = new Map([[columns.device, device.id]]);
     if (columns.product !== undefined) keys.set(columns.product, device.product);
@@ -86,9 +150,9 @@ export class SqlTable {
     const sql = `SELECT ${selected.join()} FROM ${this.#quote(this.mapping.table)} WHERE ${conditions.join(' AND ')} ORDER BY ${time} LIMIT ${pageRows}`;
     for (let startMs: number | undefined = fromMs; startMs !== undefined;) {
       const range: Cell[] = [startMs, toMs].map((timeMs) =>
-        this.#toCell(kind === 'time' ? timeToDate(Math.ceil(timeMs)) : Math.ceil(timeMs), kind),
+        toCell(kind === 'time' ? timeToDate(Math.ceil(timeMs)) : Math.ceil(timeMs), type, this.#dialect),
       );
-      const { rows, kinds } = await this.#database.query(sql, [...keys.values(), ...range]);
+      const { rows, types } = await this.#database.query(sql, [...keys.values(), ...range]);
       const moments = [...groupBy(rows, ([timeMs]) => Number(timeMs))];
       // The last millisecond of a full page may continue on the next one.
       startMs = rows.length === pageRows ? moments.pop()?.[0] : undefined;
@@ -96,9 +160,7 @@ export class SqlTable {
         throw new ClusterError('too-large', `a device has ${pageRows} or more rows with one time`);
       }
       for (const [timeMs, group] of moments) {
-        const values = group.map((row) =>
-          row.map((cell, at) => (kinds[at] === 'number' && cell !== null ? Number(cell) : cell)).slice(1),
-        );
+        const values = group.map((row) => row.map((cell, at) => cellToValue(cell, types[at])).slice(1));
         for (const fields of toReports(columns, values)) {
           yield { timeMs, properties: Object.fromEntries(fields.filter(([, value]) => value !== null)) };
         }
@@ -106,37 +168,18 @@ export class SqlTable {
     }
   }
 
-  readonly #quote = (name: string): string =>
-    name.replaceAll(/[^.]+/g, `${this.#dialect.quote}$&${this.#dialect.quote}`);
-
-  #toCell(value: unknown, kind: ColumnKind | undefined): Cell {
-    if (value === null || value === undefined) return null;
-    if (kind === 'time') return this.#dialect.time(toTimeMs(value));
-    if (kind === 'json') return toJson(value);
-    if (typeof value === 'boolean') return kind === 'number' ? Number(value) : value;
-    if (typeof value === 'number' && Number.isFinite(value)) return value;
-    if (typeof value === 'number' && kind === 'number' && this.#dialect.lacksNan === true) return null;
-    return isBytes(value) ? bytesToCell(toBuffer(value), kind) : valueToText(value);
-  }
-
-  /** PostgreSQL does not change a row twice in one statement. */
-  #lastOfEachKey(rows: readonly Cell[][]): readonly Cell[][] {
+  /** PostgreSQL does not change a row twice in one statement. Of rows with the same time, the last one counts. */
+  #newestOfEachKey(rows: readonly Cell[][]): readonly Cell[][] {
     const places = this.mapping.upsert.map((name) => this.mapping.columns.indexOf(name));
-    return places.length === 0
-      ? rows
-      : [...new Map(rows.map((row) => [toJson(places.map((at) => row[at])), row])).values()];
+    if (places.length === 0) return rows;
+    const at = this.#timeAt;
+    const newest = new Map<string, Cell[]>();
+    for (const row of rows) {
+      const key = toJson(places.map((place) => row[place]));
+      if (!isEarlier(row[at] ?? null, newest.get(key)?.[at] ?? null, this.#types[at])) newest.set(key, row);
+    }
+    return [...newest.values()];
   }
-}
-
-/** PostgreSQL would read the bytes of the text `21.5` as a binary number. */
-function bytesToCell(bytes: Buffer, kind: ColumnKind | undefined): Cell {
-  if (kind === 'binary') return bytes;
-  if (isUtf8(bytes)) return bytes.toString();
-  throw new ClusterError('invalid-value', 'bytes that are no text need a column of a binary type');
-}
-
-function escapedBytesMax(cell: Cell): number {
-  return 32 + (typeof cell === 'string' || isBytes(cell) ? 2 * Buffer.byteLength(cell) : 0);
 }
 
 function toReports({ layout, values }: HistoryColumns, rows: readonly unknown[][]): [string, unknown][][] {

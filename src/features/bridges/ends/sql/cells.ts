@@ -1,0 +1,62 @@
+/** Converts values for the columns of a table, and back. */
+import { isUtf8 } from 'node:buffer';
+import { isBytes } from '../../../../core/data.js';
+import { ClusterError } from '../../../../core/errors.js';
+import { isLongInteger } from '../../../../core/parse-json.js';
+import { toJson } from '../../../../core/plain-json.js';
+import { toBuffer } from '../clients.js';
+import { toTimeMs, valueToText } from '../values.js';
+import type { Cell, ColumnKind, ColumnType, Dialect } from './database.js';
+
+/** Throws `invalid-value` if the value does not fit. A text for an array stays, so it can have the form `{1,2}`. */
+export function toCell(value: unknown, type: ColumnType | undefined, dialect: Dialect): Cell {
+  if (type?.isArray !== true) return toScalar(value, type?.kind, dialect);
+  if (!Array.isArray(value)) return toScalar(value, 'other', dialect);
+  // A list in a list is a further dimension, except in an array of JSON.
+  return value.map((item: unknown) =>
+    Array.isArray(item) && type.kind !== 'json' ? toCell(item, type, dialect) : toScalar(item, type.kind, dialect),
+  );
+}
+
+/** The drivers give long integers and decimals as texts. */
+export function cellToValue(cell: unknown, type: ColumnType | undefined): unknown {
+  if (type?.kind !== 'number' || cell === null) return cell;
+  return Array.isArray(cell) ? cell.map((item: unknown) => cellToValue(item, type)) : Number(cell);
+}
+
+/** Compares two cells of a time column as the server does. NULL is the earliest time. */
+export function isEarlier(cell: Cell, other: Cell, type: ColumnType | undefined): boolean {
+  if (cell === null || other === null) return other !== null;
+  return type?.kind === 'number' ? toExactNumber(cell) < toExactNumber(other) : String(cell) < String(other);
+}
+
+/** The most bytes that a cell needs in a statement. */
+export function escapedBytesMax(cell: Cell): number {
+  if (typeof cell === 'string' || isBytes(cell)) return 32 + 2 * Buffer.byteLength(cell);
+  return typeof cell === 'object' && cell !== null
+    ? cell.reduce<number>((sum, item) => sum + escapedBytesMax(item), 32)
+    : 32;
+}
+
+function toScalar(value: unknown, kind: ColumnKind | undefined, dialect: Dialect): Cell {
+  if (value === null || value === undefined) return null;
+  if (kind === 'time') return dialect.time(toTimeMs(value));
+  if (kind === 'json') return toJson(value);
+  if (typeof value === 'boolean') return kind === 'number' ? Number(value) : value;
+  if (typeof value === 'number' && Number.isFinite(value)) return value;
+  if (typeof value === 'number' && kind === 'number' && dialect.lacksNan === true) return null;
+  if (isBytes(value)) return bytesToCell(toBuffer(value), kind);
+  return kind === 'binary' ? dialect.binary(valueToText(value)) : valueToText(value);
+}
+
+/** PostgreSQL would read the bytes of the text `21.5` as a binary number. */
+function bytesToCell(bytes: Buffer, kind: ColumnKind | undefined): Cell {
+  if (kind === 'binary') return bytes;
+  if (isUtf8(bytes)) return bytes.toString();
+  throw new ClusterError('invalid-value', 'bytes that are no text need a column of a binary type');
+}
+
+/** A number does not have all digits of nanoseconds. */
+function toExactNumber(cell: Cell): number | bigint {
+  return typeof cell === 'string' && isLongInteger(cell) ? BigInt(cell) : Number(cell);
+}

@@ -1,0 +1,50 @@
+import type { Database } from './database.js';
+import type { PlannedType, TablePlan } from './table-plan.js';
+
+const typeNames: Readonly<Record<PlannedType, string>> = {
+  text: 'text',
+  number: 'float8',
+  integer: 'bigint',
+  boolean: 'boolean',
+  time: 'timestamptz',
+  json: 'jsonb',
+  bytes: 'bytea',
+  'text-list': 'text[]',
+  'number-list': 'float8[]',
+  'integer-list': 'bigint[]',
+  'boolean-list': 'boolean[]',
+};
+
+/** Makes an identifier of a name that `readRowMapping` has checked. */
+export function quote(name: string): string {
+  return name.replaceAll(/[^.]+/g, '"$&"');
+}
+
+/** Creates a table in one transaction, so no other node sees it without its index, or before it is a hypertable. */
+export async function createPostgresqlTable(query: Database['query'], plan: TablePlan): Promise<void> {
+  const { types, key, index } = plan;
+  const table = quote(plan.table);
+  const parts = Array.from(types, ([name, type]) => `${quote(name)} ${typeNames[type]}`);
+  if (key.length > 0) parts.push(`PRIMARY KEY (${key.map(quote).join()})`);
+  const statements = [`CREATE TABLE ${table} (${parts.join()})`];
+  if (index.length > 0) statements.push(`CREATE INDEX ON ${table} (${index.map(quote).join()})`);
+  const hypertable = await findHypertableSql(query, plan);
+  if (hypertable !== undefined) statements.push(hypertable);
+  await query(statements.join(';'));
+}
+
+/** Each unique key of a hypertable must have its time, so a table of latest values stays a plain one. */
+async function findHypertableSql(
+  query: Database['query'],
+  { table, types, key, time }: TablePlan,
+): Promise<string | undefined> {
+  if (time === undefined || types.get(time) !== 'time' || (key.length > 0 && !key.includes(time))) return undefined;
+  // The server quotes the schema, which may be outside the search path.
+  const sql = `SELECT extnamespace::regnamespace::text, extversion FROM pg_catalog.pg_extension WHERE extname = 'timescaledb'`;
+  const [schema, version] = (await query(sql)).rows[0]?.map(String) ?? [];
+  if (version === undefined) return undefined;
+  const [major = 0, minor = 0] = version.split('.').map(Number);
+  // Version 2.13 has brought `by_range` and deprecated the plain name. No name has an apostrophe or a backslash.
+  const dimension = major > 2 || (major === 2 && minor >= 13) ? `${schema}.by_range('${time}')` : `'${time}'::name`;
+  return `SELECT 1 FROM ${schema}.create_hypertable('${quote(table)}', ${dimension})`;
+}
