@@ -61,6 +61,16 @@ describe('the batches from Kafka', () => {
     assert.match(fault?.message ?? '', /offset 1 is damaged/);
   });
 
+  it("count all blocks in Java's frames of snappy, and refuse one that is cut off", async () => {
+    const block = compress(kafka, 'snappy', Buffer.from('reading'));
+    const head = Buffer.from('82534e41505059000000000100000001', 'hex');
+    const frame = [Buffer.of(0, 0, 0, block.length), block];
+    const packed = Buffer.concat([head, ...frame, ...frame, head, ...frame]);
+    assert.equal(String(await decompress(kafka, 'snappy', packed, 21)), 'reading'.repeat(3));
+    await assert.rejects(decompress(kafka, 'snappy', packed, 20), { code: 'too-large' });
+    await assert.rejects(decompress(kafka, 'snappy', packed.subarray(0, -1), 21), /cut off/);
+  });
+
   for (const name of codecs.slice(1)) {
     it(`decode to no more than the limit with ${name}`, async () => {
       const plain = Buffer.alloc(200_000, 'reading');

@@ -1,4 +1,4 @@
-/** Compresses and decompresses the records of a batch, in the frames of Kafka's Java client. */
+/** Compresses and decompresses the records of a batch. */
 import { promisify } from 'node:util';
 import zlib from 'node:zlib';
 import type { CompressionAlgorithmValue } from '@platformatic/kafka';
@@ -13,23 +13,13 @@ export const codecNames: readonly CompressionAlgorithmValue[] = ['none', 'gzip',
 
 const decoders: Partial<Record<'gunzip' | 'zstdDecompress', typeof zlib.gunzip>> = zlib;
 
-/** snappy-java begins with a mark, its version, and the oldest version that can read the blocks. */
-const snappyHead = Buffer.from('\x82SNAPPY\0\0\0\0\x01\0\0\0\x01', 'latin1');
-const snappyMark = snappyHead.subarray(0, 8);
-const snappyBlockBytes = 32 * 1024;
+/** snappy-java begins with this mark, its version, and the oldest version that can read the blocks. */
+const snappyMark = Buffer.from('\x82SNAPPY\0', 'latin1');
+const snappyHeadBytes = 16;
 
-/** The client library frames each codec as Java does, except snappy. */
+/** Snappy is one bare block, as librdkafka writes it. Java reads that too, while earlier releases of scalebus cannot read Java's frames. */
 export function compress(kafka: Kafka, codec: CompressionAlgorithmValue, plain: Buffer): Buffer {
-  const { compressSync } = kafka.compressionsAlgorithms[codec];
-  if (codec !== 'snappy') return compressSync(plain);
-  const parts: Buffer[] = [snappyHead];
-  for (let at = 0; at < plain.length; at += snappyBlockBytes) {
-    const block = compressSync(plain.subarray(at, at + snappyBlockBytes));
-    const length = Buffer.alloc(4);
-    length.writeUInt32BE(block.length);
-    parts.push(length, block);
-  }
-  return Buffer.concat(parts);
+  return kafka.compressionsAlgorithms[codec].compressSync(plain);
 }
 
 /** Rejects with `too-large` before it has taken much more memory than `bytesMax`. */
@@ -58,7 +48,6 @@ function decodeLz4(packed: Buffer, bytesMax: number): Buffer {
 }
 
 function decodeSnappy(kafka: Kafka, packed: Buffer, bytesMax: number): Buffer {
-  // librdkafka writes one bare block.
   const blocks = hasSnappyMark(packed, 0) ? findSnappyBlocks(packed) : [packed];
   // A block begins with its decoded size, and the decoder holds it to that.
   const size = blocks.reduce((sum, block) => sum + new ByteReader(block).varint(), 0);
@@ -76,7 +65,7 @@ function findSnappyBlocks(packed: Buffer): Buffer[] {
   const reader = new ByteReader(packed);
   while (reader.ok && reader.remaining > 0) {
     // Streams may follow each other, each with its head.
-    if (hasSnappyMark(packed, reader.offset)) reader.skip(snappyHead.length);
+    if (hasSnappyMark(packed, reader.offset)) reader.skip(snappyHeadBytes);
     else blocks.push(toBuffer(reader.bytes(reader.u32())));
   }
   if (!reader.ok) throw new ClusterError('protocol', 'a block is cut off');
