@@ -338,7 +338,9 @@ export class NodeStreams implements Streams {
     const { findListedNode, directory, clock, logger } = this.#parts;
     if (findListedNode === undefined || directory.find(name) !== undefined) return undefined;
     try {
-      return await within(clock, answerWaitMs, findListedNode(name), 'the registry is silent');
+      const listed = await within(clock, answerWaitMs, findListedNode(name), 'the registry is silent');
+      // That node may have defined the stream a moment ago.
+      return listed === undefined ? undefined : ((await this.#waitForHolders(name)) ?? listed);
     } catch (error) {
       logger.debug('the registry did not answer for a stream', { stream: name, error });
       return undefined;
