@@ -29,9 +29,9 @@ export const bridgeEnds: Readonly<Record<string, EndEntry>> = {
     load: async () => (await import('./ends/sql/sql-end.js')).mysqlEnd,
   },
   rocketmq: {
-    schemes: ['rocketmq'],
+    schemes: ['rocketmq', 'rocketmq-namesrv'],
     tlsSchemes: [],
-    load: async () => (await import('./ends/rocketmq/rocketmq-end.js')).rocketmqEnd,
+    load: async () => (await import('./ends/rocketmq/rocketmq-ends.js')).rocketmqEnds,
   },
   jetstream: {
     schemes: ['nats'],

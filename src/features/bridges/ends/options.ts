@@ -95,9 +95,9 @@ export const mqttSubscriptionFields = fields({
 });
 
 const reading = {
-  /** Kafka and Redis: the consumer group. @defaultValue `scalebus-` and the name of the bridge */
+  /** Kafka, RocketMQ and Redis: the consumer group. @defaultValue `scalebus-` and the name of the bridge */
   group: anyText,
-  /** Kafka, Redis and JetStream: where a new group or consumer begins. */
+  /** Kafka, RocketMQ, Redis and JetStream: where a new group or consumer begins. */
   start: choice(['earliest', 'latest'], { usual: 'earliest' }),
 };
 
@@ -274,6 +274,24 @@ export const rocketmqForwardFields = fields({
   tag: template,
 });
 
+/** The fields of a bridge to the name servers of RocketMQ. */
+export const rocketmqClassicFields = fields({ ...rocketmqFields.shape, ...reading });
+
+/** What an item of `forwards` has in such a bridge. */
+export const rocketmqClassicForwardFields = fields({
+  ...rocketmqForwardFields.shape,
+  /** RocketMQ by name servers: the names of the brokers that share the keys. @defaultValue those of an ordered topic, or all that were seen */
+  brokers: texts,
+  /** RocketMQ by name servers: a key waits while its broker is away. With `false` it moves to another one. */
+  ordered: boolean({ usual: true }),
+});
+
+/** What an item of `subscription` has in such a bridge. */
+export const rocketmqSubscriptionFields = fields({
+  /** RocketMQ: the tags to read. @defaultValue all */
+  tags: texts,
+});
+
 /** The fields of all built-in ends, for editors and the reference. */
 export const endFields = fields({
   ...mqttFields.shape,
@@ -292,7 +310,7 @@ export const endForwardFields = fields({
   ...influxFields.shape,
   ...rowFields.shape,
   ...redisForwardFields.shape,
-  ...rocketmqForwardFields.shape,
+  ...rocketmqClassicForwardFields.shape,
 });
 
 /** The same for an item of `subscription`. */
@@ -300,4 +318,5 @@ export const endSubscriptionFields = fields({
   ...mqttSubscriptionFields.shape,
   ...redisRouteFields.shape,
   ...jetstreamSubscriptionFields.shape,
+  ...rocketmqSubscriptionFields.shape,
 });

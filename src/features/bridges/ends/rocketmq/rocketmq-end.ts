@@ -1,7 +1,7 @@
 import { ClusterError } from '../../../../core/errors.js';
 import { loadPeer } from '../../../../io/nodejs/optional-peers.js';
 import type { BridgeEnd } from '../../api/bridge.js';
-import { requireNoSubscriptions, requireOneHost, requireText, routeOf } from '../clients.js';
+import { requireOneHost, requireText, routeOf } from '../clients.js';
 import { groupBy, type Item, Outcome, type Refusal } from '../outcome.js';
 import { RocketmqProxy, type RocketmqStatus } from './rocketmq-proxy.js';
 import { take } from '../../file/fields.js';
@@ -23,7 +23,6 @@ const callsMax = 64;
 export const rocketmqEnd: BridgeEnd = {
   async configure(plan) {
     requireOneHost(plan);
-    requireNoSubscriptions(plan);
     const { namespace = '' } = take(plan.settings, rocketmqFields);
     const routes = plan.forwards.map((forward) => {
       // While a broker is down, its topics are "not found". Only with fixed names does that surely mean that the bridge should wait.

@@ -1,4 +1,4 @@
-import { createHash, createHmac, randomUUID } from 'node:crypto';
+import { createHmac, randomUUID } from 'node:crypto';
 import { isIP } from 'node:net';
 import type Definitions from 'rocketmq-client-nodejs/proto/apache/rocketmq/v2/definition_pb.js';
 import { within } from '../../../../core/time/waiting.js';
@@ -7,6 +7,7 @@ import type { BridgeContext, BridgeMessage, BridgeServer } from '../../api/bridg
 import { firstHost, headersOf } from '../clients.js';
 import { timeToText } from '../values.js';
 import { GrpcConnection } from './grpc-connection.js';
+import { digest, toMessageId } from './message-id.js';
 
 /** The message classes of Apache's client. */
 export type RocketmqLibraries = Peers['rocketmq'];
@@ -64,7 +65,7 @@ export class RocketmqProxy {
     const { SendMessageRequest, SendMessageResponse } = this.#libraries.services;
     const key = message.key.trim() === '' ? '-' : message.key;
     const system = new SystemProperties()
-      .setMessageId(`01${digest(message.id)}`)
+      .setMessageId(toMessageId(message.id))
       .setKeysList([key])
       .setBodyEncoding(Encoding.IDENTITY);
     system.setMessageType(extra.isFifo ? MessageType.FIFO : MessageType.NORMAL);
@@ -123,10 +124,6 @@ export class RocketmqProxy {
 /** The proxy refuses a group of 64 bytes or more, and many topics of devices are longer. */
 function toGroup(key: string): string {
   return Buffer.byteLength(key) < 64 ? key : digest(key);
-}
-
-function digest(text: string): string {
-  return createHash('sha256').update(text).digest('hex').slice(0, 32).toUpperCase();
 }
 
 function toStatus(status: Definitions.Status | undefined): RocketmqStatus {

@@ -1,0 +1,142 @@
+import type {
+  BridgeContext,
+  BridgeEnd,
+  BridgeLink,
+  BridgePlan,
+  BridgeServer,
+  BridgeSettings,
+} from '../../../api/bridge.js';
+import type { OfEvent } from '../../../file/field-kinds.js';
+import { take } from '../../../file/fields.js';
+import { requireText } from '../../clients.js';
+import { rocketmqClassicFields, rocketmqClassicForwardFields, rocketmqSubscriptionFields } from '../../options.js';
+import { ClassicWriter } from './classic-writer.js';
+import { ConnectionPool } from './connection-pool.js';
+import { GroupMember } from './group-member.js';
+import { NameServers, noTopicError } from './name-servers.js';
+import type { GroupSettings, Subscription } from './subscriptions.js';
+import { greet, type TargetParts, WriteTargets, type WriteTopic } from './write-targets.js';
+
+interface Forward extends WriteTopic {
+  readonly tag: OfEvent<string> | undefined;
+}
+
+interface Settings extends GroupSettings {
+  readonly name: string;
+  readonly forwards: readonly Forward[];
+}
+
+/** Sends to RocketMQ 4 and 5, and reads from it as a consumer group, by the protocol of its name servers and brokers. */
+export const classicEnd: BridgeEnd = {
+  configure(plan) {
+    const settings = readSettings(plan);
+    // By server and topic.
+    const seenBrokers = new Map<string, Set<string>>();
+    return {
+      connect: (server, context) =>
+        connect(server, context, settings, (topic) => {
+          const seen = seenBrokers.get(`${server.url} ${topic}`) ?? new Set();
+          seenBrokers.set(`${server.url} ${topic}`, seen);
+          return seen;
+        }),
+    };
+  },
+};
+
+async function connect(
+  server: BridgeServer,
+  context: BridgeContext,
+  settings: Settings,
+  seenOf: (topic: string) => Set<string>,
+): Promise<BridgeLink> {
+  const nameServers = new NameServers(server, context);
+  const pool = new ConnectionPool(server, context);
+  const clientId = `scalebus@${settings.name}#${context.origin ?? ''}#${context.part}`;
+  const parts = { context, pool, nameServers, clientId };
+  // Forwards to one topic share its requests, so a key keeps its order across them.
+  const byTopic = new Map<string, WriteTargets>();
+  const routes = settings.forwards.map((forward) => {
+    const targets = byTopic.get(forward.topic) ?? new WriteTargets(forward, parts, seenOf(forward.topic));
+    byTopic.set(forward.topic, targets);
+    return { targets, tag: forward.tag };
+  });
+  const writer = new ClassicWriter(parts, routes, settings.group);
+  let member: GroupMember | undefined;
+  const close = async (): Promise<void> => {
+    writer.close();
+    pool.close();
+    await (member?.close() ?? Promise.resolve()).finally(() => nameServers.close());
+  };
+  try {
+    await (routes.length > 0 ? writer.open() : greetAny(parts, settings.subscriptions));
+  } catch (error) {
+    await close();
+    throw error;
+  }
+  return {
+    // A broker that hangs must not end the link to the others.
+    hasDeadlines: true,
+    send: (batch) => writer.send(batch),
+    receive(deliver) {
+      member = new GroupMember(server, parts, settings, deliver);
+      return member.start();
+    },
+    close,
+  };
+}
+
+/** Tries the login without joining the group, because a probe must not move queues. */
+async function greetAny(parts: TargetParts, subscriptions: readonly Subscription[]): Promise<void> {
+  const routes = await Promise.all(subscriptions.map(({ topic }) => parts.nameServers.findRoute(topic)));
+  const greetings = routes
+    .flatMap((route) => route?.brokers ?? [])
+    .flatMap(({ master }) => (master === undefined ? [] : [greet(parts, master)]));
+  if (greetings.length === 0) throw noTopicError(subscriptions[0]?.topic ?? '');
+  // If all have failed, the first error says why.
+  await Promise.any(greetings).catch(() => Promise.all(greetings));
+}
+
+function readSettings({ name, settings, forwards, subscriptions }: BridgePlan): Settings {
+  const { namespace = '', group = `scalebus-${name}`, start } = take(settings, rocketmqClassicFields);
+  const inNamespace = (text: string): string => (namespace === '' ? text : `${namespace}%${text}`);
+  if (!/^[\w|-]*$/.test(namespace)) throw settings.fault('namespace', 'give letters, digits, "_" and "-"');
+  // Its retry topic is 7 characters longer.
+  if (group === '' || !isName(inNamespace(group), 120)) {
+    throw settings.fault('group', 'give 1 to 120 letters, digits, "_" and "-"');
+  }
+  const readTopic = (item: BridgeSettings, todo: string, before = '', behind = ''): Omit<Subscription, 'tags'> => {
+    const text = before + requireText(item, 'remoteTopic', todo) + behind;
+    if (!isName(inNamespace(text), 127)) throw item.fault('remoteTopic', todo);
+    return { name: text, topic: inNamespace(text) };
+  };
+  const placements = new Map<string, string>();
+  return {
+    name,
+    group: inNamespace(group),
+    start,
+    forwards: forwards.map((item) => {
+      const todo = 'give the fixed name of a RocketMQ topic, and put what varies into tag';
+      const { topic } = readTopic(item, todo, item.text('prefix'), item.text('suffix'));
+      const { tag, ordered, brokers } = take(item, rocketmqClassicForwardFields);
+      if (brokers?.length === 0) throw item.fault('brokers', 'give the name of at least one broker');
+      const placement = JSON.stringify([ordered, brokers?.toSorted()]);
+      if ((placements.get(topic) ?? placement) !== placement) {
+        throw item.fault('brokers', 'give all forwards to one topic the same brokers and ordered');
+      }
+      placements.set(topic, placement);
+      return { topic, tag, ordered, brokers: brokers === undefined ? undefined : [...new Set(brokers)] };
+    }),
+    subscriptions: subscriptions.map((item) => {
+      const { tags } = take(item, rocketmqSubscriptionFields);
+      if (tags?.length === 0 || tags?.some((tag) => /^$|^\*$|^\s|\s$|\|/.test(tag)) === true) {
+        throw item.fault('tags', 'give a list of tags, such as [paid, sent], or remove this field to get all');
+      }
+      const { name: shown, topic } = readTopic(item, 'give the name of a RocketMQ topic');
+      return { name: shown, topic, tags };
+    }),
+  };
+}
+
+function isName(text: string, lengthMax: number): boolean {
+  return text.length <= lengthMax && /^[\w%|-]+$/.test(text);
+}

@@ -1,0 +1,214 @@
+import { CancelSource } from '../../../../../core/cancel.js';
+import { ClusterError, withoutCode } from '../../../../../core/errors.js';
+import { bytesToText } from '../../../../../core/text.js';
+import { retryDelayMs } from '../../../../../core/time/backoff.js';
+import { sleep, waitFor } from '../../../../../core/time/waiting.js';
+import type { BridgeFailure, BridgeMessage } from '../../../api/bridge.js';
+import type { OfEvent } from '../../../file/field-kinds.js';
+import { headersOf, routeOf } from '../../clients.js';
+import { groupBy, type Item, Outcome, type Refusal } from '../../outcome.js';
+import { toMessageId } from '../message-id.js';
+import type { Host } from './connection-pool.js';
+import { answers, answerToError, answerToText, type Frame, isForbidden, type Request, requests } from './frames.js';
+import { batchToBytes, bodyBytesMax, isSystemProperty, type Outgoing, propertiesToBytes, sizeOf } from './messages.js';
+import { noTopicError } from './name-servers.js';
+import { chooseQueue } from './routes.js';
+import type { Target, TargetParts, WriteTargets } from './write-targets.js';
+
+/** An item of `forwards` on one link. */
+export interface WriteRoute {
+  readonly targets: WriteTargets;
+  readonly tag: OfEvent<string> | undefined;
+}
+
+interface Place {
+  readonly targets: WriteTargets;
+  readonly target: Target;
+  readonly master: Host;
+  readonly queueId: number;
+}
+
+/** Well below the 4 MiB that a broker takes by default. */
+const requestBytesMax = 1024 * 1024;
+const checkMs = 30_000;
+const checkAfterFaultMs = 1000;
+const whenBusy = { attempts: 5, backoffMs: 100, backoffMaxMs: 1000 };
+/** Codes that say something about a broker or topic, and nothing about a message. With 10 to 12 it is stored, but not as safely as promised. */
+const brokerCodes = new Set([answers.busy, answers.notSupported, 10, 11, 12, 14, 15, answers.noTopic, 29, 215, 501]);
+
+/** The producer of one link. Each queue has one request at a time, so a key keeps its order. Calls of `send` must not overlap. */
+export class ClassicWriter {
+  readonly #parts: TargetParts;
+  readonly #routes: readonly WriteRoute[];
+  readonly #topics: readonly WriteTargets[];
+  readonly #group: string;
+  readonly #closed = new CancelSource();
+
+  constructor(parts: TargetParts, routes: readonly WriteRoute[], group: string) {
+    this.#parts = parts;
+    this.#routes = routes;
+    this.#topics = [...new Set(routes.map(({ targets }) => targets))];
+    this.#group = group;
+    parts.context.cancel.listen(() => this.close());
+  }
+
+  /** Rejects if no broker takes messages. */
+  async open(): Promise<void> {
+    if (this.#topics.length === 0) return;
+    await this.#check();
+    this.#watch().catch((error: unknown) => {
+      if (!this.#closed.cancelled) this.#parts.context.onLost(error);
+    });
+  }
+
+  async send(batch: readonly BridgeMessage[]): Promise<BridgeFailure[]> {
+    const outcome = new Outcome(batch, this.#parts.context);
+    const items = outcome.encode((message) => this.#encode(message));
+    const byTopic = groupBy(items, ({ message }) => routeOf(this.#routes, message).targets);
+    await Promise.all(Array.from(byTopic, ([targets, some]) => this.#sendToTopic(targets, some, outcome)));
+    this.#requireUsable();
+    return outcome.failures();
+  }
+
+  close(): void {
+    this.#closed.cancel();
+  }
+
+  async #watch(): Promise<void> {
+    const { clock } = this.#parts.context;
+    let checkedMs = clock.now();
+    while (!(await waitFor(clock, checkAfterFaultMs, (end) => this.#closed.listen(end)))) {
+      if (clock.now() - checkedMs < checkMs && this.#topics.every(({ faults }) => faults.length === 0)) continue;
+      await this.#check();
+      checkedMs = clock.now();
+    }
+  }
+
+  async #check(): Promise<void> {
+    await Promise.all(this.#topics.map((targets) => targets.check()));
+    this.#requireUsable();
+  }
+
+  #requireUsable(): void {
+    const fault = this.#topics.some(({ isUsable }) => isUsable) ? undefined : this.#topics[0]?.faults[0];
+    if (fault !== undefined) throw fault;
+  }
+
+  #encode(message: BridgeMessage): Outgoing {
+    const { targets, tag } = routeOf(this.#routes, message);
+    const { payload: body, key } = message;
+    if (body.length === 0 || body.length > bodyBytesMax) {
+      throw new ClusterError('invalid-value', `RocketMQ takes a body of 1 to ${bodyBytesMax} bytes`);
+    }
+    const properties = headersOf(message, this.#parts.context);
+    for (const name of properties.keys()) {
+      if (isSystemProperty(name)) {
+        throw new ClusterError('invalid-value', `RocketMQ keeps the header ${name} for itself`);
+      }
+    }
+    properties.set('UNIQ_KEY', toMessageId(message.id)).set('KEYS', key);
+    if (targets.settings.ordered) properties.set('__SHARDINGKEY', key);
+    if (tag !== undefined) properties.set('TAGS', tag(message.event));
+    return { body, properties: propertiesToBytes(properties) };
+  }
+
+  async #sendToTopic(targets: WriteTargets, items: readonly Item<Outgoing>[], outcome: Outcome): Promise<void> {
+    const choose = targets.createChooser();
+    const sending: Promise<void>[] = [];
+    for (const [target, ofBroker] of groupBy(items, ({ message }) => choose(message.key))) {
+      if (target === undefined) outcome.fail(ofBroker, toWait(noTopicError(targets.settings.topic)));
+      else if (target.state instanceof ClusterError) outcome.fail(ofBroker, toWait(target.state));
+      else {
+        const { master, queues } = target.state;
+        for (const [queueId, ofQueue] of groupBy(ofBroker, ({ message }) => chooseQueue(message.key, queues))) {
+          sending.push(this.#sendToQueue({ targets, target, master, queueId }, ofQueue, outcome));
+        }
+      }
+    }
+    await Promise.all(sending);
+  }
+
+  async #sendToQueue(place: Place, items: readonly Item<Outgoing>[], outcome: Outcome): Promise<void> {
+    for (const some of cutRequests(items)) await outcome.send(some, (tried) => this.#attempt(place, tried));
+  }
+
+  async #attempt(place: Place, items: readonly Item<Outgoing>[]): Promise<Refusal | undefined> {
+    const { target } = place;
+    if (target.state instanceof ClusterError) return toWait(target.state);
+    try {
+      return judge(place, items.length, await this.#call(place.master, this.#toRequest(place, items)));
+    } catch (error) {
+      target.state = ClusterError.from(error, 'unavailable');
+      return toWait(target.state);
+    }
+  }
+
+  /** A broker sheds requests that have waited 200 ms for its disk. That is usual under load, and no reason to leave it. */
+  async #call(master: Host, request: Request): Promise<Frame> {
+    const { pool, context } = this.#parts;
+    for (let attempt = 1; ; attempt += 1) {
+      const answer = await pool.call(master, request, context.sendTimeoutMs);
+      if (answer.code !== answers.busy || attempt === whenBusy.attempts) return answer;
+      await sleep(context.clock, retryDelayMs(whenBusy, attempt - 1));
+    }
+  }
+
+  #toRequest({ targets, queueId }: Place, items: readonly Item<Outgoing>[]): Request {
+    const { topic } = targets.settings;
+    const [first] = items;
+    // Group, topic, the template of a missing topic and its queues, queue, system flag, time, and flag. With itself as template, no topic is created.
+    const fields = {
+      a: this.#group,
+      b: topic,
+      c: topic,
+      d: 1,
+      e: queueId,
+      f: 0,
+      g: Math.floor(first?.message.timeMs ?? 0),
+      h: 0,
+    };
+    // A broker checks a single message with more care, and says better what is wrong with it.
+    if (first !== undefined && items.length === 1) {
+      const { body, properties } = first.data;
+      return { code: requests.send, fields: { ...fields, i: bytesToText(properties), m: false }, body };
+    }
+    const body = batchToBytes(items.map(({ data }) => data));
+    return { code: requests.sendBatch, fields: { ...fields, i: '', m: true }, body };
+  }
+}
+
+/** Throws if the broker is at fault. */
+function judge({ targets, target }: Place, count: number, answer: Frame): Refusal | undefined {
+  const { code, remark } = answer;
+  if (code === answers.ok) {
+    target.hasStored = true;
+    return undefined;
+  }
+  if (brokerCodes.has(code) || isForbidden(answer)) throw answerToError(answer);
+  const reason = answerToText(answer);
+  // For a batch above its limit, a broker gives the code of an internal error.
+  if (/size exceeded|length limit/.test(remark)) return { kind: 'too-large', reason };
+  if (count > 1 || targets.count === 1) return { kind: 'unclear', reason };
+  // What passes at other brokers says nothing about this one.
+  const kind = target.hasStored ? 'unclear' : 'wait';
+  target.hasStored = false;
+  return { kind, reason };
+}
+
+function toWait({ message }: ClusterError): Refusal {
+  return { kind: 'wait', reason: withoutCode(message) };
+}
+
+function cutRequests(items: readonly Item<Outgoing>[]): Item<Outgoing>[][] {
+  const all: Item<Outgoing>[][] = [];
+  let bytes = Infinity;
+  for (const item of items) {
+    bytes += sizeOf(item.data);
+    if (bytes > requestBytesMax) {
+      all.push([]);
+      bytes = sizeOf(item.data);
+    }
+    all.at(-1)?.push(item);
+  }
+  return all;
+}

@@ -1,0 +1,125 @@
+import { ClusterError, errorText, withoutCode } from '../../../../../core/errors.js';
+import { within } from '../../../../../core/time/waiting.js';
+import type { Connection } from '../../../../../io/transport/connections.js';
+import type { BridgeContext, BridgeServer } from '../../../api/bridge.js';
+import { hostToText } from '../../clients.js';
+import { answers, flags, type Frame, FrameSplitter, type Request, requestToBytes } from './frames.js';
+
+/** A name server or a broker. */
+export interface Host {
+  readonly host: string;
+  readonly port: number;
+}
+
+interface Line {
+  readonly name: string;
+  readonly waiting: Map<number, { resolve(answer: Frame): void; reject(error: unknown): void }>;
+  /** Requests from before the connection was open. */
+  readonly unsent: Uint8Array[];
+  connection?: Connection;
+  hasAnswered?: boolean;
+}
+
+/** One connection to each host, opened when it is needed. A call that fails or is late closes it, and fails the other calls there. */
+export class ConnectionPool {
+  readonly #server: BridgeServer;
+  readonly #context: BridgeContext;
+  readonly #onNotice: ((notice: Frame) => void) | undefined;
+  readonly #lines = new Map<string, Line>();
+  #lastId = 0;
+  #isClosed = false;
+
+  /** `onNotice` gets the requests of servers that need no answer. */
+  constructor(server: BridgeServer, context: BridgeContext, onNotice?: (notice: Frame) => void) {
+    this.#server = server;
+    this.#context = context;
+    this.#onNotice = onNotice;
+    context.cancel.listen(() => this.close());
+  }
+
+  /** Resolves with the answer, whatever its code is. */
+  async call(to: Host, request: Request, timeoutMs: number): Promise<Frame> {
+    if (this.#isClosed) throw closedError();
+    const line = this.#lines.get(hostToText(to)) ?? this.#open(to);
+    this.#lastId = (this.#lastId + 1) % 2 ** 31;
+    const id = this.#lastId;
+    const bytes = requestToBytes(request, id, 0, this.#server);
+    const answer = new Promise<Frame>((resolve, reject) => void line.waiting.set(id, { resolve, reject }));
+    if (line.connection === undefined) line.unsent.push(bytes);
+    else line.connection.write(bytes);
+    try {
+      return await within(this.#context.clock, timeoutMs, answer, `no answer of RocketMQ at ${line.name}`);
+    } catch (error) {
+      this.#end(line, error);
+      throw error;
+    }
+  }
+
+  /** Like `call`, for a small request. A host that has not answered yet must leave a part of `connectTimeout` for the others. */
+  ask(to: Host, request: Request, timeoutMs: number): Promise<Frame> {
+    const isKnown = this.#lines.get(hostToText(to))?.hasAnswered === true;
+    return this.call(to, request, isKnown ? timeoutMs : Math.ceil(this.#context.connectTimeoutMs / 2));
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    for (const line of this.#lines.values()) this.#end(line, closedError());
+  }
+
+  #open(to: Host): Line {
+    const line: Line = { name: hostToText(to), waiting: new Map(), unsent: [] };
+    this.#lines.set(line.name, line);
+    this.#context.dial({ ...this.#server, hosts: [to] }, to.port).then(
+      (connection) => this.#begin(line, connection),
+      (error: unknown) => this.#end(line, error),
+    );
+    return line;
+  }
+
+  #begin(line: Line, connection: Connection): void {
+    if (this.#lines.get(line.name) !== line) {
+      connection.destroy();
+      return;
+    }
+    const splitter = new FrameSplitter();
+    line.connection = connection;
+    for (const bytes of line.unsent.splice(0)) connection.write(bytes);
+    connection.listen({
+      onBytes: (bytes) => {
+        try {
+          for (const frame of splitter.add(bytes)) this.#take(line, connection, frame);
+        } catch (cause) {
+          this.#end(line, new ClusterError('protocol', `${line.name}: ${withoutCode(errorText(cause))}`, { cause }));
+        }
+      },
+      onDrain: () => undefined,
+      onClosed: () => {
+        const hint = line.hasAnswered === true ? '' : ' without an answer: check the port and tls';
+        this.#end(line, new ClusterError('link-lost', `RocketMQ at ${line.name} has closed the connection${hint}`));
+      },
+    });
+  }
+
+  #take(line: Line, connection: Connection, frame: Frame): void {
+    if ((frame.flag & flags.answer) !== 0) {
+      line.hasAnswered = true;
+      line.waiting.get(frame.id)?.resolve(frame);
+      line.waiting.delete(frame.id);
+    } else if ((frame.flag & flags.oneWay) !== 0) this.#onNotice?.(frame);
+    // A tool of the operator waits for this answer. A server that reads nothing must not fill the memory with them.
+    else if (connection.bufferedBytes === 0) {
+      connection.write(requestToBytes({ code: answers.notSupported }, frame.id, flags.answer));
+    }
+  }
+
+  #end(line: Line, error: unknown): void {
+    if (this.#lines.get(line.name) !== line) return;
+    this.#lines.delete(line.name);
+    line.connection?.destroy();
+    for (const call of line.waiting.values()) call.reject(error);
+  }
+}
+
+function closedError(): ClusterError {
+  return new ClusterError('cancelled', 'the link to RocketMQ is closed');
+}

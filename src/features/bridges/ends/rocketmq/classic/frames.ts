@@ -1,0 +1,230 @@
+/** The frames of RocketMQ's remoting protocol: a length, the form and length of the header, the header, and a body. */
+import { createHmac } from 'node:crypto';
+import { ByteReader, ByteWriter, emptyBytes } from '../../../../../core/bytes.js';
+import { ClusterError, readField } from '../../../../../core/errors.js';
+import { bytesToText, textToBytes } from '../../../../../core/text.js';
+
+/** The codes of requests. */
+export const requests = {
+  pull: 11,
+  readOffset: 14,
+  storeOffset: 15,
+  lastOffset: 30,
+  heartbeat: 34,
+  leave: 35,
+  members: 38,
+  membersChanged: 40,
+  lock: 41,
+  unlock: 42,
+  route: 105,
+  resetOffsets: 220,
+  send: 310,
+  sendBatch: 320,
+} as const;
+
+/** The codes of answers. */
+export const answers = {
+  ok: 0,
+  error: 1,
+  busy: 2,
+  notSupported: 3,
+  forbidden: 16,
+  noTopic: 17,
+  nothingNew: 19,
+  noMatch: 20,
+  offsetMoved: 21,
+  noOffset: 22,
+} as const;
+
+/** Bits of `flag`. */
+export const flags = { answer: 1, oneWay: 2 } as const;
+
+/** What a client asks. */
+export interface Request {
+  readonly code: number;
+  readonly fields?: Readonly<Record<string, string | number | boolean>>;
+  readonly body?: Uint8Array;
+}
+
+/** A request or an answer that has arrived. */
+export interface Frame {
+  readonly code: number;
+  /** An answer has that of its request. */
+  readonly id: number;
+  readonly flag: number;
+  readonly remark: string;
+  readonly fields: ReadonlyMap<string, string>;
+  readonly body: Uint8Array;
+}
+
+/** The access key and the secret key. */
+export interface Login {
+  readonly username: string | undefined;
+  readonly password: string | undefined;
+}
+
+/** A server closes the connection at a larger frame, and sends none. */
+export const frameBytesMax: number = 16 * 1024 * 1024;
+const headerBytesMax = 256 * 1024;
+const remarkLengthMax = 500;
+/** The number of release 4.9.8. A broker uses nothing of version 5 with such a client. */
+const version = 409;
+
+/** With a user name, the frame is signed as both versions of RocketMQ's ACL demand. */
+export function requestToBytes(request: Request, id: number, flag: number, login?: Login): Uint8Array {
+  const { code, fields = {}, body = emptyBytes } = request;
+  const extFields = Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, String(value)]));
+  if (login?.username !== undefined) {
+    extFields['AccessKey'] = login.username;
+    const signature = createHmac('sha1', login.password ?? '');
+    for (const name of Object.keys(extFields).toSorted()) signature.update(extFields[name] ?? '');
+    extFields['Signature'] = signature.update(body).digest('base64');
+  }
+  const header = textToBytes(JSON.stringify({ code, language: 'OTHER', version, opaque: id, flag, extFields }));
+  const writer = new ByteWriter(8 + header.length + body.length);
+  writer.u32(4 + header.length + body.length);
+  writer.u32(header.length);
+  writer.bytes(header);
+  writer.bytes(body);
+  return writer.view();
+}
+
+/** Cuts a stream of bytes into frames. It keeps at most one frame, and only as much of it as has come. */
+export class FrameSplitter {
+  #start = new ByteWriter();
+  /** The length of the frame, once its first four bytes are there. */
+  #frameBytes: number | undefined;
+
+  /** Throws `protocol`, and must not be used after that. */
+  add(bytes: Uint8Array): Frame[] {
+    const frames: Frame[] = [];
+    for (let at = 0; at < bytes.length;) {
+      const end = Math.min(bytes.length, at + (this.#frameBytes ?? 4) - this.#start.length);
+      this.#start.bytes(bytes.subarray(at, end));
+      at = end;
+      if (this.#start.length < (this.#frameBytes ?? 4)) break;
+      const reader = new ByteReader(this.#start.view());
+      if (this.#frameBytes === undefined) {
+        this.#frameBytes = reader.u32();
+        if (this.#frameBytes < 4 || this.#frameBytes > frameBytesMax) {
+          throw new ClusterError('protocol', 'this is no name server or broker of RocketMQ, or it needs tls');
+        }
+        this.#start.reset();
+      } else {
+        frames.push(readFrame(reader));
+        // The frame keeps the memory.
+        this.#start = new ByteWriter();
+        this.#frameBytes = undefined;
+      }
+    }
+    return frames;
+  }
+}
+
+/** A server answers in the form of header that it was started with, whatever the request had. */
+function readFrame(reader: ByteReader): Frame {
+  const form = reader.u8();
+  const header = reader.bytes(reader.u24());
+  if (!reader.ok || form > 1 || header.length > headerBytesMax) throw malformed('frame');
+  const frame = form === 0 ? readJsonHeader(header) : readBinaryHeader(new ByteReader(header));
+  return { ...frame, remark: frame.remark.slice(0, remarkLengthMax), body: reader.rest() };
+}
+
+function readJsonHeader(bytes: Uint8Array): Omit<Frame, 'body'> {
+  const header = readJson(bytes, 'header');
+  const [code, id = 0, flag = 0, remark, fields] = ['code', 'opaque', 'flag', 'remark', 'extFields'].map((name) =>
+    readField(header, name),
+  );
+  if (typeof code !== 'number' || typeof id !== 'number' || typeof flag !== 'number') throw malformed('header');
+  const entries: [string, unknown][] = typeof fields === 'object' && fields !== null ? Object.entries(fields) : [];
+  return {
+    code,
+    id,
+    flag,
+    remark: typeof remark === 'string' ? remark : '',
+    fields: new Map(entries.flatMap(([name, value]) => (typeof value === 'string' ? [[name, value]] : []))),
+  };
+}
+
+function readBinaryHeader(reader: ByteReader): Omit<Frame, 'body'> {
+  const code = reader.u16();
+  // The language and the version.
+  reader.skip(3);
+  const id = reader.u32();
+  const flag = reader.u32();
+  const remark = bytesToText(reader.bytes(reader.u32()));
+  const pairs = new ByteReader(reader.bytes(reader.u32()));
+  const fields = new Map<string, string>();
+  while (pairs.ok && pairs.remaining > 0) {
+    fields.set(bytesToText(pairs.bytes(pairs.u16())), bytesToText(pairs.bytes(pairs.u32())));
+  }
+  if (!reader.ok || !pairs.ok) throw malformed('header');
+  return { code, id, flag, remark, fields };
+}
+
+/** The most JSON that is read from a server. The route of a topic on 1000 brokers fits. */
+export const jsonBytesMax: number = 1024 * 1024;
+
+/** Reads JSON of a server. Before 4.9.4, keys that are numbers have no quotes. Throws `protocol`. */
+export function readJson(bytes: Uint8Array, what: string): unknown {
+  if (bytes.length > jsonBytesMax) throw malformed(what);
+  // The first branch passes over texts, also one without an end, so that no byte is searched twice.
+  const text = bytesToText(bytes).replaceAll(/"(?:[^"\\]+|\\.?)*"?|([{,])(-?\d{1,20}):/gs, (all, before, key) =>
+    key === undefined ? all : `${before}"${key}":`,
+  );
+  try {
+    return JSON.parse(text);
+  } catch (cause) {
+    throw malformed(what, cause);
+  }
+}
+
+/** A request with a body of JSON. */
+export function jsonRequest(code: number, value: unknown): Request {
+  return { code, body: textToBytes(JSON.stringify(value)) };
+}
+
+/** The items of a field of JSON; none if it is no list. */
+export function readList(value: unknown, name: string): readonly unknown[] {
+  const list = readField(value, name);
+  return Array.isArray(list) ? list : [];
+}
+
+/** A field of an answer that is a position in a queue. Throws `protocol`. */
+export function readOffset({ fields }: Frame, name: string): number {
+  const text = fields.get(name) ?? '';
+  if (!/^\d{1,15}$/.test(text)) throw malformed(name);
+  return Number(text);
+}
+
+/** The error for something that cannot be read. */
+export function malformed(what: string, cause?: unknown): ClusterError {
+  return new ClusterError('protocol', `RocketMQ has sent a malformed ${what}`, { cause });
+}
+
+const remarks = new Map([
+  [10, 'the broker did not write to its disk in time'],
+  [11, 'the slave of the broker is away'],
+  [12, 'the slave of the broker did not confirm in time'],
+]);
+
+/** The words of the server. */
+export function answerToText({ code, remark }: Frame): string {
+  return `RocketMQ: ${remark === '' ? (remarks.get(code) ?? 'an error without a text') : remark} (code ${code})`;
+}
+
+/** The first version of the ACL has no code of its own. */
+export function isForbidden({ code, remark }: Frame): boolean {
+  return code === answers.forbidden || (code === answers.error && remark.includes('AclException'));
+}
+
+/** The error for an answer that was not expected. */
+export function answerToError(answer: Frame): ClusterError {
+  return new ClusterError(isForbidden(answer) ? 'unauthorized' : 'rejected', answerToText(answer));
+}
+
+/** Throws unless the answer says that the request has worked. */
+export function requireOk(answer: Frame): Frame {
+  if (answer.code !== answers.ok) throw answerToError(answer);
+  return answer;
+}

@@ -1,0 +1,314 @@
+import { ClusterError, errorText, readField, withoutCode } from '../../../../../core/errors.js';
+import { LimitedLog } from '../../../../../core/limited-log.js';
+import { Listeners } from '../../../../../core/listeners.js';
+import { bytesToText, textToBytes } from '../../../../../core/text.js';
+import { sleep, waitUntil } from '../../../../../core/time/waiting.js';
+import type { BridgeServer } from '../../../api/bridge.js';
+import { hostToText } from '../../clients.js';
+import { ConnectionPool, type Host } from './connection-pool.js';
+import {
+  type Frame,
+  jsonBytesMax,
+  jsonRequest,
+  readJson,
+  readList,
+  type Request,
+  requests,
+  requireOk,
+} from './frames.js';
+import { type Deliver, Inbox } from './inbox.js';
+import { noTopicError } from './name-servers.js';
+import { QueueReader, type ReaderParts } from './queue-reader.js';
+import { type Queue, queueToText, readQueue, shareOf, type TopicRoute } from './routes.js';
+import { filterOf, type GroupSettings, retryTopicOf } from './subscriptions.js';
+import type { TargetParts } from './write-targets.js';
+
+/** A broker keeps a lock for 60 s, and a member for 120 s. */
+const roundMs = 10_000;
+const askMaxMs = 15_000;
+/** While a lock or a broker is missing. */
+const againMs = 1000;
+/** Notices of many brokers about one change make one round. */
+const restMs = 100;
+/** Errors of one connection. The other brokers may work. */
+const connectionCodes = new Set<unknown>(['link-lost', 'deadline-exceeded', 'unavailable']);
+
+/**
+ * A member of a consumer group. In each round it tells the brokers that it lives, computes its share of the queues, and locks them. It gives a
+ * queue away only after its offset is stored. It fails the link if no broker works, or if one refuses a pull.
+ */
+export class GroupMember {
+  readonly #link: Omit<TargetParts, 'pool'>;
+  readonly #parts: ReaderParts;
+  readonly #topics: readonly string[];
+  readonly #log: LimitedLog;
+  readonly #readers = new Map<string, QueueReader>();
+  readonly #leaving = new Map<QueueReader, Promise<void>>();
+  /** By address: the brokers that know this member, and since when. */
+  readonly #joined = new Map<string, { readonly master: Host; readonly atMs: number }>();
+  readonly #wakes = new Listeners<void>();
+  #isDue = false;
+  #isClosed = false;
+
+  constructor(server: BridgeServer, link: Omit<TargetParts, 'pool'>, settings: GroupSettings, deliver: Deliver) {
+    const { context } = link;
+    const pool = new ConnectionPool(server, context, (notice) => this.#notice(notice));
+    this.#link = link;
+    this.#parts = {
+      context,
+      pool,
+      settings,
+      inbox: new Inbox(deliver),
+      askMs: Math.min(askMaxMs, context.sendTimeoutMs),
+    };
+    this.#topics = [...new Set([...settings.subscriptions.map(({ topic }) => topic), retryTopicOf(settings)])];
+    this.#log = new LimitedLog(context.logger, context.clock, 4);
+    context.cancel.listen(() => this.#stop());
+  }
+
+  /** Resolves after the first round. */
+  async start(): Promise<void> {
+    this.#run(await this.#round()).catch((error: unknown) => this.#lose(error));
+  }
+
+  /** Stores the offsets, and lets the other members take over at once. */
+  async close(): Promise<void> {
+    const { pool, settings } = this.#parts;
+    this.#stop();
+    try {
+      await Promise.all(Array.from(this.#readers.values(), (reader) => this.#release(reader)));
+      const fields = { clientID: this.#link.clientId, consumerGroup: settings.group };
+      await Promise.all(
+        Array.from(this.#joined.values(), ({ master }) => this.#ask(master, { code: requests.leave, fields })),
+      );
+    } finally {
+      pool.close();
+    }
+  }
+
+  #stop(): void {
+    this.#isClosed = true;
+    for (const reader of this.#readers.values()) reader.stop();
+    this.#wake();
+  }
+
+  #wake(): void {
+    this.#isDue = true;
+    this.#wakes.tell();
+  }
+
+  #lose(error: unknown): void {
+    if (!this.#isClosed) this.#parts.context.onLost(error);
+  }
+
+  async #run(wasComplete: boolean): Promise<void> {
+    const { clock } = this.#parts.context;
+    for (let isComplete = wasComplete; ; isComplete = await this.#round()) {
+      await waitUntil(
+        clock,
+        isComplete ? roundMs : againMs,
+        () => this.#isDue,
+        (tell) => this.#wakes.add(tell),
+      );
+      if (!this.#isClosed) await sleep(clock, restMs);
+      if (this.#isClosed) return;
+      this.#isDue = false;
+    }
+  }
+
+  /** Resolves with true if this member reads its whole share. */
+  async #round(): Promise<boolean> {
+    const routes = await this.#findRoutes();
+    const masters = new Map<string, Host>();
+    for (const { brokers } of routes.values()) {
+      for (const { name, master } of brokers) if (master !== undefined) masters.set(name, master);
+    }
+    const views = await this.#atEach(masters, (master) => this.#join(master));
+    const share = [...routes].flatMap(([topic, route]) => {
+      // Members that read other topics are known to other brokers, so only a broker of this topic is asked.
+      const members = route.brokers.map(({ name }) => views.get(name)).find((view) => view !== undefined);
+      return members === undefined ? [] : shareOf(topic, route, members, this.#link.clientId);
+    });
+    if (this.#isClosed) return true;
+    const wanted = new Set(share.map(queueToText));
+    for (const [name, reader] of this.#readers) {
+      const master = masters.get(reader.queue.brokerName);
+      if (!wanted.has(name) || master === undefined || hostToText(master) !== hostToText(reader.master)) {
+        void this.#release(reader);
+      }
+    }
+    const working = new Map([...masters].filter(([name]) => views.has(name)));
+    await this.#atEach(working, (master, name) => this.#lock(master, name, share));
+    return share.every((queue) => this.#readers.has(queueToText(queue))) && this.#leaving.size === 0;
+  }
+
+  async #findRoutes(): Promise<Map<string, TopicRoute>> {
+    const { settings } = this.#parts;
+    const found = await Promise.all(
+      this.#topics.map(async (topic) => [topic, await this.#link.nameServers.findRoute(topic)] as const),
+    );
+    const routes = new Map(found.flatMap(([topic, route]) => (route === undefined ? [] : [[topic, route] as const])));
+    const missing = settings.subscriptions.filter(({ topic }) => !routes.has(topic));
+    for (const { topic } of missing) {
+      if (missing.length === settings.subscriptions.length) throw noTopicError(topic);
+      this.#log.warn('a bridge cannot read a topic of RocketMQ', { error: noTopicError(topic) });
+    }
+    return routes;
+  }
+
+  /** Resolves with the results of the brokers that work, by name. Rejects if none does. */
+  async #atEach<Result>(
+    masters: ReadonlyMap<string, Host>,
+    work: (master: Host, name: string) => Promise<Result>,
+  ): Promise<Map<string, Result>> {
+    const results = new Map<string, Result>();
+    const errors = new Map<string, ClusterError>();
+    const tryAt = async ([name, master]: readonly [string, Host]): Promise<void> => {
+      try {
+        results.set(name, await work(master, name));
+      } catch (error) {
+        errors.set(name, ClusterError.from(error, 'unavailable'));
+        this.#forget(master);
+      }
+    };
+    await Promise.all(Array.from(masters, tryAt));
+    if (results.size === 0) {
+      throw (
+        [...errors.values()][0] ?? new ClusterError('unavailable', 'RocketMQ: no broker of the topics has a master')
+      );
+    }
+    for (const [broker, error] of errors) {
+      this.#log.warn('a bridge cannot read from a broker of RocketMQ', { broker, error });
+    }
+    return results;
+  }
+
+  /** The locks at this broker are no longer sure, and a new connection is no member. */
+  #forget(master: Host): void {
+    const address = hostToText(master);
+    this.#joined.delete(address);
+    for (const reader of this.#readers.values()) if (hostToText(reader.master) === address) this.#drop(reader);
+  }
+
+  #drop(reader: QueueReader): void {
+    const name = queueToText(reader.queue);
+    reader.stop();
+    if (this.#readers.get(name) === reader) this.#readers.delete(name);
+  }
+
+  /** Resolves with the members that this broker knows. */
+  async #join(master: Host): Promise<string[]> {
+    const { context, settings } = this.#parts;
+    const { group } = settings;
+    const atMs = context.clock.now();
+    // Not in each round: members with different subscriptions would wake each other without end.
+    if (atMs - (this.#joined.get(hostToText(master))?.atMs ?? -Infinity) >= roundMs) {
+      await this.#ask(master, this.#heartbeat());
+      this.#joined.set(hostToText(master), { master, atMs });
+    }
+    const request = { code: requests.members, fields: { consumerGroup: group } };
+    const answer = await this.#ask(master, request).catch((cause: unknown) => {
+      if (readField(cause, 'code') !== 'rejected') throw cause;
+      throw new ClusterError('rejected', `${withoutCode(errorText(cause))}: create the consumer group ${group}`, {
+        cause,
+      });
+    });
+    const members = readList(readJson(answer.body, 'list of members'), 'consumerIdList').filter(
+      (id) => typeof id === 'string',
+    );
+    if (members.includes(this.#link.clientId)) return members;
+    throw new ClusterError('unavailable', `RocketMQ does not list this bridge in the group ${group}`);
+  }
+
+  #heartbeat(): Request {
+    const { settings } = this.#parts;
+    // With the version 0, the broker keeps the filter of a member in Java, which does not send it with each pull.
+    const subscriptionDataSet = this.#topics.map((topic) => ({
+      topic,
+      subString: filterOf(settings, topic),
+      subVersion: 0,
+      expressionType: 'TAG',
+    }));
+    const consumer = {
+      groupName: settings.group,
+      consumeType: 'CONSUME_PASSIVELY',
+      messageModel: 'CLUSTERING',
+      consumeFromWhere: settings.start === 'latest' ? 'CONSUME_FROM_LAST_OFFSET' : 'CONSUME_FROM_FIRST_OFFSET',
+      subscriptionDataSet,
+    };
+    return jsonRequest(requests.heartbeat, {
+      clientID: this.#link.clientId,
+      producerDataSet: [],
+      consumerDataSet: [consumer],
+    });
+  }
+
+  /** Takes and renews the locks at one broker, also those of queues that still deliver before they go. */
+  async #lock(master: Host, broker: string, share: readonly Queue[]): Promise<void> {
+    const isHere = ({ brokerName }: Queue): boolean => brokerName === broker;
+    const held = [...this.#readers.values()].filter(({ queue }) => isHere(queue));
+    const fresh = share.filter((queue) => isHere(queue) && !this.#readers.has(queueToText(queue)));
+    const renewed = held.filter((reader) => !this.#leaving.has(reader) || reader.isDelivering);
+    const queues = [...renewed.map(({ queue }) => queue), ...fresh];
+    if (queues.length === 0) return;
+    const { body } = await this.#ask(master, this.#lockRequest(requests.lock, queues));
+    const locked = new Set(
+      readList(readJson(body, 'list of locks'), 'lockOKMQSet').map((one) => queueToText(readQueue(one))),
+    );
+    for (const reader of renewed) if (!locked.has(queueToText(reader.queue))) this.#drop(reader);
+    for (const queue of fresh) if (locked.has(queueToText(queue)) && !this.#isClosed) this.#read(queue, master);
+  }
+
+  #read(queue: Queue, master: Host): void {
+    const reader = new QueueReader(this.#parts, queue, master);
+    this.#readers.set(queueToText(queue), reader);
+    reader.run().catch((error: unknown) => {
+      if (!connectionCodes.has(readField(error, 'code'))) this.#lose(error);
+      else if (this.#readers.get(queueToText(queue)) === reader) {
+        this.#forget(master);
+        this.#wake();
+      }
+    });
+  }
+
+  #release(reader: QueueReader): Promise<void> {
+    const release = async (): Promise<void> => {
+      try {
+        await reader.finish();
+        await this.#ask(reader.master, this.#lockRequest(requests.unlock, [reader.queue]));
+      } catch (error) {
+        if (this.#parts.context.cancel.cancelled) return;
+        const queue = queueToText(reader.queue);
+        this.#log.warn('a bridge could not hand over a queue of RocketMQ, so its last messages may come again', {
+          queue,
+          error,
+        });
+      } finally {
+        this.#drop(reader);
+        this.#leaving.delete(reader);
+      }
+    };
+    const released = this.#leaving.get(reader) ?? release();
+    this.#leaving.set(reader, released);
+    return released;
+  }
+
+  #lockRequest(code: number, mqSet: readonly Queue[]): Request {
+    return jsonRequest(code, { consumerGroup: this.#parts.settings.group, clientId: this.#link.clientId, mqSet });
+  }
+
+  async #ask(master: Host, request: Request): Promise<Frame> {
+    return requireOk(await this.#parts.pool.ask(master, request, this.#parts.askMs));
+  }
+
+  #notice({ code, body }: Frame): void {
+    if (code === requests.membersChanged) this.#wake();
+    if (code !== requests.resetOffsets) return;
+    // Version 4 leaves a reset to the members. Its table is no JSON, because the keys are objects.
+    for (const [, key = '', offset] of bytesToText(body.subarray(0, jsonBytesMax)).matchAll(
+      /(\{[^{}]*\}):(\d{1,15})/g,
+    )) {
+      this.#readers.get(queueToText(readQueue(readJson(textToBytes(key), 'queue'))))?.reset(Number(offset));
+    }
+  }
+}

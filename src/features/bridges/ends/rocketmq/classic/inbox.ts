@@ -1,0 +1,46 @@
+import type { ReceivedMessage } from '../../../api/bridge.js';
+
+/** Gives messages to the bridge. */
+export type Deliver = (batch: readonly ReceivedMessage[]) => Promise<void>;
+
+const deliverCountMax = 1000;
+const deliverBytesMax = 4 * 1024 * 1024;
+
+/** Joins what several queues have pulled into one delivery: a broker gives only 32 messages at a time, and each delivery may wait for a disk. */
+export class Inbox {
+  readonly #deliver: Deliver;
+  #last: Promise<unknown> = Promise.resolve();
+  #next: { readonly sources: Iterable<ReceivedMessage>[]; readonly done: Promise<void> } | undefined;
+
+  constructor(deliver: Deliver) {
+    this.#deliver = deliver;
+  }
+
+  /** Resolves when the messages are delivered. They are read only when it is their turn, so few unpacked bodies exist at a time. */
+  add(messages: Iterable<ReceivedMessage>): Promise<void> {
+    if (this.#next === undefined) {
+      const sources: Iterable<ReceivedMessage>[] = [];
+      // After a failure nothing more is delivered.
+      const done = this.#last.then(() => this.#deliverAll(sources));
+      this.#next = { sources, done };
+      this.#last = done;
+    }
+    this.#next.sources.push(messages);
+    return this.#next.done;
+  }
+
+  async #deliverAll(sources: readonly Iterable<ReceivedMessage>[]): Promise<void> {
+    this.#next = undefined;
+    const batch: ReceivedMessage[] = [];
+    let bytes = 0;
+    for (const source of sources) {
+      for (const message of source) {
+        bytes += message.payload.length;
+        if (batch.push(message) < deliverCountMax && bytes < deliverBytesMax) continue;
+        await this.#deliver(batch.splice(0));
+        bytes = 0;
+      }
+    }
+    if (batch.length > 0) await this.#deliver(batch);
+  }
+}

@@ -1,0 +1,182 @@
+/** Messages as a producer sends them, and as a broker stores them. */
+import zlib from 'node:zlib';
+import { ByteReader, ByteWriter } from '../../../../../core/bytes.js';
+import { ClusterError, errorText, readField } from '../../../../../core/errors.js';
+import { bytesToText, textToBytes } from '../../../../../core/text.js';
+import { frameBytesMax, malformed } from './frames.js';
+import { readLz4Frame } from '../../lz4-frame.js';
+
+/** A message on its way out. */
+export interface Outgoing {
+  readonly body: Uint8Array;
+  readonly properties: Uint8Array;
+}
+
+/** A message of a queue. */
+export interface Stored {
+  readonly offset: number;
+  readonly systemFlag: number;
+  readonly body: Uint8Array;
+  readonly properties: ReadonlyMap<string, string>;
+  /** Why `body` is still as the broker has it. */
+  readonly unreadable?: string;
+}
+
+/** A broker takes 32,767, and adds some of its own. */
+const propertiesBytesMax = 32_000;
+/** Leaves room in the frame for properties that JSON makes six times as long. */
+export const bodyBytesMax: number = frameBytesMax - 256 * 1024;
+/** What a message has in a batch beside its body and properties. */
+const itemBytes = 22;
+
+const nameEnd = '\u0001';
+const valueEnd = '\u0002';
+
+/** Properties that steer a broker or that it adds. */
+const systemNames = new Set(
+  `KEYS TAGS WAIT DELAY UNIQ_KEY CLUSTER RETRY_TOPIC REAL_TOPIC REAL_QID TRAN_MSG PGROUP MIN_OFFSET MAX_OFFSET BUYER_ID ORIGIN_MESSAGE_ID
+  TRANSFER_FLAG CORRECTION_FLAG MQ2_FLAG RECONSUME_TIME MAX_RECONSUME_TIMES CONSUME_START_TIME MSG_REGION MSG_TYPE TRACE_ON EXTEND_UNIQ_INFO
+  DUP_INFO INSTANCE_ID CORRELATION_ID REPLY_TO_CLIENT TTL ARRIVE_TIME PUSH_REPLY_TIME POP_CK POP_CK_OFFSET 1ST_POP_TIME BORN_TIMESTAMP
+  TRAN_PREPARED_QUEUE_OFFSET TRANSACTION_CHECK_TIMES DLQ_ORIGIN_TOPIC DLQ_ORIGIN_MESSAGE_ID
+  __SHARDINGKEY __BORNHOST __CRC32# __transactionId__`.split(/\s+/),
+);
+
+/** Whether a property belongs to RocketMQ, and not to the application. */
+export function isSystemProperty(name: string): boolean {
+  return systemNames.has(name) || /^(?:TIMER_|INNER_|__RMQ\.)/.test(name);
+}
+
+/** Leaves out empty values, which a broker drops. Throws `invalid-value`. */
+export function propertiesToBytes(properties: Iterable<readonly [string, string]>): Uint8Array {
+  let text = '';
+  for (const [name, value] of properties) {
+    if (name === '' || hasSeparator(name) || hasSeparator(value)) {
+      const shown = JSON.stringify(name.slice(0, 60));
+      throw new ClusterError(
+        'invalid-value',
+        `the property ${shown} has no name, or the byte 1 or 2, which RocketMQ cannot store`,
+      );
+    }
+    if (value !== '') text += name + nameEnd + value + valueEnd;
+  }
+  const bytes = textToBytes(text);
+  if (bytes.length <= propertiesBytesMax) return bytes;
+  throw new ClusterError('invalid-value', `RocketMQ takes at most ${propertiesBytesMax} bytes of key, tag and headers`);
+}
+
+function hasSeparator(text: string): boolean {
+  return text.includes(nameEnd) || text.includes(valueEnd);
+}
+
+function readProperties(bytes: Uint8Array): Map<string, string> {
+  const properties = new Map<string, string>();
+  for (const pair of bytesToText(bytes).split(valueEnd)) {
+    const at = pair.indexOf(nameEnd);
+    if (at > 0) properties.set(pair.slice(0, at), pair.slice(at + 1));
+  }
+  return properties;
+}
+
+/** The body of a request with several messages. */
+export function batchToBytes(messages: readonly Outgoing[]): Uint8Array {
+  const writer = new ByteWriter(messages.reduce((sum, message) => sum + sizeOf(message), 0));
+  for (const message of messages) {
+    writer.u32(sizeOf(message));
+    // The broker sets the magic number and the checksum. The flag is that of the application.
+    for (let field = 0; field < 3; field += 1) writer.u32(0);
+    writer.u32(message.body.length);
+    writer.bytes(message.body);
+    writer.u16(message.properties.length);
+    writer.bytes(message.properties);
+  }
+  return writer.view();
+}
+
+/** The bytes of a message in a batch. */
+export function sizeOf({ body, properties }: Outgoing): number {
+  return itemBytes + body.length + properties.length;
+}
+
+const shortTopicMagic = 0xda_a3_20_a7;
+const longTopicMagic = 0xda_a3_20_ab;
+const isCompressed = 0x01;
+const hasIpv6Producer = 0x10;
+const hasIpv6Broker = 0x20;
+const isBatch = 0x40;
+
+/** Reads the answer to a pull. Bodies are not copied and not unpacked. Throws `protocol`. */
+export function readStored(bytes: Uint8Array): Stored[] {
+  const all = new ByteReader(bytes);
+  const messages: Stored[] = [];
+  while (all.remaining > 0) {
+    const reader = new ByteReader(all.bytes(Math.max(0, all.u32() - 4)));
+    const magic = reader.u32();
+    // The checksum, the queue, and the flag of the application.
+    reader.skip(12);
+    const offset = reader.u64();
+    // The place in the commit log.
+    reader.skip(8);
+    const systemFlag = reader.u32();
+    // Time and address of the producer and of the broker, the number of retries, and the transaction.
+    reader.skip(44 + ((systemFlag & hasIpv6Producer) === 0 ? 0 : 12) + ((systemFlag & hasIpv6Broker) === 0 ? 0 : 12));
+    const body = reader.bytes(reader.u32());
+    reader.skip(magic === longTopicMagic ? reader.u16() : reader.u8());
+    const properties = readProperties(reader.bytes(reader.u16()));
+    if (!reader.ok || (magic !== shortTopicMagic && magic !== longTopicMagic)) throw malformed('message');
+    messages.push({ offset, systemFlag, body, properties });
+  }
+  return messages;
+}
+
+type Inflate = (bytes: Uint8Array, limit: { maxOutputLength: number }) => Uint8Array;
+
+/** By the number in the flag. Producers before 4.9.4 write 0. */
+const codecs: readonly (Inflate | undefined)[] = [
+  zlib.inflateSync,
+  (bytes, { maxOutputLength }) => readLz4Frame(bytes, maxOutputLength),
+  findZstd(),
+  zlib.inflateSync,
+];
+const zstdNumber = 2;
+
+function findZstd(): Inflate | undefined {
+  const inflate = readField(zlib, 'zstdDecompressSync');
+  return isInflate(inflate) ? inflate : undefined;
+}
+
+function isInflate(value: unknown): value is Inflate {
+  return typeof value === 'function';
+}
+
+/**
+ * Unpacks a compressed body, and a batch that is stored as one message. What is damaged or too large comes back as `unreadable`. Throws if this
+ * Node.js lacks the codec, because another one can read the message.
+ */
+export function unpack(message: Stored): Stored[] {
+  const { systemFlag } = message;
+  const codec = (systemFlag >> 8) & 7;
+  const inflate = (systemFlag & isCompressed) === 0 ? (bytes: Uint8Array) => bytes : codecs[codec];
+  if (inflate === undefined && codec === zstdNumber) {
+    throw new ClusterError('incompatible', 'a message of RocketMQ is compressed with zstd, which needs Node.js 22.15');
+  }
+  try {
+    if (inflate === undefined) throw new RangeError(`the compression ${codec} is not known`);
+    const body = inflate(message.body, { maxOutputLength: frameBytesMax });
+    return (systemFlag & isBatch) === 0 ? [{ ...message, body }] : readBatch(body, message.offset);
+  } catch (error) {
+    return [{ ...message, unreadable: `its body cannot be unpacked: ${errorText(error)}` }];
+  }
+}
+
+function readBatch(bytes: Uint8Array, firstOffset: number): Stored[] {
+  const reader = new ByteReader(bytes);
+  const messages: Stored[] = [];
+  while (reader.remaining > 0) {
+    reader.skip(16);
+    const body = reader.bytes(reader.u32());
+    const properties = readProperties(reader.bytes(reader.u16()));
+    if (!reader.ok) throw new RangeError('the batch is cut');
+    messages.push({ offset: firstOffset + messages.length, systemFlag: 0, body, properties });
+  }
+  return messages;
+}

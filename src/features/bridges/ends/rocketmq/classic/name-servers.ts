@@ -1,0 +1,77 @@
+import { ClusterError } from '../../../../../core/errors.js';
+import { LimitedLog } from '../../../../../core/limited-log.js';
+import type { BridgeContext, BridgeServer } from '../../../api/bridge.js';
+import { hostToText } from '../../clients.js';
+import { ConnectionPool, type Host } from './connection-pool.js';
+import { answers, requests, requireOk } from './frames.js';
+import { readRoute, type TopicRoute } from './routes.js';
+
+const defaultPort = 9876;
+
+/** Asks the name servers of one address for routes. They do not talk to each other, so one may lack what another one knows. */
+export class NameServers {
+  readonly #pool: ConnectionPool;
+  readonly #timeoutMs: number;
+  readonly #log: LimitedLog;
+  readonly #context: BridgeContext;
+  readonly #routes = new Map<string, TopicRoute>();
+  /** Those that have failed are last. */
+  #hosts: readonly Host[];
+  #hasAnswered = false;
+
+  constructor(server: BridgeServer, context: BridgeContext) {
+    this.#pool = new ConnectionPool(server, context);
+    this.#context = context;
+    this.#hosts = server.hosts.map(({ host, port = defaultPort }) => ({ host, port }));
+    // Silent ones must leave time for the others, and for the brokers.
+    this.#timeoutMs = Math.ceil(context.connectTimeoutMs / 2 / this.#hosts.length);
+    this.#log = new LimitedLog(context.logger, context.clock, 1);
+  }
+
+  /**
+   * Resolves with `undefined` if no name server knows the topic. Brokers work without name servers, and one that has just started knows nothing,
+   * so the last route of this link stays until there is a new one. Rejects if no name server has ever answered.
+   */
+  async findRoute(topic: string): Promise<TopicRoute | undefined> {
+    const errors: unknown[] = [];
+    for (const host of this.#hosts) {
+      try {
+        const route = await this.#ask(host, topic);
+        this.#hasAnswered = true;
+        if (route === undefined) continue;
+        this.#routes.set(topic, route);
+        return route;
+      } catch (error) {
+        errors.push(error);
+        this.#hosts = [...this.#hosts.filter((other) => other !== host), host];
+      }
+    }
+    const [error] = errors;
+    if (!this.#hasAnswered) throw error;
+    if (errors.length === this.#hosts.length && !this.#context.cancel.cancelled) {
+      this.#log.warn('no name server of RocketMQ answers; a bridge keeps the routes that it has', { topic, error });
+    }
+    return this.#routes.get(topic);
+  }
+
+  close(): void {
+    this.#pool.close();
+  }
+
+  async #ask(host: Host, topic: string): Promise<TopicRoute | undefined> {
+    const answer = await this.#pool.call(host, { code: requests.route, fields: { topic } }, this.#timeoutMs);
+    if (answer.code === answers.noTopic) return undefined;
+    if (answer.code === answers.notSupported) {
+      throw new ClusterError(
+        'unavailable',
+        `${hostToText(host)} is no name server: give port ${defaultPort}, not a broker`,
+      );
+    }
+    return readRoute(requireOk(answer).body);
+  }
+}
+
+/** The error for a topic without a route. */
+export function noTopicError(topic: string): ClusterError {
+  return new ClusterError('unavailable', `RocketMQ has no topic ${topic}: create it, or start its broker`);
+}

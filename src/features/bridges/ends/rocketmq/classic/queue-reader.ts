@@ -1,0 +1,145 @@
+import { sleep } from '../../../../../core/time/waiting.js';
+import type { BridgeContext } from '../../../api/bridge.js';
+import type { ConnectionPool, Host } from './connection-pool.js';
+import { answers, answerToError, type Frame, readOffset, requests, requireOk } from './frames.js';
+import type { Inbox } from './inbox.js';
+import { readStored } from './messages.js';
+import { type Queue, queueToText } from './routes.js';
+import { filterOf, type GroupSettings, retryTopicOf, toReceived } from './subscriptions.js';
+
+/** What the readers of a group share. */
+export interface ReaderParts {
+  readonly context: BridgeContext;
+  readonly pool: ConnectionPool;
+  readonly settings: GroupSettings;
+  readonly inbox: Inbox;
+  /** The deadline of a request that the broker answers at once. */
+  readonly askMs: number;
+}
+
+/** How long a broker holds a pull while the queue has nothing new. It looks for those whose time is over only every 5 s. */
+const holdMs = 10_000;
+const holdCheckMs = 5000;
+const pullCountMax = 1000;
+const pauseMs = 200;
+/** The pull stores an offset, may be held, and has its own filter. */
+const pullFlags = 0b111;
+const pullAnswers = new Set<number>([answers.ok, answers.nothingNew, answers.noMatch, answers.offsetMoved]);
+
+/** Reads one queue whose lock this member has. The broker gets an offset only when all before it is delivered. */
+export class QueueReader {
+  readonly queue: Queue;
+  readonly master: Host;
+  readonly #parts: ReaderParts;
+  /** The first message that is not delivered. */
+  #offset: number | undefined;
+  #resetOffset: number | undefined;
+  #delivering: Promise<void> | undefined;
+  /** The group has no offset here yet, so it has missed nothing. */
+  #isNew = false;
+  #isStopped = false;
+
+  constructor(parts: ReaderParts, queue: Queue, master: Host) {
+    this.#parts = parts;
+    this.queue = queue;
+    this.master = master;
+  }
+
+  get isDelivering(): boolean {
+    return this.#delivering !== undefined;
+  }
+
+  /** Resolves after `stop`, and rejects at the first failure. */
+  async run(): Promise<void> {
+    const { pool, context, settings, askMs } = this.#parts;
+    let offset = await this.#findStart();
+    while (!this.#isStopped) {
+      offset = this.#resetOffset ?? offset;
+      this.#offset = offset;
+      this.#resetOffset = undefined;
+      const fields = {
+        ...this.#fields,
+        queueOffset: offset,
+        commitOffset: offset,
+        maxMsgNums: pullCountMax,
+        sysFlag: pullFlags,
+        suspendTimeoutMillis: holdMs,
+        subscription: filterOf(settings, this.queue.topic),
+        expressionType: 'TAG',
+        subVersion: 0,
+      };
+      const timeoutMs = holdMs + holdCheckMs + Math.max(askMs, context.sendTimeoutMs);
+      const answer = await pool.call(this.master, { code: requests.pull, fields }, timeoutMs);
+      if (!this.#wantsAnswer()) continue;
+      this.#delivering = answer.code === answers.busy ? undefined : this.#take(answer, offset);
+      await this.#delivering;
+      this.#delivering = undefined;
+      // Some brokers hold no pull, and none holds one while it is busy.
+      if (this.#offset === offset) await sleep(context.clock, pauseMs);
+      offset = this.#offset;
+    }
+  }
+
+  /** An operator has moved the group. It counts from the next pull on. */
+  reset(offset: number): void {
+    this.#resetOffset = offset;
+  }
+
+  /** Delivers nothing new. */
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  /** Stops, waits for what is being delivered, and stores the offset. */
+  async finish(): Promise<void> {
+    this.stop();
+    // `run` reports a failure, and the offset is then before these messages.
+    await Promise.allSettled([this.#delivering ?? Promise.resolve()]);
+    const commitOffset = this.#resetOffset ?? this.#offset;
+    if (commitOffset !== undefined) requireOk(await this.#ask(requests.storeOffset, { commitOffset }));
+  }
+
+  #wantsAnswer(): boolean {
+    return !this.#isStopped && this.#resetOffset === undefined;
+  }
+
+  get #fields(): Record<string, string | number> {
+    const { topic, queueId, brokerName } = this.queue;
+    return { consumerGroup: this.#parts.settings.group, topic, queueId, bname: brokerName };
+  }
+
+  #ask(code: number, more: Record<string, number | boolean> = {}): Promise<Frame> {
+    return this.#parts.pool.call(this.master, { code, fields: { ...this.#fields, ...more } }, this.#parts.askMs);
+  }
+
+  async #findStart(): Promise<number> {
+    const { settings } = this.#parts;
+    const stored = await this.#ask(requests.readOffset, { setZeroIfNotFound: false });
+    if (stored.code !== answers.noOffset) return readOffset(requireOk(stored), 'offset');
+    if (settings.start === 'latest' && this.queue.topic !== retryTopicOf(settings)) {
+      return readOffset(requireOk(await this.#ask(requests.lastOffset)), 'offset');
+    }
+    // The first pull finds the oldest message. To ask for it would need more rights than a consumer has.
+    this.#isNew = true;
+    return 0;
+  }
+
+  async #take(answer: Frame, offset: number): Promise<void> {
+    const { inbox, settings, context } = this.#parts;
+    if (!pullAnswers.has(answer.code)) throw answerToError(answer);
+    const next = readOffset(answer, 'nextBeginOffset');
+    if (answer.code === answers.ok) await inbox.add(toReceived(settings, this.queue, readStored(answer.body)));
+    if (answer.code === answers.offsetMoved && next !== offset && !this.#isNew) {
+      context.logger.warn(
+        'a bridge continues at another offset, because RocketMQ has deleted messages or the group was reset',
+        {
+          queue: queueToText(this.queue),
+          from: offset,
+          to: next,
+        },
+      );
+    }
+    this.#offset = next;
+    this.#isNew = false;
+  }
+}

@@ -1,0 +1,128 @@
+import { ClusterError } from '../../../../../core/errors.js';
+import type { BridgeContext } from '../../../api/bridge.js';
+import type { ConnectionPool, Host } from './connection-pool.js';
+import { jsonRequest, requests, requireOk } from './frames.js';
+import { type NameServers, noTopicError } from './name-servers.js';
+import { type BrokerRoute, brokersMax, chooseBroker, type TopicRoute } from './routes.js';
+
+/** The topic of a forward. */
+export interface WriteTopic {
+  readonly topic: string;
+  /** Keys wait for their broker. */
+  readonly ordered: boolean;
+  /** The field `brokers`. */
+  readonly brokers: readonly string[] | undefined;
+}
+
+/** One broker of a topic. */
+export interface Target {
+  readonly name: string;
+  /** Where it takes messages, or why it takes none. */
+  state: { readonly master: Host; readonly queues: number } | ClusterError;
+  /** It has stored a message since the last one that it refused without a clear reason. */
+  hasStored: boolean;
+}
+
+/** What the targets of a link need. */
+export interface TargetParts {
+  readonly context: BridgeContext;
+  readonly pool: ConnectionPool;
+  readonly nameServers: NameServers;
+  readonly clientId: string;
+}
+
+/** The brokers of one forward, and which of them work. */
+export class WriteTargets {
+  readonly settings: WriteTopic;
+  readonly #parts: TargetParts;
+  readonly #seen: Set<string>;
+  #targets: readonly Target[] = [];
+
+  /** `seen` has the brokers that the topic has had, and outlives the link. */
+  constructor(settings: WriteTopic, parts: TargetParts, seen: Set<string>) {
+    this.settings = settings;
+    this.#parts = parts;
+    this.#seen = seen;
+  }
+
+  get count(): number {
+    return this.#targets.length;
+  }
+
+  get faults(): ClusterError[] {
+    if (this.#targets.length === 0) return [noTopicError(this.settings.topic)];
+    return this.#targets.flatMap(({ state }) => (state instanceof ClusterError ? [state] : []));
+  }
+
+  get isUsable(): boolean {
+    return this.#targets.some(works);
+  }
+
+  /** Returns what gives the broker of a key now, or `undefined` while the topic has none. */
+  createChooser(): (key: string) => Target | undefined {
+    const targets = this.settings.ordered || !this.isUsable ? this.#targets : this.#targets.filter(works);
+    return (key) => chooseBroker(key, targets);
+  }
+
+  /** Reads the route, and tries the login at each broker. Rejects like `findRoute`. */
+  async check(): Promise<void> {
+    const route = await this.#parts.nameServers.findRoute(this.settings.topic);
+    this.#targets = await Promise.all(
+      this.#namesOf(route).map(async (name) => {
+        const broker = route?.brokers.find((one) => one.name === name);
+        const state = await this.#greet(name, broker, route).catch((error: unknown) =>
+          ClusterError.from(error, 'unavailable'),
+        );
+        const target = this.#targets.find((one) => one.name === name) ?? { name, state, hasStored: false };
+        target.state = state;
+        return target;
+      }),
+    );
+  }
+
+  #namesOf(route: TopicRoute | undefined): readonly string[] {
+    const { topic, brokers, ordered } = this.settings;
+    if (brokers !== undefined) return brokers;
+    const writable = route?.brokers.filter(({ writeQueues }) => writeQueues > 0).map(({ name }) => name) ?? [];
+    if (!ordered) return orAll(writable, route);
+    if (route?.orderBrokers !== undefined) return route.orderBrokers;
+    const before = this.#seen.size;
+    for (const name of writable) if (this.#seen.size < brokersMax) this.#seen.add(name);
+    if (this.#seen.size > Math.max(1, before)) {
+      this.#parts.context.logger.warn(
+        'a topic of RocketMQ has several brokers: give them in the field brokers, or keys move if the bridge starts while one is away',
+        { topic, brokers: [...this.#seen] },
+      );
+    }
+    return orAll([...this.#seen], route);
+  }
+
+  async #greet(name: string, broker: BrokerRoute | undefined, route: TopicRoute | undefined): Promise<Target['state']> {
+    const { topic } = this.settings;
+    if (route === undefined) return noTopicError(topic);
+    if (broker?.master === undefined || broker.writeQueues === 0) {
+      const fault = broker?.master === undefined ? 'is away' : 'may not be written';
+      return new ClusterError(
+        'unavailable',
+        `RocketMQ: ${name} of the topic ${topic} ${fault}, and its keys wait. If that is for good, give the others in the field brokers`,
+      );
+    }
+    await greet(this.#parts, broker.master);
+    return { master: broker.master, queues: broker.writeQueues };
+  }
+}
+
+/** Rejects unless a broker answers and accepts the login. */
+export async function greet({ pool, context, clientId }: TargetParts, master: Host): Promise<void> {
+  const heartbeat = jsonRequest(requests.heartbeat, { clientID: clientId, producerDataSet: [], consumerDataSet: [] });
+  requireOk(await pool.ask(master, heartbeat, context.sendTimeoutMs));
+}
+
+function works({ state }: Target): boolean {
+  return !(state instanceof ClusterError);
+}
+
+/** A topic that is only readable must not look like a missing one. */
+function orAll(names: readonly string[], route: TopicRoute | undefined): readonly string[] {
+  return names.length > 0 ? names : (route?.brokers.map(({ name }) => name) ?? []);
+}

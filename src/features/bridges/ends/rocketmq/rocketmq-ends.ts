@@ -1,0 +1,19 @@
+import type { BridgeEnd } from '../../api/bridge.js';
+
+/** RocketMQ has two protocols. The scheme says whether the address is that of name servers or of a gRPC proxy. */
+export const rocketmqEnds: BridgeEnd = {
+  async configure(plan) {
+    const classic = plan.urls.filter((url) => url.startsWith('rocketmq-namesrv:'));
+    if (classic.length === plan.urls.length) {
+      return (await import('./classic/classic-end.js')).classicEnd.configure(plan);
+    }
+    if (classic.length > 0) throw plan.settings.fault('server', 'give only name servers, or only proxies');
+    if (plan.subscriptions.length > 0) {
+      throw plan.settings.fault(
+        'subscription',
+        'through the proxy a bridge only sends: give the name servers, as rocketmq-namesrv://HOST:9876',
+      );
+    }
+    return (await import('./rocketmq-end.js')).rocketmqEnd.configure(plan);
+  },
+};
