@@ -70,8 +70,9 @@ async function* checkCluster(
   const login =
     key === undefined ? findLogin(terminal.env, readVariable(terminal.env, 'SCALEBUS_NODE'), key) : undefined;
   // A seed is tried as the node would try it, and no login says whether that works.
-  if (login === undefined || seeds.length > 0)
+  if (login === undefined || seeds.length > 0) {
     yield* await checkSeeds(deps, seeds, (address) => unstarted.has(address));
+  }
   if (login !== undefined) yield* await askConsole(login, terminal);
 }
 

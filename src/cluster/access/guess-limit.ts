@@ -88,7 +88,10 @@ export class GuessLimit {
 
   /** Says whether the secret may be checked now. Ask again after a check that takes time: attempts that came together have all passed. */
   allows(login: LoginTry): boolean {
-    const keys = this.#toKeys(login);
+    return this.#allows(login, this.#toKeys(login));
+  }
+
+  #allows(login: LoginTry, keys: Keys): boolean {
     if (this.#hasRoom(keys) || this.#isRepeated(login, keys) || isSignedToken(login)) return true;
     const { way } = login;
     this.#count(way, 'held');
@@ -99,7 +102,10 @@ export class GuessLimit {
 
   /** Takes the result of a check. */
   note(login: LoginTry, isRight: boolean): void {
-    const keys = this.#toKeys(login);
+    this.#note(login, this.#toKeys(login), isRight);
+  }
+
+  #note(login: LoginTry, keys: Keys, isRight: boolean): void {
     const { address, account, pair, client } = keys;
     if (isRight) {
       this.#known.set(pair, true);
@@ -129,11 +135,12 @@ export class GuessLimit {
     check: () => Answer | Promise<Answer>,
     { isRight, held }: { readonly isRight: (answer: Answer) => boolean | undefined; readonly held: () => Answer },
   ): Promise<Answer> {
-    if (!this.allows(login)) return held();
+    const keys = this.#toKeys(login);
+    if (!this.#allows(login, keys)) return held();
     const answer = await check();
-    if (!this.allows(login)) return held();
+    if (!this.#allows(login, keys)) return held();
     const verdict = isRight(answer);
-    if (verdict !== undefined) this.note(login, verdict);
+    if (verdict !== undefined) this.#note(login, keys, verdict);
     return answer;
   }
 

@@ -3,6 +3,7 @@ import { type Address, addressToText } from '../../core/address.js';
 import type { Clock } from '../../core/clock.js';
 import { FaultLog } from '../../core/fault-log.js';
 import { type Logger, silentLogger } from '../../core/logger.js';
+import { batchAccepts } from './accept-batches.js';
 import type { Connection, Connections, ConnectionServer, DialOptions } from './connections.js';
 import type { Counter, Metrics } from '../metrics/api.js';
 import { noMetrics } from '../metrics/no-metrics.js';
@@ -61,13 +62,22 @@ export class TcpConnections implements Connections {
   }
 
   listen(local: Address, accept: (connection: Connection) => void): Promise<ConnectionServer> {
-    // Paused, so that nothing is read before `adopt` has moved the handle.
-    const server = createServer({ pauseOnConnect: true, noDelay: true }, (accepted) => {
+    const open = (accepted: Socket): void => {
+      // The port was closed while the connection waited for its batch.
+      if (!server.listening) return void accepted.destroy();
       const intake = new Intake(this.#buffer);
       const socket = adopt(accepted, intake);
       const remote = remoteOf(socket) ?? `${local.host}#client`;
-      accept(this.#wrap(socket, intake, remote));
-    });
+      return accept(this.#wrap(socket, intake, remote));
+    };
+    const clock = this.#clock;
+    // The clock has two rounds at the end of each turn.
+    const turns = { now: () => clock.now(), next: (run: () => void) => clock.afterTurn(() => clock.afterTurn(run)) };
+    // Paused, so that nothing is read before `adopt` has moved the handle.
+    const server = createServer(
+      { pauseOnConnect: true, noDelay: true },
+      this.#isForClients ? batchAccepts(turns, open) : open,
+    );
     return startListening(server, local, this.#failures, this.#isForClients);
   }
 

@@ -255,11 +255,13 @@ export class NodeDevices implements Devices {
       : { kind: 'refused', reason: 'bad-credentials' };
   }
 
-  /** Hashes have one length, so the comparison does not show the length of the secret. */
+  /** The comparison always takes the time for the given text, so it does not show the length of the secret. */
   #isSame(stored: string | undefined, given: string): boolean {
     const { secrets } = this.#deps;
-    const hash = (text: string): Uint8Array => secrets.hmac(textToBytes('secret'), textToBytes(text));
-    return stored !== undefined && secrets.isEqual(hash(stored), hash(given));
+    if (stored === undefined) return false;
+    const [wanted, sent] = [textToBytes(stored), textToBytes(given)];
+    const isAsLong = wanted.length === sent.length;
+    return secrets.isEqual(isAsLong ? wanted : sent, sent) && isAsLong;
   }
 
   async #record(name: string): Promise<DeviceRecord> {
