@@ -18,13 +18,14 @@ type NodeDeps = RuleRunnerDeps & { readonly services: RuleServices; readonly hos
 
 /** What a rule of a tenant gets in its place. It names each part, so a part that rules get later is missing here until somebody translates it. */
 export function toTenantDeps(deps: NodeDeps, tenant: string, access: Pick<Access, 'findTenant'>): RuleRunnerDeps {
-  const { bus, clock, logger, services, takers, host } = deps;
+  const { bus, clock, logger, services, takers, isPlain = false, host } = deps;
   return {
     bus: toTenantBus(bus, tenant),
     clock,
     logger,
     services: toTenantServices(services, tenant, access),
     takers: takers && toTenantTakers(takers, tenant),
+    isPlain,
     host: { ...host, openMap: async () => refuse('read a shared map') },
   };
 }
