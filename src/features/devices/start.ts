@@ -137,6 +137,7 @@ function serveHolder(
         // The news that it is offline would bring its record back.
         if (reason === 'was removed') held.outbox.forget(name);
       },
+      removals: (names) => host.findRemovals(names),
       activity: (name) => held.outbox.activityOf(name),
       search: (keys) => index.find(keys),
       has: (name) => held.find(name) !== undefined,

@@ -22,6 +22,7 @@ import { readAlarmRequest } from './state/alarm-requests.js';
 import { alarmTopic } from './state/alarm-topic.js';
 import { KeyedRule, type KeyedRuleDeps } from './state/keyed-rule.js';
 import { LatestValues } from './state/latest-values.js';
+import { MissedRemovals, type MissedRemovalsDeps } from './state/missed-removals.js';
 import { RemovedDevices } from './state/removed-devices.js';
 import type { RuleCluster, RuleHost } from './state/rule-host.js';
 import { RuleJoins } from './state/rule-joins.js';
@@ -39,7 +40,7 @@ export class RunningRule {
   readonly #cancel = new CancelSource();
   readonly #running = new Set<Promise<void>>();
   /** By a text that changes when the subscription must change. */
-  readonly #subscriptions = new Map<string, BusSubscription>();
+  readonly #subscriptions = new Map<string, Pick<BusSubscription, 'stop'>>();
   readonly #taker: RuleTaker | undefined;
   /** Only under the switch `copies`. */
   readonly #createOutputs: (() => KeptOutputs) | undefined;
@@ -261,7 +262,7 @@ export class RunningRule {
     };
     const group = { name: groupOf(name), strategy: placement === 'one' ? 'oldest' : 'by-key' } as const;
     const latest = joins.filter(({ kind }) => kind === 'latest').map(({ source }) => source);
-    const wanted = new Map<string, () => BusSubscription>();
+    const wanted = new Map<string, () => Pick<BusSubscription, 'stop'>>();
     if (latest.length > 0) {
       wanted.set(['latest', ...latest].join('\n'), () =>
         bus.subscribe(latest, (event) => this.#onLatest(event), { id: `rule ${name} latest` }),
@@ -283,14 +284,25 @@ export class RunningRule {
     for (const [id, subscribe] of wanted) this.#subscriptions.set(id, subscribe());
   }
 
-  #subscribeRemovals(topics: readonly string[]): BusSubscription {
+  #subscribeRemovals(topics: readonly string[]): Pick<BusSubscription, 'stop'> {
+    const { bus, clock, logger, host } = this.#deps;
     const { name } = this.rule;
     // A removal that the rule takes as an event would start the timers again, so the key is forgotten behind that event.
     const take = ({ topic }: BusEvent): void => (this.#removed.isSelected(topic) ? undefined : this.#forget(topic));
-    return this.#deps.bus.subscribe(topics, take, {
+    const events = bus.subscribe(topics, take, {
       id: `rule ${name} removals`,
       group: { name: `removal/${name}`, strategy: 'oldest' },
     });
+    const findRemovals = host?.findRemovals;
+    if (findRemovals === undefined) return events;
+    const current: MissedRemovalsDeps['current'] = () => ({ keyed: this.keyed, removed: this.#removed });
+    const missed = new MissedRemovals({ clock, logger, findRemovals, current });
+    return {
+      stop: () => {
+        events.stop();
+        missed.stop();
+      },
+    };
   }
 
   #forget(topic: string): void {

@@ -259,8 +259,10 @@ describe('devices that connect again while their slots move @slow', function mov
         }
       });
       await cluster.pass(300);
-      if (change === 'joins') await brokers.startAll();
-      else if (change === 'stops') await cluster.settle(cluster.stop('c'));
+      if (change === 'joins') {
+        await brokers.startAll();
+        await cluster.until(() => brokers.broker('c').counters.sessions > 0);
+      } else if (change === 'stops') await cluster.settle(cluster.stop('c'));
       else cluster.kill('c', 'reset');
       await cluster.pass(2000);
       stopMoving();

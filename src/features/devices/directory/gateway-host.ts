@@ -22,6 +22,8 @@ import { DeviceLogins, type Register } from './device-logins.js';
 import { findName, refToName } from './device-name.js';
 import type { Order } from './device-record.js';
 import type { Owners } from './directory-calls.js';
+import type { Removal } from './holders.js';
+import { findRemovedRecords } from './removed-records.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
 import { DeviceVisits, type VisitPeers } from './device-visits.js';
 import { type HeldDevice, HeldDevices } from './held-devices.js';
@@ -126,6 +128,11 @@ export class GatewayHost {
     this.#owners.call(refToName(device), 'leave', undefined).catch((error: unknown) => {
       this.#context.logger.warn('a device said that it is offline, but its record is out of reach', { device, error });
     });
+  }
+
+  /** Says which of these devices were removed from the directory, and when. */
+  findRemovals(names: readonly string[]): Promise<readonly Removal[]> {
+    return findRemovedRecords(this.#owners, names);
   }
 
   /** Adds a line to the log of a known device. */

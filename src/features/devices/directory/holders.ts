@@ -1,5 +1,6 @@
 import { call, defineService } from '../../../cluster/rpc/contract.js';
 import { withoutUndefined } from '../../../core/option-checks.js';
+import { findRandom } from '../../../core/random.js';
 import type { HostNode } from '../../../host/host-node.js';
 import type { DeviceCommandOutcome } from '../api.js';
 import type { Activity } from './activity.js';
@@ -19,6 +20,9 @@ export interface EndedLogin {
   readonly atMs: number;
 }
 
+/** A device that was removed, by the clock of the owner of its record. */
+export type Removal = readonly [name: string, atMs: number];
+
 /** Lets other nodes reach the devices of a node. */
 export const holderContract = defineService('scalebus.device-holder', {
   version: '1.0.0',
@@ -28,6 +32,7 @@ export const holderContract = defineService('scalebus.device-holder', {
     /** Earlier builds give no time. */
     revoke: call<Omit<EndedLogin, 'atMs'> & { readonly atMs?: number }>({ idempotent: true }),
     endedSince: call<number, readonly EndedLogin[]>({ idempotent: true }),
+    removals: call<readonly string[], readonly Removal[]>({ idempotent: true }),
     activity: call<string, Activity>(),
     has: call<string, boolean>(),
     search: call<readonly string[], IndexAnswer>(),
@@ -94,6 +99,13 @@ export class Holders {
     const instance = this.#node.rpc.instances(holderContract.name).find((one) => one.node === node);
     if (instance === undefined) return undefined;
     return 'endedSince' in instance.service.methods ? this.#client.endedSince(sinceMs, { node }) : [];
+  }
+
+  /** Asks one node which of these devices were removed. Finds none if no node can tell. */
+  async removals(names: readonly string[]): Promise<readonly Removal[]> {
+    const nodes = this.#nodesWith('removals');
+    const node = findRandom(this.#node.parts.random, nodes);
+    return node === undefined ? [] : this.#client.removals(names, { node, timeoutMs: 20 * answerMs });
   }
 
   /** Asks each node that can for its records with these keys. */

@@ -2,7 +2,7 @@ import type { RuleExtensions } from '../api.js';
 import type { CompiledRule } from '../rule-reader.js';
 import { RuleRunner } from '../rule-runner.js';
 import type { RuleRunnerOptions, RuleStats } from '../runner-options.js';
-import type { RuleCluster, RuleHost } from '../state/rule-host.js';
+import type { FindRemovals, RuleCluster, RuleHost } from '../state/rule-host.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { CounterMetrics, type CounterReading } from '../../../io/metrics/counter-metrics.js';
 import { actionServicesOf } from './action-services.js';
@@ -11,6 +11,8 @@ import { joinRuleCluster } from './rule-cluster.js';
 import { serveRules } from './rule-service.js';
 import { perNode } from '../../../host/host-of.js';
 import { keeperOf, nodeTakersOf } from '../../../state/takers/api/keeper-of.js';
+import { toClusterName } from '../../../core/tenant-names.js';
+import { findRemovals } from '../../devices/api/find-removals.js';
 import { shared } from '../../shared/feature.js';
 import { toTenantDeps } from './tenant-rules.js';
 
@@ -24,7 +26,7 @@ export interface StartedRunner {
 /** What the rules of a node share, from files and resources alike. */
 interface NodeRunners {
   readonly runners: Set<RuleRunner>;
-  readonly host: Required<RuleHost>;
+  readonly host: Required<Omit<RuleHost, 'findRemovals'>>;
 }
 
 /** Created with the first rule of a node. */
@@ -55,7 +57,7 @@ export async function startRunner(
     services: actionServicesOf(node),
     takers: nodeTakersOf(node),
     isPlain: keeperOf(node) === undefined,
-    host: { ...host, ...ownHost },
+    host: { ...host, findRemovals: createFindRemovals(node, tenant), ...ownHost },
   };
   const runner = new RuleRunner(tenant === undefined ? deps : toTenantDeps(deps, tenant, parts.access), rules, options);
   const served = serveRules(node);
@@ -73,6 +75,15 @@ export async function startRunner(
     if (runners.delete(runner)) metrics.stop();
   };
   return { runner, stop };
+}
+
+/** The rule of a tenant has the tenant's own names of its products. */
+function createFindRemovals(node: HostNode, tenant: string | undefined): FindRemovals {
+  return (devices) =>
+    findRemovals(
+      node,
+      devices.map(({ product, id }) => ({ product: toClusterName(tenant, product), id })),
+    );
 }
 
 /** Copying the counters of 10,000 idle rules would take half a core. */

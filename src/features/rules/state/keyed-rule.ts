@@ -158,6 +158,12 @@ export class KeyedRule {
     });
   }
 
+  /** The state of a key, if this node serves it. */
+  findOwn(key: string): KeyState | undefined {
+    const slot = this.serves(key) ? this.state.slot(this.#role.placed.slotOf(key)) : undefined;
+    return slot && this.state.store.find(slot, key);
+  }
+
   /** The first active alarms behind a key. */
   ownAlarms(afterKey: string, limit: number): OwnAlarms {
     const { store } = this.state;

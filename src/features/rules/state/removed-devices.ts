@@ -13,6 +13,13 @@ import type { CompiledRule } from '../rule-reader.js';
 
 const removal = 'unregistered';
 
+/** A device, with the topic of its removal. */
+export interface RemovedDevice {
+  readonly product: string;
+  readonly id: string;
+  readonly topic: string;
+}
+
 /** Finds the key that a rule with an alarm has for a device that the directory has lost. */
 export class RemovedDevices {
   /** The topics of the removals that concern the rule. */
@@ -55,6 +62,16 @@ export class RemovedDevices {
       return hasId && key !== this.#keyOf(pattern, product, `${id}2`) ? [key] : [];
     });
     return [...new Set(keys)];
+  }
+
+  /** The device whose removal would end this key, going by the last event that its alarm has judged. */
+  findDevice({ key, cause }: KeyState): RemovedDevice | undefined {
+    const [root, product, id] = cause === undefined || cause.topic === '' ? [] : topicToSegments(cause.topic);
+    if (root !== 'device' || product === undefined || id === undefined) return undefined;
+    const topic = `/device/${product}/${id}/${removal}`;
+    return this.findKeys(topic).includes(key)
+      ? { product: segmentToText(product), id: segmentToText(id), topic }
+      : undefined;
   }
 
   /** The key of an event that has only the name of the device; `undefined` if `each` needs more. */

@@ -10,7 +10,14 @@ export interface RuleHost {
   /** Opens a CSV file that `ruleFile` names. `keyName` may name its key column. Rejects with `invalid-options`. */
   openTable(name: string, ruleFile: string, onChange: () => void, keyName?: string): Promise<RuleTable>;
   openMap(name: string): Promise<Pick<LocalMap, 'get' | 'close'>>;
+  /** Without it a rule learns of removed devices only by their events. */
+  readonly findRemovals?: FindRemovals;
 }
+
+/** For each device the wall time of its removal from the directory, if it is known as removed. */
+export type FindRemovals = (
+  devices: readonly { readonly product: string; readonly id: string }[],
+) => Promise<readonly (number | undefined)[]>;
 
 /** The other nodes that run rules. */
 export interface RuleCluster {

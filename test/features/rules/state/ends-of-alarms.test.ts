@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { loadDevices } from '../../../../src/features/devices/api/directory.js';
 import type { Alarm } from '../../../../src/features/rules/api/rule-state.js';
 import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
 import { head, LocalRule } from './local-rule.js';
@@ -137,6 +138,39 @@ describe('a device that is removed', () => {
       assert.deepEqual([(await rule.pass(1000)).length, rule.stats.state?.alarms], [1, 1]);
     });
   }
+
+  it('loses its alarm also if the rule has missed the event, and no other device does', async function () {
+    this.timeout(60_000);
+    const text = `name: r\nfrom: ${reports}\neach: device\nalarm: { raise: true }`;
+    const rules = new SimRules(1, ['a', 'b', 'c'], { rules: (clock) => textToRules(text, clock) });
+    const { cluster } = rules;
+    await rules.start('a', 'b');
+    // The directory is on a node without rules, so that a cut loses the event.
+    const { devices } = await cluster.settle(cluster.start('c'));
+    await cluster.settle(loadDevices(cluster.node('c')));
+    await rules.calm();
+    const { bus } = cluster.node('a');
+    const cleared: string[] = [];
+    bus.subscribe('/alarm/r/*', ({ value }) => void ((value as Alarm).active || cleared.push((value as Alarm).key)));
+    for (const id of ['removed', 'kept', 'used', 'back']) await cluster.settle(devices.put(`boiler/${id}`));
+    for (const id of ['removed', 'kept', 'never-known', 'back']) bus.publish(report(`boiler/${id}`), {});
+    await cluster.pass(1000);
+    for (const other of ['a', 'b']) {
+      cluster.network.faults.cut('c', other);
+      cluster.network.faults.cut(other, 'c');
+    }
+    await cluster.until(() => cluster.node('c').members().length === 1);
+    for (const id of ['removed', 'used', 'back']) await cluster.settle(devices.remove(`boiler/${id}`));
+    await cluster.settle(devices.put('boiler/back'));
+    await cluster.pass(61_000);
+    bus.publish(report('boiler/used'), {});
+    await cluster.pass(1000);
+    assert.equal(cleared.length, 0);
+    cluster.network.faults.heal();
+    await rules.calm();
+    await cluster.pass(35_000);
+    assert.deepEqual(cleared, ['removed']);
+  });
 
   it('is forgotten by the owner of its key on another node', async function () {
     this.timeout(60_000);

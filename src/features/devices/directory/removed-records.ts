@@ -1,0 +1,14 @@
+import type { Owners } from './directory-calls.js';
+import type { Removal } from './holders.js';
+import { forEachAtOnce } from './pacer.js';
+
+/** Those of the devices whose record is the empty one that a removal leaves. A device that the directory never had has no record. */
+export async function findRemovedRecords(owners: Owners, names: readonly string[]): Promise<readonly Removal[]> {
+  const removals: Removal[] = [];
+  await forEachAtOnce(names, 16, async (name) => {
+    const { revision, entry, claim, kept = [], ended = [] } = (await owners.call(name, 'get', undefined)).record;
+    const isEmpty = entry === undefined && claim === undefined && kept.length + ended.length === 0;
+    if (isEmpty && revision > 0) removals.push([name, Math.floor(revision / 1000)]);
+  });
+  return removals;
+}

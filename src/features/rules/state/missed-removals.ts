@@ -1,0 +1,68 @@
+import type { CancelTimer, Clock } from '../../../core/clock.js';
+import { every } from '../../../core/time/every.js';
+import type { Logger } from '../../../core/logger.js';
+import type { KeyedRule } from './keyed-rule.js';
+import type { RemovedDevice, RemovedDevices } from './removed-devices.js';
+import type { FindRemovals } from './rule-host.js';
+
+/** What the search needs. */
+export interface MissedRemovalsDeps {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly findRemovals: FindRemovals;
+  /** The parts of the version that runs now. */
+  readonly current: () => { readonly keyed: KeyedRule | undefined; readonly removed: RemovedDevices };
+}
+
+const periodMs = 30_000;
+/** Each one is a read in the directory. A longer list continues in the next period. */
+const alarmsMax = 500;
+/** Events that were on their way may follow a removal, and the clocks of two nodes differ. A later event shows that somebody still uses the name. */
+const lateMs = 60_000;
+
+/** The event of a removal can be lost with a node. So the owner of each active alarm asks the directory from time to time whether its device was removed. */
+export class MissedRemovals {
+  readonly stop: CancelTimer;
+  readonly #deps: MissedRemovalsDeps;
+  #afterKey = '';
+  #isRunning = false;
+
+  constructor(deps: MissedRemovalsDeps) {
+    this.#deps = deps;
+    this.stop = every(deps.clock, periodMs, () => void this.#run());
+  }
+
+  async #run(): Promise<void> {
+    if (this.#isRunning) return;
+    this.#isRunning = true;
+    try {
+      await this.#clear(this.#takeNext());
+    } catch (error) {
+      this.#deps.logger.info('a rule could not look for removed devices; a later round tries again', { error });
+    }
+    this.#isRunning = false;
+  }
+
+  #takeNext(): readonly (RemovedDevice & { readonly key: string })[] {
+    const { keyed, removed } = this.#deps.current();
+    const alarms = keyed?.ownAlarms(this.#afterKey, alarmsMax).alarms ?? [];
+    this.#afterKey = alarms.length < alarmsMax ? '' : (alarms.at(-1)?.key ?? '');
+    return alarms.flatMap(({ key }) => {
+      const state = keyed?.findOwn(key);
+      const device = state && removed.findDevice(state);
+      return device === undefined ? [] : [{ ...device, key }];
+    });
+  }
+
+  async #clear(devices: readonly (RemovedDevice & { readonly key: string })[]): Promise<void> {
+    if (devices.length === 0) return;
+    const timesMs = await this.#deps.findRemovals(devices);
+    const { keyed } = this.#deps.current();
+    await Promise.all(
+      devices.map(async ({ key, topic }, at) => {
+        const usedMs = keyed?.findOwn(key)?.usedMs ?? Infinity;
+        if (usedMs <= (timesMs[at] ?? -Infinity) + lateMs) await keyed?.forget(key, topic);
+      }),
+    );
+  }
+}
