@@ -4,7 +4,6 @@ import { Pending } from '../../../core/pending.js';
 import type { Random } from '../../../core/random.js';
 import { every } from '../../../core/time/every.js';
 import type { Concerns } from '../../../host/concerns.js';
-import { FilterTree } from '../../../io/mqtt/machine/filter-tree.js';
 import type { Message, MessageFields } from '../../../io/mqtt/machine/message.js';
 import { codes } from '../../../io/mqtt/machine/reason-codes.js';
 import {
@@ -35,6 +34,7 @@ import { MissingNodes } from './missing-nodes.js';
 import { NodeNotices } from './node-notices.js';
 import { OfflineEvents } from './offline-events.js';
 import type { OtherNodes } from './other-nodes.js';
+import { StoredSubscribers } from './stored-subscribers.js';
 import { OwnedSlots } from './owned-slots.js';
 import { RetainedWrites } from './retained-writes.js';
 import { RevokedSessions } from './revoked-sessions.js';
@@ -233,7 +233,7 @@ export class BrokerCluster {
       users,
       limits,
       counters,
-      subscribers: new FilterTree(),
+      subscribers: new StoredSubscribers(this.#deps.clock),
       writtenBytes: 0,
       nameJob: (slot) => ({ source: `${this.#source}.${slot}`, number: (this.#count += 1) }),
       isStrict: () => this.#slots.role.isStrict,

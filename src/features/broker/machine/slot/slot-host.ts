@@ -49,7 +49,7 @@ export interface SlotHost {
   readonly limits: SlotLimits;
   readonly counters: SlotCounters;
   /** One tree for all slots, so that a message is matched once. */
-  readonly subscribers: FilterTree<StoredSubscriber>;
+  readonly subscribers: Pick<FilterTree<StoredSubscriber>, 'add' | 'delete' | 'match'>;
   /** Bytes of all changes so far. */
   writtenBytes: number;
   nameJob(slot: number): Serial;

@@ -23,8 +23,8 @@ export class StateReading {
   readonly #devices: ReadonlyMap<string, AnnouncedDevice>;
   readonly #isLive: boolean;
   readonly #nowMs: number;
-  /** About 50 ms of the slowest steps. */
-  readonly #budget = { steps: 150_000 };
+  /** About 35 ms of the slowest steps, and twice that in the first runs of a process. */
+  readonly #budget = { steps: 100_000 };
   readonly #inputs = new Map<LastPayload, TemplateInput>();
   readonly #news = new Map<string, News>();
 
