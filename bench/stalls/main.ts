@@ -176,7 +176,7 @@ async function api(rig: Rig, node: MeasuredNode): Promise<void> {
     const headers = { authorization: `Basic ${btoa(`admin:${key}`)}` };
     const socket = new WebSocket(`${node.find('console').replace('http', 'ws')}api/socket`, { headers });
     await once(socket, 'open');
-    for (const [id, frame] of [{ type: 'login' }, { type: 'publish', ...message }].entries()) {
+    for (const [id, frame] of [{ type: 'hello' }, { type: 'publish', ...message }].entries()) {
       socket.send(JSON.stringify({ id, ...frame }));
       const [answer] = await once(socket, 'message');
       assert.doesNotMatch(String(answer), /"error"/);

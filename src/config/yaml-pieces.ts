@@ -20,6 +20,8 @@ type ComposerOptions = ConstructorParameters<typeof Composer>[0];
 const pieceWeight = 2000;
 /** The composer reads a text in double quotes character by character. */
 const textPieceLength = 32_768;
+/** More commas, anchors and tags than a correct item has before its key or its value. */
+const signsMax = 8;
 /** Nobody reads more, and each one has a stack trace. */
 const errorsMax = 1000;
 /** The composer rebuilds the items of these, so it must see all of them. */
@@ -100,6 +102,7 @@ export class YamlPieces {
     let [from, weight, end] = [0, 0, token.offset];
     for (const [index, item] of items.entries()) {
       const { start, key, value } = item;
+      if (weigh(item) > signsMax) dropSurplusSigns(item);
       weight += weigh(item);
       if (isLarge(key)) weight += yield* this.#cutPart(key, start, isCut);
       if (isLarge(value)) weight += yield* this.#cutPart(value, marksOfValue(item), isCut);
@@ -171,6 +174,17 @@ export class YamlPieces {
 
 function weigh({ start, sep = [] }: Item): number {
   return 1 + start.length + sep.length;
+}
+
+/** Each would be a mistake of its own, and all are in one item, which cannot be cut. The first ones still show that it is wrong. */
+function dropSurplusSigns(item: Item): void {
+  item.start = shorten(item.start);
+  if (item.sep !== undefined) item.sep = shorten(item.sep);
+}
+
+function shorten(tokens: readonly CST.SourceToken[]): CST.SourceToken[] {
+  let signs = 0;
+  return tokens.filter(({ type }) => ['space', 'newline', 'comment'].includes(type) || (signs += 1) <= signsMax);
 }
 
 function marksOfValue({ start, sep = start }: Item): readonly CST.SourceToken[] {

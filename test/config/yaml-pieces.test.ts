@@ -68,6 +68,11 @@ describe('YAML that is parsed in slices', function () {
     }
   });
 
+  it('makes few errors of a long row of commas', () => {
+    const document = [...parseYamlInSlices(`[a${','.repeat(5000)}]`)].find((step) => step !== undefined);
+    assert.equal(document?.tree.errors.length, 7);
+  });
+
   it('refuses a very large set from outside, because it cannot be cut', () => {
     const text = `!!set {${many(6000, (at) => `k${at},`)}}`;
     assert.throws(() => [...parseYamlInSlices(text, { limits: findYamlLimits(0) })], { code: 'too-large' });
