@@ -5,6 +5,8 @@ import https from 'node:https';
 import { readFileSync } from 'node:fs';
 import { type AddressInfo, connect, type Socket } from 'node:net';
 import { pipeline } from 'node:stream';
+import { secrecyAt } from '../../../src/config/secret-paths.js';
+import { bridgeResource } from '../../../src/features/bridges/options.js';
 import { findProxy, urlToProxy } from '../../../src/io/http-client/find-proxy.js';
 import { HttpClient, urlToRequest } from '../../../src/io/http-client/http-client.js';
 import { EndRig, readTls, tlsFiles } from '../../features/bridges/ends/end-rig.js';
@@ -30,6 +32,10 @@ describe('the choice of a proxy', () => {
       others,
     );
     assert.equal(find('a.test', { no_proxy: '*' }), undefined);
+  });
+
+  it('is a secret of a bridge', () => {
+    assert.equal(secrecyAt(bridgeResource, ['proxy']), 'secret');
   });
 
   it('refuses another kind of proxy without showing its password', () => {

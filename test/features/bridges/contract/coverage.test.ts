@@ -1,0 +1,19 @@
+import assert from 'node:assert/strict';
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { bridgeEnds } from '../../../../src/features/bridges/bridge-ends.js';
+
+describe('the contract suite of bridges', () => {
+  it('runs on every built-in end', () => {
+    const named = ['..', '../../../servers']
+      .map((folder) => join(import.meta.dirname, folder))
+      .flatMap((folder) => readdirSync(folder, { recursive: true, encoding: 'utf8' }).map((name) => join(folder, name)))
+      .filter((path) => path.endsWith('.test.ts'))
+      .flatMap((path) => readFileSync(path, 'utf8').match(/(?<=checkContract\(\s*')[\w-]+/g) ?? []);
+    const joined = new Set(named);
+    assert.deepEqual(
+      Object.keys(bridgeEnds).filter((type) => !joined.has(type)),
+      [],
+    );
+  });
+});
