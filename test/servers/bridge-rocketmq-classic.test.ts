@@ -100,6 +100,9 @@ describe("a bridge to RocketMQ's classic protocol, with Apache's network layer a
       await rig.start({ ...fields, ...wrong });
       await rig.fails(error);
     }
+    const proxy = `rocketmq://127.0.0.1:${server.brokerPort}`;
+    await assert.rejects(rig.start({ ...fields, backupServer: proxy }), /only name servers, or only proxies/);
+    await assert.rejects(rig.start({ ...readFrom('orders'), server: proxy }), /only sends: give the name servers/);
   });
 
   it('reads bodies that Java has compressed, with key and headers', async () => {

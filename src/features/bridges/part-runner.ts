@@ -16,6 +16,8 @@ import { findWaitingRetained } from './waiting-retained.js';
 
 /** After a crash, what was delivered in this time is sent again. */
 const saveMs = 100;
+/** Keys that wait among others that pass make the progress large. So many open spans add 1 ms to the pause, up to `lookMs`. */
+const spansPerMs = 20;
 const lookMs = 1000;
 /** With `when_split: one`, a node sends for this time after its copy has confirmed it as the home. The next home waits longer. */
 const leaseMs = 4000;
@@ -40,6 +42,7 @@ export class PartRunner {
   #closing: Promise<void> | undefined;
   #workedMs = 0;
   #clearConcern: (() => void) | undefined;
+  #openSpans = 0;
   #isChanged = true;
   #isSaving = false;
   #isReplaying = false;
@@ -66,7 +69,7 @@ export class PartRunner {
     const findLinks = (): ServerLinks | undefined => (this.#hasLease() ? this.#links : undefined);
     const onProgress = (): void => {
       this.#isChanged = true;
-      this.#alarm.set(clock.now() + saveMs);
+      this.#alarm.set(clock.now() + Math.min(lookMs, saveMs + this.#openSpans / spansPerMs));
     };
     this.#sender = new Sender(file, { ...parts, home, dead, findLinks, onProgress }, progress);
     this.#look();
@@ -207,6 +210,7 @@ export class PartRunner {
     const beganMs = clock.now();
     if (beganMs >= this.#leaseFromMs) this.#progress = { ...this.#progress, node: self };
     const sending = this.#sender.window.progress();
+    this.#openSpans = sending.open.length;
     const needed = sending.open[0]?.[0] ?? sending.position;
     const past = notePastForwards(this.#progress.past ?? [], this.file.forwards, { needed, end: this.home.log.next });
     const progress = { ...this.#progress, ...sending, past };
