@@ -225,7 +225,7 @@ describe('a bridge to a real Kafka', function kafkaBridge() {
     const got = rig.collect('/in');
     await put(topic, ['small']);
     await writeWithJava(topic, 'lz4');
-    await rig.start({ ...readFrom(topic), decoded_max: '100KB' });
+    await rig.start({ ...readFrom(topic), decoded_max: '100KB', session_timeout: '6s' });
     await rig.fails(/partition 0, offset 1 \(compression: lz4\).*raise decodedMax/);
     assert.deepEqual(got, ['small']);
     await rig.start(readFrom(topic));
