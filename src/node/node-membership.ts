@@ -30,7 +30,7 @@ export interface NodeMembership extends Membership {
 }
 
 /** Between sites, links are looked at less often, so a relay is found later. */
-const wanFailAfterMs = 10_000;
+const wanTimes = { failAfterMs: 10_000, refusedFailAfterMs: 5000 };
 
 /** Membership by gossip, or by the list of the option `nodes`. */
 export function createMembership(
@@ -48,7 +48,7 @@ export function createMembership(
   };
   const ownRandom = random.fork('membership');
   if (options.nodes !== undefined) {
-    const times = options.profile.kind === 'wan' ? { failAfterMs: wanFailAfterMs } : {};
+    const times = options.profile.kind === 'wan' ? wanTimes : {};
     return new StaticMembership({ clock, random: ownRandom, logger }, { ...common, ...times, nodes: options.nodes });
   }
   const { metrics, cipher, secrets, resolver } = environment;

@@ -260,7 +260,10 @@ export class LinkManager implements Links {
       dialer?.onLinked();
     } else if (outcome.kind === 'unreachable') {
       this.#hub.metrics.count('dial-failed');
-      if (outcome.fault === 'refused') this.#report(target, 'refused');
+      if (outcome.fault === 'refused') {
+        this.#report(target, 'refused');
+        this.watch.refused(target.name);
+      }
       this.#onUnreachable(target, outcome.fault);
     } else if (outcome.why !== 'duplicate') {
       this.#onRefused(target, outcome.why);

@@ -105,6 +105,17 @@ export class LinkWatch {
     return via === undefined ? undefined : this.#deps.dial.hub.findLink(via);
   }
 
+  /** The port of a member has refused a dial. A fixed list takes that for its end within a second, but it may be a firewall. */
+  refused(name: string): void {
+    const way = this.#ways.get(name);
+    const { hub } = this.#deps.dial;
+    if (way === undefined || hub.findLink(name) !== undefined || !isWinner(hub.self.name, name)) return;
+    // A member that has been away for some time is not worth the hurry.
+    if (way.quietLooks >= silentLooks || (this.#findMember(name)?.epoch ?? 0) === 0) return;
+    if (way.link !== undefined) this.#measure(name, way);
+    this.#findRelayedWay(name, way, 0);
+  }
+
   get #isOn(): boolean {
     return this.#deps.dial.hello.options.capabilities.includes(relayCapability);
   }
@@ -130,6 +141,8 @@ export class LinkWatch {
       way.link = link;
     }
     const isHeard = link !== undefined && link.receivedBytes !== way.receivedBytes;
+    // The link itself would say that up to two seconds later.
+    if (isHeard && way.quietLooks >= reportLooks) this.#report(link.peer, 'heard');
     way.receivedBytes = link?.receivedBytes ?? 0;
     way.quietLooks = isHeard ? 0 : way.quietLooks + 1;
     way.directLooks -= 1;
@@ -168,11 +181,15 @@ export class LinkWatch {
   }
 
   /** Probes are slow when two members fail together: each is asked to help with the other, and the prober then doubts itself. */
-  #reportSilent({ name, epoch, address }: LinkPeer, quietLooks: number): void {
+  #reportSilent(peer: LinkPeer, quietLooks: number): void {
     // A member that has objected is not accused again.
-    if (quietLooks > reportLooks && this.#findMember(name)?.status !== 'suspect') return;
+    if (quietLooks > reportLooks && this.#findMember(peer.name)?.status !== 'suspect') return;
     if (![...this.#ways.keys()].some((other) => this.#isSound(other))) return;
-    this.#deps.membership.report({ node: { name, epoch }, address, kind: 'silent' });
+    this.#report(peer, 'silent');
+  }
+
+  #report({ name, epoch, address }: LinkPeer, kind: 'silent' | 'heard'): void {
+    this.#deps.membership.report({ node: { name, epoch }, address, kind });
   }
 
   /**

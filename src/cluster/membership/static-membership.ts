@@ -1,6 +1,6 @@
 import { findAddress } from '../../core/address.js';
 import { emptyBytes } from '../../core/bytes.js';
-import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../core/clock.js';
+import { after, type CancelTimer, type Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { memberMetadataBytesMax, wireVersion, wireVersionMin } from '../../core/limits.js';
 import type { Unlisten } from '../../core/listeners.js';
@@ -50,12 +50,16 @@ export interface StaticMembershipOptions {
   readonly keys?: readonly Uint8Array[];
   /** After this time as a suspect, a member counts as failed and its state is dropped. @defaultValue 4500 */
   readonly failAfterMs?: number;
+  /** The same for a suspect whose port refuses connections. A relay must be found in this time. @defaultValue 1000 */
+  readonly refusedFailAfterMs?: number;
 }
 
 /** With the time to notice a silent link and to take the data over, this stays within 10 s. A lower value would make a short pause a failure. */
 const usualFailAfterMs = 4500;
 /** Nothing listens at the port of a suspect, so its process has ended. */
-const refusedFailAfterMs = 1000;
+const usualRefusedFailAfterMs = 1000;
+/** A suspicion is counted in such steps, so a time in which this process was blocked counts as one step. */
+const stepMs = 250;
 
 /** Epoch of a member that no link has reached yet. Links dial such a member by name and address. */
 export const unknownEpoch = 0;
@@ -80,8 +84,9 @@ export class StaticMembership implements Membership {
   readonly #notifier: MemberNotifier;
   readonly #digests = new TableDigests();
   readonly #members = new Map<string, Member>();
-  readonly #failTimers = new Map<string, { readonly failAt: MonotonicMs; readonly cancel: CancelTimer }>();
+  readonly #failTimers = new Map<string, { readonly leftMs: number; readonly cancel: CancelTimer }>();
   readonly #failAfterMs: number;
+  readonly #refusedFailAfterMs: number;
   readonly #lastEpochs = new LastEpochs();
   readonly #random: Random;
   #self: Member;
@@ -95,6 +100,7 @@ export class StaticMembership implements Membership {
     }
     this.#clock = clock;
     this.#failAfterMs = options.failAfterMs ?? usualFailAfterMs;
+    this.#refusedFailAfterMs = options.refusedFailAfterMs ?? usualRefusedFailAfterMs;
     this.#random = random.fork('epoch');
     this.keyRing = options.keys === undefined || options.keys.length === 0 ? undefined : new KeyRing(options.keys);
     this.#notifier = new MemberNotifier(clock);
@@ -214,17 +220,22 @@ export class StaticMembership implements Membership {
     const known = this.#failTimers.get(member.name);
     // A member that is alive may have a relayed link, and only a firewall refuses the direct one.
     const hasEnded = kind === 'refused' && known !== undefined;
-    const failAt = after(this.#clock.now(), hasEnded ? refusedFailAfterMs : this.#failAfterMs);
+    const leftMs = hasEnded ? this.#refusedFailAfterMs : this.#failAfterMs;
     if (known === undefined) this.#change('suspect', { ...member, status: 'suspect' });
-    else if (known.failAt <= failAt) return;
+    else if (known.leftMs <= leftMs) return;
     known?.cancel();
-    const cancel = this.#clock.setTimer(failAt, () => {
+    this.#countDown(member, leftMs);
+  }
+
+  #countDown(member: Member, leftMs: number): void {
+    const cancel = this.#clock.setTimer(after(this.#clock.now(), Math.min(leftMs, stepMs)), () => {
+      if (leftMs > stepMs) return this.#countDown(member, leftMs - stepMs);
       this.#failTimers.delete(member.name);
       this.#change('failed', { ...member, status: 'failed' });
       this.#change('joined', { ...member, epoch: unknownEpoch, status: 'suspect' });
       this.#notifier.flush();
     });
-    this.#failTimers.set(member.name, { failAt, cancel });
+    this.#failTimers.set(member.name, { leftMs, cancel });
   }
 
   #change(kind: MemberEvent['kind'], member: Member): void {
