@@ -35,11 +35,12 @@ export class RuleTaker {
 
   /** Resolves when no node acknowledges without this version of the rule. */
   async use({ name, from, role }: CompiledRule, roles: readonly TakerRole[]): Promise<void> {
-    if (from.length === 0) return this.stop('ended');
-    const filter = createSubscriptionFilter(from);
+    // A schedule takes no events. It is listed because other nodes must keep its copies.
+    if (from.length === 0 && roles.length === 0) return this.stop('ended');
+    const filter = from.length === 0 ? undefined : createSubscriptionFilter(from);
     const take = (kept: KeptEvent): Promise<void> | undefined => {
       // Its sender has not heard of this version yet.
-      if (!filter.wants(kept.topic)) return undefined;
+      if (filter?.wants(kept.topic) !== true) return undefined;
       const shared = new SharedEvent(kept.topic, kept.value, { ...kept, expiresAt: undefined });
       const event = filter.hasCaptures ? new OwnEvent(shared, kept.value, filter.patterns) : shared;
       return role === undefined ? this.#takeOnce(event, kept.id) : (this.#take(event, kept.id) ?? undefined);

@@ -67,6 +67,8 @@ export class NodePlacement implements Placement {
   readonly #caller: KeyCaller;
   readonly #views = new Map<string, RoleView>();
   readonly #homes = new Map<string, RoleHome>();
+  /** Roles whose records are being deleted. A new one would load some of them, and then lose its own. */
+  readonly #erasing = new Set<string>();
   readonly #counts: Record<string, number> = {};
   readonly #unlisten: readonly Unlisten[];
   readonly #cancelTick: CancelTimer;
@@ -138,10 +140,11 @@ export class NodePlacement implements Placement {
   }
 
   /** See `TakerCopiesDeps.placement`. */
-  keepCopies({ name, slots, strict }: TakerRole): void {
-    if (this.#homes.get(name)?.isCopyOnly === false) return;
+  keepCopies({ name, slots, strict }: TakerRole): boolean {
+    if (this.#homes.get(name)?.isCopyOnly === false || this.#erasing.has(name)) return false;
     // Its owners merge, so only they can say what a merge loses.
     this.join({ name, slots, strict, isLossless: true, isCopyOnly: true, handle: refuseCall });
+    return true;
   }
 
   findCopyOnly(role: string): RoleHome | undefined {
@@ -165,6 +168,9 @@ export class NodePlacement implements Placement {
   #createHome(role: RoleDefinition, slots: number): PlacedRole {
     const { name } = role;
     if (this.#homes.has(name)) throw new ClusterError('in-use', `this node has joined the role ${name} already`);
+    if (this.#erasing.has(name)) {
+      throw new ClusterError('unavailable', `the old records of ${name} are still being deleted`);
+    }
     const known = this.#findView(name);
     const isUsable = known !== undefined && (known.slots === slots || known.nodes.size > 0);
     const view = isUsable ? known : this.#createView(name, slots);
@@ -192,7 +198,11 @@ export class NodePlacement implements Placement {
       },
       moved: () => this.#caller.check(name),
       ended: () => void this.#homes.delete(name),
-      erased: () => void this.#views.delete(name),
+      erase: (run) => {
+        this.#views.delete(name);
+        this.#erasing.add(name);
+        return run().finally(() => this.#erasing.delete(name));
+      },
     });
     if (this.#homes.size === 0) this.#present.joined(clock.now());
     this.#machine.view.isReady = this.#present.isReady(clock.now());

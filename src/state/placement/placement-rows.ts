@@ -3,7 +3,7 @@
  *
  *     node                      u8 version, u8 1 if it takes part in placement
  *     role NAME                 u8 version, varint slots, u8 copies, varint format, u8 phase, u8 1 if strict, [u8 1 if its disk fails],
- *                               [stance: u8 flags (1 it asks for strict, 2 firm, 4 it only keeps copies), u8 standing]
+ *                               [stance: u8 flags (1 it asks for strict, 2 firm, 4 it only keeps copies, 8 it is settled), u8 standing]
  *     owned PART NAME           for each of 256 slots from PART * 256 on: varint counter of its term, 0 if another node owns it
  */
 import { ByteReader, ByteWriter } from '../../core/bytes.js';
@@ -89,11 +89,14 @@ export function writeRoleRow({ slots, copies, format, phase, strict, isFailing, 
   writer.varint(slots);
   writer.u8(copies);
   writer.varint(format);
-  writer.u8(phases.indexOf(phase));
+  // An earlier release would wait for a settled node to take its slots. It gives none to a new one.
+  const isHidden = stance?.isCopyOnly === true && phase === 'settled';
+  writer.u8(phases.indexOf(isHidden ? 'new' : phase));
   writer.u8(strict ? 1 : 0);
   if (isFailing === true || stance !== undefined) writer.u8(isFailing === true ? 1 : 0);
   if (stance !== undefined) {
-    writer.u8((stance.wantsStrict ? 1 : 0) | (stance.isFirm ? 2 : 0) | (stance.isCopyOnly === true ? 4 : 0));
+    const flags = [stance.wantsStrict, stance.isFirm, stance.isCopyOnly === true, isHidden];
+    writer.u8(flags.reduce((sum, isSet, bit) => (isSet ? sum | (1 << bit) : sum), 0));
     writer.u8(standings.indexOf(stance.standing));
   }
   return writer.take();
@@ -112,7 +115,14 @@ export function readRoleRow(value: Uint8Array): RoleRow | undefined {
   const flags = reader.u8();
   const standing = standings[reader.u8()] ?? 'unknown';
   const stance = { wantsStrict: (flags & 1) !== 0, isFirm: (flags & 2) !== 0, standing };
-  return { ...row, phase, strict, isFailing, stance: (flags & 4) === 0 ? stance : { ...stance, isCopyOnly: true } };
+  if ((flags & 4) === 0) return { ...row, phase, strict, isFailing, stance };
+  return {
+    ...row,
+    phase: (flags & 8) === 0 ? phase : 'settled',
+    strict,
+    isFailing,
+    stance: { ...stance, isCopyOnly: true },
+  };
 }
 
 /** Says whether a role may have this number of slots: a power of two. */

@@ -31,8 +31,8 @@ export interface RoleHomeDeps {
   readonly moved: () => void;
   /** The role is left. */
   readonly ended: () => void;
-  /** The role is erased, so a later one of its name lacks no records. */
-  readonly erased: () => void;
+  /** Runs what deletes the records. A later role of this name lacks none, and cannot begin meanwhile. */
+  readonly erase: (run: () => Promise<void>) => Promise<void>;
 }
 
 /** A role as a module gives it, or one of which this node only keeps copies. */

@@ -222,8 +222,8 @@ export class RoleHome implements PlacedRole {
     // A later role of this name would wait for ever for the listed holders. After `leave` the ledger is closed, and the claims stay.
     this.#mode.ledger?.endClaims();
     if (this.#deps.machine.roles.get(this.name) === this.#machine) this.end();
-    this.#deps.erased();
-    await this.#store?.erase();
+    await this.#deps.erase(async () => this.#store?.erase());
+    if (this.#store !== undefined) await this.#deps.state?.stored();
   }
 
   serve(call: ArrivedCall): void {

@@ -12,9 +12,9 @@ export interface TakerCopiesDeps {
   readonly logger: Logger;
   readonly takers: TakerDirectory;
   readonly placement: {
-    /** Joins a role only to keep copies, or changes what it asks for. Does nothing if this node runs the role. */
-    keepCopies(role: TakerRole): void;
-    findCopyOnly(role: string): PlacedRole | undefined;
+    /** Joins a role only to keep copies, or changes what it asks for. Returns false while this node runs, leaves or erases the role. */
+    keepCopies(role: TakerRole): boolean;
+    findCopyOnly(role: string): Pick<PlacedRole, 'erase'> | undefined;
   };
   readonly isStored: (role: string) => boolean;
 }
@@ -34,6 +34,10 @@ export class TakerCopies {
   readonly #kept = new Map<string, readonly string[]>();
   /** Deleted takers that the list still shows, with the time after which they count as new ones. */
   readonly #deleted = new Map<string, number>();
+  /** Takers with a role that this node could not join yet. */
+  readonly #due = new Set<string>();
+  /** What each role was last joined with. */
+  readonly #joined = new Map<string, TakerRole>();
   readonly #ends: readonly Unlisten[];
   #isChanged = true;
 
@@ -58,14 +62,15 @@ export class TakerCopies {
   }
 
   #look(): void {
-    if (!this.#isChanged) return;
+    const ids = [...(this.#isChanged ? this.#deps.takers.listed.keys() : this.#due)];
     for (const [id, untilMs] of this.#deleted) if (this.#deps.clock.now() > untilMs) this.#deleted.delete(id);
     this.#isChanged = this.#deleted.size > 0;
-    for (const id of this.#deps.takers.listed.keys()) if (!this.#deleted.has(id)) this.#follow(id);
+    this.#due.clear();
+    for (const id of ids) if (!this.#deleted.has(id)) this.#follow(id);
   }
 
   #follow(id: string): void {
-    const { self, takers, placement, isStored, logger } = this.#deps;
+    const { self, takers, isStored } = this.#deps;
     const roles = takers.rolesOf(id);
     if (roles === undefined) return;
     const names = roles.map(({ name }) => name);
@@ -76,12 +81,20 @@ export class TakerCopies {
     // A node that has been a holder may be the only one that is left.
     if (nodes.length >= enoughNodes && !this.#kept.has(id) && !names.some(isStored)) return;
     this.#kept.set(id, names);
-    for (const role of roles) {
-      try {
-        placement.keepCopies(role);
-      } catch (error) {
-        logger.warn('this node cannot keep a copy for a rule of other nodes', { role: role.name, error });
-      }
+    for (const role of roles) this.#join(id, role);
+  }
+
+  #join(id: string, role: TakerRole): void {
+    const { placement, logger } = this.#deps;
+    const { name, slots, strict } = role;
+    const known = placement.findCopyOnly(name) && this.#joined.get(name);
+    // Each change of the list comes here for each rule, and a new definition makes the role look at all its slots.
+    if (known?.slots === slots && known.strict === strict) return;
+    try {
+      if (placement.keepCopies(role)) this.#joined.set(name, role);
+      else this.#due.add(id);
+    } catch (error) {
+      logger.warn('this node cannot keep a copy for a rule of other nodes', { role: name, error });
     }
   }
 
@@ -89,6 +102,7 @@ export class TakerCopies {
     const { placement, logger } = this.#deps;
     for (const role of this.#kept.get(id) ?? []) {
       if (staying.includes(role)) continue;
+      this.#joined.delete(role);
       placement
         .findCopyOnly(role)
         ?.erase()

@@ -149,6 +149,13 @@ describe('takers that change or fail', function () {
     });
   }
 
+  it('fires a schedule that runs on one node @slow', async () => {
+    const outputs: unknown[] = [];
+    cluster.node('b').bus.subscribe('/out', ({ value }) => void outputs.push(value));
+    await apply("kind: rule\nname: tick\nnodes: [a]\nat: '* * * * *'\nto: /out\n");
+    await cluster.until(() => outputs.length > 0, 70_000);
+  });
+
   async function changesAfter(report: number): Promise<readonly unknown[]> {
     const changes: unknown[] = [];
     cluster.node('c').bus.subscribe('/alarm/hot/*', ({ value }) => void changes.push(readField(value, 'change')));

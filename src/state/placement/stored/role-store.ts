@@ -126,7 +126,7 @@ export class RoleStore {
     this.#isClosed = true;
   }
 
-  /** Deletes the tables of a closed store. */
+  /** Deletes the tables of a closed store. Resolves when the state has taken the last deletion, which may not be on the disk yet. */
   async erase(): Promise<void> {
     const { state } = this.#deps;
     const tables: string[] = [];
@@ -145,7 +145,6 @@ export class RoleStore {
       await state.ready();
       state.write(changes);
     }
-    await state.stored();
   }
 
   #unstoredOf({ index, contents }: SlotState): UnstoredSlot {
