@@ -291,6 +291,21 @@ describe('a bridge to mosquitto', function () {
     await eventually('the kept command', () => commands.includes('kept'));
     assert.deepEqual([count(' as plant ('), server.exitCode], [2, null]);
   });
+
+  for (const kind of ['server', 'cluster']) {
+    it(`stays at a ${kind} that takes the user for the client id`, async () => {
+      const [first, backup] = [await freePort(), await freePort()];
+      const byUser = 'use_username_as_clientid true';
+      if (kind === 'server') await Promise.all([mosquitto(first, [byUser]), mosquitto(backup)]);
+      else await mosquitto(first, [byUser, `listener ${backup} 127.0.0.1`, byUser]);
+      const { node, commands, logged } = await startReceiver({ username: 'plant' }, first, backup);
+      await eventually('the warning', () => logged.some((line) => line.includes('closes the connection of a bridge')));
+      await untilEmpty(node, 'connected');
+      const client = await connectAsync(urlOf(first), { username: 'sender', reconnectPeriod: 0 });
+      ends.push(() => client.end(true));
+      await untilHeard(client, commands, 'open');
+    });
+  }
 });
 
 async function startReceiver(fields: object, first: number, backup: number) {

@@ -2,8 +2,8 @@ import type { Unlisten } from '../../core/listeners.js';
 import type { BusEvent } from '../../cluster/bus/api.js';
 import { type BridgeParts, queueName } from './bridge-parts.js';
 import type { BridgeFile } from './file/read-bridge.js';
-import type { Match } from './forwards.js';
-import { toEvent } from './forwards.js';
+import { mayAddOnce } from './file/read-routes.js';
+import { type Match, toEvent } from './forwards.js';
 import { backHeader, backMark, loopMark, readHops, toOrigin } from './machine/marks.js';
 
 /** Finds the events that another bridge has received, and that this one would only send back to where they came from. */
@@ -23,8 +23,7 @@ export class Echoes {
     const back = event.headers[backHeader];
     const hops = readHops(event.headers);
     if (back === undefined && hops.length === 0) return false;
-    // Such a forward may add to a message once, and end the loop by its condition.
-    if (match.forward.where !== undefined && match.forward.value !== undefined) return false;
+    if (mayAddOnce(match.forward)) return false;
     const topic = findRemoteTopic(event, match);
     if (topic === undefined) return false;
     if (file.place !== undefined && back === backMark(file.place, topic, event.topic)) return true;

@@ -151,19 +151,12 @@ export class Intake {
   }
 
   #takeOne(event: BusEvent, match: Match, index: number, { sent, keptId }: Way): Promise<unknown> | undefined {
-    const { queues, newId, intake } = this.#parts;
+    const { queues, newId } = this.#parts;
     const { topic, source } = event;
     try {
       const mayRepeat = keptId !== undefined;
       const id = mayRepeat ? `${keptId}-${index}` : newId();
-      if (match.forward.where?.(toEvent(event, match, id)) === false) {
-        intake.filtered += 1;
-        return undefined;
-      }
-      if (sent === undefined && this.#echoes.has(this.#file, event, match)) {
-        intake.looped += 1;
-        return undefined;
-      }
+      if (this.#leavesOut(event, match, id, sent !== undefined)) return undefined;
       const key = sent?.key;
       const { parts } = this.#file;
       const part = parts === 1 ? 0 : hashText(key ?? findKey(event, match, id)) % parts;
@@ -183,6 +176,15 @@ export class Intake {
       const isFinal = keptId !== undefined && fault.code === 'handler-failed';
       return Promise.reject(isFinal ? new ClusterError('invalid-value', withoutCode(fault.message)) : fault);
     }
+  }
+
+  /** Counts the event if its forward does not take it. */
+  #leavesOut(event: BusEvent, match: Match, id: string, isSent: boolean): boolean {
+    const { intake } = this.#parts;
+    if (match.forward.where?.(toEvent(event, match, id)) === false) intake.filtered += 1;
+    else if (!isSent && this.#echoes.has(this.#file, event, match)) intake.looped += 1;
+    else return false;
+    return true;
   }
 
   #writerOf(part: number): QueueWriter {

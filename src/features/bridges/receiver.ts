@@ -28,7 +28,7 @@ import type { StreamEvent } from '../../state/streams/api.js';
 import type { BridgeParts } from './bridge-parts.js';
 import type { DeadLetters } from './dead-letters.js';
 import type { BridgeFile } from './file/read-bridge.js';
-import type { Route } from './file/read-routes.js';
+import { mayAddOnce, type Route } from './file/read-routes.js';
 
 /** Fits into the queue of a subscription with default options. */
 const togetherMax = 256;
@@ -137,7 +137,7 @@ export class Receiver {
     if (route.where?.(event) === false) return 'filtered';
     const topic = route.topic(event);
     headers[fromHeader] = loopMark(name, topic);
-    const { place } = this.#file;
+    const place = this.#findPlace(route);
     if (place !== undefined) headers[backHeader] = backMark(place, message.topic, topic);
     const plain = topic.startsWith('/mqtt/') ? payload : decoded;
     const value = route.value === undefined ? plain : route.value(event);
@@ -148,6 +148,11 @@ export class Receiver {
     }
     const { local, nodes, groups } = await this.#confirm(topic, value, options);
     return local + nodes + groups > 0 ? 'published' : 'unheard';
+  }
+
+  /** The server to which no bridge sends the messages of a subscription back. */
+  #findPlace(route: Route): string | undefined {
+    return mayAddOnce(route) ? undefined : this.#file.place;
   }
 
   /** Under the switch `copies`, only a final failure makes a dead letter. Returns the number of receivers. */

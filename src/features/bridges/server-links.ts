@@ -13,6 +13,7 @@ import type {
   BridgeServer,
   ReceivedMessage,
   WaitingRetained,
+  WantedRetained,
 } from './api/bridge.js';
 import type { BridgeParts } from './bridge-parts.js';
 import { LeftSessions } from './left-sessions.js';
@@ -25,7 +26,7 @@ export interface LinkUser {
   readonly origin: string;
   /** Missing if the part has no subscriptions. */
   readonly deliver: ((batch: readonly ReceivedMessage[]) => Promise<void>) | undefined;
-  findRetained(isWanted: (topic: string) => boolean, cancel: CancelToken): Promise<WaitingRetained | undefined>;
+  findRetained(wanted: WantedRetained, cancel: CancelToken): Promise<WaitingRetained | undefined>;
   onOpen(): void;
   /** Nothing that is in flight will be answered. */
   onClosed(): void;
@@ -248,7 +249,7 @@ export class ServerLinks {
       return connection;
     };
     const findRetained: BridgeContext['findRetained'] =
-      this.#file.forwards.length === 0 ? undefined : (isWanted) => this.#user.findRetained(isWanted, cancel);
+      this.#file.forwards.length === 0 ? undefined : (wanted) => this.#user.findRetained(wanted, cancel);
     return { clock, logger, part, parts, origin, connectTimeoutMs, sendTimeoutMs, cancel, onLost, findRetained, dial };
   }
 

@@ -1,7 +1,7 @@
 import type { CancelToken } from '../../core/cancel.js';
 import { sleep } from '../../core/time/waiting.js';
 import type { StreamEvent } from '../../state/streams/api.js';
-import type { WaitingRetained } from './api/bridge.js';
+import type { BridgeMessage, WaitingRetained, WantedRetained } from './api/bridge.js';
 import type { BridgeParts, QueueHome } from './bridge-parts.js';
 import type { BridgeFile } from './file/read-bridge.js';
 import { Forwards } from './forwards.js';
@@ -19,10 +19,10 @@ export interface Backlog {
 const topicsMax = 100_000;
 const lookMs = 20;
 
-/** Reads the queue for retained messages whose remote topic `isWanted`. Resolves with `undefined` if none waits. */
+/** Reads the queue for the messages that `wanted` selects. Resolves with `undefined` if none waits. */
 export async function findWaitingRetained(
   backlog: Backlog,
-  isWanted: (topic: string) => boolean,
+  wanted: WantedRetained,
   cancel: CancelToken,
 ): Promise<WaitingRetained | undefined> {
   const forwards = new Forwards(backlog.file.forwards, backlog.past);
@@ -30,9 +30,10 @@ export async function findWaitingRetained(
   let last = 0;
   for await (const records of readWaiting(backlog, cancel)) {
     for (const record of records) {
-      const topic = record.headers['mqtt-retain'] === '1' ? findTopic(forwards, record) : undefined;
-      if (topic === undefined || !isWanted(topic)) continue;
-      if (topics.size < topicsMax) topics.add(topic);
+      if (!wanted.isFlagAdded && record.headers['mqtt-retain'] !== '1') continue;
+      const message = findMessage(forwards, record);
+      if (message === undefined || !wanted.has(message)) continue;
+      if (topics.size < topicsMax) topics.add(message.topic);
       last = record.sequence;
     }
   }
@@ -61,9 +62,9 @@ async function* readWaiting({ home, progress }: Backlog, cancel: CancelToken): A
   }
 }
 
-function findTopic(forwards: Forwards, record: StreamEvent): string | undefined {
+function findMessage(forwards: Forwards, record: StreamEvent): BridgeMessage | undefined {
   try {
-    return forwards.toMessage(record, '').topic;
+    return forwards.toMessage(record, '');
   } catch {
     // The sender meets the same error, and makes a dead letter.
     return undefined;

@@ -133,20 +133,40 @@ describe('the subscriptions of a bridge', function () {
     });
   }
 
-  it('begin with a warning if a retained message of the same topic never leaves the queue', async () => {
-    const lab = new BridgeLab();
-    const [target] = lab.targets;
-    target.set('killed');
-    const routes = { forwards: [{ localTopic: 'site/#' }], subscription: [{ remoteTopic: 'site/#' }] };
-    await lab.open({ ...routes, backup_server: [], sendTimeout: '20s', retry: { attempts: 1000 } });
-    lab.node.bus.publish('/mqtt/site/door', 'open', { headers: { 'mqtt-retain': '1' } });
-    const seen: unknown[] = [];
-    lab.node.bus.subscribe('/mqtt/site/lamp', ({ value }) => seen.push(value));
-    await lab.cluster.pass(100);
-    target.retained = ['site/lamp'];
-    target.judge = () => 0x97;
-    target.set();
-    assert.ok((await lab.time(() => seen.length > 0)) > 20_000);
-    assert.ok(lab.logged.some((line) => line.includes('retained messages still wait')));
+  it('go back to their server if the subscription may add to a message', async () => {
+    const lab = await new BridgeLab().open({ protoVer: 4, forwards: [{ localTopic: 'site/#' }] });
+    lab.targets[0].retained = ['site/door'];
+    const subscription = [{ remoteTopic: 'site/#', decode: 'json', where: 'value == 1', value: '"open"' }];
+    await lab.apply({ protoVer: 4, forwards: [], subscription }, 'down');
+    await lab.cluster.pass(6000);
+    assert.deepEqual(lab.texts, ['open']);
   });
+
+  it('leave the server in use alone if the probes have the client id of the bridge', async () => {
+    const ids = { clientId: 'plant', probeClientId: 'plant' };
+    const lab = await new BridgeLab().open({ ...ids, subscription: [{ remoteTopic: 'cmd/#' }] });
+    assert.equal(lab.targets[0].logins.length, 1);
+  });
+
+  for (const [title, flags, headers] of [
+    ['a retained message', {}, { 'mqtt-retain': '1' }],
+    ['a message that its forward retains', { retain: true }, {}],
+  ] as const) {
+    it(`begin with a warning if ${title} of the same topic never leaves the queue`, async () => {
+      const lab = new BridgeLab();
+      const [target] = lab.targets;
+      target.set('killed');
+      const routes = { forwards: [{ localTopic: 'site/#', ...flags }], subscription: [{ remoteTopic: 'site/#' }] };
+      await lab.open({ ...routes, backup_server: [], sendTimeout: '20s', retry: { attempts: 1000 } });
+      lab.node.bus.publish('/mqtt/site/door', 'open', { headers });
+      const seen: unknown[] = [];
+      lab.node.bus.subscribe('/mqtt/site/lamp', ({ value }) => seen.push(value));
+      await lab.cluster.pass(100);
+      target.retained = ['site/lamp'];
+      target.judge = () => 0x97;
+      target.set();
+      assert.ok((await lab.time(() => seen.length > 0)) > 20_000);
+      assert.ok(lab.logged.some((line) => line.includes('retained messages still wait')));
+    });
+  }
 });

@@ -112,10 +112,17 @@ export interface BridgeContext {
   readonly cancel: CancelToken;
   /** Reports that the link has broken. The bridge closes it and connects again. */
   readonly onLost: (error: unknown) => void;
-  /** Finds the retained messages of the queue whose remote topic `isWanted`. Missing if the bridge sends nothing. */
-  readonly findRetained?: ((isWanted: (topic: string) => boolean) => Promise<WaitingRetained | undefined>) | undefined;
+  /** Finds the messages of the queue that the server will retain. Missing if the bridge sends nothing. */
+  readonly findRetained?: ((wanted: WantedRetained) => Promise<WaitingRetained | undefined>) | undefined;
   /** Opens TCP or TLS to the first host of a server. It also works in the simulator. */
   dial(server: BridgeServer, defaultPort: number): Promise<Connection>;
+}
+
+/** Selects retained messages of a queue. */
+export interface WantedRetained {
+  /** A forward sets the flag. Otherwise only the messages that came with it are read, which is much faster. */
+  readonly isFlagAdded: boolean;
+  has(message: BridgeMessage): boolean;
 }
 
 /** Retained messages that a server has not confirmed yet. */

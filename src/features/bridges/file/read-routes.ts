@@ -147,3 +147,8 @@ function createRemap(filter: string, target: string): (topic: string) => string 
     return pieces.flatMap((piece) => piece(levels)).join('/');
   };
 }
+
+/** Such a route may add to a message once, and end the loop by its condition. So its message is no echo. */
+export function mayAddOnce({ where, value }: Pick<Route, 'where' | 'value'>): boolean {
+  return where !== undefined && value !== undefined;
+}

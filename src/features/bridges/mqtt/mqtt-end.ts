@@ -11,6 +11,8 @@ export const mqttEnd: BridgeEnd = { configure };
 
 /** A session of a probe that nobody ends is gone after this time, with MQTT 5. */
 const probeSessionSeconds = 60;
+/** A link may break by chance during one test of two servers. */
+const lostLinksMax = 2;
 
 function configure(plan: BridgePlan): BridgeConnector {
   const settings = readMqttSettings(plan);
@@ -23,6 +25,8 @@ function configure(plan: BridgePlan): BridgeConnector {
     probe: (server, context) => client.probe(server, context),
   };
   if (settings.login.cleanStart || settings.subscriptions.length === 0) return connector;
+  // A second connection with that id would replace the one in use.
+  if (settings.clientId !== undefined && settings.clientId === settings.probeClientId) return connector;
   return { ...connector, endSession: (left, active, context) => client.endSession(left, active, context) };
 }
 
@@ -31,6 +35,8 @@ interface Part {
   readonly history: LinkHistory;
   /** A probe would end the session by which `endSession` tests whether two servers are one cluster. */
   readonly inTurn: ReturnType<typeof createSerializer>;
+  /** How often in a row the link in use has ended during that test. */
+  lostLinks: number;
 }
 
 /** The connections of one bridge. */
@@ -55,17 +61,47 @@ class MqttClient {
   /** Servers of one cluster have one session, and that one is in use. */
   endSession(left: BridgeServer, active: BridgeServer, context: BridgeContext): Promise<boolean> {
     const [ownId, probeId] = [this.#idOf(context), this.#probeIdOf(context)];
-    return this.#partOf(context).inTurn(async () => {
-      await this.#visit(left, context, probeId, 'keep');
-      const isShared = await this.#visit(active, context, probeId, 'keep');
+    const part = this.#partOf(context);
+    return part.inTurn(async () => {
+      if (part.lostLinks >= lostLinksMax) return false;
+      const isShared = await this.#shareSessions(left, active, context);
+      // A session that was there may be the one in use, because some servers take the user for the client id.
+      if (!isShared) await this.#visit(active, context, probeId, 'end');
       const keepsSessions = !isShared && (await this.#visit(left, context, probeId, 'keep'));
-      await this.#visit(active, context, probeId, 'end');
-      if (!keepsSessions) return false;
       await this.#visit(left, context, probeId, 'end');
+      if (!keepsSessions) return false;
       const wasThere = await this.#visit(left, context, ownId, 'keep');
       await this.#visit(left, context, ownId, 'end');
       return wasThere;
     });
+  }
+
+  /** Leaves a session of the probe at both servers. */
+  async #shareSessions(left: BridgeServer, active: BridgeServer, context: BridgeContext): Promise<boolean> {
+    const probeId = this.#probeIdOf(context);
+    const reached = new Set<BridgeServer>();
+    const dial: BridgeContext['dial'] = async (server, port) => {
+      const connection = await context.dial(server, port);
+      reached.add(server);
+      return connection;
+    };
+    try {
+      await this.#visit(left, { ...context, dial }, probeId, 'keep');
+      return await this.#visit(active, context, probeId, 'keep');
+    } finally {
+      if (reached.size > 0) this.#checkLink(context);
+    }
+  }
+
+  /** Some servers allow one connection for each login. The test would end each new link there. */
+  #checkLink(context: BridgeContext): void {
+    const part = this.#partOf(context);
+    part.lostLinks = context.cancel.cancelled ? part.lostLinks + 1 : 0;
+    if (part.lostLinks < lostLinksMax) return;
+    context.logger.warn(
+      'a server closes the connection of a bridge when a second one opens, so sessions at backup servers stay; set cleanStart if their old messages must not arrive',
+      { bridge: this.#name },
+    );
   }
 
   /** Connects without a will, and closes. Resolves with true if the server had a session to keep. */
@@ -104,6 +140,6 @@ class MqttClient {
   }
 
   #partOf({ part }: BridgeContext): Part {
-    return (this.#parts[part] ??= { history: new LinkHistory(), inTurn: createSerializer() });
+    return (this.#parts[part] ??= { history: new LinkHistory(), inTurn: createSerializer(), lostLinks: 0 });
   }
 }

@@ -6,7 +6,7 @@ import type { BridgeContext, BridgeFailure, BridgeLink, BridgeMessage, ReceivedM
 import type { Connection } from '../../../io/transport/connections.js';
 import { MqttInbox } from './mqtt-inbox.js';
 import { type LinkHistory, MqttOutbox, type Ticket } from './mqtt-outbox.js';
-import type { MqttSettings } from './mqtt-settings.js';
+import { isRetained, type MqttSettings } from './mqtt-settings.js';
 import { ClientConnection, type ClientOwner } from '../../../io/mqtt/client-connection.js';
 
 interface LinkParts {
@@ -79,8 +79,11 @@ export class MqttLink implements BridgeLink {
 
   /** A subscription brings what the server retains. So newer retained messages of the queue go first. */
   async receive(deliver: Deliver): Promise<void> {
-    const { context, group } = this.#parts;
-    const waiting = await context.findRetained?.((topic) => this.#inbox.isSubscribed(topic));
+    const { context, group, settings } = this.#parts;
+    const waiting = await context.findRetained?.({
+      isFlagAdded: settings.forwards.some(({ retain }) => retain === true),
+      has: (message) => isRetained(settings, message) && this.#inbox.isSubscribed(message.topic),
+    });
     this.#inbox.setOutdated(waiting?.topics);
     this.#deliver = deliver;
     void this.#deliverAll();

@@ -7,7 +7,7 @@ import { headersToProperties } from '../../broker/api/event-message.js';
 import type { Properties } from '../../../io/mqtt/machine/packets.js';
 import { codes } from '../../../io/mqtt/machine/reason-codes.js';
 import type { BridgeFailure, BridgeMessage } from '../api/bridge.js';
-import { isTopic, type MqttSettings } from './mqtt-settings.js';
+import { isRetained, isTopic, type MqttSettings } from './mqtt-settings.js';
 
 /**
  * What earlier connections have found out. MQTT 3.1.1 refuses a message only by closing the connection. So after two such ends without progress,
@@ -140,7 +140,7 @@ export class MqttOutbox {
       topic,
       payload,
       qos: flags?.qos ?? 1,
-      retain: flags?.retain ?? headers['mqtt-retain'] === '1',
+      retain: isRetained(this.#settings, message),
       properties,
       mark: [idHeader, id],
     };

@@ -2,7 +2,7 @@ import { textToBytes, utf8Length } from '../../../core/text.js';
 import type { ClientLogin } from '../../../io/mqtt/machine/client/client-packets.js';
 import type { SubscribeFilter, WillFields } from '../../../io/mqtt/machine/packets.js';
 import { parseFilter } from '../../../io/mqtt/machine/topic-filter.js';
-import type { BridgePlan, BridgeSettings } from '../api/bridge.js';
+import type { BridgeMessage, BridgePlan, BridgeSettings } from '../api/bridge.js';
 import type { Resolved } from '../../../config/field.js';
 import { findSpelling } from '../../../config/similar-names.js';
 import { mqttFields, mqttRouteFields, mqttSubscriptionFields } from '../ends/options.js';
@@ -57,6 +57,11 @@ export function readMqttSettings(plan: BridgePlan): MqttSettings {
 /** Whether a server can take a message on this topic. Servers close the connection for control characters too. */
 export function isTopic(topic: string): boolean {
   return topic !== '' && !/[+#\p{Cc}]/u.test(topic) && utf8Length(topic) <= 0xffff;
+}
+
+/** Whether a message is sent with the flag retain. */
+export function isRetained({ forwards }: MqttSettings, { route, headers }: BridgeMessage): boolean {
+  return forwards[route]?.retain ?? headers['mqtt-retain'] === '1';
 }
 
 type Given = Resolved<typeof mqttFields>;
