@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { readField } from '../../../src/core/errors.js';
+import { toClusterName } from '../../../src/core/tenant-names.js';
 import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
 import { message } from '../../features/broker/broker-fixture.js';
 import { subscribe, TenantSite } from './tenant-site.js';
@@ -69,6 +71,35 @@ describe('the rule of a tenant', () => {
       assert.deepEqual(inOrder(got), inOrder(numbers(120)));
     });
   }
+
+  it('clears the alarm of its own removed device, and not for the same name of another owner', async () => {
+    const { plant, node } = await TenantSite.start();
+    const owners = [undefined, 'acme', 'zeta'];
+    const fields = 'from: /device/boiler/*/message/property/report, each: value.device, alarm: { raise: true }';
+    await plant.apply(...owners.map((one) => `{ kind: rule, name: r, ${one ? `tenant: ${one}, ` : ''}${fields} }`));
+    const cleared: string[] = [];
+    node.bus.subscribe(['/alarm/**', '/$tenant/*/alarm/**'], ({ topic, value }) => {
+      if (readField(value, 'active') === false) cleared.push(topic);
+    });
+    // Each owner removes one name. The reports come afterwards, so no event of a removal can clear their alarms.
+    for (const owner of owners) {
+      const name = `${toClusterName(owner, 'boiler')}/of-${owner ?? 'root'}`;
+      await plant.settle(node.devices.put(name));
+      await plant.settle(node.devices.remove(name));
+    }
+    await plant.pass(1000);
+    for (const root of ['', '/$tenant/acme', '/$tenant/zeta']) {
+      for (const device of ['of-root', 'of-acme', 'of-zeta']) {
+        node.bus.publish(`${root}/device/boiler/${device}/message/property/report`, { product: 'boiler', device });
+      }
+    }
+    await plant.pass(35_000);
+    assert.deepEqual(cleared.toSorted(), [
+      '/$tenant/acme/alarm/r/of-acme',
+      '/$tenant/zeta/alarm/r/of-zeta',
+      '/alarm/r/of-root',
+    ]);
+  });
 
   describe('with little memory', () => {
     let site: TenantSite;

@@ -14,6 +14,12 @@ export interface MissedRemovalsDeps {
   readonly current: () => { readonly keyed: KeyedRule | undefined; readonly removed: RemovedDevices };
 }
 
+/** A device with an active alarm, and the last use of its key before the directory was asked. */
+interface Candidate extends RemovedDevice {
+  readonly key: string;
+  readonly usedMs: number;
+}
+
 const periodMs = 30_000;
 /** Each one is a read in the directory. A longer list continues in the next period. */
 const alarmsMax = 500;
@@ -43,25 +49,26 @@ export class MissedRemovals {
     this.#isRunning = false;
   }
 
-  #takeNext(): readonly (RemovedDevice & { readonly key: string })[] {
+  #takeNext(): readonly Candidate[] {
     const { keyed, removed } = this.#deps.current();
     const alarms = keyed?.ownAlarms(this.#afterKey, alarmsMax).alarms ?? [];
     this.#afterKey = alarms.length < alarmsMax ? '' : (alarms.at(-1)?.key ?? '');
     return alarms.flatMap(({ key }) => {
       const state = keyed?.findOwn(key);
       const device = state && removed.findDevice(state);
-      return device === undefined ? [] : [{ ...device, key }];
+      return state === undefined || device === undefined ? [] : [{ ...device, key, usedMs: state.usedMs }];
     });
   }
 
-  async #clear(devices: readonly (RemovedDevice & { readonly key: string })[]): Promise<void> {
+  async #clear(devices: readonly Candidate[]): Promise<void> {
     if (devices.length === 0) return;
     const timesMs = await this.#deps.findRemovals(devices);
     const { keyed } = this.#deps.current();
     await Promise.all(
-      devices.map(async ({ key, topic }, at) => {
-        const usedMs = keyed?.findOwn(key)?.usedMs ?? Infinity;
-        if (usedMs <= (timesMs[at] ?? -Infinity) + lateMs) await keyed?.forget(key, topic);
+      devices.map(async ({ key, topic, usedMs }, at) => {
+        // The device may have come back since the directory has answered.
+        if (keyed?.findOwn(key)?.usedMs !== usedMs) return;
+        if (usedMs <= (timesMs[at] ?? -Infinity) + lateMs) await keyed.forget(key, topic);
       }),
     );
   }

@@ -139,6 +139,22 @@ describe('a device that is removed', () => {
     });
   }
 
+  it('keeps the alarm that it has raised while the answer of the directory was on its way', async () => {
+    const answers: ((timesMs: readonly number[]) => void)[] = [];
+    const rule = await LocalRule.start(`name: r\nfrom: ${reports}\neach: device\nalarm: { raise: true }`, {
+      findRemovals: () => new Promise((resolve) => answers.push(resolve)),
+    });
+    send(rule, 'boiler/b1', report('boiler/b1'));
+    await rule.pass(31_000);
+    const removedMs = rule.simulator.wallMs();
+    send(rule, 'boiler/b1', '/device/boiler/b1/unregistered');
+    assert.deepEqual(await rule.changes(100), ['b1 cleared']);
+    send(rule, 'boiler/b1', report('boiler/b1'));
+    assert.deepEqual([await rule.changes(100), answers.length], [['b1 raised'], 1]);
+    answers[0]?.([removedMs]);
+    assert.deepEqual(await rule.changes(100), []);
+  });
+
   it('loses its alarm also if the rule has missed the event, and no other device does', async function () {
     this.timeout(60_000);
     const text = `name: r\nfrom: ${reports}\neach: device\nalarm: { raise: true }`;

@@ -20,7 +20,7 @@ export function withTable(text: string): Pick<RuleHost, 'openTable'> {
   return { openTable: async () => ({ rows: () => rows, close: () => undefined }) };
 }
 
-interface LocalOptions extends RuleRunnerOptions {
+interface LocalOptions extends RuleRunnerOptions, Pick<RuleHost, 'findRemovals'> {
   readonly startsAt?: string;
   readonly cluster?: RuleCluster;
   readonly table?: string;
@@ -38,7 +38,7 @@ export class LocalRule {
 
   private constructor(
     text: string,
-    { startsAt = '2026-01-05T10:00:00Z', table = 'id', cluster, ...options }: LocalOptions,
+    { startsAt = '2026-01-05T10:00:00Z', table = 'id', cluster, findRemovals, ...options }: LocalOptions,
   ) {
     const simulator = new Simulator({ seed: 1, wallStartMs: Date.parse(startsAt) });
     const clock: Clock = {
@@ -51,7 +51,12 @@ export class LocalRule {
     this.simulator = simulator;
     this.bus = createLocalBus({ clock });
     this.bus.subscribe(['/out/**', '/alarm/*/*'], ({ value }) => void this.#got.push(value));
-    const host = { ...createLocalHost(parts), ...withTable(table), ...(cluster && { cluster: async () => cluster }) };
+    const host = {
+      ...createLocalHost(parts),
+      ...withTable(table),
+      ...(findRemovals && { findRemovals }),
+      ...(cluster && { cluster: async () => cluster }),
+    };
     this.runner = new RuleRunner({ ...parts, bus: this.bus, host }, textToRules(text, clock), options);
   }
 
