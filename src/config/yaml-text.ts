@@ -8,6 +8,9 @@ export function repairYaml(text: string): string {
     .replaceAll(/^[ \u00a0]*(?:- *)?[\w.-]*:?\u00a0+/gm, (begin) => begin.replaceAll('\u00a0', ' '));
 }
 
+/** A block of bridges in HOCON. With a colon the line could be YAML. */
+export const nanomqBlock: RegExp = /^[ \t]*bridges(?:\.mqtt\b[^:\n]*|[ \t=]*)\{/m;
+
 /** Finds the usual causes of YAML that cannot be parsed. The parser complains about their consequences, often in another line. */
 export function findYamlHabit(text: string):
   | {
@@ -16,7 +19,14 @@ export function findYamlHabit(text: string):
       readonly found: string;
     }
   | undefined {
-  for (const [index, line] of text.split('\n').entries()) {
+  const lines = text.split('\n');
+  // First, because such a file may have tabs too.
+  const blockAt = lines.findIndex((line) => nanomqBlock.test(line));
+  if (blockAt >= 0) {
+    const found = 'a config file of NanoMQ; convert it with scalebus import FILE';
+    return { place: { line: blockAt + 1, column: 1 }, expected: 'YAML', found };
+  }
+  for (const [index, line] of lines.entries()) {
     const tab = /^ *\t/.exec(line);
     if (tab !== null) {
       const place = { line: index + 1, column: tab[0].length };

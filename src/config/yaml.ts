@@ -22,7 +22,7 @@ import type { FieldPath } from './field.js';
 import { checkAliases, parseWithin, type RefuseExcess, type YamlLimits } from './yaml-limits.js';
 import { YamlPieces } from './yaml-pieces.js';
 import { surveyYaml, type YamlSurvey } from './yaml-survey.js';
-import { findYamlHabit, repairYaml } from './yaml-text.js';
+import { findYamlHabit, nanomqBlock, repairYaml } from './yaml-text.js';
 
 /** A position in a file. Lines and columns begin at 1. */
 export interface Place {
@@ -113,7 +113,7 @@ function* collect(steps: Iterable<YamlDocument | undefined>): Sliced<YamlDocumen
     if (step === undefined) yield;
     else if (documents.push(step) > documentsMax) {
       throw new ClusterError('too-large', `the text has more than ${documentsMax} documents`);
-}
+    }
   }
   return documents;
 }
@@ -187,9 +187,11 @@ export class YamlDocument {
     const { errors, warnings } = this.tree;
     const tag = warnings.find(({ code }) => code === 'TAG_RESOLVE_FAILED' && !allowsTags);
     const fault = toFault(errors[0]) ?? toLostValue(this.#survey) ?? toFault(tag);
-    if (fault === undefined) return undefined;
-    const habit = findYamlHabit(this.text);
+    // HOCON without comments is one long text for YAML.
+    const isHocon = !this.isEmpty && isScalar(this.tree.contents) && nanomqBlock.test(this.text);
+    const habit = fault !== undefined || isHocon ? findYamlHabit(this.text) : undefined;
     if (habit !== undefined) return { ...habit.place, message: `expected ${habit.expected}, found ${habit.found}` };
+    if (fault === undefined) return undefined;
     const isPlaceholder = this.text.startsWith('${', fault.offset - 1);
     const message = isPlaceholder ? 'inside { } or [ ], a text with ${NAME} needs quotes' : fault.message;
     return { ...this.placeAt(fault.offset), message };

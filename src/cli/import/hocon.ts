@@ -15,11 +15,12 @@ export interface HoconValue {
 export type HoconObject = Map<string, HoconValue>;
 
 const depthMax = 32;
-const blanks = /(?:\s+|(?:#|\/\/)[^\n]*)/y;
+const blanks = /(?:\s+|(?:#|\/\/)[^\n\r]*)/y;
 const quoted = /"""[^]*?"""|"[^"\\\n]*(?:\\.[^"\\\n]*)*"/y;
 const bareKey = /[^\s.=:{}[\],#"]+/y;
 /** `//` begins a comment only after a blank, because people leave out the quotes of an address. */
 const bareValue = /[^\n\r,{}[\]#"]+/y;
+const lineEnds = /\r\n?|\n/;
 
 /** Throws `invalid-options` with the line of a mistake. No error quotes the text, which may be a secret. */
 export function readHocon(source: SourceFile): HoconObject {
@@ -77,13 +78,17 @@ class HoconReader {
       while (!this.#skip(']')) if (!this.#skip(',')) items.push(this.#readValue(depth + 1));
       return { line, content: items };
     }
-    const text =
-      this.#readQuoted() ??
-      this.#take(bareValue)
-        ?.split(/\s\/\//, 1)[0]
-        ?.trim();
+    return { line, content: this.#readQuoted() ?? this.#readBare() };
+  }
+
+  #readBare(): string {
+    const start = this.#at;
+    const [text] = this.#take(bareValue)?.split(/\s\/\//, 1) ?? [];
     if (text === undefined) throw this.#fault('a value');
-    return { line, content: text };
+    this.#at = start + text.length;
+    if (this.#source.text.startsWith('/#', this.#at - 1)) throw this.#fault('quotes around a topic with #');
+    if (/\s=|\s\w+=/.test(text)) throw this.#fault('a comma between two settings, or quotes around a text with =');
+    return text.trim();
   }
 
   #readQuoted(): string | undefined {
@@ -111,7 +116,7 @@ class HoconReader {
     const found = pattern.exec(this.#source.text)?.[0];
     if (found === undefined) return undefined;
     this.#at += found.length;
-    this.#line += found.split('\n').length - 1;
+    this.#line += found.split(lineEnds).length - 1;
     return found;
   }
 

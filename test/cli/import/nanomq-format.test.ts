@@ -5,6 +5,7 @@ import { type HoconValue, readHocon } from '../../../src/cli/import/hocon.js';
 import { documentsToYaml } from '../../../src/cli/import/import-file.js';
 import { nanomqFormat } from '../../../src/cli/import/nanomq-format.js';
 import { ClusterError } from '../../../src/core/errors.js';
+import { readSources } from '../../../src/state/resources/read-sources.js';
 import { BridgeLab } from '../../features/bridges/bridge-lab.js';
 
 const path = '/n/nanomq.conf';
@@ -104,6 +105,30 @@ describe('the import of the bridges of NanoMQ', () => {
     assert.deepEqual(leftOut, ['4 bridges.mqtt.my cloud.ssl.verify_peer']);
   });
 
+  it('ends a comment at the end of its line, not at a comma', async () => {
+    const lines = [
+      'bridges.mqtt.a { # one',
+      'server = tcp://a',
+      'forwards = ["a"]',
+      'proto_ver = 5 // was 4, enable = off',
+      '}',
+    ];
+    for (const end of ['\n', '\r']) {
+      const { bridges, leftOut } = await convert(lines.join(end));
+      assert.deepEqual([bridges.map((bridge) => bridge['protoVer']), leftOut], [[5], []]);
+    }
+  });
+
+  it('is what the error names if such a file is applied', async () => {
+    const plain = 'bridges {\n  mqtt.a { server = "tcp://a" }\n}';
+    for (const text of [plant, plant.replaceAll('  ', '\t'), plain]) {
+      const { faults } = await readSources([{ file: path, text }], () => '');
+      assert.match(faults[0]?.message ?? '', /NanoMQ.*scalebus import FILE/);
+    }
+    const { faults } = await readSources([{ file: path, text: 'bridges: {\nname: [' }], () => '');
+    assert.doesNotMatch(faults[0]?.message ?? 'NanoMQ', /NanoMQ/);
+  });
+
   it('uses hybrid servers only when they are switched on', async () => {
     const block = 'bridges.mqtt.a { server = "tcp://a", forwards = ["a"], hybrid_servers = ["tcp://a", "tcp://b"] }\n';
     assert.deepEqual((await convert(block)).leftOut, ['1 bridges.mqtt.a.hybrid_servers']);
@@ -115,6 +140,8 @@ describe('the import of the bridges of NanoMQ', () => {
     ['bridges.mqtt.a {\n server = "tcp://a"\n', /:3: expected a closing }/],
     ['bridges.mqtt.a {\n password "secret }', /:2: expected = or {$/],
     ['bridges.mqtt.a { server = "tcp://a"\n forwards = ["a"], proto_ver = 6 }', /:2: .*proto_ver: .* from 3 to 5/],
+    ['bridges.mqtt.a { server = "tcp://a"\n forwards = [\n sensor/#\n] }', /:3: expected quotes around a topic with #/],
+    ['bridges.mqtt.a { server = "tcp://a"\n forwards = [{ local_topic = a qos = 1 }] }', /:2: expected a comma/],
     ['bridges.mqtt.nodes = []', /before NanoMQ 0.19/],
     [`a = ${'['.repeat(100_000)}`, /at most 32 levels/],
   ] as const) {
@@ -135,11 +162,15 @@ describe('the import of the bridges of NanoMQ', () => {
 
   it('converts or refuses each damaged file', () =>
     fc.assert(
-      fc.asyncProperty(fc.nat(plant.length), fc.nat(20), fc.constantFrom(...'{}[]",=.#\n\\ x'), (at, cut, put) =>
-        convert(plant.slice(0, at) + put + plant.slice(at + cut)).then(
-          () => true,
-          (error: unknown) => error instanceof ClusterError && error.code === 'invalid-options',
-        ),
+      fc.asyncProperty(
+        fc.nat(plant.length),
+        fc.nat(20),
+        fc.constantFrom(...'{}[]",=.#\n\\ x'.split('')),
+        (at, cut, put) =>
+          convert(plant.slice(0, at) + put + plant.slice(at + cut)).then(
+            () => true,
+            (error: unknown) => error instanceof ClusterError && error.code === 'invalid-options',
+          ),
       ),
       { seed: 34, numRuns: 300 },
     ));
