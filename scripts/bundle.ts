@@ -7,9 +7,10 @@
 import assert from 'node:assert/strict';
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, posix, relative, resolve } from 'node:path';
-import { build, type BuildOptions, type Metafile, type Plugin, type PluginBuild, transform } from 'esbuild';
+import { build, type BuildOptions, type Plugin, type PluginBuild, transform } from 'esbuild';
 import { buildPage } from './build-page.js';
 import { buildSchemas } from './described-fields.js';
+import { cutPrefix, planCoreChunks } from './package/core-chunks.js';
 import { findModuleOnly, isModuleOnly, readLicences, takeOwnParts } from './package/dependencies.js';
 import { loaderCode, toCommonJs } from './package/to-commonjs.js';
 
@@ -65,36 +66,14 @@ const options = {
   logLevel: 'warning',
 } satisfies BuildOptions;
 const draft = await build({ ...options, write: false });
+const core = planCoreChunks(draft.metafile, checkout);
 const { metafile } = await build({
   ...options,
-  plugins: [...options.plugins, keepCoreTogether(draft.metafile)],
+  entryPoints: [...options.entryPoints, ...core.entries.map((name) => ({ in: name, out: name }))],
+  plugins: [...options.plugins, core.plugin],
   // The added imports only decide about the chunks.
   logOverride: { 'ignored-bare-import': 'silent' },
 });
-
-/**
- * esbuild makes one chunk for each set of entries that share code, and each `import()` is an entry. That would cut the code that every
- * program loads into 50 files. If all other entries import the main one, that code stays in one file.
- */
-function keepCoreTogether({ inputs, outputs }: Metafile): Plugin {
-  const core = new Set(['src/index.ts']);
-  for (const file of core) {
-    for (const { path, kind } of inputs[file]?.imports ?? []) if (kind === 'import-statement') core.add(path);
-  }
-  const entries = Object.values(outputs).flatMap(({ entryPoint }) => entryPoint ?? []);
-  const others = new Set(entries.filter((file) => !core.has(file)).map((file) => join(checkout, file)));
-  return {
-    name: 'core',
-    setup(bundler) {
-      bundler.onResolve({ filter: /^scalebus:core$/ }, () => ({ path: join(checkout, 'src/index.ts') }));
-      bundler.onLoad({ filter: /\.ts$/ }, ({ path }) =>
-        others.has(path)
-          ? { contents: `${readFileSync(path, 'utf8')}import 'scalebus:core';`, loader: 'ts' }
-          : undefined,
-      );
-    },
-  };
-}
 
 const loaderFile = join(outdir, 'chunks/loader.cjs');
 writeFileSync(loaderFile, loaderCode);
@@ -103,6 +82,10 @@ writeFileSync(join(outdir, 'chunks/LICENSES.txt'), toAscii(readLicences()));
 
 for (const [output, { entryPoint = '' }] of Object.entries(metafile.outputs)) {
   const file = join(checkout, output);
+  if (entryPoint.includes(cutPrefix)) {
+    rmSync(file);
+    continue;
+  }
   const findAwaited = (path?: string): string[] =>
     findModuleOnly(metafile.outputs, path === undefined ? output : posix.join(output, '..', path));
   const { code, names } = toCommonJs(await dropComments(readFileSync(file, 'utf8')), {
@@ -128,9 +111,9 @@ for (const [output, { entryPoint = '' }] of Object.entries(metafile.outputs)) {
 /** esbuild keeps the comments inside classes and objects, which only take room here. Licenses and the names of the source files stay. */
 async function dropComments(code: string): Promise<string> {
   const settings = { target: options.target, legalComments: 'inline' } as const;
-  const marked = code.replaceAll(/^\/\/ (?=src\/)/gm, '//! ');
+  const marked = code.replaceAll(/^\/\/ (?:(?=src\/)|\S*(?=node_modules\/))/gm, '//! ');
   const bare = await transform(marked, { ...settings, minifyWhitespace: true });
-  return (await transform(bare.code, settings)).code.replaceAll(/^\/\/! (?=src\/)/gm, '// ');
+  return (await transform(bare.code, settings)).code.replaceAll(/^\/\/! (?=src\/|node_modules\/)/gm, '// ');
 }
 
 /**

@@ -62,6 +62,15 @@ describe('the tarball', function tarball() {
     assert.equal(holders.length, 1, holders.join());
   });
 
+  it('has the licence of each package that is a part of its code', () => {
+    const read = (path: string): string => readFileSync(join(installed, path), 'utf8');
+    const code = files.filter((path) => /^dist\/.*\.c?js$/.test(path)).map(read);
+    const parts = new Set(code.join('').match(/(?<=^ *\/\/ \S*node_modules\/)(?:@[\w-]+\/)?[\w.-]+/gm));
+    const licensed = read('dist/chunks/LICENSES.txt').match(/(?<=contains parts of )[^,]+(?=.*\n\n\S)/g) ?? [];
+    assert.ok(parts.has('cborg'));
+    assert.deepEqual([...parts].toSorted(), licensed.toSorted());
+  });
+
   it('has every file and heading that its documents link to', () => {
     const documents = files.filter((path) => path.endsWith('.md'));
     assert.ok(documents.includes('README.md') && documents.includes('docs/guide/rules.md'));
@@ -76,7 +85,8 @@ describe('the tarball', function tarball() {
       import { createRequire } from 'node:module';
       const require = createRequire(import.meta.url);
       const read = (name) => readFileSync(new URL(name, import.meta.url), 'utf8');
-      const code = readdirSync(import.meta.dirname).filter((name) => name.endsWith('.cjs')).map(read).join('');
+      const chunks = readdirSync(import.meta.dirname).filter((name) => name.endsWith('.cjs'));
+      const code = [...chunks, '../cli/main.cjs', '../testing/index.cjs'].map(read).join('');
       for (const [, name] of code.matchAll(/\\$loader\\.kept\\("(.+?)"\\)/g)) require('./loader.cjs').keep(name)(await import(name));
       let count = 0;
       for (const [, fields, path] of code.matchAll(/^const (.+) = require\\("(.+)"\\);$/gm)) {

@@ -48,16 +48,23 @@ describe('the package in a project', function projects() {
     await folder.type(`${tools}/attw ${tarball}`);
   });
 
-  it('loads one chunk for a program that only uses the bus, without the later modules', () => {
-    const dist = join(folder.path, 'node_modules/scalebus/dist');
-    const required = readFileSync(join(dist, 'index.cjs'), 'utf8').match(/chunks\/[\w-]+\.cjs/g) ?? [];
-    const [chunk = '', ...others] = required;
-    assert.deepEqual(others, []);
-    assert.equal(
-      /^\/\/ src\/(features\/\w+\/machine\/|state\/(registry|streams)\/machine\/|.*(placement-machine|read-packet)).*/m.exec(
-        readFileSync(join(dist, chunk), 'utf8'),
-      )?.[0],
-      undefined,
+  it('loads a few small chunks for a program that only uses the bus, without the later modules', async () => {
+    folder.write('loaded.cjs', "require('scalebus'); console.log(Object.keys(require.cache).join('\\n'));");
+    const loaded = (await folder.type('node loaded.cjs')).split('\n');
+    const chunks = loaded.filter((path) => path.includes('/dist/chunks/')).map((path) => readFileSync(path, 'utf8'));
+    assert.ok(chunks.length <= 10, `${chunks.length} files slow the start`);
+    // The memory that the parser takes for a larger file stays with the process.
+    assert.deepEqual(
+      chunks.map(({ length }) => length).filter((length) => length > 400_000),
+      [],
+    );
+    const sources = chunks.join('').match(/(?<=^\/\/ )(?:src|node_modules)\/.*/gm) ?? [];
+    assert.ok(sources.some((path) => path.endsWith('/create-node.ts')));
+    const later =
+      /features\/\w+\/machine\/|state\/(registry|streams)\/machine\/|placement-machine|read-packet|cel-js|cborg/;
+    assert.deepEqual(
+      sources.filter((path) => later.test(path)),
+      [],
     );
   });
 
