@@ -1,12 +1,13 @@
 import { createHash, randomUUID } from 'node:crypto';
 import { createWriteStream, existsSync } from 'node:fs';
 import { mkdir, mkdtemp, open, readdir, rename, rm, writeFile } from 'node:fs/promises';
-import { dirname, join, resolve } from 'node:path';
+import { dirname, join, relative, resolve, sep } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { ClusterError } from '../../core/errors.js';
 import { isNodeName } from '../../core/ids.js';
 import { type ClusterCopy, copyCluster } from './copy-cluster.js';
 import { fileMode, folderMode } from '../../io/nodejs/private-folder.js';
+import { repeatWhileBlocked, toDiskPath } from '../../io/nodejs/windows-files.js';
 
 /** Writes a backup: a data folder for each node, and `SHA256SUMS`. The folder gets its name when it is complete. Resolves with the bytes of each node. */
 export async function writeBackup(
@@ -34,9 +35,10 @@ export async function writeBackup(
         yield piece;
       }
     }
-    await mkdir(dirname(join(draft, node, file)), { recursive: true, mode: folderMode });
-    await pipeline(count, createWriteStream(join(draft, node, file), { flags: 'wx', flush: true, mode: fileMode }));
-    sums.push(`${hash.digest('hex')}  ${node}/${file}\n`);
+    const place = toDiskPath(join(draft, node), file);
+    await mkdir(dirname(place), { recursive: true, mode: folderMode });
+    await pipeline(count, createWriteStream(place, { flags: 'wx', flush: true, mode: fileMode }));
+    sums.push(`${hash.digest('hex')}  ${relative(draft, place).replaceAll(sep, '/')}\n`);
   };
   try {
     await copyCluster({ ...source, id: randomUUID(), write });
@@ -45,7 +47,7 @@ export async function writeBackup(
       if (entry.isDirectory()) await syncFolder(join(entry.parentPath, entry.name));
     }
     await syncFolder(draft);
-    await rename(draft, target);
+    await repeatWhileBlocked(() => rename(draft, target));
     await syncFolder(dirname(target));
     return sizes;
   } finally {
