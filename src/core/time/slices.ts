@@ -31,6 +31,11 @@ export function countSteps(stepsPerSlice: number): (steps?: number) => boolean {
   };
 }
 
+/** Like `afterTurn`, for work that plans itself again. The clock of Node.js has two rounds in each turn, and would run such work twice. */
+export function endTurnWith(clock: Clock, run: () => void): void {
+  clock.afterTurn(() => clock.afterTurn(run));
+}
+
 /**
  * Runs works one after the other, with other events between their slices. So many works hold the event loop no longer than one, and only one has
  * unfinished results in memory. Its users limit how many wait.
@@ -72,7 +77,7 @@ export class SliceQueue {
   #plan(): void {
     if (this.#isPlanned || this.#waiting.size === 0) return;
     this.#isPlanned = true;
-    this.#clock.afterTurn(() => {
+    endTurnWith(this.#clock, () => {
       const [first] = this.#waiting;
       try {
         if (first?.() === true) this.#waiting.delete(first);

@@ -18,8 +18,10 @@ describe('a queue of sliced work', () => {
     const drop = queue.add(work('a'));
     const results = Promise.allSettled([queue.run(work('b')), queue.run(work('c'))]);
     const seen: string[] = [];
-    for (const turn of turns) {
-      turn();
+    while (turns.length > 0) {
+      // The two rounds of the clock of Node.js.
+      for (const run of turns.splice(0)) run();
+      for (const run of turns.splice(0)) run();
       drop();
       seen.push(done.splice(0).join());
     }
