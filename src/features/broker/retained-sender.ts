@@ -1,8 +1,13 @@
 import { errorText } from '../../core/errors.js';
+import { countSteps } from '../../core/time/slices.js';
+import { nextTurn } from '../../core/time/waiting.js';
 import { lesserQos } from './machine/router.js';
 import type { Subscription } from './machine/session.js';
 import type { BrokerContext } from './broker-context.js';
 import type { SessionEntry } from './session-entry.js';
+
+/** A read that fails at once, as in a broker that stops, makes no pause by itself. */
+const filtersPerTurn = 200;
 
 /** Sends one client the retained messages of its new subscriptions, no faster than it takes them. */
 export class RetainedSender {
@@ -44,6 +49,7 @@ export class RetainedSender {
 
   async #run(): Promise<void> {
     this.#isRunning = true;
+    const isFull = countSteps(filtersPerTurn);
     for (const [text, subscription] of this.#wanted) {
       try {
         if (this.#left !== 0) await this.#send(subscription);
@@ -52,6 +58,7 @@ export class RetainedSender {
         if (this.#left === undefined) this.#context.reports.add('unconfirmed', this.#entry.clientId, why, text);
       }
       if (this.#wanted.get(text) === subscription) this.#wanted.delete(text);
+      if (this.#left !== 0 && isFull()) await nextTurn(this.#context.clock);
     }
     this.#isRunning = false;
   }

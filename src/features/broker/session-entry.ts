@@ -173,6 +173,10 @@ export class SessionEntry implements OfConnection {
     return this.isStored || subscription.group !== undefined ? Promise.all([onBus, this.#store(subscription)]) : onBus;
   }
 
+  get unannouncedCount(): number {
+    return this.#unannounced?.length ?? 0;
+  }
+
   /** Publishes `subscribed` for the first new subscriptions. Programs answer this event with messages, so it waits like the SUBACK. */
   announce(most = Infinity): void {
     const subscriptions = this.#unannounced?.splice(0, most) ?? [];

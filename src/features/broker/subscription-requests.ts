@@ -19,6 +19,8 @@ interface OpenRequest {
 
 /** A filter of 30 levels takes about 0.1 ms. */
 const pieceFiltersMax = 200;
+/** A connection that ends announces the rest in one step. So a very long request announces filters before its SUBACK, once they get messages. */
+const unannouncedMax = 2000;
 
 /** The filters of one SUBSCRIBE that are carried out, whether they differ or not. */
 export function findPacketFiltersMax({ subscriptionsMax }: { readonly subscriptionsMax: number }): number {
@@ -43,28 +45,31 @@ export class SubscriptionRequests {
 
   subscribe(packet: SubscribePacket): 'more' | 'wait' | 'stop' {
     const request: OpenRequest = { packet, granted: [], news: [] };
+    if (packet.filters.length > pieceFiltersMax) {
+      void this.#takeInPieces(request);
+      return 'wait';
+    }
     const waits = this.#takePiece(request);
-    if (waits === 'stop') return waits;
-    if (request.granted.length === packet.filters.length) return this.#finish(waits, () => this.#answer(request));
-    void this.#takeRest(request, waits);
-    return 'wait';
+    return waits === 'stop' ? waits : this.#finish(waits, () => this.#answer(request));
   }
 
-  /** Other clients are served between the pieces of a long request. */
-  async #takeRest(request: OpenRequest, first: readonly Promise<unknown>[]): Promise<void> {
-    const { clock } = this.#deps.context;
+  /** Other clients are served between the pieces of a long request, and before the first one, because reading it was long too. */
+  async #takeInPieces(request: OpenRequest): Promise<void> {
+    const { context, entry } = this.#deps;
+    const { clock } = context;
     this.isWaiting = true;
-    let waits: readonly Promise<unknown>[] | 'stop' = first;
+    let waits: readonly Promise<unknown>[] | 'stop' = [];
     while (request.granted.length < request.packet.filters.length) {
       await Promise.all([...waits, sleep(clock, 1)]);
+      if (entry.unannouncedCount > unannouncedMax) entry.announce(pieceFiltersMax);
       waits = this.#deps.isOpen() ? this.#takePiece(request) : 'stop';
       if (waits === 'stop') return;
     }
     await Promise.all(waits);
     if (this.#deps.isOpen()) this.#answer(request);
-    for (let left = request.news.length - pieceFiltersMax; left > 0 && this.#deps.isOpen(); left -= pieceFiltersMax) {
+    while (entry.unannouncedCount > 0 && this.#deps.isOpen()) {
       await sleep(clock, 1);
-      this.#deps.entry.announce(pieceFiltersMax);
+      entry.announce(pieceFiltersMax);
     }
     this.isWaiting = false;
     if (this.#deps.isOpen()) this.#deps.proceed();

@@ -36,6 +36,20 @@ describe('a stored session with many filters', () => {
     assert.deepEqual(announced, filters);
   });
 
+  it('leaves few events for the step in which its connection ends', async () => {
+    const fixture = await new BrokerFixture().start();
+    const client = await fixture.connect('large');
+    let announced = 0;
+    fixture.bus.subscribe('/mqtt-client/large/subscribed', () => void (announced += 1));
+    const subscriptions = Array.from({ length: 3000 }, (_, at) => ({ topic: `a/${at}`, qos: 0 as const }));
+    client.send({ cmd: 'subscribe', messageId: 1, subscriptions });
+    while (fixture.broker.counters.subscriptions < 2800) await fixture.simulator.runAsync(1);
+    assert.ok(fixture.broker.counters.subscriptions - announced <= 2400, `only ${announced} were announced`);
+    await leave(client);
+    await fixture.simulator.runAsync(200);
+    assert.ok(announced >= 2800);
+  });
+
   it('moves to another node with all of them', async function moves() {
     this.timeout(120_000);
     const brokers = await startBrokers();

@@ -69,6 +69,8 @@ export class OwnedSlots {
   readonly #arrived = new Set<number>();
   /** Slots with many filters that are being read, each with the function that gives it up. The node does not answer for them yet. */
   readonly #loading = new Map<number, () => void>();
+  /** Those of them that are complete, and wait for the lease: without it the node may not write. */
+  readonly #loaded = new Map<number, BrokerSlot>();
   readonly #slices: SliceQueue;
   #missingSince = new Map<string, number>();
   #sweepAt = 0;
@@ -149,7 +151,7 @@ export class OwnedSlots {
       missingSince.set(node, since);
       return now - since >= missingMs;
     };
-    for (const index of this.#arrived) this.#find(index);
+    for (const index of [...this.#arrived, ...this.#loaded.keys()]) this.#find(index);
     this.#sweepAt = (this.#sweepAt + 1) % this.role.slots;
     const gaps: SlotGaps[] = [];
     for (const owned of this.#owned.values()) {
@@ -186,7 +188,7 @@ export class OwnedSlots {
   #find(index: number): Owned | undefined {
     const { host, clock, missing } = this.#deps;
     if (index >= this.role.slots || !this.role.isServing(index)) return undefined;
-    if (!this.#arrived.delete(index)) return this.#owned.get(index);
+    if (!this.#arrived.delete(index)) return this.#owned.get(index) ?? this.#ownLoaded(index);
     const start = { records: this.role.records(index), absence: missing.findAbsence(this.role, index) };
     const slot = new BrokerSlot(index, host, clock.wallMs());
     const work = slot.load(start);
@@ -201,14 +203,17 @@ export class OwnedSlots {
 
   *#loadRest(index: number, slot: BrokerSlot, work: Sliced<void>): Sliced<void> {
     yield* work;
-    // Without its lease the node may not write. It gets the lease back, or loses the slot.
-    if (!this.role.isServing(index)) {
-      this.#unload(index);
-      this.#arrived.add(index);
-      return;
-    }
+    this.#loaded.set(index, slot);
+    this.#find(index);
+  }
+
+  #ownLoaded(index: number): Owned | undefined {
+    const slot = this.#loaded.get(index);
+    if (slot === undefined) return undefined;
+    this.#loaded.delete(index);
     this.#loading.delete(index);
-    this.#own(index, slot);
+    slot.setTime(this.#deps.clock.wallMs());
+    return this.#own(index, slot);
   }
 
   #own(index: number, slot: BrokerSlot): Owned {
@@ -233,6 +238,7 @@ export class OwnedSlots {
   #unload(index: number): void {
     this.#loading.get(index)?.();
     this.#loading.delete(index);
+    this.#loaded.delete(index);
     const owned = this.#owned.get(index);
     owned?.slot.unload();
     for (const { onEnd } of owned?.finishedJobs.splice(0) ?? []) onEnd();
