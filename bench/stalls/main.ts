@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { WebSocket } from 'ws';
 import { createNode } from '../../src/index.js';
-import { askApi, awaitTopic, key, type MeasuredNode, Rig, startBroker } from './rig.js';
+import { askApi, awaitTopic, key, type MeasuredNode, postByCoap, Rig, startBroker } from './rig.js';
 
 const goalMs = 100;
 const groups = { edge, yaml, kinds, sessions, retained, templates, api };
@@ -197,4 +197,6 @@ async function api(rig: Rig, node: MeasuredNode): Promise<void> {
     );
     for (const { status } of answers) assert.equal(status, 204);
   });
+  const paths = rig.list(20, (at) => `meter/c${at}/report`);
+  await rig.measure('the same by CoAP', () => postByCoap(node, paths, Buffer.from(JSON.stringify(wide(6000)))));
 }

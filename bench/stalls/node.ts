@@ -29,6 +29,7 @@ const broker = createMqttBroker(node, {
 const httpConsole = createConsole(node, { listen: '127.0.0.1:0', accounts: true });
 await httpConsole.start();
 const listener = await startListener(node, { listen: 'http://127.0.0.1:0' });
+const coap = await startListener(node, { listen: 'coap://127.0.0.1:0' });
 const topics = new Set<string>();
 node.bus.subscribe(['/hall/**', '/device/homeassistant/*/message/**'], ({ topic }) => void topics.add(topic));
 
@@ -51,7 +52,12 @@ setInterval(() => {
 
 process.on('message', (order) => void obey(order));
 process.on('disconnect', () => process.exit());
-process.send?.({ address: node.address, console: httpConsole.url, http: `http://${listener.address}` });
+process.send?.({
+  address: node.address,
+  console: httpConsole.url,
+  http: `http://${listener.address}`,
+  coap: `coap://${coap.address}`,
+});
 
 async function obey(order: unknown): Promise<void> {
   if (order === 'start broker') await broker.start();

@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, fork } from 'node:child_process';
+import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { generate, parse } from 'coap-packet';
 import mqtt, { type IClientOptions, type MqttClient } from 'mqtt';
 import { readField } from '../../src/core/errors.js';
 
@@ -13,7 +15,7 @@ export const key = 'the key of the bench of stalls';
 
 /** A process with a heap of 256 MB. */
 export interface MeasuredNode {
-  /** Its `address`, and the URLs `console` and `http`. */
+  /** Its `address`, and the URLs `console`, `http` and `coap`. */
   find(name: string): string;
   ask(order: 'start broker' | 'stop broker' | 'longest turn' | 'topics'): Promise<unknown>;
 }
@@ -112,6 +114,27 @@ export async function askApi(node: MeasuredNode, path: string, body?: object, st
   const text = await response.text();
   assert.equal(response.status, status, `${path}: ${text.slice(0, 500)}`);
   return text;
+}
+
+/** Sends a body to each path by CoAP, in blocks. The last blocks leave together. */
+export async function postByCoap(node: MeasuredNode, paths: readonly string[], body: Buffer): Promise<void> {
+  const { hostname, port } = new URL(node.find('coap'));
+  const senders = paths.map((path) => ({ path, socket: createSocket('udp4') }));
+  for (let index = 0; index * 1024 < body.length; index += 1) {
+    const hasMore = (index + 1) * 1024 < body.length;
+    const block = Buffer.alloc(2);
+    block.writeUInt16BE(index * 16 + (hasMore ? 8 : 0) + 6);
+    const payload = body.subarray(index * 1024, (index + 1) * 1024);
+    const sent = senders.map(async ({ path, socket }) => {
+      const levels = path.split('/').map((level) => ({ name: 'Uri-Path', value: Buffer.from(level) }));
+      const options = [...levels, { name: 'Block1', value: block }];
+      socket.send(generate({ code: 'POST', messageId: index + 1, options, payload }), Number(port), hostname);
+      const [answer] = await once(socket, 'message', { signal: AbortSignal.timeout(60_000) });
+      assert.equal(parse(answer).code, hasMore ? '2.31' : '2.04');
+    });
+    await Promise.all(sent);
+  }
+  for (const { socket } of senders) socket.close();
 }
 
 /** Waits until the node has seen an event whose topic has this part. `again` runs before each look. */

@@ -29,7 +29,9 @@ import {
 } from './http-message.js';
 import { pageAnswer, type PageFile } from './page-answer.js';
 import { findRoute, type FoundRoute, type Route } from './route.js';
-import { readBody, readJson, readQuery } from './read-input.js';
+import { SliceQueue } from '../core/time/slices.js';
+import { TurnBudget } from '../core/time/turn-budget.js';
+import { prepareJson, readBody, readJson, readQuery } from './read-input.js';
 import type { OwnRequest } from './own-request.js';
 import type { ClusterSample } from './cluster-sample.js';
 import type { SchemaRounds } from './clients/schema-rounds.js';
@@ -65,16 +67,24 @@ const loginBytesMax = 16 * 1024;
 const recheckMs = 10_000;
 /** One account must not take all places for live data. */
 const viewersOfUserMax = 25;
+/** A longer body is read in slices. */
+const shortBodyBytesMax = 65_536;
+/** The bytes of the requests that begin in one turn of the event loop, and what each counts besides its body. */
+const [turnBytes, requestBytes] = [100_000, 8192];
 
 /** Answers the HTTP requests of the console. It knows no socket. */
 export class ConsoleApp {
   readonly guard: RequestGuard;
   readonly #parts: ConsoleParts;
   readonly #viewers = new Set<Caller>();
+  readonly #budget: TurnBudget;
+  readonly #longBodies: SliceQueue;
 
   constructor(parts: ConsoleParts) {
     this.#parts = parts;
     this.guard = new RequestGuard(parts);
+    this.#budget = new TurnBudget(parts.clock, turnBytes);
+    this.#longBodies = new SliceQueue(parts.clock);
   }
 
   /** Never rejects. With `pending`, the body is read from there, and only when the request needs it. */
@@ -129,8 +139,16 @@ export class ConsoleApp {
       return { ...refusal(405, `${path} takes ${allowed}`), headers: { allow: allowed } };
     }
     if (method === 'POST') throwRefusal(this.#parts.usage.takeMessage(caller.principal, request.body.length));
-    const answer = await this.#run(found, request, caller);
+    const answer = await this.#runInTurn(found, request, caller);
     return 'run' in answer ? this.#whileAdmitted(answer, request, caller) : answer;
+  }
+
+  /** Requests wait here with their connections, so the limits of the port bound them. */
+  #runInTurn(found: FoundRoute, request: ConsoleRequest, caller: Caller): Promise<Answer> {
+    const run = (): Promise<Answer> => this.#run(found, request, caller);
+    if (request.body.length > shortBodyBytesMax) return this.#longBodies.run(prepareJson(request)).then(run);
+    const cost = requestBytes + request.body.length;
+    return this.#budget.take(cost) ? run() : this.#budget.runLater(cost, run);
   }
 
   async #run({ route, path }: FoundRoute, request: ConsoleRequest, caller: Caller): Promise<Answer> {

@@ -4,8 +4,9 @@ import { read } from '../config/read.js';
 import { bothCases } from '../config/similar-names.js';
 import { findDataFault } from '../core/data.js';
 import { ClusterError, errorText, withoutCode } from '../core/errors.js';
-import { parseExactJson } from '../core/parse-json.js';
+import { keepLongIntegers } from '../core/parse-json.js';
 import { bytesToText } from '../core/text.js';
+import { finishNow, type Sliced } from '../core/time/slices.js';
 import type { ConsoleRequest } from './http-message.js';
 import { isJsonTooDense, tooDenseText } from '../core/json-size.js';
 
@@ -55,21 +56,42 @@ function readFields<S extends Shape>(shape: S, given: object, from: 'code' | 'te
 
 /** The body as a value; nothing at all is `undefined`. */
 export function readJson({ body }: Pick<ConsoleRequest, 'body'>): unknown {
-  const value = parseJson(body);
+  const known = readAhead.get(body);
+  return known === undefined ? finishNow(readInSlices(body)) : known();
+}
+
+/** Reads a long body with pauses, so that `readJson` takes no time. It is also `readJson` that throws, because a route may ignore its body. */
+export function* prepareJson({ body }: Pick<ConsoleRequest, 'body'>): Sliced<void> {
+  try {
+    const value = yield* readInSlices(body);
+    readAhead.set(body, () => value);
+  } catch (error) {
+    readAhead.set(body, () => {
+      throw error;
+    });
+  }
+  yield;
+}
+
+const readAhead = new WeakMap<Uint8Array, () => unknown>();
+
+/** Each step visits all fields, which is slow in an object that has very many. */
+function* readInSlices(body: Uint8Array): Sliced<unknown> {
+  if (body.length === 0) return undefined;
+  const text = bytesToText(body);
+  if (isJsonTooDense(text)) throw new ClusterError('too-large', `the body is refused: ${tooDenseText}`, { ran: false });
+  let value: unknown;
+  try {
+    value = JSON.parse(text);
+    yield;
+    value = keepLongIntegers(text, value);
+  } catch (error) {
+    throw new ClusterError('invalid-value', 'the body is not valid JSON', { cause: error });
+  }
+  yield;
   const fault = findDataFault(value);
   if (fault === undefined) return value;
   throw new ClusterError('invalid-value', 'the body is nested too deeply, or has a field that cannot be sent', {
     details: fault,
   });
-}
-
-function parseJson(body: Uint8Array): unknown {
-  if (body.length === 0) return undefined;
-  const text = bytesToText(body);
-  if (isJsonTooDense(text)) throw new ClusterError('too-large', `the body is refused: ${tooDenseText}`, { ran: false });
-  try {
-    return parseExactJson(text);
-  } catch (error) {
-    throw new ClusterError('invalid-value', 'the body is not valid JSON', { cause: error });
-  }
 }

@@ -15,7 +15,11 @@ export function parseJson(text: string, depthMax = 1000): unknown {
  * `RangeError` above `depthMax` levels.
  */
 export function parseExactJson(text: string, depthMax = 1000): unknown {
-  const value: unknown = JSON.parse(text);
+  return keepLongIntegers(text, JSON.parse(text), depthMax);
+}
+
+/** The second half of `parseExactJson`. `value` is what `JSON.parse` has made of the text. */
+export function keepLongIntegers(text: string, value: unknown, depthMax = 1000): unknown {
   if (!hasLargeNumber(value, depthMax)) return value;
   // The first reading has shown that the text is JSON, so each of these words is a value.
   return JSON.parse(replaceWords(text, (word) => (isLongInteger(word) ? `"${word}"` : word)));

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { boolean, duration } from '../../src/config/kinds.js';
-import { readBody, readQuery } from '../../src/console/read-input.js';
+import { prepareJson, readBody, readJson, readQuery } from '../../src/console/read-input.js';
 import { textToBytes } from '../../src/core/text.js';
+import { finishNow } from '../../src/core/time/slices.js';
 
 const shape = { timeoutMs: duration({ required: true }), dryRun: boolean() };
 
@@ -12,6 +13,20 @@ describe('the input of an HTTP request', () => {
   it('may have names in snake_case', () => {
     assert.deepEqual(ofQuery('timeout_ms=5&dry_run=true'), { timeoutMs: 5, dryRun: true });
     assert.deepEqual(ofBody({ timeout_ms: 5, dry_run: true }), { timeoutMs: 5, dryRun: true });
+  });
+
+  it('gives the same value or error if it was read ahead in slices', () => {
+    const prepared = (text: string): { body: Uint8Array } => {
+      const request = { body: textToBytes(text) };
+      finishNow(prepareJson(request));
+      return request;
+    };
+    const request = prepared('{"id":12345678901234567890}');
+    assert.deepEqual(readJson(request), { id: '12345678901234567890' });
+    assert.equal(readJson(request), readJson(request));
+    const [cut, unsafe] = [prepared('{"id":'), prepared('{"__proto__":1}')];
+    assert.throws(() => readJson(cut), /not valid JSON/);
+    assert.throws(() => readJson(unsafe), /cannot be sent/);
   });
 
   it('is checked under each name', () => {

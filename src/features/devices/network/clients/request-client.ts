@@ -1,4 +1,5 @@
 import { ClusterError } from '../../../../core/errors.js';
+import type { TurnBudget } from '../../../../core/time/turn-budget.js';
 import type {
   ClientEnd,
   DeviceClient,
@@ -9,6 +10,11 @@ import type {
 import { CommandBox } from './command-box.js';
 import { admitAll, type ComponentContext } from './component-context.js';
 import { IdleTimer } from './idle-timer.js';
+
+/** What a message counts in the budget of a turn, besides its payload. */
+const messageBytes = 512;
+/** Of all messages of a listener that wait for their turn. */
+const waitingBytesMax = 33_554_432;
 
 /** All HTTP or CoAP requests with the same credentials. Addresses and connections mean nothing, so a device may change them at any time. */
 export class RequestClient implements DeviceClient {
@@ -24,14 +30,16 @@ export class RequestClient implements DeviceClient {
   /** The credentials are checked again after this time. */
   admittedUntil = 0;
   readonly #context: ComponentContext;
+  readonly #budget: TurnBudget;
   readonly #idle: IdleTimer;
   readonly #forget: () => void;
   #handlers: DeviceClientHandlers | undefined;
 
-  constructor(context: ComponentContext, user: string | undefined, forget: () => void) {
+  constructor(context: ComponentContext, budget: TurnBudget, user: string | undefined, forget: () => void) {
     this.clientId = user ?? 'anonymous';
     this.user = user;
     this.#context = context;
+    this.#budget = budget;
     this.#forget = forget;
     this.#idle = new IdleTimer(context.clock, () => this.end('silent'));
   }
@@ -69,6 +77,14 @@ export class RequestClient implements DeviceClient {
 
   onMessage(message: TransportMessage): MessageOutcome | Promise<MessageOutcome> {
     this.#context.counters.received += 1;
+    const cost = messageBytes + message.payload.length;
+    if (this.#budget.take(cost)) return this.#handOver(message);
+    if (this.#budget.waitingCost < waitingBytesMax) return this.#budget.runLater(cost, () => this.#handOver(message));
+    this.#context.reportDrop(this.remote, 'too many messages wait to be read; send them more slowly');
+    return 'retry';
+  }
+
+  #handOver(message: TransportMessage): MessageOutcome | Promise<MessageOutcome> {
     return this.#handlers?.onMessage(message) ?? 'retry';
   }
 

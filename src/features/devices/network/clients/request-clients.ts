@@ -1,4 +1,5 @@
 import { textToBytes } from '../../../../core/text.js';
+import { TurnBudget } from '../../../../core/time/turn-budget.js';
 import type { PeerCertificate } from '../../../../io/transport/connections.js';
 import type { Admission, ConnectAttempt } from '../../api/device.js';
 import { type Accept, type ComponentContext, pausedText } from './component-context.js';
@@ -22,12 +23,14 @@ export class RequestClients {
   readonly #context: ComponentContext;
   readonly #accept: Accept;
   readonly #clients = new Map<string, RequestClient>();
+  readonly #budget: TurnBudget;
   #asking = 0;
   #isStopped = false;
 
   constructor(context: ComponentContext, accept: Accept) {
     this.#context = context;
     this.#accept = accept;
+    this.#budget = new TurnBudget(context.clock, turnBytes);
   }
 
   find(credentials: Credentials): FoundClient | Promise<FoundClient> {
@@ -78,7 +81,7 @@ export class RequestClients {
     if (this.#isStopped) return 'retry';
     if (!this.#context.hasRoom(this.#clients.size, remote)) return 'overloaded';
     const { counters } = this.#context;
-    const client = new RequestClient(this.#context, user, () => {
+    const client = new RequestClient(this.#context, this.#budget, user, () => {
       this.#clients.delete(key);
       counters.clients -= 1;
     });
@@ -90,6 +93,8 @@ export class RequestClients {
   }
 }
 
+/** Messages that are read in one turn of the event loop. So much JSON takes about 15 ms. */
+const turnBytes = 100_000;
 const userLengthMax = 256;
 const admissionMs = 60_000;
 

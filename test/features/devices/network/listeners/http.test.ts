@@ -25,6 +25,20 @@ describe('devices on HTTP', function suite() {
     }
   });
 
+  it('keep their order if they send more than one turn reads', async () => {
+    const site = await Site.open();
+    await site.listen({ listen });
+    const bodies = [60_000, 60_000, 60_000, 1, 60_000, 1].map(
+      (length, at) => `{"at":${at},"t":"${'x'.repeat(length)}"}`,
+    );
+    const answers = await ask(site, bodies.map((body) => post('/room/r1/report', body)).join(''));
+    assert.equal(answers.match(/HTTP\/1.1 204/g)?.length, bodies.length);
+    assert.deepEqual(
+      site.reports.map((report) => report.slice(0, 10)),
+      bodies.map((_, at) => `r1 {"at":${at}`),
+    );
+  });
+
   it('get a command during a poll or with the next one, and reply on another connection', async () => {
     const site = await Site.open();
     await site.listen({ listen });
