@@ -62,22 +62,21 @@ export class TcpConnections implements Connections {
   }
 
   listen(local: Address, accept: (connection: Connection) => void): Promise<ConnectionServer> {
-    const open = (accepted: Socket): void => {
+    const open = ([accepted, remote]: readonly [Socket, string]): void => {
       // The port was closed while the connection waited for its batch.
       if (!server.listening) return void accepted.destroy();
       const intake = new Intake(this.#buffer);
-      const socket = adopt(accepted, intake);
-      const remote = remoteOf(socket) ?? `${local.host}#client`;
-      return accept(this.#wrap(socket, intake, remote));
+      return accept(this.#wrap(adopt(accepted, intake), intake, remote));
     };
     const clock = this.#clock;
     // The clock has two rounds at the end of each turn.
     const turns = { now: () => clock.now(), next: (run: () => void) => clock.afterTurn(() => clock.afterTurn(run)) };
+    const take = this.#isForClients ? batchAccepts(turns, open) : open;
     // Paused, so that nothing is read before `adopt` has moved the handle.
-    const server = createServer(
-      { pauseOnConnect: true, noDelay: true },
-      this.#isForClients ? batchAccepts(turns, open) : open,
-    );
+    const server = createServer({ pauseOnConnect: true, noDelay: true }, (accepted) => {
+      // After a reset the system no longer knows the address, and the limits and rules for it would miss the bytes that have come.
+      take([accepted, remoteOf(accepted) ?? `${local.host}#client`]);
+    });
     return startListening(server, local, this.#failures, this.#isForClients);
   }
 

@@ -1,5 +1,11 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { connect, type Socket } from 'node:net';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
 import { batchAccepts } from '../../../src/io/transport/accept-batches.js';
+import type { ConnectionServer } from '../../../src/io/transport/connections.js';
+import { TcpConnections } from '../../../src/io/transport/tcp-connections.js';
 
 /** Each turn accepts one connection, until all have come. Gives the sizes of the batches. */
 function runTurns(count: number, turnMs: number): number[] {
@@ -25,4 +31,41 @@ describe('batches of accepted connections', () => {
   it('have a limit when a fleet connects', () => assert.deepEqual(runTurns(150, 0), [64, 64, 22]));
 
   it('are small on a node whose turns are long', () => assert.deepEqual(runTurns(6, 30), [3, 3]));
+});
+
+describe('a connection that waits for its batch', () => {
+  let server: ConnectionServer;
+  let client: Socket;
+  let remotes: string[];
+  let planned: (() => void)[];
+  const endTurns = (): void => {
+    while (planned.length > 0) planned.shift()?.();
+  };
+  beforeEach(async () => {
+    [remotes, planned] = [[], []];
+    const clock = Object.assign(new NodeClock(), { afterTurn: (run: () => void) => void planned.push(run) });
+    const connections = new TcpConnections({ clock, isForClients: true });
+    server = await connections.listen({ host: '127.0.0.1', port: 0 }, (connection) => {
+      remotes.push(connection.remote);
+      connection.destroy();
+    });
+    client = connect(server.local);
+    await once(client, 'connect');
+    while (planned.length === 0) await nextTurn();
+  });
+  afterEach(() => server.close());
+
+  it('keeps its address if the client resets it', async () => {
+    const address = `127.0.0.1:${client.localPort}`;
+    await once(client.resetAndDestroy(), 'close');
+    endTurns();
+    assert.deepEqual(remotes, [address]);
+  });
+
+  it('ends if the port is closed', async () => {
+    await server.close();
+    endTurns();
+    await once(client, 'close');
+    assert.deepEqual(remotes, []);
+  });
 });
