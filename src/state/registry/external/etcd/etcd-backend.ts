@@ -1,3 +1,4 @@
+import { BoundedMap } from '../../../../core/collections/bounded-map.js';
 import { ClusterError, readField } from '../../../../core/errors.js';
 import type { Unlisten } from '../../../../core/listeners.js';
 import { sessionsOf } from '../../machine/commit-plan.js';
@@ -15,13 +16,17 @@ import type {
 import type { ServerListOptions } from '../../store-options.js';
 import { EtcdGateway } from './etcd-gateway.js';
 
+/** Leases whose time is remembered. Another node may have opened a lease, so `usualSessionMs` counts for the others. */
+const leasesMax = 1000;
+const usualSessionMs = 10_000;
+
 /**
  * The registry as plain keys of etcd: revisions are etcd's, and sessions are leases. In the JSON of etcd, numbers are texts, bytes are
  * base64, and fields that are false, zero or empty are missing.
  */
 export class EtcdBackend implements RegistryBackend {
   readonly #gateway: EtcdGateway;
-  #sessionMs = 10_000;
+  readonly #sessionMs = new BoundedMap<string, number>(leasesMax);
 
   constructor(context: RegistryContext, options: ServerListOptions) {
     this.#gateway = new EtcdGateway(context, options);
@@ -81,13 +86,17 @@ export class EtcdBackend implements RegistryBackend {
     // Some versions grant leases without a login. This read finds missing rights at the start.
     await this.get('/', false);
     const lease = await this.#gateway.call('lease/grant', { TTL: Math.ceil(sessionMs / 1000) });
-    this.#sessionMs = Number(readField(lease, 'TTL')) * 1000;
-    return { id: String(readField(lease, 'ID')), sessionMs: this.#sessionMs };
+    const granted = { id: String(readField(lease, 'ID')), sessionMs: Number(readField(lease, 'TTL')) * 1000 };
+    this.#sessionMs.set(granted.id, granted.sessionMs);
+    return granted;
   }
 
   async renewSession(id: string): Promise<boolean> {
+    const sessionMs = this.#sessionMs.get(id) ?? usualSessionMs;
+    // So the table forgets only leases that nobody renews.
+    this.#sessionMs.set(id, sessionMs);
     // If the server hangs, time is left for another one.
-    const answer = await this.#gateway.call('lease/keepalive', { ID: id }, Math.ceil(this.#sessionMs / 4));
+    const answer = await this.#gateway.call('lease/keepalive', { ID: id }, Math.ceil(sessionMs / 4));
     return Number(readField(readField(answer, 'result'), 'TTL')) > 0;
   }
 

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { after, toMonotonicMs } from '../../../../../src/core/clock.js';
 import { EtcdBackend } from '../../../../../src/state/registry/external/etcd/etcd-backend.js';
 import { NodeClock } from '../../../../../src/io/nodejs/node-clock.js';
 import { testClientOptions } from '../../../../../src/state/registry/sim/test-client.js';
@@ -45,4 +46,33 @@ describe('a commit to etcd', () => {
       }
     });
   }
+});
+
+describe('the renewal of a lease of etcd', () => {
+  it('waits by the time of that lease, also after the lock of a login has got another one', async () => {
+    const grants = [8, 600].map((seconds) => ({ ID: String(seconds), TTL: String(seconds) }));
+    const server = createServer(({ url = '' }, response) => {
+      response.end(JSON.stringify(url.endsWith('grant') ? grants.shift() : {}));
+    });
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    const waits: number[] = [];
+    const real = new NodeClock();
+    const setTimer: NodeClock['setTimer'] = (at, fire) => {
+      waits.push(at);
+      return real.setTimer(after(real.now(), at), fire);
+    };
+    const clock = Object.assign(new NodeClock(), { now: () => toMonotonicMs(0), setTimer });
+    const servers = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+    const backend = new EtcdBackend(testClientOptions('a', clock, 10_000), { servers });
+    try {
+      const own = await backend.openSession(8000);
+      await backend.openSession(600_000);
+      waits.length = 0;
+      await backend.renewSession(own.id);
+      assert.ok(waits.includes(2000) && !waits.includes(150_000), waits.join());
+    } finally {
+      await backend.close();
+      server.close();
+    }
+  });
 });
