@@ -116,6 +116,10 @@ export const operations = [
 /** It shows the secrets that a backup shows, so it needs the rights for that too. */
 function requireExport(_input: object, caller: RightHolder): void {
   for (const area of ['registry', 'resources', 'cluster']) caller.require('manage', area);
+  if (caller.deviceScope === undefined) return;
+  throw new ClusterError('unauthorized', `an export has all secrets, and ${caller.name} is limited to some devices`, {
+    ran: false,
+  });
 }
 
 const waitingChangesMax = 1000;

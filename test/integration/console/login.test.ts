@@ -32,6 +32,7 @@ describe('logins of people and scripts', function suite() {
 
   const accounts = {
     root: { key, manage: ['*'], publish: ['/**'], subscribe: ['/**'] },
+    north: { key, manage: ['*'], devices: ['site=north'] },
     viewer: { key, view: ['cluster', 'clients', 'rules'] },
   };
   before(async () => {
@@ -147,6 +148,7 @@ describe('logins of people and scripts', function suite() {
     const copy = `registry copy --to ${target.address} --overwrite`;
     const some = withToken((await create('root', { rights: { manage: ['registry'] } })).token);
     assert.match((await run(copy, some)).notes, /lacks the right manage for "resources"/);
+    assert.match((await run(copy, withToken((await create('north')).token))).notes, /limited to some devices/);
     const { id, token } = await create('root');
     assert.match((await run(copy, withToken(token))).out, /keys are equal/);
     assert.notEqual(await target.registry.get(`/scalebus/tokens/${id}`), undefined);
