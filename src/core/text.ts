@@ -47,6 +47,11 @@ export function isWellFormed(text: string): boolean {
   return index === text.length || !/\p{Surrogate}/u.test(text);
 }
 
+/** The engine keeps a whole text alive for a part that was cut from it. The copy holds only its own characters. */
+export function copyText(text: string): string {
+  return ` ${text}`.slice(1);
+}
+
 /** A decoder for the text of files, which throws on bytes that are not text in this encoding. */
 export function createTextDecoder(encoding: 'utf-8' | 'utf-16le' | 'utf-16be'): { decode(bytes: Uint8Array): string } {
   return new TextDecoder(encoding, { fatal: true, ignoreBOM: true });

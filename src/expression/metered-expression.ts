@@ -1,12 +1,16 @@
 import type { ASTNode } from '@marcbachmann/cel-js';
 import { assert, must } from '../core/assert.js';
 import { errorText } from '../core/errors.js';
+import { copyText } from '../core/text.js';
 import { type Budget, charactersPerStep, errorSteps } from './budget.js';
 import { functionCosts, measurePattern } from './function-costs.js';
 
 const typeDepthMax = 3;
 const patternSizeMax = 2000;
 const patternCharactersMax = 1000;
+
+/** Their results would keep the whole text alive, while the memory of a tenant counts only the part. */
+const cuttingFunctions: ReadonlySet<string> = new Set(['substring', 'trim', 'split']);
 
 /** What an expression with a budget cannot have. */
 export interface Unmetered {
@@ -109,10 +113,17 @@ function meterCall(node: ASTNode, budget: Budget): void {
   // A macro has no handler.
   if (handle === undefined) return;
   assert(typeof handle === 'function', 'the handler of a call');
+  const isCutting = cuttingFunctions.has(node.args[0]);
   Reflect.set(node, 'handle', (values: readonly unknown[], first: unknown, second: unknown): unknown => {
     budget.spend(cost(values));
-    return Reflect.apply(handle, node, [values, first, second]);
+    const result: unknown = Reflect.apply(handle, node, [values, first, second]);
+    return isCutting ? copyParts(result) : result;
   });
+}
+
+function copyParts(value: unknown): unknown {
+  if (typeof value === 'string') return copyText(value);
+  return Array.isArray(value) ? value.map(copyParts) : value;
 }
 
 function listNodes(part: unknown, nodes: ASTNode[] = []): ASTNode[] {

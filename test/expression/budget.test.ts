@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { Budget } from '../../src/expression/budget.js';
 import { createEnvironment } from '../../src/expression/environment.js';
 import { ExpressionCompiler } from '../../src/expression/expression-compiler.js';
@@ -23,6 +25,24 @@ function createSite(hasBudget = true) {
 }
 
 describe('an expression with a budget', () => {
+  for (const text of ['value.substring(0, 20)', 'value.trim()', 'value.split("x ")[0]']) {
+    it(`keeps no large text alive through the result of ${text}`, () => {
+      setFlagsFromString('--expose-gc');
+      const measure = (): number => {
+        runInNewContext('gc()');
+        return process.memoryUsage().heapUsed;
+      };
+      const { clock, run } = createSite();
+      const before = measure();
+      const parts = numbers(200).map((n) => {
+        clock.nowMs += 1000;
+        return run(text, String(n).padEnd(20, 'x').padEnd(60_000));
+      });
+      const bytesForEach = (measure() - before) / parts.length;
+      assert.ok(bytesForEach < 20_000, `${bytesForEach} bytes`);
+    });
+  }
+
   const shared = doubled('1', '[x, x]', 20);
   const costly: readonly (readonly [name: string, text: string, value?: unknown])[] = [
     ['doubles a text', `size(${doubled('"aaaaaaaaaaaaaaaa"', 'x + x', 20)})`],

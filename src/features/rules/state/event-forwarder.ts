@@ -71,9 +71,9 @@ export class EventForwarder {
     const fields = [key, takenMs, topic, value, headers, source, captures];
     if (id !== undefined) fields.push(id);
     const bytes = writeList(this.#deps.codec, fields);
-    const error = this.#findRefusal(bytes.length);
+    const error = this.#findRefusal(bytes.length, id !== undefined);
     if (error !== undefined) {
-      if (id !== undefined && this.#canFit(bytes.length)) return Promise.reject(error);
+      if (id !== undefined && bytes.length <= waitingBytesMax) return Promise.reject(error);
       this.#lose(1, error);
       return undefined;
     }
@@ -103,15 +103,12 @@ export class EventForwarder {
     await line.lastCall;
   }
 
-  #findRefusal(bytes: number): ClusterError | undefined {
+  /** An event with an id needs only one free byte of its tenant. Otherwise one that is larger than the whole room could never pass. */
+  #findRefusal(bytes: number, hasId: boolean): ClusterError | undefined {
     const account = this.#deps.share?.events;
-    if (account?.hasRoom(bytes) === false) return account.refuse();
+    if (account?.hasRoom(hasId ? 1 : bytes) === false) return account.refuse();
     if (this.#bytes + bytes <= waitingBytesMax) return undefined;
     return new ClusterError('overloaded', 'too many events wait for the owners of their keys');
-  }
-
-  #canFit(bytes: number): boolean {
-    return bytes <= Math.min(waitingBytesMax, this.#deps.share?.events.bytesMax ?? Infinity);
   }
 
   async #open(line: Line): Promise<void> {
