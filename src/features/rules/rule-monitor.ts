@@ -4,10 +4,13 @@ import { timeToText } from '../../core/date-text.js';
 import { LimitedLog } from '../../core/limited-log.js';
 import { Listeners } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
+import { copyText } from '../../core/text.js';
 import { KeyLimit } from '../../core/time/rate-limit.js';
 import type { RuleOutcome, RuleTrace } from './api/rule-state.js';
 import type { RuleCounters, RuleMessage } from './api.js';
 import { createRuleCounters } from './rule-counters.js';
+import { toHeapBytes } from './share/heap-bytes.js';
+import type { TenantShare } from './share/tenant-share.js';
 
 /** A failure with its wall-clock time. */
 export interface RuleFailure {
@@ -19,6 +22,9 @@ export interface RuleFailure {
 const warnEveryMs = 3_600_000;
 const warnedKeysMax = 10_000;
 
+/** What the rule of a tenant keeps of its last failure. A tenant has many rules, and chooses the size of their events. */
+const tenantFailure = { valueBytesMax: 16_384, charactersMax: 2000 };
+
 /** Counts what a rule does at this node, and tells those who watch it. */
 export class RuleMonitor {
   readonly counters: RuleCounters = createRuleCounters();
@@ -29,8 +35,10 @@ export class RuleMonitor {
   #resetClocks: { readonly keys: KeyLimit; readonly log: LimitedLog } | undefined;
   #forgottenLog: LimitedLog | undefined;
   readonly #deps: { readonly clock: Clock; readonly logger: Logger };
+  readonly #share: TenantShare | undefined;
 
-  constructor(rule: string, deps: { readonly clock: Clock; readonly logger: Logger }) {
+  constructor(rule: string, deps: { readonly clock: Clock; readonly logger: Logger }, share?: TenantShare) {
+    this.#share = share;
     this.#rule = rule;
     this.#deps = deps;
   }
@@ -75,7 +83,10 @@ export class RuleMonitor {
   behind(key: string, timeMs: number): void {
     const { clock, logger } = this.#deps;
     this.counters.behind = (this.counters.behind ?? 0) + 1;
-    this.#resetClocks ??= { keys: new KeyLimit(warnEveryMs, warnedKeysMax), log: new LimitedLog(logger, clock) };
+    this.#resetClocks ??= {
+      keys: new KeyLimit(warnEveryMs, this.#share?.repeatTables.create() ?? warnedKeysMax),
+      log: new LimitedLog(logger, clock),
+    };
     if (!this.#resetClocks.keys.take(key, clock.now())) return;
     const fields = { rule: this.#rule, key, time: timeToText(timeMs) };
     this.#resetClocks.log.warn(
@@ -98,12 +109,18 @@ export class RuleMonitor {
 
   /** Makes an error the last failure. */
   report(thrown: unknown, message?: RuleMessage): void {
-    const error = ClusterError.from(thrown, 'handler-failed').message;
+    const text = ClusterError.from(thrown, 'handler-failed').message;
+    const error = this.#share === undefined ? text : copyText(text.slice(0, tenantFailure.charactersMax));
     // Only the first failure is logged: a wrong rule fails for every message, and the counter says how often.
     if (this.lastError === undefined) this.#deps.logger.error('a rule failed', { rule: this.#rule, error });
-    const event = message === undefined ? {} : { event: { topic: message.topic, value: message.value } };
+    const event = message === undefined ? {} : { event: { topic: message.topic, value: this.#toKept(message.value) } };
     this.lastError = { timeMs: this.#deps.clock.wallMs(), message: error, ...event };
     if (message !== undefined) this.#tell({ outcome: 'failed', message, error });
+  }
+
+  #toKept(value: unknown): unknown {
+    const fits = this.#share === undefined || toHeapBytes(value) <= tenantFailure.valueBytesMax;
+    return fits ? value : '(too large to keep)';
   }
 
   #tell(trace: RuleTrace): void {

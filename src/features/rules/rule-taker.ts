@@ -6,12 +6,15 @@ import { ClusterError } from '../../core/errors.js';
 import type { Claim, KeptEvent, TakerRole } from '../../state/takers/api.js';
 import type { CompiledRule } from './rule-reader.js';
 import type { RuleTakers } from './runner-options.js';
+import type { SharedTable } from './share/shared-tables.js';
 
 /** Ids that a rule without state remembers on one node. */
 const idsMax = 20_000;
 
 /** Gives an event to the rule. A promise resolves when the effect survives this node. */
 export type TakeEvent = (event: BusEvent, id: string) => void | Promise<void>;
+
+type TakenIds = SharedTable<Promise<void> | undefined>;
 
 /** The group of a rule's subscriptions. */
 export function groupOf(rule: string): string {
@@ -24,10 +27,11 @@ export class RuleTaker {
   readonly #name: string;
   readonly #take: TakeEvent;
   /** Each with the end of its outputs. A rule with state keeps its ids with that state. */
-  readonly #taken = new BoundedMap<string, Promise<void> | undefined>(idsMax);
+  readonly #taken: TakenIds;
   #claim: Claim | undefined;
 
-  constructor(takers: RuleTakers, name: string, take: TakeEvent) {
+  constructor(takers: RuleTakers, name: string, take: TakeEvent, taken: TakenIds = new BoundedMap(idsMax)) {
+    this.#taken = taken;
     this.#takers = takers;
     this.#name = name;
     this.#take = take;

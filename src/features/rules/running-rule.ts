@@ -2,6 +2,7 @@ import { must } from '../../core/assert.js';
 import { CancelSource } from '../../core/cancel.js';
 import { after } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
+import { copyText } from '../../core/text.js';
 import { segmentToText } from '../../core/topic.js';
 import type { RuleEvent } from './machine/rule-effects.js';
 import { singleKey } from './machine/rule-plan.js';
@@ -63,13 +64,18 @@ export class RunningRule {
     this.#options = options;
     this.rule = rule;
     this.#removed = new RemovedDevices(rule);
-    this.monitor = new RuleMonitor(rule.name, deps);
     const { takers, clock } = deps;
     this.#share = rule.budget && TenantShare.of(rule.budget);
+    this.monitor = new RuleMonitor(rule.name, deps, this.#share);
     this.#backlog = this.#share && this.#createBacklog(this.#share);
     if (takers === undefined) return;
     const refused = (error: ClusterError): void => this.monitor.outputFailed(error);
-    this.#taker = new RuleTaker(takers, rule.name, (event, id) => this.#onEvent(event, id));
+    this.#taker = new RuleTaker(
+      takers,
+      rule.name,
+      (event, id) => this.#onEvent(event, id),
+      this.#share?.idTables.create(),
+    );
     if (deps.isPlain === true) return;
     this.#createOutputs = () => new KeptOutputs({ takers, clock, cancel: this.#cancel, refused });
   }
@@ -417,8 +423,10 @@ export class RunningRule {
   }
 }
 
-function keyOf({ each }: CompiledRule, event: RuleMessage): string {
-  return each?.(event) ?? singleKey;
+/** A key that is a part of the topic must not keep all of it in the memory of a tenant. */
+function keyOf({ each, budget }: CompiledRule, event: RuleMessage): string {
+  const key = each?.(event) ?? singleKey;
+  return budget === undefined ? key : copyText(key);
 }
 
 /** What the expressions of a rule without state know besides the event. */

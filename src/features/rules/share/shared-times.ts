@@ -11,5 +11,5 @@ export function withShare(context: RuleContext, share: TenantShare): RuleContext
 /** Where a step remembers a time for each key: in the memory of its tenant, or else in a map of its own. */
 export function createTimes(context: RuleContext, keysMax: number): KeyTimes {
   const share = 'share' in context ? context.share : undefined;
-  return share instanceof TenantShare ? share.createTimes() : new BoundedMap(keysMax);
+  return share instanceof TenantShare ? share.repeatTables.create() : new BoundedMap(keysMax);
 }

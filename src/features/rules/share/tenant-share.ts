@@ -1,8 +1,6 @@
-import { BoundedMap } from '../../../core/collections/bounded-map.js';
 import { ClusterError } from '../../../core/errors.js';
-import { hashText } from '../../../core/hash.js';
-import type { KeyTimes } from '../../../core/time/rate-limit.js';
 import type { Budget } from '../../../expression/budget.js';
+import { SharedTables } from './shared-tables.js';
 
 /** The parts of `ruleBytesMax`, with their names for people. Each has its own room, so a flood of events cannot take that of an alarm. */
 const parts = {
@@ -16,9 +14,6 @@ const parts = {
 
 /** What the rules of a tenant use memory for. */
 export type MemoryPart = keyof typeof parts;
-
-const repeatBytes = 256;
-const repeatKeyMax = 64;
 
 /** The bytes of one part. */
 export class MemoryAccount {
@@ -63,13 +58,14 @@ export class TenantShare {
   readonly steps: MemoryAccount = new MemoryAccount(this, 'steps');
   readonly ids: MemoryAccount = new MemoryAccount(this, 'ids');
   readonly repeats: MemoryAccount = new MemoryAccount(this, 'repeats');
+  /** The times of steps with `every`. */
+  readonly repeatTables: SharedTables<number> = new SharedTables(this.repeats, 1);
+  /** The ids of rules without state. The other half of that part is for the rules with state. */
+  readonly idTables: SharedTables<Promise<void> | undefined> = new SharedTables(this.ids, 0.5);
   /** The heap of keys that are decoded until their next write. */
   decodedBytes: number = 0;
   /** The node sets it before a rule runs. */
   findBytesMax: () => number = () => Infinity;
-  #times: BoundedMap<string, number> | undefined;
-  #timesMax = 0;
-  #tableCount = 0;
 
   private constructor(budget: Budget) {
     this.budget = budget;
@@ -89,30 +85,5 @@ export class TenantShare {
   /** True if a rule whose steps wait already should begin no further ones. */
   get hasBusySteps(): boolean {
     return this.steps.fill >= 0.5;
-  }
-
-  /** The times of one step with `every`. All steps share one table, which forgets its oldest key. */
-  createTimes(): KeyTimes {
-    this.#tableCount += 1;
-    const table = this.#tableCount;
-    const toKey = (key: string): string =>
-      key.length <= repeatKeyMax ? `${table}/${key}` : `${table}#${hashText(key)}#${hashText(key, table)}`;
-    return {
-      get: (key) => this.#times?.get(toKey(key)),
-      set: (key, timeMs) => this.#setTime(toKey(key), timeMs),
-      delete: (key) => this.#times?.delete(toKey(key)) ?? false,
-    };
-  }
-
-  #setTime(key: string, timeMs: number): void {
-    const max = Math.floor(this.repeats.bytesMax / repeatBytes);
-    if (this.#times === undefined || max !== this.#timesMax) {
-      const before = this.#times ?? [];
-      [this.#times, this.#timesMax] = [new BoundedMap(max), max];
-      for (const entry of before) this.#times.set(...entry);
-    }
-    if (this.#times.size >= max && !this.#times.has(key)) this.repeats.overCount += 1;
-    this.#times.set(key, timeMs);
-    this.repeats.bytes = this.#times.size * repeatBytes;
   }
 }
