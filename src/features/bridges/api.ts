@@ -32,6 +32,8 @@ export interface BridgeSendOptions {
   /** @defaultValue the field `key` of the forward, or else the topic */
   readonly key?: string;
   readonly headers?: Readonly<Record<string, string>>;
+  /** @internal See `SentMessage.isKept`. */
+  readonly isKept?: true;
 }
 
 /** A part of the list. */

@@ -16,6 +16,11 @@ export interface SentMessage {
   readonly topic: string;
   readonly value: unknown;
   readonly options: BridgeSendOptions;
+  /**
+   * The output of a rule that is repeated with its id until the queue has it, whatever `ack` says. It stands beside the options, because an
+   * earlier release refuses those that it does not know.
+   */
+  readonly isKept?: true | undefined;
 }
 
 /** Each node has one instance for each bridge that it runs, with the name of the bridge as its id. */
@@ -34,11 +39,11 @@ const peersContract = defineService('scalebus.bridge-peers', {
 const sendOptionNames = new Set(['id', 'key', 'headers']);
 
 /** Checks a message and gives it to a bridge of this node. */
-export function sendHere({ intake }: RunningBridge, { topic, value, options }: SentMessage): Promise<void> {
+export function sendHere({ intake }: RunningBridge, { topic, value, options, isKept }: SentMessage): Promise<void> {
   checkOptionNames(options, sendOptionNames, 'send');
   // The id is stored as a header.
   checkAppendOptions({ ...options, topic, headers: { ...options.headers, 'scalebus-id': '' } });
-  return intake.send(normalizeTopic(topic), value, options);
+  return intake.send(normalizeTopic(topic), value, options, isKept === true);
 }
 
 /** The bridges of all nodes. */

@@ -32,7 +32,8 @@ function createApi(host: FeatureHost): Bridges {
       await running.run(await running.read({ name, fields }, false));
     },
     stop: async (name) => (await load()).end(name, 'ended'),
-    send: async (name, topic, value, options = {}) => (await load()).send(name, { topic, value, options }),
+    send: async (name, topic, value, { isKept, ...options } = {}) =>
+      (await load()).send(name, { topic, value, options, isKept }),
     list: async (page) => (await load()).peers.list(page),
     info: async (name) => (await load()).peers.info(name),
     pause: async (name) => void (await (await load()).peers.command(name, 'pause')),

@@ -2,7 +2,7 @@ import { must } from '../../core/assert.js';
 import { ClusterError, errorText, withoutCode } from '../../core/errors.js';
 import { hashText } from '../../core/hash.js';
 import { Pending } from '../../core/pending.js';
-import { within } from '../../core/time/waiting.js';
+import { endsInTime, within } from '../../core/time/waiting.js';
 import { fromHeader, idHeader, loopMark, readHops, routeHeader, routeMarkToText } from './machine/marks.js';
 import type { BridgeSendOptions } from './api.js';
 import type { BusEvent, BusSubscription } from '../../cluster/bus/api.js';
@@ -13,12 +13,15 @@ import type { BridgeFile } from './file/read-bridge.js';
 import { Forwards, keyOf, type Match, toEvent } from './forwards.js';
 import { QueueWriter } from './queue-writer.js';
 
-/** How an event came, if not by the bus: by `send`, or as a report that waits for its acknowledgement. */
-type Way =
-  | { readonly sent: BridgeSendOptions; readonly keptId?: undefined }
-  | { readonly sent?: undefined; readonly keptId?: string };
+/** How an event came, if not by the bus: by `send`, or as a report that waits for its acknowledgement. The output of a rule for such a report is both. */
+interface Way {
+  readonly sent?: BridgeSendOptions;
+  readonly keptId?: string;
+}
 
 const byBus: Way = {};
+/** Longest wait of a kept output for its queue. It is below the deadline of a call from another node. */
+const keptMaxMs = 30_000;
 
 /** Takes the events of a bridge from the bus. It runs on each node, so an event does not depend on the node that sends. */
 export class Intake {
@@ -76,7 +79,8 @@ export class Intake {
     this.#claim?.handOver();
   }
 
-  async send(topic: string, value: unknown, options: BridgeSendOptions): Promise<void> {
+  /** See `SentMessage.isKept`. */
+  async send(topic: string, value: unknown, options: BridgeSendOptions, isKept: boolean): Promise<void> {
     const { self, clock, name } = this.#parts;
     if (this.#file.forwards.length === 0) {
       throw new ClusterError('not-found', `bridge ${name} cannot send: add an item to its forwards`);
@@ -84,7 +88,9 @@ export class Intake {
     const headers = { ...options.headers };
     if (options.id === undefined) Reflect.deleteProperty(headers, idHeader);
     else headers[idHeader] = options.id;
-    const taken = this.#take({ topic, value, headers, source: self, captures: {} }, { sent: options });
+    const event = { topic, value, headers, source: self, captures: {} };
+    if (isKept) return void (await this.#take(event, { sent: options, keptId: options.id ?? this.#parts.newId() }));
+    const taken = this.#take(event, { sent: options });
     if (taken !== undefined) {
       await within(
         clock,
@@ -160,7 +166,8 @@ export class Intake {
       const key = sent?.key;
       const { parts } = this.#file;
       const part = parts === 1 ? 0 : hashText(key ?? findKey(event, match, id)) % parts;
-      const waits = !mayRepeat && this.#file.ack === 'delivered';
+      const isReport = mayRepeat && sent === undefined;
+      const waits = !isReport && this.#file.ack === 'delivered';
       const kind = sent === undefined ? 'event' : 'sent';
       const mark = routeMarkToText({ kind, index, waiter: waits ? this.#parts.self : '', among: match.among });
       // A mark that a publisher has set is replaced.
@@ -168,7 +175,8 @@ export class Intake {
       const value = queues.encode(event.value);
       const stored = this.#writerOf(part).write({ topic, source, id, key, headers, value, mayRepeat });
       // A report is acknowledged when the queue has it, whatever `ack` says: a repetition would get no second receipt.
-      return mayRepeat ? stored : this.#acknowledge(id, stored);
+      if (isReport) return stored;
+      return mayRepeat ? this.#acknowledgeKept(id, stored) : this.#acknowledge(id, stored);
     } catch (error) {
       this.#miss(1, `${topic}: ${errorText(error)}`);
       const fault = ClusterError.from(error, 'invalid-value');
@@ -194,6 +202,18 @@ export class Intake {
     return must(this.#writers[part], 'the writer of a part');
   }
 
+  /** Rejects with `deadline-exceeded` only if the queue has the message. */
+  async #acknowledgeKept(id: string, stored: Promise<void>): Promise<void> {
+    const { ackTimeoutMs, name } = this.#file;
+    const acknowledged = this.#acknowledge(id, stored);
+    // It is awaited only if the queue answers in time.
+    acknowledged?.catch(() => undefined);
+    if (!(await endsInTime(this.#parts.clock, Math.min(ackTimeoutMs, keptMaxMs), stored))) {
+      throw new ClusterError('unavailable', `the queue of bridge ${name} has not stored the message yet`);
+    }
+    await acknowledged;
+  }
+
   #acknowledge(id: string, stored: Promise<void> | undefined): Promise<unknown> | undefined {
     const { ack, ackTimeoutMs, name } = this.#file;
     if (ack === 'stored') return stored;
@@ -206,7 +226,10 @@ export class Intake {
     this.#awaited.set(id, delivered);
     stored?.catch(delivered.reject);
     const what = `bridge ${name} still has the message, but it was not delivered`;
-    return within(this.#parts.clock, ackTimeoutMs, delivered.promise, what).finally(() => this.#awaited.delete(id));
+    return within(this.#parts.clock, ackTimeoutMs, delivered.promise, what).finally(() => {
+      // A repetition may wait under the same id.
+      if (this.#awaited.get(id) === delivered) this.#awaited.delete(id);
+    });
   }
 
   #miss(count: number, reason: string): void {

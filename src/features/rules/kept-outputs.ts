@@ -94,7 +94,7 @@ export class KeptOutputs {
   #passes({ kind, name }: StepTarget, { code }: ClusterError): boolean {
     // A bridge is not found while all its nodes are away.
     if (code === 'not-found') return this.#deps.takers.mayBeListed(kind, name);
-    // A bridge goes on by itself after its deadline. A stream does not, and stores an id once.
+    // A bridge misses its deadline only for a delivery from its queue. A stream may lack the record, and stores an id once.
     return passingCodes.has(code) || (kind === 'stream' && code === 'deadline-exceeded');
   }
 }

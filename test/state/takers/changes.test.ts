@@ -156,6 +156,24 @@ describe('takers that change or fail', function () {
     await cluster.until(() => outputs.length > 0, 70_000);
   });
 
+  for (const fields of ['ack: received', 'ackTimeout: 1s', 'ack: delivered\nackTimeout: 1s']) {
+    it(`waits until the queue has the output of the step bridge, with ${fields.replace('\n', ', ')} @slow`, async () => {
+      await apply(
+        `kind: bridge\nname: up\nserver: tcp://cloud\nforwards: [/other/**]\nqueue: { copies: 1 }\n${fields}\n`,
+      );
+      const { home } = must((await cluster.settle(cluster.node('a').streams.list()))[0], 'the queue');
+      const other = home === 'a' ? 'b' : 'a';
+      await startRule(other, '{ name: pass, from: /in/**, bridge: up }');
+      cluster.kill(home, 'reset');
+      await cluster.pass(3000);
+      assert.equal((await keep(other, 1, 5000)).kind, 'retry');
+      await start(home);
+      await cluster.pass(5000);
+      assert.equal(arrivals.length, 1);
+      assert.equal((await keep(other, 2, 500)).kind, 'kept');
+    });
+  }
+
   async function changesAfter(report: number): Promise<readonly unknown[]> {
     const changes: unknown[] = [];
     cluster.node('c').bus.subscribe('/alarm/hot/*', ({ value }) => void changes.push(readField(value, 'change')));

@@ -14,8 +14,8 @@ export interface RuleServices {
   ): Promise<CommandOutcome>;
   /** Resolves with the sequence number when the stream has the event. */
   append(stream: string, event: RuleOutput): Promise<number>;
-  /** Resolves when the event is in the queue of the bridge. */
-  forward(bridge: string, event: RuleOutput): Promise<void>;
+  /** Resolves when the event is in the queue of the bridge. With `isKept` that holds for each `ack` of the bridge, and a repetition is stored once. */
+  forward(bridge: string, event: RuleOutput & { readonly isKept?: true }): Promise<void>;
   map(name: string): RuleMap;
   /** Resolves with any status. MUST NOT follow redirects. Errors MUST NOT show more of the URL than its host. */
   fetch(request: HttpRequest, cancel: CancelToken): Promise<HttpAnswer>;

@@ -26,7 +26,7 @@ export const bridge: RuleStep<Target> = {
     return createSender(
       { kind: 'bridge', name },
       (message) => toOutput(context, message, topic(message)),
-      (output) => services.forward(name, output),
+      (output, isKept) => services.forward(name, isKept ? { ...output, isKept } : output),
     );
   },
 };
@@ -34,16 +34,16 @@ export const bridge: RuleStep<Target> = {
 function createSender(
   target: StepTarget,
   outputOf: (message: RuleMessage) => RuleOutput,
-  send: (output: RuleOutput) => Promise<unknown>,
+  send: (output: RuleOutput, isKept: boolean) => Promise<unknown>,
 ): RuleNode {
   // The attempts that have not failed. Both `retry` and the kept outputs repeat a step, and only one of them may succeed.
   const attempts = new WeakMap<RuleMessage, Promise<unknown>>();
   return createAction(target.kind, (message) => {
     const output = outputOf(message);
     const outputs = KeptOutputs.find(message);
-    if (outputs === undefined) return send(output);
+    if (outputs === undefined) return send(output, false);
     return outputs.send(target, () => {
-      const attempt = attempts.get(message) ?? send(output);
+      const attempt = attempts.get(message) ?? send(output, true);
       attempts.set(message, attempt);
       attempt.catch(() => attempts.delete(message));
       return attempt;
