@@ -47,6 +47,7 @@ export class GroupMember {
   /** By address: the brokers that know this member, and since when. */
   readonly #joined = new Map<string, { readonly master: Host; readonly atMs: number }>();
   readonly #wakes = new Listeners<void>();
+  #locking: Promise<unknown> = Promise.resolve();
   #isDue = false;
   #isClosed = false;
 
@@ -76,7 +77,10 @@ export class GroupMember {
     const { pool, settings } = this.#parts;
     this.#stop();
     try {
-      await Promise.all(Array.from(this.#readers.values(), (reader) => this.#release(reader)));
+      await this.#releaseAll();
+      // A round may be getting locks, which would stop these queues for a minute. It reports its own failure.
+      await Promise.allSettled([this.#locking]);
+      await this.#releaseAll();
       const fields = { clientID: this.#link.clientId, consumerGroup: settings.group };
       await Promise.all(
         Array.from(this.#joined.values(), ({ master }) => this.#ask(master, { code: requests.leave, fields })),
@@ -138,7 +142,8 @@ export class GroupMember {
       }
     }
     const working = new Map([...masters].filter(([name]) => views.has(name)));
-    await this.#atEach(working, (master, name) => this.#lock(master, name, share));
+    this.#locking = this.#atEach(working, (master, name) => this.#lock(master, name, share));
+    await this.#locking;
     return share.every((queue) => this.#readers.has(queueToText(queue))) && this.#leaving.size === 0;
   }
 
@@ -247,7 +252,9 @@ export class GroupMember {
   async #lock(master: Host, broker: string, share: readonly Queue[]): Promise<void> {
     const isHere = ({ brokerName }: Queue): boolean => brokerName === broker;
     const held = [...this.#readers.values()].filter(({ queue }) => isHere(queue));
-    const fresh = share.filter((queue) => isHere(queue) && !this.#readers.has(queueToText(queue)));
+    // A reader that was dropped while it left still stores its offset and unlocks, so its successor waits for that.
+    const taken = new Set([...held, ...this.#leaving.keys()].map(({ queue }) => queueToText(queue)));
+    const fresh = share.filter((queue) => isHere(queue) && !taken.has(queueToText(queue)));
     const renewed = held.filter((reader) => !this.#leaving.has(reader) || reader.isDelivering);
     const queues = [...renewed.map(({ queue }) => queue), ...fresh];
     if (queues.length === 0) return;
@@ -256,12 +263,13 @@ export class GroupMember {
       readList(readJson(body, 'list of locks'), 'lockOKMQSet').map((one) => queueToText(readQueue(one))),
     );
     for (const reader of renewed) if (!locked.has(queueToText(reader.queue))) this.#drop(reader);
-    for (const queue of fresh) if (locked.has(queueToText(queue)) && !this.#isClosed) this.#read(queue, master);
+    for (const queue of fresh) if (locked.has(queueToText(queue))) this.#read(queue, master);
   }
 
   #read(queue: Queue, master: Host): void {
     const reader = new QueueReader(this.#parts, queue, master);
     this.#readers.set(queueToText(queue), reader);
+    if (this.#isClosed) return;
     reader.run().catch((error: unknown) => {
       if (!connectionCodes.has(readField(error, 'code'))) this.#lose(error);
       else if (this.#readers.get(queueToText(queue)) === reader) {
@@ -269,6 +277,10 @@ export class GroupMember {
         this.#wake();
       }
     });
+  }
+
+  async #releaseAll(): Promise<void> {
+    await Promise.all(Array.from(this.#readers.values(), (reader) => this.#release(reader)));
   }
 
   #release(reader: QueueReader): Promise<void> {
