@@ -1,6 +1,7 @@
 import { type Retry, retryDelayMs } from '../../../core/time/backoff.js';
 import type { BridgeCounters, BridgeDropReason, BridgeFailure } from '../api/bridge-results.js';
 import { type Accused, Blame } from './blame.js';
+import { Outages } from './outages.js';
 import { countSpans, type SendProgress, type Span } from './progress.js';
 
 /** Limits of batches, rate and attempts. */
@@ -39,8 +40,6 @@ const itemsMax = 100_000;
 const bytesMax = 64 * 1024 * 1024;
 /** The pause of a message that fails while others pass. */
 const strikeMs = 250;
-/** The pause of a key whose part of the server is away. */
-const waitMs = 2000;
 /** A refused message that waits for a witness begins with a long pause: its attempts may cost the connection, and a witness ends the pause. */
 const refusedDoublings = 4;
 
@@ -53,8 +52,8 @@ export class SendWindow<Item extends WindowItem> {
   readonly #unread: [first: number, next: number][];
   readonly #flying = new Set<readonly Item[]>();
   readonly #held = new Map<string, { untilMs: number; readonly items: Item[]; readonly isSuspect: boolean }>();
-  /** Why a key waits for its part of the server, until one of its messages is finished. */
-  readonly #waiting = new Map<string, string>();
+  /** Has the first message of each key that is held without an end. */
+  readonly #outages = new Outages<Item>();
   readonly #blame = new Blame();
   #serverFault: string | undefined;
   /** By sequence. Finished items are removed from time to time. */
@@ -98,7 +97,7 @@ export class SendWindow<Item extends WindowItem> {
 
   /** What the server has said, while the messages of a forward fail and none passes, or while keys wait for it. */
   get trouble(): string | undefined {
-    return this.#blame.trouble ?? this.#waiting.values().next().value;
+    return this.#blame.trouble ?? this.#outages.trouble;
   }
 
   /** When `take` may have a batch. */
@@ -287,9 +286,19 @@ export class SendWindow<Item extends WindowItem> {
 
   #wait(nowMs: number, item: Item, reason: string): void {
     const held = this.#held.get(item.key);
-    if (held === undefined) this.#holdUntil(nowMs + waitMs, item, false);
-    else held.items.push(item);
-    this.#waiting.set(item.key, reason);
+    held?.items.push(item);
+    if (held !== undefined) return;
+    this.#holdUntil(Infinity, item, false);
+    this.#heldUntilMs = Math.min(this.#heldUntilMs, this.#outages.add(nowMs, item, reason));
+  }
+
+  /** The next `take` releases these keys, if they wait for a part of the server. */
+  #endWaiting(items: Iterable<Item>): void {
+    for (const { key } of items) {
+      const held = this.#held.get(key);
+      if (held?.untilMs === Infinity) held.untilMs = -Infinity;
+    }
+    this.#heldUntilMs = -Infinity;
   }
 
   #holdUntil(untilMs: number, item: Item, isSuspect: boolean): void {
@@ -329,7 +338,8 @@ export class SendWindow<Item extends WindowItem> {
 
   #release(nowMs: number): void {
     const released: Item[][] = [];
-    this.#heldUntilMs = Infinity;
+    this.#endWaiting(this.#outages.takeProbes(nowMs));
+    this.#heldUntilMs = this.#outages.nextMs;
     for (const [key, { untilMs, items }] of this.#held) {
       if (untilMs > nowMs) this.#heldUntilMs = Math.min(this.#heldUntilMs, untilMs);
       else {
@@ -363,7 +373,8 @@ export class SendWindow<Item extends WindowItem> {
 
   #finish(item: Item): void {
     item.stage = 'finished';
-    if (this.#waiting.size > 0) this.#waiting.delete(item.key);
+    const waiting = this.#outages.end(item);
+    if (waiting !== undefined) this.#endWaiting(waiting);
     this.#size -= 1;
     this.#bytes -= item.bytes + (item.keptBytes ?? 0);
   }

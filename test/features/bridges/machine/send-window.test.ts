@@ -21,7 +21,7 @@ const rules = {
 };
 const end = 101;
 
-function runSeed(seed: number): void {
+function runSeed(seed: number, kind: 'retry' | 'wait' = 'retry', stepMs = 1): void {
   const random = new SeededRandom(seed);
   const newest = new Map<string, number>();
   let window = new SendWindow<WindowItem>(rules, noProgress);
@@ -35,11 +35,11 @@ function runSeed(seed: number): void {
       delivered += 1;
     }
     const failures = items.flatMap(({ key }, index) =>
-      key === failing ? [{ index, kind: 'retry', reason: '' } as const] : [],
+      key === failing ? [{ index, kind, reason: key === '0' ? 'one' : 'other' }] : [],
     );
     for (const { item, reason } of window.settle(nowMs, items, failures)) window.drop(item, reason);
   };
-  for (let nowMs = 0; nowMs < 2000; nowMs += 1) {
+  for (let nowMs = 0; nowMs < 2000 * stepMs; nowMs += stepMs) {
     const step = random.below(40);
     const sequence = window.wanted;
     if (step === 0) {
@@ -63,6 +63,10 @@ describe('the send window of a bridge', function () {
     for (let seed = 1; seed <= 100; seed += 1) runSeed(seed);
   });
 
+  it('keeps them too, and forgets no key, when keys wait for their server', () => {
+    for (let seed = 1; seed <= 20; seed += 1) runSeed(seed, 'wait', 200);
+  });
+
   it('holds a key that waits for its server, and uses no attempt while others pass', () => {
     const window = new SendWindow<WindowItem>(rules, noProgress);
     const add = (key: string): void =>
@@ -76,6 +80,29 @@ describe('the send window of a bridge', function () {
     }
     window.settle(60_000, window.take(60_000) ?? [], []);
     assert.deepEqual([window.counters(11).delivered, window.trouble], [10, undefined]);
+  });
+
+  it('asks each missing part of a server with one key at a time, and frees its keys when that one passes', () => {
+    const window = new SendWindow<WindowItem>({ ...rules, batchMessages: 10 }, noProgress);
+    for (const key of ['a1', 'a2', 'a3', 'b1', 'b2', 'b3']) {
+      window.add(0, { sequence: window.wanted, key, bytes: 1, attempts: 0, stage: 'new' }, true);
+    }
+    const send = (nowMs: number, away: string): string => {
+      const batch = window.take(nowMs) ?? [];
+      const failures = batch.map(({ key }, index) => ({ index, kind: 'wait', reason: key.charAt(0) }) as const);
+      window.settle(
+        nowMs,
+        batch,
+        failures.filter(({ reason }) => away.includes(reason)),
+      );
+      return batch.map(({ key }) => key).join();
+    };
+    assert.deepEqual(
+      [send(10, 'ab'), send(2010, 'ab'), send(4010, 'a'), send(4010, 'a'), send(4010, 'a'), window.nextMs],
+      ['a1,a2,a3,b1,b2,b3', 'a1,b1', 'a2,b2', 'b1,b3', '', 6010],
+    );
+    assert.deepEqual([send(6010, ''), send(6010, ''), window.trouble], ['a3', 'a1,a2', undefined]);
+    assert.equal(window.nextMs, Infinity);
   });
 
   it('reads a progress of version 1, also after its log has lost its end', () => {

@@ -84,7 +84,10 @@ function message(text: string, properties: Record<string, string> = {}): SimMess
 describe('the classic RocketMQ end, as a producer', () => {
   const faults: Record<string, [begin: (broker: SimBroker) => void, words: RegExp]> = {
     'is killed': [({ server }) => server.set('killed'), /broker-b of the topic readings is away/],
-    'has a full disk': [(broker) => (broker.judge = () => 14), /words of the broker \(code 14\)/],
+    'has a full disk': [
+      (broker) => (broker.judge = () => 14),
+      /^readings at broker-b: .*words of the broker \(code 14\)/,
+    ],
     'has lost its slave': [(broker) => (broker.judge = () => 11), /code 11/],
     'answers with an internal error': [(broker) => (broker.judge = () => 1), /words of the broker \(code 1\)/],
     hangs: [({ server }) => server.set('silent'), /no answer of RocketMQ at broker-b:10911/],
@@ -111,6 +114,37 @@ describe('the classic RocketMQ end, as a producer', () => {
       lab.assertOrder();
     });
   }
+
+  it('uses no attempt for the requests that come behind one that hangs', async () => {
+    const lab = await new Lab().open();
+    await lab.start({
+      sendTimeout: '2s',
+      retry: { attempts: 1 },
+      batch: { bytes: 8_000_000, wait: '500ms' },
+      forwards: [{ from: '/plant/**', remoteTopic: 'readings' }],
+    });
+    lab.b.server.set('silent');
+    for (let key = 0; key < 12; key += 1) lab.base.node.bus.publish(`/plant/${key}`, 'x'.repeat(600_000));
+    await lab.cluster.pass(5000);
+    const info = await lab.base.info();
+    assert.deepEqual([droppedOf(info), info.counters.waiting > 2], [0, true]);
+  });
+
+  it('leaves the rate to the other broker, however many keys wait', async () => {
+    const lab = await new Lab().open();
+    await lab.start({ rate: 100, forwards: [{ from: '/plant/**', remoteTopic: 'readings' }] });
+    lab.b.server.set('killed');
+    lab.base.publish(1000, 1000);
+    await lab.cluster.pass(12_000);
+    const { delivered, waiting, repeated } = (await lab.base.info()).counters;
+    assert.ok(waiting > 400 && waiting < 600 && repeated < 20, `${waiting} wait, and ${repeated} were repeated`);
+    lab.base.publish(1000, 1000);
+    await lab.cluster.pass(12_000);
+    assert.equal(countOf(lab.a), 2 * delivered);
+    lab.b.server.set('running');
+    await lab.cluster.pass(15_000);
+    assert.equal(countOf(lab.a) + countOf(lab.b), 2000);
+  });
 
   for (const source of ['the field brokers', 'the name server']) {
     it(`moves no key if it starts while a broker is away, with the list of ${source}`, async () => {
@@ -248,6 +282,37 @@ describe('the classic RocketMQ end, as a consumer', () => {
     lab.b.put('readings/1', message('3'));
     await lab.cluster.pass(500);
     assert.deepEqual([lab.b.offsets.get('readings/1'), lab.b.locks.size, lab.a.locks.size, lab.got], [2, 0, 2, [1, 2]]);
+  });
+
+  it('reads a queue again only when its hand-over has ended, which gives up the lock', async () => {
+    const lab = await new Lab().open();
+    await lab.subscribe();
+    let open = (): void => undefined;
+    lab.gate = new Promise((resolve) => void (open = resolve));
+    lab.b.put('readings/1', message('1'));
+    await lab.cluster.pass(500);
+    for (const { members } of [lab.a, lab.b]) members.add('zoo');
+    lab.a.server.tell(40);
+    await lab.cluster.pass(500);
+    lab.b.server.set('killed');
+    lab.b.server.state = 'running';
+    await lab.cluster.pass(2000);
+    lab.b.server.set('running');
+    for (const { members } of [lab.a, lab.b]) members.delete('zoo');
+    await lab.cluster.pass(3000);
+    open();
+    await lab.cluster.pass(2000);
+    assert.deepEqual([lab.got, lab.b.locks.has('readings/1')], [[1], true]);
+  });
+
+  it('gives back the locks that it gets while it stops', async () => {
+    const lab = await new Lab().open();
+    lab.a.locks.set('readings/0', 'java');
+    await lab.subscribe();
+    lab.a.locks.delete('readings/0');
+    await lab.cluster.until(() => lab.a.locks.has('readings/0'));
+    await lab.cluster.settle(lab.base.node.bridges.stop('up'));
+    assert.deepEqual([...lab.a.locks], []);
   });
 
   it('waits for the lock of another member, and begins at its offset', async () => {

@@ -116,9 +116,11 @@ export class ClassicWriter {
     const choose = targets.createChooser();
     const sending: Promise<void>[] = [];
     for (const [target, ofBroker] of groupBy(items, ({ message }) => choose(message.key))) {
-      if (target === undefined) outcome.fail(ofBroker, toWait(noTopicError(targets.settings.topic)));
-      else if (target.state instanceof ClusterError) outcome.fail(ofBroker, toWait(target.state));
-      else {
+      if (target === undefined) {
+        outcome.fail(ofBroker, { kind: 'wait', reason: withoutCode(noTopicError(targets.settings.topic).message) });
+      } else if (target.state instanceof ClusterError) {
+        outcome.fail(ofBroker, toWait({ targets, target }, target.state.message));
+      } else {
         const { master, queues } = target.state;
         for (const [queueId, ofQueue] of groupBy(ofBroker, ({ message }) => chooseQueue(message.key, queues))) {
           sending.push(this.#sendToQueue({ targets, target, master, queueId }, ofQueue, outcome));
@@ -129,17 +131,22 @@ export class ClassicWriter {
   }
 
   async #sendToQueue(place: Place, items: readonly Item<Outgoing>[], outcome: Outcome): Promise<void> {
-    for (const some of cutRequests(items)) await outcome.send(some, (tried) => this.#attempt(place, tried));
+    for (const some of cutRequests(items)) {
+      const { state } = place.target;
+      // After a request that hung, `send` would find the batch late, and that uses an attempt.
+      if (state instanceof ClusterError) outcome.fail(some, toWait(place, state.message));
+      else await outcome.send(some, (tried) => this.#attempt(place, tried));
+    }
   }
 
   async #attempt(place: Place, items: readonly Item<Outgoing>[]): Promise<Refusal | undefined> {
     const { target } = place;
-    if (target.state instanceof ClusterError) return toWait(target.state);
+    if (target.state instanceof ClusterError) return toWait(place, target.state.message);
     try {
       return judge(place, items.length, await this.#call(place.master, this.#toRequest(place, items)));
     } catch (error) {
       target.state = ClusterError.from(error, 'unavailable');
-      return toWait(target.state);
+      return toWait(place, target.state.message);
     }
   }
 
@@ -190,13 +197,14 @@ function judge({ targets, target }: Place, count: number, answer: Frame): Refusa
   if (/size exceeded|length limit/.test(remark)) return { kind: 'too-large', reason };
   if (count > 1 || targets.count === 1) return { kind: 'unclear', reason };
   // What passes at other brokers says nothing about this one.
-  const kind = target.hasStored ? 'unclear' : 'wait';
+  if (!target.hasStored) return toWait({ targets, target }, reason);
   target.hasStored = false;
-  return { kind, reason };
+  return { kind: 'unclear', reason };
 }
 
-function toWait({ message }: ClusterError): Refusal {
-  return { kind: 'wait', reason: withoutCode(message) };
+/** Keys with one reason wait together, and two brokers may say the same. */
+function toWait({ targets, target }: Pick<Place, 'targets' | 'target'>, words: string): Refusal {
+  return { kind: 'wait', reason: `${targets.settings.topic} at ${target.name}: ${withoutCode(words)}` };
 }
 
 function cutRequests(items: readonly Item<Outgoing>[]): Item<Outgoing>[][] {
