@@ -5,6 +5,9 @@ import { type EndRig, guideFile, startMs } from '../../features/bridges/ends/end
 import { eventually } from '../../integration/process-fixture.js';
 import type { SqlServer } from './sql-server.js';
 
+/** An upsert compares only times that have passed. */
+const pastMs = 1_700_000_000_123;
+
 /** Adds the tests that PostgreSQL, MySQL and MariaDB share. */
 export function checkTables(rig: EndRig, db: SqlServer): void {
   const start = (forward: object, more: object = {}): Promise<void> =>
@@ -33,22 +36,22 @@ export function checkTables(rig: EndRig, db: SqlServer): void {
   });
 
   for (const [type, toValue] of [
-    [timeType, (step: number) => startMs + step],
-    ['bigint', (step: number) => String(1_790_000_000_000_000_000n + BigInt(step))],
+    [timeType, (step: number) => pastMs + step],
+    ['bigint', (step: number) => String(1_700_000_000_000_000_000n + BigInt(step))],
     ['int', (step: number) => 7 + step],
   ] as const) {
     it(`never replaces a newer row by an older one, by a column of the type ${type}`, async () => {
       const table = await db.newTable(`a int, at ${type}, device varchar(9) PRIMARY KEY, z json`);
       const columns = { a: 'value.n', at: 'value.at', device: 'value.device', z: '[value.n]' };
       await start({ table, columns, upsert: 'device', upsert_time: 'at' });
-      const report = fc.tuple(fc.nat(39), fc.option(fc.nat(5), { freq: 4 }));
+      const report = fc.tuple(fc.nat(39), fc.nat(5));
       const reports = fc.sample(report, { seed: 34, numRuns: 240, unbiased: true });
       const newest = new Map<string, { step: number; n: number }>();
       for (let first = 0; first < reports.length; first += 80) {
         const values = reports.slice(first, first + 80).map(([key, step], at) => {
           const [device, n] = [`d${key}`, first + at];
-          if ((step ?? -1) >= (newest.get(device)?.step ?? -1)) newest.set(device, { step: step ?? -1, n });
-          return { device, n, at: step === null ? null : toValue(step) };
+          if (step >= (newest.get(device)?.step ?? 0)) newest.set(device, { step, n });
+          return { device, n, at: toValue(step) };
         });
         await rig.send('/out/a', ...values);
         await rig.settled(first + 80);
@@ -61,6 +64,46 @@ export function checkTables(rig: EndRig, db: SqlServer): void {
     });
   }
 
+  for (const type of [timeType, 'bigint']) {
+    it(`freezes no row for a time in the future or a missing one, in a column of the type ${type}`, async () => {
+      const table = await db.newTable(`a int, at ${type}, device varchar(9) PRIMARY KEY, z int`);
+      const columns = { a: 'value.n', at: 'value.at', device: 'value.device', z: 'value.n' };
+      await start({ table, columns, upsert: 'device', history: { device: 'device', time: 'at' } });
+      const aheadMs = Date.now() + 3_600_000;
+      const pairs = [
+        [aheadMs, pastMs],
+        [4_294_967_295, 1_700_000_000],
+        [2 * aheadMs, aheadMs],
+        [pastMs, aheadMs],
+        [pastMs, null],
+        [null, pastMs],
+      ];
+      const reports = (way: string, n: number): object[] =>
+        pairs.map((pair, key) => ({ device: `${way}${key}`, at: pair[n], n }));
+      await rig.node.bridges.pause('test');
+      await rig.send('/out/a', ...reports('batch', 0), ...reports('batch', 1), ...reports('apart', 0));
+      await rig.node.bridges.resume('test');
+      await rig.settled(3 * pairs.length);
+      await rig.send('/out/a', ...reports('apart', 1));
+      await rig.settled(4 * pairs.length);
+      assert.deepEqual(await db.query(`SELECT device FROM ${table} WHERE a + z < 2 ORDER BY device`), []);
+    });
+  }
+
+  it('compares a column of texts only if upsertTime names it', async () => {
+    const columns = { device: '"b1"', at: 'value' };
+    for (const [more, at] of [
+      [{}, '01.02.2024'],
+      [{ upsert_time: 'at' }, '31.01.2024'],
+    ] as const) {
+      const table = await db.newTable('device varchar(9) PRIMARY KEY, at varchar(20)');
+      const forward = { table, columns, upsert: 'device', history: { device: 'device', time: 'at' } };
+      await start({ ...forward, ...more }, { ack: 'delivered' });
+      for (const day of ['31.01.2024', '01.02.2024']) await rig.send('/out/a', day);
+      assert.deepEqual(await db.query(`SELECT at FROM ${table}`), [{ at }]);
+    }
+  });
+
   it('compares the time of the history by default, and no time with upsertTime false', async () => {
     const columns = { device: '"b1"', at: 'value.at', n: 'value.n' };
     for (const [more, n] of [
@@ -70,8 +113,8 @@ export function checkTables(rig: EndRig, db: SqlServer): void {
       const table = db.newName();
       const forward = { table, columns, upsert: 'device', history: { device: 'device', time: 'at' } };
       await start({ ...forward, ...more, create_table: { n: 'number' } }, { ack: 'delivered' });
-      await rig.send('/out/a', { at: startMs + 1, n: 1 });
-      await rig.send('/out/a', { at: startMs, n: 2 });
+      await rig.send('/out/a', { at: pastMs + 1, n: 1 });
+      await rig.send('/out/a', { at: pastMs, n: 2 });
       assert.deepEqual(await db.query(`SELECT n FROM ${table}`), [{ n }]);
     }
   });
@@ -79,11 +122,11 @@ export function checkTables(rig: EndRig, db: SqlServer): void {
   it('runs the file of the guide that creates its table, and creates it again after a drop', async () => {
     rig.setEnv('BRIDGE_DB_PASSWORD', '123456');
     await rig.start({ ...guideFile('sql', 'latest', 0).fields, server: db.login.server });
-    await rig.report('b1', { temperature: 20 }, startMs + 1);
-    await rig.report('b1', { temperature: 19 });
+    await rig.report('b1', { temperature: 20 }, pastMs + 1);
+    await rig.report('b1', { temperature: 19 }, pastMs);
     await rig.settled(2);
     assert.deepEqual(await db.query('SELECT * FROM latest'), [
-      { device: 'b1', at: new Date(startMs + 1), temperature: 20 },
+      { device: 'b1', at: new Date(pastMs + 1), temperature: 20 },
     ]);
     await db.query('DROP TABLE latest');
     await rig.report('b2', { temperature: 21 });
@@ -220,6 +263,32 @@ export function checkPostgresqlTables(rig: EndRig, db: SqlServer): void {
     await holder.query(`ALTER TABLE ${table} ALTER at TYPE timestamptz USING NULL; COMMIT`);
     await rig.settled(3);
     assert.deepEqual(await db.query(`SELECT DISTINCT at FROM ${table}`), [{ at: new Date(startMs) }]);
+  });
+
+  it('reads only complete hexadecimal digits after \\x as bytes', async () => {
+    const table = await db.newTable('place serial, raw bytea');
+    await rig.start({ ...db.login, forwards: [{ from: '/out', table, value_column: 'raw' }] });
+    const texts = ['\\X41', '\\xabc', 'C:\\101'];
+    await rig.send('/out', '\\x4a4B', ...texts);
+    await rig.until(({ counters }) => counters.waiting + counters.inFlight === 0);
+    const rows = await db.query(`SELECT raw FROM ${table} ORDER BY place`);
+    assert.deepEqual(
+      rows.map(({ raw }) => String(raw)),
+      ['JK', ...texts],
+    );
+  });
+
+  it('writes while an old partition is locked', async () => {
+    const table = db.newName();
+    await db.query(`CREATE TABLE ${table} (n int) PARTITION BY RANGE (n);
+      CREATE TABLE ${table}_old PARTITION OF ${table} FOR VALUES FROM (0) TO (10);
+      CREATE TABLE ${table}_new PARTITION OF ${table} FOR VALUES FROM (10) TO (20)`);
+    const holder = await db.connect();
+    rig.onEnd(() => holder.end());
+    await holder.query(`BEGIN; LOCK TABLE ${table}_old`);
+    await rig.start({ ...db.login, forwards: [{ from: '/out', table, value_column: 'n' }] });
+    await rig.send('/out', 11);
+    await rig.settled(1);
   });
 
   it('needs the right to create a table only while it is missing, and says so', async () => {

@@ -2,7 +2,6 @@
 import { isUtf8 } from 'node:buffer';
 import { isBytes } from '../../../../core/data.js';
 import { ClusterError } from '../../../../core/errors.js';
-import { isLongInteger } from '../../../../core/parse-json.js';
 import { toJson } from '../../../../core/plain-json.js';
 import { toBuffer } from '../clients.js';
 import { toTimeMs, valueToText } from '../values.js';
@@ -22,12 +21,6 @@ export function toCell(value: unknown, type: ColumnType | undefined, dialect: Di
 export function cellToValue(cell: unknown, type: ColumnType | undefined): unknown {
   if (type?.kind !== 'number' || cell === null) return cell;
   return Array.isArray(cell) ? cell.map((item: unknown) => cellToValue(item, type)) : Number(cell);
-}
-
-/** Compares two cells of a time column as the server does. NULL is the earliest time. */
-export function isEarlier(cell: Cell, other: Cell, type: ColumnType | undefined): boolean {
-  if (cell === null || other === null) return other !== null;
-  return type?.kind === 'number' ? toExactNumber(cell) < toExactNumber(other) : String(cell) < String(other);
 }
 
 /** The most bytes that a cell needs in a statement. */
@@ -54,9 +47,4 @@ function bytesToCell(bytes: Buffer, kind: ColumnKind | undefined): Cell {
   if (kind === 'binary') return bytes;
   if (isUtf8(bytes)) return bytes.toString();
   throw new ClusterError('invalid-value', 'bytes that are no text need a column of a binary type');
-}
-
-/** A number does not have all digits of nanoseconds. */
-function toExactNumber(cell: Cell): number | bigint {
-  return typeof cell === 'string' && isLongInteger(cell) ? BigInt(cell) : Number(cell);
 }

@@ -21,8 +21,8 @@ export interface Conflict {
   readonly columns: readonly string[];
   /** Without keys, the row stays as it is. */
   readonly keys: readonly string[];
-  /** The row also stays if this column is later than in the new one. NULL is the earliest time. */
-  readonly time: string | undefined;
+  /** The row also stays unless `order` lets the new value of this column replace the old one. */
+  readonly time: { readonly column: string; readonly order: { toSql(next: string, old: string): string } } | undefined;
 }
 
 /** An open connection. Its time zone is UTC. */

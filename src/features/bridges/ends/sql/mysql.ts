@@ -46,10 +46,11 @@ export async function loadMysql(): Promise<Dialect> {
     onConflict({ columns, keys, time }) {
       if (keys.length === 0) return `ON DUPLICATE KEY UPDATE ${columns[0]} = ${columns[0]}`;
       // Later assignments see the new time. The condition has the same result with it.
+      const replaces = time?.order.toSql(`VALUES(${time.column})`, time.column);
       const changes = columns.map((column) =>
-        time === undefined
+        replaces === undefined
           ? `${column} = VALUES(${column})`
-          : `${column} = IF(${time} IS NULL OR VALUES(${time}) >= ${time}, VALUES(${column}), ${column})`,
+          : `${column} = IF(${replaces}, VALUES(${column}), ${column})`,
       );
       return `ON DUPLICATE KEY UPDATE ${changes.join()}`;
     },

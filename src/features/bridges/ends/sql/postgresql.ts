@@ -52,12 +52,13 @@ export async function loadPostgresql(): Promise<Dialect> {
     onConflict({ table, columns, keys, time }) {
       if (keys.length === 0) return 'ON CONFLICT DO NOTHING';
       const changes = columns.map((column) => `${column} = EXCLUDED.${column}`);
-      const where = time === undefined ? '' : ` WHERE ${table}.${time} IS NULL OR EXCLUDED.${time} >= ${table}.${time}`;
+      const replaces = time?.order.toSql(`EXCLUDED.${time.column}`, `${table}.${time.column}`);
+      const where = replaces === undefined ? '' : ` WHERE ${replaces}`;
       return `ON CONFLICT (${keys.join()}) DO UPDATE SET ${changes.join()}${where}`;
     },
     time: timeToText,
     // The server would read each backslash of a text as an escape. Only its form for hexadecimal digits keeps that meaning.
-    binary: (text) => (/^\\x[\da-f]*$/i.test(text) ? text : Buffer.from(text)),
+    binary: (text) => (/^\\x[\da-fA-F]*$/.test(text) && text.length % 2 === 0 ? text : Buffer.from(text)),
     epochMs: (column) => `FLOOR(EXTRACT(EPOCH FROM ${column}) * 1000)`,
     findRefusal(error, columns) {
       const state = String(readField(error, 'code'));

@@ -14,6 +14,8 @@ export interface RowMapping {
   readonly upsert: readonly string[];
   /** A row is not replaced by a row that is earlier in this column. */
   readonly upsertTime: string | undefined;
+  /** False if `upsertTime` is only the default. */
+  readonly namesUpsertTime: boolean;
   /** Present if a missing table is created. */
   readonly plan: TablePlan | undefined;
   readonly history: HistoryColumns | undefined;
@@ -84,6 +86,7 @@ function readRowMapping(forward: BridgeSettings): RowMapping {
     columns,
     upsert,
     upsertTime: comparesTime(given, time) ? time : undefined,
+    namesUpsertTime: typeof given.upsertTime === 'string',
     plan: findTablePlan(forward, given, { table, columns, time }),
     history: history && toHistory(history, mapped, each && [each.name, each.value]),
     toRows(message) {

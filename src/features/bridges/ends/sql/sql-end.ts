@@ -133,13 +133,14 @@ async function write(
   const outcome = new Outcome(batch, context);
   // The server takes many values that were converted for an earlier type, so waiting for an error is not enough.
   for (const table of new Set(batch.map((message) => routeOf(tables, message)))) await table.readTypes();
+  const nowMs = context.clock.wallMs();
   const all = outcome.encode((message) => routeOf(tables, message).toRows(message));
   for (const items of groupBy(all, ({ message }) => routeOf(tables, message).mapping.table).values()) {
     // Two forwards may write the same table, so only neighbours share a statement.
     let start = 0;
     for (const [at, { message }] of items.entries()) {
       if (items[at + 1]?.message.route === message.route) continue;
-      await outcome.send(items.slice(start, at + 1), (some) => routeOf(tables, message).insert(some));
+      await outcome.send(items.slice(start, at + 1), (some) => routeOf(tables, message).insert(some, nowMs));
       start = at + 1;
     }
   }

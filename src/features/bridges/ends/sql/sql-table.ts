@@ -8,9 +8,10 @@ import type { DeviceRef } from '../../../devices/api/device.js';
 import type { DevicePoint } from '../../../devices/api.js';
 import { groupBy, type Item, type Refusal } from '../outcome.js';
 import { fieldsOf } from '../values.js';
-import { cellToValue, escapedBytesMax, isEarlier, toCell } from './cells.js';
+import { cellToValue, escapedBytesMax, toCell } from './cells.js';
 import type { Cell, ColumnType, Database, Dialect } from './database.js';
 import type { HistoryColumns, RowMapping } from './row-mapping.js';
+import { UpsertOrder } from './upsert-order.js';
 
 /** The limit of PostgreSQL. */
 const cellCountMax = 65_535;
@@ -60,7 +61,8 @@ export class SqlTable {
   /** Reads the types of the columns, and resolves with true if they have changed. Rejects if the table or a column is missing. */
   async readTypes(): Promise<boolean> {
     const { table, columns } = this.mapping;
-    const sql = `SELECT ${columns.map(this.#quote).join()} FROM ${this.#quote(table)} LIMIT 0`;
+    // With only `LIMIT 0`, PostgreSQL would plan the query for each partition, and wait for the lock of each.
+    const sql = `SELECT ${columns.map(this.#quote).join()} FROM ${this.#quote(table)} WHERE 1 = 0 LIMIT 0`;
     const { types } = await this.#database.query(sql);
     if (isDeepStrictEqual(types, this.#types)) return false;
     this.#types = types;
@@ -80,12 +82,12 @@ export class SqlTable {
     return { cells, types };
   }
 
-  /** Writes all rows or none. */
-  async insert(items: readonly Item<Rows>[]): Promise<Refusal | undefined> {
-    const refusal = await this.#insertConverted(items);
+  /** Writes all rows or none. `nowMs` is the time since 1970. */
+  async insert(items: readonly Item<Rows>[], nowMs: number): Promise<Refusal | undefined> {
+    const refusal = await this.#insertConverted(items, nowMs);
     if (refusal === undefined || items.length > 1) return refusal;
     // The table may have changed during this batch. Then the message is not at fault.
-    return (await this.readTypes()) ? this.#insertConverted(items) : refusal;
+    return (await this.readTypes()) ? this.#insertConverted(items, nowMs) : refusal;
   }
 
   async #exists(): Promise<boolean> {
@@ -98,7 +100,7 @@ export class SqlTable {
     }
   }
 
-  async #insertConverted(items: readonly Item<Rows>[]): Promise<Refusal | undefined> {
+  async #insertConverted(items: readonly Item<Rows>[], nowMs: number): Promise<Refusal | undefined> {
     let all: Cell[][];
     try {
       all = items.flatMap(({ data, message }) => (data.types === this.#types ? data : this.toRows(message)).cells);
@@ -106,13 +108,14 @@ export class SqlTable {
       return { kind: 'refused', reason: withoutCode(errorText(error)) };
     }
     if (all.length === 0) return undefined;
-    const rows = this.#newestOfEachKey(all);
+    const time = this.#findTime(nowMs);
+    const rows = this.#newestOfEachKey(all, time?.order);
     const cells = rows.flat();
     const columns = this.mapping.columns.map(this.#quote);
     const places = `(${columns.map(() => '?').join()})`;
     const table = this.#quote(this.mapping.table);
     const keys = this.mapping.upsert.map(this.#quote);
-    const conflict = this.#dialect.onConflict({ table, columns, keys, time: columns[this.#timeAt] });
+    const conflict = this.#dialect.onConflict({ table, columns, keys, time });
     const sql = `INSERT INTO ${table} (${columns.join()}) VALUES ${rows.map(() => places).join()} ${conflict}`;
     if (
       cells.length > cellCountMax ||
@@ -168,15 +171,24 @@ export class SqlTable {
     }
   }
 
+  /** The order of texts need not be that of their times, so they are compared only on request. */
+  #findTime(nowMs: number): { column: string; order: UpsertOrder } | undefined {
+    const { upsertTime, namesUpsertTime } = this.mapping;
+    const type = this.#types[this.#timeAt];
+    if (upsertTime === undefined || type === undefined) return undefined;
+    if (!namesUpsertTime && type.kind !== 'time' && type.kind !== 'number') return undefined;
+    return { column: this.#quote(upsertTime), order: new UpsertOrder(type, this.#dialect, nowMs) };
+  }
+
   /** PostgreSQL does not change a row twice in one statement. Of rows with the same time, the last one counts. */
-  #newestOfEachKey(rows: readonly Cell[][]): readonly Cell[][] {
+  #newestOfEachKey(rows: readonly Cell[][], order: UpsertOrder | undefined): readonly Cell[][] {
     const places = this.mapping.upsert.map((name) => this.mapping.columns.indexOf(name));
     if (places.length === 0) return rows;
     const at = this.#timeAt;
     const newest = new Map<string, Cell[]>();
     for (const row of rows) {
       const key = toJson(places.map((place) => row[place]));
-      if (!isEarlier(row[at] ?? null, newest.get(key)?.[at] ?? null, this.#types[at])) newest.set(key, row);
+      if (order?.replaces(row[at] ?? null, newest.get(key)?.[at] ?? null) !== false) newest.set(key, row);
     }
     return [...newest.values()];
   }

@@ -1,0 +1,53 @@
+import { isLongInteger } from '../../../../core/parse-json.js';
+import type { Cell, ColumnType, Dialect } from './database.js';
+
+/** A clock may be this far ahead, and its times still count. */
+const aheadMsMax = 60_000;
+
+/** For seconds to nanoseconds: the units in a millisecond, and the number at which times in the next unit begin. */
+const units = [
+  [0.001, 1e12],
+  [1, 1e15],
+  [1000, 1e18],
+  [1e6, 1e38],
+] as const;
+
+/**
+ * Says whether a row replaces another one of its key, for rows of one batch and as SQL for the server. An older row does not.
+ * A missing time, or a stored time in the future, is not compared: it would keep all later reports out.
+ */
+export class UpsertOrder {
+  readonly #isNumber: boolean;
+  /** The values that lie in the future, as ranges without their ends. */
+  readonly #future: readonly (readonly [above: string | number, below?: number])[];
+
+  constructor(type: ColumnType, dialect: Dialect, nowMs: number) {
+    const limitMs = Math.floor(nowMs) + aheadMsMax;
+    this.#isNumber = type.kind === 'number';
+    if (this.#isNumber) this.#future = units.map(([perMs, next]) => [Math.floor(limitMs * perMs), next]);
+    else this.#future = type.kind === 'time' ? [[dialect.time(limitMs)]] : [];
+  }
+
+  replaces(next: Cell, old: Cell): boolean {
+    if (next === null || old === null) return true;
+    const time = this.#toComparable(old);
+    return (
+      this.#toComparable(next) >= time ||
+      this.#future.some(([above, below]) => time > above && (below === undefined || time < below))
+    );
+  }
+
+  /** The same rule for two expressions of SQL. The limits come from the clock, so they need no escape. */
+  toSql(next: string, old: string): string {
+    const ahead = this.#future.map(([above, below]) =>
+      below === undefined ? `${old} > '${above}'` : `(${old} > ${above} AND ${old} < ${below})`,
+    );
+    return [`${next} IS NULL`, `${old} IS NULL`, `${next} >= ${old}`, ...ahead].join(' OR ');
+  }
+
+  /** A number does not have all digits of nanoseconds. */
+  #toComparable(cell: Cell): string | number | bigint {
+    if (!this.#isNumber) return String(cell);
+    return typeof cell === 'string' && isLongInteger(cell) ? BigInt(cell) : Number(cell);
+  }
+}
