@@ -135,6 +135,7 @@ suite('zookeeper', () => {
     };
     const old = connectZookeeper(port);
     await answers(() => put(old, '/a', 'early'), /works/);
+    const session = await old.openSession(10_000);
     cpSync(join(folder, 'full'), join(folder, 'backup'), { recursive: true });
     for (let count = 0; count < 20; count += 1) await put(old, '/a', 'late');
 
@@ -151,9 +152,10 @@ suite('zookeeper', () => {
     assert.equal((await old.get('/a', false))?.value, 'late');
 
     await restart('backup');
-    await answers(() => put(old, '/a'), /lost data/);
+    await answers(() => put(old, '/a'), /older data.*: restart all nodes/);
+    assert.equal(await old.renewSession(session.id), false, 'the backup has the session, but not its later locks');
     const restored = connectZookeeper(port);
     for (let count = 0; count < 50; count += 1) await put(restored, '/b');
-    await assert.rejects(put(old, '/a'), /lost data/);
+    await assert.rejects(put(old, '/a'), /older data/);
   });
 });

@@ -1,5 +1,7 @@
 import { findAddress } from '../../core/address.js';
 import { must } from '../../core/assert.js';
+import { errorText, withoutCode } from '../../core/errors.js';
+import { concernsOf } from '../../host/concerns.js';
 import { RegistryClient } from './client/registry-client.js';
 import type { OwnFacts } from './client/service-directory.js';
 import { repeat } from './client/waiting.js';
@@ -20,13 +22,20 @@ export async function start(host: RegistryHost): Promise<RunningRegistry> {
   const provider = must(backend ?? embedded, 'a back end');
   const context = { nodeName: options.name, clock, logger, timeoutMs };
   const describe = (): OwnFacts => describeNode(host);
+  let clearConcern: (() => void) | undefined;
+  const onNoSession = (error: Error): void => void (clearConcern = raiseOutage(host, error));
   const registry = new RegistryClient(await provider.connect(context), {
     ...context,
     sessionMs,
     heartbeatMs,
     describe,
+    // It is normal that the other voters of the embedded registry start later.
+    onNoSession: backend && onNoSession,
   });
-  registry.state$.subscribe((state) => reportState(host, state));
+  registry.state$.subscribe((state) => {
+    if (state === 'connected' || state === 'reconnected') clearConcern?.();
+    reportState(host, state);
+  });
   if (register !== undefined) registerNode(host, registry, register);
   const stop = async (): Promise<void> => {
     try {
@@ -37,6 +46,15 @@ export async function start(host: RegistryHost): Promise<RunningRegistry> {
   };
   const voters = (): readonly string[] => embedded?.voters() ?? [];
   return { registry, lent: registry.lent, accept: embedded?.accept, voters, admin: embedded?.admin, stop };
+}
+
+function raiseOutage(host: RegistryHost, error: Error): () => void {
+  return concernsOf(host).raise({
+    kind: 'stopped',
+    subject: 'registry',
+    message: `this node gets no session: ${withoutCode(errorText(error))}`,
+    remedy: 'mend what the message names; the node goes on trying',
+  });
 }
 
 function describeNode({ clusterParts, options, environment }: RegistryHost): OwnFacts {

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { MemoryRegistry, SimCluster } from 'scalebus/testing';
+import { concernsOf } from '../../../src/host/concerns.js';
 
 describe('a node that starts without its registry', () => {
   function start(onUnreachable: 'continue' | 'wait' | 'fail') {
@@ -16,6 +17,23 @@ describe('a node that starts without its registry', () => {
     assert.equal(node.registry.state, 'connecting');
     backend.reconnect('a');
     await cluster.until(() => node.registry.state === 'connected');
+  });
+
+  it('has a concern with the cause while it gets no session', async () => {
+    const { cluster, backend, node, starting } = start('continue');
+    const concerns = (): string[] =>
+      concernsOf(node)
+        .list()
+        .map(({ kind, subject, message }) => `${kind} ${subject}: ${message}`);
+    await cluster.settle(starting);
+    for (const state of ['connected', 'reconnected']) {
+      backend.cutOff('a');
+      await cluster.pass(30_000);
+      assert.match(concerns().join(), /^stopped registry: .*cut off/);
+      backend.reconnect('a');
+      await cluster.until(() => node.registry.state === state);
+      assert.deepEqual(concerns(), []);
+    }
   });
 
   it('fails with the cause', async () => {

@@ -43,6 +43,8 @@ export interface RegistryClientOptions extends RegistryContext {
   readonly sessionMs: number;
   readonly heartbeatMs: number;
   readonly describe: () => OwnFacts;
+  /** An attempt to open a session has failed. */
+  readonly onNoSession?: ((error: Error) => void) | undefined;
 }
 
 // A misspelt condition would make a write unconditional.
@@ -74,6 +76,7 @@ export class RegistryClient implements Registry {
       heartbeatMs,
       restore: (session) => this.#ephemeral.restore(session),
       onState: (state) => this.#state.next(state),
+      onNoSession: options.onNoSession,
     });
     this.#locks = new Locks(context, () => this.session());
     this.lent = new LentLocks(context.backend);

@@ -14,6 +14,8 @@ export interface SessionKeeperOptions {
   /** Runs for each new session before others get it. */
   readonly restore: (session: RegistrySession) => Promise<void>;
   readonly onState: (state: RegistryState) => void;
+  /** An attempt to open a session has failed. */
+  readonly onNoSession?: ((error: ClusterError) => void) | undefined;
 }
 
 /** Keeps one session alive, and opens the next one when it is lost. */
@@ -84,7 +86,9 @@ export class SessionKeeper {
       return session;
     } catch (error) {
       this.#session?.end();
-      throw notRun(ClusterError.from(error, 'unavailable'));
+      const fault = ClusterError.from(error, 'unavailable');
+      if (!stopped.aborted) this.#options.onNoSession?.(fault);
+      throw notRun(fault);
     }
   }
 

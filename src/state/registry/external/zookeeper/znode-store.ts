@@ -10,6 +10,7 @@ import { anyVersion, multi, type Operation, operations, results, writePacket } f
 const readsAtOnce = 64;
 const lossText =
   'the servers have lost data that this node has seen; give them their data back, or restart all nodes to go on with what they have';
+const restoreText = 'the servers have come back with older data than this node has seen: restart all nodes';
 
 /** Reads and writes the znodes that docs/reference/formats.md describes. Call one method at a time. */
 export class ZnodeStore {
@@ -22,6 +23,7 @@ export class ZnodeStore {
   #headBirth = '';
   /** The servers were restored from a backup. Other nodes may since have written as many transactions as this one has seen. */
   #wentBack = false;
+  #hasLostData = false;
 
   constructor(client: ZookeeperClient, root: string, requestBytesMax: number, faults: FaultLog) {
     this.#faults = faults;
@@ -33,6 +35,11 @@ export class ZnodeStore {
   /** The keys as last seen; `undefined` before the first `refresh`. */
   get mirror(): ZnodeMirror | undefined {
     return this.#mirror;
+  }
+
+  /** The last `refresh` that reached the servers has found that they lack data. */
+  get hasLostData(): boolean {
+    return this.#hasLostData;
   }
 
   /** A check passes the leader like a write. After it, the server has every write that was confirmed before. */
@@ -104,15 +111,18 @@ export class ZnodeStore {
     const read = (): Promise<Znode | undefined> => this.#client.read(`${this.#root}/head`, true);
     const isKnown = (head: Znode | undefined): boolean =>
       seen === 0 || (!this.#wentBack && head?.birth === this.#headBirth && readHead(head.text).transactions >= seen);
-    const first = await read();
-    if (isKnown(first)) return first;
-    // This server may only be behind the others.
-    await this.barrier();
-    const current = await read();
-    if (isKnown(current)) return current;
-    this.#wentBack ||= current?.birth === this.#headBirth;
-    this.#faults.warn(`ZooKeeper: ${lossText}`, this.#root, { namespace: this.#root });
-    throw unavailable('ZooKeeper', lossText);
+    let head = await read();
+    if (!isKnown(head)) {
+      // This server may only be behind the others.
+      await this.barrier();
+      head = await read();
+    }
+    this.#hasLostData = !isKnown(head);
+    if (!this.#hasLostData) return head;
+    this.#wentBack ||= head?.birth === this.#headBirth;
+    const text = this.#wentBack ? restoreText : lossText;
+    this.#faults.warn(`ZooKeeper: ${text}`, this.#root, { namespace: this.#root });
+    throw unavailable('ZooKeeper', text);
   }
 
   /** Returns false if the needed changes are gone. */

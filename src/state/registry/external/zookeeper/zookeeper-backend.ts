@@ -105,6 +105,8 @@ export class ZookeeperBackend implements RegistryBackend {
 
   /** A write, because a server that has lost its majority would still answer a ping. */
   async renewSession(id: string): Promise<boolean> {
+    // A backup can have the session without its locks, which others then take.
+    if (this.#store.hasLostData) return false;
     const renewal = [operations.setData, `${this.#sessionsPath}/${id}`, this.#context.nodeName, anyVersion] as const;
     return (await this.#sessions.get(id)?.call(renewal, results.noNode, results.expired)) !== undefined;
   }
