@@ -33,7 +33,7 @@ export class UpsertOrder {
     const time = this.#toComparable(old);
     return (
       this.#toComparable(next) >= time ||
-      this.#future.some(([above, below]) => time > above && (below === undefined || time < below))
+      this.#future.some(([above, below]) => time > above && (below === undefined || Number(time) < below))
     );
   }
 
