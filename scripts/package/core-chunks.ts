@@ -7,7 +7,7 @@ const mainEntry = 'src/index.ts';
 
 /**
  * To read and parse a large file takes large blocks for a moment. Once such a block is freed, the allocator of glibc stops giving blocks
- * of that size back to the system. With the core in one file, each process keeps 6 MB more.
+ * of that size back to the system. With the core in one file, each process keeps 5 MB more.
  */
 const chunkBytes = 250_000;
 
