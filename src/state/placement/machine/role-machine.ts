@@ -27,6 +27,8 @@ export class RoleMachine {
   readonly #followings: Followings;
   readonly #handovers: Handovers;
   readonly #step = new StepBudget(() => this.context.effects.paused());
+  /** Slots with changes since the last tick. While all else is in order, a tick looks only at these. */
+  readonly #changed = new Set<SlotState>();
   #directoryRevision = 0;
   #session: string | undefined;
 
@@ -77,7 +79,8 @@ export class RoleMachine {
     this.#handovers.tick();
     const session = context.ledger?.session;
     const isSame = this.#directoryRevision === context.directory.revision && this.#session === session;
-    if (isSame && now < context.idleUntil) return;
+    if (isSame && now < context.idleUntil) return this.#careChanged();
+    this.#changed.clear();
     this.#directoryRevision = context.directory.revision;
     this.#session = session;
     context.idleUntil = now + context.limits.copyOfferMs / 2;
@@ -87,7 +90,8 @@ export class RoleMachine {
     let starts = 0;
     for (const slot of context.slots) {
       const mayWait = this.#mayStartLater(slot);
-      if ((mayWait && starts >= startsMax) || !this.#care(slot)) context.idleUntil = 0;
+      if (mayWait && starts >= startsMax) context.idleUntil = 0;
+      else if (!this.#care(slot)) this.#lookAgain(slot);
       if (mayWait && slot.ownership?.quietSince === undefined) starts += 1;
     }
     if (context.memory.compact(context.slots)) context.idleUntil = 0;
@@ -174,12 +178,13 @@ export class RoleMachine {
    */
   write(index: number, changes: readonly KeyChange[], done: WaitingChange['done'], now: MonotonicMs): void {
     const { slots, memory, effects } = this.context;
-    this.context.wake(now);
+    this.context.now = now;
     const slot = slots[index];
     if (slot?.ownership === undefined) {
       done(undefined);
       return;
     }
+    this.#lookAgain(slot);
     for (const { key, value } of changes) {
       slot.contents.change(key, value, memory);
       effects.changed(slot, key);
@@ -218,9 +223,11 @@ export class RoleMachine {
   }
 
   receive(from: string, message: SlotMessage, now: MonotonicMs): void {
-    this.context.wake(now);
     const slot = this.context.slots[message.slot];
     if (slot === undefined) return;
+    this.context.now = now;
+    if (message.kind === 'change' || message.kind === 'held') this.#changed.add(slot);
+    else this.context.wake(now);
     const { following, ownership } = slot;
     if (message.kind === 'change') {
       if (following?.owner !== from || following.attempt !== message.attempt) return;
@@ -287,6 +294,20 @@ export class RoleMachine {
   #care(slot: SlotState): boolean {
     const isQuiet = slot.ownership !== undefined && this.#careOwned(slot, slot.ownership);
     return slot.ownership === undefined ? this.#careUnowned(slot) : isQuiet;
+  }
+
+  #careChanged(): void {
+    if (this.#changed.size === 0) return;
+    const slots = [...this.#changed];
+    this.#changed.clear();
+    for (const slot of slots) if (!this.#care(slot)) this.#lookAgain(slot);
+    if (this.context.memory.compact(this.context.slots)) this.context.idleUntil = 0;
+  }
+
+  /** A slot that only waits for a confirmation concerns no other one. */
+  #lookAgain(slot: SlotState): void {
+    if (slot.ownership?.quietSince === this.context.revision) this.#changed.add(slot);
+    else this.context.idleUntil = 0;
   }
 
   /** True for an owned slot that was in order until the nodes changed, and for which no change waits. */
