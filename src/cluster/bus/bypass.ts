@@ -8,6 +8,8 @@ export interface Bypassed {
   readonly groups: readonly string[];
   /** The ids of subscriptions without a group. */
   readonly subscriptions: readonly string[];
+  /** The event may wait for others on its way to other nodes, until this calls `send`. A later event without it takes it along. */
+  readonly later?: ((send: () => void) => void) | undefined;
 }
 
 /** Gets an event as the hooks have left it, with its topic in normal form, before anybody else does. */
@@ -31,12 +33,15 @@ export interface BusBypass {
 }
 
 /** The options and the mark by which an event passes the chosen receivers. Throws `too-large` if the headers have no room for the mark. */
-export function leaveOut(draft: Draft, choose: ChooseBypassed): { options: PublishOptions; mark?: string } {
-  const { groups, subscriptions } = choose(draft);
+export function leaveOut(
+  draft: Draft,
+  choose: ChooseBypassed,
+): { options: PublishOptions; mark?: string } & Pick<Bypassed, 'later'> {
+  const { groups, subscriptions, later } = choose(draft);
   const given = draft.options;
   const options = { ...given, exceptGroups: groups.concat(given.exceptGroups ?? []) };
-  if (subscriptions.length === 0) return { options };
+  if (subscriptions.length === 0) return { options, later };
   const mark = createMark(draft.topic, subscriptions);
   checkHeaderTexts({ ...given.headers, [bypassHeader]: mark });
-  return { options, mark };
+  return { options, mark, later };
 }

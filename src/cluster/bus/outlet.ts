@@ -120,6 +120,8 @@ export interface Outgoing {
   readonly ttlMs: number | undefined;
   readonly winners: Winners | undefined;
   readonly confirm: ConfirmListener | undefined;
+  /** See `Bypassed`. */
+  readonly later?: ((send: () => void) => void) | undefined;
 }
 
 /** Learns what happened to an event. `settle` is called once for each accepted copy; a node may get several copies. */

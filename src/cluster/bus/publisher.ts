@@ -6,7 +6,7 @@ import type { Random } from '../../core/random.js';
 import { normalizeTopic, parsePattern } from '../../core/topic.js';
 import { chooseCandidate, isFreeStrategy, oldNameOf, type Candidate } from './machine/group.js';
 import type { CurrentGroupStrategy, PublishOptions, Receipt } from './api.js';
-import { type ChooseBypassed, leaveOut } from './bypass.js';
+import { type Bypassed, type ChooseBypassed, leaveOut } from './bypass.js';
 import { bypassHeader } from './bypass-mark.js';
 import { addWinner, laneToCandidate, memberToCandidate } from './candidate.js';
 import { noHeaders, SharedEvent, type EventMetadata } from './event.js';
@@ -178,9 +178,10 @@ export class Publisher {
 
   #toWide(draft: Draft, value: unknown, choose: ChooseBypassed | undefined, watch?: Watch): WideEvent {
     const { topic, match } = this.#delivery.find(draft.topic);
-    const { options, mark } =
+    const { options, mark, later } =
       choose === undefined ? { options: draft.options } : leaveOut({ ...draft, topic, value }, choose);
-    return { topic, broadcast: false, recipients: match.own, route: this.#outlet?.find(topic), options, watch, mark };
+    const route = this.#outlet?.find(topic);
+    return { topic, broadcast: false, recipients: match.own, route, options, watch, mark, later };
   }
 
   /** Runs the hooks. They see the topic in normal form, and may change, drop or refuse the event. */
@@ -231,6 +232,7 @@ export class Publisher {
       ttlMs: options.ttlMs,
       winners,
       confirm: watch?.confirming,
+      later: wide.later,
     });
   }
 
@@ -401,6 +403,7 @@ interface WideEvent {
   readonly options: PublishOptions;
   readonly watch?: Watch | undefined;
   readonly mark?: string | undefined;
+  readonly later?: Bypassed['later'];
 }
 
 interface PlainTargets {

@@ -1,5 +1,5 @@
 import type { ConfirmOptions, PublishOptions } from '../../cluster/bus/api.js';
-import type { ChooseBypassed } from '../../cluster/bus/bypass.js';
+import type { Bypassed, ChooseBypassed } from '../../cluster/bus/bypass.js';
 import { noHeaders } from '../../cluster/bus/event.js';
 import type { Draft } from '../../cluster/bus/hooks.js';
 import { outsideCalls } from '../../cluster/rpc/call-scope.js';
@@ -31,6 +31,7 @@ import type {
   TakerRole,
   Takers,
 } from './api.js';
+import { Beat } from './beat.js';
 import { Keeping } from './keeping.js';
 import { OwnTakers } from './own-takers.js';
 import { entryToPath, type TakerEntry, takerId } from './taker-entry.js';
@@ -61,6 +62,7 @@ export class NodeTakers implements Takers, TakerDirectory {
   readonly #list: TakerList;
   readonly #own: OwnTakers;
   readonly #lines = new Map<string, TakerLine>();
+  readonly #beat: Beat;
   readonly #loaded = new Pending();
   readonly #ends: Unlisten[] = [];
   readonly #changes = new Listeners<string | undefined>();
@@ -78,6 +80,7 @@ export class NodeTakers implements Takers, TakerDirectory {
     const newSalt = (): string => bytesToHex(secrets.randomBytes(8), 0, 8);
     const deps = { registry: (): Registry => host.api(registry), clock, logger };
     this.#host = host;
+    this.#beat = new Beat(clock);
     this.#isPlain = copiesOf(host) === undefined;
     this.#idPrefix = `${newSalt()}-`;
     this.#list = new TakerList({ ...deps, changed: () => this.#changed() });
@@ -208,16 +211,20 @@ export class NodeTakers implements Takers, TakerDirectory {
   #publish(kept: Kept, keeping: Keeping): void {
     if (this.#isStopped) throw this.#stopped();
     let deliveries: readonly (readonly [TakerEntry, Delivery])[] = [];
+    let later: Bypassed['later'];
     const choose: ChooseBypassed = (draft) => {
       const found = this.#list.find(draft.topic);
       deliveries = this.#toDeliveries(found.takers, draft, kept, keeping);
-      return found;
+      if (deliveries.length === 0) return found;
+      later = this.#beat.begin() ? this.#beat.later : undefined;
+      void keeping.outcome.then(this.#beat.end);
+      return { groups: found.groups, subscriptions: found.subscriptions, later };
     };
     const { topic, value, options } = kept;
     const sent = this.#host.clusterParts.bus.bypass.publish(topic, value, options, choose);
     for (const [taker, delivery] of deliveries) {
       keeping.expect();
-      this.#lineOf(taker).add(delivery);
+      this.#lineOf(taker).add(delivery, later);
     }
     if (!(sent instanceof Promise)) return keeping.published(sent, false);
     sent.then(

@@ -46,6 +46,8 @@ export class TakerLine {
   /** In the order of their arrival. */
   readonly #open = new Set<Delivery>();
   readonly #unsent = new Set<Delivery>();
+  /** They wait for the next beat. */
+  readonly #held: Delivery[] = [];
   #cancelTimer: CancelTimer | undefined;
   #lastError: ClusterError | undefined;
   /** Since when events wait, and none has succeeded. */
@@ -57,7 +59,8 @@ export class TakerLine {
     this.#deps = deps;
   }
 
-  add(delivery: Delivery): void {
+  /** With `later`, it is sent together with others. */
+  add(delivery: Delivery, later?: (send: () => void) => void): void {
     const { id, clock } = this.#deps;
     if (this.#open.size >= deliveriesMax && delivery.untilMs !== Infinity) {
       delivery.done(new ClusterError('overloaded', `${deliveriesMax} events wait for ${id}`));
@@ -65,7 +68,9 @@ export class TakerLine {
     }
     this.#open.add(delivery);
     this.#cancelTimer ??= every(clock, retryMs, () => this.#tick());
-    if (this.#unsent.size > 0 || !this.#send(delivery)) this.#unsent.add(delivery);
+    this.#held.push(delivery);
+    if (later === undefined) this.#sendHeld();
+    else later(this.#sendHeld);
   }
 
   /** Ends all deliveries. Without an error, the taker was removed. */
@@ -74,6 +79,12 @@ export class TakerLine {
     this.#clearConcern?.();
     for (const delivery of this.#open) this.#finish(delivery, error);
   }
+
+  readonly #sendHeld = (): void => {
+    for (const delivery of this.#held.splice(0)) {
+      if (this.#open.has(delivery) && (this.#unsent.size > 0 || !this.#send(delivery))) this.#unsent.add(delivery);
+    }
+  };
 
   #send(delivery: Delivery): boolean {
     try {

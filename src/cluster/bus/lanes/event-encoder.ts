@@ -50,7 +50,7 @@ export class EventEncoder {
     const bodyStart = writer.beginBlock();
     writePlainHead(writer, topicId, topic);
     write(values, value, writer);
-    return this.#finish(writer, { values, start, bodyStart, topic, topicId, confirm: undefined });
+    return this.#finish(writer, { values, start, bodyStart, topic, topicId, confirm: undefined, later: undefined });
   }
 
   #encodeBy(values: LaneEncoder, message: Outgoing): OutEvent {
@@ -64,7 +64,7 @@ export class EventEncoder {
     const bodyStart = writer.beginBlock();
     writeEventHead(writer, { topicId, topic, broadcast, headers, key, ttlMs, confirm: level });
     write(values, message.value, writer);
-    return this.#finish(writer, { values, start, bodyStart, topic, topicId, confirm });
+    return this.#finish(writer, { values, start, bodyStart, topic, topicId, confirm, later: message.later });
   }
 
   #finish(writer: ByteWriter, begun: Begun): OutEvent {
@@ -87,13 +87,14 @@ export class EventEncoder {
       basic: undefined,
       won: undefined,
       confirm: begun.confirm,
+      later: begun.later,
     };
     this.#slab.give(writer, end - begun.start);
     return event;
   }
 }
 
-interface Begun extends Pick<OutEvent, 'start' | 'bodyStart' | 'topic' | 'topicId' | 'confirm'> {
+interface Begun extends Pick<OutEvent, 'start' | 'bodyStart' | 'topic' | 'topicId' | 'confirm' | 'later'> {
   readonly values: LaneEncoder;
 }
 

@@ -1,7 +1,7 @@
 import { ByteWriter } from '../../../core/bytes.js';
 import { recordKind, writeRecord } from '../machine/bus-frame.js';
 import type { LaneEncoder } from '../../../io/codec/api.js';
-import type { ConfirmListener } from '../outlet.js';
+import type { ConfirmListener, Outgoing } from '../outlet.js';
 
 /** One event for one lane. All lanes share the bytes of its record, from `start` to `end`. */
 export interface OutEvent {
@@ -22,6 +22,7 @@ export interface OutEvent {
   /** Groups that the receiving node was chosen for. */
   readonly won: readonly string[] | undefined;
   readonly confirm: ConfirmListener | undefined;
+  readonly later: Outgoing['later'];
 }
 
 /** Writes the record with the chosen groups before its body. */

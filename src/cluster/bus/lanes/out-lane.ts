@@ -123,7 +123,8 @@ export class OutLane implements LaneStreamOwner {
   accept(event: OutEvent): boolean {
     const isClosed = this.#phase !== 'open' || (event.confirm !== undefined && this.#confirms.isFull);
     const number = isClosed ? undefined : this.#window.accept(event, this.#bytesOf(event));
-    if (!this.#isFlushing) this.#flushLater();
+    if (event.later !== undefined) event.later(this.#flushWaiting);
+    else if (!this.#isFlushing) this.#flushLater();
     if (number === undefined) {
       this.dropped += 1;
       return false;
@@ -319,6 +320,8 @@ export class OutLane implements LaneStreamOwner {
     this.#isFlushing = true;
     this.#host.clock.afterTurn(this.#endTurn);
   }
+
+  readonly #flushWaiting = (): void => this.#flushLater();
 
   readonly #endTurn = (): void => {
     this.#isFlushing = false;

@@ -1,0 +1,64 @@
+import assert from 'node:assert/strict';
+import { must } from '../../../src/core/assert.js';
+import type { KeepOutcome } from '../../../src/state/takers/api.js';
+import { keeperOf } from '../../../src/state/takers/api/keeper-of.js';
+import { beatMs } from '../../../src/state/takers/beat.js';
+import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
+
+const names = ['a', 'b', 'c'];
+const plant = `
+kind: rule
+name: hot
+from: /report/{device}
+each: device
+alarm: { raise: value > 80 }
+---
+kind: stream
+name: reports
+topics: [/report/*]
+`;
+
+async function startPlant(): Promise<SimCluster> {
+  const cluster = new SimCluster(1, names);
+  await cluster.startAll(withCopies(names));
+  const { resources } = cluster.node('a');
+  const { revision } = await cluster.settle(resources.apply([{ file: 'plant.yaml', text: plant }]));
+  await cluster.settle(resources.wait(revision));
+  await cluster.pass(8000);
+  return cluster;
+}
+
+function report(cluster: SimCluster, device: number, node = names[device % names.length] ?? ''): Promise<KeepOutcome> {
+  return must(keeperOf(cluster.node(node)), 'the keeper').keep(`/report/d${device}`, 20);
+}
+
+/** Of all nodes. Each write to a connection is one piece on the simulated network. */
+function count(cluster: SimCluster): readonly [writes: number, syncs: number] {
+  return [cluster.network.faults.counts.pieces, names.reduce((sum, name) => sum + cluster.disk(name).counts.syncs, 0)];
+}
+
+describe('acknowledged reports on three nodes, with a rule and a stream', function () {
+  this.timeout(120_000);
+
+  it('share their writes and syncs at 1,000 a second, and do not wait for others when they come alone @slow', async () => {
+    const cluster = await startPlant();
+    const { simulator } = cluster;
+    const [before, outcomes]: [readonly number[], Promise<KeepOutcome>[]] = [count(cluster), []];
+    for (let device = 0; device < 500; device += 1) {
+      outcomes.push(report(cluster, device));
+      await cluster.pass(1);
+    }
+    assert.ok((await cluster.settle(Promise.all(outcomes))).every(({ kind }) => kind === 'kept'));
+    const [writes = NaN, syncs = NaN] = count(cluster).map((now, at) => (now - (before[at] ?? 0)) / outcomes.length);
+    await cluster.pass(100);
+    const startMs = simulator.now();
+    const reportAlone = async (): Promise<number> => {
+      for (let device = 0; device < 20; device += 1) await report(cluster, device, 'b');
+      return (simulator.now() - startMs) / 20;
+    };
+    const loneMs = await cluster.settle(reportAlone());
+    // Without the beat they are 6.7 and 2.0.
+    assert.ok(writes < 3.2 && syncs < 0.8, `${writes} writes and ${syncs} syncs for a report`);
+    assert.ok(loneMs < beatMs / 2, `${loneMs} simulated ms for a lone report`);
+  });
+});
