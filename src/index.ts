@@ -291,6 +291,8 @@ export type {
   BridgeSettings,
   BridgeTls,
   ReceivedMessage,
+  WaitingRetained,
+  WantedRetained,
 } from './features/bridges/api/bridge.js';
 export type {
   BridgeCounters,
