@@ -10,6 +10,7 @@ import { nextPage, readPage } from './harness/page.js';
 import { writeReport } from './harness/report.js';
 import { runProcessesBench } from './processes/processes-bench.js';
 import { runMqttBench } from './mqtt/mqtt-bench.js';
+import { runPlantBench } from './plant/plant-bench.js';
 import type { BenchOptions } from './options.js';
 
 /** Something that `npm run bench -- <name>` does besides measuring contenders. */
@@ -39,6 +40,13 @@ export const others: readonly Other[] = [
         },
       ]
     : []),
+  {
+    name: 'plant',
+    summary: 'the whole job: paced reports through broker, model, alarm rule and stream, on one node and on three',
+    smoke: true,
+    ownArguments: false,
+    run: (options) => runPlantBench(options).then(() => 0),
+  },
   {
     name: 'console',
     summary: 'answers of the console on a node with 100,000 devices and 10,000 topics',

@@ -1,0 +1,83 @@
+/** What a system of the plant costs, from Linux's /proc. */
+import { readdirSync, readFileSync } from 'node:fs';
+import { pause, until } from '../harness/clock.js';
+import type { Load, Waits } from './fleet.js';
+import type { System } from './systems.js';
+
+/** All but the wait and the memory are for one report. */
+export interface Costs {
+  readonly cpuUs: number;
+  readonly p99Ms: number;
+  readonly memoryMiB: number;
+  /** The system calls that Linux counts for each process: those of the families of `read` and `write`. */
+  readonly calls: number;
+  readonly syncs: number;
+}
+
+/** A system holds a rate if 99 % of the reports are acknowledged within this time, and the last one is stored within it. */
+const heldMs = 1000;
+
+/** The cost includes the time until the last report is stored. */
+export async function measureLoad(system: System, load: Load): Promise<Costs> {
+  const { crew, keepers, pids } = system;
+  await crew.begin(keepers);
+  const before = await readCounters(system);
+  const { count, p99Ms } = await report(system, load);
+  await untilStored(system);
+  const after = await readCounters(system);
+  await crew.end(keepers);
+  const each = (name: keyof typeof after): number => (after[name] - before[name]) / count;
+  // A page that the processes of PostgreSQL share counts once.
+  const memoryMiB = sum(pids(), (pid) => readNumber(`/proc/${pid}/smaps_rollup`, /^Pss:\s+(\d+)/m)) / 1024;
+  return { cpuUs: each('cpuUs'), p99Ms, memoryMiB, calls: each('calls'), syncs: each('syncs') };
+}
+
+/** The share of one core that each process uses without reports, in percent. */
+export async function measureIdle({ pids }: System, seconds: number): Promise<number> {
+  const before = readCpuUs(pids());
+  await pause(seconds * 1000);
+  return (readCpuUs(pids()) - before) / (seconds * 10_000) / pids().length;
+}
+
+/** Says whether the system keeps up with a load. */
+export async function holds(system: System, load: Load): Promise<boolean> {
+  const { p99Ms } = await report(system, load);
+  const endMs = performance.now();
+  await untilStored(system);
+  return p99Ms <= heldMs && performance.now() - endMs <= heldMs;
+}
+
+/** Rejects unless the system has every report and every alarm. */
+export async function check(system: System, devices: number): Promise<void> {
+  await system.keepers[0].ask('check', { count: await system.fleet.ask('sent'), devices }, 600_000);
+}
+
+function report({ fleet }: System, load: Load): Promise<Waits> {
+  return fleet.ask('report', load, (load.seconds + 120) * 1000);
+}
+
+async function untilStored({ fleet, keepers: [keeper] }: System): Promise<void> {
+  const sent = await fleet.ask<number>('sent');
+  await until('the last report', async () => (await keeper.ask<number>('stored')) >= sent, 120_000);
+}
+
+async function readCounters({ pids, keepers }: System): Promise<Pick<Costs, 'cpuUs' | 'calls' | 'syncs'>> {
+  const counts = await Promise.all(keepers.map((keeper) => keeper.ask<number>('syncs')));
+  const readCalls = (pid: number): number =>
+    sum([/^syscr: (\d+)/m, /^syscw: (\d+)/m], (line) => readNumber(`/proc/${pid}/io`, line));
+  return { cpuUs: readCpuUs(pids()), calls: sum(pids(), readCalls), syncs: sum(counts, Number) };
+}
+
+/** The scheduler counts nanoseconds, which an idle process needs. */
+function readCpuUs(pids: readonly number[]): number {
+  const tasks = pids.flatMap((pid) => readdirSync(`/proc/${pid}/task`).map((task) => `/proc/${pid}/task/${task}`));
+  return sum(tasks, (task) => readNumber(`${task}/schedstat`, /^(\d+)/)) / 1000;
+}
+
+function readNumber(path: string, pattern: RegExp): number {
+  return Number(pattern.exec(readFileSync(path, 'utf8'))?.[1]);
+}
+
+function sum<Item>(items: readonly Item[], read: (item: Item) => number): number {
+  return items.reduce((total, item) => total + read(item), 0);
+}

@@ -1,0 +1,93 @@
+/** The devices of the plant: one MQTT 3.1.1 connection each, with as little work as possible. */
+import { once } from 'node:events';
+import { connect, type Socket } from 'node:net';
+import { generate } from 'mqtt-packet';
+import type { Actor, Roles } from '../harness/agent.js';
+import { pause, until } from '../harness/clock.js';
+import { toPayload, toTopic } from './reports.js';
+
+/** Evenly paced reports. */
+export interface Load {
+  readonly rate: number;
+  readonly seconds: number;
+}
+
+/** What the devices saw of a load. */
+export interface Waits {
+  readonly count: number;
+  readonly p99Ms: number;
+}
+
+interface Device {
+  readonly socket: Socket;
+  /** When each report without an acknowledgement was due. */
+  readonly dueMs: number[];
+  answerBytes: number;
+}
+
+const pubackBytes = 4;
+const connectsAtOnce = 200;
+
+export const roles: Roles = {
+  fleet: async ({ ports, devices }: { ports: readonly number[]; devices: number }): Promise<Actor> => {
+    const fleet = new Fleet();
+    await fleet.connect(ports, devices);
+    return { verbs: { report: (load: Load) => fleet.report(load), sent: () => fleet.sent }, stop: () => undefined };
+  },
+};
+
+class Fleet {
+  sent = 0;
+  readonly #devices: Device[] = [];
+  #waitsMs: number[] = [];
+  #closed = 0;
+
+  async connect(ports: readonly number[], devices: number): Promise<void> {
+    while (this.#devices.length < devices) {
+      const first = this.#devices.length;
+      const indexes = Array.from({ length: Math.min(connectsAtOnce, devices - first) }, (_, at) => first + at);
+      this.#devices.push(...(await Promise.all(indexes.map((at) => this.#open(ports[at % ports.length] ?? 0, at)))));
+    }
+  }
+
+  /** A wait counts from the time at which its report was due, so a late sender hides nothing. */
+  async report({ rate, seconds }: Load): Promise<Waits> {
+    const count = Math.round(rate * seconds);
+    const startMs = performance.now();
+    this.#waitsMs = [];
+    for (let done = 0; done < count; await pause(1)) {
+      const due = Math.min(count, ((performance.now() - startMs) * rate) / 1000);
+      for (; done < due; done += 1) this.#send(startMs + (done * 1000) / rate);
+    }
+    await until('the acknowledgements', () => this.#waitsMs.length === count || this.#closed > 0, 60_000);
+    if (this.#closed > 0) throw new Error(`the broker has closed ${this.#closed} connections`);
+    return { count, p99Ms: Float64Array.from(this.#waitsMs).toSorted()[Math.floor(count * 0.99)] ?? 0 };
+  }
+
+  #send(dueMs: number): void {
+    const index = this.sent % this.#devices.length;
+    const device = this.#devices[index];
+    const [topic, payload] = [toTopic(index), toPayload(this.sent, index)];
+    const id = (Math.floor(this.sent / this.#devices.length) % 0xffff) + 1;
+    const head = String.fromCodePoint(0x32, topic.length + payload.length + 4, 0, topic.length);
+    device?.socket.write(head + topic + String.fromCodePoint(id >> 8, id & 0xff) + payload, 'latin1');
+    device?.dueMs.push(dueMs);
+    this.sent += 1;
+  }
+
+  async #open(port: number, index: number): Promise<Device> {
+    const socket = connect({ host: '127.0.0.1', port, noDelay: true });
+    socket.write(generate({ cmd: 'connect', clientId: `b${index}`, keepalive: 0 }));
+    const [connack] = (await once(socket, 'data', { signal: AbortSignal.timeout(30_000) })) as [Buffer];
+    if (connack[3] !== 0) throw new Error(`the broker refuses device ${index} with the code ${connack[3]}`);
+    const device: Device = { socket, dueMs: [], answerBytes: 0 };
+    socket.on('data', ({ length }: Buffer) => {
+      const nowMs = performance.now();
+      for (device.answerBytes += length; device.answerBytes >= pubackBytes; device.answerBytes -= pubackBytes) {
+        this.#waitsMs.push(nowMs - (device.dueMs.shift() ?? nowMs));
+      }
+    });
+    socket.on('error', () => socket.destroy()).on('close', () => (this.#closed += 1));
+    return device;
+  }
+}

@@ -1,0 +1,80 @@
+/** A node of the plant, from the bundled package. */
+import { pathToFileURL } from 'node:url';
+import type * as Scalebus from '../../src/index.js';
+import type { Actor, Roles } from '../harness/agent.js';
+import { packageEntry } from '../harness/paths.js';
+import { checkKept, type Sent, temperatureMax } from './reports.js';
+
+/** The place of one node. */
+export interface NodeSetup {
+  readonly index: number;
+  /** The cluster ports of all nodes. */
+  readonly ports: readonly number[];
+  readonly mqttPort: number;
+  readonly data: string;
+}
+
+const plant = `
+kind: product
+name: boiler
+properties:
+  temperature: { type: number, unit: Cel, min: -40, max: 150 }
+  pressure: { type: number }
+  n: { type: integer }
+---
+kind: rule
+name: hot
+from: /device/boiler/{device}/message/property/report
+each: device
+alarm: { raise: value.properties.temperature > ${temperatureMax} }
+---
+kind: stream
+name: reports
+topics: [/device/*/*/message/property/report]
+`;
+
+export const roles: Roles = {
+  node: async ({ index, ports, mqttPort, data }: NodeSetup): Promise<Actor> => {
+    const scalebus = (await import(pathToFileURL(packageEntry).href)) as typeof Scalebus;
+    const seeds = ports.map((port) => `127.0.0.1:${port}`);
+    const cluster = ports.length === 1 ? { registry: true } : { registry: { voters: seeds }, copies: 3 as const };
+    const node = scalebus.createNode({ name: `n${index}`, port: ports[index] ?? 0, seeds, data, ...cluster });
+    await node.start();
+    await scalebus.createMqttBroker(node, { listen: `127.0.0.1:${mqttPort}`, devices: true }).start();
+    await node.startup.whenReady();
+    const verbs = {
+      apply: () => apply(node),
+      syncs: () => Number(/^scalebus_log_syncs_total\S* (\d+)/m.exec(node.metricsText())?.[1]),
+      isSettled: () => !/^scalebus_placement_incomplete\S* [1-9]/m.test(node.metricsText()),
+      stored: async () => ((await (await node.streams.open('reports')).info()).next ?? 1) - 1,
+      check: async (sent: Sent) =>
+        checkKept({ numbers: await readNumbers(node), alarms: await listAlarms(scalebus.clusterAlarms(node)) }, sent),
+    };
+    return { verbs, stop: () => undefined };
+  },
+};
+
+async function apply({ resources }: Scalebus.ClusterNode): Promise<void> {
+  const { revision } = await resources.apply([{ file: 'plant.yaml', text: plant }]);
+  const late = (await resources.wait(revision, 50_000)).filter(({ state }) => state !== 'ready');
+  if (late.length > 0) throw new Error(`the plant is not ready: ${JSON.stringify(late)}`);
+}
+
+async function readNumbers({ streams }: Scalebus.ClusterNode): Promise<readonly number[]> {
+  const numbers: number[] = [];
+  for await (const { value } of (await streams.open('reports')).read({ untilNow: true })) {
+    numbers.push((value as { properties: { n: number } }).properties.n);
+  }
+  return numbers;
+}
+
+async function listAlarms(alarms: Scalebus.Alarms): Promise<readonly string[]> {
+  const keys: string[] = [];
+  let after: string | undefined;
+  do {
+    const page = await alarms.list({ rule: 'hot', after, limit: 1000 });
+    keys.push(...page.alarms.map(({ key }) => key));
+    after = page.next;
+  } while (after !== undefined);
+  return keys;
+}

@@ -1,0 +1,97 @@
+/** Starts what the devices of the plant report to. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { type Agent, Crew } from '../harness/agents.js';
+import { hasProgram } from '../harness/broker.js';
+import { until } from '../harness/clock.js';
+import { startMosquitto } from '../harness/mosquitto.js';
+import { freePort } from '../harness/ports.js';
+import { findMissingStore, startStore } from '../harness/store-servers.js';
+import type { NodeSetup } from './plant-node.js';
+
+/** The contenders. */
+export type SystemName = 'three nodes' | 'one node' | 'mosquitto' | 'stack';
+
+/** A contender that runs, with its devices connected. */
+export interface System {
+  readonly name: SystemName;
+  /** The processes whose cost counts. */
+  readonly pids: () => readonly number[];
+  /** They answer `syncs`, and the first one also `stored` and `check`. */
+  readonly keepers: readonly [Agent, ...Agent[]];
+  readonly fleet: Agent;
+  readonly crew: Crew;
+}
+
+interface Started extends Pick<System, 'pids' | 'keepers'> {
+  readonly ports: readonly number[];
+}
+
+interface Place {
+  readonly crew: Crew;
+  readonly folder: string;
+  /** Run after the processes of the crew have ended. */
+  readonly ends: (() => unknown)[];
+}
+
+/** Says what to install; `undefined` if it can run. */
+export function findMissing(name: SystemName): string | undefined {
+  if (name !== 'mosquitto' && name !== 'stack') return undefined;
+  if (!hasProgram('mosquitto')) return 'mosquitto is not installed (apt install mosquitto)';
+  return name === 'stack' ? findMissingStore('postgresql') : undefined;
+}
+
+/** Runs the work with a new system, and removes all of it afterwards. */
+export async function withSystem<Result>(
+  name: SystemName,
+  devices: number,
+  work: (system: System) => Promise<Result>,
+): Promise<Result> {
+  const place: Place = { crew: new Crew(), folder: mkdtempSync(join(tmpdir(), 'bench-plant-')), ends: [] };
+  const { crew, folder, ends } = place;
+  try {
+    const isOurs = name === 'three nodes' || name === 'one node';
+    const { ports, ...started } = await (isOurs
+      ? startNodes(name === 'one node' ? 1 : 3, place)
+      : startPeer(name, place));
+    const spec = { name: 'devices', module: 'bench/plant/fleet.ts', role: 'fleet', options: { ports, devices } };
+    return await work({ name, ...started, crew, fleet: (await crew.add(spec)).agent });
+  } finally {
+    await crew.stop();
+    for (const end of ends) await end();
+    rmSync(folder, { recursive: true, force: true });
+  }
+}
+
+async function startNodes(count: number, { crew, folder }: Place): Promise<Started> {
+  const draw = (): Promise<number[]> => Promise.all(Array.from({ length: count }, freePort));
+  const [ports, mqttPorts] = [await draw(), await draw()];
+  const added = mqttPorts.map((mqttPort, index) => {
+    const options: NodeSetup = { index, ports, mqttPort, data: join(folder, `n${index}`) };
+    return crew.add({ name: `n${index}`, module: 'bench/plant/plant-node.ts', role: 'node', options });
+  });
+  const keepers = (await Promise.all(added)).map(({ agent }) => agent) as [Agent, ...Agent[]];
+  await keepers[0].ask('apply');
+  const isSettled = async (): Promise<boolean> =>
+    (await Promise.all(keepers.map((node) => node.ask<boolean>('isSettled')))).every(Boolean);
+  await until('the copies', isSettled, 60_000);
+  return { ports: mqttPorts, keepers, pids: () => keepers.map(({ pid }) => pid) };
+}
+
+async function startPeer(name: 'mosquitto' | 'stack', { crew, folder, ends }: Place): Promise<Started> {
+  const mqttPort = await freePort();
+  // With its default of 20, the subscriber would wait for its own acknowledgements.
+  const broker = await startMosquitto(folder, mqttPort, ['max_inflight_messages 10000']);
+  ends.push(() => broker.kill('SIGKILL'));
+  const [database] = name === 'stack' ? await startStore('postgresql') : [];
+  ends.push(() => database?.remove());
+  const role = name === 'stack' ? 'stack' : 'counter';
+  const options = { mqttPort, sqlPort: database?.port };
+  const { agent } = await crew.add({ name: role, module: 'bench/plant/subscriber.ts', role, options });
+  const pids = (): readonly number[] => [
+    broker.pid ?? 0,
+    ...(database === undefined ? [] : [agent.pid, ...database.pids]),
+  ];
+  return { ports: [mqttPort], keepers: [agent], pids };
+}
