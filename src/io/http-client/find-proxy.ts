@@ -13,6 +13,8 @@ export interface HttpProxy extends Address {
 
 type Variables = Readonly<Record<string, string | undefined>>;
 
+const proxyFlag = '--use-env-proxy';
+
 /** Throws `invalid-options`, without the text, which may have a password. `name` says where it comes from. */
 export function urlToProxy(text: string, name: string): HttpProxy {
   const whole = text.includes('://') ? text : `http://${text}`;
@@ -32,11 +34,12 @@ export function urlToProxy(text: string, name: string): HttpProxy {
 }
 
 /**
- * The proxy that the usual variables name. As in Node.js, they count only with `NODE_USE_ENV_PROXY=1`: many machines have them for other
- * programs, and their nodes reach the servers directly.
+ * The proxy that the usual variables name. As in Node.js, they count only with `NODE_USE_ENV_PROXY=1` or `--use-env-proxy`: many machines
+ * have them for other programs, and their nodes reach the servers directly.
  */
 export function findProxy(server: Address, isSecure: boolean, variables: Variables): HttpProxy | undefined {
-  if (variables['NODE_USE_ENV_PROXY'] !== '1') return undefined;
+  const hasFlag = process.execArgv.includes(proxyFlag) || variables['NODE_OPTIONS']?.includes(proxyFlag) === true;
+  if (variables['NODE_USE_ENV_PROXY'] !== '1' && !hasFlag) return undefined;
   const read = (name: string): string => variables[name.toLowerCase()] ?? variables[name] ?? '';
   const name = isSecure ? 'HTTPS_PROXY' : 'HTTP_PROXY';
   const exceptions =

@@ -35,24 +35,28 @@ export interface HttpAnswer {
 export interface HttpClientOptions {
   /** A larger answer fails with `too-large`. The limit also holds after decompression. */
   readonly answerBytesMax: number;
-  /** The client has its own connections, at most this number, until `close`. @defaultValue it shares those of the process */
+  /** The most connections to one server, until `close`. Tunnels of a proxy do not count. @defaultValue no limit, and idle ones end after 5 s */
   readonly socketsMax?: number;
   /** Sends a request again if the server has closed an idle connection just then. It may run twice. @defaultValue false */
   readonly resends?: boolean;
 }
 
+/** As for the shared agents of Node.js. */
+const idleMs = 5000;
+
 /** Sends requests over connections that stay open. It follows no redirects, which could take a login elsewhere. */
 export class HttpClient {
   readonly #options: HttpClientOptions;
-  readonly #agents: { readonly plain: http.Agent; readonly secure: https.Agent } | undefined;
+  readonly #agents: { readonly plain: http.Agent; readonly secure: https.Agent };
   /** Proxies come from settings, so there are few. */
   readonly #routes = new Map<string, ProxyRoute>();
   #isClosed = false;
 
   constructor(options: HttpClientOptions) {
     this.#options = options;
-    if (options.socketsMax === undefined) return;
-    const own = { keepAlive: true, maxSockets: options.socketsMax };
+    // The shared agents of Node.js may have a proxy, and would give it the requests and logins that must not go there.
+    const limit = options.socketsMax === undefined ? { timeout: idleMs } : { maxSockets: options.socketsMax };
+    const own = { keepAlive: true, ...limit };
     this.#agents = { plain: new http.Agent(own), secure: new https.Agent(own) };
   }
 
@@ -60,10 +64,7 @@ export class HttpClient {
   async request(request: HttpRequest): Promise<HttpAnswer> {
     const { answerBytesMax } = this.#options;
     try {
-      const response = await this.#send(
-        request,
-        request.tls === undefined ? this.#agents?.plain : this.#agents?.secure,
-      );
+      const response = await this.#send(request, request.tls === undefined ? this.#agents.plain : this.#agents.secure);
       const { 'content-type': contentType = '', 'content-encoding': encoding = '' } = response.headers;
       const bytes = await decompress(await readAll(response, answerBytesMax), encoding, answerBytesMax);
       const answer = { status: response.statusCode ?? 0, contentType, text: bytesToText(bytes) };
@@ -85,12 +86,12 @@ export class HttpClient {
 
   close(): void {
     this.#isClosed = true;
-    this.#agents?.plain.destroy();
-    this.#agents?.secure.destroy();
+    this.#agents.plain.destroy();
+    this.#agents.secure.destroy();
     for (const route of this.#routes.values()) route.close();
   }
 
-  #send(request: HttpRequest, agent: http.Agent | false | undefined): Promise<http.IncomingMessage> {
+  #send(request: HttpRequest, agent: http.Agent | false): Promise<http.IncomingMessage> {
     const { body, tls, proxy = findProxy(request, tls !== undefined, process.env) ?? false, ...head } = request;
     // Node.js gives no length to the body of a DELETE.
     const length = body === undefined ? {} : { 'content-length': Buffer.byteLength(body) };
@@ -118,8 +119,7 @@ export class HttpClient {
   #routeOf(proxy: HttpProxy): ProxyRoute {
     const key = JSON.stringify(proxy);
     const maxSockets = this.#options.socketsMax ?? Infinity;
-    // An idle connection ends after five seconds, as the shared ones of Node.js do.
-    const route = this.#routes.get(key) ?? new ProxyRoute(proxy, { keepAlive: true, maxSockets, timeout: 5000 });
+    const route = this.#routes.get(key) ?? new ProxyRoute(proxy, { keepAlive: true, maxSockets, timeout: idleMs });
     this.#routes.set(key, route);
     return route;
   }

@@ -34,7 +34,8 @@ export class ProxyRoute {
   constructor(proxy: HttpProxy, options: http.AgentOptions) {
     this.#proxy = proxy;
     this.#direct = new (proxy.isSecure ? https : http).Agent(options);
-    this.#tunnels = Object.assign(new https.Agent(options), {
+    // No request may wait in this agent. Node.js would open its tunnel with the signal of an earlier request, and forget the others if that fails.
+    this.#tunnels = Object.assign(new https.Agent({ ...options, maxSockets: Infinity }), {
       createConnection: callbackify(async (target: TunnelOptions) =>
         connect({ ...target, socket: await this.#openTunnel(target) }),
       ),

@@ -23,6 +23,11 @@ describe('the choice of a proxy', () => {
     );
   });
 
+  it('follows them also with the flag of Node.js', () => {
+    const flagged = { NODE_USE_ENV_PROXY: undefined, NODE_OPTIONS: '--no-warnings --use-env-proxy' };
+    assert.equal(find('a.test', flagged), 'plain');
+  });
+
   it('leaves out what NO_PROXY names', () => {
     const NO_PROXY = 'plant.test, .lan,*.shop.test,db:8080,web:81,10.0.0.0/8,fd00::1';
     const direct = ['plant.test', 'a.PLANT.test', 'x.lan', 'a.shop.test', 'db', '10.1.2.3', 'fd00::1'];
@@ -54,12 +59,13 @@ describe('a request through a proxy', () => {
   }
 
   /** It answers plain requests itself, and leads each tunnel to one server of this test. */
-  async function start() {
+  async function start(socketsMax = 4) {
     const seen: http.IncomingMessage[] = [];
     const inside: http.IncomingMessage[] = [];
     const answer = (list: typeof seen) => (request: http.IncomingMessage, response: http.ServerResponse) =>
-      void request.resume().on('end', () => response.end(String(list.push(request))));
-    const port = await listen(https.createServer(readTls(), answer(inside)));
+      void request.resume().on('end', () => request.url === '/silent' || response.end(String(list.push(request))));
+    const secure = https.createServer(readTls(), answer(inside));
+    const port = await listen(secure);
     const server = http.createServer(answer(seen)).on('connect', (request, socket: Socket) => {
       seen.push(request);
       rig.onEnd(() => socket.destroy());
@@ -70,11 +76,11 @@ describe('a request through a proxy', () => {
       } else socket.end('HTTP/1.1 407 Login\r\n\r\n');
     });
     const url = `http://me:p%40ss@127.0.0.1:${await listen(server)}`;
-    const client = new HttpClient({ answerBytesMax: 100, socketsMax: 4 });
+    const client = new HttpClient({ answerBytesMax: 100, socketsMax });
     rig.onEnd(() => client.close());
     const get = (target: string, more = {}, headers = {}) =>
       client.request({ ...urlToRequest(target, headers, { ca }), method: 'GET', proxy: urlToProxy(url, ''), ...more });
-    return { server, seen, inside, port, url, get };
+    return { server, secure, seen, inside, port, url, get };
   }
 
   it('names only the server of its URL, and lets no header speak to the proxy', async () => {
@@ -119,6 +125,32 @@ describe('a request through a proxy', () => {
     const stop = new AbortController();
     server.once('connect', () => stop.abort(new Error('too late')));
     await assert.rejects(get('https://silent.test/', { signal: stop.signal }), /too late/);
+  });
+
+  it('opens a tunnel for a request that has waited behind a cancelled one', async () => {
+    const { secure, port, get } = await start(1);
+    const stop = new AbortController();
+    const first = get(`https://127.0.0.1:${port}/silent`, { signal: stop.signal });
+    await once(secure, 'request');
+    const second = get(`https://127.0.0.1:${port}/x`);
+    stop.abort(new Error('too late'));
+    await assert.rejects(first, /too late/);
+    assert.equal((await second).text, '1');
+  });
+
+  it('takes none for this machine, although the shared agent of Node.js has one', async () => {
+    const { seen, url } = await start();
+    const port = await listen(http.createServer((_, response) => response.end('direct')));
+    // Node.js 22.21 and 24.5 give that agent the proxy of the variables, also for the addresses that take none here.
+    const { globalAgent } = http;
+    const createConnection = () => connect(Number(new URL(url).port), '127.0.0.1');
+    http.globalAgent = Object.assign(new http.Agent(), { createConnection });
+    rig.onEnd(() => (http.globalAgent = globalAgent));
+    rig.setEnv('NODE_USE_ENV_PROXY', '1');
+    rig.setEnv('http_proxy', url);
+    const login = urlToRequest(`http://127.0.0.1:${port}/login`, { authorization: 'Bearer secret' });
+    const { text } = await new HttpClient({ answerBytesMax: 100 }).request({ ...login, method: 'GET' });
+    assert.deepEqual([text, seen.length], ['direct', 0]);
   });
 
   it('carries a bridge by its field, or by the variables', async () => {
