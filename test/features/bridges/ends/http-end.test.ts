@@ -88,6 +88,18 @@ describe('the HTTP end', () => {
     assert.deepEqual([statuses, [...seen]], [[], ['/,k3y']]);
   });
 
+  it('gives up nothing while every request gets the status 400', async () => {
+    let refusals = Infinity;
+    const port = await serve(() => ((refusals -= 1) < 0 ? [204] : [400, 'The plain HTTP request was sent to HTTPS']));
+    await rig.start({ server: `http://127.0.0.1:${port}`, forwards, retry: { attempts: 1, backoff_max: '500ms' } });
+    await Promise.all([rig.send('/out/a', 1, 2), rig.send('/out/b', 3)]);
+    await rig.until(({ counters }) => counters.repeated >= 3 || counters.dropped.refused > 0);
+    assert.match((await rig.node.bridges.info('test')).trouble ?? '', /status 400: The plain HTTP/);
+    // It recovers while a batch goes in halves.
+    refusals = 2;
+    await rig.settled(3);
+  });
+
   it('reads the result of each document in a bulk answer', async () => {
     const documents = new Map<string, string>();
     let isBusy = true;

@@ -2,7 +2,14 @@ import { createHash, createHmac } from 'node:crypto';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import { LimitedLog } from '../../../../core/limited-log.js';
-import type { BridgeContext, BridgeEnd, BridgeLink, BridgePlan, BridgeServer } from '../../api/bridge.js';
+import type {
+  BridgeContext,
+  BridgeEnd,
+  BridgeFailure,
+  BridgeLink,
+  BridgePlan,
+  BridgeServer,
+} from '../../api/bridge.js';
 import { firstHost, requireNoSubscriptions, requireOneHost } from '../clients.js';
 import { type Item, Outcome, type Refusal } from '../outcome.js';
 import { findProxy, type HttpProxy, urlToProxy } from '../../../../io/http-client/find-proxy.js';
@@ -171,17 +178,32 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
     }
     return undefined;
   };
+  let isServerWell = true;
   return {
     async send(batch) {
       const outcome = new Outcome(batch, context);
-      await outcome.send(
-        outcome.encode((message) => format.encode(message, query)),
-        (items) => post(items, outcome),
-      );
-      return outcome.failures();
+      const items = outcome.encode((message) => format.encode(message, query));
+      let hasPassed = false;
+      await outcome.send(items, async (some) => {
+        const refusal = await post(some, outcome);
+        hasPassed ||= refusal === undefined;
+        return refusal;
+      });
+      // After a batch of which nothing has passed, the server may have recovered in the middle of this one.
+      const isTrusted = isServerWell && hasPassed;
+      if (items.length > 0) isServerWell = hasPassed;
+      return isTrusted ? outcome.failures() : askForWitnesses(outcome.failures(), items);
     },
     close: () => Promise.resolve(client.close()),
   };
+}
+
+/** A server may answer 400 to everything, as for a wrong port or parameter. */
+function askForWitnesses(failures: readonly BridgeFailure[], sent: readonly Item<string>[]): BridgeFailure[] {
+  const indexes = new Set(sent.map(({ index }) => index));
+  return failures.map((failure) =>
+    indexes.has(failure.index) && failure.kind !== 'too-large' ? { ...failure, needsWitness: true } : failure,
+  );
 }
 
 /** People write the query of ClickHouse with spaces. */
