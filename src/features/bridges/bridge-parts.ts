@@ -77,6 +77,8 @@ export interface BridgeDeps {
   readonly newId: () => string;
   readonly dial: (server: BridgeServer, defaultPort: number, timeoutMs: number) => Promise<Connection>;
   readonly sendReceipts: (node: string, bridge: string, receipts: readonly Receipt[]) => Promise<void>;
+  /** Asks all parts of a bridge why it cannot write. */
+  readonly askTrouble: (bridge: string) => Promise<string | undefined>;
 }
 
 /** What all parts of one bridge on one node share. */

@@ -1,13 +1,13 @@
 import { must } from '../../core/assert.js';
 import { ClusterError, errorText, withoutCode } from '../../core/errors.js';
 import { hashText } from '../../core/hash.js';
-import { Pending } from '../../core/pending.js';
 import { endsInTime, within } from '../../core/time/waiting.js';
 import { fromHeader, idHeader, loopMark, readHops, routeHeader, routeMarkToText } from './machine/marks.js';
 import type { BridgeSendOptions } from './api.js';
 import type { BusEvent, BusSubscription } from '../../cluster/bus/api.js';
 import type { Claim, KeptEvent } from '../../state/takers/api.js';
 import { type BridgeParts, queueName, type Receipt } from './bridge-parts.js';
+import { Deliveries } from './deliveries.js';
 import { Echoes } from './echoes.js';
 import type { BridgeFile } from './file/read-bridge.js';
 import { Forwards, keyOf, type Match, toEvent } from './forwards.js';
@@ -27,7 +27,7 @@ const keptMaxMs = 30_000;
 export class Intake {
   readonly #parts: BridgeParts;
   readonly #writers: QueueWriter[] = [];
-  readonly #awaited = new Map<string, Pending>();
+  readonly #deliveries: Deliveries;
   readonly #echoes: Echoes;
   #file: BridgeFile;
   #forwards = new Forwards([]);
@@ -37,6 +37,7 @@ export class Intake {
   constructor(file: BridgeFile, parts: BridgeParts) {
     this.#file = file;
     this.#parts = parts;
+    this.#deliveries = new Deliveries(parts);
     this.#echoes = new Echoes(parts);
   }
 
@@ -91,7 +92,9 @@ export class Intake {
     const event = { topic, value, headers, source: self, captures: {} };
     if (isKept) return void (await this.#take(event, { sent: options, keptId: options.id ?? this.#parts.newId() }));
     const taken = this.#take(event, { sent: options });
-    if (taken !== undefined) {
+    // The wait for a receipt has its own deadline.
+    if (this.#file.ack === 'delivered') await taken;
+    else if (taken !== undefined) {
       await within(
         clock,
         this.#file.ackTimeoutMs,
@@ -102,12 +105,7 @@ export class Intake {
   }
 
   onReceipts(receipts: readonly Receipt[]): void {
-    for (const [id, failure] of receipts) {
-      if (failure === undefined) this.#awaited.get(id)?.resolve();
-      else {
-        this.#awaited.get(id)?.reject(new ClusterError('rejected', `the message went to the dead letters: ${failure}`));
-      }
-    }
+    this.#deliveries.onReceipts(receipts);
   }
 
   /** Takes no more events, and stores those that it has. */
@@ -124,9 +122,7 @@ export class Intake {
 
   /** No more receipts will come. */
   abandon(): void {
-    for (const awaited of this.#awaited.values()) {
-      awaited.reject(new ClusterError('stopped', 'the bridge has stopped before the delivery'));
-    }
+    this.#deliveries.abandon();
   }
 
   #onEvent(event: BusEvent, way: Way): Promise<unknown> | undefined {
@@ -215,21 +211,14 @@ export class Intake {
   }
 
   #acknowledge(id: string, stored: Promise<void> | undefined): Promise<unknown> | undefined {
-    const { ack, ackTimeoutMs, name } = this.#file;
+    const { ack, ackTimeoutMs } = this.#file;
     if (ack === 'stored') return stored;
     if (ack === 'received') {
       // The writer counts and logs a failure.
       stored?.catch(() => undefined);
       return undefined;
     }
-    const delivered = new Pending();
-    this.#awaited.set(id, delivered);
-    stored?.catch(delivered.reject);
-    const what = `bridge ${name} still has the message, but it was not delivered`;
-    return within(this.#parts.clock, ackTimeoutMs, delivered.promise, what).finally(() => {
-      // A repetition may wait under the same id.
-      if (this.#awaited.get(id) === delivered) this.#awaited.delete(id);
-    });
+    return this.#deliveries.wait(id, stored, ackTimeoutMs);
   }
 
   #miss(count: number, reason: string): void {

@@ -176,6 +176,7 @@ function createShared({ node, streams, secrets }: NodeBridgesDeps, peers: Bridge
     canPublish: watchStartup(node),
     newId: () => `${prefix}${(count += 1)}`,
     sendReceipts: (to, name, receipts) => peers.sendReceipts(to, name, receipts),
+    askTrouble: async (name) => (await peers.info(name)).trouble,
     dial: ({ hosts, tls }, defaultPort, timeoutMs) => {
       const { host, port = defaultPort } = must(hosts[0], 'the host of a server');
       const connections = tls === undefined ? deviceConnections : createTlsDialer(clock, tls);

@@ -1,0 +1,64 @@
+import { ClusterError } from '../../core/errors.js';
+import { Pending } from '../../core/pending.js';
+import { endsInTime, within } from '../../core/time/waiting.js';
+import type { BridgeParts, Receipt } from './bridge-parts.js';
+
+/** The error of a late message waits so long for the words of the server. */
+const askMs = 500;
+/** Many messages are late at once, and share one answer. */
+const freshMs = 1000;
+
+/** The messages of this node whose senders wait with `ack: delivered`. */
+export class Deliveries {
+  readonly #parts: BridgeParts;
+  readonly #awaited = new Map<string, Pending>();
+  #asked: { readonly atMs: number; readonly trouble: Promise<string | undefined> } | undefined;
+
+  constructor(parts: BridgeParts) {
+    this.#parts = parts;
+  }
+
+  /** Resolves with the receipt of a message. After `timeoutMs` it rejects, with the words of the server if the bridge cannot write. */
+  async wait(id: string, stored: Promise<void> | undefined, timeoutMs: number): Promise<void> {
+    const { clock, name } = this.#parts;
+    const delivered = new Pending();
+    this.#awaited.set(id, delivered);
+    stored?.catch(delivered.reject);
+    const isInTime = await endsInTime(clock, timeoutMs, delivered.promise).finally(() => {
+      // A repetition may wait under the same id.
+      if (this.#awaited.get(id) === delivered) this.#awaited.delete(id);
+    });
+    if (isInTime) return;
+    const trouble = await this.#askTrouble();
+    const late = `bridge ${name} still has the message, but it was not delivered within ${timeoutMs} ms`;
+    throw new ClusterError('deadline-exceeded', trouble === undefined ? late : `${late}; it cannot write: ${trouble}`);
+  }
+
+  onReceipts(receipts: readonly Receipt[]): void {
+    for (const [id, failure] of receipts) {
+      if (failure === undefined) this.#awaited.get(id)?.resolve();
+      else {
+        this.#awaited.get(id)?.reject(new ClusterError('rejected', `the message went to the dead letters: ${failure}`));
+      }
+    }
+  }
+
+  /** No more receipts will come. */
+  abandon(): void {
+    for (const awaited of this.#awaited.values()) {
+      awaited.reject(new ClusterError('stopped', 'the bridge has stopped before the delivery'));
+    }
+  }
+
+  #askTrouble(): Promise<string | undefined> {
+    const { clock, logger, askTrouble, name: bridge } = this.#parts;
+    if (this.#asked === undefined || clock.now() - this.#asked.atMs >= freshMs) {
+      const trouble = within(clock, askMs, askTrouble(bridge)).catch((error: unknown) => {
+        logger.debug('a node did not learn why a bridge has not delivered', { bridge, error });
+        return undefined;
+      });
+      this.#asked = { atMs: clock.now(), trouble };
+    }
+    return this.#asked.trouble;
+  }
+}
