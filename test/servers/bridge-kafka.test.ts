@@ -10,8 +10,34 @@ import type { StoreServer } from '../../bench/harness/store-servers.js';
 import { checkBridgeEnd } from '../../src/testing/index.js';
 import { assertExactlyOnce, EndRig, guideFile, readTls, tlsFiles } from '../features/bridges/ends/end-rig.js';
 import { checkContract } from '../features/bridges/contract/contract.js';
-import { eventually } from '../integration/process-fixture.js';
+import { eventually, typescriptFlags } from '../integration/process-fixture.js';
+import { UserFolder } from '../package/user-folder.js';
 import { skipBecause } from './needs.js';
+
+/** Runs a bridge of this checkout with the client that is installed beside the program, until it has received two records. */
+const secondClientProgram = (fields: object): string => `
+import { readFileSync } from 'node:fs';
+import { registerHooks } from 'node:module';
+
+const client = import.meta.resolve('@platformatic/kafka');
+registerHooks({
+  resolve(name, context, next) {
+    if (name !== '@platformatic/kafka') return next(name, context);
+    console.log('client', JSON.parse(readFileSync('node_modules/' + name + '/package.json')).version);
+    return { url: client, shortCircuit: true };
+  },
+});
+const { createNode } = await import('scalebus');
+const node = createNode({ port: 0, seeds: [], data: 'data' });
+await node.start();
+const got = new Set();
+const both = new Promise((resolve) => node.bus.subscribe('/in', ({ value }) => void (got.add(value).size === 2 && resolve())));
+await node.bridges.start('test', ${JSON.stringify(fields)});
+await node.bridges.send('test', '/out/a', 'from version 2');
+await both;
+console.log('got', [...got].toSorted().join());
+await node.stop();
+`;
 
 describe('a bridge to a real Kafka', function kafkaBridge() {
   this.timeout(600_000);
@@ -219,6 +245,21 @@ describe('a bridge to a real Kafka', function kafkaBridge() {
       for (const text of texts) assert.equal(await java.readLine(), `/out/a K ${text}`);
     });
   }
+
+  it('sends and receives with version 2 of the client', async function second() {
+    const node = process.env['NODE_22'];
+    if (node === undefined) skipBecause(this, 'NODE_22 does not name the program of Node.js 22');
+    const folder = new UserFolder();
+    rig.onEnd(() => folder.stop().then(() => folder.remove()));
+    await folder.type('npm install --prefix . @platformatic/kafka@2');
+    const topic = await newTopic(2);
+    const fields = { ...forwardTo(topic), ...readFrom(topic), compression: 'snappy' };
+    folder.write('run.mjs', secondClientProgram(fields));
+    await put(topic, ['from outside']);
+    const printed = await folder.type(`'${node}' ${typescriptFlags.join(' ')} run.mjs`);
+    assert.match(printed, /^client 2\./m);
+    assert.match(printed, /^got from outside,from version 2$/m);
+  });
 
   it('names a batch that decodes to more than its limit, and skips nothing', async () => {
     const topic = await newTopic(1);

@@ -47,6 +47,32 @@ describe('a refusal that needs a witness @slow', function () {
     });
   }
 
+  it('gives the words of the server to a sender on any node whose message still waits', async () => {
+    const lab = await new BridgeLab(['a', 'b']).open({ ack: 'delivered', ack_timeout: '2s' });
+    const { cluster } = lab;
+    lab.targets[0].judge = () => 0x87;
+    for (const name of cluster.running) {
+      await assert.rejects(cluster.settle(cluster.node(name).bridges.send('up', '/alarm', 1)), {
+        code: 'deadline-exceeded',
+        message: /still has the message.*not authorized/,
+      });
+    }
+  });
+
+  it('leaves a message its attempts while all fail', async () => {
+    const lab = await new BridgeLab().open({ backup_server: [], retry: { attempts: 4, backoff_max: '1s' } });
+    lab.targets[0].judge = () => 0x97;
+    lab.publish(10, 10);
+    await lab.cluster.pass(60_000);
+    // The quota is back, and suffices for five messages at a time.
+    for (let round = 0; round < 4; round += 1) {
+      let left = 5;
+      lab.targets[0].judge = () => ((left -= 1) >= 0 ? 0 : 0x97);
+      await lab.cluster.pass(2000);
+    }
+    assert.deepEqual([(await lab.info()).counters.delivered, await lab.deadReasons()], [10, []]);
+  });
+
   it('finds two messages of one batch at which an MQTT 3.1.1 server closes the connection', async () => {
     const lab = await new BridgeLab().open({ proto_ver: 4, backup_server: [] });
     lab.targets[0].judge = ({ payload }) => (['30', '41'].includes(payload.toString()) ? 'close' : 0);

@@ -183,15 +183,15 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
     async send(batch) {
       const outcome = new Outcome(batch, context);
       const items = outcome.encode((message) => format.encode(message, query));
-      let hasPassed = false;
+      let passes = 0;
       await outcome.send(items, async (some) => {
         const refusal = await post(some, outcome);
-        hasPassed ||= refusal === undefined;
+        if (refusal === undefined) passes += 1;
         return refusal;
       });
       // After a batch of which nothing has passed, the server may have recovered in the middle of this one.
-      const isTrusted = isServerWell && hasPassed;
-      if (items.length > 0) isServerWell = hasPassed;
+      const isTrusted = isServerWell && passes > 0;
+      if (items.length > 0) isServerWell = passes > 0;
       return isTrusted ? outcome.failures() : askForWitnesses(outcome.failures(), items);
     },
     close: () => Promise.resolve(client.close()),
