@@ -70,7 +70,8 @@ describe('a refusal that needs a witness @slow', function () {
       lab.targets[0].judge = () => ((left -= 1) >= 0 ? 0 : 0x97);
       await lab.cluster.pass(2000);
     }
-    assert.deepEqual([(await lab.info()).counters.delivered, await lab.deadReasons()], [10, []]);
+    const { delivered, dropped } = (await lab.info()).counters;
+    assert.deepEqual([delivered, dropped.attempts], [10, 0]);
   });
 
   it('finds two messages of one batch at which an MQTT 3.1.1 server closes the connection', async () => {

@@ -20,6 +20,8 @@ export interface WindowItem extends Accused {
   /** Memory that it holds beside what is sent, such as its value before the mapping. */
   readonly keptBytes?: number;
   attempts: number;
+  /** Those attempts after its first one that have failed without a witness. They do not bring it nearer to the dead letters. */
+  excused?: number;
   /** The largest batch that it may be in, after an unclear failure. */
   batchMax?: number;
   /** It was sent more than once. */
@@ -278,8 +280,9 @@ export class SendWindow<Item extends WindowItem> {
     if (held !== undefined) return true;
     // Without jitter, the keys of a failed batch come back as one batch.
     const untilMs = nowMs + retryDelayMs(this.#rules, item.attempts + (isRefused ? refusedDoublings : 0));
+    if (!mayGiveUp && item.attempts > 0) item.excused = (item.excused ?? 0) + 1;
     item.attempts += 1;
-    if (mayGiveUp && item.attempts >= this.#rules.attempts) return false;
+    if (mayGiveUp && item.attempts - (item.excused ?? 0) >= this.#rules.attempts) return false;
     this.#holdUntil(untilMs, item, isRefused);
     return true;
   }
