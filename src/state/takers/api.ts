@@ -82,7 +82,7 @@ export interface TakerRole {
 export interface TakerDirectory {
   /** By their ids. */
   readonly listed: ReadonlyMap<string, Taker>;
-  /** Those of the newest version on a node with the switch `copies`; `undefined` if there is none. */
+  /** Those of all versions on nodes with the switch `copies`, each as the newest one has it; `undefined` if there is no such node. */
   rolesOf(id: string): readonly TakerRole[] | undefined;
   /** The nodes with the switch `copies` that run a bridge or rule, also those that are away. */
   nodesOf(id: string): readonly string[];

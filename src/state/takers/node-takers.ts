@@ -104,8 +104,9 @@ export class NodeTakers implements Takers, TakerDirectory {
   }
 
   rolesOf(id: string): readonly TakerRole[] | undefined {
-    const newest = this.#findSwitched(id).at(-1);
-    return newest && (newest.roles ?? []);
+    const entries = this.#findSwitched(id);
+    const byName = new Map(entries.flatMap(({ roles = [] }) => roles.map((role) => [role.name, role] as const)));
+    return entries.length === 0 ? undefined : [...byName.values()];
   }
 
   nodesOf(id: string): readonly string[] {

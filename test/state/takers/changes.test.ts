@@ -6,6 +6,8 @@ import type { ReceivedMessage } from '../../../src/features/bridges/api/bridge.j
 import { type Arrival, SimTarget } from '../../../src/features/bridges/sim/sim-target.js';
 import { startRunner } from '../../../src/features/rules/cluster/node-runners.js';
 import { textToRules } from '../../../src/features/rules/sim/sim-rules.js';
+import { hostOf } from '../../../src/host/host-of.js';
+import { hasStoredRole } from '../../../src/state/placement/api/stored-roles.js';
 import { lostNodePath } from '../../../src/state/registry/api/lost-nodes.js';
 import type { KeepOutcome, Takers } from '../../../src/state/takers/api.js';
 import { keeperOf } from '../../../src/state/takers/api/keeper-of.js';
@@ -154,6 +156,17 @@ describe('takers that change or fail', function () {
     cluster.node('b').bus.subscribe('/out', ({ value }) => void outputs.push(value));
     await apply("kind: rule\nname: tick\nnodes: [a]\nat: '* * * * *'\nto: /out\n");
     await cluster.until(() => outputs.length > 0, 70_000);
+  });
+
+  const alarm = "{ name: hot, from: '/in/{id}', each: id, alarm: { raise: value > 5 } }";
+
+  it('keeps the copies of a version while a node still runs it @slow', async () => {
+    await startRule('a', alarm);
+    assert.equal((await keep('c', 9)).kind, 'kept');
+    await startRule('b', '{ name: hot, from: "/in/{id}", to: /out }');
+    await cluster.pass(1000);
+    assert.equal((await keep('a', 1, 5000)).kind, 'kept');
+    assert.equal(hasStoredRole(must(hostOf(cluster.node('c')).storage, 'a folder').state, 'rule/hot'), true);
   });
 
   for (const fields of ['ack: received', 'ackTimeout: 1s', 'ack: delivered\nackTimeout: 1s']) {
