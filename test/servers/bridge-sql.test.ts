@@ -153,6 +153,23 @@ for (const [type, database] of [
       );
     });
 
+    it('keeps the messages while a constraint refuses those of all devices', async () => {
+      const table = await newTable('n int, CONSTRAINT tight CHECK (n < 0)');
+      const forwards = [{ from: '/out/**', table, value_column: 'n' }];
+      await rig.start({ ...login, forwards, retry: { backoff: '20ms', backoffMax: '50ms', attempts: 2 } });
+      // Each is a batch of its own. The first two look like wrong values.
+      for (const n of [1, 2]) {
+        await rig.send(`/out/${n}`, n);
+        await rig.settled(0, n);
+      }
+      for (const n of [3, 4, 5]) await rig.send(`/out/${n}`, n);
+      await rig.until(({ counters, trouble }) => counters.repeated > 9 && /tight/.test(trouble ?? ''));
+      await query(`ALTER TABLE ${table} DROP CONSTRAINT tight`);
+      await rig.settled(3, 2);
+      await rig.send('/out/1', 'no number');
+      await rig.settled(3, 3);
+    });
+
     it('reads bytes as a text, except for a binary column', async () => {
       const table = await newTable(`n float8, raw ${type === 'mysql' ? 'blob' : 'bytea'}`);
       await rig.start({

@@ -14,6 +14,7 @@ import { groupBy, Outcome } from '../outcome.js';
 import type { Database, Dialect } from './database.js';
 import { loadMysql } from './mysql.js';
 import { loadPostgresql } from './postgresql.js';
+import { RefusedKeys } from './refused-keys.js';
 import { readRowMappings, type RowMapping } from './row-mapping.js';
 import { SqlTable } from './sql-table.js';
 import type { Logger } from '../../../../core/logger.js';
@@ -40,13 +41,14 @@ function createSqlEnd(load: () => Promise<Dialect>): BridgeEnd {
       }
       const mappings = readRowMappings(plan.forwards);
       const dialect = await load();
+      const refused = new RefusedKeys();
       const connect: BridgeConnector['connect'] = async (server, context) => {
         const { database, tables } = await open(dialect, mappings, server, context);
         let isWriting = false;
         return {
-          send: (batch) => {
+          send: async (batch) => {
             isWriting = true;
-            return write(tables, batch, context).finally(() => (isWriting = false));
+            return refused.judge(batch, await write(tables, batch, context).finally(() => (isWriting = false)));
           },
           // The driver would drop its socket and leave the statement waiting at the server. The `cancel` that follows ends both.
           close: () => (isWriting ? Promise.resolve() : database.close()),
