@@ -121,6 +121,13 @@ groups:
           severity: warning
         annotations:
           summary: A bridge cannot use one of its servers. See scalebus bridge info.
+      - alert: ScalebusBridgeNotReady
+        expr: scalebus_bridge_ready == 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: A bridge cannot write or is paused, and its queue fills. See scalebus bridge info.
       - alert: ScalebusBridgeDrops
         expr: delta(scalebus_bridge_dropped[5m]) > 0
         for: 0m
