@@ -14,7 +14,7 @@ import { eventually, typescriptFlags } from '../integration/process-fixture.js';
 import { UserFolder } from '../package/user-folder.js';
 import { skipBecause } from './needs.js';
 
-/** Runs a bridge of this checkout with the client that is installed beside the program, until it has received two records. */
+/** Runs a bridge of this checkout with the client that is installed beside the program, for one record each way. */
 const secondClientProgram = (fields: object): string => `
 import { readFileSync } from 'node:fs';
 import { registerHooks } from 'node:module';
@@ -30,12 +30,10 @@ registerHooks({
 const { createNode } = await import('scalebus');
 const node = createNode({ port: 0, seeds: [], data: 'data' });
 await node.start();
-const got = new Set();
-const both = new Promise((resolve) => node.bus.subscribe('/in', ({ value }) => void (got.add(value).size === 2 && resolve())));
+const got = new Promise((resolve) => node.bus.subscribe('/in', ({ value }) => resolve(value)));
 await node.bridges.start('test', ${JSON.stringify(fields)});
-await node.bridges.send('test', '/out/a', 'from version 2');
-await both;
-console.log('got', [...got].toSorted().join());
+await node.bridges.send('test', '/out/a', 2);
+console.log('got', await got);
 await node.stop();
 `;
 
@@ -252,13 +250,14 @@ describe('a bridge to a real Kafka', function kafkaBridge() {
     const folder = new UserFolder();
     rig.onEnd(() => folder.stop().then(() => folder.remove()));
     await folder.type('npm install --prefix . @platformatic/kafka@2');
-    const topic = await newTopic(2);
-    const fields = { ...forwardTo(topic), ...readFrom(topic), compression: 'snappy' };
+    const [out, source] = [await newTopic(2), await newTopic(2)];
+    const fields = { ...forwardTo(out), ...readFrom(source), compression: 'snappy', ack: 'delivered' };
     folder.write('run.mjs', secondClientProgram(fields));
-    await put(topic, ['from outside']);
+    await put(source, ['from outside']);
     const printed = await folder.type(`'${node}' ${typescriptFlags.join(' ')} run.mjs`);
     assert.match(printed, /^client 2\./m);
-    assert.match(printed, /^got from outside,from version 2$/m);
+    assert.match(printed, /^got from outside$/m);
+    assert.equal((await read(out))[0]?.value, 2);
   });
 
   it('names a batch that decodes to more than its limit, and skips nothing', async () => {
