@@ -80,6 +80,7 @@ function* readInSlices(body: Uint8Array): Sliced<unknown> {
   if (body.length === 0) return undefined;
   const text = bytesToText(body);
   if (isJsonTooDense(text)) throw new ClusterError('too-large', `the body is refused: ${tooDenseText}`, { ran: false });
+  yield;
   let value: unknown;
   try {
     value = JSON.parse(text);

@@ -1,10 +1,12 @@
 import { deepEqual, equal, ok } from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { Caller } from '../../src/console/access/caller.js';
+import { LongMessages } from '../../src/console/clients/long-messages.js';
 import { SocketConnection } from '../../src/console/clients/socket-connection.js';
 import type { ConsoleNode } from '../../src/console/console-node.js';
 import type { ConsoleRequest } from '../../src/console/http-message.js';
 import { silentLogger } from '../../src/core/logger.js';
+import { textToBytes } from '../../src/core/text.js';
 import { ClusterError, createLocalBus } from '../../src/index.js';
 import type { Access } from '../../src/cluster/access/api.js';
 import { Simulator } from '../../src/testing/simulator.js';
@@ -24,6 +26,9 @@ function open() {
       this.written = written;
     },
     ping: () => undefined,
+    isPaused: false,
+    pause: (): void => void (socket.isPaused = true),
+    resume: (): void => void (socket.isPaused = false),
     close: (_code: number, reason: string): void => void (socket.end = reason),
     terminate: (): void => void (socket.end ||= 'terminated'),
   };
@@ -38,16 +43,17 @@ function open() {
     clock,
     logger: silentLogger,
     usage: new Usage({ clock }),
+    longMessages: new LongMessages(clock),
     audit: { record: () => undefined },
     dropped: { add: () => undefined },
     guard: { findCaller, checkSource: () => undefined, follow: () => () => undefined },
   };
   const connection = new SocketConnection(parts, socket, { from: 'test' } as ConsoleRequest, () => undefined);
   const say = async (...messages: object[]) => {
-    for (const message of messages) connection.onMessage(JSON.stringify(message));
+    for (const message of messages) connection.onMessage(textToBytes(JSON.stringify(message)));
     await clock.runAsync(1);
   };
-  return { clock, bus, sent, login, socket, say };
+  return { clock, bus, sent, login, socket, say, connection };
 }
 
 async function subscribed() {
@@ -60,6 +66,8 @@ async function subscribed() {
   );
   return opened;
 }
+
+const longMessage = { type: 'publish', id: 2, topic: '/b/long', value: 'x'.repeat(70_000) };
 
 describe('the connection of a WebSocket client', () => {
   it('ends without a login', async () => {
@@ -88,6 +96,30 @@ describe('the connection of a WebSocket client', () => {
     socket.bufferedAmount = 20_000_000;
     await say({ type: 'publish', id: 2, topic: '/b' });
     equal(socket.end, 'terminated');
+  });
+
+  it('reads a long message later, before those behind it, also if the client closes meanwhile', async () => {
+    for (const closes of [false, true]) {
+      const { bus, socket, say, connection } = await subscribed();
+      const topics: string[] = [];
+      bus.subscribe('/b/*', ({ topic }) => void topics.push(topic));
+      const said = say(longMessage, { type: 'publish', id: 3, topic: '/b/short' });
+      deepEqual([topics, socket.isPaused], [[], true]);
+      if (closes) connection.onClosed();
+      await said;
+      deepEqual([topics, socket.isPaused], [['/b/long', '/b/short'], closes]);
+      equal(bus.subscriptions().length, closes ? 1 : 2);
+    }
+  });
+
+  it('drops a long message that waits when the login ends', async () => {
+    const { bus, say, connection } = await subscribed();
+    const topics: string[] = [];
+    bus.subscribe('/b/*', ({ topic }) => void topics.push(topic));
+    const said = say(longMessage);
+    connection.end(new ClusterError('unauthorized', 'the login has ended'));
+    await said;
+    deepEqual(topics, []);
   });
 
   it('lets a client try again while the accounts are loading', async () => {

@@ -3,12 +3,14 @@ import { ClusterError, errorText } from '../../core/errors.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
 import { toJson } from '../../core/plain-json.js';
-import { textToBytes } from '../../core/text.js';
+import { bytesToText, textToBytes } from '../../core/text.js';
 import { every } from '../../core/time/every.js';
+import type { Sliced } from '../../core/time/slices.js';
 import type { Caller } from '../access/caller.js';
 import type { RequestGuard } from '../access/request-guard.js';
 import { errorToBody } from '../../host/operations/live.js';
 import type { ConsoleRequest } from '../http-message.js';
+import { type LongMessages, shortMessageBytesMax } from './long-messages.js';
 import { SocketFrame } from './socket-frame.js';
 import { type SessionParts, SocketSession } from './socket-session.js';
 import { heapCosts } from '../../cluster/access/machine/quotas.js';
@@ -19,6 +21,8 @@ export interface ClientSocket {
   readonly bufferedAmount: number;
   send(text: string, written: () => void): void;
   ping(): void;
+  pause(): void;
+  resume(): void;
   close(code: number, reason: string): void;
   terminate(): void;
 }
@@ -28,6 +32,7 @@ export interface ConnectionParts extends Pick<SessionParts, 'node' | 'audit' | '
   readonly clock: Clock;
   readonly logger: Logger;
   readonly usage: Usage;
+  readonly longMessages: LongMessages;
   readonly guard: Pick<RequestGuard, 'findCaller' | 'checkSource' | 'follow'>;
 }
 
@@ -54,6 +59,9 @@ export class SocketConnection {
   #unlisten: Unlisten | undefined;
   #silentTicks = 0;
   #wasFull = false;
+  /** A long message, and those that came behind it. The socket is not read meanwhile. */
+  #waitingCount = 0;
+  #isClosed = false;
 
   constructor(parts: ConnectionParts, socket: ClientSocket, request: ConsoleRequest, onAdmitted: () => void) {
     this.#parts = parts;
@@ -63,10 +71,17 @@ export class SocketConnection {
     this.#cancelTick = this.#startTicks();
   }
 
-  onMessage(text: string): void {
+  onMessage(bytes: Uint8Array): void {
     if (this.#phase === 'ended') return;
     this.onPong();
     try {
+      if (this.#caller !== undefined && (this.#waitingCount > 0 || bytes.length > shortMessageBytesMax)) {
+        this.#parts.longMessages.add(this.#caller.name, bytes.length, this.#takeLater(bytes));
+        this.#waitingCount += 1;
+        this.#socket.pause();
+        return;
+      }
+      const text = bytesToText(bytes);
       if (this.#session === undefined && text.length > helloLengthMax) {
         throw new ClusterError('too-large', `the first message has more than ${helloLengthMax} characters`);
       }
@@ -86,7 +101,27 @@ export class SocketConnection {
     this.#silentTicks = 0;
   }
 
+  /** What the client has sent before is still carried out. */
   onClosed(): void {
+    this.#isClosed = true;
+    if (this.#waitingCount === 0) this.#release();
+  }
+
+  *#takeLater(bytes: Uint8Array): Sliced<void> {
+    try {
+      const frame = this.#phase === 'ended' ? undefined : new SocketFrame(bytesToText(bytes));
+      yield;
+      if (frame !== undefined && this.#phase !== 'ended') this.#session?.take(frame);
+    } catch (error) {
+      this.end(error);
+    }
+    this.#waitingCount -= 1;
+    if (this.#waitingCount > 0) return;
+    if (this.#isClosed) this.#release();
+    else this.#socket.resume();
+  }
+
+  #release(): void {
     this.#phase = 'ended';
     this.#cancelTick();
     this.#unlisten?.();
@@ -99,7 +134,7 @@ export class SocketConnection {
     if (this.#phase === 'ended') return;
     const error = errorToBody(cause);
     this.#send({ type: 'closed', error });
-    this.onClosed();
+    this.#release();
     this.#socket.close(error.code === 'stopped' ? 1001 : 1008, error.code);
     const { clock } = this.#parts;
     this.#cancelTick = clock.setTimer(after(clock.now(), 1000), () => this.#socket.terminate());

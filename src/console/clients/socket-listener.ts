@@ -3,11 +3,11 @@ import type { Duplex } from 'node:stream';
 import { type WebSocket, WebSocketServer } from 'ws';
 import { CancelSource } from '../../core/cancel.js';
 import { ClusterError } from '../../core/errors.js';
-import { bytesToText } from '../../core/text.js';
 import type { Gauge, Metrics } from '../../io/metrics/api.js';
 import { refusal } from '../error-answer.js';
 import { toRequest } from '../http-listener.js';
 import { type ConsoleRequest, type PlainAnswer, readHeader } from '../http-message.js';
+import { LongMessages } from './long-messages.js';
 import { type ConnectionParts, SocketConnection } from './socket-connection.js';
 import { type Stranger, StrangerLimit } from '../../io/transport/stranger-limit.js';
 import { refuseTinyFragments } from '../../io/transport/tiny-fragments.js';
@@ -45,6 +45,7 @@ export class SocketListener {
     const { metrics } = parts;
     this.#parts = {
       ...parts,
+      longMessages: new LongMessages(parts.clock),
       dropped: metrics.counter('scalebus_http_socket_dropped_total', 'Events that slow WebSocket clients have missed'),
     };
     this.#strangers = new StrangerLimit(parts, { port: 'console', connectionsMax: strangersMax });
@@ -106,7 +107,7 @@ export class SocketListener {
   #accept(client: WebSocket, request: ConsoleRequest, stranger: Stranger): void {
     const connection = new SocketConnection(this.#parts, client, request, () => stranger.leave());
     this.#gauge.set(this.#open.add(connection).size);
-    client.on('message', (data: Uint8Array) => connection.onMessage(bytesToText(data)));
+    client.on('message', (data: Uint8Array) => connection.onMessage(data));
     client.on('pong', () => connection.onPong());
     client.on('error', (error) => connection.end(ClusterError.from(error, 'protocol')));
     client.on('close', () => {

@@ -61,6 +61,25 @@ describe('a stored session with many filters', () => {
     assert.deepEqual((await connect(brokers, otherNode(owner), client)).payloads, ['meanwhile']);
   });
 
+  it('misses no message and keeps their order while its slot is read and while it is resumed', async function keeps() {
+    this.timeout(120_000);
+    const brokers = await startBrokers();
+    const client = await connect(brokers, 'a', { clientId: 'me', filters });
+    client.drop();
+    const { owner } = brokers.placeOf('me');
+    const sender = await connect(brokers, otherNode(owner), { clientId: 'sender', clean: true });
+    const payloads = Array.from({ length: 300 }, (_, at) => String(at));
+    const stopped = brokers.broker(owner).stop();
+    for (const [at, payload] of payloads.entries()) {
+      sender.publish(at % 2 === 0 ? 'a/0' : 'a/999', payload, 1);
+      if (at === 150) client.connect(otherNode(owner));
+      await brokers.cluster.pass(1);
+    }
+    await brokers.cluster.until(() => client.payloads.length >= payloads.length);
+    assert.deepEqual(client.payloads, payloads);
+    await brokers.cluster.settle(stopped);
+  });
+
   it('leaves no filter behind when it ends', async () => {
     const fixture = await storeSession();
     await fixture.connect('large', stored);
