@@ -104,6 +104,9 @@ async function sessions(rig: Rig, node: MeasuredNode): Promise<void> {
   await rig.measure('end by a clean start', async () => (client = await connectOther({ clientId: 'large' })));
   await rig.measure('subscribe in a clean session', () => client.subscribeAsync(filters, { qos: 1 }));
   await rig.measure('unsubscribe', () => client.unsubscribeAsync(filters));
+  // The most filters that a packet may have.
+  const most = rig.list(200_000, () => 'a');
+  await rig.measure('unsubscribe from 200,000 short filters', () => client.unsubscribeAsync(most));
   await client.endAsync();
 }
 

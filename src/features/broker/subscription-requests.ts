@@ -19,6 +19,7 @@ interface OpenRequest {
 
 /** A filter of 30 levels takes about 0.1 ms. */
 const pieceFiltersMax = 200;
+const pieceRefusalsMax = 10_000;
 /** A connection that ends announces the rest in one step. So a very long request announces filters before its SUBACK, once they get messages. */
 const unannouncedMax = 2000;
 
@@ -80,10 +81,11 @@ export class SubscriptionRequests {
     const { violate, entry, context, session, device } = this.#deps;
     const waits: Promise<unknown>[] = [];
     const filtersMax = findPacketFiltersMax(context.limits);
-    const end = granted.length < filtersMax ? Math.min(granted.length + pieceFiltersMax, filtersMax) : filters.length;
+    const from = granted.length;
+    const end = from < filtersMax ? Math.min(from + pieceFiltersMax, filtersMax) : from + pieceRefusalsMax;
     // The slot counts the new filters of a stored session only later.
     let uncounted = 0;
-    for (const wanted of filters.slice(granted.length, end)) {
+    for (const wanted of filters.slice(from, end)) {
       const subscription =
         granted.length < filtersMax
           ? this.#toSubscription(wanted, properties.subscriptionIds?.[0], uncounted)

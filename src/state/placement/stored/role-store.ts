@@ -1,6 +1,7 @@
 import type { Clock, MonotonicMs } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { Logger } from '../../../core/logger.js';
+import { endTurnWith } from '../../../core/time/slices.js';
 import { sleep } from '../../../core/time/waiting.js';
 import type { RoleContext } from '../machine/role-context.js';
 import type { SlotContents } from '../machine/slot-contents.js';
@@ -160,7 +161,15 @@ export class RoleStore {
   #plan(): void {
     if (this.#isWriting || this.#isClosed) return;
     this.#isWriting = true;
-    this.#deps.clock.afterTurn(() => this.#flush());
+    this.#deps.clock.afterTurn(() => this.#flushSoon());
+  }
+
+  /** A turn that has changed very many records is long already, so the next one stores them. */
+  #flushSoon(): void {
+    let count = 0;
+    for (const { keys } of this.#unstored.values()) count += keys.size;
+    if (count > sameTurnKeysMax) endTurnWith(this.#deps.clock, () => this.#flush());
+    else this.#flush();
   }
 
   #flush(): void {
@@ -223,6 +232,7 @@ export class RoleStore {
   }
 }
 
+const sameTurnKeysMax = 5000;
 const retryMs = 100;
 const failingMs = 1000;
 const hangingMs = 10_000;
