@@ -24,6 +24,9 @@ import type { SlotClient } from './slot-queues.js';
 import { SlotRetained } from './slot-retained.js';
 import { bytesToMessage } from './stored-message.js';
 
+/** With more, each search through all records takes milliseconds. */
+const fewRecordsMax = 5000;
+
 /** What a slot begins with. */
 export interface SlotStart {
   readonly records: Iterable<readonly [string, Uint8Array]>;
@@ -49,12 +52,15 @@ export class BrokerSlot {
     this.setTime(wallMs);
   }
 
-  /** Reads its records, with pauses if it has many filters. Until that has ended, only `unload` may be called. */
+  /** Reads its records, with pauses if it has many records or filters. Until that has ended, only `unload` may be called. */
   *load({ records, absence }: SlotStart): Sliced<void> {
     const all = [...records];
+    const isLarge = all.length > fewRecordsMax;
+    if (isLarge) yield;
     const others = new Map(all.filter(([key]) => !key.startsWith(keyMarks.retained)));
     this.journal.load(others);
     this.gaps.load(others);
+    if (isLarge) yield;
     yield* this.clients.load(others);
     this.gaps.start(others, absence);
     this.retained.load(all.filter(([key]) => key.startsWith(keyMarks.retained) && !key.startsWith(delayedKeyPrefix)));
