@@ -14,7 +14,7 @@ import { refuseTinyFragments } from '../../io/transport/tiny-fragments.js';
 import type { ConsolePort } from '../access/console-port.js';
 
 /** What the listener is made from. */
-export interface SocketParts extends Omit<ConnectionParts, 'dropped'> {
+export interface SocketParts extends Omit<ConnectionParts, 'dropped' | 'longMessages'> {
   readonly metrics: Metrics;
   readonly port: Pick<ConsolePort, 'findClient'>;
   /** Other sites whose pages may connect. */
