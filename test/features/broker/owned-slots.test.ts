@@ -1,0 +1,59 @@
+import assert from 'node:assert/strict';
+import { OwnedSlots, type OwnedSlotsDeps } from '../../../src/features/broker/cluster/owned-slots.js';
+import type { PlacementRole } from '../../../src/state/placement/api.js';
+import { Simulator } from '../../../src/testing/simulator.js';
+import { apply, createSlot, sampleCommands } from './machine/slot-fixture.js';
+
+function createLargeRecords(): readonly (readonly [string, Uint8Array])[] {
+  const [open, subscribe] = sampleCommands;
+  assert.ok(open !== undefined && subscribe?.kind === 'subscribe');
+  const slot = createSlot();
+  const more = Array.from({ length: 2500 }, (_, at) => ({
+    ...subscribe,
+    subscription: { ...subscribe.subscription, text: `a/${at}`, filter: `a/${at}` },
+  }));
+  apply(slot, 'a', [open, ...more]);
+  const changes = [...(slot.journal.take()?.changes ?? [])];
+  return changes.flatMap(([key, value]) => (value === undefined ? [] : [[key, value] as const]));
+}
+
+describe('a slot with many filters that loses its lease while it is read', () => {
+  it('writes nothing meanwhile, and is not read again when the lease is back', async () => {
+    const clock = new Simulator({ seed: 1 });
+    const records = createLargeRecords();
+    const { host } = createSlot().journal;
+    const state = { hasLease: true, reads: 0, writes: 0 };
+    const joined: PlacementRole[] = [];
+    const role = {
+      slots: 1,
+      owned: () => [0],
+      isServing: () => state.hasLease,
+      records: () => {
+        state.reads += 1;
+        state.hasLease = false;
+        return records;
+      },
+      writeSlot: async () => ({ copies: (state.writes += 1) }),
+    };
+    const slots = new OwnedSlots({
+      clock,
+      host,
+      limits: { slots: 1 },
+      keeping: { copies: 1 },
+      placement: {
+        join: (given: PlacementRole) => {
+          joined.push(given);
+          return role;
+        },
+      },
+      missing: { findAbsence: () => undefined },
+      notices: { sendToAll: async () => undefined },
+    } as unknown as OwnedSlotsDeps);
+    joined[0]?.loaded?.(0);
+    await clock.runAsync(10);
+    assert.deepEqual([slots.served(), state.writes], [[], 0]);
+    state.hasLease = true;
+    assert.equal(slots.served()[0]?.list('me')[0]?.subscriptions.length, 2500);
+    assert.deepEqual([state.reads, host.counters.subscriptions], [1, 2500]);
+  });
+});
