@@ -71,6 +71,35 @@ describe('a batch that fails without a clear reason @slow', function () {
     }
   });
 
+  for (const [pauseMs, firstMaxMs] of [
+    [100, 2000],
+    // The bridge takes the server for broken by now, so one pause between two connections may come first.
+    [40_000, 11_000],
+  ] as const) {
+    it(`lets a device pass that begins ${pauseMs} ms after 200 others have sent one bad message each`, async () => {
+      const { lab, server, counts } = await open(({ key }) => key !== '/plant/good');
+      lab.publish(200, 200);
+      await lab.cluster.pass(pauseMs);
+      for (let value = 0; value < 5; value += 1) {
+        lab.node.bus.publish('/plant/good', value);
+        const waitMs = await lab.time(() => server.stored.length > value);
+        assert.ok(waitMs < (value === 0 ? firstMaxMs : 1000), `message ${value} has waited ${waitMs} ms`);
+        await lab.cluster.pass(1000);
+      }
+      assert.deepEqual(await counts(), [5, 0, 200]);
+    });
+  }
+
+  it('asks a server seldom that begins to refuse the messages of many devices, and gives up none', async () => {
+    const { lab, server, counts } = await open(({ value }) => Number(value) > 10);
+    for (let round = 0; round < 60; round += 1) {
+      lab.publish(10, 500);
+      await lab.cluster.pass(1000);
+    }
+    assert.ok(server.requests < 300, String(server.requests));
+    assert.deepEqual(await counts(), [10, 590, 0]);
+  });
+
   it('keeps up with a device whose messages are all bad', async () => {
     const { lab, counts } = await open(({ key }) => key === '/plant/0');
     for (let round = 0; round < 50; round += 1) {

@@ -12,6 +12,7 @@ export interface Suspicion {
 
 /** A message, as far as its trial needs it. */
 export interface Accused {
+  readonly sequence: number;
   readonly key: string;
   /** Its forward. Only messages of the same forward speak for the server: a table can fail while another one works. */
   readonly route?: number;
@@ -26,6 +27,8 @@ export type Verdict = 'message' | 'likely' | 'open' | 'server';
 interface RouteRecord {
   passes: number;
   passedMs: number;
+  /** The message that has passed last. */
+  passedSequence: number;
   /** How often a suspect has passed after all. */
   recoveries: number;
   /** Failures that may be those of the server, since the last pass or verdict `server`. Then those among them of new suspects. */
@@ -63,6 +66,7 @@ export class Blame {
     const wasFailing = route.trouble !== undefined;
     route.passes += 1;
     route.passedMs = nowMs;
+    route.passedSequence = item.sequence;
     if (item.suspicion !== undefined) route.recoveries += 1;
     route.failures = 0;
     route.newFailures = 0;
@@ -81,7 +85,8 @@ export class Blame {
     if (suspicion.recoveries !== recoveries) Object.assign(suspicion, { strikes: 0, passes, recoveries });
     const isServerWell = route.trouble === undefined;
     const faults = route.faults.get(item.key) ?? 0;
-    if (isServerWell && faults >= habitFaults && nowMs - route.passedMs < freshMs) return 'message';
+    const hasJustPassed = nowMs - route.passedMs < freshMs;
+    if (isServerWell && faults >= habitFaults && hasJustPassed) return 'message';
     if (isServerWell && suspicion.passes < passes) {
       suspicion.strikes += 1;
       if (suspicion.strikes < strikesMax) return 'likely';
@@ -89,6 +94,8 @@ export class Blame {
       return 'message';
     }
     route.trouble = reason;
+    // The server has just taken a newer message, so a run of older ones that fail is no reason to leave it.
+    if (hasJustPassed && item.sequence < route.passedSequence) return 'open';
     route.failures += 1;
     if (suspicion.failures === 1) route.newFailures += 1;
     const isLast = !hasOthers && suspicion.failures > 1;
@@ -116,6 +123,7 @@ export class Blame {
     const record = this.#routes.get(route) ?? {
       passes: 0,
       passedMs: -Infinity,
+      passedSequence: 0,
       recoveries: 0,
       failures: 0,
       newFailures: 0,

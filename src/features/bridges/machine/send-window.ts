@@ -1,6 +1,7 @@
 import { type Retry, retryDelayMs } from '../../../core/time/backoff.js';
 import type { BridgeCounters, BridgeDropReason, BridgeFailure } from '../api/bridge-results.js';
 import { type Accused, Blame } from './blame.js';
+import { chooseWitness } from './choose-witness.js';
 import { Outages } from './outages.js';
 import { countSpans, type SendProgress, type Span } from './progress.js';
 
@@ -15,7 +16,6 @@ export interface SendRules extends Retry {
 
 /** A message in the window. Only the window changes its fields. */
 export interface WindowItem extends Accused {
-  readonly sequence: number;
   readonly bytes: number;
   /** Memory that it holds beside what is sent, such as its value before the mapping. */
   readonly keptBytes?: number;
@@ -58,6 +58,10 @@ export class SendWindow<Item extends WindowItem> {
   readonly #outages = new Outages<Item>();
   readonly #blame = new Blame();
   #serverFault: string | undefined;
+  /** It has failed alone, so the next batch is a witness. */
+  #accused: Item | undefined;
+  /** If the last witness fails, the oldest messages have their turn. */
+  #witness: Item | undefined;
   /** By sequence. Finished items are removed from time to time. */
   #items: Item[] = [];
   #ready: Item[] = [];
@@ -132,7 +136,7 @@ export class SendWindow<Item extends WindowItem> {
   take(nowMs: number): readonly Item[] | undefined {
     if (nowMs >= this.#heldUntilMs) this.#release(nowMs);
     if (nowMs < this.#batchAtMs) return undefined;
-    const batch = this.#cutBatch();
+    const batch = this.#cutWitness() ?? this.#cutBatch();
     if (batch.length === 0) return undefined;
     for (const item of batch) {
       if (item.stage === 'sent') {
@@ -250,6 +254,20 @@ export class SendWindow<Item extends WindowItem> {
     return isFull ? this.#rateAtMs : Math.max(this.#rateAtMs, this.#readySinceMs + batchWaitMs);
   }
 
+  /** In the order of the queue, a good message would wait for the trials of all bad ones before it. */
+  #cutWitness(): readonly Item[] | undefined {
+    if (this.#accused === undefined) return undefined;
+    const flying = new Set([...this.#flying].flat().map(({ key }) => key));
+    const isBusy = (key: string): boolean => this.#held.has(key) || flying.has(key);
+    const witness = chooseWitness(this.#ready.slice(this.#readyAt), this.#accused.route, isBusy);
+    this.#accused = undefined;
+    this.#witness = witness;
+    if (witness === undefined) return undefined;
+    this.#ready.splice(this.#ready.indexOf(witness, this.#readyAt), 1);
+    this.#readyBytes -= witness.bytes;
+    return [witness];
+  }
+
   #cutBatch(): readonly Item[] {
     const { batchMessages, batchBytes } = this.#rules;
     const batch: Item[] = [];
@@ -324,6 +342,8 @@ export class SendWindow<Item extends WindowItem> {
       ({ key }, at) => at >= this.#readyAt && key !== item.key && !this.#held.has(key),
     );
     const verdict = this.#blame.failed(nowMs, item, text, hasOthers);
+    if (item !== this.#witness) this.#accused = item;
+    this.#witness = undefined;
     if (verdict === 'message') return [{ item, reason: 'refused', text }];
     if (verdict === 'server') this.#serverFault = text;
     const pauseMs = verdict === 'likely' ? strikeMs : retryDelayMs(this.#rules, (item.suspicion?.failures ?? 1) - 1);

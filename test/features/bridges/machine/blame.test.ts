@@ -81,6 +81,32 @@ describe('the blame for an unclear failure', () => {
     assert.deepEqual([bench.dead.length, bench.stored.length], [50, 150]);
   });
 
+  it('lets a key pass in order between the attempts of many older suspects, and does not blame the server', () => {
+    const bench = new Bench();
+    bench.isBad = ({ key }) => key !== 'good';
+    for (let key = 0; key < 100; key += 1) bench.add(String(key));
+    const sequences: number[] = [];
+    for (let round = 0; round < 50; round += 1) {
+      sequences.push(bench.window.wanted, bench.window.wanted + 1);
+      bench.add('good', 2);
+      bench.pass(200);
+      assert.deepEqual(
+        [bench.stored.map(({ sequence }) => sequence), bench.window.takeServerFault()],
+        [sequences, undefined],
+      );
+    }
+    assert.equal(bench.dead.length, 100);
+  });
+
+  it('blames the server again when nothing has passed for some seconds', () => {
+    const bench = new Bench();
+    bench.isBad = ({ key }) => key !== 'good';
+    for (let key = 0; key < 100; key += 1) bench.add(String(key));
+    bench.add('good');
+    bench.pass(10_000);
+    assert.deepEqual([bench.stored.length, bench.dead, bench.window.takeServerFault()], [1, [], 'no']);
+  });
+
   for (const ending of ['fails', 'passes', 'is recalled']) {
     it(`skips the stuck message, not the next one, while it is in a request that ${ending}`, () => {
       const bench = new Bench();
