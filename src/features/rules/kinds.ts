@@ -2,11 +2,13 @@ import { must } from '../../core/assert.js';
 import { base64ToBytes } from '../../core/base64.js';
 import type { WallClock } from '../../expression/api.js';
 import { ClusterError } from '../../core/errors.js';
+import { finishNow, finishWithPauses, type Sliced } from '../../core/time/slices.js';
+import { createYield } from '../../core/time/turns.js';
 import { fields } from '../../config/kinds.js';
 import { decodeTextFile } from '../../config/text-file.js';
 import { ruleFields } from './options.js';
 import type { RuleExtensions } from './api.js';
-import { compileRules, resourceFields, type RuleLanguage } from './rule-compiler.js';
+import { compileRulesInSlices, resourceFields, type RuleLanguage } from './rule-compiler.js';
 import type { CompiledRule } from './rule-reader.js';
 import type { RuleTable } from './state/rule-host.js';
 import type { DocumentKind, ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
@@ -22,13 +24,15 @@ import type { TenantReach } from './fields/file-field.js';
 import { toClusterName } from '../../core/tenant-names.js';
 
 const { name: _name, ...ownFields } = ruleFields.shape;
+/** A rule up to this length is compiled in one step. */
+const shortLengthMax = 8192;
 
 /** What is known about rules without a node. No expression runs, so none needs the time. */
 export const documentKinds = {
   rule: {
     fields: fields(ownFields),
     check: (document: ResourceDocument, extensions: RuleExtensions = {}) => {
-      const rule = checkTables(document, compileDocument(document, { wallMs: () => 0 }, extensions));
+      const rule = checkTables(document, finishNow(compileDocument(document, { wallMs: () => 0 }, extensions)));
       for (const doubt of rule.findDoubts()) document.warn?.(doubt);
     },
   },
@@ -53,11 +57,15 @@ export function createRuleKind(
   served.extend(extensions);
   const { steps = {}, functions = {} } = extensions;
   const compiled = new WeakMap<ResourceDocument, CompiledRule>();
-  const compile = (document: ResourceDocument): CompiledRule =>
+  const compile = (document: ResourceDocument): Sliced<CompiledRule> =>
     compileDocument(document, clock, { ...served.language, steps, functions }, findReach(node, document));
-  const ruleOf = (document: ResourceDocument): CompiledRule => compiled.get(document) ?? compile(document);
+  const ruleOf = (document: ResourceDocument): CompiledRule => compiled.get(document) ?? finishNow(compile(document));
   return {
-    check: (document) => void compiled.set(document, checkTables(document, compile(document))),
+    check: (document) => {
+      const keep = (rule: CompiledRule): void => void compiled.set(document, checkTables(document, rule));
+      if (document.source.length <= shortLengthMax) return keep(finishNow(compile(document)));
+      return finishWithPauses(compile(document), createYield(clock)).then(keep);
+    },
     start: async (first) => {
       let newest = first;
       const unwatch = first.tenant === undefined ? undefined : limitTenantMemory(node, first.tenant);
@@ -96,33 +104,38 @@ function findReach({ parts }: HostNode, { tenant, isDraft, source }: ResourceDoc
   };
 }
 
-function compileDocument(
+function* compileDocument(
   document: ResourceDocument,
   clock: WallClock,
   language: RuleLanguage,
   reach?: TenantReach,
-): CompiledRule {
+): Sliced<CompiledRule> {
   const { tenant } = document;
-  if (tenant === undefined) return compileSource(document, clock, language);
+  if (tenant === undefined) return yield* compileSource(document, clock, language);
   const doubts: string[] = [];
   const findModel: RuleLanguage['findModel'] = (product) => language.findModel?.(toClusterName(tenant, product));
-  const rule = compileSource({ ...document, warn: (doubt) => doubts.push(doubt) }, clock, { tenant, findModel }, reach);
+  const rule = yield* compileSource(
+    { ...document, warn: (doubt) => doubts.push(doubt) },
+    clock,
+    { tenant, findModel },
+    reach,
+  );
   if (rule.joins.some(({ kind }) => kind === 'map')) doubts.push('with: it has no shared maps');
   // A warning is no help here: such a pattern would hold up all other tenants.
   if (doubts.length > 0) throw new ClusterError('invalid-options', `a tenant cannot use this: ${doubts.join('; ')}`);
   return rule;
 }
 
-function compileSource(
+function* compileSource(
   document: ResourceDocument,
   clock: WallClock,
   language: RuleLanguage,
   reach?: TenantReach,
-): CompiledRule {
+): Sliced<CompiledRule> {
   const { name, source: text, keepsPlaceholders, warn } = document;
   const readFile = (file: string): string => textOf(document, file);
   const source = { file: `rule/${name}`, text, otherFields: resourceFields, readFile, keepsPlaceholders, warn, reach };
-  const result = compileRules([source], clock, language);
+  const result = yield* compileRulesInSlices([source], clock, language);
   if (result.kind === 'rules') return must(result.rules[0], 'the rule of a document');
   const details = result.faults.map(({ line, column, expected, found, example = '' }) => ({
     line,

@@ -1,5 +1,6 @@
 import type { WallClock } from '../../expression/api.js';
 import { ClusterError } from '../../core/errors.js';
+import { finishNow, type Sliced } from '../../core/time/slices.js';
 import type { RuleExtensions, RuleSteps } from './api.js';
 import type { FindModel } from './check/model-check.js';
 import type { RuleFault } from './rule-fault.js';
@@ -33,6 +34,15 @@ export function compileRules(
   clock: WallClock,
   language: RuleLanguage = {},
 ): CompileResult {
+  return finishNow(compileRulesInSlices(sources, clock, language));
+}
+
+/** The same for a node that must do other work meanwhile. */
+export function* compileRulesInSlices(
+  sources: readonly RuleSource[],
+  clock: WallClock,
+  language: RuleLanguage,
+): Sliced<CompileResult> {
   const { functions = {}, findModel, tenant } = language;
   const scope = {
     clock,
@@ -43,7 +53,8 @@ export function compileRules(
     names: new Map<string, string>(),
   };
   const files = sources.map((source) => new RuleFile(source, scope));
-  const rules = files.flatMap((file) => file.read());
+  const rules: CompiledRule[] = [];
+  for (const file of files) for (const rule of yield* file.read()) rules.push(rule);
   const faults = files.flatMap((file) =>
     file.faults.toSorted((left, right) => left.line - right.line || left.column - right.column),
   );

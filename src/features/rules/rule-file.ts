@@ -1,6 +1,7 @@
 import type { ParsedNode } from 'yaml';
 import { findYamlHabit } from '../../config/yaml-text.js';
 import { parseYaml, type YamlDocument } from '../../config/yaml.js';
+import type { Sliced } from '../../core/time/slices.js';
 import type { ReportFault } from '../../expression/api.js';
 import { ExpressionCompiler } from '../../expression/expression-compiler.js';
 import { findExample, ruleExample } from './check/field-examples.js';
@@ -44,7 +45,7 @@ export class RuleFile {
   }
 
   /** The rules are of use only if there are no faults. */
-  read(): CompiledRule[] {
+  *read(): Sliced<CompiledRule[]> {
     const { text } = this.#source;
     if (text.length > fileLengthMax) {
       this.#report(beginning, `a file of at most ${fileLengthMax} characters`, `${text.length}`);
@@ -58,13 +59,17 @@ export class RuleFile {
     if (documents.length === 0) this.#report(beginning, 'a rule', all.length === 0 ? 'an empty file' : 'none');
     // Each rule gets a compiler of its own as soon as its patterns are known.
     const expressions = new ExpressionCompiler({ ...this.#scope, captures: [] }, this.#report);
-    return documents.flatMap((document) => {
+    const rules: CompiledRule[] = [];
+    for (const document of documents) {
       this.#document = document;
       if (habit === undefined) this.#reportYaml(document);
       const { contents, errors } = document.tree;
-      if (contents === null || errors.length > 0 || this.#hasTags(document)) return [];
-      return this.#readRule(document, contents, expressions) ?? [];
-    });
+      if (contents === null || errors.length > 0 || this.#hasTags(document)) continue;
+      yield;
+      const rule = yield* this.#readRule(document, contents, expressions);
+      if (rule !== undefined) rules.push(rule);
+    }
+    return rules;
   }
 
   /** A last `---` leaves an empty document. A file of resources may have other kinds. */
@@ -75,7 +80,11 @@ export class RuleFile {
     );
   }
 
-  #readRule(document: YamlDocument, node: ParsedNode, expressions: ExpressionCompiler): CompiledRule | undefined {
+  #readRule(
+    document: YamlDocument,
+    node: ParsedNode,
+    expressions: ExpressionCompiler,
+  ): Sliced<CompiledRule | undefined> {
     const { file, otherFields, warn } = this.#source;
     const { findModel } = this.#scope;
     const report = this.#report;

@@ -1,5 +1,6 @@
 import { expectedOf } from '../../config/faults.js';
 import { ClusterError } from '../../core/errors.js';
+import type { Sliced } from '../../core/time/slices.js';
 import { parsePattern, type TopicPattern } from '../../core/topic.js';
 import type { RuleContext, RuleFunctions, RuleMessage, RuleStep, RuleSteps, RuleValue } from './api.js';
 import { type CaptureReader, createCaptureReader } from './rule-captures.js';
@@ -17,6 +18,7 @@ import { PlanReader, type RuleMap, type RuleMemory, stateFields } from './fields
 import { alarmTopic, stateKeyOf } from './state/alarm-topic.js';
 import { to } from './steps/to.js';
 import type { FieldScope, FileField } from './fields/file-field.js';
+import { LaterExpressions } from './fields/later-expressions.js';
 import { ruleFields } from './options.js';
 import { toClusterName } from '../../core/tenant-names.js';
 
@@ -75,7 +77,7 @@ export class RuleReader {
   }
 
   /** Reports all faults of a rule. The result is of use only if there were none. */
-  read(rule: FileField, otherFields: readonly string[] = []): CompiledRule | undefined {
+  *read(rule: FileField, otherFields: readonly string[] = []): Sliced<CompiledRule | undefined> {
     const { file, steps } = this.#deps;
     const known = [
       'name',
@@ -94,12 +96,16 @@ export class RuleReader {
     const isTimed = given.optional('at') !== undefined && !Object.hasOwn(steps, 'at');
     const from = isTimed ? [] : readFrom(given.required('from'));
     const scope = this.#createScope(from, isTimed);
+    // The plan asks early which names its other fields use, so only `select` may wait there.
+    const later = new LaterExpressions();
     // A step of the program wins over a newer field of the same name.
     const planned = given.map((one, of) =>
-      stateFields.includes(of) && Object.hasOwn(steps, of) ? undefined : one.with(scope),
+      stateFields.includes(of) && Object.hasOwn(steps, of)
+        ? undefined
+        : one.with(of === 'select' ? { ...scope, later } : scope),
     );
     const reader = new PlanReader(planned, scope.expressions);
-    const fields = given.map((one) => one.with({ ...scope, expressions: reader.outputExpressions }));
+    const fields = given.map((one) => one.with({ ...scope, later, expressions: reader.outputExpressions }));
     const [find, field] = [planned.optional, fields.optional];
     const hasEach = find('each') !== undefined;
     const keyOf = fields.get('key');
@@ -112,6 +118,7 @@ export class RuleReader {
     if (actions.length === 0) rule.refuse('an action, such as "to", "command" or "steps"', 'none');
     const { budget } = scope.expressions;
     const running = budget === undefined ? { ...flow, actions } : meterFlow({ ...flow, actions }, budget);
+    yield* later.finish();
     const memory = reader.finish(name);
     const read = { node: rule.node, patterns: scope.patterns, plan: memory.plan };
     return {

@@ -1,25 +1,42 @@
 import { isRecord } from '../../../config/faults.js';
 import { findSpelling } from '../../../config/similar-names.js';
 import { withoutUndefined } from '../../../core/option-checks.js';
+import { countSteps, finishNow, type Sliced } from '../../../core/time/slices.js';
 import type { CommandModel, EventModel, ThingModel, ValueModel } from '../api/product.js';
 import { commandFields, eventFields, valueFields, valueTypes } from '../products/product-fields.js';
 import type { DocumentField } from './document-field.js';
 
+const membersPerSlice = 100;
+
 /** Reads `properties`, `events` and `commands` in the YAML of scalebus. */
-export function readOwnModel(root: DocumentField): ThingModel {
+export function* readOwnModel(root: DocumentField): Sliced<ThingModel> {
   return withoutUndefined({
-    properties: readNamed(root.part('properties'), readValue),
-    events: readNamed(root.part('events'), readEvent),
-    commands: readNamed(root.part('commands'), readCommand),
+    properties: yield* readMembers(root.part('properties'), readValue),
+    events: yield* readMembers(root.part('events'), readEvent),
+    commands: yield* readMembers(root.part('commands'), readCommand),
   });
 }
 
 function readNamed<T>(field: DocumentField, read: (item: DocumentField) => T): Record<string, T> | undefined {
+  return finishNow(readMembers(field, read));
+}
+
+function* readMembers<T>(
+  field: DocumentField,
+  read: (item: DocumentField) => T,
+): Sliced<Record<string, T> | undefined> {
   const entries = field.given?.entries();
-  const names = new Set(entries?.map(([name]) => name));
+  if (entries === undefined) return undefined;
+  const names = new Set(entries.map(([name]) => name));
   // Spaces around a name are dropped, unless only they make two names differ.
   const toName = (name: string): string => (name.trim() === '' || names.has(name.trim()) ? name : name.trim());
-  return entries && Object.fromEntries(entries.map(([name, item]) => [toName(name), read(item)]));
+  const isFull = countSteps(membersPerSlice);
+  const members: [string, T][] = [];
+  for (const [name, item] of entries) {
+    members.push([toName(name), read(item)]);
+    if (isFull()) yield;
+  }
+  return Object.fromEntries(members);
 }
 
 function readEvent(field: DocumentField): EventModel {

@@ -4,40 +4,42 @@ import { withYaml } from '../../../config/yaml.js';
 import type { Clock } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { Unlisten } from '../../../core/listeners.js';
+import { finishWithPauses, type Sliced } from '../../../core/time/slices.js';
+import { createYield } from '../../../core/time/turns.js';
 import { CheckedProduct } from '../models/checked-product.js';
-import { readProduct } from '../models/read-product.js';
+import { readProductInSlices } from '../models/read-product.js';
 import type { ProductModel } from '../api/product.js';
 import type { ResourceSource } from '../../../state/resources/api.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { readResourceFiles } from '../../../state/resources/api/resource-files.js';
 import { productsOf } from '../api/node-products.js';
-import { readDocuments, type Warn } from './yaml-documents.js';
+import { readDocumentsInSlices, type Warn } from './yaml-documents.js';
 
 /** Reads products. One without a name has that of its file, up to the first dot. Rejects with `invalid-options`. */
 export async function readProductFiles(
   sources: readonly (string | ResourceSource)[],
   warn?: Warn,
+  pause?: () => Promise<void>,
 ): Promise<readonly ProductModel[]> {
   const fileOf = new Map<string, string>();
-  return (await readResourceFiles(sources, undefined)).flatMap((source) =>
-    readDocuments(
-      source,
-      (document, typed) => {
-        const model = readProduct(document, basename(source.file).replace(/\..*/, ''), typed);
-        const other = fileOf.get(model.name);
-        if (other !== undefined) throw new ClusterError('invalid-options', `product ${model.name} is also in ${other}`);
-        fileOf.set(model.name, source.file);
-        return model;
-      },
-      warn,
-    ),
-  );
+  const models: ProductModel[] = [];
+  for (const source of await readResourceFiles(sources, undefined)) {
+    const read = function* (document: unknown, typed: unknown): Sliced<ProductModel> {
+      const model = yield* readProductInSlices(document, basename(source.file).replace(/\..*/, ''), typed);
+      const other = fileOf.get(model.name);
+      if (other !== undefined) throw new ClusterError('invalid-options', `product ${model.name} is also in ${other}`);
+      fileOf.set(model.name, source.file);
+      return model;
+    };
+    for (const model of await finishWithPauses(readDocumentsInSlices(source, read, warn), pause)) models.push(model);
+  }
+  return models;
 }
 
 /** The same for a text that somebody has sent. It is parsed in slices. Also rejects with `too-large` and `overloaded`. */
 export function readSentProducts(clock: Clock, source: ResourceSource): Promise<readonly ProductModel[]> {
   const options = { file: source.file, merge: true, limits: findYamlLimits(0) };
-  return withYaml(clock, source.text, () => readProductFiles([source]), options);
+  return withYaml(clock, source.text, () => readProductFiles([source], undefined, createYield(clock)), options);
 }
 
 /** Gives a node products. The returned function removes them. */

@@ -2,6 +2,7 @@ import { findDoubts } from '../../../config/doubtful-texts.js';
 import { findYamlHabit } from '../../../config/yaml-text.js';
 import { parseYaml, type YamlDocument } from '../../../config/yaml.js';
 import { ClusterError, errorText, readField, withoutCode } from '../../../core/errors.js';
+import { finishNow, type Sliced } from '../../../core/time/slices.js';
 import type { ResourceFault, ResourceSource } from '../../../state/resources/api.js';
 import { contentOf } from '../../../state/resources/api/open-document.js';
 import { findOwn } from '../models/document-field.js';
@@ -11,15 +12,29 @@ export type Warn = (doubt: string) => void;
 
 /** Reads each document of a YAML or JSON file. Throws `invalid-options` with file, line and column. */
 export function readDocuments<T>(
-  { file, text, files = {} }: ResourceSource,
+  source: ResourceSource,
   read: (value: unknown, typed: unknown) => T,
   warn?: Warn,
 ): readonly T[] {
+  function* readOne(value: unknown, typed: unknown): Sliced<T> {
+    yield;
+    return read(value, typed);
+  }
+  return finishNow(readDocumentsInSlices(source, readOne, warn));
+}
+
+/** The same for a reader that can pause. */
+export function* readDocumentsInSlices<T>(
+  { file, text, files = {} }: ResourceSource,
+  read: (value: unknown, typed: unknown) => Sliced<T>,
+  warn?: Warn,
+): Sliced<readonly T[]> {
   const refuse = (faults: readonly Fault[], cause?: unknown): ClusterError => {
     const lines = faults.map(({ line, column, message }) => `${file}:${line}:${column}: ${message}`);
     return new ClusterError('invalid-options', lines.join('\n'), { cause });
   };
-  const results = [...parseYaml(text, { merge: true })].flatMap((document) => {
+  const results: T[] = [];
+  for (const document of Array.from(parseYaml(text, { merge: true }))) {
     const fault = document.findFault();
     const hint = /\.json$/i.test(file) ? 'JSON allows no comments' : 'a value with ": ", braces or ! needs quotes';
     if (fault !== undefined) {
@@ -28,11 +43,12 @@ export function readDocuments<T>(
     }
     try {
       const { value, typed } = document.values((name) => contentOf(findOwn(files, name)));
-      return value === null ? [] : [read(value, typed)];
+      yield;
+      if (value !== null) results.push(yield* read(value, typed));
     } catch (error) {
       throw refuse(locate(document, error, []), error);
     }
-  });
+  }
   if (results.length === 0) throw new ClusterError('invalid-options', `${file} is empty`);
   if (warn !== undefined) for (const doubt of findDoubts({ file, text })) warn(doubt);
   return results;

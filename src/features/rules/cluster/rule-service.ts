@@ -7,7 +7,9 @@ import { after as later } from '../../../core/clock.js';
 import { ClusterError, readField } from '../../../core/errors.js';
 import { checkFlag, checkInteger, optionError } from '../../../core/option-checks.js';
 import { findHint } from '../check/rule-hints.js';
-import { compileRules, resourceFields, type RuleSource } from '../rule-compiler.js';
+import { finishNow, finishWithPauses, type Sliced } from '../../../core/time/slices.js';
+import { createYield } from '../../../core/time/turns.js';
+import { compileRulesInSlices, resourceFields, type RuleSource } from '../rule-compiler.js';
 import type { RuleActivity } from '../rule-view.js';
 import { cancelOf } from '../../../cluster/rpc/cancel-of.js';
 import type { HostNode } from '../../../host/host-node.js';
@@ -46,7 +48,10 @@ export const serveRules = perNode('service of rules', (node): ServedRules => {
         return { nodes: [node.name], missing: [] };
       },
       tap: ({ name, here = false }) => withOverflow(here ? rules.tap(name) : tapAll(node, name), 'drop-oldest', 4096),
-      check: ({ text }) => withSources(node, text, (sources) => check(node, rules, sources)),
+      check: ({ text }) =>
+        withSources(node, text, (sources) =>
+          finishWithPauses(check(node, rules, sources), createYield(node.parts.clock)),
+        ),
       try: async (request, context) => {
         // In a list, so that the parsed text is not held during the trial.
         const [trial] = await withSources(
@@ -174,7 +179,7 @@ function tapAll(self: HostNode, name: string): Observable<RuleActivity> {
 async function withSources<Result>(
   node: HostNode,
   given: unknown,
-  use: (sources: readonly RuleSource[]) => Result,
+  use: (sources: readonly RuleSource[]) => Result | Promise<Result>,
 ): Promise<Result> {
   if (typeof given !== 'string' || given.length > textLengthMax) {
     throw new ClusterError('invalid-options', `text: give the YAML of a rule, at most ${textLengthMax} characters`);
@@ -187,8 +192,8 @@ async function withSources<Result>(
   return withYaml(node.parts.clock, text, () => use(sources), options);
 }
 
-function check(node: HostNode, served: ServedRules, sources: readonly RuleSource[]): RuleCheck {
-  const result = compileRules(sources, node.parts.clock, served.language);
+function* check(node: HostNode, served: ServedRules, sources: readonly RuleSource[]): Sliced<RuleCheck> {
+  const result = yield* compileRulesInSlices(sources, node.parts.clock, served.language);
   if (result.kind === 'faulty') return { faults: result.faults.slice(0, 200), rules: [] };
   return { faults: [], rules: result.rules.map(({ name, text }) => ({ name, flow: served.flowOf(text) })) };
 }
@@ -210,7 +215,7 @@ async function tryRules(
   const activity: RuleActivity[] = [];
   const cancelTimer = clock.setTimer(later(clock.now(), trialMsMax), () => cancel.cancel());
   caller.listen(() => cancel.cancel());
-  const names = (): string[] => check(node, served, sources).rules.map(({ name }) => name);
+  const names = (): string[] => finishNow(check(node, served, sources)).rules.map(({ name }) => name);
   const { faults, rules } = await runTrial({
     ...given,
     cancel,

@@ -20,7 +20,8 @@ import type { ExpressionCompiler } from '../../../expression/expression-compiler
 import { TemplateCompiler } from '../../../expression/template-compiler.js';
 import type { RuleField, RuleFieldMap, RuleValue } from '../api.js';
 import { FieldMap } from './field-map.js';
-import { describe, placeIn, placeOfTag } from './yaml-nodes.js';
+import type { LaterExpressions } from './later-expressions.js';
+import { describe, placeIn, placeOfTag, textOf } from './yaml-nodes.js';
 
 /** Where the secrets of one file come from. */
 export interface SecretSource {
@@ -46,6 +47,8 @@ export interface FieldScope {
   /** The topics that the rule subscribes to. */
   readonly patterns: readonly TopicPattern[];
   readonly secrets: SecretSource;
+  /** Without it, all expressions are compiled at once. */
+  readonly later?: LaterExpressions | undefined;
 }
 
 /** Where a field stands. Without a node it is missing, and reading it reports that. */
@@ -288,7 +291,8 @@ export class FileField implements RuleField {
     }
     const value = isScalar(node) ? node.value : undefined;
     if (value === null || typeof value === 'number' || typeof value === 'boolean') return () => value;
-    return this.expression('an expression, a number, true or false, a map or a list');
+    const compile = (): RuleValue => this.expression('an expression, a number, true or false, a map or a list');
+    return this.scope.later?.add(textOf(node).length, compile) ?? compile();
   }
 
   #mapOf(items: readonly { key: ParsedNode; value: ParsedNode | null }[], depth: number): RuleValue {
@@ -300,8 +304,9 @@ export class FileField implements RuleField {
       else if (value !== null) parts.push({ name, compute: this.#child(value).#valueAt(depth + 1) });
     }
     // The copy has all its fields from the start, which is fast, and makes `__proto__` an ordinary name.
-    const shape: Record<string, unknown> = Object.fromEntries(parts.map(({ name }) => [name, null]));
+    let shape: Record<string, unknown> | undefined;
     return (message) => {
+      shape ??= Object.fromEntries(parts.map(({ name }) => [name, null]));
       const map = { ...shape };
       for (const { name, compute } of parts) map[name] = compute(message);
       return map;

@@ -25,8 +25,14 @@ export function itemsOf(node: ParsedNode | undefined): readonly ParsedNode[] {
 
 /** All single values in a node, at any depth. */
 export function scalarsOf(node: ParsedNode | null | undefined): readonly Scalar.Parsed[] {
-  if (isScalar(node)) return [node];
-  return (isSeq(node) ? node.items : pairsOf(node).map(([, value]) => value)).flatMap((child) => scalarsOf(child));
+  const scalars: Scalar.Parsed[] = [];
+  const visit = (one: ParsedNode | null | undefined): void => {
+    if (isScalar(one)) scalars.push(one);
+    else if (isSeq(one)) for (const item of one.items) visit(item);
+    else if (isMap(one)) for (const { key, value } of one.items) if (isScalar(key)) visit(value);
+  };
+  visit(node);
+  return scalars;
 }
 
 /** The text of a single value; empty for anything else. */
