@@ -80,6 +80,18 @@ describe('a stored session with many filters', () => {
     await brokers.cluster.settle(stopped);
   });
 
+  it('ends also if its records are so many that the next turn deletes them', async () => {
+    const fixture = await new BrokerFixture().start();
+    const subscriptions = Array.from({ length: 5100 }, (_, at) => ({ topic: `a/${at}`, qos: 1 as const }));
+    (await fixture.connect('large', stored)).send({ cmd: 'subscribe', messageId: 1, subscriptions });
+    await fixture.simulator.runAsync(500);
+    assert.equal(fixture.broker.counters.subscriptions, 5100);
+    const client = await fixture.connect('large');
+    await fixture.simulator.runAsync(200);
+    assert.equal(fixture.broker.counters.subscriptions, 0);
+    assert.deepEqual(await client.say(message('a/5099', 'x', 1)), ['puback 1 0x10']);
+  });
+
   it('leaves no filter behind when it ends', async () => {
     const fixture = await storeSession();
     await fixture.connect('large', stored);

@@ -2,7 +2,7 @@ import type { Clock } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { LimitedLog } from '../../../core/limited-log.js';
 import { type Sliced, SliceQueue } from '../../../core/time/slices.js';
-import { endsInTime } from '../../../core/time/waiting.js';
+import { endsInTime, nextTurn } from '../../../core/time/waiting.js';
 import { applyCommands } from '../machine/slot/apply-commands.js';
 import { BrokerSlot } from '../machine/slot/broker-slot.js';
 import type { CommandsRequest, PeerReply, SlotRoute } from '../machine/slot/commands.js';
@@ -113,7 +113,11 @@ export class OwnedSlots {
       new Map(served.map(({ index, slot }) => [index, slot])),
       this.#deps.host,
     );
-    for (const owned of served) this.#commit(owned);
+    // The end of a large session has made this turn long already. The answer to `subscribe` needs the route that a commit makes.
+    const isLong =
+      served.some(({ slot }) => slot.journal.changeCount > sameTurnChangesMax) &&
+      request.commands.every(({ command }) => command.kind !== 'subscribe');
+    if (!isLong) for (const owned of served) this.#commit(owned);
     if (served.some(({ slot }) => slot.gaps.isCrowded)) this.#deps.missing.isCrowded = true;
     for (const [at, { command, slot }] of request.commands.entries()) {
       if (command.kind === 'close') this.#deps.offline.onClose(command.clientId, node);
@@ -124,7 +128,15 @@ export class OwnedSlots {
         answers[at] = { ...answer, route: owned?.route };
       }
     }
-    return { confirmed: await whenConfirmed(served), answers };
+    return { confirmed: await (isLong ? this.#commitLater(served) : whenConfirmed(served)), answers };
+  }
+
+  /** A slot that has left meanwhile is not confirmed, so the sender repeats its commands. */
+  async #commitLater(served: readonly Owned[]): Promise<number[]> {
+    await nextTurn(this.#deps.clock);
+    const left = served.filter((owned) => this.#find(owned.index) === owned);
+    for (const owned of left) this.#commit(owned);
+    return whenConfirmed(left);
   }
 
   /** The slots for which this node may answer now. */
@@ -360,3 +372,4 @@ function addCount(counts: Map<string, number>, clientId: string, change: 1 | -1)
 
 /** A node may be missing from the brokers this long before its clients count as lost. The list of a new node is not complete at once. */
 const missingMs = 1000;
+const sameTurnChangesMax = 5000;

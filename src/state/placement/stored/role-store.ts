@@ -2,7 +2,7 @@ import type { Clock, MonotonicMs } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { Logger } from '../../../core/logger.js';
 import { endTurnWith } from '../../../core/time/slices.js';
-import { sleep } from '../../../core/time/waiting.js';
+import { nextTurn, sleep } from '../../../core/time/waiting.js';
 import type { RoleContext } from '../machine/role-context.js';
 import type { SlotContents } from '../machine/slot-contents.js';
 import type { SlotState } from '../machine/slot-state.js';
@@ -193,7 +193,9 @@ export class RoleStore {
     const { state, clock } = this.#deps;
     if (this.#pending === 0) this.#progressAt = clock.now();
     this.#pending += 1;
+    const isLong = writes.reduce((sum, { length }) => sum + length, 0) > sameTurnKeysMax;
     for (const changes of writes) {
+      if (isLong) await nextTurn(clock);
       await this.#repeat(async () => {
         await state.ready();
         state.write(changes);

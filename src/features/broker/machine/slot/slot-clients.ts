@@ -248,7 +248,7 @@ export class SlotClients {
     this.#publishWill(client);
     if (session === undefined) return;
     this.#shareAll(session, () => true);
-    for (const text of session.subscriptions.keys()) this.subscriptions.delete(client, text);
+    this.subscriptions.deleteAll(client, session);
     this.queues.clear(session);
     client.session = undefined;
   }

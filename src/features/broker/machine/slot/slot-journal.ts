@@ -46,6 +46,11 @@ export class SlotJournal {
     return this.#effects !== undefined;
   }
 
+  /** The changes that the driver has not taken yet. */
+  get changeCount(): number {
+    return this.#effects?.changes.size ?? 0;
+  }
+
   /** The jobs that the driver has not taken yet. */
   get waitingJobs(): readonly JobRecord[] {
     return [...(this.#effects?.jobs ?? [])];

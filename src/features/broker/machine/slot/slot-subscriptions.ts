@@ -74,6 +74,21 @@ export class SlotSubscriptions {
     this.#journal.write(subscriptionKey(client.clientId, text), undefined);
   }
 
+  /** Like `delete` for each one. It settles the counts once, because a session can have very many. */
+  deleteAll({ clientId, record, holding }: SlotClient, { subscriptions }: Session): void {
+    if (subscriptions.size === 0) return;
+    const storedCount = record.isStored ? subscriptions.size : 0;
+    let bytes = 0;
+    for (const [text, subscription] of subscriptions) {
+      bytes += findFilterCost(text);
+      this.#stopMatching(subscription);
+      this.#journal.write(subscriptionKey(clientId, text), undefined);
+    }
+    subscriptions.clear();
+    this.#journal.host.counters.subscriptions -= storedCount;
+    holding?.add('filters', -storedCount, -bytes);
+  }
+
   /** Like `add`, in memory only. */
   restore(client: SlotClient, session: Session, plain: PlainSubscription): void {
     const { host, slot } = this.#journal;
@@ -102,11 +117,15 @@ export class SlotSubscriptions {
     session?.subscriptions.delete(text);
     if (record.isStored) host.counters.subscriptions -= 1;
     holding?.add('filters', record.isStored ? -1 : 0, -findFilterCost(text));
+    this.#stopMatching(subscription);
+  }
+
+  #stopMatching(subscription: Subscription): void {
     if (this.members.delete(subscription)) this.renewRoute();
     const subscriber = this.#subscribers.get(subscription);
     if (subscriber === undefined) return;
     this.#subscribers.delete(subscription);
-    host.subscribers.delete(subscription.filter, subscriber);
+    this.#journal.host.subscribers.delete(subscription.filter, subscriber);
     this.#removedCount += 1;
   }
 }
