@@ -5,6 +5,7 @@ import { bothCases } from '../config/similar-names.js';
 import { findDataFault } from '../core/data.js';
 import { ClusterError, errorText, withoutCode } from '../core/errors.js';
 import { keepLongIntegers } from '../core/parse-json.js';
+import { parseJsonInSlices } from '../core/sliced-json.js';
 import { bytesToText } from '../core/text.js';
 import { finishNow, type Sliced } from '../core/time/slices.js';
 import type { ConsoleRequest } from './http-message.js';
@@ -83,7 +84,7 @@ function* readInSlices(body: Uint8Array): Sliced<unknown> {
   yield;
   let value: unknown;
   try {
-    value = JSON.parse(text);
+    value = yield* parseJsonInSlices(text);
     yield;
     value = keepLongIntegers(text, value);
   } catch (error) {

@@ -5,7 +5,7 @@ import type { Logger } from '../../core/logger.js';
 import { toJson } from '../../core/plain-json.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
 import { every } from '../../core/time/every.js';
-import type { Sliced } from '../../core/time/slices.js';
+import { finishNow, type Sliced } from '../../core/time/slices.js';
 import type { Caller } from '../access/caller.js';
 import type { RequestGuard } from '../access/request-guard.js';
 import { errorToBody } from '../../host/operations/live.js';
@@ -85,7 +85,7 @@ export class SocketConnection {
       if (this.#session === undefined && text.length > helloLengthMax) {
         throw new ClusterError('too-large', `the first message has more than ${helloLengthMax} characters`);
       }
-      const frame = new SocketFrame(text);
+      const frame = finishNow(SocketFrame.read(text));
       if (this.#session !== undefined) this.#session.take(frame);
       else if (frame.type === 'hello' && this.#phase === 'new') {
         this.#phase = 'greeted';
@@ -109,7 +109,7 @@ export class SocketConnection {
 
   *#takeLater(bytes: Uint8Array): Sliced<void> {
     try {
-      const frame = this.#phase === 'ended' ? undefined : new SocketFrame(bytesToText(bytes));
+      const frame = this.#phase === 'ended' ? undefined : yield* SocketFrame.read(bytesToText(bytes));
       yield;
       if (frame !== undefined && this.#phase !== 'ended') this.#session?.take(frame);
     } catch (error) {

@@ -1,7 +1,11 @@
 import { ClusterError, readField } from '../../core/errors.js';
 import { checkInteger, findTextsFault, secretOptionError } from '../../core/option-checks.js';
 import { isJsonTooDense, tooDenseText } from '../../core/json-size.js';
+import { parseJsonInSlices } from '../../core/sliced-json.js';
 import { textToBytes } from '../../core/text.js';
+import type { Sliced } from '../../core/time/slices.js';
+
+const why = 'send a JSON object with a text "type" and a whole number "id"';
 
 /** A message of a WebSocket client: a JSON object with `type` and `id`. Its methods throw `invalid-options` for a wrong field. */
 export class SocketFrame {
@@ -11,15 +15,20 @@ export class SocketFrame {
   readonly #text: string;
 
   /** Throws `protocol` or `too-large`: without an id there is nobody to answer. */
-  constructor(text: string) {
+  static *read(text: string): Sliced<SocketFrame> {
     if (isJsonTooDense(text)) throw new ClusterError('too-large', `a message is refused: ${tooDenseText}`);
-    this.#text = text;
-    const why = 'send a JSON object with a text "type" and a whole number "id"';
+    let fields: unknown;
     try {
-      this.#fields = JSON.parse(text);
+      fields = yield* parseJsonInSlices(text);
     } catch (cause) {
       throw new ClusterError('protocol', why, { cause });
     }
+    return new SocketFrame(text, fields);
+  }
+
+  private constructor(text: string, fields: unknown) {
+    this.#text = text;
+    this.#fields = fields;
     const [type, id] = [this.value('type'), this.value('id')];
     if (typeof type !== 'string' || !Number.isSafeInteger(id)) throw new ClusterError('protocol', why);
     this.type = type;

@@ -9,6 +9,7 @@ import { CancelSource } from '../../../src/core/cancel.js';
 import { must } from '../../../src/core/assert.js';
 import type { RawClient } from '../../features/broker/gateway/mqtt-fixture.js';
 import { allRights, key, publish, subscribe, TenantSite } from './tenant-site.js';
+import { finishNow } from '../../../src/core/time/slices.js';
 import { SocketFrame } from '../../../src/console/clients/socket-frame.js';
 import { SocketSession } from '../../../src/console/clients/socket-session.js';
 import { usageOf } from '../../../src/host/node-usage.js';
@@ -154,7 +155,7 @@ describe('the administrators of tenants', function suite() {
       isFull: () => false,
     });
     const say = async (message: object): Promise<void> => {
-      session.take(new SocketFrame(JSON.stringify(message)));
+      session.take(finishNow(SocketFrame.read(JSON.stringify(message))));
       await site.plant.pass(100);
     };
     const live = await site.follow('admin@zeta', 'live?topic=/page/**');

@@ -1,0 +1,116 @@
+import type { Sliced } from './time/slices.js';
+
+/** A list or an object whose end is not read yet. */
+interface Open {
+  readonly start: number;
+  readonly isList: boolean;
+  /** Where the members begin that are not in `value` yet. */
+  from: number;
+  /** Where the last member begins. */
+  memberAt: number;
+  /** Absent while it is short enough to be parsed with what is around it. */
+  value: Record<string, unknown> | unknown[] | undefined;
+}
+
+/** Far beyond the depth of a value that can be sent. */
+const depthMax = 1000;
+const [quote, backslash, comma, openList, closeList, openObject, closeObject] = [34, 92, 44, 91, 93, 123, 125];
+
+/**
+ * `JSON.parse` with pauses. It gets the members of long lists and objects in pieces, and so checks all of the text but the signs between them.
+ * Throws a `SyntaxError`, or a `RangeError` for a long text with more than 1,000 levels.
+ */
+export function* parseJsonInSlices(text: string, pieceLength = 65_536): Sliced<unknown> {
+  const start = text.search(/[^ \t\n\r]/);
+  if (text.length <= pieceLength || !isOpening(text.charCodeAt(start))) return JSON.parse(text);
+  const around: Open[] = [];
+  let open = begin(text, start);
+  for (let at = findSign(text, start + 1); at < text.length; at = findSign(text, at + 1)) {
+    const code = text.charCodeAt(at);
+    if (isOpening(code)) {
+      if (around.push(open) >= depthMax) throw new RangeError(`JSON is nested deeper than ${depthMax}`);
+      open = begin(text, at);
+    } else if (code === comma) {
+      open.memberAt = at + 1;
+      if (at - open.from <= pieceLength) continue;
+      addRest(open, text.slice(open.from, at));
+      open.from = at;
+      yield;
+    } else {
+      const outer = around.pop();
+      const value = end(text, open, at, outer === undefined ? -1 : pieceLength);
+      if (outer === undefined) return /[^ \t\n\r]/.test(text.slice(at + 1)) ? refuse() : value;
+      if (value !== undefined) {
+        addLongMember(text, outer, open.start, value);
+        outer.from = at + 1;
+        yield;
+      }
+      open = outer;
+    }
+  }
+  return refuse();
+}
+
+function isOpening(code: number): boolean {
+  return code === openList || code === openObject;
+}
+
+/** The next bracket or comma that is not in a text. */
+function findSign(text: string, from: number): number {
+  let isInText = false;
+  for (let at = from; at < text.length; at += 1) {
+    const code = text.charCodeAt(at);
+    if (code === quote) isInText = !isInText;
+    else if (isInText) at += code === backslash ? 1 : 0;
+    else if (code === comma || code === closeList || code === closeObject || isOpening(code)) return at;
+  }
+  return text.length;
+}
+
+function begin(text: string, start: number): Open {
+  return { start, isList: text.charCodeAt(start) === openList, from: start + 1, memberAt: start + 1, value: undefined };
+}
+
+/** Returns `undefined` for one that is short. */
+function end(text: string, open: Open, at: number, shortLengthMax: number): unknown {
+  if (text.charCodeAt(at) !== (open.isList ? closeList : closeObject)) refuse();
+  if (open.value === undefined) {
+    return at - open.start > shortLengthMax ? JSON.parse(text.slice(open.start, at + 1)) : undefined;
+  }
+  addRest(open, text.slice(open.from, at));
+  return open.value;
+}
+
+/** Nothing but spaces may follow a long member. */
+function addRest(open: Open, piece: string): void {
+  if (open.value === undefined || /[^ \t\n\r]/.test(piece)) addMembers(open, piece);
+}
+
+/** Adds at least one member. All pieces but the first begin with a comma. */
+function addMembers(open: Open, piece: string): void {
+  const skipped = open.value === undefined ? 0 : (/^[ \t\n\r]*,/.exec(piece) ?? refuse())[0].length;
+  const members = piece.slice(skipped);
+  if (members.trim() === '') refuse();
+  const parsed: Record<string, unknown> | unknown[] = JSON.parse(open.isList ? `[${members}]` : `{${members}}`);
+  const { value } = open;
+  if (value === undefined) open.value = parsed;
+  else if (Array.isArray(value)) for (const item of Object.values(parsed)) value.push(item);
+  else for (const name of Object.keys(parsed)) setField(value, name, Reflect.get(parsed, name));
+}
+
+/** `null` stands in for the member, so that `JSON.parse` checks what comes before it. */
+function addLongMember(text: string, open: Open, start: number, member: unknown): void {
+  addMembers(open, `${text.slice(open.from, start)}null`);
+  const { value = [] } = open;
+  if (Array.isArray(value)) value[value.length - 1] = member;
+  else setField(value, JSON.parse(text.slice(open.memberAt, text.lastIndexOf(':', start))), member);
+}
+
+function setField(object: Record<string, unknown>, name: string, value: unknown): void {
+  if (name !== '__proto__') object[name] = value;
+  else Object.defineProperty(object, name, { value, writable: true, enumerable: true, configurable: true });
+}
+
+function refuse(): never {
+  throw new SyntaxError('a bracket or a comma of this JSON is missing or in a wrong place');
+}

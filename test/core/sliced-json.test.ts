@@ -1,0 +1,66 @@
+import { deepEqual, equal, ok, throws } from 'node:assert/strict';
+import * as fc from 'fast-check';
+import { parseJsonInSlices } from '../../src/core/sliced-json.js';
+import { finishNow } from '../../src/core/time/slices.js';
+
+/** The text of the value shows the order of its fields too. */
+function outcomeOf(parse: () => unknown): unknown {
+  try {
+    const value = parse();
+    return [value, JSON.stringify(value)];
+  } catch (error) {
+    ok(error instanceof SyntaxError, String(error));
+    return 'refused';
+  }
+}
+
+function compare(text: string, pieceLength: number): void {
+  deepEqual(
+    outcomeOf(() => finishNow(parseJsonInSlices(text, pieceLength))),
+    outcomeOf(() => JSON.parse(text)),
+  );
+}
+
+const space = fc.constantFrom('', '', ' ', '\n\t');
+const name = fc.constantFrom('"a"', '"b"', '"1"', '"__proto__"', String.raw`"\\"`, String.raw`"\":,]}[{"`);
+const { json } = fc.letrec<{ json: string; list: string; object: string }>((tie) => ({
+  json: fc
+    .tuple(
+      space,
+      fc.oneof({ maxDepth: 4 }, fc.oneof(name, fc.constantFrom('-1.5', 'null')), tie('list'), tie('object')),
+      space,
+    )
+    .map((parts) => parts.join('')),
+  list: fc.array(tie('json'), { maxLength: 4 }).map((items) => `[${items.join(',')}]`),
+  object: fc
+    .array(fc.tuple(space, name, space, fc.constant(':'), tie('json')), { maxLength: 4 })
+    .map((fields) => `{${fields.map((parts) => parts.join('')).join(',')}}`),
+}));
+
+describe('JSON that is parsed in slices', () => {
+  it('gives what JSON.parse gives, also with a mistake', () => {
+    const added = fc.constantFrom('', ',', ':', '[', ']', '{', '}', '"', '\\', '1', '\u00A0', '[]', ',,');
+    const property = fc.property(
+      json,
+      fc.nat(30),
+      fc.tuple(fc.nat(), fc.nat(2), added),
+      (text, length, [place, cut, sign]) => {
+        const at = place % (text.length + 1);
+        compare(text, length);
+        compare(text.slice(0, at) + sign + text.slice(at + cut), length);
+      },
+    );
+    fc.assert(property, { seed: 1, numRuns: 1000 });
+  });
+
+  it('pauses within a wide object at any depth', () => {
+    const wide = Object.fromEntries(Array.from({ length: 1000 }, (_, at) => [`f${at}`, 1]));
+    ok([...parseJsonInSlices(JSON.stringify({ value: [wide] }), 500)].length > 15);
+  });
+
+  it('takes 1,000 levels and no more', () => {
+    const parse = (depth: number): unknown => finishNow(parseJsonInSlices('['.repeat(depth) + ']'.repeat(depth), 99));
+    equal(JSON.stringify(parse(1000)).length, 2000);
+    throws(() => parse(1001), RangeError);
+  });
+});
