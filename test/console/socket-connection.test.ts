@@ -7,6 +7,7 @@ import type { ConsoleNode } from '../../src/console/console-node.js';
 import type { ConsoleRequest } from '../../src/console/http-message.js';
 import { silentLogger } from '../../src/core/logger.js';
 import { textToBytes } from '../../src/core/text.js';
+import type { Sliced } from '../../src/core/time/slices.js';
 import { ClusterError, createLocalBus } from '../../src/index.js';
 import type { Access } from '../../src/cluster/access/api.js';
 import { Simulator } from '../../src/testing/simulator.js';
@@ -53,7 +54,7 @@ function open() {
     for (const message of messages) connection.onMessage(textToBytes(JSON.stringify(message)));
     await clock.runAsync(1);
   };
-  return { clock, bus, sent, login, socket, say, connection };
+  return { clock, bus, sent, login, socket, say, connection, longMessages: parts.longMessages };
 }
 
 async function subscribed() {
@@ -120,6 +121,26 @@ describe('the connection of a WebSocket client', () => {
     connection.end(new ClusterError('unauthorized', 'the login has ended'));
     await said;
     deepEqual(topics, []);
+  });
+
+  it('ends when more than 256 MiB of its user wait, which leaves room for other users and comes back', async () => {
+    const { socket, connection, clock, longMessages } = await subscribed();
+    const mebibyte = new Uint8Array(2 ** 20);
+    // Each also counts 4 KiB.
+    for (let count = 0; count < 255; count += 1) connection.onMessage(mebibyte);
+    equal(socket.end, '');
+    connection.onMessage(mebibyte);
+    equal(socket.end, 'overloaded');
+    const read: string[] = [];
+    function* note(user: string): Sliced<void> {
+      yield;
+      read.push(user);
+    }
+    longMessages.add('bob', 2 ** 21, note('bob'));
+    await clock.runAsync(1);
+    longMessages.add('ann', 2 ** 27, note('ann'));
+    await clock.runAsync(1);
+    deepEqual(read, ['bob', 'ann']);
   });
 
   it('lets a client try again while the accounts are loading', async () => {
