@@ -113,6 +113,11 @@ const limits: { readonly [A in Action]: (subject: Subjects[A], principal: Princi
   view: (area) => area,
   manage: (area) => area,
   edge: (name) => name,
+  // A hub may collect the audit logs of its edges. A record is not published, so no node acts on it.
+  record: (record, { scope }) => {
+    const isClosed = !record.isAskedFor && isSystemTopic((scope.prefix ?? '') + record.topic);
+    return !isClosed && hasTopic(scope, record.topic) ? record : undefined;
+  },
   speak: (device, { scope }) => (hasDevice(scope, device) ? device : undefined),
   'take-over': (wish, { scope }) => (hasDevice(scope, wish.device) ? wish : undefined),
   'mqtt-session': (clientId) => (findTenant(clientId) === undefined ? clientId : undefined),
@@ -141,6 +146,7 @@ const tenantLimits: { readonly [A in Action]: (subject: Subjects[A], tenant: str
   call: () => undefined,
   serve: () => undefined,
   edge: () => undefined,
+  record: () => undefined,
   view: (area) => (tenantAreas.has(area) ? area : undefined),
   manage: (area) => (tenantAreas.has(area) ? area : undefined),
   speak: findOwnDevice,

@@ -7,7 +7,7 @@ import { deflate } from '../../io/nodejs/deflate.js';
 import type { OfferedStream, WantedStream } from './hub-connection.js';
 import type { Access } from '../../cluster/access/api.js';
 import type { Compressor } from '../../io/codec/compressor.js';
-import { chunksOf, type NodeStreams, prefixTopics, type Transfer } from '../../state/streams/api/engine.js';
+import { chunksOf, type NodeStreams, type Transfer } from '../../state/streams/api/engine.js';
 import { takeEdgeStates } from '../devices/api/edge-states.js';
 import { carryCalls } from './edge-calls.js';
 import type { EdgeMethods, FoundLog } from './edge-contract.js';
@@ -17,7 +17,7 @@ import type { SourcePaths } from './source-paths.js';
 import { Stoppage, type StoppageParts } from './stoppage.js';
 import { storeParts } from './store-parts.js';
 import { createGroupFinder } from './topic-groups.js';
-import { checkSourceTopics } from './source-topics.js';
+import { createRecordIntake } from './record-intake.js';
 import type { Principal } from '../../cluster/access/principal.js';
 import type { StreamSource } from '../../state/streams/api.js';
 import { createEdgeQuotas, type EdgeQuotas } from './edge-quotas.js';
@@ -52,6 +52,7 @@ export function edgeHandlers(
     requireSources(streams, target, admit(context));
   const running = new Map<string, () => void>();
   const takeStates = takeEdgeStates(host);
+  const store = createRecordIntake(host, streams);
   return {
     plan: ({ offered }, context) => {
       admit(context);
@@ -87,13 +88,7 @@ export function edgeHandlers(
     send: (messages, context) => {
       const open = (stream: string): ((transfer: Transfer) => Promise<number>) => {
         check(stream, context);
-        const { prefix } = admit(context).scope;
-        return (transfer) => {
-          checkSourceTopics(transfer, stream, check(stream, context));
-          return streams
-            .hostOf(stream)
-            .transfer(stream, prefix === undefined ? transfer : prefixTopics(transfer, prefix));
-        };
+        return (transfer) => store(transfer, { edge: admit(context), stream, sources: check(stream, context) });
       };
       return storeParts(messages, { open, compressor });
     },

@@ -165,6 +165,18 @@ async function isCollected(site: Site, given: Role): Promise<boolean> {
   return hasRecord();
 }
 
+/** Says whether the hub collects only the allowed record, and whether that has a forged header. The refused ones come first, and must not hold up the last one. */
+async function tryRecords(site: Site, name: string, edge: ClusterNode): Promise<boolean[]> {
+  const target = await site.node.streams.define(name, { sources: [{ edge: name, stream: 'kept' }] });
+  const kept = await edge.streams.define('kept', {});
+  const [own, other] = deviceTopicsOf(name);
+  for (const topic of [other, '/audit/console', own]) {
+    await kept.append(1, { topic, headers: { 'scalebus-user': 'anna' } });
+  }
+  for await (const { topic, headers } of target.read()) return [topic === own, 'scalebus-user' in headers];
+  return [];
+}
+
 /** The row of the edge link. */
 export const edgeWay: Way = defineWay({
   enter: async (site, name) => {
@@ -175,6 +187,7 @@ export const edgeWay: Way = defineWay({
   },
   rights: {
     edge: (_visitor, site) => tryEach([{}, { view: ['metrics'] }], (given) => isCollected(site, given)),
+    record: ({ name, edge }, site) => tryRecords(site, name, edge),
     publish: ({ name, edge }, site) => tryInOrder(topicsOf(name), send(edge.bus), site.published),
     receive: ({ name, got }, { node }) => tryInOrder(topicsOf(name), send(node.bus), got),
     request: ({ edge }) => tryRequests(edge.bus, '/ask'),

@@ -45,6 +45,7 @@ const actions: Record<Action, true> = {
   view: true,
   manage: true,
   edge: true,
+  record: true,
   speak: true,
   'take-over': true,
   'mqtt-session': true,

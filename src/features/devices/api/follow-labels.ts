@@ -13,10 +13,20 @@ import { devicesContract } from '../operations.js';
  * names a label. Every way in for accounts calls it.
  */
 export function followLabels(node: HostNode): void {
-  hostOf(node).keep('labels of rights', () => new LabelFollower(node));
+  followerOf(node);
+}
+
+/** False until the labels that accounts name have been read. Until then a device may seem to be outside of a scope that has it. */
+export function knowsLabels(node: HostNode): boolean {
+  return followerOf(node).isRead;
+}
+
+function followerOf(node: HostNode): LabelFollower {
+  return hostOf(node).keep('labels of rights', () => new LabelFollower(node));
 }
 
 class LabelFollower {
+  isRead = true;
   readonly #node: HostNode;
   /** The selectors of each account that has some. */
   readonly #byAccount = new Map<string, readonly string[]>();
@@ -52,6 +62,7 @@ class LabelFollower {
     for (const stop of this.#stops.splice(0)) stop();
     this.#selectors = selectors;
     this.#newer = new Set();
+    this.isRead = selectors.length === 0;
     if (selectors.length === 0) return;
     const read = (): void => {
       this.#read().catch((error: unknown) => {
@@ -62,7 +73,12 @@ class LabelFollower {
     const unlisten = rpc.listen(({ kind, instance }) => {
       if (kind === 'added' && instance.service.name === devicesContract.name) read();
     });
-    this.#stops = [() => events.stop(), unlisten, every(parts.clock, readPeriodMs, read)];
+    const readAgain = (): void => {
+      // A cluster without a directory has no labels to wait for.
+      if (rpc.instances(devicesContract).length === 0) this.isRead = true;
+      read();
+    };
+    this.#stops = [() => events.stop(), unlisten, every(parts.clock, readPeriodMs, readAgain)];
     read();
   }
 
@@ -92,6 +108,7 @@ class LabelFollower {
     const known = parts.access.labels;
     for (const device of known.keys()) if (!found.has(device) && !newer.has(device)) known.delete(device);
     for (const [device, labels] of found) if (!newer.has(device)) known.set(device, labels);
+    this.isRead = true;
   }
 }
 

@@ -7,6 +7,7 @@ export type { HostedStream } from '../hosted-stream.js';
 export { type Life, oneLife } from '../lives/log-lives.js';
 export type { LocalStreams } from '../local-streams.js';
 export { type Chunk, chunkToBytes, readChunk } from '../machine/chunk.js';
+export { type RecordHead, RecordHeadReader, writeRecordHead } from '../machine/record-head.js';
 export type { NodeStreams } from '../node-streams.js';
 export { prefixTopics } from '../prefix-topics.js';
 export { EventReader, type ValueDecoder } from '../reading/event-reader.js';
