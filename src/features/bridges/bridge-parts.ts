@@ -59,6 +59,46 @@ export interface Queues extends Pick<Streams, 'open'> {
 /** The id of a record that is finished, and why if it was not delivered. */
 export type Receipt = readonly [id: string, failure?: string];
 
+/** The waiting retained messages of one queue. */
+export interface FoundRetained {
+  readonly topics: readonly string[];
+  readonly isPartial: boolean;
+  /** The sequence of the last one. */
+  readonly last: number;
+}
+
+/** How far the queue of a part is sent. */
+export interface QueueState {
+  readonly node: string;
+  readonly part: number;
+  /** The first sequence that is not finished. */
+  readonly oldest: number;
+  readonly end: number;
+  /** So long it may stand still although its server works. */
+  readonly standstillMs: number;
+}
+
+/** What the nodes say about the queues of one bridge. */
+export interface QueueAnswers {
+  /** It is known to send to the place. */
+  readonly isSender: boolean;
+  readonly states: readonly QueueState[];
+  readonly errors: readonly unknown[];
+}
+
+/** The MQTT bridges of all nodes, by their `place`. */
+export interface OtherBridges {
+  /** Those that send to the place, and those whose file this node does not have. */
+  names(place: string): readonly string[];
+  queues(bridge: string, place: string): Promise<QueueAnswers>;
+  retained(
+    bridge: string,
+    queue: QueueState,
+    filters: readonly string[],
+    timeoutMs: number,
+  ): Promise<FoundRetained | undefined>;
+}
+
 /** What a bridge takes from its node. */
 export interface BridgeDeps {
   readonly self: string;
@@ -74,6 +114,9 @@ export interface BridgeDeps {
   readonly concerns: Concerns;
   /** False while the node starts or stops: its rules and listeners would miss a received message. */
   readonly canPublish: () => boolean;
+  /** More bridges may be about to start on this node. */
+  readonly isStarting: () => boolean;
+  readonly others: OtherBridges;
   readonly newId: () => string;
   readonly dial: (server: BridgeServer, defaultPort: number, timeoutMs: number) => Promise<Connection>;
   readonly sendReceipts: (node: string, bridge: string, receipts: readonly Receipt[]) => Promise<void>;

@@ -1,7 +1,8 @@
-import type { Receipt } from './bridge-parts.js';
+import type { FoundRetained, OtherBridges, QueueAnswers, QueueState, Receipt } from './bridge-parts.js';
 import { joinReports, type NodeReport } from './bridge-reports.js';
 import type { RunningBridge } from './running-bridge.js';
 import { call, defineService } from '../../cluster/rpc/contract.js';
+import { CancelSource } from '../../core/cancel.js';
 import { ClusterError } from '../../core/errors.js';
 import { checkInteger, checkOptionNames } from '../../core/option-checks.js';
 import { normalizeTopic } from '../../core/topic.js';
@@ -23,6 +24,11 @@ export interface SentMessage {
   readonly isKept?: true | undefined;
 }
 
+interface RetainedQuestion {
+  readonly part: number;
+  readonly filters: readonly string[];
+}
+
 /** Each node has one instance for each bridge that it runs, with the name of the bridge as its id. */
 const peersContract = defineService('scalebus.bridge-peers', {
   version: '1.0.0',
@@ -33,6 +39,9 @@ const peersContract = defineService('scalebus.bridge-peers', {
     skip: call<void, number>(),
     send: call<SentMessage>(),
     receipts: call<readonly Receipt[]>({ idempotent: true }),
+    // An earlier release knows neither of these. `queues` answers `undefined` unless the bridge sends to the given place.
+    queues: call<string, readonly QueueState[] | undefined>({ idempotent: true }),
+    retained: call<RetainedQuestion, FoundRetained | undefined>({ idempotent: true }),
   },
 });
 
@@ -46,10 +55,27 @@ export function sendHere({ intake }: RunningBridge, { topic, value, options, isK
   return intake.send(normalizeTopic(topic), value, options, isKept === true);
 }
 
+function sendsTo({ file }: RunningBridge, place: string): boolean {
+  return file.place === place && file.forwards.length > 0;
+}
+
+async function readRetainedHere(
+  { runners, file }: RunningBridge,
+  { part, filters }: RetainedQuestion,
+  signal: AbortSignal,
+): Promise<FoundRetained | undefined> {
+  const runner = runners.get(part);
+  if (runner === undefined) throw new ClusterError('unavailable', `part ${part} of bridge ${file.name} has moved`);
+  const cancel = new CancelSource();
+  signal.addEventListener('abort', () => cancel.cancel(), { once: true });
+  return runner.readRetained(filters, cancel);
+}
+
 /** The bridges of all nodes. */
-export class BridgePeers {
+export class BridgePeers implements OtherBridges {
   readonly #rpc: HostNode['rpc'];
   readonly #client;
+  readonly #offered = new Map<string, RunningBridge>();
 
   constructor({ rpc }: HostNode) {
     this.#rpc = rpc;
@@ -75,10 +101,45 @@ export class BridgePeers {
         skip: () => run('skip'),
         send: (message) => sendHere(bridge, message),
         receipts: (receipts) => bridge.intake.onReceipts(receipts),
+        queues: (place) =>
+          sendsTo(bridge, place) ? Array.from(bridge.runners.values(), (runner) => runner.queueState()) : undefined,
+        retained: (question, { signal }) => readRetainedHere(bridge, question, signal),
       },
       { id: bridge.file.name },
     );
-    return () => registration.stop();
+    this.#offered.set(bridge.file.name, bridge);
+    return () => {
+      this.#offered.delete(bridge.file.name);
+      registration.stop();
+    };
+  }
+
+  names(place: string): readonly string[] {
+    return [...new Set(this.#rpc.instances(peersContract).map(({ id }) => id))].filter((name) => {
+      const here = this.#offered.get(name);
+      return here === undefined || sendsTo(here, place);
+    });
+  }
+
+  async queues(name: string, place: string): Promise<QueueAnswers> {
+    const answers = await Promise.allSettled(
+      this.#rpc
+        .instances(peersContract)
+        .filter(({ id }) => id === name)
+        .map(({ node }) => this.#client.queues(place, { node, instanceId: name, timeoutMs: 2000 })),
+    );
+    const lists = answers.flatMap((answer) => (answer.status === 'fulfilled' && answer.value ? [answer.value] : []));
+    const errors = answers.flatMap((answer): unknown[] => (answer.status === 'rejected' ? [answer.reason] : []));
+    return { isSender: lists.length > 0, states: lists.flat(), errors };
+  }
+
+  retained(
+    name: string,
+    { node, part }: QueueState,
+    filters: readonly string[],
+    timeoutMs: number,
+  ): Promise<FoundRetained | undefined> {
+    return this.#client.retained({ part, filters }, { node, instanceId: name, timeoutMs });
   }
 
   async list({ after = '', limit = 100 }: BridgePage = {}): Promise<readonly BridgeInfo[]> {

@@ -174,6 +174,8 @@ function createShared({ node, streams, secrets }: NodeBridgesDeps, peers: Bridge
     logger,
     concerns: concernsOf(node),
     canPublish: watchStartup(node),
+    isStarting: () => node.startup.parts().some(({ state }) => state === 'starting'),
+    others: peers,
     newId: () => `${prefix}${(count += 1)}`,
     sendReceipts: (to, name, receipts) => peers.sendReceipts(to, name, receipts),
     askTrouble: async (name) => (await peers.info(name)).trouble,

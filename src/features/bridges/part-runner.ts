@@ -1,3 +1,4 @@
+import type { CancelToken } from '../../core/cancel.js';
 import { ClusterError, readField } from '../../core/errors.js';
 import { Alarm } from '../../core/time/alarm.js';
 import { within } from '../../core/time/waiting.js';
@@ -5,14 +6,16 @@ import { readRouteMark } from './machine/marks.js';
 import { notePastForwards } from './machine/past-forwards.js';
 import { type Progress, progressToBytes, type SendProgress } from './machine/progress.js';
 import type { BridgePartInfo, BridgeState } from './api.js';
+import type { WaitingRetained, WantedRetained } from './api/bridge.js';
 import type { StreamEvent } from '../../state/streams/api.js';
-import { type BridgeParts, type QueueHome, queueName } from './bridge-parts.js';
+import { type BridgeParts, type FoundRetained, type QueueHome, queueName, type QueueState } from './bridge-parts.js';
 import { DeadLetters } from './dead-letters.js';
 import type { BridgeFile } from './file/read-bridge.js';
 import { Receiver } from './receiver.js';
+import { findRetainedOfOthers } from './retained-of-others.js';
 import { Sender } from './sender.js';
 import { ServerLinks } from './server-links.js';
-import { findWaitingRetained } from './waiting-retained.js';
+import { type Backlog, findWaitingRetained, joinWaiting, oldestOf, readRetained } from './waiting-retained.js';
 
 /** After a crash, what was delivered in this time is sent again. */
 const saveMs = 100;
@@ -24,6 +27,8 @@ const leaseMs = 4000;
 const drainMs = 2000;
 /** A failover or a restart of the server is no concern. */
 const troubleMs = 10_000;
+/** Keeps the answer to another node small. */
+const topicCharsMax = 256 * 1024;
 
 /** One part of a bridge, on the home of its queue. It stores the progress, and decides whether the part may be connected. */
 export class PartRunner {
@@ -99,6 +104,24 @@ export class PartRunner {
   /** Why it cannot write, if that has lasted longer than a failover. */
   get lastingTrouble(): string | undefined {
     return this.#parts.clock.now() - this.#workedMs < troubleMs ? undefined : this.#findTrouble();
+  }
+
+  queueState(): QueueState {
+    const { sendTimeoutMs, failover } = this.file;
+    return {
+      node: this.#parts.self,
+      part: this.#part,
+      oldest: oldestOf(this.#sender.window.progress()),
+      end: this.home.log.end,
+      // The bridge that asks may have connected while this one still pauses.
+      standstillMs: sendTimeoutMs + failover.backoffMaxMs,
+    };
+  }
+
+  /** For another bridge that is about to subscribe to these filters. */
+  async readRetained(filters: readonly string[], cancel: CancelToken): Promise<FoundRetained | undefined> {
+    const wanted = this.file.connector.selectRetained?.(filters);
+    return wanted && readRetained(this.#backlog(), wanted, cancel, topicCharsMax);
   }
 
   /** Resolves with the number of skipped messages. */
@@ -252,16 +275,32 @@ export class PartRunner {
   #connect(): ServerLinks {
     const { file } = this;
     const receives = file.subscriptions.length > 0 && this.#part < file.parts;
-    const progress = (): SendProgress => this.#sender.window.progress();
-    const backlog = { file, parts: this.#parts, home: this.home, past: this.#progress.past, progress };
     return new ServerLinks(file, this.#parts, {
       part: this.#part,
       origin: this.#progress.origin,
       deliver: receives ? (batch) => this.#receiver.deliver(batch) : undefined,
-      findRetained: (isWanted, cancel) => findWaitingRetained(backlog, isWanted, cancel),
+      findRetained: (wanted, cancel) => this.#findRetained(wanted, cancel),
       onOpen: () => this.#sender.run(),
       onClosed: () => this.#sender.window.recall(),
     });
+  }
+
+  #backlog(): Backlog {
+    const progress = (): SendProgress => this.#sender.window.progress();
+    return { file: this.file, parts: this.#parts, home: this.home, past: this.#progress.past, progress };
+  }
+
+  async #findRetained(wanted: WantedRetained, cancel: CancelToken): Promise<WaitingRetained | undefined> {
+    const { file } = this;
+    const { place } = file;
+    const { filters } = wanted;
+    const [own, others] = await Promise.all([
+      file.forwards.length === 0 ? undefined : findWaitingRetained(this.#backlog(), wanted, cancel),
+      place === undefined || filters === undefined
+        ? []
+        : findRetainedOfOthers({ file, parts: this.#parts, place, filters, cancel }),
+    ]);
+    return joinWaiting(own === undefined ? others : [own, ...others]);
   }
 
   #isHome(): boolean {

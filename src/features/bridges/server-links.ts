@@ -248,8 +248,7 @@ export class ServerLinks {
       if (cancel.cancelled) throw new ClusterError('cancelled', 'the connection is no longer needed');
       return connection;
     };
-    const findRetained: BridgeContext['findRetained'] =
-      this.#file.forwards.length === 0 ? undefined : (wanted) => this.#user.findRetained(wanted, cancel);
+    const findRetained: BridgeContext['findRetained'] = (wanted) => this.#user.findRetained(wanted, cancel);
     return { clock, logger, part, parts, origin, connectTimeoutMs, sendTimeoutMs, cancel, onLost, findRetained, dial };
   }
 

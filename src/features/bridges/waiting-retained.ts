@@ -2,7 +2,7 @@ import type { CancelToken } from '../../core/cancel.js';
 import { sleep } from '../../core/time/waiting.js';
 import type { StreamEvent } from '../../state/streams/api.js';
 import type { BridgeMessage, WaitingRetained, WantedRetained } from './api/bridge.js';
-import type { BridgeParts, QueueHome } from './bridge-parts.js';
+import type { BridgeParts, FoundRetained, QueueHome } from './bridge-parts.js';
 import type { BridgeFile } from './file/read-bridge.js';
 import { Forwards } from './forwards.js';
 import type { Progress, SendProgress } from './machine/progress.js';
@@ -16,6 +16,14 @@ export interface Backlog {
   readonly progress: () => SendProgress;
 }
 
+interface Wait {
+  readonly parts: BridgeParts;
+  readonly last: number;
+  readonly findOldest: () => number | Promise<number>;
+  readonly lookMs: number;
+  readonly standstillMs: number;
+}
+
 const topicsMax = 100_000;
 const lookMs = 20;
 
@@ -25,19 +33,52 @@ export async function findWaitingRetained(
   wanted: WantedRetained,
   cancel: CancelToken,
 ): Promise<WaitingRetained | undefined> {
+  const found = await readRetained(backlog, wanted, cancel);
+  if (found === undefined) return undefined;
+  const { file, parts, progress } = backlog;
+  const findOldest = (): number => oldestOf(progress());
+  const sent = untilSent({ parts, last: found.last, findOldest, lookMs, standstillMs: file.sendTimeoutMs }, cancel);
+  return { topics: new Set(found.topics), isPartial: found.isPartial, sent };
+}
+
+/** The same without the wait. `charsMax` limits the length of all topics together. */
+export async function readRetained(
+  backlog: Backlog,
+  wanted: WantedRetained,
+  cancel: CancelToken,
+  charsMax = Infinity,
+): Promise<FoundRetained | undefined> {
   const forwards = new Forwards(backlog.file.forwards, backlog.past);
   const topics = new Set<string>();
-  let last = 0;
+  let [last, chars, isPartial] = [0, 0, false];
   for await (const records of readWaiting(backlog, cancel)) {
     for (const record of records) {
       if (!wanted.isFlagAdded && record.headers['mqtt-retain'] !== '1') continue;
       const message = findMessage(forwards, record);
       if (message === undefined || !wanted.has(message)) continue;
-      if (topics.size < topicsMax) topics.add(message.topic);
       last = record.sequence;
+      if (topics.has(message.topic)) continue;
+      chars += message.topic.length;
+      isPartial = topics.size >= topicsMax || chars > charsMax;
+      if (!isPartial) topics.add(message.topic);
     }
   }
-  return last === 0 ? undefined : { topics, sent: untilSent(backlog, last, cancel) };
+  return last === 0 ? undefined : { topics: [...topics], isPartial, last };
+}
+
+/** The messages of several queues as one. */
+export function joinWaiting(all: readonly WaitingRetained[]): WaitingRetained | undefined {
+  if (all.length <= 1) return all[0];
+  return {
+    topics: new Set(all.flatMap(({ topics }) => [...topics])),
+    isPartial: all.some(({ isPartial }) => isPartial === true),
+    sent: Promise.all(all.map(({ sent }) => sent)).then(() => undefined),
+  };
+}
+
+/** The first sequence that is not finished. */
+export function oldestOf({ open, position }: SendProgress): number {
+  return open[0]?.[0] ?? position;
 }
 
 async function* readWaiting({ home, progress }: Backlog, cancel: CancelToken): AsyncIterable<readonly StreamEvent[]> {
@@ -72,20 +113,20 @@ function findMessage(forwards: Forwards, record: StreamEvent): BridgeMessage | u
 }
 
 /** A backlog may take hours, so the deadline is for a standstill. */
-async function untilSent({ file, parts, progress }: Backlog, last: number, cancel: CancelToken): Promise<void> {
+export async function untilSent(wait: Wait, cancel: CancelToken): Promise<void> {
+  const { parts, last, findOldest, standstillMs } = wait;
   const { clock, log, name: bridge } = parts;
   let [oldest, movedMs] = [0, clock.now()];
   while (!cancel.cancelled) {
-    const { open, position } = progress();
-    const now = open[0]?.[0] ?? position;
+    const now = await findOldest();
     if (now > last) return;
     if (now > oldest) [oldest, movedMs] = [now, clock.now()];
-    if (clock.now() - movedMs > file.sendTimeoutMs) {
+    if (clock.now() - movedMs > standstillMs) {
       log.warn('a bridge subscribes although its retained messages still wait, so older ones may replace them', {
         bridge,
       });
       return;
     }
-    await sleep(clock, lookMs);
+    await sleep(clock, wait.lookMs);
   }
 }

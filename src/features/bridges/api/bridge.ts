@@ -72,6 +72,8 @@ export interface BridgeConnector {
    * such a session. After a rejection the bridge tries again.
    */
   endSession?(left: BridgeServer, active: BridgeServer, context: BridgeContext): Promise<boolean>;
+  /** Selects the messages that the server will retain on topics of these filters, for another bridge that subscribes to them. */
+  selectRetained?(filters: readonly string[]): WantedRetained;
   /** Opens a connection for one read of the stored reports of a device. `cancel` follows when the reader stops. */
   history?(server: BridgeServer, cancel: CancelToken): Promise<ReadDeviceHistory>;
 }
@@ -112,7 +114,7 @@ export interface BridgeContext {
   readonly cancel: CancelToken;
   /** Reports that the link has broken. The bridge closes it and connects again. */
   readonly onLost: (error: unknown) => void;
-  /** Finds the messages of the queue that the server will retain. Missing if the bridge sends nothing. */
+  /** Finds the waiting messages that the server will retain. */
   readonly findRetained?: ((wanted: WantedRetained) => Promise<WaitingRetained | undefined>) | undefined;
   /** Opens TCP or TLS to the first host of a server. It also works in the simulator. */
   dial(server: BridgeServer, defaultPort: number): Promise<Connection>;
@@ -122,13 +124,17 @@ export interface BridgeContext {
 export interface WantedRetained {
   /** A forward sets the flag. Otherwise only the messages that came with it are read, which is much faster. */
   readonly isFlagAdded: boolean;
+  /** With them, the other MQTT bridges with the same server are asked too. */
+  readonly filters?: readonly string[];
   has(message: BridgeMessage): boolean;
 }
 
 /** Retained messages that a server has not confirmed yet. */
 export interface WaitingRetained {
-  /** Their remote topics, at most 100,000. */
+  /** Their remote topics, at most 100,000 of each queue. */
   readonly topics: ReadonlySet<string>;
+  /** There are more topics than these. */
+  readonly isPartial?: boolean;
   /** Resolves when they have left the queue, when the queue stands still, or when the link ends. */
   readonly sent: Promise<void>;
 }

@@ -4,7 +4,7 @@ import type { ClientLogin } from '../../../io/mqtt/machine/client/client-packets
 import type { BridgeConnector, BridgeContext, BridgeEnd, BridgePlan, BridgeServer } from '../api/bridge.js';
 import { MqttLink } from './mqtt-link.js';
 import { LinkHistory } from './mqtt-outbox.js';
-import { type MqttSettings, readMqttSettings } from './mqtt-settings.js';
+import { type MqttSettings, readMqttSettings, selectRetained } from './mqtt-settings.js';
 
 /** Another MQTT broker. */
 export const mqttEnd: BridgeEnd = { configure };
@@ -23,6 +23,7 @@ function configure(plan: BridgePlan): BridgeConnector {
   const connector: BridgeConnector = {
     connect: (server, context) => client.connect(server, context),
     probe: (server, context) => client.probe(server, context),
+    selectRetained: (filters) => selectRetained(settings, filters),
   };
   if (settings.login.cleanStart || settings.subscriptions.length === 0) return connector;
   // A second connection with that id would replace the one in use.

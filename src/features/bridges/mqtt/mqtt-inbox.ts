@@ -1,7 +1,7 @@
 import { propertiesToHeaders } from '../../broker/api/event-message.js';
 import type { PublishPacket, SubscribeFilter } from '../../../io/mqtt/machine/packets.js';
 import { matchesFilter, parseFilter } from '../../../io/mqtt/machine/topic-filter.js';
-import type { ReceivedMessage } from '../api/bridge.js';
+import type { ReceivedMessage, WaitingRetained } from '../api/bridge.js';
 import type { MqttSettings } from './mqtt-settings.js';
 
 /** A message that is not acknowledged yet. */
@@ -34,8 +34,17 @@ export class MqttInbox {
     return this.#arrivals.length >= messagesMax || this.#bytes >= bytesMax;
   }
 
-  isSubscribed(topic: string): boolean {
-    return this.#filters.some((filter) => matchesFilter(filter, topic));
+  /** Without the groups of shared subscriptions. */
+  get topicFilters(): readonly string[] {
+    return this.#filters;
+  }
+
+  /** For each subscription, whether it could bring an older value of one of these messages. */
+  findHeld(waiting: WaitingRetained | undefined): readonly boolean[] {
+    const topics = [...(waiting?.topics ?? [])];
+    return this.#filters.map(
+      (filter) => waiting?.isPartial === true || topics.some((topic) => matchesFilter(filter, topic)),
+    );
   }
 
   /**

@@ -6,7 +6,7 @@ import type { BridgeContext, BridgeFailure, BridgeLink, BridgeMessage, ReceivedM
 import type { Connection } from '../../../io/transport/connections.js';
 import { MqttInbox } from './mqtt-inbox.js';
 import { type LinkHistory, MqttOutbox, type Ticket } from './mqtt-outbox.js';
-import { isRetained, type MqttSettings } from './mqtt-settings.js';
+import { type MqttSettings, selectRetained } from './mqtt-settings.js';
 import { ClientConnection, type ClientOwner } from '../../../io/mqtt/client-connection.js';
 
 interface LinkParts {
@@ -46,6 +46,8 @@ export class MqttLink implements BridgeLink {
   readonly #inbox: MqttInbox;
   readonly #opened = new Pending();
   readonly #closed = new Pending();
+  /** The filters of each SUBSCRIBE, by its packet id. */
+  readonly #asked = new Map<number, readonly string[]>();
   #deliver: Deliver | undefined;
   #error: ClusterError | undefined;
   #subscribedAt = -Infinity;
@@ -77,22 +79,19 @@ export class MqttLink implements BridgeLink {
     return done;
   }
 
-  /** A subscription brings what the server retains. So newer retained messages of the queue go first. */
+  /** A subscription brings what the server retains. So newer retained messages of the queues go first, and only their subscriptions wait. */
   async receive(deliver: Deliver): Promise<void> {
-    const { context, group, settings } = this.#parts;
-    const waiting = await context.findRetained?.({
-      isFlagAdded: settings.forwards.some(({ retain }) => retain === true),
-      has: (message) => isRetained(settings, message) && this.#inbox.isSubscribed(message.topic),
-    });
+    const { context, settings } = this.#parts;
+    const waiting = await context.findRetained?.(selectRetained(settings, this.#inbox.topicFilters));
+    const held = this.#inbox.findHeld(waiting);
     this.#inbox.setOutdated(waiting?.topics);
     this.#deliver = deliver;
     void this.#deliverAll();
+    this.#subscribe((index) => held[index] !== true);
     await waiting?.sent;
     if (this.#error !== undefined) return;
     this.#inbox.setOutdated(undefined);
-    this.#subscribedAt = context.clock.now();
-    this.#client.machine.subscribe(context.clock.now(), this.#inbox.filters(context.parts > 1 ? group : undefined));
-    this.#run();
+    this.#subscribe((index) => held[index] === true);
   }
 
   close(): Promise<void> {
@@ -104,8 +103,18 @@ export class MqttLink implements BridgeLink {
     return this.#closed.promise;
   }
 
+  #subscribe(isDue: (index: number) => boolean): void {
+    const { context, group } = this.#parts;
+    const filters = this.#inbox.filters(context.parts > 1 ? group : undefined).filter((_, index) => isDue(index));
+    if (this.#error !== undefined || filters.length === 0) return;
+    this.#subscribedAt = context.clock.now();
+    const typed = this.#parts.settings.subscriptions.flatMap(({ filter }, index) => (isDue(index) ? filter : []));
+    this.#asked.set(this.#client.machine.subscribe(context.clock.now(), filters), typed);
+    this.#run();
+  }
+
   #owner(): ClientOwner<Ticket> {
-    const { context, settings, login } = this.#parts;
+    const { context, login } = this.#parts;
     const log = new LimitedLog(context.logger, context.clock);
     return {
       proceed: (readBytes) => {
@@ -137,13 +146,11 @@ export class MqttLink implements BridgeLink {
         this.#inbox.addSkipped(packet);
       },
       published: (ticket, code) => this.#outbox.answer(ticket, code),
-      subscribed: (_packetId, codes) => {
+      subscribed: (packetId, codes) => {
         const index = codes.findIndex((code) => code >= 0x80);
-        const refused = settings.subscriptions[index];
+        const refused = this.#asked.get(packetId)?.[index];
         if (refused !== undefined) {
-          this.#fail(
-            new ClusterError('rejected', `subscription ${refused.filter}: ${serverCodeToText(codes[index] ?? 0)}`),
-          );
+          this.#fail(new ClusterError('rejected', `subscription ${refused}: ${serverCodeToText(codes[index] ?? 0)}`));
         }
       },
       failed: (kind, reason) => {

@@ -1,8 +1,8 @@
 import { textToBytes, utf8Length } from '../../../core/text.js';
 import type { ClientLogin } from '../../../io/mqtt/machine/client/client-packets.js';
 import type { SubscribeFilter, WillFields } from '../../../io/mqtt/machine/packets.js';
-import { parseFilter } from '../../../io/mqtt/machine/topic-filter.js';
-import type { BridgeMessage, BridgePlan, BridgeSettings } from '../api/bridge.js';
+import { matchesFilter, parseFilter } from '../../../io/mqtt/machine/topic-filter.js';
+import type { BridgeMessage, BridgePlan, BridgeSettings, WantedRetained } from '../api/bridge.js';
 import type { Resolved } from '../../../config/field.js';
 import { findSpelling } from '../../../config/similar-names.js';
 import { mqttFields, mqttRouteFields, mqttSubscriptionFields } from '../ends/options.js';
@@ -62,6 +62,15 @@ export function isTopic(topic: string): boolean {
 /** Whether a message is sent with the flag retain. */
 export function isRetained({ forwards }: MqttSettings, { route, headers }: BridgeMessage): boolean {
   return forwards[route]?.retain ?? headers['mqtt-retain'] === '1';
+}
+
+/** Selects the messages that the server will retain on topics of these filters. */
+export function selectRetained(settings: MqttSettings, filters: readonly string[]): WantedRetained {
+  return {
+    filters,
+    isFlagAdded: settings.forwards.some(({ retain }) => retain === true),
+    has: (message) => isRetained(settings, message) && filters.some((filter) => matchesFilter(filter, message.topic)),
+  };
 }
 
 type Given = Resolved<typeof mqttFields>;

@@ -27,6 +27,8 @@ export interface Arrival {
 export class SimTarget {
   readonly name: string;
   readonly logins: IConnectPacket[] = [];
+  /** The filters of all subscriptions so far. */
+  readonly filters: string[] = [];
   /** The topics of the retained messages that each subscription gets. */
   retained: readonly string[] = [];
   /** The reason code for a message, or `close`. */
@@ -108,6 +110,7 @@ export class SimTarget {
   }
 
   #subscribe({ messageId = 0, subscriptions }: ISubscribePacket, answer: (packet: Packet) => void): void {
+    this.filters.push(...subscriptions.map(({ topic }) => topic));
     answer({ cmd: 'suback', messageId, granted: subscriptions.map(({ qos }) => qos) });
     for (const [at, topic] of this.retained.entries()) {
       answer({ cmd: 'publish', topic, payload: '1', qos: 1, retain: true, dup: false, messageId: at + 1 });

@@ -1,0 +1,86 @@
+import assert from 'node:assert/strict';
+import { Pending } from '../../../src/core/pending.js';
+import { BridgeLab } from './bridge-lab.js';
+
+const common = { protoVer: 4, cleanStart: true, backup_server: [], sendTimeout: '20s', backoffMax: '1s' };
+const up = { ...common, forwards: [{ localTopic: 'site/#' }] };
+const down = { ...common, forwards: [], subscription: [{ remoteTopic: 'site/#' }, { remoteTopic: 'cmd/#' }] };
+
+/** The bridge `up` is paused on the node `a`, with a retained message in its queue. */
+async function openWithBacklog(names: readonly string[], fields: object = {}): Promise<BridgeLab> {
+  const lab = new BridgeLab(names);
+  const { cluster } = lab;
+  await cluster.settle(lab.targets[0].listen());
+  const keep = (...line: unknown[]): void => void lab.logged.push(JSON.stringify(line));
+  const logger = { error: keep, warn: keep, info: keep, debug: keep };
+  await cluster.startAll({ data: 'data', logger });
+  await cluster.pass(2000);
+  await cluster.settle(lab.startOn('a', { ...up, ...fields }));
+  await cluster.pass(3000);
+  await cluster.settle(lab.node.bridges.pause('up'));
+  lab.node.bus.publish('/mqtt/site/door', 'new', { headers: { 'mqtt-retain': '1' } });
+  await cluster.pass(500);
+  return lab;
+}
+
+/** Starts the bridge `down`, and returns the filters that the server gets. */
+async function startDown(lab: BridgeLab, node: string): Promise<readonly string[]> {
+  await lab.cluster.settle(lab.startOn(node, down, 'down'));
+  await lab.cluster.pass(1000);
+  return lab.targets[0].filters;
+}
+
+describe('an MQTT bridge beside another one with retained messages for its server', function () {
+  this.timeout(120_000);
+
+  for (const [title, node] of [
+    ['the same node', 'a'],
+    ['another node', 'b'],
+  ] as const) {
+    it(`subscribes to their topics after they have left a queue on ${title}, and to others at once`, async () => {
+      const lab = await openWithBacklog([...new Set(['a', node])]);
+      const filters = await startDown(lab, node);
+      assert.deepEqual(filters, ['cmd/#']);
+      await lab.cluster.settle(lab.node.bridges.resume('up'));
+      assert.ok((await lab.time(() => filters.includes('site/#'))) < 1000);
+      assert.deepEqual([lab.texts, filters], [['new'], ['cmd/#', 'site/#']]);
+    });
+  }
+
+  it('waits for a bridge that starts later after a restart of the node', async () => {
+    const lab = await openWithBacklog(['a']);
+    await lab.cluster.settle(lab.cluster.stop('a'));
+    const node = await lab.cluster.settle(lab.cluster.start('a', { data: 'data' }));
+    const started = new Pending();
+    node.startup.add('bridges', started.promise);
+    const filters = await startDown(lab, 'a');
+    await lab.apply(up);
+    started.resolve();
+    await lab.cluster.pass(1000);
+    assert.deepEqual(filters, ['cmd/#']);
+    await lab.cluster.settle(node.bridges.resume('up'));
+    await lab.time(() => filters.includes('site/#'));
+    assert.deepEqual(lab.texts, ['new']);
+  });
+
+  it('subscribes with a warning if that queue stands still', async () => {
+    const lab = await openWithBacklog(['a']);
+    const filters = await startDown(lab, 'a');
+    assert.ok((await lab.time(() => filters.includes('site/#'))) > 19_000);
+    assert.ok(lab.logged.some((line) => line.includes('retained messages still wait')));
+  });
+
+  it('subscribes with a warning if the node of that queue is away', async () => {
+    const lab = await openWithBacklog(['a', 'b']);
+    await lab.cluster.settle(lab.startOn('b', up));
+    lab.cluster.kill('a', 'silent');
+    const filters = await startDown(lab, 'b');
+    await lab.time(() => filters.length === 2);
+    assert.ok(lab.logged.some((line) => line.includes('cannot ask')));
+  });
+
+  it('does not wait for a bridge with another user', async () => {
+    const lab = await openWithBacklog(['a', 'b'], { username: 'other' });
+    assert.deepEqual(await startDown(lab, 'b'), ['site/#', 'cmd/#']);
+  });
+});
