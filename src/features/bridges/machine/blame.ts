@@ -96,13 +96,7 @@ export class Blame {
     route.trouble = reason;
     // The server has just taken a newer message, so a run of older ones that fail is no reason to leave it.
     if (hasJustPassed && item.sequence < route.passedSequence) return 'open';
-    route.failures += 1;
-    if (suspicion.failures === 1) route.newFailures += 1;
-    const isLast = !hasOthers && suspicion.failures > 1;
-    if (!isLast && route.newFailures < newFailuresMax && route.failures < failuresMax) return 'open';
-    route.failures = 0;
-    route.newFailures = 0;
-    return 'server';
+    return countAgainstServer(route, suspicion, hasOthers);
   }
 
   /** The message has failed in a way that needs a witness. Returns true if another one has passed since it last failed so. */
@@ -133,4 +127,14 @@ export class Blame {
     this.#routes.set(route, record);
     return record;
   }
+}
+
+function countAgainstServer(route: RouteRecord, suspicion: Suspicion, hasOthers: boolean): Verdict {
+  route.failures += 1;
+  if (suspicion.failures === 1) route.newFailures += 1;
+  const isLast = !hasOthers && suspicion.failures > 1;
+  if (!isLast && route.newFailures < newFailuresMax && route.failures < failuresMax) return 'open';
+  route.failures = 0;
+  route.newFailures = 0;
+  return 'server';
 }
