@@ -100,6 +100,16 @@ describe('the HTTP end', () => {
     await rig.settled(3);
   });
 
+  it('finds the message at which the server drops the connection', async () => {
+    const port = await serve((body, { socket }) => (body.includes('poison') ? void socket.destroy() : [204]));
+    await rig.start({ server: `http://127.0.0.1:${port}`, forwards });
+    await rig.node.bridges.pause('test');
+    await rig.send('/out/a', 'poison');
+    await rig.send('/out/b', 1, 2, 3);
+    await rig.node.bridges.resume('test');
+    await rig.until(({ counters }) => counters.delivered === 3 && counters.dropped.refused === 1, 10_000);
+  });
+
   it('reads the result of each document in a bulk answer', async () => {
     const documents = new Map<string, string>();
     let isBusy = true;

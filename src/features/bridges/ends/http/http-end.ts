@@ -15,7 +15,7 @@ import { type Item, Outcome, type Refusal } from '../outcome.js';
 import { findProxy, type HttpProxy, urlToProxy } from '../../../../io/http-client/find-proxy.js';
 import { HttpClient, type HttpRequest } from '../../../../io/http-client/http-client.js';
 import { createElasticsearchFormat, createJsonFormat, createNdjsonFormat, type HttpFormat } from './http-formats.js';
-import { toError, toRefusal } from './http-refusals.js';
+import { dropToRefusal, toError, toRefusal } from './http-refusals.js';
 import { createInfluxFormat } from './influx-format.js';
 import { take } from '../../file/fields.js';
 import { httpFields } from '../options.js';
@@ -185,7 +185,7 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
       const items = outcome.encode((message) => format.encode(message, query));
       let passes = 0;
       await outcome.send(items, async (some) => {
-        const refusal = await post(some, outcome);
+        const refusal = await post(some, outcome).catch(dropToRefusal);
         if (refusal === undefined) passes += 1;
         return refusal;
       });

@@ -1,4 +1,4 @@
-import { ClusterError, readField } from '../../../../core/errors.js';
+import { ClusterError, errorText, readField } from '../../../../core/errors.js';
 import { toJson } from '../../../../core/plain-json.js';
 import type { HttpAnswer } from '../../../../io/http-client/http-client.js';
 import type { Refusal } from '../outcome.js';
@@ -16,6 +16,16 @@ export function toRefusal(answer: HttpAnswer, wallMs: number): Refusal {
   if (status === 400 || status === 422 || clickHouseRowError.test(text)) return { kind: 'refused', reason };
   if ((status === 409 || status === 500) && retryAfter === undefined) return { kind: 'unclear', reason };
   throw toError(answer, wallMs);
+}
+
+/**
+ * A handler that crashes at one message drops the connection. A server that is gone refuses the next connection, which ends the search.
+ * Throws other errors again.
+ */
+export function dropToRefusal(error: unknown): Refusal {
+  const code = readField(error, 'code');
+  if (code !== 'ECONNRESET' && code !== 'EPIPE') throw error;
+  return { kind: 'unclear', reason: `the server has closed the connection: ${errorText(error)}` };
 }
 
 /** The failure of a server, with the pause that it has asked for. */
