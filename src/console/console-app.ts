@@ -1,5 +1,6 @@
 import { CancelSource } from '../core/cancel.js';
 import { ClusterError, errorText } from '../core/errors.js';
+import { findJsonHeapBytes } from '../core/json-size.js';
 import { waitMaxMs } from '../core/limits.js';
 import type { Logger } from '../core/logger.js';
 import { every } from '../core/time/every.js';
@@ -157,14 +158,17 @@ export class ConsoleApp {
     const input = { ...readQuery(query, request), ...(body && readBody(body, request)), ...path };
     let result = 'done';
     let answer: unknown;
+    let close: (() => void) | undefined;
     try {
       operation.admit(input, caller);
+      close = this.#parts.usage.openRequest(caller.principal, findJsonHeapBytes(request.body));
       answer = await operation.answer(input, this.#createRequest(request, caller));
       return answer instanceof Live ? answer : jsonAnswer(answer);
     } catch (error) {
       result = ClusterError.from(error, 'internal').code;
       throw error;
     } finally {
+      close?.();
       if (audit !== undefined) {
         const change = { action: request.path.slice('/api/'.length), subject: findSubject(audit, input, answer) };
         const kind = right === undefined || result === 'unauthorized' ? 'other' : 'administration';

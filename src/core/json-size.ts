@@ -15,7 +15,18 @@ export function isJsonTooDense(text: string): boolean {
   return false;
 }
 
+/** Rough bytes of the heap for JSON and its value. A character can take two bytes in each. Brackets in texts count too, which errs on the safe side. */
+export function findJsonHeapBytes(json: string | Uint8Array): number {
+  let bytes = 4 * json.length;
+  for (let at = 0; at < json.length; at += 1) {
+    const code = typeof json === 'string' ? json.charCodeAt(at) : json[at];
+    if (code === openList || code === openObject) bytes += 64;
+    else if (code === comma) bytes += 16;
+  }
+  return bytes;
+}
+
 /** What an error says about such a text. */
 export const tooDenseText = 'it has too many objects and lists for its size; send it in parts';
 
-const [quote, backslash, openList, openObject] = [0x22, 0x5c, 0x5b, 0x7b];
+const [quote, backslash, openList, openObject, comma] = [0x22, 0x5c, 0x5b, 0x7b, 0x2c];

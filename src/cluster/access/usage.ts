@@ -11,6 +11,7 @@ import {
   lastShare,
   nearShare,
 } from './heap-guard.js';
+import { OpenRequests } from './open-requests.js';
 import { type Held, type Payer, quotaNames, type Quotas } from './machine/quotas.js';
 
 /** Why an owner gets no more: a quota, or the heap of the node. */
@@ -61,6 +62,7 @@ export class Usage {
   readonly #deps: UsageDeps;
   readonly #tallies = new Map<string, Tally>();
   readonly #held = { all: 0, stored: 0, left: 0 };
+  readonly #requests = new OpenRequests();
   /** One bit for the hash of each thing that was left behind. */
   #leftMarks: Uint8Array | undefined;
   #heap: HeapReading | undefined;
@@ -94,6 +96,17 @@ export class Usage {
     tally.holdings += 1;
     const part = payer.part && this.open(payer.part, place);
     return new Holding(this, payer, tally, { held: this.#held, isStored: place === 'stored', part });
+  }
+
+  /** Counts a request with its estimated bytes of the heap, until the returned function is called once. Throws `overloaded`. */
+  openRequest({ owner }: Payer, bytes: number): () => void {
+    this.#readShares();
+    if (!this.#requests.hasRoom(owner, bytes, this.#heap?.limitBytes ?? Infinity)) {
+      const why = `open requests take too much of the heap, so ${nameOf(owner)} must wait for answers first`;
+      throwRefusal(this.#report({ owner, limit: 'heap', why }));
+    }
+    this.#requests.add(owner, bytes);
+    return () => this.#requests.add(owner, -bytes);
   }
 
   /** Says why the owner may not hold `amount` more, and reports it. */

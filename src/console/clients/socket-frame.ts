@@ -1,6 +1,6 @@
 import { ClusterError, readField } from '../../core/errors.js';
 import { checkInteger, findTextsFault, secretOptionError } from '../../core/option-checks.js';
-import { isJsonTooDense, tooDenseText } from '../../core/json-size.js';
+import { findJsonHeapBytes, isJsonTooDense, tooDenseText } from '../../core/json-size.js';
 import { parseJsonInSlices } from '../../core/sliced-json.js';
 import { textToBytes } from '../../core/text.js';
 import type { Sliced } from '../../core/time/slices.js';
@@ -38,6 +38,11 @@ export class SocketFrame {
   /** Its size on the wire. It takes time to find. */
   countBytes(): number {
     return textToBytes(this.#text).length;
+  }
+
+  /** See `findJsonHeapBytes`. */
+  findHeapBytes(): number {
+    return findJsonHeapBytes(this.#text);
   }
 
   value(name: string): unknown {

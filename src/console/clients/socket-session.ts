@@ -120,6 +120,7 @@ export class SocketSession {
     const { usage } = this.#parts.holding;
     const { principal } = this.#parts.caller();
     throwRefusal(usage.takeMessage(principal, principal.quotas.messageBytesMax === undefined ? 0 : frame.countBytes()));
+    if (type !== 'publish') operation.end.listen(usage.openRequest(principal, frame.findHeapBytes()));
     if (type === 'call') return this.#allow(frame, operation).once();
     if (type === 'stream') return this.#stream(frame, operation);
     if (type !== 'publish' && type !== 'request') {

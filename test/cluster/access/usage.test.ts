@@ -28,6 +28,19 @@ describe('the usage of a node', () => {
     assert.deepEqual(await refusedAt(400), []);
   });
 
+  it('limits the open requests of each owner and of all, but not small ones', () => {
+    const readHeap = () => ({ liveBytes: 0, limitBytes: 80e6 });
+    const usage = new Usage({ clock: new Simulator({ seed: 1 }), readHeap });
+    const open = (owner: string, bytes: number): (() => void) => usage.openRequest(payer(owner), bytes);
+    const close = open('ann', 6e6);
+    assert.throws(() => open('ann', 6e6), { code: 'overloaded' });
+    open('bea', 15e6);
+    assert.throws(() => open('cy', 1e6), { code: 'overloaded' });
+    open('cy', 1000);
+    close();
+    open('ann', 6e6);
+  });
+
   it('refuses nothing for the memory of the program', () => {
     const readHeap = () => ({ liveBytes: 900, limitBytes: 1000 });
     const fleet = new Usage({ clock: new Simulator({ seed: 1 }), readHeap }).open(payer('fleet'), 'stored');

@@ -1,0 +1,25 @@
+/** The parts of the heap limit that the open requests of one owner, and of all, may take. */
+const [ownerShare, allShare] = [1 / 8, 1 / 4];
+/** An owner with so little passes while others use up the room of all. */
+const smallBytes = 262_144;
+
+/** The estimated bytes of the heap that requests hold while they wait for their answers. */
+export class OpenRequests {
+  readonly #byOwner = new Map<string, number>();
+  #all = 0;
+
+  /** The first request of an owner needs only the room of all, so that no size is refused for good. */
+  hasRoom(owner: string, bytes: number, limitBytes: number): boolean {
+    const own = this.#byOwner.get(owner) ?? 0;
+    if (bytes === 0 || own + bytes <= smallBytes) return true;
+    return this.#all < limitBytes * allShare && (own === 0 || own + bytes <= limitBytes * ownerShare);
+  }
+
+  /** Negative bytes give them back. */
+  add(owner: string, bytes: number): void {
+    const own = (this.#byOwner.get(owner) ?? 0) + bytes;
+    if (own > 0) this.#byOwner.set(owner, own);
+    else this.#byOwner.delete(owner);
+    this.#all += bytes;
+  }
+}
