@@ -37,4 +37,16 @@ describe('the limits of an MQTT client', () => {
     await client.turn(200);
     assert.deepEqual(client.take(), ['disconnect 0xa0']);
   });
+
+  it('publish its will when its login expires, because that is no revocation', async () => {
+    const fixture: BrokerFixture = new BrokerFixture({
+      authenticate: () => ({ kind: 'admitted', untilMs: fixture.simulator.wallMs() + 5000 }),
+    });
+    await fixture.start();
+    const wills: string[] = [];
+    fixture.bus.subscribe('/mqtt/will', ({ topic }) => void wills.push(topic));
+    const client = await fixture.connect('short', { will: { topic: 'will', payload: Buffer.of() } });
+    await client.turn(6000);
+    assert.deepEqual(wills, ['/mqtt/will']);
+  });
 });
