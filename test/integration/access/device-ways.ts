@@ -1,6 +1,7 @@
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { connect } from 'node:net';
+import { connect as connectTls } from 'node:tls';
 import { generate, parse } from 'coap-packet';
 import { WebSocket } from 'ws';
 import {
@@ -13,7 +14,7 @@ import { key } from '../console/console-fixture.js';
 import { eventually } from '../process-fixture.js';
 import { codeOf } from '../real-brokers.js';
 import { modemWay } from './modem-way.js';
-import type { Site } from './site.js';
+import { pem, type Site } from './site.js';
 import { defineWay, quotas, tryInOrder, trySizes, type Way } from './way.js';
 
 /** A client that has logged in as `boiler/NAME`. */
@@ -85,6 +86,29 @@ export const gatewayWay: Way = createWay(async (site, username) => {
     report: (id, pad) => codeOf(client.publishAsync(`boiler/${id}/report`, JSON.stringify({ pad }), { qos: 1 })),
     isLockedOut: () => !client.connected,
   };
+});
+
+/** The row of a listener with `authenticate: certificate`. The certificate names `boiler/certified`. */
+export const certificateWay: Way = defineWay({
+  enter: async (site) => {
+    const name = 'certified';
+    await site.node.devices.put(`boiler/${name}`, { secrets: { password: key } });
+    const tls = { cert: pem('node-a'), key: pem('node-a-key'), ca: pem('boiler') };
+    const port = await listen(site, 'tls', { tls, authenticate: 'certificate' });
+    const identity = { cert: pem('boiler'), key: pem('boiler-key'), ca: pem('cluster-ca') };
+    const socket = connectTls({ host: '127.0.0.1', port, ...identity }).resume();
+    site.onEnd(() => socket.destroy());
+    const report = (id: string, pad = ''): unknown => socket.write(`boiler/${id}/report ${JSON.stringify({ pad })}\n`);
+    return { name, report, isLockedOut: () => socket.closed };
+  },
+  rights: { speak: trySpeak },
+  scope: 'a login is one device',
+  quota: ({ name, report }, site) => trySizes(site, `/device/boiler/${name}/message/**`, (pad) => report(name, pad)),
+  revoke: async ({ name, report, isLockedOut }, site) => {
+    await trySizes(site, `/device/boiler/${name}/message/**`, (pad) => report(name, pad));
+    await site.node.devices.put(`boiler/${name}`, { secrets: { password: 'another' } });
+    await eventually('the connection has ended', isLockedOut);
+  },
 });
 
 const dials = 'the node dials, so nobody logs in';

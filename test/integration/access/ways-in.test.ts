@@ -7,7 +7,7 @@ import { loginField } from '../../../src/features/broker/logins/login-options.js
 import { transportShapes } from '../../../src/features/devices/listeners/options.js';
 import { loadOperations } from '../../../src/node/all-operations.js';
 import { browserWay, consoleWay, edgeWay } from './account-ways.js';
-import { gatewayWay, listenerWays } from './device-ways.js';
+import { certificateWay, gatewayWay, listenerWays } from './device-ways.js';
 import { mqttWays } from './mqtt-ways.js';
 import { addressesByRight, methodsWithoutRelay } from './operation-rights.js';
 import { commandWay, tokenWay } from './token-ways.js';
@@ -30,6 +30,7 @@ const table: Readonly<Record<string, Way | string>> = {
   ...withPrefix('broker login', mqttWays),
   'MQTT gateway': gatewayWay,
   ...withPrefix('listener', listenerWays),
+  'listener with certificates': certificateWay,
 };
 
 /** The compiler asks for each new action here. */

@@ -90,7 +90,7 @@ export type Admission =
   | {
       readonly kind: 'admitted';
       readonly allows: (device: DeviceRef) => boolean;
-      /** HTTP and CoAP: the verified user, if the request does not name it. */
+      /** At a device listener: the verified user, if the client does not name it. */
       readonly user?: string;
     }
   | {

@@ -177,6 +177,11 @@ function checkLogins({ options, protocol, scheme, transport: { kind } }: Listene
       `option protocol: needsLogin is for connections, which devices do not have with ${scheme}://`,
     );
   }
+  if (options.authenticate === 'certificate' && (kind === 'modems' || !demandsCertificates(options))) {
+    const todo =
+      kind === 'modems' ? 'give a function for modems' : 'certificate needs tls with a ca, and without mutual: false';
+    throw new ClusterError('invalid-options', `option authenticate: ${todo}`);
+  }
   if (options.authenticate === 'directory' && ['tcp', 'udp', 'modems'].includes(kind)) {
     throw new ClusterError(
       'invalid-options',
@@ -185,10 +190,21 @@ function checkLogins({ options, protocol, scheme, transport: { kind } }: Listene
   }
 }
 
+function demandsCertificates({ tls }: ListenerSettings): boolean {
+  return tls?.ca !== undefined && tls.mutual !== false;
+}
+
+/** Whether each certificate of the authority may speak for every device. */
+export function trustsAllCertificates({ options, transport }: ListenerPlan): boolean {
+  const { listen, authenticate, insecure } = options;
+  const isUnchecked = listen !== undefined && authenticate === undefined && insecure !== true;
+  return isUnchecked && transport.kind !== 'modems' && demandsCertificates(options);
+}
+
 /** Whether only the logins of the protocol keep strangers out. */
 export function needsSecrets({ options, address }: ListenerPlan): boolean {
-  const { tls = {}, listen, authenticate, insecure } = options;
-  const checksClients = authenticate !== undefined || (tls.ca !== undefined && tls.mutual !== false);
+  const { listen, authenticate, insecure } = options;
+  const checksClients = authenticate !== undefined || demandsCertificates(options);
   const isExposed = (options.proxyProtocol ?? options.trustedProxies) !== undefined || !isLoopbackHost(address.host);
   return listen !== undefined && !checksClients && insecure !== true && isExposed;
 }

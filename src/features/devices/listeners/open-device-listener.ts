@@ -6,7 +6,8 @@ import type { Authenticate, Decoded, DecodedItem, DeviceProtocol } from '../api/
 import type { HostNode } from '../../../host/host-node.js';
 import { createGateway, type NodeGateway } from '../api/gateway.js';
 import { createComponent } from './create-component.js';
-import { defaultLimits, type ListenerPlan, needsSecrets } from './listener-plan.js';
+import { defaultLimits, type ListenerPlan, needsSecrets, trustsAllCertificates } from './listener-plan.js';
+import { admitCertificate } from './admit-certificate.js';
 import { ListenerSockets } from './listener-sockets.js';
 import { devicesOf } from '../api/directory.js';
 import { gatewayLimits } from '../api/gateway-options.js';
@@ -49,6 +50,13 @@ export async function openDeviceListener(node: HostNode, first: ListenerPlan): P
   } catch (error) {
     connections.stop();
     throw error;
+  }
+  if (trustsAllCertificates(plan) && plan.protocol.needsLogin !== true) {
+    const todo = 'give it authenticate: certificate, or insecure: true if all clients are gateways that you trust';
+    node.parts.logger.warn('at a listener, each certificate may speak for every device', {
+      listen: plan.options.listen,
+      todo,
+    });
   }
   return {
     gateway,
@@ -94,8 +102,11 @@ function fixedPart({ options, transport, protocol }: ListenerPlan): unknown {
 
 function toSettings(node: HostNode, { options, protocol, transport }: ListenerPlan): ComponentSettings {
   const { authenticate, paused = false } = options;
-  const check: Authenticate | undefined =
-    authenticate === 'directory' ? (attempt) => devicesOf(node).authenticate(attempt) : authenticate;
+  const named: Record<'directory' | 'certificate', Authenticate> = {
+    directory: (attempt) => devicesOf(node).authenticate(attempt),
+    certificate: admitCertificate,
+  };
+  const check = typeof authenticate === 'string' ? named[authenticate] : authenticate;
   return {
     ...defaultLimits,
     // The device list of a Zigbee bridge is large, and a lamp that has said `online` may be quiet for days.

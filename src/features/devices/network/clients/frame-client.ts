@@ -31,7 +31,7 @@ export interface FrameWire {
 export class FrameClient implements DeviceClient {
   readonly clientId: string;
   readonly remote: string;
-  readonly user: string | undefined;
+  user: string | undefined;
   readonly takesOver = true;
   readonly onlineForMs: number | undefined;
   allows: DeviceClient['allows'] = admitAll.allows;
@@ -68,6 +68,7 @@ export class FrameClient implements DeviceClient {
     const admission = await this.#context.admit({ clientId, remote, user, password: undefined, certificate });
     if (admission.kind === 'refused') return this.close('not-authorized');
     this.allows = admission.allows;
+    this.user = admission.user ?? user;
     return this.open(accept);
   }
 

@@ -66,7 +66,7 @@ export class WebSocketService implements ConnectionService {
     this.#upgrades.handleUpgrade(request, stream, head, (socket) => {
       stream.deadline.stop();
       refuseTinyFragments(socket, stream);
-      const client = this.#createClient(socket, stream, credentials);
+      const client = this.#createClient(socket, stream, { ...credentials, user: admission.user ?? credentials.user });
       this.#clients.add(client);
       client.allows = admission.allows;
       client.open(this.#accept);

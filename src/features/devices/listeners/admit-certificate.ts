@@ -1,0 +1,11 @@
+import type { Admission, ConnectAttempt } from '../api/device.js';
+import { findDeviceByName } from '../gateway/frame-items.js';
+
+/** Admits a client as the device that its certificate names: the first of its names that reads `product/id`. */
+export function admitCertificate({ certificate }: ConnectAttempt): Admission {
+  const names = certificate?.authorized === true ? certificate.names : [];
+  // An alternative name such as spiffe://plant/b1 has a slash too.
+  const user = names.find((name) => !name.includes('://') && findDeviceByName(name) !== undefined);
+  if (user === undefined) return { kind: 'refused', reason: 'not-authorized' };
+  return { kind: 'admitted', user, allows: ({ product, id }) => `${product}/${id}` === user && !product.includes('/') };
+}
