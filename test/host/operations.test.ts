@@ -64,8 +64,8 @@ describe('the operations of all features', function all() {
     const changes = operations.filter(({ right, audit }) => right !== undefined && audit !== undefined);
     assert.deepEqual(
       changes.filter(({ wire }) => wire === undefined).map(({ http }) => http),
-      // The command line reports the first two itself, and applies rules as resources.
-      ['POST /api/registry/put', 'POST /api/registry/delete', 'POST /api/rules/apply'],
+      // The command line reports the first two itself, and applies rules as resources. A guest holds a lock in a session of its own, and borrows none.
+      ['put', 'delete', 'lock', 'unlock'].map((name) => `POST /api/registry/${name}`).concat('POST /api/rules/apply'),
     );
   });
 });

@@ -10,7 +10,7 @@ import { mosquittoFormat } from './mosquitto-format.js';
 import { nanomqFormat } from './nanomq-format.js';
 
 /** A new format is one more entry. */
-const formats: readonly ImportFormat[] = [nanomqFormat, mosquittoFormat];
+const formats: readonly ImportFormat[] = [mosquittoFormat, nanomqFormat];
 
 /** The arguments and flags of `scalebus import`. */
 export interface ImportInput {

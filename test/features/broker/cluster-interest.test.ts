@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { offlineMsMax } from '../../../src/features/broker/cluster/offline-events.js';
 import type { SimBrokers } from '../../../src/features/broker/sim/sim-brokers.js';
 import { SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
 import { connect, numbers, otherNode, publish, startBrokers, total } from './cluster-fixture.js';
@@ -127,6 +128,8 @@ describe('a resumed session', () => {
     const { brokers, client } = await leave();
     const { cluster } = brokers;
     await publish(brokers, 'a', 'car/me/set', ['stored']);
+    // Until then a new connection also waits for the event `offline` of the old one.
+    await cluster.pass(offlineMsMax);
     const { owner, copy } = brokers.placeOf('me');
     cluster.kill(otherNode(owner, copy), 'silent');
     client.connect(owner);

@@ -168,14 +168,14 @@ describe('Home Assistant discovery', () => {
     deepEqual([hear('s', 'ON'), hear('s', 'ON')], [[report, fault], [report]]);
   });
 
-  it('gives the templates of one message 150,000 steps, and still reads the entities without one', async () => {
+  it('gives the templates of one message 100,000 steps, and still reads the entities without one', async () => {
     const { hear } = await announce('sensor', { stat_t: 's' });
     const template = '{{ range(20000) | length }}';
-    for (const name of 'abcd') hear(`homeassistant/sensor/d/${name}/config`, { stat_t: 's', val_tpl: template });
+    for (const name of 'abc') hear(`homeassistant/sensor/d/${name}/config`, { stat_t: 's', val_tpl: template });
     hear('homeassistant/sensor/d/z/config', { stat_t: 's' });
     deepEqual(hear('s', '1'), [
-      ['report', 'homeassistant/d', { e: 1, a: 20_000, b: 20_000, c: 20_000, z: 1 }],
-      ['unreadable', 'homeassistant/d', 'the template of d has failed: it needs too many steps'],
+      ['report', 'homeassistant/d', { e: 1, a: 20_000, b: 20_000, z: 1 }],
+      ['unreadable', 'homeassistant/d', 'the template of c has failed: it needs too many steps'],
     ]);
   });
 
