@@ -1,21 +1,25 @@
 import { fields as group } from '../../config/kinds.js';
-import { readProduct } from './models/read-product.js';
+import { readProductInSlices } from './models/read-product.js';
 import type { ProductModel } from './api/product.js';
 import type { DocumentKind, ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
 import type { HostNode } from '../../host/host-node.js';
 import { productFields } from './products/product-fields.js';
 import { addProducts } from './products/product-files.js';
-import { readPlaced } from './products/yaml-documents.js';
+import { placeError } from './products/yaml-documents.js';
 import type { FeatureHost } from '../../host/feature.js';
 import type { ListenerResources } from './api/document-protocol.js';
 import { listenerResource } from './listeners/options.js';
 import { ClusterError } from '../../core/errors.js';
+import { finishNow, finishWithPauses, type Sliced } from '../../core/time/slices.js';
+import { createYield } from '../../core/time/turns.js';
 
 const { name: _name, ...ownFields } = productFields.shape;
+/** A product up to this length is read in one step. */
+const shortLengthMax = 8192;
 
 /** What is known about the resources of devices without a node. */
 export const documentKinds: Readonly<Record<string, DocumentKind>> = {
-  product: { fields: group(ownFields), check: (document) => void read(document) },
+  product: { fields: group(ownFields), check: (document) => void finishNow(read(document)) },
   listener: {
     fields: listenerResource,
     check: async (document) => (await import('./listeners/listener-resource.js')).checkListenerAlone(document),
@@ -39,14 +43,20 @@ export function createKinds(
 
 /** The kind `product`. It starts before listeners, and is replaced in one step, so that no message passes unchecked. */
 function createProductKind(node: HostNode): ResourceKind {
+  const checked = new WeakMap<ResourceDocument, ProductModel>();
+  const modelOf = (document: ResourceDocument): ProductModel => checked.get(document) ?? finishNow(read(document));
   return {
     stage: 'settings',
-    check: (document) => void read(document),
+    check: (document) => {
+      const keep = (model: ProductModel): void => void checked.set(document, model);
+      if (document.source.length <= shortLengthMax) return keep(finishNow(read(document)));
+      return finishWithPauses(read(document), createYield(node.parts.clock)).then(keep);
+    },
     start: (first) => {
-      let remove = addProducts(node, [read(first)]);
+      let remove = addProducts(node, [modelOf(first)]);
       return {
         update: (document) => {
-          const model = read(document);
+          const model = modelOf(document);
           remove();
           remove = addProducts(node, [model]);
         },
@@ -57,8 +67,13 @@ function createProductKind(node: HostNode): ResourceKind {
   };
 }
 
-function read({ name, fields, texts, source, tenant }: ResourceDocument): ProductModel {
-  const model = readPlaced(source, [], () => readProduct({ ...fields, kind: 'product', name }, name, texts));
+function* read({ name, fields, texts, source, tenant }: ResourceDocument): Sliced<ProductModel> {
+  let model: ProductModel;
+  try {
+    model = yield* readProductInSlices({ ...fields, kind: 'product', name }, name, texts);
+  } catch (error) {
+    throw placeError(source, [], error);
+  }
   // That login finds a device by its id alone, among the products of all tenants.
   if (tenant === undefined || model.login === undefined) return model;
   throw new ClusterError('invalid-options', 'login: the product of a tenant cannot have it');

@@ -113,11 +113,7 @@ export class OwnedSlots {
       new Map(served.map(({ index, slot }) => [index, slot])),
       this.#deps.host,
     );
-    // The end of a large session has made this turn long already. The answer to `subscribe` needs the route that a commit makes.
-    const isLong =
-      served.some(({ slot }) => slot.journal.changeCount > sameTurnChangesMax) &&
-      request.commands.every(({ command }) => command.kind !== 'subscribe');
-    if (!isLong) for (const owned of served) this.#commit(owned);
+    const confirm = this.#commitSoon(served, request);
     if (served.some(({ slot }) => slot.gaps.isCrowded)) this.#deps.missing.isCrowded = true;
     for (const [at, { command, slot }] of request.commands.entries()) {
       if (command.kind === 'close') this.#deps.offline.onClose(command.clientId, node);
@@ -128,7 +124,16 @@ export class OwnedSlots {
         answers[at] = { ...answer, route: owned?.route };
       }
     }
-    return { confirmed: await (isLong ? this.#commitLater(served) : whenConfirmed(served)), answers };
+    return { confirmed: await confirm(), answers };
+  }
+
+  /** Returns the wait for the confirmed slots. The end of a large session has made this turn long already, so the next one commits it. */
+  #commitSoon(served: readonly Owned[], { commands }: CommandsRequest): () => Promise<number[]> {
+    const isLong = served.some(({ slot }) => slot.journal.changeCount > sameTurnChangesMax);
+    // The answer to `subscribe` needs the route that a commit makes.
+    if (isLong && commands.every(({ command }) => command.kind !== 'subscribe')) return () => this.#commitLater(served);
+    for (const owned of served) this.#commit(owned);
+    return () => whenConfirmed(served);
   }
 
   /** A slot that has left meanwhile is not confirmed, so the sender repeats its commands. */

@@ -1,6 +1,6 @@
 import { errorText } from '../../../core/errors.js';
 import { withoutUndefined } from '../../../core/option-checks.js';
-import { finishNow, type Sliced } from '../../../core/time/slices.js';
+import type { Sliced } from '../../../core/time/slices.js';
 import type { ProductModel, ThingModel } from '../api/product.js';
 import { productFields } from '../products/product-fields.js';
 import { readAliyunModel } from './aliyun-model.js';
@@ -10,11 +10,6 @@ import { readJetLinksModel } from './jetlinks-model.js';
 import { readOwnModel } from './own-model.js';
 
 /** Reads a product, or the model of another platform. `defaultName` is for one that does not name itself. Throws `invalid-options`. */
-export function readProduct(document: unknown, defaultName: string, typed?: unknown): ProductModel {
-  return finishNow(readProductInSlices(document, defaultName, typed));
-}
-
-/** The same with pauses between its properties, events and commands. */
 export function* readProductInSlices(document: unknown, defaultName: string, typed?: unknown): Sliced<ProductModel> {
   const root = new DocumentField(document, [], typed);
   const foreign = root.part('kind').given === undefined ? findForeignModel(root.items()) : undefined;

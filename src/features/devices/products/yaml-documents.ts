@@ -59,9 +59,14 @@ export function readPlaced<T>(source: string, base: readonly string[], read: () 
   try {
     return read();
   } catch (cause) {
-    const details = [...parseYaml(source)].flatMap((document) => locate(document, cause, base));
-    throw new ClusterError('invalid-options', withoutCode(errorText(cause)), { cause, details });
+    throw placeError(source, base, cause);
   }
+}
+
+/** The error of a reader, with its exact place. */
+export function placeError(source: string, base: readonly string[], cause: unknown): ClusterError {
+  const details = [...parseYaml(source)].flatMap((document) => locate(document, cause, base));
+  return new ClusterError('invalid-options', withoutCode(errorText(cause)), { cause, details });
 }
 
 type Fault = Omit<ResourceFault, 'file'>;

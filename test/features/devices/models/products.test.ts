@@ -2,9 +2,12 @@ import { deepEqual, equal, match, rejects, throws } from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { silentLogger } from '../../../../src/core/logger.js';
 import { CheckedProduct } from '../../../../src/features/devices/models/checked-product.js';
-import { readProduct } from '../../../../src/features/devices/models/read-product.js';
+import { finishNow } from '../../../../src/core/time/slices.js';
+import { readProductInSlices } from '../../../../src/features/devices/models/read-product.js';
 import { readProductFiles } from '../../../../src/features/devices/products/product-files.js';
 import { noMetrics } from '../../../../src/io/metrics/no-metrics.js';
+
+const readProduct = (document: unknown, name: string) => finishNow(readProductInSlices(document, name));
 
 const boiler = {
   properties: {
