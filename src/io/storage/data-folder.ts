@@ -60,7 +60,7 @@ export async function openDataFolder(parts: DataFolderParts): Promise<DataFolder
   try {
     await checkFormat(files, parts);
     const metrics = new StorageMetrics(parts.metrics);
-    const disk = new DiskWatch(files, parts.logger, metrics);
+    const disk = new DiskWatch(files, parts.logger, metrics, parts.nodeName);
     await disk.look();
     const logs = new LogStore({
       ...parts,

@@ -17,10 +17,13 @@ export class DiskWatch {
   readonly #files: Files;
   readonly #logger: Logger;
   readonly #metrics: StorageMetrics;
+  readonly #disk: string;
   #level: DiskLevel = 'free';
   #space: DiskSpace = { freeBytes: 0, totalBytes: 0 };
 
-  constructor(files: Files, logger: Logger, metrics: StorageMetrics) {
+  /** The error of a full disk names its node, because it often reaches a caller through another one. */
+  constructor(files: Files, logger: Logger, metrics: StorageMetrics, nodeName?: string) {
+    this.#disk = nodeName === undefined ? 'the disk' : `the disk of node ${nodeName}`;
     this.#files = files;
     this.#logger = logger;
     this.#metrics = metrics;
@@ -36,7 +39,7 @@ export class DiskWatch {
 
   fullError(): ClusterError {
     const { freeBytes, totalBytes } = this.#space;
-    return new ClusterError('disk-full', `only ${freeBytes} of ${totalBytes} bytes of the disk are free`);
+    return new ClusterError('disk-full', `only ${freeBytes} of ${totalBytes} bytes of ${this.#disk} are free`);
   }
 
   /** Looks at the disk. Without an answer the level stays as it is. */
