@@ -103,6 +103,7 @@ export class ServerLinks {
       const { bus, clock, name } = this.#parts;
       const answer = link.hasDeadlines === true ? sent : within(clock, this.#file.sendTimeoutMs, sent);
       const failures = await (bus.tracing === undefined ? answer : traceBatch(bus.tracing, name, batch, answer));
+      if (this.#attempt === attempt && failures.length < batch.length) this.failover.delivered();
       onAnswer(failures);
       if (failures[0]?.kind === 'unclear' && failures.length === batch.length) return;
       this.#failedSenders = 0;

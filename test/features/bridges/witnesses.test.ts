@@ -86,6 +86,21 @@ describe('a refusal that needs a witness @slow', function () {
     assert.equal((await lab.deadReasons()).length, 2);
   });
 
+  it('lets other devices wait less than 5 s also for each further message that closes a connection of MQTT 3.1.1', async () => {
+    const lab = await new BridgeLab().open({ proto_ver: 4, backup_server: [] });
+    lab.targets[0].judge = ({ payload }) => (payload.toString() === '0' ? 'close' : 0);
+    for (let round = 0; round < 4; round += 1) {
+      lab.node.bus.publish(`/plant/bad${round}`, 0);
+      for (let step = 0; step < 6; step += 1) {
+        lab.publish(5, 5);
+        const waitMs = await lab.time(() => lab.published.every((value) => lab.texts.includes(String(value))));
+        assert.ok(waitMs < 5000, `${waitMs} ms in round ${round}`);
+        await lab.cluster.pass(500);
+      }
+    }
+    assert.equal((await lab.deadReasons()).length, 4);
+  });
+
   it('keeps up with many devices whose topics are not allowed, on one connection', async () => {
     const lab = await new BridgeLab().open();
     lab.targets[0].judge = ({ payload }) => (Number(payload.toString()) % 2 === 1 ? 0x87 : 0);

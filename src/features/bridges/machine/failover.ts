@@ -97,6 +97,13 @@ export class Failover {
     }
   }
 
+  /** The server has taken a message, so its pauses begin again. Otherwise each message that costs a connection would make them longer. */
+  delivered(): void {
+    const server = this.#servers[this.#current];
+    if (server !== undefined) server.failures = 0;
+    this.#rounds = 0;
+  }
+
   /** The attempt or the connection has failed. A server that has worked gets one more attempt, unless it `isSilent` or has asked for a pause. */
   failed(nowMs: number, error: string, isSilent: boolean, askedMs = 0): void {
     const server = this.#servers[this.#current];
