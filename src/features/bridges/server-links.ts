@@ -32,7 +32,12 @@ export interface LinkUser {
   onClosed(): void;
 }
 
-interface Attempt {
+/** What an end has last said that it waits for. */
+interface Wait {
+  words?: string;
+}
+
+interface Attempt extends Wait {
   readonly server: number;
   readonly cancel: CancelSource;
   readonly working: Set<Promise<unknown>>;
@@ -100,8 +105,9 @@ export class ServerLinks {
     const send = async (): Promise<void> => {
       attempt.hasSent = true;
       const sent = link.send(batch);
-      const { bus, clock, name } = this.#parts;
-      const answer = link.hasDeadlines === true ? sent : within(clock, this.#file.sendTimeoutMs, sent);
+      const { bus, name } = this.#parts;
+      const answer =
+        link.hasDeadlines === true ? sent : this.#within(this.#file.sendTimeoutMs, sent, attempt, 'no answer');
       const failures = await (bus.tracing === undefined ? answer : traceBatch(bus.tracing, name, batch, answer));
       if (this.#attempt === attempt && failures.length < batch.length) this.failover.delivered();
       onAnswer(failures);
@@ -130,11 +136,11 @@ export class ServerLinks {
     const attempt: Attempt = { server, cancel: new CancelSource(), working: new Set() };
     this.#attempt = attempt;
     const open = async (): Promise<void> => {
-      const context = this.#context(attempt.cancel, (error) => this.#fail(attempt, error));
+      const context = this.#context(attempt.cancel, (error) => this.#fail(attempt, error), attempt);
       attempt.link = await this.#file.connector.connect(await this.#open(server), context);
       if (this.#attempt !== attempt) await this.#close(attempt);
     };
-    await within(clock, this.#file.connectTimeoutMs, open(), 'no connection').catch((error: unknown) =>
+    await this.#within(this.#file.connectTimeoutMs, open(), attempt, 'no connection').catch((error: unknown) =>
       this.#fail(attempt, error),
     );
     if (this.#attempt !== attempt || attempt.isLeaving === true) return;
@@ -222,12 +228,15 @@ export class ServerLinks {
     const { clock } = this.#parts;
     const cancel = new CancelSource();
     const unlisten = this.#stopped.listen(() => cancel.cancel());
+    const wait: Wait = {};
     const probe = async (): Promise<undefined> => {
       const server = await this.#open(index);
-      const context = this.#context(cancel, () => undefined);
+      const context = this.#context(cancel, () => undefined, wait);
       await (connector.probe?.(server, context) ?? (await connector.connect(server, context)).close());
     };
-    const error = await within(clock, connectTimeoutMs, probe()).catch((cause: unknown) => secrets.describe(cause));
+    const error = await this.#within(connectTimeoutMs, probe(), wait, 'no answer').catch((cause: unknown) =>
+      secrets.describe(cause),
+    );
     unlisten();
     cancel.cancel();
     if (!this.#stopped.cancelled) this.failover.probed(clock.now(), index, error, this.#effects);
@@ -239,7 +248,15 @@ export class ServerLinks {
     return entry.open(this.#file.tlsSchemes.includes(entry.scheme));
   }
 
-  #context(cancel: CancelToken, onLost: BridgeContext['onLost']): BridgeContext {
+  #within<Value>(timeoutMs: number, work: Promise<Value>, wait: Wait, missing: string): Promise<Value> {
+    return within(this.#parts.clock, timeoutMs, work, () => {
+      const limit = `within ${timeoutMs} ms`;
+      const text = wait.words === undefined ? `${missing} ${limit}` : `no answer ${limit}: ${wait.words}`;
+      return new ClusterError('deadline-exceeded', text);
+    });
+  }
+
+  #context(cancel: CancelToken, onLost: BridgeContext['onLost'], wait: Wait = {}): BridgeContext {
     const { clock, logger } = this.#parts;
     const { parts, connectTimeoutMs, sendTimeoutMs } = this.#file;
     const { part, origin } = this.#user;
@@ -250,7 +267,21 @@ export class ServerLinks {
       return connection;
     };
     const findRetained: BridgeContext['findRetained'] = (wanted) => this.#user.findRetained(wanted, cancel);
-    return { clock, logger, part, parts, origin, connectTimeoutMs, sendTimeoutMs, cancel, onLost, findRetained, dial };
+    const onWait = (words: string): void => void (wait.words = words);
+    return {
+      clock,
+      logger,
+      part,
+      parts,
+      origin,
+      connectTimeoutMs,
+      sendTimeoutMs,
+      cancel,
+      onLost,
+      onWait,
+      findRetained,
+      dial,
+    };
   }
 
   #describe(server: number): Record<string, unknown> {

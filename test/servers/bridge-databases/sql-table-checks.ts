@@ -278,6 +278,23 @@ export function checkPostgresqlTables(rig: EndRig, db: SqlServer): void {
     );
   });
 
+  it('names the table that it waits for, in a batch and in a new connection', async () => {
+    const table = await db.newTable('n int');
+    const forwards = [{ from: '/out', table, value_column: 'n' }];
+    await rig.start({ ...db.login, forwards, send_timeout: '1s', connect_timeout: '2s' });
+    await rig.send('/out', 1);
+    await rig.settled(1);
+    const holder = await db.connect();
+    rig.onEnd(() => holder.end());
+    await holder.query(`BEGIN; LOCK TABLE ${table}`);
+    await rig.send('/out', 2);
+    const words = (limitMs: number): RegExp => new RegExp(`within ${limitMs} ms.*the table ${table}.*lock`);
+    await rig.until(({ trouble = '' }) => words(1000).test(trouble), 15_000);
+    await rig.fails(words(2000));
+    await holder.query('COMMIT');
+    await rig.settled(2);
+  });
+
   it('writes while an old partition is locked', async () => {
     const table = db.newName();
     await db.query(`CREATE TABLE ${table} (n int) PARTITION BY RANGE (n);

@@ -114,6 +114,8 @@ export interface BridgeContext {
   readonly cancel: CancelToken;
   /** Reports that the link has broken. The bridge closes it and connects again. */
   readonly onLost: (error: unknown) => void;
+  /** Says what the end waits for from now on, such as a table. If a deadline of the connection or of a batch passes, its error has these words. */
+  readonly onWait?: ((words: string) => void) | undefined;
   /** Finds the waiting messages that the server will retain. */
   readonly findRetained?: ((wanted: WantedRetained) => Promise<WaitingRetained | undefined>) | undefined;
   /** Opens TCP or TLS to the first host of a server. It also works in the simulator. */

@@ -78,7 +78,7 @@ async function open(
   dialect: Dialect,
   mappings: readonly RowMapping[],
   server: BridgeServer,
-  context: Pick<BridgeContext, 'cancel' | 'onLost'> & { readonly logger?: Logger },
+  context: Pick<BridgeContext, 'cancel' | 'onLost' | 'onWait'> & { readonly logger?: Logger },
 ): Promise<{ database: Database; tables: SqlTable[] }> {
   const login = await toLogin(server, dialect, context.logger);
   const socket = new Socket().setNoDelay().setKeepAlive(true, 30_000);
@@ -88,11 +88,12 @@ async function open(
     const database = await connecting;
     const tables = mappings.map((mapping) => new SqlTable(mapping, database, dialect));
     for (const table of tables) {
+      context.onWait?.(describeWait(table));
       if (await table.createIfMissing()) {
         context.logger?.info('a bridge has created its table', { table: table.mapping.table });
       }
     }
-    for (const table of tables) await table.readTypes();
+    await readTypes(tables, context);
     return { database, tables };
   } catch (error) {
     socket.destroy();
@@ -100,6 +101,17 @@ async function open(
       ? new ClusterError('unavailable', errorText(error.errors[0]), { cause: error })
       : error;
   }
+}
+
+async function readTypes(tables: Iterable<SqlTable>, context: Pick<BridgeContext, 'onWait'>): Promise<void> {
+  for (const table of tables) {
+    context.onWait?.(describeWait(table));
+    await table.readTypes();
+  }
+}
+
+function describeWait({ mapping }: SqlTable): string {
+  return `the bridge has logged in and waits for the table ${mapping.table}, which another session may have locked`;
 }
 
 async function toLogin(server: BridgeServer, dialect: Dialect, logger: Logger | undefined): Promise<DatabaseLogin> {
@@ -134,7 +146,7 @@ async function write(
 ): Promise<BridgeFailure[]> {
   const outcome = new Outcome(batch, context);
   // The server takes many values that were converted for an earlier type, so waiting for an error is not enough.
-  for (const table of new Set(batch.map((message) => routeOf(tables, message)))) await table.readTypes();
+  await readTypes(new Set(batch.map((message) => routeOf(tables, message))), context);
   const nowMs = context.clock.wallMs();
   const all = outcome.encode((message) => routeOf(tables, message).toRows(message));
   for (const items of groupBy(all, ({ message }) => routeOf(tables, message).mapping.table).values()) {
@@ -142,7 +154,9 @@ async function write(
     let start = 0;
     for (const [at, { message }] of items.entries()) {
       if (items[at + 1]?.message.route === message.route) continue;
-      await outcome.send(items.slice(start, at + 1), (some) => routeOf(tables, message).insert(some, nowMs));
+      const table = routeOf(tables, message);
+      context.onWait?.(describeWait(table));
+      await outcome.send(items.slice(start, at + 1), (some) => table.insert(some, nowMs));
       start = at + 1;
     }
   }
