@@ -280,6 +280,7 @@ export class PartRunner {
       origin: this.#progress.origin,
       deliver: receives ? (batch) => this.#receiver.deliver(batch) : undefined,
       findRetained: (wanted, cancel) => this.#findRetained(wanted, cancel),
+      onRepeated: (count) => this.#sender.window.countRepeated(count),
       onOpen: () => this.#sender.run(),
       onClosed: () => this.#sender.window.recall(),
     });

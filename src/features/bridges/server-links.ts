@@ -27,6 +27,7 @@ export interface LinkUser {
   /** Missing if the part has no subscriptions. */
   readonly deliver: ((batch: readonly ReceivedMessage[]) => Promise<void>) | undefined;
   findRetained(wanted: WantedRetained, cancel: CancelToken): Promise<WaitingRetained | undefined>;
+  readonly onRepeated: (count: number) => void;
   onOpen(): void;
   /** Nothing that is in flight will be answered. */
   onClosed(): void;
@@ -259,7 +260,7 @@ export class ServerLinks {
   #context(cancel: CancelToken, onLost: BridgeContext['onLost'], wait: Wait = {}): BridgeContext {
     const { clock, logger } = this.#parts;
     const { parts, connectTimeoutMs, sendTimeoutMs } = this.#file;
-    const { part, origin } = this.#user;
+    const { part, origin, onRepeated } = this.#user;
     const dial: BridgeContext['dial'] = async (server, port) => {
       const connection = await this.#parts.dial(server, port, connectTimeoutMs);
       cancel.listen(() => connection.destroy());
@@ -279,6 +280,7 @@ export class ServerLinks {
       cancel,
       onLost,
       onWait,
+      onRepeated,
       findRetained,
       dial,
     };

@@ -116,6 +116,8 @@ export interface BridgeContext {
   readonly onLost: (error: unknown) => void;
   /** Says what the end waits for from now on, such as a table. If a deadline of the connection or of a batch passes, its error has these words. */
   readonly onWait?: ((words: string) => void) | undefined;
+  /** Counts messages that the end sends again by itself, as in the halves of a batch. */
+  readonly onRepeated?: ((count: number) => void) | undefined;
   /** Finds the waiting messages that the server will retain. */
   readonly findRetained?: ((wanted: WantedRetained) => Promise<WaitingRetained | undefined>) | undefined;
   /** Opens TCP or TLS to the first host of a server. It also works in the simulator. */

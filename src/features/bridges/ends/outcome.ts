@@ -23,14 +23,16 @@ export class Outcome {
   readonly #unclear = new Map<string, Refusal>();
   readonly #clock: Clock;
   readonly #searchEnd: MonotonicMs;
+  readonly #onRepeated: BridgeContext['onRepeated'];
   #hasStored = false;
 
   constructor(
     batch: readonly BridgeMessage[],
-    { clock, sendTimeoutMs }: Pick<BridgeContext, 'clock' | 'sendTimeoutMs'>,
+    { clock, sendTimeoutMs, onRepeated }: Pick<BridgeContext, 'clock' | 'sendTimeoutMs' | 'onRepeated'>,
   ) {
     this.#batch = batch;
     this.#clock = clock;
+    this.#onRepeated = onRepeated;
     this.#searchEnd = after(clock.now(), sendTimeoutMs / 2);
   }
 
@@ -60,7 +62,7 @@ export class Outcome {
   }
 
   /** Sends items. If the server refuses them together, it sends halves, in order, until the bad ones are found. */
-  async send<Data>(all: readonly Item<Data>[], attempt: Attempt<Data>): Promise<void> {
+  async send<Data>(all: readonly Item<Data>[], attempt: Attempt<Data>, isRepeated = false): Promise<void> {
     const items = this.#unclear.size === 0 ? all : all.filter((item) => !this.waits(item));
     if (items.length === 0) return;
     // A batch that needs many requests would miss its deadline again and again.
@@ -68,6 +70,7 @@ export class Outcome {
       this.fail(items, { kind: 'retry', reason: 'the batch needs too many requests: lower batch.messages' });
       return;
     }
+    if (isRepeated) this.#onRepeated?.(items.length);
     const refusal = await attempt(items);
     if (refusal === undefined) this.#hasStored = true;
     else await this.split(items, refusal, attempt);
@@ -80,8 +83,8 @@ export class Outcome {
       return;
     }
     const half = items.length >> 1;
-    await this.send(items.slice(0, half), attempt);
-    await this.send(items.slice(half), attempt);
+    await this.send(items.slice(0, half), attempt, true);
+    await this.send(items.slice(half), attempt, true);
   }
 
   /** The result of the batch. After a message that comes again, the later ones of its key and topic come again too, so the last one arrives last. */

@@ -174,6 +174,11 @@ export class SendWindow<Item extends WindowItem> {
     return [...givenUp, ...this.#narrow(nowMs, unclear)];
   }
 
+  /** An end has sent messages of a batch again. */
+  countRepeated(count: number): void {
+    this.#counts.repeated += count;
+  }
+
   /** The words of the server, once, when `settle` has found that all messages fail. */
   takeServerFault(): string | undefined {
     const fault = this.#serverFault;

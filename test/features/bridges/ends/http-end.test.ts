@@ -93,7 +93,7 @@ describe('the HTTP end', () => {
     const port = await serve(() => ((refusals -= 1) < 0 ? [204] : [400, 'The plain HTTP request was sent to HTTPS']));
     await rig.start({ server: `http://127.0.0.1:${port}`, forwards, retry: { attempts: 1, backoff_max: '500ms' } });
     await Promise.all([rig.send('/out/a', 1, 2), rig.send('/out/b', 3)]);
-    await rig.until(({ counters }) => counters.repeated >= 3 || counters.dropped.refused > 0);
+    await rig.until(({ counters }) => counters.repeated >= 13 || counters.dropped.refused > 0);
     assert.match((await rig.node.bridges.info('test')).trouble ?? '', /status 400: The plain HTTP/);
     // It recovers while a batch goes in halves.
     refusals = 2;
@@ -108,6 +108,20 @@ describe('the HTTP end', () => {
     await rig.send('/out/b', 1, 2, 3);
     await rig.node.bridges.resume('test');
     await rig.until(({ counters }) => counters.delivered === 3 && counters.dropped.refused === 1, 10_000);
+  });
+
+  it('counts each further sending of a message in a half of its batch', async () => {
+    let sendings = 0;
+    const port = await serve((body) => {
+      sendings += (JSON.parse(body) as unknown[]).length;
+      return [body.includes('poison') ? 400 : 204];
+    });
+    await rig.start({ server: `http://127.0.0.1:${port}`, forwards });
+    await rig.node.bridges.pause('test');
+    await rig.send('/out/a', 1, 2, 3, 4, 'poison', 5, 6, 7);
+    await rig.node.bridges.resume('test');
+    await rig.settled(7, 1);
+    assert.equal((await rig.node.bridges.info('test')).counters.repeated, sendings - 8);
   });
 
   it('reads the result of each document in a bulk answer', async () => {

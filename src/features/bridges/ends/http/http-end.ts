@@ -171,6 +171,7 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
       log.warn('a bridge rounds a long integer or leaves out a path, to keep the type that the server has', {
         conflict,
       });
+      context.onRepeated?.(adapted.length);
       return post(adapted, outcome, round + 1);
     }
     for (const [at, refusal] of format.readResults?.(answer.text, items.length).entries() ?? []) {
