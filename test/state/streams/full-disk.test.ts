@@ -52,10 +52,7 @@ describe('a stream on a disk with faults', () => {
     const { faults, names } = cluster.disk('a');
     faults.totalBytes = names.usedBytes;
     await cluster.pass(60_000);
-    await assert.rejects(cluster.settle(stream.append(new Uint8Array(50_000))), {
-      code: 'disk-full',
-      message: /the disk of node a/,
-    });
+    await assert.rejects(cluster.settle(stream.append(new Uint8Array(50_000))), { code: 'disk-full' });
     assert.equal((await readAll(cluster, 'a', 'log'))[0].length, 20);
   });
 

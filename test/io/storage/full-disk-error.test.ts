@@ -1,0 +1,15 @@
+import assert from 'node:assert/strict';
+import { silentLogger } from '../../../src/core/logger.js';
+import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
+import { DiskWatch } from '../../../src/io/storage/disk-watch.js';
+import { SimFiles } from '../../../src/io/storage/sim/sim-files.js';
+import { StorageMetrics } from '../../../src/io/storage/storage-metrics.js';
+import { SimCluster } from '../../../src/testing/sim-cluster.js';
+
+describe('the error of a full disk', () => {
+  it('names its node', () => {
+    const files = new SimFiles(new SimCluster(1, ['b']).disk('b'));
+    const watch = new DiskWatch(files, silentLogger, new StorageMetrics(noMetrics), 'b');
+    assert.match(watch.fullError().message, /of the disk of node b are free/);
+  });
+});
