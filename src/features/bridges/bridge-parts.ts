@@ -114,8 +114,8 @@ export interface BridgeDeps {
   readonly concerns: Concerns;
   /** False while the node starts or stops: its rules and listeners would miss a received message. */
   readonly canPublish: () => boolean;
-  /** More bridges may be about to start on this node. */
-  readonly isStarting: () => boolean;
+  /** Resolves when no more bridges are about to start on this node, or with false when the time is over. */
+  readonly untilStarted: (timeoutMs: number) => Promise<boolean>;
   readonly others: OtherBridges;
   readonly newId: () => string;
   readonly dial: (server: BridgeServer, defaultPort: number, timeoutMs: number) => Promise<Connection>;

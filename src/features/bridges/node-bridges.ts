@@ -4,6 +4,7 @@ import { readHistory } from './read-history.js';
 import { RunningBridge } from './running-bridge.js';
 import { must } from '../../core/assert.js';
 import { ClusterError } from '../../core/errors.js';
+import { waitUntil } from '../../core/time/waiting.js';
 import type { BridgeEnd } from './api/bridge.js';
 import type { ReadDeviceHistory } from '../devices/api.js';
 import { noMetrics } from '../../io/metrics/no-metrics.js';
@@ -163,6 +164,7 @@ function createShared({ node, streams, secrets }: NodeBridgesDeps, peers: Bridge
   // Random, because many clusters with the same names may send to one server.
   const prefix = `${Array.from(secrets.randomBytes(12), (byte) => (byte % 36).toString(36)).join('')}-`;
   let count = 0;
+  const isStarted = (): boolean => node.startup.parts().every(({ state }) => state !== 'starting');
   return {
     self: node.name,
     bus: node.bus,
@@ -174,7 +176,7 @@ function createShared({ node, streams, secrets }: NodeBridgesDeps, peers: Bridge
     logger,
     concerns: concernsOf(node),
     canPublish: watchStartup(node),
-    isStarting: () => node.startup.parts().some(({ state }) => state === 'starting'),
+    untilStarted: (timeoutMs) => waitUntil(clock, timeoutMs, isStarted, (listener) => node.startup.listen(listener)),
     others: peers,
     newId: () => `${prefix}${(count += 1)}`,
     sendReceipts: (to, name, receipts) => peers.sendReceipts(to, name, receipts),

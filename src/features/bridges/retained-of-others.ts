@@ -19,11 +19,10 @@ const lookMs = 200;
 
 /** Asks the other bridges with the same server for their retained messages, on all nodes. It warns of a bridge that does not answer. */
 export async function findRetainedOfOthers(asker: Asker): Promise<readonly WaitingRetained[]> {
-  const { file, parts, place, cancel } = asker;
-  const { clock, others, isStarting } = parts;
+  const { file, parts, place } = asker;
+  const { others, untilStarted } = parts;
   // The bridges of a node start one after the other.
-  const untilMs = clock.now() + file.sendTimeoutMs;
-  while (isStarting() && clock.now() < untilMs && !cancel.cancelled) await sleep(clock, lookMs);
+  await untilStarted(file.sendTimeoutMs);
   const names = others.names(place).filter((name) => name !== file.name);
   return (await Promise.all(names.map((name) => askBridge(asker, name)))).flat();
 }

@@ -55,8 +55,9 @@ describe('an MQTT bridge beside another one with retained messages for its serve
     node.startup.add('bridges', started.promise);
     const filters = await startDown(lab, 'a');
     await lab.apply(up);
+    await lab.cluster.pass(30);
     started.resolve();
-    await lab.cluster.pass(1000);
+    await lab.cluster.pass(50);
     assert.deepEqual(filters, ['cmd/#']);
     await lab.cluster.settle(node.bridges.resume('up'));
     await lab.time(() => filters.includes('site/#'));
