@@ -60,6 +60,8 @@ export interface ConsoleParts extends GuardParts {
   readonly page: () => Promise<ReadonlyMap<string, PageFile>>;
 }
 
+type HeldRequest = ConsoleRequest & Pick<OwnRequest, 'hold'>;
+
 /** What every address takes that asks another node. */
 const everyQuery = { timeoutMs: duration({ most: waitMaxMs }) };
 /** Largest body of a client that has not logged in. */
@@ -140,35 +142,56 @@ export class ConsoleApp {
       return { ...refusal(405, `${path} takes ${allowed}`), headers: { allow: allowed } };
     }
     if (method === 'POST') throwRefusal(this.#parts.usage.takeMessage(caller.principal, request.body.length));
-    const answer = await this.#runInTurn(found, request, caller);
-    return 'run' in answer ? this.#whileAdmitted(answer, request, caller) : answer;
+    return this.#runCounted(found, request, caller);
+  }
+
+  /** The body counts for its login from before it is parsed until the answer has ended. */
+  async #runCounted(found: FoundRoute, request: ConsoleRequest, caller: Caller): Promise<Answer> {
+    let heldBytes = 0;
+    let close: (() => void) | undefined;
+    const hold = (bytes: number): void => {
+      // It is opened anew, so that it is not refused for its own first part.
+      close?.();
+      close = undefined;
+      heldBytes += bytes;
+      close = this.#parts.usage.openRequest(caller.principal, heldBytes);
+    };
+    try {
+      hold(findJsonHeapBytes(request.body));
+      const answer = await this.#runInTurn(found, { ...request, hold }, caller);
+      if (!('run' in answer)) return answer;
+      const live = this.#whileAdmitted(answer, request, caller);
+      // A live answer keeps its input, and is never run if its client has gone.
+      if (close !== undefined) request.gone.listen(close);
+      close = undefined;
+      return live;
+    } finally {
+      close?.();
+    }
   }
 
   /** Requests wait here with their connections, so the limits of the port bound them. */
-  #runInTurn(found: FoundRoute, request: ConsoleRequest, caller: Caller): Promise<Answer> {
+  #runInTurn(found: FoundRoute, request: HeldRequest, caller: Caller): Promise<Answer> {
     const run = (): Promise<Answer> => this.#run(found, request, caller);
     if (request.body.length > shortBodyBytesMax) return this.#longBodies.run(prepareJson(request)).then(run);
     const cost = requestBytes + request.body.length;
     return this.#budget.take(cost) ? run() : this.#budget.runLater(cost, run);
   }
 
-  async #run({ route, path }: FoundRoute, request: ConsoleRequest, caller: Caller): Promise<Answer> {
+  async #run({ route, path }: FoundRoute, request: HeldRequest, caller: Caller): Promise<Answer> {
     const { operation, query, body } = route;
     const { right, audit } = operation;
     const input = { ...readQuery(query, request), ...(body && readBody(body, request)), ...path };
     let result = 'done';
     let answer: unknown;
-    let close: (() => void) | undefined;
     try {
       operation.admit(input, caller);
-      close = this.#parts.usage.openRequest(caller.principal, findJsonHeapBytes(request.body));
       answer = await operation.answer(input, this.#createRequest(request, caller));
       return answer instanceof Live ? answer : jsonAnswer(answer);
     } catch (error) {
       result = ClusterError.from(error, 'internal').code;
       throw error;
     } finally {
-      close?.();
       if (audit !== undefined) {
         const change = { action: request.path.slice('/api/'.length), subject: findSubject(audit, input, answer) };
         const kind = right === undefined || result === 'unauthorized' ? 'other' : 'administration';
@@ -177,7 +200,7 @@ export class ConsoleApp {
     }
   }
 
-  #createRequest(request: ConsoleRequest, caller: Caller): OwnRequest {
+  #createRequest(request: HeldRequest, caller: Caller): OwnRequest {
     const { clock, api, sample, schemas, tokens, operations, audit } = this.#parts;
     const { tenant } = caller;
     const node = tenant === undefined ? this.#parts.node : toTenantNode(this.#parts.node, tenant, operations);
@@ -201,6 +224,7 @@ export class ConsoleApp {
       options,
       ask: (wire, input, usual) => ask(node.rpc, wire, input, { ...usual, ...options() }),
       body: () => readJson(request),
+      hold: request.hold,
     };
   }
 

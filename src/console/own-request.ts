@@ -18,6 +18,8 @@ export interface OwnRequest extends OperationRequest {
   readonly changePassword: (old: string, password: string) => Promise<void>;
   /** Says whether the caller has given its password. Rejects with `unauthorized` if it is wrong, or if a session gives none. */
   readonly confirmPassword: (password: string | undefined) => Promise<boolean>;
+  /** Counts more bytes of the heap for the caller, until the request has ended. Throws `overloaded`. */
+  readonly hold: (bytes: number) => void;
   /** Writes into the audit log, with the name and address of the caller. */
   readonly record: (
     change: Readonly<Record<'action' | 'subject' | 'result', string>>,

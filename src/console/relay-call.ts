@@ -5,6 +5,7 @@ import { read } from '../config/read.js';
 import { assert } from '../core/assert.js';
 import { base64ToBytes } from '../core/base64.js';
 import { ClusterError, readField } from '../core/errors.js';
+import { toHeapBytes } from '../core/heap-bytes.js';
 import { withoutUndefined } from '../core/option-checks.js';
 import { ask, follow } from '../host/operations/ask-nodes.js';
 import { type AuditRule, findAction, findSubject } from '../host/operations/audit-rule.js';
@@ -39,6 +40,8 @@ const inputHeapBytesMax = 16 * 1024 * 1024;
 /** Runs the call if the operation of its method admits the caller. See docs/decisions/0054-people-and-scripts.md. */
 export async function relayCall(call: RelayedCall, request: OwnRequest): Promise<Uint8Array | Live<Uint8Array>> {
   const input = decodeInput(call.input);
+  // One byte of the codec can be a whole object, so the size of the body says little.
+  request.hold(toHeapBytes(input));
   const { audit, run } = isSystemService(call.service)
     ? planOperation(call, input, request)
     : planCall(call, input, request);

@@ -43,7 +43,7 @@ function open() {
     } as unknown as ConsoleNode,
     clock,
     logger: silentLogger,
-    usage: new Usage({ clock }),
+    usage: new Usage({ clock, readHeap: () => ({ liveBytes: 0, limitBytes: 2 ** 28 }) }),
     longMessages: new LongMessages(clock),
     audit: { record: () => undefined },
     dropped: { add: () => undefined },
@@ -71,6 +71,20 @@ async function subscribed() {
 const longMessage = { type: 'publish', id: 2, topic: '/b/long', value: 'x'.repeat(70_000) };
 
 describe('the connection of a WebSocket client', () => {
+  it('refuses requests while the open ones of its user are too large', async () => {
+    const { bus, say, sent } = await subscribed();
+    bus.respond('/silent', () => new Promise(() => undefined));
+    const request = { type: 'request', topic: '/silent', value: 'x'.repeat(900_000) };
+    for (let id = 2; id < 12; id += 1) await say({ ...request, id });
+    deepEqual(
+      sent.splice(0).map(({ error }) => error?.code),
+      ['overloaded'],
+    );
+    await say({ type: 'cancel', id: 2 });
+    await say({ ...request, id: 13 });
+    deepEqual(sent, []);
+  });
+
   it('ends without a login', async () => {
     const [silent, early] = [open(), open()];
     await silent.clock.runAsync(10_001);

@@ -8,11 +8,15 @@ export class OpenRequests {
   readonly #byOwner = new Map<string, number>();
   #all = 0;
 
-  /** The first request of an owner needs only the room of all, so that no size is refused for good. */
+  /** Such a request always passes, because an operator must be able to relieve the node. */
+  isSmall(owner: string, bytes: number): boolean {
+    return bytes === 0 || (this.#byOwner.get(owner) ?? 0) + bytes <= smallBytes;
+  }
+
+  /** The first large request of an owner needs only the room of all, so that no size is refused for good. */
   hasRoom(owner: string, bytes: number, limitBytes: number): boolean {
     const own = this.#byOwner.get(owner) ?? 0;
-    if (bytes === 0 || own + bytes <= smallBytes) return true;
-    return this.#all < limitBytes * allShare && (own === 0 || own + bytes <= limitBytes * ownerShare);
+    return this.#all < limitBytes * allShare && (own <= smallBytes || own + bytes <= limitBytes * ownerShare);
   }
 
   /** Negative bytes give them back. */

@@ -99,14 +99,24 @@ export class Usage {
   }
 
   /** Counts a request with its estimated bytes of the heap, until the returned function is called once. Throws `overloaded`. */
-  openRequest({ owner }: Payer, bytes: number): () => void {
-    this.#readShares();
-    if (!this.#requests.hasRoom(owner, bytes, this.#heap?.limitBytes ?? Infinity)) {
-      const why = `open requests take too much of the heap, so ${nameOf(owner)} must wait for answers first`;
-      throwRefusal(this.#report({ owner, limit: 'heap', why }));
-    }
+  openRequest(payer: Payer, bytes: number): () => void {
+    const { owner } = payer;
+    if (!this.#requests.isSmall(owner, bytes)) throwRefusal(this.#findRequestRefusal(payer, bytes));
+    const holding = this.open(payer);
+    holding.add('connections', 0, bytes);
     this.#requests.add(owner, bytes);
-    return () => this.#requests.add(owner, -bytes);
+    return () => {
+      holding.close();
+      this.#requests.add(owner, -bytes);
+    };
+  }
+
+  #findRequestRefusal(payer: Payer, bytes: number): UsageRefusal | undefined {
+    const { owner } = payer;
+    if (this.#isShortFor(owner, 'connections')) return this.refuseByHeap(payer);
+    if (this.#requests.hasRoom(owner, bytes, this.#heap?.limitBytes ?? Infinity)) return undefined;
+    const why = `open requests take too much of the heap, so ${nameOf(owner)} must wait for answers first`;
+    return this.#report({ owner, limit: 'heap', why });
   }
 
   /** Says why the owner may not hold `amount` more, and reports it. */

@@ -1,7 +1,11 @@
 import { heapCosts, type Payer } from '../../cluster/access/machine/quotas.js';
 import { throwRefusal, type Usage } from '../../cluster/access/usage.js';
+import { toHeapBytes } from '../../core/heap-bytes.js';
 import { createMsgpackCodec } from '../../io/codec/msgpack-codec.js';
 import { findDecodedSize } from '../../io/codec/sliced-reader.js';
+
+/** What an open request costs besides its value. */
+const requestBytes = 2048;
 
 /** The quotas of one edge at its hub. Its streams have none, because their records must arrive. */
 export interface EdgeQuotas {
@@ -9,6 +13,8 @@ export interface EdgeQuotas {
   readonly connect: () => () => void;
   /** Counts an event, a request or a call. Throws `too-large` or `overloaded`. */
   readonly takeMessage: (value: unknown) => void;
+  /** Counts the memory of a request or call until the returned function is called, once. Throws `overloaded`. */
+  readonly hold: (request: object) => () => void;
 }
 
 /** The size of a message is that of its value as MessagePack, whatever the link has sent. */
@@ -24,5 +30,6 @@ export function createEdgeQuotas(usage: Usage, payer: Payer): EdgeQuotas {
       return () => holding.close();
     },
     takeMessage: (value) => throwRefusal(usage.takeMessage(payer, sizeOf(value))),
+    hold: (request) => usage.openRequest(payer, requestBytes + toHeapBytes(request)),
   };
 }

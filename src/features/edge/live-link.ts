@@ -166,9 +166,11 @@ export class LiveLink {
 
   async #answer({ id, timeoutMs, event }: Extract<LiveMessage, { kind: 'request' }>): Promise<void> {
     const { bus, send, principal } = this.#parts;
+    let release: (() => void) | undefined;
     try {
       principal?.require('request', normalizeTopic(event.topic));
       this.#parts.quotas?.takeMessage(event.value);
+      release = this.#parts.quotas?.hold(event);
       const options = {
         timeoutMs: Math.min(timeoutMs, requestMs),
         headers: this.#withVia(event.headers),
@@ -178,6 +180,8 @@ export class LiveLink {
       send({ kind: 'answer', id, value: answer.value, headers: answer.headers });
     } catch (error) {
       send(errorToRefusal(id, error));
+    } finally {
+      release?.();
     }
   }
 

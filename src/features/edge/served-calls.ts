@@ -41,14 +41,17 @@ export class ServedCalls {
   async serve(request: CallRequest): Promise<void> {
     const { id, credit } = request;
     const running = { cancel: new CancelSource(), credit, wake: () => undefined };
+    let release: (() => void) | undefined;
     try {
       this.#check(request);
       this.#parts.quotas?.takeMessage(request.input);
+      release = this.#parts.quotas?.hold(request);
       this.#running.set(id, running);
       await this.#run(request, running);
     } catch (error) {
       if (!running.cancel.cancelled) this.#parts.send(errorToRefusal(id, error));
     } finally {
+      release?.();
       this.#running.delete(id);
     }
   }

@@ -9,7 +9,7 @@ import { KeyLimit } from '../../core/time/rate-limit.js';
 import type { RuleOutcome, RuleTrace } from './api/rule-state.js';
 import type { RuleCounters, RuleMessage } from './api.js';
 import { createRuleCounters } from './rule-counters.js';
-import { toHeapBytes } from './share/heap-bytes.js';
+import { toHeapBytes } from '../../core/heap-bytes.js';
 import type { TenantShare } from './share/tenant-share.js';
 
 /** A failure with its wall-clock time. */

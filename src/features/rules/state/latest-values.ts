@@ -1,7 +1,7 @@
 import { ClusterError } from '../../../core/errors.js';
 import { valueBytesMax, weigh } from '../machine/key-state.js';
 import type { Codec } from '../../../io/codec/api.js';
-import { toHeapBytes } from '../share/heap-bytes.js';
+import { toHeapBytes } from '../../../core/heap-bytes.js';
 import type { MemoryAccount } from '../share/tenant-share.js';
 import type { OwnedSlot } from './owned-slot.js';
 import { isPartialReport, joinReports } from './partial-reports.js';

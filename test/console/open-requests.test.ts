@@ -1,0 +1,119 @@
+import assert from 'node:assert/strict';
+import { Usage } from '../../src/cluster/access/usage.js';
+import type { Answer } from '../../src/console/http-message.js';
+import { openConsole } from '../../src/console/open-console.js';
+import { bytesToBase64 } from '../../src/core/base64.js';
+import { CancelSource } from '../../src/core/cancel.js';
+import { textToBytes } from '../../src/core/text.js';
+import { createEdgeQuotas } from '../../src/features/edge/edge-quotas.js';
+import { ServedCalls } from '../../src/features/edge/served-calls.js';
+import { usageOf } from '../../src/host/node-usage.js';
+import { createMsgpackCodec } from '../../src/io/codec/msgpack-codec.js';
+import { nodeWires } from '../../src/node/operations.js';
+import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { Simulator } from '../../src/testing/simulator.js';
+
+const mebibyte = 2 ** 20;
+const readHeap = () => ({ liveBytes: 0, limitBytes: 256 * mebibyte });
+const long = { topic: '/silent', value: 'x'.repeat(900_000), timeoutMs: 300_000 };
+const dense = { ...long, value: Array.from({ length: 60_000 }, () => ({})) };
+const relayed = {
+  service: nodeWires.request.service.name,
+  method: nodeWires.request.name,
+  input: bytesToBase64(createMsgpackCodec().encode(dense)),
+};
+
+async function start() {
+  const cluster = new SimCluster(1, ['a']);
+  const node = await cluster.start('a');
+  // A simulated node has no heap.
+  const usage = new Usage({ clock: cluster.simulator, readHeap });
+  usageOf(node).openRequest = (payer, bytes) => usage.openRequest(payer, bytes);
+  node.bus.respond('/silent', () => new Promise(() => undefined));
+  const { app } = await openConsole(node, { authenticate: () => ({ name: user.name, mayChange: true }) });
+  const user = { name: 'ann' };
+  /** Gives nothing while the request waits. */
+  const send = async (path: string, body?: object, gone = new CancelSource()): Promise<Answer | undefined> => {
+    let answer: Answer | undefined;
+    const request = {
+      method: body === undefined ? 'GET' : 'POST',
+      path: `/api/${path}`,
+      query: new URLSearchParams(),
+      headers: { host: 'localhost', 'content-type': 'application/json' },
+      from: '127.0.0.1',
+      isSecure: false,
+      body: textToBytes(body === undefined ? '' : JSON.stringify(body)),
+      gone,
+    };
+    void app.answer(request).then((given) => (answer = given));
+    await cluster.pass(10);
+    return answer;
+  };
+  return { cluster, send, user };
+}
+
+const statusOf = (answer: Answer | undefined): number | undefined => answer && ('run' in answer ? 200 : answer.status);
+
+describe('the open requests of a login', function suite() {
+  this.timeout(60_000);
+  const cases = [
+    ['long texts', 'request', long],
+    ['many objects', 'request', dense],
+    ['live answers', 'request-all', long],
+    ['relayed calls', 'relay', relayed],
+  ] as const;
+  for (const [name, path, body] of cases) {
+    it(`are limited at the HTTP API until they end: ${name}`, async () => {
+      const { cluster, send, user } = await start();
+      const gone = new CancelSource();
+      let last: Answer | undefined;
+      for (let count = 0; count < 12 && statusOf(last) !== 429; count += 1) last = await send(path, body, gone);
+      assert.equal(statusOf(last), 429);
+      assert.match(JSON.stringify(last), /ann must wait for answers/);
+      assert.equal(statusOf(await send('members')), 200);
+      user.name = 'ben';
+      assert.equal(statusOf(await send('publish', { topic: '/a', value: 1 })), 200);
+      user.name = 'ann';
+      gone.cancel();
+      await cluster.pass(path === 'relay' ? 301_000 : 10);
+      assert.equal(statusOf(await send('publish', { topic: '/a', value: long.value })), 200);
+    });
+  }
+
+  it('are limited for the calls of an edge', async () => {
+    const codes: string[] = [];
+    const answers: (() => void)[] = [];
+    const calls = new ServedCalls({
+      rpc: {
+        invoke: () => new Promise<void>((resolve) => void answers.push(resolve)),
+        invokeStream: () => assert.fail('no stream'),
+      },
+      isAllowed: () => true,
+      isForEdge: true,
+      quotas: createEdgeQuotas(new Usage({ clock: new Simulator({ seed: 1 }), readHeap }), {
+        owner: 'hall',
+        quotas: {},
+      }),
+      send: (message) => void codes.push('code' in message ? message.code : message.kind),
+    });
+    const call = { kind: 'call', service: 's', method: 'm', headers: {}, timeoutMs: 1000, credit: 0 } as const;
+    const serve = (id: number): Promise<void> => calls.serve({ ...call, id, input: 'x'.repeat(8_000_000) });
+    const open = [serve(1), serve(2), serve(3)];
+    for (const answer of answers) answer();
+    await Promise.all(open);
+    void serve(4);
+    assert.deepEqual([codes, answers.length], [['overloaded', 'answer', 'answer'], 3]);
+  });
+
+  it('count for the heap guard, which still lets small ones pass', () => {
+    const usage = new Usage({ clock: new Simulator({ seed: 1 }), readHeap });
+    const ann = { owner: 'ann', quotas: {} };
+    usage.open(ann).add('filters', 1, 170 * mebibyte);
+    const close = usage.openRequest(ann, 20 * mebibyte);
+    assert.equal(usage.findRefusal(ann, 'filters')?.limit, 'heap');
+    assert.throws(() => usage.openRequest(ann, mebibyte), /near its heap limit/);
+    usage.openRequest({ owner: 'operator', quotas: {} }, 10_000);
+    close();
+    assert.equal(usage.findRefusal(ann, 'filters'), undefined);
+  });
+});
