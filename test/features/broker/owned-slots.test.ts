@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { OwnedSlots, type OwnedSlotsDeps } from '../../../src/features/broker/cluster/owned-slots.js';
 import type { PlacementRole } from '../../../src/state/placement/api.js';
 import { Simulator } from '../../../src/testing/simulator.js';
-import { apply, createSlot, sampleCommands } from './machine/slot-fixture.js';
+import { apply, createSlot, sampleCommands, toRequest } from './machine/slot-fixture.js';
 
-function createLargeRecords(): readonly (readonly [string, Uint8Array])[] {
+function createLargeRecords(length = 2500): readonly (readonly [string, Uint8Array])[] {
   const [open, subscribe] = sampleCommands;
   assert.ok(open !== undefined && subscribe?.kind === 'subscribe');
   const slot = createSlot();
-  const more = Array.from({ length: 2500 }, (_, at) => ({
+  const more = Array.from({ length }, (_, at) => ({
     ...subscribe,
     subscription: { ...subscribe.subscription, text: `a/${at}`, filter: `a/${at}` },
   }));
@@ -56,4 +56,50 @@ describe('a slot with many filters that loses its lease while it is read', () =>
     assert.equal(slots.served()[0]?.list('me')[0]?.subscriptions.length, 2500);
     assert.deepEqual([state.reads, host.counters.subscriptions], [1, 2500]);
   });
+});
+
+describe('a slot in which a large session ends', () => {
+  for (const fate of ['stays', 'loses its lease', 'is released'] as const) {
+    it(`is confirmed only if it is stored, when it ${fate} before the next turn`, async () => {
+      const clock = new Simulator({ seed: 1 });
+      const records = createLargeRecords(5100);
+      const state = { hasLease: true, writes: 0 };
+      const joined: PlacementRole[] = [];
+      const role = {
+        slots: 1,
+        isServing: () => state.hasLease,
+        records: () => records,
+        writeSlot: async () => ({ copies: (state.writes += 1) }),
+      };
+      const slots = new OwnedSlots({
+        clock,
+        host: createSlot().journal.host,
+        limits: { slots: 1 },
+        keeping: { copies: 1 },
+        placement: {
+          join: (given: PlacementRole) => {
+            joined.push(given);
+            return role;
+          },
+        },
+        missing: { findAbsence: () => undefined },
+        notices: { send: () => undefined, sendToAll: async () => undefined },
+        offline: { onOpen: () => undefined },
+        revoked: { isEmpty: true },
+        runJob: () => new Promise(() => undefined),
+      } as unknown as OwnedSlotsDeps);
+      joined[0]?.loaded?.(0);
+      await clock.runAsync(10);
+      const [open] = sampleCommands;
+      assert.ok(open?.kind === 'open');
+      const connection = { ...open.connection, id: 'second', at: open.connection.at + 1 };
+      state.writes = 0;
+      const reply = slots.serve(toRequest('b', [{ ...open, start: 'clean', connection }]), 'a');
+      assert.deepEqual({ ...state }, { hasLease: true, writes: 0 });
+      if (fate === 'loses its lease') state.hasLease = false;
+      if (fate === 'is released') joined[0]?.released?.(0, 'lost');
+      await clock.runAsync(10);
+      assert.deepEqual([(await reply).confirmed, state.writes > 0], fate === 'stays' ? [[0], true] : [[], false]);
+    });
+  }
 });
