@@ -20,8 +20,8 @@ export interface Subjects {
   readonly manage: string;
   /** To act as the edge of this name. */
   readonly edge: string;
-  /** To store a record in a stream that collects from it. `isAskedFor`: a source of that stream names the topic by more than wildcards. */
-  readonly record: { readonly topic: string; readonly isAskedFor: boolean };
+  /** To store a record in a stream that collects from it. `isAskedFor`: a source of that stream names the topic by more than wildcards. Only an alarm needs its `value`. */
+  readonly record: { readonly topic: string; readonly isAskedFor: boolean; readonly value?: unknown };
   /** To send the messages of a device. */
   readonly speak: NamedDevice;
   /** To become the connection of a device by a subscription alone. The device would publish on one of the MQTT `topics`. */

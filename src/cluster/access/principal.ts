@@ -116,7 +116,7 @@ const limits: { readonly [A in Action]: (subject: Subjects[A], principal: Princi
   // A hub may collect the audit logs of its edges. A record is not published, so no node acts on it.
   record: (record, { scope }) => {
     const isClosed = !record.isAskedFor && isSystemTopic((scope.prefix ?? '') + record.topic);
-    return !isClosed && hasTopic(scope, record.topic) ? record : undefined;
+    return !isClosed && hasTopic(scope, record.topic, record.value) ? record : undefined;
   },
   speak: (device, { scope }) => (hasDevice(scope, device) ? device : undefined),
   'take-over': (wish, { scope }) => (hasDevice(scope, wish.device) ? wish : undefined),

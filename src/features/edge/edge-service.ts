@@ -19,6 +19,7 @@ import { storeParts } from './store-parts.js';
 import { createGroupFinder } from './topic-groups.js';
 import { createRecordIntake } from './record-intake.js';
 import type { Principal } from '../../cluster/access/principal.js';
+import type { Codec } from '../../io/codec/api.js';
 import type { StreamSource } from '../../state/streams/api.js';
 import { createEdgeQuotas, type EdgeQuotas } from './edge-quotas.js';
 import { usageOf } from '../../host/node-usage.js';
@@ -40,6 +41,7 @@ export function edgeHandlers(
   host: FeatureHost<{ readonly access: Access }>,
   streams: NodeStreams,
   paths: SourcePaths,
+  decoder: Pick<Codec, 'decode'>,
 ): ServiceHandlers<EdgeMethods> {
   const { access } = host.options;
   const { bus, rpc } = host.clusterParts;
@@ -52,7 +54,7 @@ export function edgeHandlers(
     requireSources(streams, target, admit(context));
   const running = new Map<string, () => void>();
   const takeStates = takeEdgeStates(host);
-  const store = createRecordIntake(host, streams);
+  const store = createRecordIntake(host, streams, decoder);
   return {
     plan: ({ offered }, context) => {
       admit(context);

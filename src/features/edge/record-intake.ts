@@ -3,9 +3,10 @@ import { isLabelSelector } from '../../cluster/access/scope.js';
 import { ClusterError } from '../../core/errors.js';
 import { LimitedLog } from '../../core/limited-log.js';
 import type { FeatureHost } from '../../host/feature.js';
+import type { Codec } from '../../io/codec/api.js';
 import type { StreamSource } from '../../state/streams/api.js';
 import { type NodeStreams, prefixTopics, type Transfer } from '../../state/streams/api/engine.js';
-import { knowsLabels } from '../devices/api/follow-labels.js';
+import { askForLabels, knowsLabels } from '../devices/api/follow-labels.js';
 import { screenRecords } from './screen-records.js';
 import { checkSourceTopics } from './source-topics.js';
 
@@ -20,6 +21,7 @@ interface Delivery {
 export function createRecordIntake(
   host: FeatureHost<object>,
   streams: NodeStreams,
+  decoder: Pick<Codec, 'decode'>,
 ): (transfer: Transfer, delivery: Delivery) => Promise<number> {
   const { logger, clock, metrics } = host.environment;
   const log = new LimitedLog(logger, clock);
@@ -27,9 +29,10 @@ export function createRecordIntake(
   return async (given, { edge, stream, sources }) => {
     checkSourceTopics(given, stream, sources);
     const { prefix, devices } = edge.scope;
-    const { transfer, refused, topic } = screenRecords(given, edge, sources);
+    const { transfer, refused, topic } = screenRecords(given, edge, sources, decoder);
     // A refusal is final, and edges send what they have kept as soon as their hub starts.
     if (refused > 0 && devices?.selectors.some(isLabelSelector) === true && !knowsLabels(host)) {
+      await askForLabels(host);
       throw new ClusterError('unavailable', 'the hub has not read the labels of its devices yet');
     }
     const position = await streams

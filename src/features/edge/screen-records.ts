@@ -6,8 +6,12 @@ import { matchesSegments, parsePattern, topicToSegments } from '../../core/topic
 import type { RecordBatch } from '../../io/storage/log.js';
 import { hasRecords, RecordCursor } from '../../io/storage/machine/record-cursor.js';
 import { RecordWriter } from '../../io/storage/machine/record-writer.js';
+import type { Codec } from '../../io/codec/api.js';
 import type { StreamSource } from '../../state/streams/api.js';
 import { type RecordHead, RecordHeadReader, type Transfer, writeRecordHead } from '../../state/streams/api/engine.js';
+
+/** A longer value would have to be decoded in slices. */
+const alarmBytesMax = 65_536;
 
 /** What a hub stores of a transfer. */
 export interface Screened {
@@ -19,8 +23,13 @@ export interface Screened {
 }
 
 /** Leaves out the records that an edge may not send, and the headers of the system. Throws `invalid-value` for a malformed batch. */
-export function screenRecords(transfer: Transfer, edge: Principal, sources: readonly StreamSource[]): Screened {
-  const screen = new Screen(edge, sources);
+export function screenRecords(
+  transfer: Transfer,
+  edge: Principal,
+  sources: readonly StreamSource[],
+  decoder: Pick<Codec, 'decode'>,
+): Screened {
+  const screen = new Screen(edge, sources, decoder);
   const batches = transfer.batches.flatMap<Transfer['batches'][number]>((batch) =>
     batch.kind === 'gap' || screen.isClean(batch) ? batch : screen.clean(batch),
   );
@@ -31,6 +40,7 @@ class Screen {
   refused = 0;
   topic: string | undefined;
   readonly #edge: Principal;
+  readonly #decoder: Pick<Codec, 'decode'>;
   /** The patterns of the sources that do not begin with a wildcard. */
   readonly #named: readonly (readonly string[])[];
   /** A record without a topic reports a gap. */
@@ -38,7 +48,8 @@ class Screen {
   readonly #cursor = new RecordCursor();
   readonly #heads = new RecordHeadReader();
 
-  constructor(edge: Principal, sources: readonly StreamSource[]) {
+  constructor(edge: Principal, sources: readonly StreamSource[], decoder: Pick<Codec, 'decode'>) {
+    this.#decoder = decoder;
     this.#edge = edge;
     this.#named = sources
       .flatMap(({ topics = [] }) => topics.flatMap(parsePattern))
@@ -90,7 +101,21 @@ class Screen {
       verdict = topic.startsWith('/') && this.#edge.allows('record', { topic, isAskedFor: this.#isNamed(topic) });
       this.#verdicts.set(topic, verdict);
     }
-    return verdict;
+    return verdict || (topic.startsWith('/alarm/') && this.#allowsAlarm(topic));
+  }
+
+  /** The key of an alarm need not name its device. Then the value of the cursor's record does. */
+  #allowsAlarm(topic: string): boolean {
+    const bytes = this.#cursor.value;
+    if (bytes.length > alarmBytesMax) return false;
+    let value: unknown;
+    try {
+      value = this.#decoder.decode(bytes);
+    } catch {
+      // It names no device, so it is reported as refused.
+      return false;
+    }
+    return this.#edge.allows('record', { topic, isAskedFor: false, value });
   }
 
   #isNamed(topic: string): boolean {

@@ -1,6 +1,7 @@
 import type { Access } from '../../cluster/access/api.js';
 import { concernsOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
+import type { Codec } from '../../io/codec/api.js';
 import type { StreamInfo } from '../../state/streams/api.js';
 import type { NodeStreams } from '../../state/streams/api/engine.js';
 import type { StreamsExtension } from '../../state/streams/api/extension.js';
@@ -44,7 +45,7 @@ function createExtension(host: EdgeHost, getStreams: () => NodeStreams): Streams
     start: (codec) => {
       const streams = getStreams();
       const { local } = streams;
-      followAccounts(host, () => serveEdges(host, streams, paths));
+      followAccounts(host, () => serveEdges(host, streams, paths, codec));
       const random = environment.random.fork('collections');
       const concerns = concernsOf(host);
       collections = local && new Collections({ streams, local, paths, hub: port, clock, random, logger, concerns });
@@ -79,9 +80,9 @@ function followAccounts({ clusterParts: { links }, options: { access } }: EdgeHo
   });
 }
 
-function serveEdges(host: EdgeHost, streams: NodeStreams, paths: SourcePaths): void {
+function serveEdges(host: EdgeHost, streams: NodeStreams, paths: SourcePaths, decoder: Pick<Codec, 'decode'>): void {
   const { rpc } = host.clusterParts;
   followLabels(host);
-  rpc.register(edgeContract, edgeHandlers(host, streams, paths), { id: 'node' });
+  rpc.register(edgeContract, edgeHandlers(host, streams, paths, decoder), { id: 'node' });
   rpc.register(edgeOffersContract, { list: () => [...paths.offers] }, { id: 'node' });
 }

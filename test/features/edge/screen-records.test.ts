@@ -27,10 +27,11 @@ function screen(topics: readonly string[], { account, named, headers = {} }: Cas
   const accounts = { e: { key: new Uint8Array(32), ...account } };
   const edge = new LiveAccess(resolveAccess(accounts, {}, { hash: (bytes) => bytes })).principalOf('e');
   const sources = [{ edge: '*', stream: 'r', ...(named && { topics: named }) }];
-  const { transfer, refused } = screenRecords({ log: 'l', from: 1, next, batches: [batch] }, edge, sources);
+  const decoder = { decode: () => 1 };
+  const { transfer, refused } = screenRecords({ log: 'l', from: 1, next, batches: [batch] }, edge, sources, decoder);
   assert.equal(transfer.next, next);
   const events: StreamEvent[] = [];
-  const reader = new EventReader({ decode: () => 1 });
+  const reader = new EventReader(decoder);
   for (const one of transfer.batches) {
     reader.read(
       one,

@@ -7,6 +7,7 @@ import type { HostNode } from '../../../host/host-node.js';
 import { hostOf } from '../../../host/host-of.js';
 import { eachPage } from '../../../host/operations/paging.js';
 import { devicesContract } from '../operations.js';
+import { loadDevices } from './directory.js';
 
 /**
  * Keeps the labels that the rights of accounts name on this node, because the check of a message cannot wait for the directory. It does nothing while no account
@@ -19,6 +20,11 @@ export function followLabels(node: HostNode): void {
 /** False until the labels that accounts name have been read. Until then a device may seem to be outside of a scope that has it. */
 export function knowsLabels(node: HostNode): boolean {
   return followerOf(node).isRead;
+}
+
+/** Starts the directory if no node runs it. It starts only with its first use, although it may have stored labels. */
+export async function askForLabels(node: HostNode): Promise<void> {
+  if (hostOf(node).clusterParts.rpc.instances(devicesContract).length === 0) await loadDevices(node);
 }
 
 function followerOf(node: HostNode): LabelFollower {
@@ -73,12 +79,7 @@ class LabelFollower {
     const unlisten = rpc.listen(({ kind, instance }) => {
       if (kind === 'added' && instance.service.name === devicesContract.name) read();
     });
-    const readAgain = (): void => {
-      // A cluster without a directory has no labels to wait for.
-      if (rpc.instances(devicesContract).length === 0) this.isRead = true;
-      read();
-    };
-    this.#stops = [() => events.stop(), unlisten, every(parts.clock, readPeriodMs, readAgain)];
+    this.#stops = [() => events.stop(), unlisten, every(parts.clock, readPeriodMs, read)];
     read();
   }
 

@@ -1,0 +1,35 @@
+import assert from 'node:assert/strict';
+import { EdgePair } from './edge-pair.js';
+
+const sources = [{ edge: '*', stream: 'kept' }];
+
+describe('a hub that collects from an edge with the right devices', () => {
+  it('keeps the records of a labelled device after a restart at which nothing has started its directory', async () => {
+    const pair = new EdgePair(1, { account: { devices: ['site=north'] } });
+    await pair.start();
+    await pair.define('hub', 'all', { sources });
+    await pair.define('edge', 'kept');
+    await pair.settle(pair.cluster.node('hub').devices.put('fan/f1', { labels: { site: 'north' } }));
+    await pair.settle(pair.cluster.stop('hub'), 60_000);
+    await pair.append('edge', 'kept', ['own'], '/device/fan/f1/report');
+    await pair.append('edge', 'kept', ['other'], '/device/fan/f2/report');
+    await pair.append('edge', 'kept', ['last'], '/plain');
+    await pair.startHub();
+    await pair.cluster.pass(100_000);
+    assert.deepEqual(await pair.values('hub', 'all'), ['own', 'last']);
+    await pair.stop();
+  });
+
+  it('keeps an alarm whose value names a device of the edge, and goes on behind a refused last record', async () => {
+    const pair = new EdgePair(1, { account: { devices: ['fan/f1'] } });
+    await pair.start();
+    await pair.define('hub', 'all', { sources });
+    await pair.define('edge', 'kept');
+    const [own, other] = ['f1', 'f2'].map((device) => ({ value: { product: 'fan', device } }));
+    await pair.append('edge', 'kept', [other, own, other], '/alarm/hot/hall');
+    await pair.cluster.pass(3000);
+    assert.deepEqual(await pair.values('hub', 'all'), [own]);
+    assert.equal((await pair.info('edge', 'kept')).upstream?.[0]?.waiting, 0);
+    await pair.stop();
+  });
+});
