@@ -179,7 +179,13 @@ export class NodeTakers implements Takers, TakerDirectory {
     const kept = { topic, value, options, id, untilMs: Infinity };
     const keeping = new Keeping();
     if (this.#list.isLoaded) {
-      this.#publish(kept, keeping);
+      try {
+        this.#publish(kept, keeping);
+      } catch (error) {
+        // The beat counts the event as open until it has an outcome.
+        keeping.thrown(error);
+        throw error;
+      }
       return keeping;
     }
     this.#loaded.promise.then(() => this.#publish(kept, keeping)).catch((error: unknown) => keeping.thrown(error));

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { headersMax } from '../../../src/core/limits.js';
 import { must } from '../../../src/core/assert.js';
 import type { KeepOutcome } from '../../../src/state/takers/api.js';
 import { keeperOf } from '../../../src/state/takers/api/keeper-of.js';
@@ -32,6 +33,13 @@ function report(cluster: SimCluster, device: number, node = names[device % names
   return must(keeperOf(cluster.node(node)), 'the keeper').keep(`/report/d${device}`, 20);
 }
 
+/** Resolves with the simulated time of one report. */
+async function reportAlone(cluster: SimCluster): Promise<number> {
+  const startMs = cluster.simulator.now();
+  for (let device = 0; device < 20; device += 1) await report(cluster, device, 'b');
+  return (cluster.simulator.now() - startMs) / 20;
+}
+
 /** Of all nodes. Each write to a connection is one piece on the simulated network. */
 function count(cluster: SimCluster): readonly [writes: number, syncs: number] {
   return [cluster.network.faults.counts.pieces, names.reduce((sum, name) => sum + cluster.disk(name).counts.syncs, 0)];
@@ -42,7 +50,6 @@ describe('acknowledged reports on three nodes, with a rule and a stream', functi
 
   it('share their writes and syncs at 1,000 a second, and do not wait for others when they come alone @slow', async () => {
     const cluster = await startPlant();
-    const { simulator } = cluster;
     const [before, outcomes]: [readonly number[], Promise<KeepOutcome>[]] = [count(cluster), []];
     for (let device = 0; device < 500; device += 1) {
       outcomes.push(report(cluster, device));
@@ -51,14 +58,19 @@ describe('acknowledged reports on three nodes, with a rule and a stream', functi
     assert.ok((await cluster.settle(Promise.all(outcomes))).every(({ kind }) => kind === 'kept'));
     const [writes = NaN, syncs = NaN] = count(cluster).map((now, at) => (now - (before[at] ?? 0)) / outcomes.length);
     await cluster.pass(100);
-    const startMs = simulator.now();
-    const reportAlone = async (): Promise<number> => {
-      for (let device = 0; device < 20; device += 1) await report(cluster, device, 'b');
-      return (simulator.now() - startMs) / 20;
-    };
-    const loneMs = await cluster.settle(reportAlone());
+    const loneMs = await cluster.settle(reportAlone(cluster));
     // Without the beat they are 6.7 and 2.0.
     assert.ok(writes < 3.2 && syncs < 0.8, `${writes} writes and ${syncs} syncs for a report`);
+    assert.ok(loneMs < beatMs / 2, `${loneMs} simulated ms for a lone report`);
+  });
+
+  it('do not wait for an output that the bus has refused @slow', async () => {
+    const cluster = await startPlant();
+    const keeper = must(keeperOf(cluster.node('b')), 'the keeper');
+    // They leave no room for the mark by which the event passes the stream.
+    const headers = Object.fromEntries(Array.from({ length: headersMax }, (_, at) => [`h${at}`, 'text']));
+    assert.throws(() => keeper.keepOutput('/report/full', 20, { id: 'full', headers }), { code: 'too-large' });
+    const loneMs = await cluster.settle(reportAlone(cluster));
     assert.ok(loneMs < beatMs / 2, `${loneMs} simulated ms for a lone report`);
   });
 });
