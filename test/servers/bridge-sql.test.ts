@@ -156,8 +156,9 @@ for (const [type, database] of [
     it('keeps the messages while a constraint refuses those of all devices', async () => {
       const table = await newTable('n int, CONSTRAINT tight CHECK (n < 0)');
       const forwards = [{ from: '/out/**', table, value_column: 'n' }];
-      await rig.start({ ...login, forwards, retry: { backoff: '20ms', backoffMax: '50ms', attempts: 2 } });
-      // Each is a batch of its own. The first two look like wrong values.
+      const retry = { backoff: '20ms', backoffMax: '50ms', attempts: 2 };
+      await rig.start({ ...login, forwards, retry, batch: { messages: 1 } });
+      // Each is a batch of its own, so `repeated` counts attempts and no halves. The first two look like wrong values.
       for (const n of [1, 2]) {
         await rig.send(`/out/${n}`, n);
         await rig.settled(0, n);

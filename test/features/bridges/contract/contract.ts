@@ -90,9 +90,13 @@ async function survivesRefusal(run: ContractRun): Promise<void> {
   await server.refuse(true);
   try {
     await run.send(42);
+    let repeatedMin = Infinity;
     await run.until((info) => {
-      assert.deepEqual([info.counters.delivered, countDropped(info)], [keyCount, 0]);
-      return info.counters.repeated >= 3 * 42 && server.refusal.test(info.trouble ?? '') && info.ready === false;
+      const { delivered, repeated } = info.counters;
+      assert.deepEqual([delivered, countDropped(info)], [keyCount, 0]);
+      // The halves of one attempt count as repeated too, so the first attempt gives the measure for the later ones.
+      if (info.trouble !== undefined) repeatedMin = Math.min(repeatedMin, 2 * repeated + 3 * 42);
+      return repeated >= repeatedMin && server.refusal.test(info.trouble ?? '') && info.ready === false;
     });
     await run.send(keyCount);
   } finally {
