@@ -37,8 +37,9 @@ export class HoconBlock {
 
   flag(name: string): boolean | undefined {
     const text = this.text(name);
-    if (text !== undefined && !/^(?:true|false|on|off|yes|no|0|1)$/i.test(text))
+    if (text !== undefined && !/^(?:true|false|on|off|yes|no|0|1)$/i.test(text)) {
       throw this.fault(name, 'true or false');
+    }
     return text === undefined ? undefined : /^(?:true|on|yes|1)$/i.test(text);
   }
 

@@ -61,12 +61,16 @@ interface Target {
 
 function convertBridge(block: HoconBlock, target: Target): object | undefined {
   const { name, note } = target;
-  if (block.flag('enable') === false) return void block.leaveOutAll('enable', 'its bridge is switched off');
+  if (block.flag('enable') === false) {
+    block.leaveOutAll('enable', 'its bridge is switched off');
+    return undefined;
+  }
   const [server, ...others] = readServers(block);
   const forwards = block.blocks('forwards', 'local_topic').flatMap(readForward);
   const subscription = block.blocks('subscription', 'remote_topic').flatMap(readSubscription);
   if (server === undefined || forwards.length + subscription.length === 0) {
-    return void block.leaveOutAll('server', 'its bridge has no address or no topic that can be used');
+    block.leaveOutAll('server', 'its bridge has no address or no topic that can be used');
+    return undefined;
   }
   const clientId = block.text('clientid');
   if (clientId === undefined) note(`bridge ${name}: it gets a new client id; set clientId if the server checks it`);
@@ -111,8 +115,8 @@ function readServers(block: HoconBlock): readonly string[] {
 /** Here the field `tls` turns TLS on for every server, and in NanoMQ the scheme does. */
 function readTls(block: HoconBlock, servers: readonly string[], { name, folder, note }: Target): object | undefined {
   const secure = servers.filter((address) => /^(?:tls|ssl|mqtts)/.test(address));
-  if (secure.length === 0) return void block.leaveOut('ssl', 'no address of its bridge has TLS');
-  const ssl = block.block('ssl');
+  if (secure.length === 0) block.leaveOut('ssl', 'no address of its bridge has TLS');
+  const ssl = secure.length === 0 ? undefined : block.block('ssl');
   if (ssl === undefined) return undefined;
   if (secure.length < servers.length) {
     note(`bridge ${name}: tls counts for all its servers; write a plain one as { server: ADDRESS, tls: false }`);

@@ -35,14 +35,17 @@ export class LeftSessions {
     this.#used.add(active);
     const listLeft = (): readonly number[] => [...this.#open].filter((server) => server > active);
     while (!cancel.cancelled) {
-      for (const server of listLeft()) await this.#try(server, active, cancel);
+      await this.#tryEach(listLeft(), active, cancel);
       if (listLeft().length === 0) return;
       await waitFor(this.#parts.clock, probesBetween * this.#file.failover.probeMs, (end) => cancel.listen(end));
     }
   }
 
+  async #tryEach(servers: readonly number[], active: number, link: CancelToken): Promise<void> {
+    for (const server of servers) if (!link.cancelled) await this.#try(server, active, link);
+  }
+
   async #try(left: number, active: number, link: CancelToken): Promise<void> {
-    if (link.cancelled) return;
     const { clock, logger, name: bridge } = this.#parts;
     const { servers, connectTimeoutMs, secrets } = this.#file;
     const facts = { bridge, server: servers[left]?.label };
