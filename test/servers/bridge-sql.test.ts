@@ -114,6 +114,29 @@ for (const [type, database] of [
         await rig.settled(1);
         assert.deepEqual(await query(`SELECT n FROM ${table}`), [{ n: 1 }]);
       });
+
+      it('cancels a read of the history that waits for a lock when it gives up', async () => {
+        const table = await newTable('device text, at bigint, data json');
+        const columns = { device: 'value.device', at: 'value.timeMs', data: 'value.properties' };
+        const history = { device: 'device', time: 'at', properties: 'data' };
+        await rig.start({
+          ...login,
+          connect_timeout: '2s',
+          send_timeout: '2s',
+          forwards: [{ table, columns, history }],
+        });
+        await rig.until(({ state }) => state === 'connected');
+        const holder = new Client({ host: '127.0.0.1', port: store?.port, user: 'shop', password: '123456', database });
+        await holder.connect();
+        rig.onEnd(() => holder.end());
+        await holder.query(`BEGIN; LOCK TABLE ${table}`);
+        const countWaiting = async (): Promise<number> =>
+          (await holder.query('SELECT 1 FROM pg_locks WHERE NOT granted')).rows.length;
+        const failure = assert.rejects(rig.node.devices.history('boiler/b1', { bridge: 'test' }), /cannot read/);
+        await eventually('the read waits', async () => (await countWaiting()) === 1);
+        await failure;
+        await eventually('nothing waits', async () => (await countWaiting()) === 0);
+      });
     }
 
     it('keeps the latest value of each key, as JSON', async () => {
@@ -169,6 +192,16 @@ for (const [type, database] of [
       await rig.settled(3, 2);
       await rig.send('/out/1', 'no number');
       await rig.settled(3, 3);
+    });
+
+    it('keeps the queue of a single device too, when a constraint refuses all of it', async () => {
+      const table = await newTable('n int, CONSTRAINT narrow CHECK (n < 0)');
+      const forwards = [{ from: '/out/**', table, value_column: 'n' }];
+      await rig.start({ ...login, forwards, retry: { backoff: '20ms', backoffMax: '50ms' }, batch: { messages: 1 } });
+      await rig.send('/out/a', ...Array.from({ length: 30 }, (_, n) => n));
+      await rig.until(({ counters, trouble }) => /narrow/.test(trouble ?? '') || counters.dropped.refused === 30);
+      await query(`ALTER TABLE ${table} DROP CONSTRAINT narrow`);
+      await rig.settled(21, 9);
     });
 
     it('reads bytes as a text, except for a binary column', async () => {

@@ -9,6 +9,7 @@ const { Code, MessageType, Status, MessageQueue, Broker, Permission } = definiti
 const topicTypes = new Map([
   ['readings', MessageType.FIFO],
   ['plain', MessageType.NORMAL],
+  ['delayed', MessageType.DELAY],
 ]);
 
 /** A stand-in for the proxy of RocketMQ 5, with the topics `readings` (FIFO) and `plain`. A login must have the secret key `secret`. */

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { ServerCredentials } from '@grpc/grpc-js';
 import { Producer } from 'rocketmq-client-nodejs';
 import { silentLogger } from '../../../../src/core/logger.js';
+import type { BridgeCounters } from '../../../../src/features/bridges/api/bridge-results.js';
 import { checkBridgeEnd } from '../../../../src/testing/index.js';
 import { assertExactlyOnce, EndRig, guideFile, readTls, tlsFiles } from './end-rig.js';
 import { FakeRocketmq } from './fake-rocketmq.js';
@@ -85,6 +86,17 @@ describe('the RocketMQ end, with a stand-in for the proxy', () => {
     });
     for (const topic of ['readings', 'plain']) await rig.send(`/${topic}/${'k'.repeat(80)}`, 1);
     await rig.settled(2);
+  });
+
+  it('keeps the messages for a topic whose type takes none of them', async () => {
+    const { fields } = await start('delayed');
+    await rig.start({ ...fields, retry: { backoff: '5ms', backoffMax: '10ms', attempts: 2 } });
+    for (const key of ['a', 'b']) await rig.send(`/out/${key}`, 1);
+    const countDropped = ({ dropped }: BridgeCounters): number => Object.values(dropped).reduce((sum, n) => sum + n);
+    await rig.until(({ counters }) => counters.repeated > 10 || countDropped(counters) > 0);
+    const { counters, trouble } = await rig.node.bridges.info('test');
+    assert.equal(countDropped(counters), 0);
+    assert.match(trouble ?? '', /RocketMQ/);
   });
 
   it('loses nothing when the proxy is killed @slow', async () => {

@@ -16,6 +16,8 @@ const refusalKinds = new Map<number, Refusal['kind']>([
   ...[41_300, 41_301, 43_101].map((code) => [code, 'too-large'] as const),
   [50_001, 'unclear'],
 ]);
+/** A wrong topic, and a type of topic that takes no such messages. They can concern all messages of a forward. */
+const topicCodes: ReadonlySet<number> = new Set([40_002, 40_014]);
 const topicNotFound = 40_402;
 const callsMax = 64;
 
@@ -49,7 +51,7 @@ export const rocketmqEnd: BridgeEnd = {
               });
               const kind = refusalKinds.get(status.code);
               if (kind === undefined) check(status, item.message.topic);
-              else outcome.fail([item], { kind, reason: `RocketMQ: ${status.message}` });
+              else outcome.fail([item], toRefusal(kind, status));
             }
           }
         };
@@ -92,4 +94,9 @@ function check({ code, message }: RocketmqStatus, topic: string): void {
     throw new ClusterError('unavailable', `RocketMQ has no topic ${topic}: create it, or start its broker`);
   }
   throw new ClusterError(code === unauthorized ? 'unauthorized' : 'unavailable', `RocketMQ: ${message} (code ${code})`);
+}
+
+function toRefusal(kind: Refusal['kind'], { code, message }: { code: number; message: string }): Refusal {
+  const refusal = { kind, reason: `RocketMQ: ${message}` };
+  return topicCodes.has(code) ? { ...refusal, needsWitness: true } : refusal;
 }
