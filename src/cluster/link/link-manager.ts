@@ -61,6 +61,8 @@ export class LinkManager implements Links {
   readonly #faults: LinkFaults;
   readonly #dialers = new Map<string, PeerDialer>();
   #unlisten: Unlisten | undefined;
+  /** Connections from before the last change of this node's epoch. Their hello may have named the old one. */
+  readonly #outdated = new WeakSet<RsocketLink>();
   #epoch: number;
   #isLarge = false;
   #isLeaving = false;
@@ -203,6 +205,7 @@ export class LinkManager implements Links {
   #onOwnEpoch(epoch: number): void {
     if (epoch === this.#epoch) return;
     this.#epoch = epoch;
+    for (const link of this.#hub.connections) this.#outdated.add(link);
     for (const link of this.#hub.links()) if (link.peer.role === 'peer') link.close('replaced');
   }
 
@@ -308,6 +311,10 @@ export class LinkManager implements Links {
   #install(link: RsocketLink, peer: LinkPeer): void {
     if (this.#isLeaving) {
       link.close('left');
+      return;
+    }
+    if (peer.role === 'peer' && this.#outdated.has(link)) {
+      link.close('replaced');
       return;
     }
     const old = this.#hub.findLink(peer.name);
