@@ -117,7 +117,7 @@ export class CallScope {
 }
 
 /**
- * True for the services of streams, devices, edges, brokers and operations. Their work outlives the call that started it, and serves many callers at once. So they neither
+ * True for the services of streams, devices, edges, bridges, brokers and operations. Their work outlives the call that started it, and serves many callers at once. So they neither
  * inherit a deadline nor pass one on.
  */
 export function isBackgroundService(service: string): boolean {
@@ -125,6 +125,7 @@ export function isBackgroundService(service: string): boolean {
     service.startsWith('scalebus.stream') ||
     service.startsWith('scalebus.edge') ||
     service.startsWith('scalebus.device') ||
+    service === 'scalebus.bridge-peers' ||
     service === 'scalebus.mqtt-deny' ||
     service === 'scalebus.operations'
   );

@@ -42,6 +42,8 @@ async function findQueues(asker: Asker, name: string): Promise<readonly QueueSta
     const { states, isSender, errors } = await others.queues(name, place);
     let missing = 0;
     while (states.some(({ part }) => part === missing)) missing += 1;
+    const failure = isSender ? undefined : errors.find((error) => readField(error, 'code') !== 'not-found');
+    if (failure !== undefined) warnUnasked(asker, name, failure);
     if (!isSender || !queues.has(queueName(name, missing)) || cancel.cancelled) return states;
     // An earlier release does not know the question.
     if (clock.now() >= untilMs || errors.some((error) => readField(error, 'code') === 'not-found')) {

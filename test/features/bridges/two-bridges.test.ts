@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
+import { call, defineService } from '../../../src/cluster/rpc/contract.js';
 import { Pending } from '../../../src/core/pending.js';
+import { sleep } from '../../../src/core/time/waiting.js';
 import { BridgeLab } from './bridge-lab.js';
 
 const common = { protoVer: 4, cleanStart: true, backup_server: [], sendTimeout: '20s', backoffMax: '1s' };
@@ -46,6 +48,18 @@ describe('an MQTT bridge beside another one with retained messages for its serve
       assert.deepEqual([lab.texts, filters], [['new'], ['cmd/#', 'site/#']]);
     });
   }
+
+  it('still asks when the call that has started it is long over', async () => {
+    const lab = await openWithBacklog(['a']);
+    const { cluster, node, targets } = lab;
+    const starter = defineService('starter', { version: '1.0.0', methods: { start: call<undefined, void>() } });
+    // Simulated timers carry no call, so the handler itself waits until its deadline is over.
+    const startLate = (): Promise<void> => sleep(node.parts.clock, 6000).then(() => lab.startOn('a', down, 'down'));
+    node.rpc.register(starter, { start: () => void startLate() });
+    await cluster.settle(node.rpc.client(starter, { timeoutMs: 5000 }).start(undefined));
+    await lab.time(() => targets[0].filters.length > 0);
+    assert.deepEqual(targets[0].filters, ['cmd/#']);
+  });
 
   it('waits for a bridge that starts later after a restart of the node', async () => {
     const lab = await openWithBacklog(['a']);
