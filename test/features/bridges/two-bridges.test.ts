@@ -52,7 +52,7 @@ describe('an MQTT bridge beside another one with retained messages for its serve
   it('still asks when the call that has started it is long over', async () => {
     const lab = await openWithBacklog(['a']);
     const { cluster, node, targets } = lab;
-    const starter = defineService('starter', { version: '1.0.0', methods: { start: call<undefined, void>() } });
+    const starter = defineService('starter', { version: '1.0.0', methods: { start: call<undefined>() } });
     // Simulated timers carry no call, so the handler itself waits until its deadline is over.
     const startLate = (): Promise<void> => sleep(node.parts.clock, 6000).then(() => lab.startOn('a', down, 'down'));
     node.rpc.register(starter, { start: () => void startLate() });
