@@ -59,6 +59,7 @@ async function main(options: BenchOptions): Promise<number> {
 
 /** Finds an option that the bench would ignore. */
 function refusedSetting(options: BenchOptions): string | undefined {
+  if (options.nodes !== undefined && options.bench !== 'plant') return '--nodes is a setting of plant';
   const takes = benches.find(({ name }) => name === options.bench)?.takes ?? [];
   const refused = (['payload', 'concurrency'] as const).find(
     (one) => options[one] !== undefined && !takes.includes(one),

@@ -11,6 +11,8 @@ export interface BenchOptions {
   readonly ours: boolean;
   readonly payload: Payload | undefined;
   readonly concurrency: number | undefined;
+  /** Of scalebus, `plant` runs only the cluster of this size. */
+  readonly nodes: 1 | 3 | undefined;
   readonly rounds: number;
   readonly seconds: number;
   readonly warmSeconds: number;
@@ -51,6 +53,7 @@ interface Raw {
   readonly ours: boolean;
   readonly payload?: Payload;
   readonly concurrency?: number;
+  readonly nodes?: 1 | 3;
   readonly rounds?: number;
   readonly seconds?: number;
   readonly warm?: number;
@@ -93,6 +96,7 @@ function resolve(bench: string | undefined, raw: Raw): BenchOptions {
     ours: raw.ours,
     payload: raw.payload,
     concurrency: raw.concurrency,
+    nodes: raw.nodes,
     rounds: raw.rounds ?? given.rounds,
     seconds: raw.seconds ?? given.seconds,
     warmSeconds: raw.warm ?? given.warmSeconds,
@@ -114,6 +118,7 @@ function makeCommand(names: readonly string[]): Command {
     .option('--no-ours', 'leave scalebus out')
     .option('--payload <size>', 'iot, or bytes such as 100, 1KiB, 15MiB', payload)
     .option('--concurrency <n>', 'operations in flight', whole)
+    .option('--nodes <n>', 'plant: only one node, or only three (both)', oneOrThree)
     .option('--rounds <n>', 'rounds in turn; figures are their median (5)', whole)
     .option('--seconds <s>', 'measured seconds of each round (3)', positive)
     .option('--warm <s>', 'seconds of warm-up before each (1.5)', positive)
@@ -148,6 +153,11 @@ function whole(text: string): number {
     throw new InvalidArgumentError('Expected a whole number above zero.');
   }
   return value;
+}
+
+function oneOrThree(text: string): 1 | 3 {
+  if (text !== '1' && text !== '3') throw new InvalidArgumentError('Expected 1 or 3.');
+  return text === '1' ? 1 : 3;
 }
 
 function positive(text: string): number {

@@ -56,10 +56,11 @@ function titleOf({ devices, rate }: Case): string {
   return `${rate} a second from ${devices} devices`;
 }
 
-function listSystems({ ours, peers, smoke }: BenchOptions): readonly SystemName[] {
+function listSystems({ ours, peers, smoke, nodes }: BenchOptions): readonly SystemName[] {
   const wanted = (['mosquitto', 'stack'] as const).filter((name) => peers.includes('all') || peers.includes(name));
   // A smoke run shares the machine with tests, and three new nodes would fight them for it.
-  const own: readonly SystemName[] = smoke ? ['one node'] : ['three nodes', 'one node'];
+  const sizes = nodes === undefined ? (smoke ? [1] : [3, 1]) : [nodes];
+  const own = sizes.map((size): SystemName => (size === 1 ? 'one node' : 'three nodes'));
   return [...(ours ? own : []), ...wanted].filter((name) => {
     const why = findMissing(name);
     if (why !== undefined) console.error(`${name} is left out: ${why}`);

@@ -48,6 +48,10 @@ describe('bench options', () => {
     }
   });
 
+  it('chooses one size of the plant', () => {
+    assert.deepEqual([run('rpc').nodes, run('rpc --nodes 1').nodes, run('rpc --nodes 3').nodes], [undefined, 1, 3]);
+  });
+
   it('leaves scalebus out when told so', () => {
     assert.equal(run('rpc --no-ours').ours, false);
   });
@@ -63,6 +67,7 @@ describe('bench options', () => {
     'rpc --rounds 0',
     'rpc --seconds -1',
     'rpc --concurrency 1.5',
+    'rpc --nodes 2',
     'rpc --nothing',
   ]) {
     it(`refuses ${wrong}`, () => {
