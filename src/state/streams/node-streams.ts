@@ -239,8 +239,12 @@ export class NodeStreams implements Streams {
   async remove(name: string): Promise<void> {
     if (!(await this.#removeOrphan(name))) {
       await this.#forgetRemoved(name);
+      const listed = await this.#findListedNode(name);
       // Nodes without the switch may have removed it, and reports still wait for it then.
-      if (this.#parts.directory.find(name) === undefined) await this.#parts.takers?.removeListed('stream', name);
+      if (this.#parts.directory.find(name) === undefined) {
+        await this.#parts.takers?.removeListed('stream', name);
+        if (listed !== undefined) throw unservedError(name, listed);
+      }
       await this.hostOf(name).remove(name);
     }
     this.#parts.directory.forget(name);
@@ -335,13 +339,15 @@ export class NodeStreams implements Streams {
 
   /** A node that has just started has never heard of a stream whose holders are all away. Only the registry knows it then. */
   async #findListedNode(name: string): Promise<string | undefined> {
-    const { findListedNode, directory, clock, logger } = this.#parts;
+    const { findListedNode, usualCopies, directory, clock, logger } = this.#parts;
     if (findListedNode === undefined || directory.find(name) !== undefined) return undefined;
     try {
       const listed = await within(clock, answerWaitMs, findListedNode(name), 'the registry is silent');
       // That node may have defined the stream a moment ago.
       return listed === undefined ? undefined : ((await this.#waitForHolders(name)) ?? listed);
     } catch (error) {
+      // Without the switch, a program may go on in a partition by defining the stream anew.
+      if (usualCopies?.() !== undefined && directory.find(name) === undefined) throw unknownError(name, error);
       logger.debug('the registry did not answer for a stream', { stream: name, error });
       return undefined;
     }
@@ -404,6 +410,11 @@ export class NodeStreams implements Streams {
     if (host !== undefined && place.present) return host;
     throw new ClusterError('unavailable', `node ${place.home}, the home of stream ${name}, is away`);
   }
+}
+
+function unknownError(stream: string, cause: unknown): ClusterError {
+  const text = `this node cannot tell whether there is a stream ${stream}, because the registry does not answer`;
+  return new ClusterError('unavailable', text, { cause });
 }
 
 function unservedError(stream: string, holder: string): ClusterError {

@@ -1,0 +1,25 @@
+import assert from 'node:assert/strict';
+import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
+
+const names = ['a', 'b', 'c'];
+
+describe('a stream that a node has not heard of, under the switch copies', () => {
+  it('is unavailable while the registry is away, and is not found only when the registry says so', async () => {
+    const cluster = new SimCluster(1, names);
+    await cluster.startAll(withCopies(names));
+    const stream = await cluster.settle(cluster.node('b').streams.define('orders'));
+    await cluster.settle(stream.append(1));
+    cluster.failPower();
+    cluster.disk('a').erase();
+    const { streams } = await cluster.settle(cluster.start('a', withCopies(names)));
+    const unknown = { code: 'unavailable', message: /cannot tell whether there is a stream orders/ };
+    await assert.rejects(cluster.settle(streams.open('orders')), unknown);
+    await assert.rejects(cluster.settle(streams.remove('orders')), unknown);
+
+    await cluster.startAll(withCopies(names));
+    await cluster.pass(5000);
+    assert.equal((await cluster.settle(streams.open('orders'))).name, 'orders');
+    await assert.rejects(cluster.settle(streams.open('invoices')), { code: 'not-found' });
+    await assert.rejects(cluster.settle(streams.remove('invoices')), { code: 'not-found' });
+  });
+});
