@@ -20,9 +20,9 @@ function walk(value: unknown, depth: number): number {
   if (typeof value === 'string') return 24 + 2 * value.length;
   if (typeof value !== 'object' || value === null || depth > depthMax) return 16;
   if (ArrayBuffer.isView(value)) return 200 + value.byteLength;
-  let bytes = 64;
-  const isList = Array.isArray(value) || (Symbol.iterator in value && (isMap(value) || isSet(value)));
-  if (isList) for (const item of value) bytes += 8 + walk(item, depth + 1);
+  const isTable = !Array.isArray(value) && Symbol.iterator in value && (isMap(value) || isSet(value));
+  let bytes = isTable ? 200 : 64;
+  if (isTable || Array.isArray(value)) for (const item of value) bytes += 8 + walk(item, depth + 1);
   else for (const name of Object.keys(value)) bytes += 32 + 2 * name.length + walk(Reflect.get(value, name), depth + 1);
   return bytes;
 }

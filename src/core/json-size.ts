@@ -26,7 +26,23 @@ export function findJsonHeapBytes(json: string | Uint8Array): number {
   return bytes;
 }
 
+/** Says whether the objects, lists, fields and items of JSON would take more than `bytesMax` of the heap. Its texts do not count. */
+export function hasHeavierParts(text: string, bytesMax: number): boolean {
+  if (text.length * 64 <= bytesMax) return false;
+  let left = bytesMax;
+  let isInText = false;
+  for (let at = 0; at < text.length && left >= 0; at += 1) {
+    const code = text.charCodeAt(at);
+    if (code === quote) isInText = !isInText;
+    else if (isInText) at += code === backslash ? 1 : 0;
+    else if (code === openList || code === openObject) left -= 64;
+    else if (code === comma) left -= 16;
+    else if (code === colon) left -= 48;
+  }
+  return left < 0;
+}
+
 /** What an error says about such a text. */
 export const tooDenseText = 'it has too many objects and lists for its size; send it in parts';
 
-const [quote, backslash, openList, openObject, comma] = [0x22, 0x5c, 0x5b, 0x7b, 0x2c];
+const [quote, backslash, openList, openObject, comma, colon] = [0x22, 0x5c, 0x5b, 0x7b, 0x2c, 0x3a];

@@ -1,9 +1,10 @@
 import { base64ToBytes } from '../core/base64.js';
 import { isMap } from '../core/data.js';
 import { textToTime, timeToDate } from '../core/date-text.js';
-import { isLongInteger, parseJson } from '../core/parse-json.js';
+import { isLongInteger } from '../core/parse-json.js';
 import { bytesToText } from '../core/text.js';
 import { findEpochMs, findIsoTimeMs } from '../core/time/epoch.js';
+import { parseWithinHeap } from '../io/nodejs/parse-within-heap.js';
 import { valueAt } from './value-at.js';
 
 /** Functions that get plain data, like those of a program. A name stands once for each number of parameters. */
@@ -101,7 +102,7 @@ function toObject(fields: object): object {
 /** Reads bytes or a text, such as the payload of an MQTT client. Other values are data already. */
 function json(value: unknown): unknown {
   const text = value instanceof Uint8Array ? bytesToText(value) : value;
-  return typeof text === 'string' ? parseJson(text.trim()) : value;
+  return typeof text === 'string' ? parseWithinHeap(text.trim()) : value;
 }
 
 const earthRadiusM = 6_371_008.8;

@@ -1,3 +1,4 @@
+import { toHeapBytes } from '../../core/heap-bytes.js';
 import { isPlainObject } from '../../core/data.js';
 import { toJson } from '../../core/plain-json.js';
 import { textInto, utf8Length } from '../../core/text.js';
@@ -174,16 +175,16 @@ function findGivenId(headers: Texts, index: number): string | undefined {
   return id === undefined || index === 0 ? id : `${id}#${index + 1}`;
 }
 
-/** About how much memory a value takes. */
-export function estimateBytes(value: unknown): number {
-  if (typeof value === 'string') return value.length;
-  if (typeof value !== 'object' || value === null) return 8;
-  if (ArrayBuffer.isView(value)) return value.byteLength;
-  let bytes = 16;
-  for (const part of value instanceof Map || value instanceof Set ? value : Object.values(value)) {
-    bytes += 8 + estimateBytes(part);
+/** A shorter payload is not worth a walk through its value. */
+const weighedBytesMin = 512;
+
+/** About the memory that a message holds beside its payload: the value of its record, what was decoded of that, and the result of its mapping. */
+export function findKeptBytes({ value: stored }: StreamEvent, { event, value, payload }: BridgeMessage): number {
+  if (value === stored && event.value === stored) {
+    return payload.length < weighedBytesMin || stored instanceof Uint8Array ? 0 : toHeapBytes(stored);
   }
-  return bytes;
+  const decodedBytes = event.value === stored ? 0 : toHeapBytes(event.value);
+  return toHeapBytes(stored) + decodedBytes + (value === event.value ? 0 : toHeapBytes(value));
 }
 
 function addressOf(match: Match, event: BusEvent, origin: string): Address {

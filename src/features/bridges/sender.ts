@@ -10,7 +10,8 @@ import type { StreamEvent } from '../../state/streams/api.js';
 import type { BridgeParts, QueueHome, Receipt } from './bridge-parts.js';
 import type { DeadLetters } from './dead-letters.js';
 import type { BridgeFile } from './file/read-bridge.js';
-import { estimateBytes, Forwards, type Outgoing } from './forwards.js';
+import { toHeapBytes } from '../../core/heap-bytes.js';
+import { findKeptBytes, Forwards, type Outgoing } from './forwards.js';
 import type { ServerLinks } from './server-links.js';
 
 /** What a sender gets from its part. */
@@ -115,7 +116,7 @@ export class Sender {
     const { sequence } = record;
     try {
       const message = this.#forwards.toMessage(record, this.#origin);
-      const keptBytes = message.value === record.value ? 0 : estimateBytes(record.value);
+      const keptBytes = findKeptBytes(record, message);
       this.window.add(
         nowMs,
         {
@@ -135,7 +136,7 @@ export class Sender {
       const item: Outgoing = {
         sequence,
         key: '',
-        bytes: 4096 + estimateBytes(record.value),
+        bytes: 4096 + toHeapBytes(record.value),
         attempts: 0,
         stage: 'new',
         record,

@@ -11,6 +11,7 @@ import { chunksOf, type NodeStreams, type Transfer } from '../../state/streams/a
 import { takeEdgeStates } from '../devices/api/edge-states.js';
 import { carryCalls } from './edge-calls.js';
 import type { EdgeMethods, FoundLog } from './edge-contract.js';
+import { EdgeRoom } from './edge-room.js';
 import { PushQueue } from '../../core/collections/push-queue.js';
 import { serveLive } from './live-channel.js';
 import type { SourcePaths } from './source-paths.js';
@@ -19,7 +20,7 @@ import { storeParts } from './store-parts.js';
 import { createGroupFinder } from './topic-groups.js';
 import { createRecordIntake } from './record-intake.js';
 import type { Principal } from '../../cluster/access/principal.js';
-import type { Codec } from '../../io/codec/api.js';
+import type { LaneCodec } from '../../io/codec/api.js';
 import type { StreamSource } from '../../state/streams/api.js';
 import { createEdgeQuotas, type EdgeQuotas } from './edge-quotas.js';
 import { usageOf } from '../../host/node-usage.js';
@@ -41,7 +42,7 @@ export function edgeHandlers(
   host: FeatureHost<{ readonly access: Access }>,
   streams: NodeStreams,
   paths: SourcePaths,
-  decoder: Pick<Codec, 'decode'>,
+  codec: LaneCodec,
 ): ServiceHandlers<EdgeMethods> {
   const { access } = host.options;
   const { bus, rpc } = host.clusterParts;
@@ -54,7 +55,9 @@ export function edgeHandlers(
     requireSources(streams, target, admit(context));
   const running = new Map<string, () => void>();
   const takeStates = takeEdgeStates(host);
-  const store = createRecordIntake(host, streams, decoder);
+  const store = createRecordIntake(host, streams, codec);
+  // A change of an account makes a new principal, and ends the lines of the old one.
+  const rooms = new WeakMap<Principal, EdgeRoom>();
   return {
     plan: ({ offered }, context) => {
       admit(context);
@@ -92,7 +95,10 @@ export function edgeHandlers(
         check(stream, context);
         return (transfer) => store(transfer, { edge: admit(context), stream, sources: check(stream, context) });
       };
-      return storeParts(messages, { open, compressor });
+      const edge = admit(context);
+      const room = rooms.get(edge) ?? new EdgeRoom();
+      rooms.set(edge, room);
+      return storeParts(messages, { open, compressor, room });
     },
     ...followHandlers(access, streams, paths),
   };

@@ -2,12 +2,15 @@ import type { Principal } from '../../cluster/access/principal.js';
 import { isLabelSelector } from '../../cluster/access/scope.js';
 import { ClusterError } from '../../core/errors.js';
 import { LimitedLog } from '../../core/limited-log.js';
+import { findAccountValueHeapMax } from '../../core/limits.js';
+import { SliceQueue } from '../../core/time/slices.js';
+import { concernsOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
-import type { Codec } from '../../io/codec/api.js';
+import type { LaneCodec } from '../../io/codec/api.js';
 import type { StreamSource } from '../../state/streams/api.js';
 import { type NodeStreams, prefixTopics, type Transfer } from '../../state/streams/api/engine.js';
 import { askForLabels, knowsLabels } from '../devices/api/follow-labels.js';
-import { screenRecords } from './screen-records.js';
+import { type Screened, screenRecords } from './screen-records.js';
 import { checkSourceTopics } from './source-topics.js';
 
 /** Who sends a transfer, and where it goes. */
@@ -21,33 +24,59 @@ interface Delivery {
 export function createRecordIntake(
   host: FeatureHost<object>,
   streams: NodeStreams,
-  decoder: Pick<Codec, 'decode'>,
+  codec: LaneCodec,
 ): (transfer: Transfer, delivery: Delivery) => Promise<number> {
-  const { logger, clock, metrics } = host.environment;
-  const log = new LimitedLog(logger, clock);
-  const counter = metrics.counter('scalebus_edge_refused_total', 'records of edges that this hub did not allow');
-  return async (given, { edge, stream, sources }) => {
+  const { clock, readHeap } = host.environment;
+  const long = codec.createDecoder(findAccountValueHeapMax(readHeap?.().limitBytes ?? 0));
+  const decoders = { short: streams.parts.decoder, long };
+  const slices = new SliceQueue(clock);
+  const report = createReport(host);
+  return async (given, delivery) => {
+    const { edge, stream, sources } = delivery;
     checkSourceTopics(given, stream, sources);
     const { prefix, devices } = edge.scope;
-    const { transfer, refused, topic } = screenRecords(given, edge, sources, decoder);
-    // A refusal is final, and edges send what they have kept as soon as their hub starts.
-    if (refused > 0 && devices?.selectors.some(isLabelSelector) === true && !knowsLabels(host)) {
+    const lacksLabels = devices?.selectors.some(isLabelSelector) === true && !knowsLabels(host);
+    const work = screenRecords(given, edge, sources, decoders);
+    // Most transfers need one slice. They must not wait behind a long one.
+    const first = work.next();
+    const screened = first.done === true ? first.value : await slices.run(work);
+    // A refusal is final. A revoked principal refuses everything, and edges send what they have kept as soon as their hub starts.
+    if (edge.revoked.cancelled) throw new ClusterError('unavailable', `the account of edge ${edge.name} has changed`);
+    if (screened.refused.count > 0 && lacksLabels) {
       await askForLabels(host);
       throw new ClusterError('unavailable', 'the hub has not read the labels of its devices yet');
     }
+    const { transfer } = screened;
     const position = await streams
       .hostOf(stream)
       .transfer(stream, prefix === undefined ? transfer : prefixTopics(transfer, prefix));
-    if (refused > 0) {
-      counter.add(refused);
+    report(screened, delivery);
+    return position;
+  };
+}
+
+function createReport(host: FeatureHost<object>): (screened: Screened, delivery: Delivery) => void {
+  const { logger, clock, metrics } = host.environment;
+  const log = new LimitedLog(logger, clock);
+  const counter = metrics.counter('scalebus_edge_refused_total', 'records of edges that this hub did not allow');
+  return ({ refused, unreadable, fault }, { edge: { name: edge }, stream }) => {
+    if (refused.count > 0) {
+      counter.add(refused.count);
       log.warn('records of an edge were left out, because they belong to other devices or to the system', {
-        edge: edge.name,
+        edge,
         stream,
-        count: refused,
-        topic: topic?.slice(0, 200),
+        count: refused.count,
+        topic: refused.topic?.slice(0, 200),
         todo: 'add the device to devices in the account, or name the topic of the system in topics of the source',
       });
     }
-    return position;
+    if (unreadable.count === 0) return;
+    counter.add(unreadable.count);
+    const [count, topic] = [unreadable.count, unreadable.topic?.slice(0, 200)];
+    const remedy = 'let the edge record smaller values, or raise --max-old-space-size of the hub';
+    const fields = { edge, stream, count, topic, why: fault, todo: remedy };
+    log.warn('records of an edge were left out, because this hub cannot decode them', fields);
+    const message = `a record on ${topic} was left out: ${fault}`;
+    concernsOf(host).raise({ kind: 'lost', subject: `records of edge ${edge} in stream ${stream}`, message, remedy });
   };
 }

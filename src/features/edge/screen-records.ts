@@ -1,55 +1,104 @@
 import type { Principal } from '../../cluster/access/principal.js';
 import { withoutSystemHeaders } from '../../cluster/access/system-names.js';
 import { ByteWriter } from '../../core/bytes.js';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError, errorText, withoutCode } from '../../core/errors.js';
+import { countSteps, type Sliced } from '../../core/time/slices.js';
 import { matchesSegments, parsePattern, topicToSegments } from '../../core/topic.js';
-import type { RecordBatch } from '../../io/storage/log.js';
+import type { LogBatch, RecordBatch } from '../../io/storage/log.js';
 import { hasRecords, RecordCursor } from '../../io/storage/machine/record-cursor.js';
 import { RecordWriter } from '../../io/storage/machine/record-writer.js';
-import type { Codec } from '../../io/codec/api.js';
+import type { LaneDecoder } from '../../io/codec/api.js';
+import { sharedByte } from '../../io/codec/msgpack-forms.js';
 import type { StreamSource } from '../../state/streams/api.js';
-import { type RecordHead, RecordHeadReader, type Transfer, writeRecordHead } from '../../state/streams/api/engine.js';
+import {
+  cutBatch,
+  type RecordHead,
+  RecordHeadReader,
+  type Transfer,
+  type ValueDecoder,
+  writeRecordHead,
+} from '../../state/streams/api/engine.js';
 
-/** A longer value would have to be decoded in slices. */
-const alarmBytesMax = 65_536;
+/** A longer value is decoded in slices. The parts of a shorter one always fit. */
+const shortValueBytesMax = 65_536;
+/** What a log puts into one batch by itself. A reader takes a whole batch in one turn. */
+const batchBytesMax = 262_144;
+/** The bytes that are screened between two pauses. */
+const sliceBytes = 262_144;
+const verdictsMax = 10_000;
+
+/** How the values of records are tried. */
+export interface ScreenDecoders {
+  /** The one that readers use. */
+  readonly short: ValueDecoder;
+  /** It refuses a value whose parts would take too much of the heap. */
+  readonly long: LaneDecoder;
+}
+
+/** Records that were left out for one reason. */
+export interface LeftOut {
+  count: number;
+  /** That of the first one. */
+  topic: string | undefined;
+}
 
 /** What a hub stores of a transfer. */
 export interface Screened {
-  /** It ends where the whole transfer does, so the edge goes on behind the refused records. */
+  /** It ends where the whole transfer does, so the edge goes on behind the records that are left out. */
   readonly transfer: Transfer;
-  readonly refused: number;
-  /** The topic of the first refused record. */
-  readonly topic: string | undefined;
+  /** The edge may not send them. */
+  readonly refused: LeftOut;
+  /** Their values would fail or end a reader. The transfer has a gap in their place. */
+  readonly unreadable: LeftOut;
+  /** Why the first of those cannot be read. */
+  readonly fault: string | undefined;
 }
 
-/** Leaves out the records that an edge may not send, and the headers of the system. Throws `invalid-value` for a malformed batch. */
-export function screenRecords(
+/**
+ * Leaves out the records that an edge may not send or that nobody could read, and the headers of the system. Throws `invalid-value` for a malformed batch.
+ */
+export function* screenRecords(
   transfer: Transfer,
   edge: Principal,
   sources: readonly StreamSource[],
-  decoder: Pick<Codec, 'decode'>,
-): Screened {
-  const screen = new Screen(edge, sources, decoder);
-  const batches = transfer.batches.flatMap<Transfer['batches'][number]>((batch) =>
-    batch.kind === 'gap' || screen.isClean(batch) ? batch : screen.clean(batch),
-  );
-  return { transfer: { ...transfer, batches }, refused: screen.refused, topic: screen.topic };
+  decoders: ScreenDecoders,
+): Sliced<Screened> {
+  const screen = new Screen(edge, sources, decoders);
+  const isSliceFull = countSteps(sliceBytes);
+  const batches: LogBatch[] = [];
+  for (const whole of transfer.batches) {
+    if (whole.kind === 'gap') {
+      batches.push(whole);
+      continue;
+    }
+    if (!hasRecords(whole.body, whole.count)) {
+      throw new ClusterError('invalid-value', 'a batch of an edge is malformed');
+    }
+    for (const batch of cutBatch(whole, batchBytesMax)) {
+      const faults = yield* screen.findFaults(batch);
+      if (faults === undefined && screen.isClean(batch)) batches.push(batch);
+      else screen.clean(batch, faults, batches);
+      if (isSliceFull(batch.body.length) && batch.next < transfer.next) yield;
+    }
+  }
+  const { refused, unreadable, fault } = screen;
+  return { transfer: { ...transfer, batches }, refused, unreadable, fault };
 }
 
 class Screen {
-  refused = 0;
-  topic: string | undefined;
+  readonly refused: LeftOut = { count: 0, topic: undefined };
+  readonly unreadable: LeftOut = { count: 0, topic: undefined };
+  fault: string | undefined;
   readonly #edge: Principal;
-  readonly #decoder: Pick<Codec, 'decode'>;
+  readonly #decoders: ScreenDecoders;
   /** The patterns of the sources that do not begin with a wildcard. */
   readonly #named: readonly (readonly string[])[];
-  /** A record without a topic reports a gap. */
-  readonly #verdicts = new Map([['', true]]);
+  readonly #verdicts = new Map<string, boolean>();
   readonly #cursor = new RecordCursor();
   readonly #heads = new RecordHeadReader();
 
-  constructor(edge: Principal, sources: readonly StreamSource[], decoder: Pick<Codec, 'decode'>) {
-    this.#decoder = decoder;
+  constructor(edge: Principal, sources: readonly StreamSource[], decoders: ScreenDecoders) {
+    this.#decoders = decoders;
     this.#edge = edge;
     this.#named = sources
       .flatMap(({ topics = [] }) => topics.flatMap(parsePattern))
@@ -57,20 +106,46 @@ class Screen {
       .filter(([first]) => first !== '*' && first !== '**');
   }
 
+  /** Decodes each value once, because only that shows that every reader can. Returns why some cannot be read, by their sequences. */
+  *findFaults(batch: RecordBatch): Sliced<ReadonlyMap<number, string> | undefined> {
+    let faults: Map<number, string> | undefined;
+    const cursor = this.#cursor;
+    cursor.open(batch);
+    while (cursor.move()) {
+      const { bytes, headersStart, valueStart, valueEnd } = cursor;
+      const head = this.#heads.read(bytes, headersStart, valueStart);
+      // Readers take both for a gap, and decode nothing.
+      if (head === undefined || head.missed !== undefined) continue;
+      try {
+        if (valueEnd - valueStart > shortValueBytesMax) yield* this.#decodeLong(cursor.value);
+        else this.#decoders.short.decode(bytes, valueStart, valueEnd);
+      } catch (error) {
+        (faults ??= new Map()).set(cursor.sequence, withoutCode(errorText(error)));
+        // An error takes as long as a hundred values.
+        if (faults.size % 256 === 0) yield;
+      }
+    }
+    return faults;
+  }
+
+  *#decodeLong(bytes: Uint8Array): Sliced<unknown> {
+    const { short, long } = this.#decoders;
+    // Only links have this form, and readers refuse it by its first byte.
+    if (bytes[0] === sharedByte) return short.decode(bytes, 0, bytes.length);
+    const work = long.decodeInSlices?.(bytes);
+    return work === undefined ? long.decode(bytes, 0, bytes.length) : yield* work;
+  }
+
   /** Most batches are, and need no copy. */
   isClean(batch: RecordBatch): boolean {
-    if (!hasRecords(batch.body, batch.count)) {
-      throw new ClusterError('invalid-value', 'a batch of an edge is malformed');
-    }
     const cursor = this.#cursor;
     cursor.open(batch);
     while (cursor.move()) if (!this.#allows(cursor.topic) || this.#findCleanedHead() !== undefined) return false;
     return true;
   }
 
-  /** One batch for each run of allowed records, because they keep their sequences. */
-  clean(batch: RecordBatch): readonly RecordBatch[] {
-    const runs: RecordBatch[] = [];
+  /** Adds one batch for each run of allowed records, because they keep their sequences. */
+  clean(batch: RecordBatch, faults: ReadonlyMap<number, string> | undefined, runs: LogBatch[]): void {
     const writer = new RecordWriter(batch.body.length);
     let next = batch.first;
     const endRun = (): void => {
@@ -81,8 +156,14 @@ class Screen {
     while (cursor.move()) {
       const { topic, value, sequence } = cursor;
       if (!this.#allows(topic)) {
-        this.refused += 1;
-        this.topic ??= topic;
+        note(this.refused, topic);
+        continue;
+      }
+      if (faults?.has(sequence) === true) {
+        note(this.unreadable, topic);
+        this.fault ??= faults.get(sequence);
+        endRun();
+        runs.push({ kind: 'gap', first: sequence, next: sequence + 1, reason: 'damaged' });
         continue;
       }
       if (sequence !== next) endRun();
@@ -91,14 +172,16 @@ class Screen {
       next = sequence + 1;
     }
     endRun();
-    return runs;
   }
 
   #allows(topic: string): boolean {
+    // A record without a topic reports a gap.
+    if (topic === '') return true;
     let verdict = this.#verdicts.get(topic);
     if (verdict === undefined) {
       // Without its slash, a topic would make another prefix of the account's own.
       verdict = topic.startsWith('/') && this.#edge.allows('record', { topic, isAskedFor: this.#isNamed(topic) });
+      if (this.#verdicts.size >= verdictsMax) this.#verdicts.clear();
       this.#verdicts.set(topic, verdict);
     }
     return verdict || (topic.startsWith('/alarm/') && this.#allowsAlarm(topic));
@@ -107,10 +190,10 @@ class Screen {
   /** The key of an alarm need not name its device. Then the value of the cursor's record does. */
   #allowsAlarm(topic: string): boolean {
     const bytes = this.#cursor.value;
-    if (bytes.length > alarmBytesMax) return false;
+    if (bytes.length > shortValueBytesMax) return false;
     let value: unknown;
     try {
-      value = this.#decoder.decode(bytes);
+      value = this.#decoders.short.decode(bytes, 0, bytes.length);
     } catch {
       // It names no device, so it is reported as refused.
       return false;
@@ -132,6 +215,11 @@ class Screen {
     const headers = withoutSystemHeaders(head.headers, 'edge');
     return headers === head.headers ? undefined : { ...head, headers };
   }
+}
+
+function note(left: LeftOut, topic: string): void {
+  left.count += 1;
+  left.topic ??= topic;
 }
 
 function headToBytes(head: RecordHead): Uint8Array {

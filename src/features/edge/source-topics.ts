@@ -4,6 +4,8 @@ import { hasRecords, RecordCursor } from '../../io/storage/machine/record-cursor
 import type { StreamSource } from '../../state/streams/api.js';
 import type { Transfer } from '../../state/streams/api/engine.js';
 
+const knownMax = 10_000;
+
 /**
  * Throws `unauthorized` if an edge sends a record that none of its sources names, and `invalid-value` for a malformed batch. Nothing is stored then, so an
  * edge with an outdated plan loses nothing: it sends again by the new one.
@@ -11,8 +13,7 @@ import type { Transfer } from '../../state/streams/api/engine.js';
 export function checkSourceTopics({ batches }: Transfer, target: string, sources: readonly StreamSource[]): void {
   if (sources.some(({ topics }) => topics === undefined)) return;
   const patterns = sources.flatMap(({ topics = [] }) => topics.flatMap(parsePattern)).map(({ segments }) => segments);
-  // A record without a topic reports a gap.
-  const known = new Set(['']);
+  const known = new Set<string>();
   const cursor = new RecordCursor();
   for (const batch of batches) {
     if (batch.kind === 'gap') continue;
@@ -22,7 +23,8 @@ export function checkSourceTopics({ batches }: Transfer, target: string, sources
     cursor.open(batch);
     while (cursor.move()) {
       const { topic } = cursor;
-      if (known.has(topic)) continue;
+      // A record without a topic reports a gap.
+      if (topic === '' || known.has(topic)) continue;
       const segments = topicToSegments(topic);
       if (!patterns.some((pattern) => matchesSegments(pattern, segments))) {
         throw new ClusterError(
@@ -30,6 +32,7 @@ export function checkSourceTopics({ batches }: Transfer, target: string, sources
           `stream ${target} does not collect ${topic.slice(0, 200)} from this edge`,
         );
       }
+      if (known.size >= knownMax) known.clear();
       known.add(topic);
     }
   }

@@ -1,7 +1,7 @@
 import type { Access } from '../../cluster/access/api.js';
 import { concernsOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
-import type { Codec } from '../../io/codec/api.js';
+import type { LaneCodec } from '../../io/codec/api.js';
 import type { StreamInfo } from '../../state/streams/api.js';
 import type { NodeStreams } from '../../state/streams/api/engine.js';
 import type { StreamsExtension } from '../../state/streams/api/extension.js';
@@ -80,9 +80,9 @@ function followAccounts({ clusterParts: { links }, options: { access } }: EdgeHo
   });
 }
 
-function serveEdges(host: EdgeHost, streams: NodeStreams, paths: SourcePaths, decoder: Pick<Codec, 'decode'>): void {
+function serveEdges(host: EdgeHost, streams: NodeStreams, paths: SourcePaths, codec: LaneCodec): void {
   const { rpc } = host.clusterParts;
   followLabels(host);
-  rpc.register(edgeContract, edgeHandlers(host, streams, paths, decoder), { id: 'node' });
+  rpc.register(edgeContract, edgeHandlers(host, streams, paths, codec), { id: 'node' });
   rpc.register(edgeOffersContract, { list: () => [...paths.offers] }, { id: 'node' });
 }

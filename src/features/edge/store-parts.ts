@@ -2,11 +2,19 @@ import { ClusterError } from '../../core/errors.js';
 import { readChunk, type Transfer } from '../../state/streams/api/engine.js';
 import type { Compressor } from '../../io/codec/compressor.js';
 import type { LineMessage } from './edge-contract.js';
+import type { EdgeRoom } from './edge-room.js';
+import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
 import { PushQueue } from '../../core/collections/push-queue.js';
 
 /** Bytes of one chunk after it was unpacked: the largest record and its head. */
 const chunkBytesMax = 17 * 1024 * 1024;
-/** Bytes of one edge that wait for the disk of the hub. The edge sends no more until they are stored. */
+/** Batches of one chunk, and its records. An edge reads 256 KiB at a time, which hold a third of that at most. */
+const itemsMax = 65_536;
+/** What a part and a batch count as beside their bytes, because a few bytes can make one. */
+const objectBytes = 64;
+/** The heap that a batch takes. A record becomes one if its neighbours are left out. */
+const itemHeapBytes = 256;
+/** Bytes of one line that wait for the disk of the hub. The edge sends no more until they are stored. */
 const waitingBytesMax = 4 * 1024 * 1024;
 
 /** What the receiving side of a line needs. */
@@ -14,18 +22,22 @@ export interface StorePartsDeps {
   /** Returns what stores parts in this stream. Throws when the edge may not write to it. */
   readonly open: (stream: string) => (transfer: Transfer) => Promise<number>;
   readonly compressor: Compressor | undefined;
+  /** That of the edge, which all its lines share. */
+  readonly room: EdgeRoom;
 }
 
-/** A part with its size as it came. */
+/** A part that was unpacked. */
 interface WaitingPart {
   readonly transfer: Transfer;
   readonly bytes: number;
+  /** What it counts in the room of its edge. */
+  readonly memoryBytes: number;
 }
 
 /** Stores the parts that an edge sends, and yields the position after each step. What comes while the disk works is stored together. */
 export async function* storeParts(
   messages: AsyncIterable<LineMessage>,
-  { open, compressor }: StorePartsDeps,
+  { open, compressor, room }: StorePartsDeps,
 ): AsyncGenerator<number, undefined> {
   const iterator = messages[Symbol.asyncIterator]();
   const first = await iterator.next();
@@ -34,8 +46,8 @@ export async function* storeParts(
   }
   const { stream, log } = first.value;
   const store = open(stream);
-  const waiting = new WaitingParts();
-  void receive(iterator, { log, waiting, compressor }).then(
+  const waiting = new WaitingParts(room);
+  void receive(iterator, { log, waiting, compressor, room }).then(
     () => waiting.end(),
     (error: unknown) => waiting.end(error),
   );
@@ -44,7 +56,7 @@ export async function* storeParts(
       for (const transfer of joinParts(parts)) yield await store(transfer);
     }
   } finally {
-    waiting.end();
+    waiting.close();
   }
   return undefined;
 }
@@ -55,15 +67,37 @@ async function receive(
     log,
     waiting,
     compressor,
-  }: { readonly log: string; readonly waiting: WaitingParts } & Pick<StorePartsDeps, 'compressor'>,
+    room,
+  }: Omit<StorePartsDeps, 'open'> & { readonly log: string; readonly waiting: WaitingParts },
 ): Promise<void> {
   for (let next = await messages.next(); next.done !== true; next = await messages.next()) {
     const message = next.value;
     if (message.kind !== 'part') throw new ClusterError('protocol', 'a transfer is opened once');
     const { from, chunk, packed } = message;
-    const bytes = packed === undefined ? chunk : await unpack(chunk, packed, compressor);
-    await waiting.add({ transfer: { log, from, ...readChunk(bytes) }, bytes: bytes.length });
+    await room.enter(async () => {
+      if (waiting.isEnded) return;
+      waiting.add(readPart(packed === undefined ? chunk : await unpack(chunk, packed, compressor), log, from));
+    });
+    await waiting.whenFree();
   }
+}
+
+function readPart(bytes: Uint8Array, log: string, from: number): WaitingPart {
+  const chunk = readChunk(bytes, itemsMax);
+  const cursor = new RecordCursor();
+  let records = 0;
+  for (const batch of chunk.batches) {
+    if (batch.kind === 'gap') continue;
+    cursor.open(batch);
+    while (records <= itemsMax && cursor.move()) records += 1;
+  }
+  if (records > itemsMax) throw new ClusterError('protocol', `an edge sent more than ${itemsMax} records in one part`);
+  const { length } = chunk.batches;
+  return {
+    transfer: { log, from, ...chunk },
+    bytes: bytes.length + objectBytes * (1 + length),
+    memoryBytes: bytes.length + itemHeapBytes * (1 + Math.max(length, records)),
+  };
 }
 
 function unpack(chunk: Uint8Array, method: string, compressor: Compressor | undefined): Promise<Uint8Array> {
@@ -75,18 +109,34 @@ function unpack(chunk: Uint8Array, method: string, compressor: Compressor | unde
 
 /** Parts between the link and the disk. */
 class WaitingParts {
+  readonly #room: EdgeRoom;
   readonly #signals = new PushQueue<true>();
   #parts: WaitingPart[] = [];
   #bytes = 0;
   #failure: ClusterError | undefined;
   #wake: () => void = () => undefined;
   #isEnded = false;
+  /** What the parts that were taken last hold in the room. */
+  #takenBytes = 0;
 
-  /** Resolves when there is room for the next one. */
-  async add(part: WaitingPart): Promise<void> {
+  constructor(room: EdgeRoom) {
+    this.#room = room;
+  }
+
+  get isEnded(): boolean {
+    return this.#isEnded;
+  }
+
+  add(part: WaitingPart): void {
+    if (this.#isEnded) return;
     this.#parts.push(part);
     this.#bytes += part.bytes;
+    this.#room.add(part.memoryBytes);
     if (this.#parts.length === 1) this.#signals.push(true);
+  }
+
+  /** Resolves when this line may bring the next part. */
+  async whenFree(): Promise<void> {
     while (this.#bytes > waitingBytesMax && !this.#isEnded) {
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
@@ -94,16 +144,23 @@ class WaitingParts {
     }
   }
 
-  /** Resolves with all parts that wait, and with none at the end. Rejects with the error that ended them. */
+  /** Resolves with all parts that wait, and with none at the end. Rejects with the error that ended them. Those of the last call are stored by now. */
   async take(): Promise<readonly Transfer[]> {
+    this.#release();
     if (this.#parts.length === 0) await this.#signals.next();
     this.#signals.clear();
     const parts = this.#parts;
     if (parts.length === 0 && this.#failure !== undefined) throw this.#failure;
-    this.#parts = [];
-    this.#bytes = 0;
+    this.#takeAll();
     this.#wake();
     return parts.map(({ transfer }) => transfer);
+  }
+
+  /** Drops all parts. */
+  close(): void {
+    this.end();
+    this.#takeAll();
+    this.#release();
   }
 
   end(error?: unknown): void {
@@ -112,16 +169,28 @@ class WaitingParts {
     this.#signals.end();
     this.#wake();
   }
+
+  #takeAll(): void {
+    for (const { memoryBytes } of this.#parts) this.#takenBytes += memoryBytes;
+    this.#parts = [];
+    this.#bytes = 0;
+  }
+
+  #release(): void {
+    this.#room.add(-this.#takenBytes);
+    this.#takenBytes = 0;
+  }
 }
 
 /** Joins parts that follow each other, so that one sync makes all of them safe. */
 function joinParts(parts: readonly Transfer[]): readonly Transfer[] {
-  const joined: Transfer[] = [];
+  const joined: { log: string; from: number; next: number; batches: Transfer['batches'][number][] }[] = [];
   for (const part of parts) {
     const last = joined.at(-1);
     if (last?.next === part.from) {
-      joined[joined.length - 1] = { ...last, batches: [...last.batches, ...part.batches], next: part.next };
-    } else joined.push(part);
+      for (const batch of part.batches) last.batches.push(batch);
+      last.next = part.next;
+    } else joined.push({ ...part, batches: [...part.batches] });
   }
   return joined;
 }

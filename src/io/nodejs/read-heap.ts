@@ -2,7 +2,8 @@ import { constants, performance, PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
 import { readField } from '../../core/errors.js';
 
-let limitBytes: number | undefined;
+let knownLimitBytes: number | undefined;
+let isObserving = false;
 let survivedBytes = 0;
 let collectedAtMs = 0;
 /** A heap that grows near its limit is collected far more often. */
@@ -10,8 +11,8 @@ const freshMs = 10_000;
 
 /** Reads the old part of this process's heap. Its present size includes garbage, so the size after the last full collection bounds it. */
 export function readHeap(): { readonly liveBytes: number; readonly limitBytes: number; readonly isOld: boolean } {
-  if (limitBytes === undefined) {
-    limitBytes = findLimitBytes();
+  if (!isObserving) {
+    isObserving = true;
     new PerformanceObserver((list) => {
       const kinds = list.getEntries().map((entry) => readField(readField(entry, 'detail'), 'kind'));
       if (!kinds.includes(constants.NODE_PERFORMANCE_GC_MAJOR)) return;
@@ -21,9 +22,14 @@ export function readHeap(): { readonly liveBytes: number; readonly limitBytes: n
   }
   return {
     liveBytes: Math.min(survivedBytes, readOldBytes()),
-    limitBytes,
+    limitBytes: readHeapLimit(),
     isOld: performance.now() - collectedAtMs > freshMs,
   };
+}
+
+/** The bytes of the heap at which this process ends. */
+export function readHeapLimit(): number {
+  return (knownLimitBytes ??= findLimitBytes());
 }
 
 function readOldBytes(): number {

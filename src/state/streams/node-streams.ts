@@ -45,6 +45,7 @@ export interface NodeStreamsParts
   readonly checkSources?: (stream: string, definition: StreamDefinition) => Promise<void>;
   readonly codec: Codec;
   readonly decoder: NodeStreamParts['decoder'];
+  readonly heapLimitBytes?: number | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -86,6 +87,7 @@ export class NodeStreams implements Streams {
       edge,
       codec,
       decoder,
+      heapLimitBytes: parts.heapLimitBytes,
       clock,
       logger,
       hasCopies,

@@ -168,6 +168,7 @@ function createStreams(
   const findListed = async (stream: string): Promise<string | undefined> =>
     host.api(registry).isPresent ? findListedNode(host.api(registry), stream) : undefined;
   const asks = { isGivenUp, findListedNode: findListed, findHost, servers, checkSources };
-  const streams = new NodeStreams({ ...shared, ...asks, decoder, local, scheduler });
+  const heapLimitBytes = environment.readHeap?.().limitBytes;
+  const streams = new NodeStreams({ ...shared, ...asks, decoder, heapLimitBytes, local, scheduler });
   return streams;
 }

@@ -55,6 +55,8 @@ export interface NodeStreamParts {
   readonly logger: Logger;
   readonly concerns: Concerns;
   readonly decoder: ValueDecoder;
+  /** The bytes of the heap at which the process ends. */
+  readonly heapLimitBytes?: number | undefined;
   /** The home of a stream. Throws `unavailable` while it is away. */
   readonly hostOf: (stream: string) => StreamHost;
   /** True for a stream whose home can change. */

@@ -55,6 +55,18 @@ describe('the limits of a bridge', function () {
     );
   });
 
+  it('counts the memory of values that take far more than their payloads @slow', async () => {
+    const lab = await new BridgeLab().open();
+    const batches = await useOwnEnd(lab, { batch: { wait: '1m', bytes: '16MiB' }, forwards: ['/a'] });
+    const list = Array.from({ length: 270_000 }, () => ({}));
+    for (let n = 0; n < 6; n += 1) await lab.cluster.settle(lab.node.bridges.send('up', '/a', list));
+    await lab.cluster.pass(130_000);
+    assert.deepEqual(
+      batches.map(({ length }) => length),
+      [4, 2],
+    );
+  });
+
   it('gives each forward of a sent message its own id', async () => {
     const lab = await new BridgeLab().open({ ack: 'delivered', forwards: ['/a', { from: '/a', remote_topic: 'b' }] });
     await lab.cluster.settle(lab.node.bridges.send('up', '/a', 1, { id: 'order' }));

@@ -1,7 +1,27 @@
 import assert from 'node:assert/strict';
+import { concernsOf } from '../../../src/host/concerns.js';
 import { EdgePair } from './edge-pair.js';
 
 const sources = [{ edge: '*', stream: 'kept' }];
+
+describe('a hub that gets a record with too many parts for its heap', () => {
+  it('stores a gap in its place, reports the loss, and lets the edge go on @slow', async () => {
+    const pair = new EdgePair(1);
+    await pair.start();
+    await pair.define('hub', 'all', { sources });
+    await pair.define('edge', 'kept');
+    await pair.append('edge', 'kept', ['first', Array.from({ length: 500_000 }, () => ({})), 'last'], '/hall/x');
+    await pair.cluster.pass(3000);
+    const values = (await pair.values('hub', 'all')).map((value) => (typeof value === 'string' ? value : 'a list'));
+    assert.deepEqual(values, ['first', 'gap: not-recorded', 'last']);
+    assert.equal((await pair.info('edge', 'kept')).upstream?.[0]?.waiting, 0);
+    const lost = concernsOf(pair.cluster.node('hub'))
+      .list()
+      .filter(({ kind }) => kind === 'lost');
+    assert.match(JSON.stringify(lost), /records of edge edge1 in stream all.*\/hall\/x.*bytes of memory/);
+    await pair.stop();
+  });
+});
 
 describe('a hub that collects from an edge with the right devices', () => {
   it('keeps the records of a labelled device after a restart at which nothing has started its directory', async () => {

@@ -3,43 +3,66 @@ import * as fc from 'fast-check';
 import { LiveAccess } from '../../../src/cluster/access/live-access.js';
 import { type Account, resolveAccess } from '../../../src/cluster/access/options.js';
 import { ByteWriter } from '../../../src/core/bytes.js';
+import { finishNow } from '../../../src/core/time/slices.js';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import { screenRecords } from '../../../src/features/edge/screen-records.js';
 import { RecordWriter } from '../../../src/io/storage/machine/record-writer.js';
-import type { StreamEvent } from '../../../src/state/streams/api.js';
+import type { StreamEvent, StreamGap } from '../../../src/state/streams/api.js';
 import { EventReader, writeRecordHead } from '../../../src/state/streams/api/engine.js';
+import { fuzzRuns } from '../../fuzz-runs.js';
+
+const codec = createMsgpackCodec();
+const short = { decode: (bytes: Uint8Array, start: number, end: number) => codec.decode(bytes.subarray(start, end)) };
 
 interface Case {
+  readonly values?: readonly Uint8Array[];
   readonly account?: Partial<Account>;
   readonly named?: readonly string[];
   readonly headers?: Readonly<Record<string, string>>;
 }
 
 /** Screens one batch whose records have the sequences and times from 1 on. */
-function screen(topics: readonly string[], { account, named, headers = {} }: Case = {}) {
+function screen(topics: readonly string[], { account, named, headers = {}, values = [] }: Case = {}) {
   const head = new ByteWriter(64);
   writeRecordHead(head, { source: 'n', id: 'i', key: 'k', edge: 'first', headers, missed: undefined });
   const writer = new RecordWriter();
   for (const [index, topic] of topics.entries()) {
-    writer.add({ topic, headers: head.view(), value: Uint8Array.of(1) }, index + 1);
+    writer.add({ topic, headers: head.view(), value: values[index] ?? codec.encode(1) }, index + 1);
   }
   const next = topics.length + 1;
   const batch = { kind: 'records', first: 1, next, life: 1, timeMs: 1, ...writer.take() } as const;
   const accounts = { e: { key: new Uint8Array(32), ...account } };
   const edge = new LiveAccess(resolveAccess(accounts, {}, { hash: (bytes) => bytes })).principalOf('e');
   const sources = [{ edge: '*', stream: 'r', ...(named && { topics: named }) }];
-  const decoder = { decode: () => 1 };
-  const { transfer, refused } = screenRecords({ log: 'l', from: 1, next, batches: [batch] }, edge, sources, decoder);
+  const decoders = { short, long: codec.createDecoder(1_000_000) };
+  const work = screenRecords({ log: 'l', from: 1, next, batches: [batch] }, edge, sources, decoders);
+  const { transfer, refused, unreadable } = finishNow(work);
   assert.equal(transfer.next, next);
-  const events: StreamEvent[] = [];
-  const reader = new EventReader(decoder);
+  const [events, gaps]: [StreamEvent[], StreamGap[]] = [[], []];
+  const reader = new EventReader(short);
   for (const one of transfer.batches) {
     reader.read(
       one,
       (event) => events.push(event),
-      () => assert.fail('a gap'),
+      (gap) => gaps.push(gap),
     );
   }
-  return { events, refused, isCopied: transfer.batches[0] !== batch };
+  assert.equal(gaps.length, unreadable.count);
+  const { batches } = transfer;
+  return {
+    events,
+    gaps: gaps.map(({ from }) => from),
+    refused: refused.count,
+    batches,
+    isCopied: batches[0] !== batch,
+  };
+}
+
+function screenValues(values: readonly Uint8Array[]): ReturnType<typeof screen> {
+  return screen(
+    values.map(() => '/a'),
+    { values },
+  );
 }
 
 describe('the records that an edge sends to its hub', () => {
@@ -63,6 +86,43 @@ describe('the records that an edge sends to its hub', () => {
       }),
       { seed: 1 },
     );
+  });
+
+  it('become gaps if their values are too heavy or have the form of a link, and may have long texts', () => {
+    const text = codec.encode('x'.repeat(2_000_000));
+    const heavy = codec.encode(Array.from({ length: 70_000 }, () => ({})));
+    const { events, gaps } = screenValues([heavy, text, new Uint8Array(text).fill(2, 0, 1), codec.encode(4)]);
+    assert.deepEqual(
+      [events.map(({ sequence }) => sequence), gaps],
+      [
+        [2, 4],
+        [1, 3],
+      ],
+    );
+  });
+
+  it('reach a reader only if it can decode them, whatever their bytes are', () => {
+    const padding = fc.constantFrom('', '', '', 'x'.repeat(70_000));
+    const sample = fc.anything({
+      withDate: true,
+      withMap: true,
+      withSet: true,
+      withTypedArray: true,
+      key: fc.constantFrom('a', 'b'),
+    });
+    const value = fc.tuple(sample, padding, fc.nat(60), fc.nat(255)).map(([item, text, at, byte]) => {
+      return new Uint8Array(codec.encode([item, text])).fill(byte, at, at + 1);
+    });
+    const property = fc.property(fc.array(value, { minLength: 1, maxLength: 4 }), (values) => {
+      const { events, gaps } = screenValues(values);
+      assert.equal(events.length + gaps.length, values.length);
+    });
+    fc.assert(property, fuzzRuns(50));
+  }).timeout(0);
+
+  it('are stored in batches that a reader takes in one turn', () => {
+    const { batches, events } = screenValues(Array.from({ length: 9 }, () => codec.encode('x'.repeat(60_000))));
+    assert.deepEqual([batches.map(({ first }) => first), events.length], [[1, 5, 9], 9]);
   });
 
   it('have a topic of the system only below a prefix, or where a source names it', () => {

@@ -1,10 +1,13 @@
 import assert from 'node:assert/strict';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import * as fc from 'fast-check';
 import { chunkToBytes } from '../../../src/state/streams/machine/chunk.js';
 import { deflate, deflateAtOnce } from '../../../src/io/nodejs/deflate.js';
 import type { LineMessage } from '../../../src/features/edge/edge-contract.js';
+import { EdgeRoom } from '../../../src/features/edge/edge-room.js';
 import { storeParts } from '../../../src/features/edge/store-parts.js';
 import type { Transfer } from '../../../src/state/streams/stream-host.js';
+import { fuzzRuns } from '../../fuzz-runs.js';
 
 async function* messagesOf(parts: readonly LineMessage[]): AsyncGenerator<LineMessage, undefined> {
   await Promise.resolve();
@@ -18,6 +21,14 @@ function part(from: number, next: number): LineMessage {
   return { kind: 'part', from, chunk: chunkToBytes({ batches: [], next }) };
 }
 
+/** A part with one batch of empty records, or with one large record. */
+function recordsPart(count: number, valueBytes = 0): LineMessage {
+  const body = new Uint8Array(12 * count + valueBytes);
+  new DataView(body.buffer).setUint32(0, valueBytes, true);
+  const batch = { kind: 'records', first: 1, next: 1 + count, count, life: 1, timeMs: 1, body } as const;
+  return { kind: 'part', from: 1, chunk: chunkToBytes({ batches: [batch], next: batch.next }) };
+}
+
 /** Stores parts and returns what was stored together. */
 async function store(messages: readonly LineMessage[]): Promise<readonly Transfer[]> {
   const stored: Transfer[] = [];
@@ -27,7 +38,7 @@ async function store(messages: readonly LineMessage[]): Promise<readonly Transfe
     return transfer.next;
   };
   const positions: number[] = [];
-  for await (const position of storeParts(messagesOf(messages), { open, compressor: deflate })) {
+  for await (const position of storeParts(messagesOf(messages), { open, compressor: deflate, room: new EdgeRoom() })) {
     positions.push(position);
   }
   assert.deepEqual(
@@ -75,6 +86,46 @@ describe('the parts that a hub gets', () => {
     ] satisfies LineMessage[][]) {
       await assert.rejects(store(messages), { code: 'protocol' });
     }
+  });
+
+  it('are refused when they have more batches or records than an edge reads at once', async () => {
+    const gap = { kind: 'gap', first: 1, next: 2, reason: 'removed' } as const;
+    const chunk = chunkToBytes({ batches: Array.from({ length: 65_537 }, () => gap), next: 2 });
+    await assert.rejects(store([opening, { kind: 'part', from: 1, chunk }]), { code: 'protocol' });
+    await assert.rejects(store([opening, recordsPart(65_537)]), { code: 'protocol' });
+    assert.equal((await store([opening, recordsPart(65_536)])).length, 1);
+  });
+
+  it('are stored or refused as malformed, whatever their bytes are', async () => {
+    const good = recordsPart(3, 5);
+    assert.ok(good.kind === 'part');
+    const changed = fc
+      .tuple(fc.nat(good.chunk.length), fc.nat(255))
+      .map(([at, byte]) => new Uint8Array(good.chunk).fill(byte, at, at + 1));
+    const property = fc.asyncProperty(fc.oneof(changed, fc.uint8Array()), async (chunk) => {
+      const storing = store([opening, { ...good, chunk }]);
+      await storing.then(
+        ([transfer]) => assert.ok(transfer !== undefined && transfer.batches.length <= chunk.length / 4),
+        () => assert.rejects(storing, { code: 'protocol' }),
+      );
+    });
+    await fc.assert(property, fuzzRuns());
+  }).timeout(0);
+
+  it('take the room of their edge, however many lines it opens, and give it back', async () => {
+    const ends: (() => void)[] = [];
+    const open = () => (): Promise<number> => new Promise((resolve) => void ends.push(() => resolve(2)));
+    const deps = { open, compressor: deflate, room: new EdgeRoom() };
+    const messages = [opening, recordsPart(1, 12 * 1024 * 1024)];
+    const lines = Array.from({ length: 7 }, async () => {
+      for await (const position of storeParts(messagesOf(messages), deps)) assert.equal(position, 2);
+    });
+    for (const count of [3, 3, 1]) {
+      await nextTurn();
+      assert.equal(ends.length, count);
+      for (const end of ends.splice(0)) end();
+    }
+    await Promise.all(lines);
   });
 
   it('are unpacked up to a limit', async () => {

@@ -14,12 +14,17 @@ describe('a node with a heap of 256 MB and no quotas', function suite() {
   this.timeout(240_000);
   let child: ChildProcess;
   let addresses: unknown;
+  let folder: string;
   before(async () => {
+    folder = mkdtempSync(join(tmpdir(), 'small-heap-'));
     const execArgv = ['--max-old-space-size=256', '--import', './scripts/typescript.js'];
-    child = fork('test/fixtures/small-heap-node.ts', [key], { execArgv });
+    child = fork('test/fixtures/small-heap-node.ts', [key, join(folder, 'hub')], { execArgv });
     [addresses] = await once(child, 'message');
   });
-  after(() => void child.kill('SIGKILL'));
+  after(async () => {
+    if (child.kill('SIGKILL')) await once(child, 'exit');
+    rmSync(folder, { recursive: true });
+  });
 
   async function ask(part: 'metrics' | 'concerns' | 'events'): Promise<string> {
     child.send('report');
@@ -33,11 +38,10 @@ describe('a node with a heap of 256 MB and no quotas', function suite() {
     return mqtt.connectAsync(String(readField(addresses, 'broker')), options, false);
   }
 
-  it('refuses an event of five million empty objects from an edge, and takes ordinary ones', async () => {
+  it('refuses an event and a record of five million empty objects from an edge, and takes ordinary ones', async () => {
     const hub = [String(readField(addresses, 'hub'))];
-    const data = mkdtempSync(join(tmpdir(), 'small-heap-'));
     const edge = createNode({
-      data,
+      data: join(folder, 'edge'),
       name: 'hall',
       label: 'hall',
       port: 0,
@@ -61,15 +65,18 @@ describe('a node with a heap of 256 MB and no quotas', function suite() {
         '/hall/readings',
         Array.from({ length: 50_000 }, (_, at) => ({ at, id: 'b1', value: 1.5 })),
       );
-      edge.bus.publish(
-        '/hall/large',
-        Array.from({ length: 5_000_000 }, () => ({})),
-      );
+      const large = Array.from({ length: 5_000_000 }, () => ({}));
+      edge.bus.publish('/hall/large', large);
       await cross('/hall/last');
       assert.equal(await ask('events'), JSON.stringify(['/hall/first', '/hall/readings', '/hall/last']));
+      const kept = await edge.streams.define('kept', {});
+      await kept.append(large, { topic: '/kept/large' });
+      await kept.append(1, { topic: '/kept/last' });
+      await eventually('the last record arrives', async () => (await ask('events')).includes('/kept/last'), 60_000);
+      assert.doesNotMatch(await ask('events'), /large/);
+      assert.match(await ask('concerns'), /a record on \/kept\/large was left out/);
     } finally {
       await edge.stop();
-      rmSync(data, { recursive: true });
     }
   });
 

@@ -1,9 +1,9 @@
-import { parseJson } from '../../../core/parse-json.js';
+import { parseWithinHeap } from '../../../io/nodejs/parse-within-heap.js';
 import { bytesToText } from '../../../core/text.js';
 import { parsePattern, type TopicPattern, topicSegment } from '../../../core/topic.js';
 import { isText } from '../../../io/mqtt/machine/read-fields.js';
 import { filterToPattern, findMqttTopic } from '../../../io/mqtt/machine/topic-map.js';
-import { errorText, withoutCode } from '../../../core/errors.js';
+import { ClusterError, errorText, withoutCode } from '../../../core/errors.js';
 import { affixFields, forwardFields, mqttFilter, subscriptionFields, valueFields } from '../options.js';
 import { type RouteTexts, textsToTraits } from '../machine/route-traits.js';
 import type { OfEvent } from './field-kinds.js';
@@ -100,14 +100,15 @@ function readValueFields(fields: Fields, wantsValues: boolean): Omit<Route, 'top
 const decoders = { bytes: undefined, text: bytesToText, json: decodeJson, auto: decodeAny };
 
 function decodeJson(bytes: Uint8Array): unknown {
-  return parseJson(bytesToText(bytes));
+  return parseWithinHeap(bytesToText(bytes));
 }
 
 function decodeAny(bytes: Uint8Array): unknown {
   try {
     return decodeJson(bytes);
-  } catch {
-    // Not JSON.
+  } catch (error) {
+    // JSON that is too large must not travel on as a text.
+    if (error instanceof ClusterError) throw error;
     return isText(bytes) ? bytesToText(bytes) : bytes;
   }
 }

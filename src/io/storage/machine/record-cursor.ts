@@ -41,7 +41,7 @@ export class RecordCursor {
     if (topicStart > view.byteLength) return this.#stop();
     const topicBytes = view.getUint16(at + 8, true);
     const valueBytes = view.getUint32(at, true);
-    if (topicBytes === removedMark) return this.#skip(topicStart, valueBytes);
+    if (topicBytes === removedMark) return this.#skip();
     const headersStart = topicStart + topicBytes;
     const valueStart = headersStart + view.getUint16(at + 10, true);
     const valueEnd = valueStart + valueBytes;
@@ -76,12 +76,17 @@ export class RecordCursor {
     return this.bytes.subarray(this.headersStart, this.valueStart);
   }
 
-  /** Passes over records that were removed. */
-  #skip(end: number, count: number): boolean {
-    if (count < 1) return this.#stop();
-    this.#left -= count;
-    this.sequence += count;
-    this.valueEnd = end;
+  /** Passes over records that were removed. A body from outside may have more marks in a row than the stack has room for calls. */
+  #skip(): boolean {
+    const view = this.#view;
+    for (let at = this.valueEnd; this.#left > 0 && at + recordHeadBytes <= view.byteLength; at = this.valueEnd) {
+      if (view.getUint16(at + 8, true) !== removedMark) break;
+      const count = view.getUint32(at, true);
+      if (count < 1) return this.#stop();
+      this.#left -= count;
+      this.sequence += count;
+      this.valueEnd = at + recordHeadBytes;
+    }
     return this.move();
   }
 

@@ -1,4 +1,6 @@
 import type { ClusterError } from '../../../core/errors.js';
+import { toHeapBytes } from '../../../core/heap-bytes.js';
+import { findAccountValueHeapMax } from '../../../core/limits.js';
 import type { Logger } from '../../../core/logger.js';
 import { isThenable } from '../../../core/thenable.js';
 import type { HandleOptions, StreamEvent } from '../api.js';
@@ -14,6 +16,9 @@ interface SettledGroup {
   count: number;
 }
 
+/** A shorter value is not worth a walk. */
+const weighedBytesMin = 1024;
+
 /** Calls the handler of a program for each event of a consumer, and settles the event by the result. */
 export class ConsumerHandler implements SessionUser {
   readonly #handle: (event: StreamEvent) => unknown;
@@ -22,6 +27,9 @@ export class ConsumerHandler implements SessionUser {
   readonly #bus: NodeStreamParts['bus'];
   readonly #logger: Logger;
   readonly #fields: { readonly stream: string; readonly consumer: string };
+  readonly #heapBytesMax: number;
+  /** What the values of the running handlers take. */
+  #heapBytes = 0;
   /** Events whose settlement the home has not answered. */
   #open = 0;
   #group: SettledGroup | undefined;
@@ -36,6 +44,7 @@ export class ConsumerHandler implements SessionUser {
   ) {
     this.#handle = handle;
     this.#onError = onError;
+    this.#heapBytesMax = findAccountValueHeapMax(parts.heapLimitBytes ?? 0);
     this.#bus = parts.bus;
     this.#logger = parts.logger;
     this.#fields = { stream: request.stream, consumer: request.consumer };
@@ -43,7 +52,11 @@ export class ConsumerHandler implements SessionUser {
     this.#session.request(concurrencyMax);
   }
 
-  event(event: StreamEvent, attempt: number): void {
+  get isFull(): boolean {
+    return this.#heapBytes > this.#heapBytesMax;
+  }
+
+  event(event: StreamEvent, attempt: number, valueBytes: number): void {
     const { sequence } = event;
     this.#open += 1;
     if (this.#stopped !== undefined) {
@@ -52,9 +65,12 @@ export class ConsumerHandler implements SessionUser {
       return;
     }
     try {
+      // Before the handler can change the value. Bytes lie outside of the heap.
+      const isLight = valueBytes < weighedBytesMin || event.value instanceof Uint8Array;
+      const heapBytes = isLight ? 0 : toHeapBytes(event.value);
       const consumed = new ConsumedEvent(event, attempt, this.#session);
       const result = this.#bus?.tracing === undefined ? this.#handle(consumed) : this.#handleTraced(consumed);
-      if (isThenable(result)) void this.#await(sequence, result);
+      if (isThenable(result)) void this.#await(sequence, result, heapBytes);
       else this.#settle({ kind: 'done', sequence });
     } catch (error) {
       this.#fail(sequence, error);
@@ -95,13 +111,16 @@ export class ConsumerHandler implements SessionUser {
     return span === undefined ? this.#handle(event) : span.run(() => this.#handle(event));
   }
 
-  async #await(sequence: number, result: PromiseLike<unknown>): Promise<void> {
+  async #await(sequence: number, result: PromiseLike<unknown>, heapBytes: number): Promise<void> {
+    this.#heapBytes += heapBytes;
     try {
       await result;
       this.#settle({ kind: 'done', sequence });
     } catch (error) {
       this.#fail(sequence, error);
     }
+    this.#heapBytes -= heapBytes;
+    if (heapBytes > 0) this.#session.resume();
   }
 
   #fail(sequence: number, error: unknown): void {

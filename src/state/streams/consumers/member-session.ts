@@ -2,15 +2,26 @@ import { after, type CancelTimer } from '../../../core/clock.js';
 import { ClusterError, type ErrorCode } from '../../../core/errors.js';
 import type { StreamEvent } from '../api.js';
 import { consumerSubject } from './consumer-options.js';
+import type { LogBatch } from '../../../io/storage/log.js';
+import { batchesToPieces } from '../reading/cut-batches.js';
 import { EventReader } from '../reading/event-reader.js';
 import type { NodeStreamParts } from '../stream-context.js';
 import type { ConsumerRequest, Deliveries, MemberPort, Settlement } from '../stream-host.js';
 
 /** Who takes the events of a session. */
 export interface SessionUser {
-  event(event: StreamEvent, attempt: number): void;
+  /** While it is true, events wait as bytes. The user MUST call `resume` when it has ended. */
+  readonly isFull?: boolean;
+  /** `valueBytes` is the stored size of the value. */
+  event(event: StreamEvent, attempt: number, valueBytes: number): void;
   /** The session ended for good. */
   ended(error: ClusterError): void;
+}
+
+/** Deliveries that the user has not got yet, or only in part. */
+interface WaitingDeliveries {
+  readonly pieces: Iterator<readonly LogBatch[], undefined>;
+  readonly attempts: Iterator<number, undefined>;
 }
 
 /** Pause before a member asks for its consumer again, after the home went away. */
@@ -55,6 +66,8 @@ export class MemberSession {
   /** Grows with each join: what an earlier home says is ignored. */
   #round = 0;
   #credit = 0;
+  /** The credit limits them. */
+  #waiting: WaitingDeliveries[] = [];
   #settlements: Settlement[] = [];
   #stored: Promise<void> | undefined;
   #cancelTimer: CancelTimer = () => undefined;
@@ -85,10 +98,20 @@ export class MemberSession {
     return this.#stored;
   }
 
+  /** Decodes the events that wait and passes them on, as far as the user has room. */
+  resume(): void {
+    for (let [first] = this.#waiting; first !== undefined && this.#user.isFull !== true; [first] = this.#waiting) {
+      const piece = first.pieces.next().value;
+      if (piece === undefined) this.#waiting.shift();
+      else this.#pass(piece, first.attempts);
+    }
+  }
+
   stop(): void {
     this.#clearConcern?.();
     if (this.#isStopped) return;
     this.#isStopped = true;
+    this.#waiting = [];
     this.#cancelTimer();
     this.#port?.leave();
     this.#port = undefined;
@@ -140,6 +163,7 @@ export class MemberSession {
     this.#port?.leave();
     this.#port = undefined;
     this.#round += 1;
+    this.#waiting = [];
     if (final.has(error.code) && !isDoubted) {
       this.#isStopped = true;
       this.#report(
@@ -164,15 +188,18 @@ export class MemberSession {
   }
 
   #deliver({ chunk, attempts }: Deliveries): void {
-    let index = 0;
+    this.#waiting.push({ pieces: batchesToPieces(chunk.batches), attempts: attempts.values() });
+    this.resume();
+  }
+
+  #pass(piece: readonly LogBatch[], attempts: Iterator<number, undefined>): void {
     const onEvent = (event: StreamEvent): void => {
       this.#credit -= 1;
-      index += 1;
-      this.#user.event(event, attempts[index - 1] ?? 1);
+      this.#user.event(event, attempts.next().value ?? 1, this.#reader.valueBytes);
     };
     try {
       // The home passes only records on that it could read, so there is no gap.
-      for (const batch of chunk.batches) this.#reader.read(batch, onEvent, () => undefined);
+      for (const batch of piece) this.#reader.read(batch, onEvent, () => undefined);
     } catch (error) {
       this.#lose(ClusterError.from(error, 'internal'));
     }

@@ -36,21 +36,22 @@ export function chunkToBytes({ batches, next }: Chunk): Uint8Array {
   return writer.view();
 }
 
-/** Reads a chunk. Throws `protocol` for bytes that are not one. */
-export function readChunk(bytes: Uint8Array): Chunk {
-  const chunk = bytesToChunk(bytes);
+/** Reads a chunk. Throws `protocol` for bytes that are not one, or that have more than `batchesMax`. */
+export function readChunk(bytes: Uint8Array, batchesMax = Infinity): Chunk {
+  const chunk = bytesToChunk(bytes, batchesMax);
   if (chunk === undefined) throw new ClusterError('protocol', 'the other side sent a malformed part of a stream');
   return chunk;
 }
 
 /** Reads a chunk; `undefined` when the bytes are not one. Bodies are parts of `bytes`. */
-export function bytesToChunk(bytes: Uint8Array): Chunk | undefined {
+export function bytesToChunk(bytes: Uint8Array, batchesMax = Infinity): Chunk | undefined {
   const reader = new ByteReader(bytes);
   const next = reader.varint();
   const batches: LogBatch[] = [];
   while (reader.ok && reader.remaining > 0) {
     const kind = reader.u8();
-    if (kind === kindRecords) batches.push(readRecords(reader));
+    if (batches.length >= batchesMax) reader.fail();
+    else if (kind === kindRecords) batches.push(readRecords(reader));
     else if (kind === kindGap) batches.push(readGap(reader));
     else reader.fail();
   }

@@ -23,6 +23,11 @@ export class EventReader {
     this.#decoder = decoder;
   }
 
+  /** The stored size of the value of the event that is being passed on. */
+  get valueBytes(): number {
+    return this.#cursor.valueEnd - this.#cursor.valueStart;
+  }
+
   /** Passes the events and the gaps of a batch on, in order. */
   read(batch: LogBatch, onEvent: (event: StreamEvent) => void, onGap: (gap: StreamGap) => void): void {
     if (batch.kind === 'gap') {

@@ -1,5 +1,7 @@
 import { Observable } from 'rxjs/internal/Observable';
 import type { StreamEvent, StreamGap, StreamReading } from '../api.js';
+import type { LogBatch } from '../../../io/storage/log.js';
+import { batchesToPieces } from './cut-batches.js';
 import type { EventReader } from './event-reader.js';
 import type { ChunkSource } from '../stream-host.js';
 
@@ -37,13 +39,14 @@ export class Reading implements StreamReading {
   }
 }
 
-/** Holds the events of one chunk at most. */
+/** Holds the events of one piece of a chunk at most. */
 class EventIterator implements AsyncIterator<StreamEvent, undefined> {
   readonly #parts: ReadingParts;
   readonly #source: ChunkSource;
   readonly #reader: EventReader;
   readonly #stop = (): void => this.close();
   #events: StreamEvent[] = [];
+  #pieces: Iterator<readonly LogBatch[], undefined> | undefined;
   #at = 0;
   #isClosed = false;
 
@@ -81,6 +84,7 @@ class EventIterator implements AsyncIterator<StreamEvent, undefined> {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#events = [];
+    this.#pieces = undefined;
     this.#parts.signal?.removeEventListener('abort', this.#stop);
     this.#source.close();
   }
@@ -95,20 +99,28 @@ class EventIterator implements AsyncIterator<StreamEvent, undefined> {
     }
   }
 
-  /** Replaces the events by those of the next chunk that has any. Returns false at the end. */
+  /** Replaces the events by those of the next piece that has any. Returns false at the end. */
   async #load(): Promise<boolean> {
     for (;;) {
-      const chunk = this.#isClosed ? undefined : await this.#source.next();
-      if (chunk === undefined || this.#isClosed) {
-        this.close();
+      this.#events = [];
+      const piece = this.#pieces?.next().value;
+      if (piece === undefined) {
+        if (await this.#loadChunk()) continue;
         return false;
       }
       const events: StreamEvent[] = [];
       const add = (event: StreamEvent): void => void events.push(event);
-      for (const batch of chunk.batches) this.#reader.read(batch, add, this.#parts.onGap);
+      for (const batch of piece) this.#reader.read(batch, add, this.#parts.onGap);
       this.#events = events;
       this.#at = 0;
       if (events.length > 0) return true;
     }
+  }
+
+  async #loadChunk(): Promise<boolean> {
+    const chunk = this.#isClosed ? undefined : await this.#source.next();
+    if (chunk === undefined || this.#isClosed) this.close();
+    else this.#pieces = batchesToPieces(chunk.batches);
+    return !this.#isClosed;
   }
 }
