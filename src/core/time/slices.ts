@@ -20,8 +20,11 @@ export async function finishWithPauses<Result>(work: Sliced<Result>, pause?: () 
   }
 }
 
+/** Counts steps, by default one. It returns true when the work must pause. */
+export type IsFull = (steps?: number) => boolean;
+
 /** Returns a function that counts steps. It returns true when a slice is full, and then counts for the next one. */
-export function countSteps(stepsPerSlice: number): (steps?: number) => boolean {
+export function countSteps(stepsPerSlice: number): IsFull {
   let left = stepsPerSlice;
   return (steps = 1) => {
     left -= steps;
@@ -29,6 +32,16 @@ export function countSteps(stepsPerSlice: number): (steps?: number) => boolean {
     left = stepsPerSlice;
     return true;
   };
+}
+
+/** Makes slices of work that yields after each small step. So its parts need no common counter. */
+export function* joinSteps<Result>(work: Sliced<Result>, stepsPerSlice: number): Sliced<Result> {
+  const isFull = countSteps(stepsPerSlice);
+  for (;;) {
+    const step = work.next();
+    if (step.done === true) return step.value;
+    if (isFull()) yield;
+  }
 }
 
 /** Like `afterTurn`, for work that plans itself again. The clock of Node.js has two rounds in each turn, and would run such work twice. */

@@ -24,6 +24,8 @@ export class Interest {
   readonly #unneeded: string[] = [];
   #deletesLeft = deletesPerTurn;
   #cancelPause: CancelTimer | undefined;
+  /** Changes of the subscription in this turn. */
+  #updates = 0;
 
   constructor({ bus, clock }: { readonly bus: BusApi; readonly clock: Clock }, handler: EventHandler) {
     this.#bus = bus;
@@ -39,16 +41,18 @@ export class Interest {
   add(filter: string): void {
     // So what waits cannot grow faster than it is removed.
     this.#deleteUnneeded(1);
-    let isNew = false;
+    /** The widest of its patterns that is new. All narrower ones are new too. */
+    let newAt = -1;
     for (const [at, levels] of depths.entries()) {
       const counts = this.#counts[at];
       const pattern = toWidePattern(filter, levels);
       const count = counts?.get(pattern) ?? 0;
       counts?.set(pattern, count + 1);
-      if (at === this.#depthAt && count === 0) isNew = true;
+      if (count === 0) newAt = at;
     }
+    const isNew = newAt >= this.#depthAt;
     while ((this.#counts[this.#depthAt]?.size ?? 0) > patternsMax) this.#depthAt += 1;
-    if (isNew) this.#update();
+    if (isNew) this.#change(newAt === widestAt);
     if (this.#wanted?.add(filterToPattern(filter)) ?? isNew) this.#known = this.#asking ?? 'unasked';
   }
 
@@ -92,7 +96,7 @@ export class Interest {
       this.#depthAt -= 1;
       isGone = true;
     }
-    if (isGone) this.#update();
+    if (isGone) this.#change(false);
   }
 
   /** Resolves when every node knows the patterns; `undefined` if that is so already. A node that does not answer learns them later. */
@@ -115,6 +119,7 @@ export class Interest {
   stop(): void {
     this.#cancelPause?.();
     this.#unneeded.length = 0;
+    this.#updates = 0;
     this.#unsubscribe();
   }
 
@@ -123,8 +128,23 @@ export class Interest {
     this.#subscription = undefined;
   }
 
-  #update(): void {
-    const { patterns } = this;
+  /** An update costs as much as all patterns. So after a few of them the subscription takes every topic until the turn ends. */
+  #change(isNewRoot: boolean): void {
+    if (this.#updates === 0) this.#clock.afterTurn(() => this.#endTurn());
+    this.#updates += 1;
+    if (this.#updates <= updatesPerTurn) this.#update(this.patterns);
+    else if (this.#updates === updatesPerTurn + 1 || isNewRoot) {
+      this.#update([...(this.#counts[widestAt]?.keys() ?? [])]);
+    }
+  }
+
+  #endTurn(): void {
+    const isWide = this.#updates > updatesPerTurn;
+    this.#updates = 0;
+    if (isWide) this.#update(this.patterns);
+  }
+
+  #update(patterns: readonly string[]): void {
     if (patterns.length === 0) this.#unsubscribe();
     else if (this.#subscription === undefined) {
       this.#subscription = this.#bus.subscribe(patterns, this.#handler, { id: 'mqtt-broker' });
@@ -141,6 +161,9 @@ function toWidePattern(filter: string, levels: number): string {
 
 /** Levels of a filter that its pattern has. */
 const depths = [4, 2, 1, 0] as const;
+const widestAt = depths.length - 1;
+
+const updatesPerTurn = 16;
 
 /** Removing a filter takes about 0.02 ms. */
 const deletesPerTurn = 500;

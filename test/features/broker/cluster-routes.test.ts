@@ -1,3 +1,5 @@
+import { mock } from 'node:test';
+import type { BusSubscription } from '../../../src/cluster/bus/api.js';
 import assert from 'node:assert/strict';
 import { Interest } from '../../../src/features/broker/interest.js';
 import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.js';
@@ -40,6 +42,26 @@ describe('MQTT messages in a cluster', function routes() {
     const interest = new Interest({ bus: createLocalBus(), clock: new Simulator({ seed: 1 }) }, () => undefined);
     for (const id of numbers(100_000)) interest.add(`car/${id}/command`);
     assert.deepEqual(interest.patterns, ['/mqtt/car/**']);
+    interest.stop();
+  });
+
+  it('change the subscription on the bus only a few times in a turn, and miss nothing meanwhile', async () => {
+    const [bus, clock] = [createLocalBus(), new Simulator({ seed: 1 })];
+    const subscriptions: BusSubscription[] = [];
+    const subscribe = bus.subscribe.bind(bus);
+    mock.method(bus, 'subscribe', (...given: Parameters<typeof subscribe>) => {
+      subscriptions.push(subscribe(...given));
+      return subscriptions.at(-1);
+    });
+    const interest = new Interest({ bus, clock }, () => undefined);
+    const reaches = (topic: string): boolean => bus.publish(`/mqtt/${topic}`, 1).local === 1;
+    for (const id of numbers(60)) {
+      interest.add(`car${id}/door`);
+      assert.ok(reaches(`car${id}/door`));
+    }
+    await clock.runAsync(1);
+    assert.deepEqual([subscriptions.length, subscriptions[0]?.revision], [1, 17]);
+    assert.deepEqual(['car59/door', 'car59/roof'].map(reaches), [true, false]);
     interest.stop();
   });
 

@@ -58,6 +58,36 @@ describe('a slot with many filters that loses its lease while it is read', () =>
   });
 });
 
+describe('many slots that arrive together', () => {
+  it('share the steps of a turn', async () => {
+    const clock = new Simulator({ seed: 1 });
+    const records = createLargeRecords(300);
+    const { host } = createSlot().journal;
+    const indexes = Array.from({ length: 16 }, (_, at) => at);
+    const role = {
+      slots: 16,
+      owned: () => indexes,
+      isServing: () => true,
+      records: () => records,
+      writeSlot: async () => ({ copies: 1 }),
+    };
+    const joined: PlacementRole[] = [];
+    const slots = new OwnedSlots({
+      clock,
+      host,
+      limits: { slots: 16 },
+      keeping: { copies: 1 },
+      placement: { join: (given: PlacementRole) => joined.push(given) && role },
+      missing: { findAbsence: () => undefined },
+      notices: { sendToAll: async () => undefined },
+    } as unknown as OwnedSlotsDeps);
+    for (const index of indexes) joined[0]?.loaded?.(index);
+    assert.equal(slots.served().length, 3);
+    await clock.runAsync(10);
+    assert.deepEqual([slots.served().length, host.counters.subscriptions], [16, 16 * 300]);
+  });
+});
+
 describe('a slot in which a large session ends', () => {
   for (const fate of ['stays', 'loses its lease', 'is released'] as const) {
     it(`is confirmed only if it is stored, when it ${fate} before the next turn`, async () => {

@@ -2,6 +2,7 @@ import type { Clock } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { LimitedLog } from '../../../core/limited-log.js';
 import { type Sliced, SliceQueue } from '../../../core/time/slices.js';
+import { TurnBudget } from '../../../core/time/turn-budget.js';
 import { endsInTime, nextTurn } from '../../../core/time/waiting.js';
 import { applyCommands } from '../machine/slot/apply-commands.js';
 import { BrokerSlot } from '../machine/slot/broker-slot.js';
@@ -11,6 +12,7 @@ import { type JobRecord, keyMarks, mergeRecords } from '../machine/slot/records.
 import type { SlotGaps } from '../machine/slot/slot-gaps.js';
 import type { SlotHost } from '../machine/slot/slot-host.js';
 import { changesToWrites, findEndedClient, findSender, type SlotEffects } from '../machine/slot/slot-journal.js';
+import { loadStepsPerSlice } from '../machine/slot/slot-records.js';
 import type { PlacedRole, Placement } from '../../../state/placement/api.js';
 import type { BrokerCounters } from '../broker-counters.js';
 import type { ResolvedBrokerLimits } from '../options.js';
@@ -67,11 +69,13 @@ export class OwnedSlots {
   readonly #owned = new Map<number, Owned>();
   /** Owned slots whose records are not read yet. */
   readonly #arrived = new Set<number>();
-  /** Slots with many filters that are being read, each with the function that gives it up. The node does not answer for them yet. */
+  /** Slots with many records that are being read, each with the function that gives it up. The node does not answer for them yet. */
   readonly #loading = new Map<number, () => void>();
   /** Those of them that are complete, and wait for the lease: without it the node may not write. */
   readonly #loaded = new Map<number, BrokerSlot>();
   readonly #slices: SliceQueue;
+  /** All slots share it, because many of them arrive in one turn. */
+  readonly #loadBudget: TurnBudget;
   #missingSince = new Map<string, number>();
   #sweepAt = 0;
 
@@ -79,6 +83,7 @@ export class OwnedSlots {
     const { placement, limits, clock, notices } = deps;
     this.#deps = deps;
     this.#slices = new SliceQueue(clock);
+    this.#loadBudget = new TurnBudget(clock, loadStepsPerSlice);
     this.role = placement.join({
       name: 'mqtt',
       format: slotFormat,
@@ -208,7 +213,7 @@ export class OwnedSlots {
     if (!this.#arrived.delete(index)) return this.#owned.get(index) ?? this.#ownLoaded(index);
     const start = { records: this.role.records(index), absence: missing.findAbsence(this.role, index) };
     const slot = new BrokerSlot(index, host, clock.wallMs());
-    const work = slot.load(start);
+    const work = slot.load(start, (steps = 1) => !this.#loadBudget.take(steps));
     if (work.next().done === true) return this.#own(index, slot);
     const drop = this.#slices.add(this.#loadRest(index, slot, work));
     this.#loading.set(index, () => {

@@ -1,6 +1,6 @@
 import { toMonotonicMs } from '../../../../core/clock.js';
 import type { Message } from '../../../../io/mqtt/machine/message.js';
-import type { Sliced } from '../../../../core/time/slices.js';
+import { countSteps, type IsFull, type Sliced } from '../../../../core/time/slices.js';
 import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
 import type { Session } from '../session.js';
 import { memberTerms } from '../shared-group.js';
@@ -21,14 +21,13 @@ import { type Absence, SlotGaps } from './slot-gaps.js';
 import type { SlotHost } from './slot-host.js';
 import { serialToText, SlotJournal } from './slot-journal.js';
 import type { SlotClient } from './slot-queues.js';
+import { loadStepsPerSlice, SlotRecords } from './slot-records.js';
 import { SlotRetained } from './slot-retained.js';
 import { bytesToMessage } from './stored-message.js';
 
-/** With more, each search through all records takes milliseconds. */
-const fewRecordsMax = 5000;
-
 /** What a slot begins with. */
 export interface SlotStart {
+  /** They MUST NOT change until the slot has read them. */
   readonly records: Iterable<readonly [string, Uint8Array]>;
   /** Set if nodes that are away may have more records. */
   readonly absence?: Absence | undefined;
@@ -52,19 +51,23 @@ export class BrokerSlot {
     this.setTime(wallMs);
   }
 
-  /** Reads its records, with pauses if it has many records or filters. Until that has ended, only `unload` may be called. */
-  *load({ records, absence }: SlotStart): Sliced<void> {
-    const all = [...records];
-    const isLarge = all.length > fewRecordsMax;
-    if (isLarge) yield;
-    const others = new Map(all.filter(([key]) => !key.startsWith(keyMarks.retained)));
-    this.journal.load(others);
-    this.gaps.load(others);
-    if (isLarge) yield;
-    yield* this.clients.load(others);
-    this.gaps.start(others, absence);
-    this.retained.load(all.filter(([key]) => key.startsWith(keyMarks.retained) && !key.startsWith(delayedKeyPrefix)));
-    this.delayed.load(all.filter(([key]) => key.startsWith(delayedKeyPrefix)));
+  /** Reads its records, and pauses when `isFull` says so. Until that has ended, only `unload` may be called. */
+  *load({ records: all, absence }: SlotStart, isFull: IsFull = countSteps(loadStepsPerSlice)): Sliced<void> {
+    const records = yield* SlotRecords.read(all, isFull);
+    const messages = yield* records.index(keyMarks.message);
+    yield* this.journal.load(records);
+    yield* this.gaps.load(records, messages);
+    yield* this.clients.load(records, messages);
+    yield* this.gaps.start({ messages, isFull }, absence);
+    const retained = records.of(keyMarks.retained);
+    yield* this.retained.load(
+      retained.filter(([key]) => !key.startsWith(delayedKeyPrefix)),
+      isFull,
+    );
+    yield* this.delayed.load(
+      retained.filter(([key]) => key.startsWith(delayedKeyPrefix)),
+      isFull,
+    );
   }
 
   /** The driver calls it before other methods. */

@@ -1,6 +1,8 @@
+import type { Sliced } from '../../../../core/time/slices.js';
 import { encode } from './layout.js';
 import { keyMarks, type PacketUses, recordLayouts } from './records.js';
 import type { SlotJournal } from './slot-journal.js';
+import type { SlotRecords } from './slot-records.js';
 
 /** Identifiers that differ by a multiple of this share a count. If both are in flight, the later one loses its name at a repetition. */
 const groupCount = 64;
@@ -28,11 +30,11 @@ export class SlotPacketUses {
     this.#journal = journal;
   }
 
-  load(records: ReadonlyMap<string, Uint8Array>, isStored: (clientId: string) => boolean): void {
-    for (const [clientId, uses] of this.#journal.read(records, keyMarks.uses, recordLayouts.uses)) {
+  load(records: SlotRecords, isStored: (clientId: string) => boolean): Sliced<void> {
+    return this.#journal.read(records, 'uses', recordLayouts.uses, (uses, clientId) => {
       if (isStored(clientId)) this.#all.set(clientId, uses);
       else this.#journal.write(keyMarks.uses + clientId, undefined);
-    }
+    });
   }
 
   /** The uses for the connection of a stored session. `undefined` while a broker of an earlier release may take part, which would count nothing. */

@@ -1,4 +1,4 @@
-import { countSteps, type Sliced } from '../../../../core/time/slices.js';
+import type { Sliced } from '../../../../core/time/slices.js';
 import type { Message, MessageFields } from '../../../../io/mqtt/machine/message.js';
 import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
 import { Session } from '../session.js';
@@ -9,6 +9,7 @@ import { type ClientRecord, type Job, keyMarks, recordLayouts } from './records.
 import { findRetainer } from './retained-charges.js';
 import { findEndedClient, type SlotJournal } from './slot-journal.js';
 import { findClientOf, isOtherAccount, type SlotClient, SlotQueues } from './slot-queues.js';
+import type { SlotRecords } from './slot-records.js';
 import { SlotSubscriptions } from './slot-subscriptions.js';
 import { bytesToMessage, messageToBytes, withUserProperty } from './stored-message.js';
 import { heapCosts, type Payer, type Quotas } from '../../../../cluster/access/machine/quotas.js';
@@ -35,24 +36,28 @@ export class SlotClients {
   }
 
   /** Sessions send nothing until the node of their connection has called `check`: that node may be on the other side of a partition. */
-  *load(records: ReadonlyMap<string, Uint8Array>): Sliced<void> {
+  *load(records: SlotRecords, messages: ReadonlyMap<string, Uint8Array>): Sliced<void> {
     const journal = this.#journal;
-    const isFull = countSteps(loadStepsPerSlice);
-    for (const [clientId, record] of journal.read(records, keyMarks.client, recordLayouts.client)) {
-      this.#add(clientId, record);
-    }
-    for (const [key, found] of journal.read(records, keyMarks.subscription, recordLayouts.subscription)) {
+    yield* journal.read(
+      records,
+      'client',
+      recordLayouts.client,
+      (record, clientId) => void this.#add(clientId, record),
+    );
+    yield* journal.read(records, 'subscription', recordLayouts.subscription, (found, key) => {
       const client = findClientOf(this.all, found);
       const isShared = found.subscription.group !== undefined && client?.record.state === 'connected';
       if (client !== undefined && (client.record.isStored || isShared)) {
         this.subscriptions.restore(client, this.sessionOf(client), found.subscription);
       } else journal.write(keyMarks.subscription + key, undefined);
-      if (isFull(8 + key.length / 16)) yield;
+    });
+    yield* this.queues.load(records, messages);
+    yield* this.uses.load(records, (clientId) => this.all.get(clientId)?.record.isStored === true);
+    if (!records.hasOnly(keyMarks.retained)) this.subscriptions.renewRoute();
+    for (const { job } of journal.waitingJobs) {
+      this.#checkWill(job);
+      if (records.isFull()) yield;
     }
-    this.queues.load(records);
-    this.uses.load(records, (clientId) => this.all.get(clientId)?.record.isStored === true);
-    if (records.size > 0) this.subscriptions.renewRoute();
-    for (const { job } of journal.waitingJobs) this.#checkWill(job);
   }
 
   /** A merge can bring the will of an earlier connection, which the present one has not waited for. So its client must announce itself again. A slot that has only moved disconnects nobody. */
@@ -340,9 +345,6 @@ export function hasSession({ isStored, state }: ClientRecord): boolean {
 function endOf({ isStored, state, leftAt, expiryMs }: ClientRecord): number {
   return leftAt + (!isStored && state === 'lost' ? lostMs : expiryMs);
 }
-
-/** About 1,000 short filters. */
-const loadStepsPerSlice = 10_000;
 
 /** How long a lost connection is remembered, so that it can be ended when a partition heals. */
 const lostMs = 86_400_000;

@@ -1,12 +1,15 @@
 import { heapCosts, noQuotas } from '../../../../cluster/access/machine/quotas.js';
 import type { Holding } from '../../../../cluster/access/usage.js';
+import { sortInSlices } from '../../../../core/collections/sort-in-slices.js';
+import type { IsFull, Sliced } from '../../../../core/time/slices.js';
 import type { MessageFields } from '../../../../io/mqtt/machine/message.js';
 import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
 import { decode, encode } from './layout.js';
 import { keyMarks, recordLayouts, type Serial } from './records.js';
 import { type Charge, findCharge, RetainedCharges } from './retained-charges.js';
 import type { SlotJournal } from './slot-journal.js';
-import { findKeyPlace } from './slot-retained.js';
+import { recordSteps } from './slot-records.js';
+import { compareKeys, findKeyPlace } from './slot-retained.js';
 import { bytesToMessage } from './stored-message.js';
 
 /** No client or program can publish on such a topic, because it has a wildcard. */
@@ -59,15 +62,16 @@ export class SlotDelayed {
     this.#charges = new RetainedCharges(journal.host.users);
   }
 
-  load(records: readonly (readonly [string, Uint8Array])[]): void {
+  *load(records: readonly (readonly [string, Uint8Array])[], isFull: IsFull): Sliced<void> {
     for (const [key, value] of records) {
       const record = decode(recordLayouts.retained, value);
       const envelope = record && findEnvelope(record.message);
       this.#records.push({ key, value, account: envelope?.retainer, at: record?.at ?? 0 });
       this.#count(value, 1);
       this.#charges.set(key, findDelayedCharge(envelope?.payload));
+      if (isFull(2 * recordSteps)) yield;
     }
-    this.#records.sort((left, right) => (left.key < right.key ? -1 : 1));
+    this.#records = yield* sortInSlices(this.#records, compareKeys, isFull);
   }
 
   unload(): void {

@@ -1,3 +1,4 @@
+import type { IsFull, Sliced } from '../../../../core/time/slices.js';
 import type { Message } from '../../../../io/mqtt/machine/message.js';
 import { matchesFilter } from '../../../../io/mqtt/machine/topic-filter.js';
 import type { StoredMessage } from '../delivery.js';
@@ -8,6 +9,7 @@ import { encode } from './layout.js';
 import { type GapRecord, type KeptRecord, keyMarks, recordLayouts } from './records.js';
 import type { SlotClients } from './slot-clients.js';
 import { serialToText, type SlotJournal } from './slot-journal.js';
+import { recordSteps, type SlotRecords } from './slot-records.js';
 import { bytesToMessage } from './stored-message.js';
 
 /** The nodes that may have records of a slot, and until when its clients wait for them. */
@@ -77,33 +79,35 @@ export class SlotGaps {
   }
 
   /** Takes its records. It MUST run before the queues are loaded: they remove the messages that nobody waits for. */
-  load(records: ReadonlyMap<string, Uint8Array>): void {
+  *load(records: SlotRecords, messages: ReadonlyMap<string, Uint8Array>): Sliced<void> {
     const journal = this.#journal;
-    for (const [id, record] of journal.read(records, keyMarks.gap, recordLayouts.gap)) this.#add(id, record);
-    const kept = [...journal.read(records, keyMarks.kept, recordLayouts.kept)];
-    for (const [key, record] of kept.toSorted((left, right) => left[1].place - right[1].place)) {
+    yield* journal.read(records, 'gap', recordLayouts.gap, (record, id) => void this.#add(id, record));
+    yield* journal.readInOrder(records, 'kept', recordLayouts.kept, (record, key) => {
       const [gap, id] = this.#split(key);
-      const bytes = records.get(keyMarks.message + id);
+      const bytes = messages.get(id);
       if (gap === undefined || bytes === undefined) journal.write(keyMarks.kept + key, undefined);
       else {
         this.#clients.queues.restoreHold(id);
         this.#note(gap, { id, bytes }, record);
       }
-    }
-    for (const [key] of journal.read(records, keyMarks.known, recordLayouts.known)) {
+    });
+    yield* journal.read(records, 'known', recordLayouts.known, (_known, key) => {
       const [gap, subscription] = this.#split(key);
       if (gap === undefined) journal.write(keyMarks.known + key, undefined);
       else gap.known.add(subscription);
-    }
+    });
   }
 
   /** After the clients are loaded: gives the sessions that have returned what they have missed, and opens a gap for an absence. */
-  start(records: ReadonlyMap<string, Uint8Array>, absence: Absence | undefined): void {
-    for (const gap of this.#gaps.values()) this.#catchUp(gap, records);
+  *start(loading: Loading, absence: Absence | undefined): Sliced<void> {
+    for (const gap of this.#gaps.values()) yield* this.#catchUp(gap, loading);
     if (absence !== undefined) this.#open(absence);
     if (this.#current === undefined) return;
     for (const session of this.#sessions()) {
-      for (const text of session.subscriptions.keys()) this.onSubscribed(session.clientId, text);
+      for (const text of session.subscriptions.keys()) {
+        this.onSubscribed(session.clientId, text);
+        if (loading.isFull(recordSteps)) yield;
+      }
     }
     this.tick();
   }
@@ -196,27 +200,45 @@ export class SlotGaps {
     this.#bytes = 0;
   }
 
-  #catchUp(gap: Gap, records: ReadonlyMap<string, Uint8Array>): void {
-    const { now, host } = this.#journal;
-    const returned = this.#sessions().flatMap((session) => {
-      const all = [...session.subscriptions.values()].filter(({ qos }) => qos > 0);
-      const missed = all.filter(({ text }) => !gap.known.has(subscriptionKey(session.clientId, text)));
-      if (missed.length === 0) return [];
+  *#findReturned(gap: Gap, isFull: IsFull): Sliced<readonly Returned[]> {
+    const returned: Returned[] = [];
+    for (const session of this.#sessions()) {
+      const [missed, served]: [Subscription[], Subscription[]] = [[], []];
+      for (const one of session.subscriptions.values()) {
+        if (one.qos === 0) continue;
+        if (!gap.known.has(subscriptionKey(session.clientId, one.text))) missed.push(one);
+        else if (one.group === undefined) served.push(one);
+        if (isFull()) yield;
+      }
+      if (missed.length === 0) continue;
       const queued = new Set(Array.from(session.deliveries(), ({ stored }) => stored?.id));
-      return [
-        { session, missed, served: all.filter((one) => one.group === undefined && !missed.includes(one)), queued },
-      ];
-    });
+      returned.push({ session, missed, served, queued });
+      if (isFull(1 + queued.size)) yield;
+    }
+    return returned;
+  }
+
+  *#catchUp(gap: Gap, { messages, isFull }: Loading): Sliced<void> {
+    const { now, host } = this.#journal;
+    const returned = yield* this.#findReturned(gap, isFull);
     this.hasReturnedMembers ||= returned.some(({ missed }) => missed.some(({ group }) => group !== undefined));
     for (const [id, record] of gap.kept) {
       if (record.recipient === undefined && returned.length === 0) continue;
-      const bytes = records.get(keyMarks.message + id);
+      const bytes = messages.get(id);
       const message = bytes && bytesToMessage(bytes, 0);
       if (bytes === undefined || message === undefined) continue;
       if (message.isExpired(now) || record.place < (now - host.limits.queueAgeMaxMs) * 1000) continue;
       const kept = { message, stored: { id, bytes } };
-      if (record.recipient !== undefined) this.#giveToRecipient(gap, kept, record.recipient);
-      else for (const one of returned) this.#giveToSession(gap, kept, one);
+      if (record.recipient === undefined) yield* this.#giveToAll(gap, kept, returned, isFull);
+      else this.#giveToRecipient(gap, kept, record.recipient);
+      if (isFull(recordSteps)) yield;
+    }
+  }
+
+  *#giveToAll(gap: Gap, kept: KeptMessage, returned: readonly Returned[], isFull: IsFull): Sliced<void> {
+    for (const one of returned) {
+      this.#giveToSession(gap, kept, one);
+      if (isFull(one.missed.length + one.served.length)) yield;
     }
   }
 
@@ -285,6 +307,12 @@ export class SlotGaps {
     const at = key.indexOf('\0');
     return [this.#gaps.get(key.slice(0, at)), key.slice(at + 1)];
   }
+}
+
+interface Loading {
+  /** The stored messages by their ids. */
+  readonly messages: ReadonlyMap<string, Uint8Array>;
+  readonly isFull: IsFull;
 }
 
 interface KeptMessage {

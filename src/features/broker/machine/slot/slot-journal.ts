@@ -1,5 +1,7 @@
 import { cutForLog } from '../../../../core/log-text.js';
 import { type MonotonicMs, toMonotonicMs } from '../../../../core/clock.js';
+import { sortInSlices } from '../../../../core/collections/sort-in-slices.js';
+import type { Sliced } from '../../../../core/time/slices.js';
 import type { Notice } from './commands.js';
 import { decode, encode, type Layout } from './layout.js';
 import {
@@ -12,6 +14,7 @@ import {
   type Serial,
 } from './records.js';
 import type { SlotHost } from './slot-host.js';
+import { recordSteps, type SlotRecords } from './slot-records.js';
 import { bytesToMessage } from './stored-message.js';
 
 /** What a slot has done. The driver MUST store the changes in one step, and act on the rest only when they are confirmed. */
@@ -21,6 +24,9 @@ export interface SlotEffects {
   readonly notices: { readonly node: string; readonly notice: Notice; readonly holdsBack?: string | undefined }[];
   readonly jobs: JobRecord[];
 }
+
+type RecordKind = keyof typeof keyMarks;
+type VisitRecord<T> = (value: T, key: string) => void;
 
 /** Collects the effects of a slot, and remembers which commands and jobs it has seen. */
 export class SlotJournal {
@@ -62,24 +68,39 @@ export class SlotJournal {
   }
 
   /** Takes its own records. Open jobs run again, in their order. */
-  load(records: ReadonlyMap<string, Uint8Array>): void {
-    for (const [, stamp] of this.read(records, keyMarks.stamp, recordLayouts.stamp)) this.#stamp = stamp;
+  *load(records: SlotRecords): Sliced<void> {
+    yield* this.read(records, 'stamp', recordLayouts.stamp, (stamp) => void (this.#stamp = stamp));
     this.#storedStamp = this.#stamp;
-    for (const [source, record] of this.read(records, keyMarks.progress, recordLayouts.progress)) {
+    yield* this.read(records, 'progress', recordLayouts.progress, ({ number, at }, source) => {
       // All nodes may have been off for long. Their jobs run again now and must be recognised.
-      this.#progress.set(source, { number: record.number, at: Math.max(record.at, this.now - progressMs / 2) });
-    }
-    const jobs = Array.from(this.read(records, keyMarks.job, recordLayouts.job), ([, job]) => job);
-    for (const job of jobs.toSorted((left, right) => left.place - right.place)) this.#run(job);
+      this.#progress.set(source, { number, at: Math.max(at, this.now - progressMs / 2) });
+    });
+    yield* this.readInOrder(records, 'job', recordLayouts.job, (job) => this.#run(job));
   }
 
-  /** The records of one kind, with their keys without the mark. Unreadable records are reported and stay as they are. */
-  *read<T>(records: ReadonlyMap<string, Uint8Array>, mark: string, layout: Layout<T>): Generator<[string, T], void> {
-    for (const [key, bytes] of records) {
-      if (!key.startsWith(mark)) continue;
+  /** Visits the records of one kind, with their keys without the mark. Unreadable records are reported and stay as they are. */
+  *read<T>(records: SlotRecords, kind: RecordKind, layout: Layout<T>, visit: VisitRecord<T>): Sliced<void> {
+    for (const [key, bytes] of records.of(keyMarks[kind])) {
       const value = decode(layout, bytes);
       if (value === undefined) this.host.onUnreadable(`the record "${cutForLog(key)}" of slot ${this.slot}`, '');
-      else yield [key.slice(1), value];
+      else visit(value, key.slice(1));
+      if (records.isFull(recordSteps + key.length / 16)) yield;
+    }
+  }
+
+  /** The same in the order of their places. */
+  *readInOrder<T extends { readonly place: number }>(
+    records: SlotRecords,
+    kind: RecordKind,
+    layout: Layout<T>,
+    visit: VisitRecord<T>,
+  ): Sliced<void> {
+    const all: (readonly [T, string])[] = [];
+    yield* this.read(records, kind, layout, (value, key) => void all.push([value, key]));
+    const sorted = yield* sortInSlices(all, (left, right) => left[0].place - right[0].place, records.isFull);
+    for (const [value, key] of sorted) {
+      visit(value, key);
+      if (records.isFull(recordSteps / 2)) yield;
     }
   }
 

@@ -1,3 +1,4 @@
+import type { Sliced } from '../../../../core/time/slices.js';
 import { Delivery, type StoredMessage } from '../delivery.js';
 import type { Message } from '../../../../io/mqtt/machine/message.js';
 import type { DropReason, Session, SessionKeeper } from '../session.js';
@@ -11,6 +12,7 @@ import {
   recordLayouts,
 } from './records.js';
 import type { SlotJournal } from './slot-journal.js';
+import { recordSteps, type SlotRecords } from './slot-records.js';
 import { bytesToMessage } from './stored-message.js';
 import type { Holding } from '../../../../cluster/access/usage.js';
 
@@ -62,33 +64,32 @@ export class SlotQueues implements SessionKeeper {
   }
 
   /** Fills the sessions, and removes what belongs to none. */
-  load(records: ReadonlyMap<string, Uint8Array>): void {
+  *load(records: SlotRecords, stored: ReadonlyMap<string, Uint8Array>): Sliced<void> {
     const journal = this.#journal;
     const messages = new Map<string, { readonly message: Message; readonly stored: StoredMessage }>();
-    for (const [key, bytes] of records) {
-      const message = key.startsWith(keyMarks.message) ? bytesToMessage(bytes, 0) : undefined;
-      if (message !== undefined) messages.set(key.slice(1), { message, stored: { id: key.slice(1), bytes } });
+    for (const [id, bytes] of stored) {
+      const message = bytesToMessage(bytes, 0);
+      if (message !== undefined) messages.set(id, { message, stored: { id, bytes } });
+      if (records.isFull(recordSteps)) yield;
     }
-    const deliveries = [...journal.read(records, keyMarks.delivery, recordLayouts.delivery)];
-    for (const [key, record] of deliveries.toSorted((left, right) => left[1].place - right[1].place)) {
+    yield* journal.readInOrder(records, 'delivery', recordLayouts.delivery, (record, key) => {
       const found = messages.get(record.messageId);
-      if (found === undefined && records.has(keyMarks.message + record.messageId)) {
+      if (found === undefined && stored.has(record.messageId)) {
         journal.host.onUnreadable('a queued message', record.clientId);
       }
       if (found === undefined || !this.#restore(record, found.message, found.stored)) {
         journal.write(keyMarks.delivery + key, undefined);
       }
+    });
+    for (const id of messages.keys()) {
+      if (!this.#waiting.has(id)) journal.write(keyMarks.message + id, undefined);
+      if (records.isFull()) yield;
     }
-    for (const id of messages.keys()) if (!this.#waiting.has(id)) journal.write(keyMarks.message + id, undefined);
-    for (const [clientId, { connection, packetIds }] of journal.read(
-      records,
-      keyMarks.incoming,
-      recordLayouts.incoming,
-    )) {
+    yield* journal.read(records, 'incoming', recordLayouts.incoming, ({ connection, packetIds }, clientId) => {
       const client = this.#clients.get(clientId);
       if (client?.record.connection.id === connection) client.session?.restore([], packetIds);
       else journal.write(keyMarks.incoming + clientId, undefined);
-    }
+    });
   }
 
   deliver(session: Session, message: Message, stored: StoredMessage, terms: DeliveryTerms): void {

@@ -1,3 +1,5 @@
+import { sortInSlices } from '../../../../core/collections/sort-in-slices.js';
+import type { IsFull, Sliced } from '../../../../core/time/slices.js';
 import type { Message } from '../../../../io/mqtt/machine/message.js';
 import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
 import { matchesFilter } from '../../../../io/mqtt/machine/topic-filter.js';
@@ -6,9 +8,17 @@ import { decode, encode } from './layout.js';
 import { keyMarks, recordLayouts } from './records.js';
 import { findCharge, RetainedCharges } from './retained-charges.js';
 import type { SlotJournal } from './slot-journal.js';
+import { recordSteps } from './slot-records.js';
 import { bytesToMessage } from './stored-message.js';
 import { heapCosts, noQuotas } from '../../../../cluster/access/machine/quotas.js';
 import type { Holding } from '../../../../cluster/access/usage.js';
+
+interface RetainedRecord {
+  readonly key: string;
+  readonly value: Uint8Array;
+  /** Of its message, so that a sweep decodes nothing. */
+  readonly expiresAt: number | undefined;
+}
 
 /**
  * The retained messages of one slot (MQTT 5, 3.3.1.3), sorted by topic. A reader continues after the last topic that it has seen, so the slot keeps
@@ -16,7 +26,7 @@ import type { Holding } from '../../../../cluster/access/usage.js';
  */
 export class SlotRetained {
   readonly #journal: SlotJournal;
-  readonly #records: { readonly key: string; readonly value: Uint8Array }[] = [];
+  #records: RetainedRecord[] = [];
   /** False if no message has an expiry: then a sweep has nothing to do. */
   #mayExpire = true;
   readonly #holding: Holding | undefined;
@@ -28,13 +38,15 @@ export class SlotRetained {
     this.#charges = new RetainedCharges(journal.host.users);
   }
 
-  load(records: readonly (readonly [string, Uint8Array])[]): void {
+  *load(records: readonly (readonly [string, Uint8Array])[], isFull: IsFull): Sliced<void> {
     for (const [key, value] of records) {
-      this.#records.push({ key, value });
+      const message = valueToMessage(value);
+      this.#records.push({ key, value, expiresAt: message?.expiresAt });
       this.#count(value, 1);
-      this.#charges.set(key, findCharge(valueToMessage(value)));
+      this.#charges.set(key, findCharge(message));
+      if (isFull(recordSteps)) yield;
     }
-    this.#records.sort((left, right) => (left.key < right.key ? -1 : 1));
+    this.#records = yield* sortInSlices(this.#records, compareKeys, isFull);
   }
 
   unload(): void {
@@ -63,7 +75,7 @@ export class SlotRetained {
     }
     if (isRepeated) return codes.success;
     if (earlier !== undefined) this.#count(earlier, -1);
-    this.#records.splice(at, earlier === undefined ? 0 : 1, { key, value });
+    this.#records.splice(at, earlier === undefined ? 0 : 1, { key, value, expiresAt: message.expiresAt });
     this.#count(value, 1);
     this.#charges.set(key, charge);
     this.#journal.write(key, value);
@@ -117,16 +129,21 @@ export class SlotRetained {
     return { kind: 'page', messages, next: undefined };
   }
 
-  /** Removes the messages that have expired. */
+  /** Removes the messages that have expired. If they are very many, later sweeps remove the rest. */
   sweep(): void {
     if (!this.#mayExpire) return;
     this.#mayExpire = false;
-    for (let at = this.#records.length - 1; at >= 0; at -= 1) {
-      const value = this.#records[at]?.value;
-      const message = value && valueToMessage(value);
-      if (message?.isExpired(this.#journal.now) === true) this.#remove(at);
-      else if (message?.expiresAt !== undefined) this.#mayExpire = true;
-    }
+    let left = sweepMessagesMax;
+    this.#records = this.#records.filter((record) => {
+      if (record.expiresAt === undefined) return true;
+      const stays = record.expiresAt > this.#journal.now || left === 0;
+      if (stays) this.#mayExpire = true;
+      else {
+        left -= 1;
+        this.#forget(record);
+      }
+      return stays;
+    });
   }
 
   /** A node that took over slots may be above its limits. Its messages can still be replaced. */
@@ -139,11 +156,13 @@ export class SlotRetained {
   }
 
   #remove(at: number): void {
-    for (const { key, value } of this.#records.splice(at, 1)) {
-      this.#count(value, -1);
-      this.#charges.set(key, undefined);
-      this.#journal.write(key, undefined);
-    }
+    for (const record of this.#records.splice(at, 1)) this.#forget(record);
+  }
+
+  #forget({ key, value }: RetainedRecord): void {
+    this.#count(value, -1);
+    this.#charges.set(key, undefined);
+    this.#journal.write(key, undefined);
   }
 
   #count(value: Uint8Array, sign: 1 | -1): void {
@@ -152,6 +171,11 @@ export class SlotRetained {
     this.#holding?.add('retained', 0, sign * heapCosts.message);
     counters.retainedBytes += sign * value.length;
   }
+}
+
+/** The order of records, whose keys differ. */
+export function compareKeys(left: { readonly key: string }, right: { readonly key: string }): number {
+  return left.key < right.key ? -1 : 1;
 }
 
 /** The place of the first key that is not smaller, in records that are sorted by key. */
@@ -178,5 +202,6 @@ export function filterToPrefix(filter: string): string {
 
 /** Most stored messages do not name their user, so all of them are one owner for the heap. */
 const retainedPayer = { owner: 'publishers of retained messages', quotas: noQuotas };
+const sweepMessagesMax = 5000;
 const pageBytes = 32_768;
 const pageTopicsMax = 1000;

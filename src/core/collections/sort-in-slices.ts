@@ -1,0 +1,29 @@
+import type { IsFull, Sliced } from '../time/slices.js';
+
+/** Items that are sorted in one step. */
+const runLength = 512;
+
+/** `toSorted` with pauses: equal items keep their order. One comparison counts as a quarter of a step. */
+export function* sortInSlices<Item extends object>(
+  items: readonly Item[],
+  compare: (left: Item, right: Item) => number,
+  isFull: IsFull,
+): Sliced<Item[]> {
+  if (items.length <= runLength) return items.toSorted(compare);
+  const middle = items.length >>> 1;
+  const left = yield* sortInSlices(items.slice(0, middle), compare, isFull);
+  const right = yield* sortInSlices(items.slice(middle), compare, isFull);
+  if (items.length <= 2 * runLength && isFull(2 * items.length)) yield;
+  const merged: Item[] = [];
+  let at = 0;
+  for (const item of left) {
+    for (let other = right[at]; other !== undefined && compare(item, other) > 0; other = right[at]) {
+      merged.push(other);
+      at += 1;
+      if (isFull(0.25)) yield;
+    }
+    merged.push(item);
+    if (isFull(0.25)) yield;
+  }
+  return merged.concat(right.slice(at));
+}
