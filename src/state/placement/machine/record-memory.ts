@@ -22,6 +22,15 @@ export class PackedRecord implements StoredRecord {
   get value(): Uint8Array {
     return this.block.subarray(this.start, this.start + this.length);
   }
+
+  /** This version, whatever later changes do. */
+  copy(): PackedRecord {
+    const copy = new PackedRecord(this.term, this.number);
+    copy.length = this.length;
+    copy.block = this.block;
+    copy.start = this.start;
+    return copy;
+  }
 }
 
 /** Records, and the length of all their values. */

@@ -8,7 +8,7 @@ import type { SlotContents } from '../machine/slot-contents.js';
 import type { SlotState } from '../machine/slot-state.js';
 import type { PlacementRole } from '../api.js';
 import type { StateStore } from '../../../io/storage/state-store.js';
-import { SlotTables, type UnstoredSlot, WritePlan } from './slot-tables.js';
+import { sameTurnKeysMax, SlotTables, type UnstoredSlot, WritePlan } from './slot-tables.js';
 import { factsKey, type RoleFacts, StoredFormat, strictKey } from './stored-format.js';
 
 /** What the store of a role needs. */
@@ -189,12 +189,13 @@ export class RoleStore {
     void this.#write(plan, waiting);
   }
 
-  async #write({ writes }: WritePlan, waiting: readonly (() => void)[]): Promise<void> {
+  async #write(plan: WritePlan, waiting: readonly (() => void)[]): Promise<void> {
     const { state, clock } = this.#deps;
     if (this.#pending === 0) this.#progressAt = clock.now();
     this.#pending += 1;
-    const isLong = writes.reduce((sum, { length }) => sum + length, 0) > sameTurnKeysMax;
-    for (const changes of writes) {
+    for (const work of plan.rest) while (!this.#isClosed && work.next().done !== true) await nextTurn(clock);
+    const isLong = plan.count > sameTurnKeysMax;
+    for (const changes of plan.writes) {
       if (isLong) await nextTurn(clock);
       await this.#repeat(async () => {
         await state.ready();
@@ -234,7 +235,6 @@ export class RoleStore {
   }
 }
 
-const sameTurnKeysMax = 5000;
 const retryMs = 100;
 const failingMs = 1000;
 const hangingMs = 10_000;

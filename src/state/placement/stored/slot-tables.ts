@@ -1,5 +1,6 @@
+import { countSteps, type Sliced } from '../../../core/time/slices.js';
 import { damagedHistory } from '../machine/history.js';
-import type { PackedRecord, RecordMemory } from '../machine/record-memory.js';
+import type { PackedRecord, RecordMemory, StoredRecord } from '../machine/record-memory.js';
 import type { RoleContext } from '../machine/role-context.js';
 import { SlotContents } from '../machine/slot-contents.js';
 import type { SlotState } from '../machine/slot-state.js';
@@ -17,10 +18,15 @@ export interface UnstoredSlot {
 /** Writes to the state store, in order. A crash may come between two of them, but not inside one. */
 export class WritePlan {
   readonly writes: StateChange[][] = [];
+  /** Work that adds the writes of large slots. It MUST run in its order, and before the first write. */
+  readonly rest: Sliced<void>[] = [];
+  /** The changes that were added so far. */
+  count = 0;
   #bytes = 0;
 
   /** Adds changes that belong together. */
   add(changes: readonly StateChange[]): void {
+    this.count += changes.length;
     let bytes = 0;
     for (const { key, value } of changes) bytes += changeBytes(key, value?.length);
     const last = this.writes.at(-1);
@@ -42,6 +48,7 @@ export class SlotTables {
   readonly #state: StateStore;
   readonly #format: StoredFormat;
   readonly #isShared: (key: string) => boolean;
+  readonly #isFull = countSteps(sameTurnKeysMax);
   readonly #sides = new Map<number, number>();
   /** How many tables refer to each shared value. */
   readonly #references = new Map<string, number>();
@@ -62,24 +69,52 @@ export class SlotTables {
     return damaged;
   }
 
-  /** Plans the writes for a slot. All earlier plans MUST have been written. */
+  /** Plans the writes for a slot as it is now. All earlier plans MUST have been written. */
   save(slot: number, { contents, keys, hasNewHistory }: UnstoredSlot, plan: WritePlan): void {
     const { records } = contents;
     const side = this.#sides.get(slot) ?? 0;
     const table = this.#format.recordTable(slot, side);
     let bytes = 0;
     for (const key of keys) bytes += changeBytes(key, records.get(key)?.length);
-    if (bytes <= togetherBytesMax || keys.size === 1) {
-      const changes = hasNewHistory ? this.#head(slot, side, contents) : [this.#number(slot, contents)];
-      for (const key of keys) this.#change(table, key, records.get(key), changes);
-      plan.add(changes);
+    if (bytes > togetherBytesMax && keys.size > 1) {
+      const head = this.#head(slot, 1 - side, contents);
+      const other = this.#format.recordTable(slot, 1 - side);
+      plan.rest.push(this.#move({ from: table, to: other }, freeze(records.keys(), records), head, plan));
+      this.#sides.set(slot, 1 - side);
       return;
     }
-    const other = this.#format.recordTable(slot, 1 - side);
-    for (const [key, record] of records) plan.add(this.#change(other, key, record, []));
-    plan.add(this.#head(slot, 1 - side, contents));
-    for (const [key] of this.#state.table(table).entries()) plan.add(this.#change(table, key, undefined, []));
-    this.#sides.set(slot, 1 - side);
+    const changes = hasNewHistory ? this.#head(slot, side, contents) : [this.#number(slot, contents)];
+    if (plan.count + keys.size > sameTurnKeysMax) {
+      plan.rest.push(this.#saveTogether(table, freeze(keys, records), changes, plan));
+      return;
+    }
+    for (const key of keys) this.#change(table, key, records.get(key), changes);
+    plan.add(changes);
+  }
+
+  *#saveTogether(table: string, records: readonly Frozen[], changes: StateChange[], plan: WritePlan): Sliced<void> {
+    for (const { key, record } of records) {
+      this.#change(table, key, record, changes);
+      if (this.#isFull(stepsOf(record))) yield;
+    }
+    plan.add(changes);
+  }
+
+  *#move(
+    { from, to }: { readonly from: string; readonly to: string },
+    records: readonly Frozen[],
+    head: readonly StateChange[],
+    plan: WritePlan,
+  ): Sliced<void> {
+    for (const { key, record } of records) {
+      plan.add(this.#change(to, key, record, []));
+      if (this.#isFull(stepsOf(record))) yield;
+    }
+    plan.add(head);
+    for (const [key] of this.#state.table(from).entries()) {
+      plan.add(this.#change(from, key, undefined, []));
+      if (this.#isFull()) yield;
+    }
   }
 
   /** Returns false if the records do not match their history. The slot then keeps them with a history that promises nothing. */
@@ -158,7 +193,7 @@ export class SlotTables {
     return { table: this.#format.headTable, key: `n${slot}`, value: this.#format.writeNumber(number, checksum) };
   }
 
-  #change(table: string, key: string, record: PackedRecord | undefined, changes: StateChange[]): StateChange[] {
+  #change(table: string, key: string, record: StoredRecord | undefined, changes: StateChange[]): StateChange[] {
     const { sharedTable } = this.#format;
     const isShared = record !== undefined && this.#isShared(key);
     const wasShared = this.#references.has(key) && this.#format.isShared(this.#state.table(table).get(key));
@@ -178,10 +213,28 @@ export class SlotTables {
   }
 }
 
+interface Frozen {
+  readonly key: string;
+  readonly record: PackedRecord | undefined;
+}
+
+/** A change reuses the object of its record, so work with pauses needs copies. They share the bytes, which never change. */
+function freeze(keys: Iterable<string>, records: ReadonlyMap<string, PackedRecord>): Frozen[] {
+  const frozen: Frozen[] = [];
+  for (const key of keys) frozen.push({ key, record: records.get(key)?.copy() });
+  return frozen;
+}
+
+function stepsOf(record: PackedRecord | undefined): number {
+  return 1 + (record?.length ?? 0) / 4096;
+}
+
 /** At least what a change takes in the log, with the longest names of table and node. */
 function changeBytes(key: string, valueBytes = 0): number {
   return 256 + 3 * key.length + valueBytes;
 }
 
+/** The records that one turn prepares or writes. */
+export const sameTurnKeysMax = 5000;
 const writeBytes = 1024 * 1024;
 const togetherBytesMax = 4 * 1024 * 1024;
