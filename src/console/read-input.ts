@@ -4,8 +4,7 @@ import { read } from '../config/read.js';
 import { bothCases } from '../config/similar-names.js';
 import { findDataFault } from '../core/data.js';
 import { ClusterError, errorText, withoutCode } from '../core/errors.js';
-import { keepLongIntegers } from '../core/parse-json.js';
-import { parseJsonInSlices } from '../core/sliced-json.js';
+import { parseExactJsonInSlices } from '../core/sliced-json.js';
 import { bytesToText } from '../core/text.js';
 import { finishNow, type Sliced } from '../core/time/slices.js';
 import type { ConsoleRequest } from './http-message.js';
@@ -84,9 +83,7 @@ function* readInSlices(body: Uint8Array): Sliced<unknown> {
   yield;
   let value: unknown;
   try {
-    value = yield* parseJsonInSlices(text);
-    yield;
-    value = keepLongIntegers(text, value);
+    value = yield* parseExactJsonInSlices(text);
   } catch (error) {
     throw new ClusterError('invalid-value', 'the body is not valid JSON', { cause: error });
   }

@@ -15,11 +15,7 @@ export function parseJson(text: string, depthMax = 1000): unknown {
  * `RangeError` above `depthMax` levels.
  */
 export function parseExactJson(text: string, depthMax = 1000): unknown {
-  return keepLongIntegers(text, JSON.parse(text), depthMax);
-}
-
-/** The second half of `parseExactJson`. `value` is what `JSON.parse` has made of the text. */
-export function keepLongIntegers(text: string, value: unknown, depthMax = 1000): unknown {
+  const value: unknown = JSON.parse(text);
   if (!hasLargeNumber(value, depthMax)) return value;
   // The first reading has shown that the text is JSON, so each of these words is a value.
   return JSON.parse(replaceWords(text, (word) => (isLongInteger(word) ? `"${word}"` : word)));
@@ -30,8 +26,8 @@ export function isLongInteger(text: string): boolean {
   return /^-?[1-9]\d{15,}$/.test(text) && !Number.isSafeInteger(Number(text));
 }
 
-/** One walk checks the depth too. It costs less than a search for digits in the text. */
-function hasLargeNumber(value: unknown, depthLeft: number): boolean {
+/** Whether parsed JSON has a number above 2^53. This walk costs less than a search for digits in the text. Throws a `RangeError` beyond `depthLeft` levels. */
+export function hasLargeNumber(value: unknown, depthLeft: number): boolean {
   if (typeof value === 'number') return Math.abs(value) > Number.MAX_SAFE_INTEGER;
   if (!isContainer(value)) return false;
   if (depthLeft === 0) throw new RangeError('the JSON is nested too deeply');

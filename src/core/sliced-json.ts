@@ -1,4 +1,5 @@
-import type { Sliced } from './time/slices.js';
+import { hasLargeNumber, isLongInteger } from './parse-json.js';
+import { countSteps, type Sliced } from './time/slices.js';
 
 /** A list or an object whose end is not read yet. */
 interface Open {
@@ -49,6 +50,30 @@ export function* parseJsonInSlices(text: string, pieceLength = 65_536): Sliced<u
     }
   }
   return refuse();
+}
+
+/** `parseExactJson` with pauses. */
+export function* parseExactJsonInSlices(text: string, pieceLength = 65_536): Sliced<unknown> {
+  const value = yield* parseJsonInSlices(text, pieceLength);
+  yield;
+  if (!hasLargeNumber(value, depthMax)) return value;
+  yield;
+  // The first reading has shown that the text is JSON, so each of these words is a value.
+  return yield* parseJsonInSlices(yield* quoteLongIntegers(text, pieceLength), pieceLength);
+}
+
+function* quoteLongIntegers(json: string, pieceLength: number): Sliced<string> {
+  const isFull = countSteps(pieceLength / 4);
+  let [quoted, from, isInText] = ['', 0, false];
+  for (const { 0: token, index } of json.matchAll(/\\[^]|"|[\w.+-]{16,}/g)) {
+    if (token === '"') isInText = !isInText;
+    else if (!isInText && isLongInteger(token)) {
+      quoted += `${json.slice(from, index)}"${token}"`;
+      from = index + token.length;
+    }
+    if (isFull()) yield;
+  }
+  return quoted + json.slice(from);
 }
 
 function isOpening(code: number): boolean {

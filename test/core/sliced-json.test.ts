@@ -1,6 +1,7 @@
 import { deepEqual, equal, ok, throws } from 'node:assert/strict';
 import * as fc from 'fast-check';
-import { parseJsonInSlices } from '../../src/core/sliced-json.js';
+import { parseExactJson } from '../../src/core/parse-json.js';
+import { parseExactJsonInSlices, parseJsonInSlices } from '../../src/core/sliced-json.js';
 import { finishNow } from '../../src/core/time/slices.js';
 
 /** The text of the value shows the order of its fields too. */
@@ -62,5 +63,32 @@ describe('JSON that is parsed in slices', () => {
     const parse = (depth: number): unknown => finishNow(parseJsonInSlices('['.repeat(depth) + ']'.repeat(depth), 99));
     equal(JSON.stringify(parse(1000)).length, 2000);
     throws(() => parse(1001), RangeError);
+  });
+});
+
+describe('JSON with long integers that is read in slices', () => {
+  it('gives what one step gives', () => {
+    const long = '12345678901234567890';
+    const part = fc.constantFrom(
+      long,
+      `-${long}`,
+      `"${long}"`,
+      `"\\\\"`,
+      `"\\" ${long}"`,
+      `0.${long}`,
+      `${long}e2`,
+      '7',
+    );
+    const property = fc.property(fc.array(part), fc.integer({ min: 1, max: 60 }), (parts, length) => {
+      const text = `{"a":[${parts.join(',')}]}`;
+      deepEqual(finishNow(parseExactJsonInSlices(text, length)), parseExactJson(text));
+    });
+    fc.assert(property, { seed: 1, numRuns: 200 });
+    throws(() => finishNow(parseExactJsonInSlices(`{${long}:1}`)), SyntaxError);
+  });
+
+  it('pauses in the second reading too', () => {
+    const count = (last: string): number => [...parseExactJsonInSlices(`[${'1,'.repeat(5000)}${last}]`, 500)].length;
+    ok(count('12345678901234567890') > 1.9 * count('1'));
   });
 });
