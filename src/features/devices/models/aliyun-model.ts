@@ -1,43 +1,50 @@
 import { findNumber } from '../../../config/read-leaf.js';
 import { withoutUndefined } from '../../../core/option-checks.js';
-import type { ThingModel, ValueModel } from '../api/product.js';
+import type { Sliced } from '../../../core/time/slices.js';
+import type { CommandModel, EventModel, ThingModel, ValueModel } from '../api/product.js';
 import type { DocumentField } from './document-field.js';
-import { readListed, readRange } from './own-model.js';
+import { readEach, readListed, readRange } from './own-model.js';
 
 /** Reads a thing model (TSL) of Aliyun IoT, in its complete or its simplified form. */
-export function readAliyunModel(root: DocumentField): ThingModel {
+export function* readAliyunModel(root: DocumentField): Sliced<ThingModel> {
   return {
-    properties: readListed(root.at('properties').items(), 'identifier', (item) => ({
-      ...readMember(item),
-      write: !item.at('accessMode').is('r'),
-    })),
-    events: readListed(without(root.at('events'), ['post']), 'identifier', (item) =>
-      withoutUndefined({ title: item.at('name').given?.text(), data: readObject(item.at('outputData')) }),
-    ),
-    commands: readListed(without(root.at('services'), ['get', 'set']), 'identifier', (item) =>
-      withoutUndefined({
-        title: item.at('name').given?.text(),
-        input: readObject(item.at('inputData')),
-        output: readObject(item.at('outputData')),
-      }),
-    ),
+    properties: yield* readListed(root.at('properties').items(), 'identifier', readProperty),
+    events: yield* readListed(yield* without(root.at('events'), ['post']), 'identifier', readEvent),
+    commands: yield* readListed(yield* without(root.at('services'), ['get', 'set']), 'identifier', readService),
   };
 }
 
+function* readProperty(field: DocumentField): Sliced<ValueModel> {
+  return { ...(yield* readMember(field)), write: !field.at('accessMode').is('r') };
+}
+
+function* readEvent(field: DocumentField): Sliced<EventModel> {
+  return withoutUndefined({ title: field.at('name').given?.text(), data: yield* readObject(field.at('outputData')) });
+}
+
+function* readService(field: DocumentField): Sliced<CommandModel> {
+  return withoutUndefined({
+    title: field.at('name').given?.text(),
+    input: yield* readObject(field.at('inputData')),
+    output: yield* readObject(field.at('outputData')),
+  });
+}
+
 /** Aliyun generates `post`, `get` and `set` from the properties. They are our report, `read` and `write`. */
-function without(list: DocumentField, names: readonly unknown[]): readonly DocumentField[] {
-  return list.items().filter((item) => !names.includes(item.at('identifier').name()));
+function* without(list: DocumentField, names: readonly unknown[]): Sliced<readonly DocumentField[]> {
+  const kept = yield* readEach(list.items(), (item) => (names.includes(item.at('identifier').name()) ? [] : [item]));
+  return kept.flat();
 }
 
-function readObject(members: DocumentField): ValueModel {
-  return { type: 'object', fields: readListed(members.items(), 'identifier', readMember) };
+function* readObject(members: DocumentField): Sliced<ValueModel> {
+  return { type: 'object', fields: yield* readListed(members.items(), 'identifier', readMember) };
 }
 
-function readMember(field: DocumentField): ValueModel {
-  return withoutUndefined({ ...readType(field.at('dataType')), title: field.at('name').given?.text() });
+function* readMember(field: DocumentField): Sliced<ValueModel> {
+  return withoutUndefined({ ...(yield* readType(field.at('dataType'))), title: field.at('name').given?.text() });
 }
 
-function readType(field: DocumentField): ValueModel {
+function* readType(field: DocumentField): Sliced<ValueModel> {
   const type = field
     .at('type')
     .word(['int', 'long', 'float', 'double', 'text', 'date', 'bool', 'enum', 'struct', 'array']);
@@ -46,9 +53,9 @@ function readType(field: DocumentField): ValueModel {
   // These devices send and expect 0 and 1.
   if (type === 'bool') return { type: 'integer', oneOf: [0, 1] };
   if (type === 'enum') return readEnum(specs);
-  if (type === 'struct') return specs.given === undefined ? { type: 'object' } : readObject(specs);
+  if (type === 'struct') return specs.given === undefined ? { type: 'object' } : yield* readObject(specs);
   if (type === 'text') return withoutUndefined({ type, lengthMax: specs.at('length').given?.number() });
-  if (type === 'array') return readArray(specs);
+  if (type === 'array') return yield* readArray(specs);
   const unit = specs.at('unit').given?.text();
   return withoutUndefined({
     type: type === 'int' || type === 'long' ? 'integer' : 'number',
@@ -57,8 +64,8 @@ function readType(field: DocumentField): ValueModel {
   } as const);
 }
 
-function readArray(specs: DocumentField): ValueModel {
-  const items = specs.at('item').given && readType(specs.at('item'));
+function* readArray(specs: DocumentField): Sliced<ValueModel> {
+  const items = specs.at('item').given && (yield* readType(specs.at('item')));
   return withoutUndefined({ type: 'list', lengthMax: specs.at('size').given?.number(), items } as const);
 }
 

@@ -1,20 +1,24 @@
 import { withoutUndefined } from '../../../core/option-checks.js';
-import type { CommandModel, ThingModel, ValueModel } from '../api/product.js';
+import type { Sliced } from '../../../core/time/slices.js';
+import type { CommandModel, EventModel, ThingModel, ValueModel } from '../api/product.js';
 import type { DocumentField } from './document-field.js';
 import { readListed, readRange } from './own-model.js';
 
 /** Reads the thing model that JetLinks exports. */
-export function readJetLinksModel(root: DocumentField): ThingModel {
+export function* readJetLinksModel(root: DocumentField): Sliced<ThingModel> {
   return {
-    properties: readListed(root.at('properties').items(), 'id', (item) => ({
-      ...readMember(item),
-      write: isWritable(item),
-    })),
-    events: readListed(root.at('events').items(), 'id', (item) =>
-      withoutUndefined({ title: item.at('name').given?.text(), data: readType(item.at('valueType')) }),
-    ),
-    commands: readListed(root.at('functions').items(), 'id', readFunction),
+    properties: yield* readListed(root.at('properties').items(), 'id', readProperty),
+    events: yield* readListed(root.at('events').items(), 'id', readEvent),
+    commands: yield* readListed(root.at('functions').items(), 'id', readFunction),
   };
+}
+
+function* readProperty(field: DocumentField): Sliced<ValueModel> {
+  return { ...(yield* readMember(field)), write: isWritable(field) };
+}
+
+function* readEvent(field: DocumentField): Sliced<EventModel> {
+  return withoutUndefined({ title: field.at('name').given?.text(), data: yield* readType(field.at('valueType')) });
 }
 
 /** JetLinks 2 lists the kinds of access. JetLinks 1 has `readOnly`. */
@@ -24,18 +28,26 @@ function isWritable(property: DocumentField): boolean {
   return access?.some((kind) => kind.is('write')) ?? expands.at('readOnly').given?.flag() !== true;
 }
 
-function readFunction(field: DocumentField): CommandModel {
+function* readFunction(field: DocumentField): Sliced<CommandModel> {
   const title = field.at('name').given?.text();
-  return withoutUndefined({ title, input: readObject(field.at('inputs')), output: readType(field.at('output')) });
+  return withoutUndefined({
+    title,
+    input: yield* readObject(field.at('inputs')),
+    output: yield* readType(field.at('output')),
+  });
 }
 
-function readObject(members: DocumentField): ValueModel {
-  return { type: 'object', fields: readListed(members.items(), 'id', readMember) };
+function* readObject(members: DocumentField): Sliced<ValueModel> {
+  return { type: 'object', fields: yield* readListed(members.items(), 'id', readMember) };
 }
 
-function readMember(field: DocumentField): ValueModel {
+function* readMember(field: DocumentField): Sliced<ValueModel> {
   const required = field.at('expands').at('required').given?.flag();
-  return withoutUndefined({ ...readType(field.at('valueType')), title: field.at('name').given?.text(), required });
+  return withoutUndefined({
+    ...(yield* readType(field.at('valueType'))),
+    title: field.at('name').given?.text(),
+    required,
+  });
 }
 
 const readers = new Map<unknown, (field: DocumentField) => ValueModel>([
@@ -49,17 +61,15 @@ const readers = new Map<unknown, (field: DocumentField) => ValueModel>([
   ['boolean', readBoolean],
   ['enum', readEnum],
   ['date', () => ({ type: 'time' })],
-  ['array', (field) => ({ type: 'list', items: readType(field.at('elementType')) })],
-  [
-    'object',
-    (field) => (field.at('properties').items().length > 0 ? readObject(field.at('properties')) : { type: 'object' }),
-  ],
 ]);
 
 /** Files, positions and the types of plug-ins have several forms, and are not checked. */
-function readType(field: DocumentField): ValueModel {
-  const type = field.at('type').value ?? field.value;
-  return readers.get(typeof type === 'string' ? type.trim().toLowerCase() : type)?.(field) ?? { type: 'any' };
+function* readType(field: DocumentField): Sliced<ValueModel> {
+  const given = field.at('type').value ?? field.value;
+  const type = typeof given === 'string' ? given.trim().toLowerCase() : given;
+  if (type === 'array') return { type: 'list', items: yield* readType(field.at('elementType')) };
+  if (type !== 'object') return readers.get(type)?.(field) ?? { type: 'any' };
+  return field.at('properties').items().length > 0 ? yield* readObject(field.at('properties')) : { type };
 }
 
 function readNumber(field: DocumentField, type: 'number' | 'integer'): ValueModel {

@@ -1,14 +1,12 @@
 import { isRecord } from '../../../config/faults.js';
 import { findSpelling } from '../../../config/similar-names.js';
 import { withoutUndefined } from '../../../core/option-checks.js';
-import { countSteps, finishNow, type Sliced } from '../../../core/time/slices.js';
+import type { Sliced } from '../../../core/time/slices.js';
 import type { CommandModel, EventModel, ThingModel, ValueModel } from '../api/product.js';
 import { commandFields, eventFields, valueFields, valueTypes } from '../products/product-fields.js';
 import type { DocumentField } from './document-field.js';
 
-const membersPerSlice = 100;
-
-/** Reads `properties`, `events` and `commands` in the YAML of scalebus. */
+/** Reads `properties`, `events` and `commands` in the YAML of scalebus. Like all readers of models, it yields after each member. */
 export function* readOwnModel(root: DocumentField): Sliced<ThingModel> {
   return withoutUndefined({
     properties: yield* readMembers(root.part('properties'), readValue),
@@ -17,35 +15,34 @@ export function* readOwnModel(root: DocumentField): Sliced<ThingModel> {
   });
 }
 
-function readNamed<T>(field: DocumentField, read: (item: DocumentField) => T): Record<string, T> | undefined {
-  return finishNow(readMembers(field, read));
-}
-
 function* readMembers<T>(
   field: DocumentField,
-  read: (item: DocumentField) => T,
+  read: (item: DocumentField) => Sliced<T>,
 ): Sliced<Record<string, T> | undefined> {
   const entries = field.given?.entries();
   if (entries === undefined) return undefined;
   const names = new Set(entries.map(([name]) => name));
   // Spaces around a name are dropped, unless only they make two names differ.
   const toName = (name: string): string => (name.trim() === '' || names.has(name.trim()) ? name : name.trim());
-  const isFull = countSteps(membersPerSlice);
   const members: [string, T][] = [];
   for (const [name, item] of entries) {
-    members.push([toName(name), read(item)]);
-    if (isFull()) yield;
+    members.push([toName(name), yield* read(item)]);
+    yield;
   }
   return Object.fromEntries(members);
 }
 
-function readEvent(field: DocumentField): EventModel {
-  return withoutUndefined({ ...field.fields(eventFields, ['data']), data: findValue(field.part('data')) });
+function* readEvent(field: DocumentField): Sliced<EventModel> {
+  return withoutUndefined({ ...field.fields(eventFields, ['data']), data: yield* findValue(field.part('data')) });
 }
 
-function readCommand(field: DocumentField): CommandModel {
+function* readCommand(field: DocumentField): Sliced<CommandModel> {
   const given = field.fields(commandFields, ['input', 'output']);
-  return withoutUndefined({ ...given, input: findValue(field.part('input')), output: findValue(field.part('output')) });
+  return withoutUndefined({
+    ...given,
+    input: yield* findValue(field.part('input')),
+    output: yield* findValue(field.part('output')),
+  });
 }
 
 const limits = ['min', 'max', 'lengthMax', 'oneOf', 'fields', 'items'];
@@ -61,15 +58,15 @@ const limitsOf: Readonly<Record<ValueModel['type'], readonly string[]>> = {
   any: [],
 };
 
-function findValue(field: DocumentField): ValueModel | undefined {
-  return field.given && readValue(field);
+function* findValue(field: DocumentField): Sliced<ValueModel | undefined> {
+  return field.given && (yield* readValue(field));
 }
 
 /** A type alone, a map with `type`, or the fields of an object. */
-function readValue(field: DocumentField): ValueModel {
+function* readValue(field: DocumentField): Sliced<ValueModel> {
   if (!isRecord(field.value)) return { type: field.word(valueTypes) };
   // The names in an object are the user's, so only this spelling says that a type follows.
-  if (typeof field.at('type').value !== 'string') return readFields(field);
+  if (typeof field.at('type').value !== 'string') return yield* readFields(field);
   const { type, title, unit, lengthMax, write, required } = field.fields(valueFields, [
     'min',
     'max',
@@ -89,21 +86,21 @@ function readValue(field: DocumentField): ValueModel {
     unit,
     ...readRange(field),
     lengthMax,
-    oneOf: oneOf?.map((item) => (type === 'text' ? item.text() : item.number())),
-    fields: readNamed(field.part('fields'), readValue),
-    items: findValue(field.part('items')),
+    oneOf: oneOf && (yield* readEach(oneOf, (item) => (type === 'text' ? item.text() : item.number()))),
+    fields: yield* readMembers(field.part('fields'), readValue),
+    items: yield* findValue(field.part('items')),
     write,
     required,
   });
 }
 
-function readFields(field: DocumentField): ValueModel {
+function* readFields(field: DocumentField): Sliced<ValueModel> {
   const lacksType = ['unit', 'min', 'max', 'oneOf', 'write'].some((name) => {
     const { value } = field.at(name);
     return value !== undefined && !isRecord(value) && !valueTypes.some((type) => type === value);
   });
   if (lacksType) throw field.error(`give it a type, one of ${valueTypes.join(', ')}`);
-  return { type: 'object', fields: readNamed(field, readValue) ?? {} };
+  return { type: 'object', fields: (yield* readMembers(field, readValue)) ?? {} };
 }
 
 /** Reads `min` and `max`. */
@@ -114,17 +111,28 @@ export function readRange(field: DocumentField): Pick<ValueModel, 'min' | 'max'>
   return withoutUndefined({ min, max });
 }
 
+/** Reads the choices of a value. */
+export function* readEach<T>(items: readonly DocumentField[], read: (item: DocumentField) => T): Sliced<T[]> {
+  const values: T[] = [];
+  for (const item of items) {
+    values.push(read(item));
+    yield;
+  }
+  return values;
+}
+
 /** Reads a list of another platform, whose items have their name in the field `key`. */
-export function readListed<T>(
+export function* readListed<T>(
   items: readonly DocumentField[],
   key: string,
-  read: (item: DocumentField) => T,
-): Record<string, T> {
+  read: (item: DocumentField) => Sliced<T>,
+): Sliced<Record<string, T>> {
   const found = new Map<string, T>();
   for (const item of items) {
     const name = item.at(key).name();
     if (found.has(name)) throw item.at(key).error(`${name} is there twice`);
-    found.set(name, read(item));
+    found.set(name, yield* read(item));
+    yield;
   }
   return Object.fromEntries(found);
 }

@@ -1,6 +1,7 @@
 import { errorText } from '../../../core/errors.js';
 import { withoutUndefined } from '../../../core/option-checks.js';
-import type { Sliced } from '../../../core/time/slices.js';
+import { parseJsonInSlices } from '../../../core/sliced-json.js';
+import { joinSteps, type Sliced } from '../../../core/time/slices.js';
 import type { ProductModel, ThingModel } from '../api/product.js';
 import { productFields } from '../products/product-fields.js';
 import { readAliyunModel } from './aliyun-model.js';
@@ -9,15 +10,17 @@ import { readDtdlModel } from './dtdl-model.js';
 import { readJetLinksModel } from './jetlinks-model.js';
 import { readOwnModel } from './own-model.js';
 
+const membersPerSlice = 100;
+
 /** Reads a product, or the model of another platform. `defaultName` is for one that does not name itself. Throws `invalid-options`. */
 export function* readProductInSlices(document: unknown, defaultName: string, typed?: unknown): Sliced<ProductModel> {
   const root = new DocumentField(document, [], typed);
-  const foreign = root.part('kind').given === undefined ? findForeignModel(root.items()) : undefined;
+  const foreign = root.part('kind').given === undefined ? yield* findForeignModel(root.items()) : undefined;
   if (foreign !== undefined) return { name: defaultName, ...foreign };
   root.part('kind').given?.word(['product']);
   const settings = root.fields(productFields, ['kind', 'name', 'product', 'model', 'properties', 'events', 'commands']);
-  const base = readModelField(root.part('model'));
-  const own = yield* readOwnModel(root);
+  const base = yield* readModelField(root.part('model'));
+  const own = yield* joinSteps(readOwnModel(root), membersPerSlice);
   return withoutUndefined({
     name: findName(root) ?? defaultName,
     ...settings,
@@ -37,34 +40,41 @@ function merge<T extends object>(base: T | undefined, own: T | undefined): T | u
   return base === undefined ? own : { ...base, ...own };
 }
 
-function readModelField(field: DocumentField): ThingModel {
+function* readModelField(field: DocumentField): Sliced<ThingModel> {
   if (field.value === undefined) return {};
-  const model = findForeignModel(field.items().flatMap((item) => parsed(item).items()));
+  const parts: (readonly DocumentField[])[] = [];
+  for (const item of field.items()) parts.push((yield* parsed(item)).items());
+  const model = yield* findForeignModel(parts.flat());
   if (model === undefined) throw field.error('give a thing model of JetLinks or Aliyun, or DTDL 2');
   return model;
 }
 
-function parsed(field: DocumentField): DocumentField {
+function* parsed(field: DocumentField): Sliced<DocumentField> {
   if (typeof field.value !== 'string') return field;
   try {
-    return new DocumentField(JSON.parse(field.value), ['model']);
+    return new DocumentField(yield* parseJsonInSlices(field.value), ['model']);
   } catch (error) {
     throw field.error(`give JSON, as in !file model.json: ${errorText(error)}`);
   }
 }
 
-function findForeignModel([first, ...others]: readonly DocumentField[]): ThingModel | undefined {
+function* findForeignModel([first, ...others]: readonly DocumentField[]): Sliced<ThingModel | undefined> {
   if (first === undefined) return undefined;
-  if ((first.at('@type').given ?? first.at('@id').given) !== undefined) return readDtdlModel(first, others);
+  if ((first.at('@type').given ?? first.at('@id').given) !== undefined) {
+    return yield* joinSteps(readDtdlModel(first, others), membersPerSlice);
+  }
   if (others.length > 0) return undefined;
   // The export of a whole JetLinks product has the model as text.
-  const root = first.at('metadata').given === undefined ? first : parsed(first.at('metadata'));
+  const root = first.at('metadata').given === undefined ? first : yield* parsed(first.at('metadata'));
   const members = ['properties', 'events', 'functions', 'services']
     .map((name) => root.at(name))
     .filter(({ value }) => Array.isArray(value))
     .flatMap((list) => list.items());
-  if (members.some((member) => member.at('identifier').given !== undefined)) return readAliyunModel(root);
+  if (members.some((member) => member.at('identifier').given !== undefined)) {
+    return yield* joinSteps(readAliyunModel(root), membersPerSlice);
+  }
   // A new product of these platforms has only empty lists.
   if (members.length === 0 && ['functions', 'services'].some((name) => Array.isArray(root.at(name).value))) return {};
-  return members.some((member) => member.at('id').given !== undefined) ? readJetLinksModel(root) : undefined;
+  if (members.every((member) => member.at('id').given === undefined)) return undefined;
+  return yield* joinSteps(readJetLinksModel(root), membersPerSlice);
 }

@@ -1,4 +1,4 @@
-import { deepEqual, equal, match, rejects, throws } from 'node:assert/strict';
+import { deepEqual, equal, match, ok, rejects, throws } from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { silentLogger } from '../../../../src/core/logger.js';
 import { CheckedProduct } from '../../../../src/features/devices/models/checked-product.js';
@@ -248,4 +248,32 @@ describe('a product', () => {
     throws(() => open(device), /dtmi:x:Part;1 is not in the model/);
     throws(() => open({ ...part, extends: part['@id'] }), /refers to itself/);
   });
+});
+
+describe('a product with a very large model', () => {
+  const list = <T>(make: (name: string) => T): T[] => Array.from({ length: 1000 }, (_, at) => make(`f${at}`));
+  const dtdl = (...contents: object[]) => ({ '@id': 'dtmi:a;1', '@type': 'Interface', contents });
+  const documents = {
+    'one property': { properties: { p: Object.fromEntries(list((name) => [name, 'number'])) } },
+    JetLinks: {
+      properties: [{ id: 'p', valueType: { type: 'object', properties: list((id) => ({ id, valueType: 'float' })) } }],
+    },
+    Aliyun: {
+      properties: [
+        {
+          identifier: 'p',
+          dataType: { type: 'struct', specs: list((identifier) => ({ identifier, dataType: { type: 'float' } })) },
+        },
+      ],
+    },
+    DTDL: dtdl({ name: 'p', schema: { '@type': 'Object', fields: list((name) => ({ name, schema: 'double' })) } }),
+  };
+  for (const [name, document] of Object.entries(documents)) {
+    it(`is read in slices: ${name}`, () => {
+      const slices = [...readProductInSlices(document, 'wide')].length;
+      ok(slices >= 10 && slices <= 25, `${slices} slices`);
+      const fields = Object.fromEntries(list((field) => [field, { type: 'number' }]));
+      deepEqual(readProduct(document, 'wide').properties?.['p']?.fields, fields);
+    });
+  }
 });
