@@ -44,3 +44,8 @@ export type ReportFault = (place: TextPlace, expected: string, found: string) =>
 export interface WallClock {
   wallMs(): number;
 }
+
+/** Decides when an expression is compiled. The result is `undefined` for a wrong expression that was compiled at once. */
+export interface CompileLater {
+  add<T>(textLength: number, compile: () => RuleValue<T> | undefined): RuleValue<T> | undefined;
+}

@@ -1,6 +1,6 @@
 import type { ASTNode, Environment } from '@marcbachmann/cel-js';
 import { ClusterError, withoutCode } from '../core/errors.js';
-import type { PlacedText, ReportFault, RuleFunctions, RuleMessage, RuleValue, WallClock } from './api.js';
+import type { CompileLater, PlacedText, ReportFault, RuleFunctions, RuleMessage, RuleValue, WallClock } from './api.js';
 import { type Budget, errorSteps } from './budget.js';
 import { createEnvironment, firstLine } from './environment.js';
 import { collectNames, compileFast, type FastValue, isScalar } from './fast-expression.js';
@@ -21,6 +21,8 @@ export interface ExpressionScope {
   readonly warn?: ((doubt: string) => void) | undefined;
   /** Limits the work of the expressions of a tenant. */
   readonly budget?: Budget | undefined;
+  /** Without it, each expression is compiled and checked at once. */
+  readonly later?: CompileLater | undefined;
 }
 
 /**
@@ -35,6 +37,8 @@ export class ExpressionCompiler {
   readonly #report: ReportFault;
   readonly #clock: WallClock;
   readonly #names: readonly string[];
+  /** The results of `withVariables`. Each field of each step asks for one, and its expressions keep it. */
+  readonly #wider = new Map<string, ExpressionCompiler>();
 
   constructor(scope: ExpressionScope, report: ReportFault, used: Set<string> = new Set()) {
     this.used = used;
@@ -68,7 +72,12 @@ export class ExpressionCompiler {
   /** A compiler that knows these names too. Their values are in `variables` of the message. */
   withVariables(names: readonly string[]): ExpressionCompiler {
     const { variables = [] } = this.#scope;
-    return new ExpressionCompiler({ ...this.#scope, variables: [...variables, ...names] }, this.#report, this.used);
+    const key = JSON.stringify(names);
+    const wider =
+      this.#wider.get(key) ??
+      new ExpressionCompiler({ ...this.#scope, variables: [...variables, ...names] }, this.#report, this.used);
+    this.#wider.set(key, wider);
+    return wider;
   }
 
   /** The same compiler, which reports its mistakes elsewhere. */
@@ -78,12 +87,23 @@ export class ExpressionCompiler {
 
   /** Returns the expression. If it is wrong, reports where and why, and returns `undefined`. */
   compile(given: PlacedText): RuleValue | undefined {
-    const placed = { ...given, text: repairSpaces(given.text) };
-    return this.#check(placed) === undefined ? undefined : this.#run(placed.text);
+    return this.#plan(given, () => {
+      const placed = { ...given, text: repairSpaces(given.text) };
+      return this.#check(placed) === undefined ? undefined : this.#run(placed.text);
+    });
   }
 
   /** The same for an expression that must give true or false. Another result fails the message. */
   compileCondition(condition: PlacedText): RuleValue<boolean> | undefined {
+    return this.#plan(condition, () => this.#compileCondition(condition));
+  }
+
+  #plan<T>({ text }: PlacedText, compile: () => RuleValue<T> | undefined): RuleValue<T> | undefined {
+    const { later } = this.#scope;
+    return later === undefined ? compile() : later.add(text.length, compile);
+  }
+
+  #compileCondition(condition: PlacedText): RuleValue<boolean> | undefined {
     const text = repairSpaces(condition.text);
     const placed = { ...condition, text };
     const type = this.#check(placed);

@@ -13,7 +13,7 @@ export interface ResourceDocument {
   readonly name: string;
   /** The tenant that it belongs to. Only some built-in kinds get such documents. */
   readonly tenant?: string;
-  /** The document of a tenant is checked before its commit, and not before a start. */
+  /** The document is checked before its commit, and not before a start. */
   readonly isDraft?: boolean;
   /** All fields except `kind`, `name`, `nodes` and `needs`. A field with `!file` holds the text of the file, or its bytes if it is no text. */
   readonly fields: Readonly<Record<string, unknown>>;

@@ -132,9 +132,18 @@ function* compileSource(
   language: RuleLanguage,
   reach?: TenantReach,
 ): Sliced<CompiledRule> {
-  const { name, source: text, keepsPlaceholders, warn } = document;
+  const { name, source: text, keepsPlaceholders, warn, isDraft } = document;
   const readFile = (file: string): string => textOf(document, file);
-  const source = { file: `rule/${name}`, text, otherFields: resourceFields, readFile, keepsPlaceholders, warn, reach };
+  const source = {
+    file: `rule/${name}`,
+    text,
+    otherFields: resourceFields,
+    readFile,
+    keepsPlaceholders,
+    warn,
+    reach,
+    isDraft,
+  };
   const result = yield* compileRulesInSlices([source], clock, language);
   if (result.kind === 'rules') return must(result.rules[0], 'the rule of a document');
   const details = result.faults.map(({ line, column, expected, found, example = '' }) => ({

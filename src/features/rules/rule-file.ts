@@ -80,7 +80,7 @@ export class RuleFile {
     );
   }
 
-  #readRule(
+  *#readRule(
     document: YamlDocument,
     node: ParsedNode,
     expressions: ExpressionCompiler,
@@ -88,10 +88,10 @@ export class RuleFile {
     const { file, otherFields, warn } = this.#source;
     const { findModel } = this.#scope;
     const report = this.#report;
-    if (findModel !== undefined) new ModelCheck(findModel, document, report).check(node);
+    if (findModel !== undefined) yield* new ModelCheck(findModel, document, report).check(node);
     const scope = { document, report, expressions, patterns: [], secrets: this.#source };
     const rule = new FileField(scope, { node, offset: node.range[0], name: '' });
-    return new RuleReader({ ...this.#scope, file, report, warn }).read(rule, otherFields);
+    return yield* new RuleReader({ ...this.#scope, file, report, warn }).read(rule, otherFields);
   }
 
   /** YAML takes the `!` of `where: ! value.on` for a tag, which would turn the condition into its opposite. */

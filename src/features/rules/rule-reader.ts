@@ -1,6 +1,6 @@
 import { expectedOf } from '../../config/faults.js';
 import { ClusterError } from '../../core/errors.js';
-import type { Sliced } from '../../core/time/slices.js';
+import { joinSteps, type Sliced } from '../../core/time/slices.js';
 import { parsePattern, type TopicPattern } from '../../core/topic.js';
 import type { RuleContext, RuleFunctions, RuleMessage, RuleStep, RuleSteps, RuleValue } from './api.js';
 import { type CaptureReader, createCaptureReader } from './rule-captures.js';
@@ -63,6 +63,8 @@ export interface RuleReaderDeps {
   readonly tenant?: string | undefined;
 }
 
+const stepsPerSlice = 25;
+
 /** Reads the rules of one file. */
 export class RuleReader {
   /** Fields that every rule can have. All others are steps. */
@@ -95,24 +97,21 @@ export class RuleReader {
     const name = this.#readName(given.required('name'));
     const isTimed = given.optional('at') !== undefined && !Object.hasOwn(steps, 'at');
     const from = isTimed ? [] : readFrom(given.required('from'));
-    const scope = this.#createScope(from, isTimed);
-    // The plan asks early which names its other fields use, so only `select` may wait there.
     const later = new LaterExpressions();
+    const scope = this.#createScope(from, isTimed, later);
     // A step of the program wins over a newer field of the same name.
     const planned = given.map((one, of) =>
-      stateFields.includes(of) && Object.hasOwn(steps, of)
-        ? undefined
-        : one.with(of === 'select' ? { ...scope, later } : scope),
+      stateFields.includes(of) && Object.hasOwn(steps, of) ? undefined : one.with(scope),
     );
-    const reader = new PlanReader(planned, scope.expressions);
-    const fields = given.map((one) => one.with({ ...scope, later, expressions: reader.outputExpressions }));
+    const reader = new PlanReader(planned, scope.expressions, later);
+    const fields = given.map((one) => one.with({ ...scope, expressions: reader.outputExpressions }));
     const [find, field] = [planned.optional, fields.optional];
     const hasEach = find('each') !== undefined;
     const keyOf = fields.get('key');
     const key: RuleValue<string> | undefined = keyOf === undefined ? undefined : (message) => String(keyOf(message));
     const unplanned = this.#filters.filter((one) => one.name !== 'where' && (one.name !== 'everyMs' || !hasEach));
     const filters = readSteps(unplanned, field);
-    const flow = readFlow(steps, field);
+    const flow = yield* joinSteps(readFlow(steps, field), stepsPerSlice);
     const actions =
       find('alarm') !== undefined && find('to') === undefined ? [publishAlarm(name), ...flow.actions] : flow.actions;
     if (actions.length === 0) rule.refuse('an action, such as "to", "command" or "steps"', 'none');
@@ -169,13 +168,20 @@ export class RuleReader {
     }
   }
 
-  #createScope(from: readonly PlacedText[], isTimed: boolean): Pick<FieldScope, 'expressions' | 'patterns'> {
+  #createScope(
+    from: readonly PlacedText[],
+    isTimed: boolean,
+    later: LaterExpressions,
+  ): Pick<FieldScope, 'expressions' | 'patterns'> {
     const patterns = from.flatMap((placed) => this.#parse(placed));
     const { report, clock, functions, warn, tenant } = this.#deps;
     const budget = tenant === undefined ? undefined : Budget.of(clock, tenant);
     // Without a correct pattern the names are unknown. Expressions then accept every name, because more faults would only hide the first one.
     const captures = patterns.length === 0 && !isTimed ? undefined : this.#readCaptures(patterns, from);
-    return { expressions: new ExpressionCompiler({ captures, functions, clock, warn, budget }, report), patterns };
+    return {
+      expressions: new ExpressionCompiler({ captures, functions, clock, warn, budget, later }, report),
+      patterns,
+    };
   }
 
   /** The names that every pattern captures. */

@@ -39,3 +39,50 @@ describe('a rule with very many expressions', () => {
     ok(keepsOf(long) !== keepsOf(without));
   });
 });
+
+describe('a rule with very many other parts', () => {
+  const repeat = (length: number, make: (at: number) => string): string =>
+    Array.from({ length }, (_, at) => make(at)).join('');
+  const rule = (rest: string, isDraft = false) => [{ file: 'r', text: `name: r\nfrom: /in/{id}\n${rest}`, isDraft }];
+  const countSlices = (rest: string): number => [...compileRulesInSlices(rule(rest), clock, {})].length;
+  const findFaults = (...given: Parameters<typeof rule>): string[] => {
+    const result = compileRules(rule(...given), clock);
+    return result.kind === 'faulty' ? result.faults.map(({ line, expected }) => `${line} ${expected}`) : [];
+  };
+
+  it('reads its steps in slices', () => {
+    ok(countSlices(`steps:\n${repeat(200, () => '  - to: /out\n')}`) >= 8);
+  });
+
+  it('compiles one long template in slices, and finds its last mistake', () => {
+    const template = (last: string): string =>
+      `command:\n  product: p\n  name: c\n  device: '${repeat(1200, () => '{id}')}{${last}}'\n`;
+    ok(countSlices(template('id')) >= 4);
+    deepEqual([findFaults(template('id')).length, findFaults(template('unknown')).length], [0, 1]);
+  });
+
+  it('knows which names stand before and after its window, also if they are compiled late', () => {
+    const keepsOf = (padding: number, select: string): unknown => {
+      const where = `where: topic != "${'a'.repeat(padding)}"`;
+      const result = compileRules(rule(`each: id\n${where}\nwindow: 1m\nselect: ${select}\nto: /out\n`), clock);
+      return result.kind === 'rules' && result.rules[0]?.plan.keeps.event;
+    };
+    deepEqual(
+      [1, 13_000].flatMap((padding) => [keepsOf(padding, 'count'), keepsOf(padding, 'topic')]),
+      [false, true, false, true],
+    );
+  });
+
+  it('has at most 200 named steps if it is new, and more if it is stored', () => {
+    const steps = `steps:\n${repeat(201, (at) => `  - { name: n${at}, select: 1 }\n`)}`;
+    deepEqual([findFaults(steps, true), findFaults(steps)], [['204 at most 200 names; split the rule'], []]);
+  });
+
+  it('compares its properties with a model in slices', () => {
+    const text = `name: r\nfrom: /device/p/*/message/property\nto: /out\nselect:\n${repeat(20, (at) => `  f${at}: value.properties.x${at}\n`)}`;
+    const properties = Object.fromEntries(
+      Array.from({ length: 1000 }, (_, at) => [`p${at}`, { type: 'any' } as const]),
+    );
+    ok([...compileRulesInSlices([{ file: 'r', text }], clock, { findModel: () => ({ properties }) })].length >= 4);
+  });
+});

@@ -1,5 +1,6 @@
 import type { ParsedNode } from 'yaml';
 import type { YamlDocument } from '../../../config/yaml.js';
+import { countSteps, type Sliced } from '../../../core/time/slices.js';
 import { segmentToText } from '../../../core/topic.js';
 import type { ThingModel, ValueModel } from '../../devices/api/product.js';
 import type { ReportFault, TextPlace } from '../../../expression/api.js';
@@ -11,11 +12,19 @@ export type FindModel = (product: string) => ThingModel | undefined;
 
 type Fields = Readonly<Record<string, ValueModel>>;
 
+/** Names that are compared in some milliseconds. */
+const stepsPerSlice = 5000;
+/** Finding the command of a step. */
+const commandSteps = 25;
+
 /** Compares the names of properties, events and commands in a rule with the models of the products that it names. */
 export class ModelCheck {
   readonly #findModel: FindModel;
   readonly #document: YamlDocument;
   readonly #report: ReportFault;
+  readonly #isFull = countSteps(stepsPerSlice);
+  /** The known names that the hints of mistakes have searched since the last look at `#isFull`. */
+  #searched = 0;
 
   constructor(findModel: FindModel, document: YamlDocument, report: ReportFault) {
     this.#findModel = findModel;
@@ -23,13 +32,19 @@ export class ModelCheck {
     this.#report = report;
   }
 
-  check(rule: ParsedNode): void {
+  *check(rule: ParsedNode): Sliced<void> {
     const sources = itemsOf(findChild(rule, 'from')).map((node) => this.#readSource(node));
     // An event from a source without a model may have any property.
     if (sources.length > 0 && sources.every((source) => source !== undefined)) {
-      for (const node of scalarsOf(rule)) this.#checkProperties(node, sources);
+      for (const node of scalarsOf(rule)) yield* this.#checkProperties(node, sources);
     }
-    this.#checkCommands(rule);
+    yield* this.#checkCommands(rule);
+  }
+
+  #mustPause(steps: number): boolean {
+    const searched = this.#searched;
+    this.#searched = 0;
+    return this.#isFull(steps + searched);
   }
 
   #readSource(node: ParsedNode): Fields | undefined {
@@ -42,15 +57,18 @@ export class ModelCheck {
     return model?.properties;
   }
 
-  #checkProperties(node: ParsedNode, sources: readonly Fields[]): void {
+  *#checkProperties(node: ParsedNode, sources: readonly Fields[]): Sliced<void> {
     for (const match of textOf(node).matchAll(/(?<![\w."'])((?:value|previous)\.properties\.)(\w+(?:\.\w+)*)(\()?/g)) {
       const [, head = '', path = '', call] = match;
       let offset = match.index + head.length;
       let maps = sources;
       for (const name of path.split('.').slice(0, call === undefined ? undefined : -1)) {
-        const place = placeIn(this.#document, node, textOf(node), offset);
-        this.#expect(place, 'a property of the product', name, Object.assign({}, ...maps));
         const inner = maps.filter((map) => Object.hasOwn(map, name)).map((map) => map[name]?.fields);
+        if (inner.length === 0) {
+          const place = placeIn(this.#document, node, textOf(node), offset);
+          this.#expect(place, 'a property of the product', name, Object.assign({}, ...maps));
+        }
+        if (this.#mustPause(maps.length)) yield;
         if (inner.length === 0 || !inner.every((fields) => fields !== undefined)) break;
         maps = inner;
         offset += name.length + 1;
@@ -58,9 +76,10 @@ export class ModelCheck {
     }
   }
 
-  #checkCommands(step: ParsedNode): void {
+  *#checkCommands(step: ParsedNode): Sliced<void> {
+    if (this.#mustPause(commandSteps)) yield;
     for (const list of ['steps', 'parallel', 'else', 'onFailure']) {
-      for (const item of itemsOf(findChild(step, list))) this.#checkCommands(item);
+      for (const item of itemsOf(findChild(step, list))) yield* this.#checkCommands(item);
     }
     const [product, field, input] = ['product', 'name', 'input'].map((name) =>
       findChild(findChild(step, 'command'), name),
@@ -68,12 +87,15 @@ export class ModelCheck {
     const model = this.#findModel(textOf(product));
     const name = textOf(field);
     if (model?.commands === undefined || name === '' || name.includes('{')) return;
-    const commands = { read: {}, write: {}, ...model.commands };
-    this.#expect(this.#place(field), `a command of ${textOf(product)}`, name, commands);
+    if (!Object.hasOwn(model.commands, name)) {
+      const commands = { read: {}, write: {}, ...model.commands };
+      this.#expect(this.#place(field), `a command of ${textOf(product)}`, name, commands);
+    }
     const fields =
       name === 'write' && !(name in model.commands) ? model.properties : model.commands[name]?.input?.fields;
     for (const [given, value] of pairsOf(input)) {
       this.#expect(this.#place(value), `an input of ${name}`, given, fields);
+      if (this.#mustPause(1)) yield;
     }
   }
 
@@ -84,6 +106,7 @@ export class ModelCheck {
   #expect(place: TextPlace, what: string, name: string, known: object | undefined): void {
     if (known === undefined || Object.hasOwn(known, name)) return;
     const names = Object.keys(known);
+    this.#searched += commandSteps + names.length;
     this.#report(
       place,
       `${what} (${names.slice(0, 20).join(', ')}${names.length > 20 ? ', …' : ''})`,

@@ -7,7 +7,7 @@ import { after as later } from '../../../core/clock.js';
 import { ClusterError, readField } from '../../../core/errors.js';
 import { checkFlag, checkInteger, optionError } from '../../../core/option-checks.js';
 import { findHint } from '../check/rule-hints.js';
-import { finishNow, finishWithPauses, type Sliced } from '../../../core/time/slices.js';
+import { finishWithPauses, type Sliced } from '../../../core/time/slices.js';
 import { createYield } from '../../../core/time/turns.js';
 import { compileRulesInSlices, resourceFields, type RuleSource } from '../rule-compiler.js';
 import type { RuleActivity } from '../rule-view.js';
@@ -188,7 +188,7 @@ async function withSources<Result>(
   const text = given.replaceAll(hiddenText, 'https://hidden');
   // The compiler has no limits, because it also reads stored rules.
   const options = { file: 'rule', limits: findYamlLimits(0) };
-  const sources = [{ file: 'rule', text, otherFields: resourceFields }];
+  const sources = [{ file: 'rule', text, otherFields: resourceFields, isDraft: true }];
   return withYaml(node.parts.clock, text, () => use(sources), options);
 }
 
@@ -215,14 +215,16 @@ async function tryRules(
   const activity: RuleActivity[] = [];
   const cancelTimer = clock.setTimer(later(clock.now(), trialMsMax), () => cancel.cancel());
   caller.listen(() => cancel.cancel());
-  const names = (): string[] => finishNow(check(node, served, sources)).rules.map(({ name }) => name);
+  let names: readonly string[] = [];
   const { faults, rules } = await runTrial({
     ...given,
     cancel,
+    pause: createYield(clock),
+    onCompiled: (compiled) => void (names = compiled),
     language: served.language,
     host: {
       codec: createLocalHost(node.parts).codec,
-      openTable: (table, _file, _onChange, keyName) => served.openTable(table, names(), keyName),
+      openTable: (table, _file, _onChange, keyName) => served.openTable(table, names, keyName),
     },
     nowMs: clock.wallMs(),
     onActivity: (entry) =>

@@ -20,8 +20,7 @@ import type { ExpressionCompiler } from '../../../expression/expression-compiler
 import { TemplateCompiler } from '../../../expression/template-compiler.js';
 import type { RuleField, RuleFieldMap, RuleValue } from '../api.js';
 import { FieldMap } from './field-map.js';
-import type { LaterExpressions } from './later-expressions.js';
-import { describe, placeIn, placeOfTag, textOf } from './yaml-nodes.js';
+import { describe, placeIn, placeOfTag } from './yaml-nodes.js';
 
 /** Where the secrets of one file come from. */
 export interface SecretSource {
@@ -30,6 +29,8 @@ export interface SecretSource {
   /** The rule was stored before placeholders were resolved, so they stay its text. */
   readonly keepsPlaceholders?: boolean | undefined;
   readonly warn?: ((message: string) => void) | undefined;
+  /** The rule was sent to a node and is not stored yet, so `namesMax` holds. */
+  readonly isDraft?: boolean | undefined;
   /** Only for a new rule of a tenant. */
   readonly reach?: TenantReach | undefined;
 }
@@ -47,8 +48,6 @@ export interface FieldScope {
   /** The topics that the rule subscribes to. */
   readonly patterns: readonly TopicPattern[];
   readonly secrets: SecretSource;
-  /** Without it, all expressions are compiled at once. */
-  readonly later?: LaterExpressions | undefined;
 }
 
 /** Where a field stands. Without a node it is missing, and reading it reports that. */
@@ -223,6 +222,13 @@ export class FileField implements RuleField {
     return !reservedNames.test(name) && !this.scope.expressions.names.includes(name);
   }
 
+  /** Reports a further name in a draft that has `namesMax` of them. */
+  hasRoomForName(known: number): boolean {
+    if (known < namesMax || this.scope.secrets.isDraft !== true) return true;
+    this.refuse(`at most ${namesMax} names; split the rule`, 'more');
+    return false;
+  }
+
   fields(what: string, names: readonly string[]): RuleFieldMap {
     return this.open(fields({}, { expected: what }), names);
   }
@@ -291,8 +297,7 @@ export class FileField implements RuleField {
     }
     const value = isScalar(node) ? node.value : undefined;
     if (value === null || typeof value === 'number' || typeof value === 'boolean') return () => value;
-    const compile = (): RuleValue => this.expression('an expression, a number, true or false, a map or a list');
-    return this.scope.later?.add(textOf(node).length, compile) ?? compile();
+    return this.expression('an expression, a number, true or false, a map or a list');
   }
 
   #mapOf(items: readonly { key: ParsedNode; value: ParsedNode | null }[], depth: number): RuleValue {
@@ -334,6 +339,9 @@ function describeTimes({ least, most }: { readonly least: number; readonly most:
   const limit = most < Number.MAX_SAFE_INTEGER ? `, ${durationToText(most)} or less` : '';
   return `${least === 1 ? 'a number above 0' : `${durationToText(least)} or more,`} with ms, s, m, h or d${limit}`;
 }
+
+/** Of steps, and of `with`. Each expression keeps all names before it, so the memory grows with their square. */
+const namesMax = 200;
 
 /** Nobody writes a deeper value by hand. */
 const depthMax = 16;

@@ -5,6 +5,7 @@ import type { RuleValue } from '../api.js';
 import { builtInNames, type ExpressionCompiler } from '../../../expression/expression-compiler.js';
 import { ruleFields } from '../options.js';
 import type { FileField, FileMap } from './file-field.js';
+import type { LaterExpressions } from './later-expressions.js';
 import { readAlarm } from './read-alarm.js';
 import { type JoinPlan, readJoins, toKey } from './read-joins.js';
 import { readSchedule, readTimeZone, toEventTime } from './read-times.js';
@@ -58,9 +59,11 @@ export class PlanReader {
   readonly #hasNames: boolean;
   /** The names that the expressions up to `aggregate` use. */
   #usedEarly: readonly string[] = [];
-  readonly #isWhereFirst: boolean;
+  #isWhereFirst = false;
+  readonly #later: LaterExpressions;
 
-  constructor(given: RuleMap, expressions: ExpressionCompiler) {
+  constructor(given: RuleMap, expressions: ExpressionCompiler, later: LaterExpressions) {
+    this.#later = later;
     this.#expressions = expressions;
     const fields = given.map((field) => field.with({ expressions: this.#expressions }));
     const find = fields.optional;
@@ -76,7 +79,9 @@ export class PlanReader {
     this.#joins = readJoins(find('with'), find('alarm') === undefined ? [] : [eachText, 'key']);
     this.eventExpressions = this.#addNames(this.#joins.map(({ name }) => name));
     const where = fields.get('where');
-    this.#isWhereFirst = !this.#hasNames && [...expressions.used].every((name) => builtInNames.includes(name));
+    later.afterEarlier(() => {
+      this.#isWhereFirst = !this.#hasNames && [...expressions.used].every((name) => builtInNames.includes(name));
+    });
     this.#plan = {
       keyCapture: expressions.names.includes(eachText) && !builtInNames.includes(eachText) ? eachText : undefined,
       time,
@@ -93,7 +98,7 @@ export class PlanReader {
     this.outputExpressions = this.#addNames(this.#plan.alarm === undefined ? [] : ['alarm']);
   }
 
-  /** To be called after the actions were read, because a key remembers only what some expression names. */
+  /** To be called after all expressions were compiled, because a key remembers only what some expression names. */
   finish(name: string): RuleMemory {
     const { alarm, window, time, nextAt } = this.#plan;
     const keeps = this.#findKeeps();
@@ -166,8 +171,10 @@ export class PlanReader {
       aggregates.map(({ kind, text }) => [kind, withoutSpaces(text)]),
     );
     const { used } = this.#addNames([...aggregates.map(({ name }) => name), 'windowStartMs', 'windowEndMs']);
-    this.#usedEarly = [...used];
-    used.clear();
+    this.#later.afterEarlier(() => {
+      this.#usedEarly = [...used];
+      used.clear();
+    });
     return { ...ends, aggregates, having: this.#fields.get('having') };
   }
 

@@ -49,7 +49,7 @@ export function readAggregates(field: FileField | undefined): (Aggregate & { rea
   const what = aggregateWhat;
   const entries = field.entries('names with their aggregates, such as power: { max: value.properties.power }');
   if (entries.length > aggregatesMax) field.refuse(`at most ${aggregatesMax} aggregates`, String(entries.length));
-  return entries.flatMap(([name, one]) => {
+  return entries.slice(0, aggregatesMax).flatMap(([name, one]) => {
     if (!checkName(name, one.withVariables(['windowStartMs', 'windowEndMs', 'alarm']))) return [];
     if (!one.isMap) {
       const word = one.literal(what);

@@ -1,5 +1,6 @@
 import { findSpelling } from '../../../config/similar-names.js';
 import type { Retry } from '../../../core/time/backoff.js';
+import type { Sliced } from '../../../core/time/slices.js';
 import type { RuleSteps } from '../api.js';
 import type { FileField } from '../fields/file-field.js';
 import { retriesField, retryFields, stepFields, timesFields } from '../options.js';
@@ -17,8 +18,8 @@ export function flowFields(steps: RuleSteps): string[] {
   return [...new Set([...actions, ...listFields, 'retry', 'onFailure'])];
 }
 
-/** Reads the actions of a rule. */
-export function readFlow(steps: RuleSteps, find: FindField): FlowPlan {
+/** Reads the actions of a rule. It yields after each step. */
+export function readFlow(steps: RuleSteps, find: FindField): Sliced<FlowPlan> {
   return new FlowReader(steps).read(find);
 }
 
@@ -38,7 +39,7 @@ class FlowReader {
     this.#steps = steps;
   }
 
-  read(find: FindField): FlowPlan {
+  *read(find: FindField): Sliced<FlowPlan> {
     const findOwn: FindField = (name) => (Object.hasOwn(this.#steps, name) ? undefined : find(name));
     this.#retry = readRetry(findOwn('retry'));
     const actions: StepPlan[] = [];
@@ -57,31 +58,33 @@ class FlowReader {
     for (const kind of listFields) {
       const field = findOwn(kind);
       this.#visible = [];
-      if (field !== undefined) actions.push({ path: kind, work: { kind, steps: this.#readList(field, kind) } });
+      if (field === undefined) continue;
+      actions.push({ path: kind, work: { kind, steps: yield* this.#readList(field, kind) } });
     }
     this.#visible = [...this.#names];
-    return { actions, onFailure: this.#readFailurePath(findOwn('onFailure'), 'onFailure'), names: this.#names };
+    return { actions, onFailure: yield* this.#readFailurePath(findOwn('onFailure'), 'onFailure'), names: this.#names };
   }
 
   /** Steps that run side by side cannot use each other's results. */
-  #readList(field: FileField, path: string): StepPlan[] {
+  *#readList(field: FileField, path: string): Sliced<StepPlan[]> {
     if (path.split('.').length > depthMax * 2) {
       field.refuse(`steps that are nested at most ${depthMax} deep`, 'more');
       return [];
     }
     const before = this.#visible;
     const after = new Set(before);
-    const steps = field.items('a list of steps').map((item, index) => {
+    const steps: StepPlan[] = [];
+    for (const item of field.items('a list of steps')) {
       if (path.endsWith('parallel')) this.#visible = before;
-      const step = this.#readItem(item, `${path}.${index + 1}`);
+      steps.push(yield* this.#readItem(item, `${path}.${steps.length + 1}`));
       for (const name of this.#visible) after.add(name);
-      return step;
-    });
+      yield;
+    }
     this.#visible = [...after];
     return steps;
   }
 
-  #readItem(item: FileField, path: string): StepPlan {
+  *#readItem(item: FileField, path: string): Sliced<StepPlan> {
     const kinds = [...new Set([...Object.keys(this.#steps), ...listFields])].filter(
       (name) => !stepNames.includes(name),
     );
@@ -96,13 +99,13 @@ class FlowReader {
     const given = kinds.filter((name) => find(name) !== undefined);
     if (given.length > 1) item.refuse('one action in each step; begin the next step with -', given.join(' and '));
     this.#retry = retry;
-    const work = this.#readWork(given[0] ?? '', find, path);
+    const work = yield* this.#readWork(given[0] ?? '', find, path);
     this.#retry = outerRetry;
     if (work === computeValue && item.isMap && (select === undefined || find('name') === undefined)) {
       item.refuse(`a step with one of ${kinds.join(', ')}, or with name and select`, 'none of them');
     }
-    const otherwise = this.#readElse(find, path);
-    const onFailure = this.#readFailurePath(find('onFailure'), `${path}.onFailure`);
+    const otherwise = yield* this.#readElse(find, path);
+    const onFailure = yield* this.#readFailurePath(find('onFailure'), `${path}.onFailure`);
     if (items !== undefined) this.#visible = before;
     const isOptional = fields.get('optional');
     return {
@@ -119,34 +122,34 @@ class FlowReader {
     };
   }
 
-  #readWork(kind: string, find: FindField, path: string): StepWork {
+  *#readWork(kind: string, find: FindField, path: string): Sliced<StepWork> {
     const [field, step] = [find(kind), this.#steps[kind]];
     if (field === undefined) return computeValue;
     if (step !== undefined) {
       return { kind: step.role ?? 'action', create: readStep(kind, step, field), wait: waitOfStep(step) };
     }
-    return { kind: kind === 'parallel' ? kind : 'steps', steps: this.#readList(field, `${path}.${kind}`) };
+    return { kind: kind === 'parallel' ? kind : 'steps', steps: yield* this.#readList(field, `${path}.${kind}`) };
   }
 
-  #readElse(find: FindField, path: string): StepPlan[] | undefined {
+  *#readElse(find: FindField, path: string): Sliced<StepPlan[] | undefined> {
     const field = find('else');
     if (field === undefined) return undefined;
     if (find('if') === undefined) field.refuse('"if" in the same step as "else"', 'none');
-    return this.#readList(field, `${path}.else`);
+    return yield* this.#readList(field, `${path}.else`);
   }
 
-  #readFailurePath(field: FileField | undefined, path: string): StepPlan[] | undefined {
+  *#readFailurePath(field: FileField | undefined, path: string): Sliced<StepPlan[] | undefined> {
     if (field === undefined) return undefined;
     const before = this.#visible;
     this.#visible = [...before, 'error'];
-    const steps = this.#readList(field, path);
+    const steps = yield* this.#readList(field, path);
     this.#visible = before;
     return steps;
   }
 
   #readName(field: FileField | undefined): string | undefined {
     const name = field?.read(stepFields.shape.name) ?? '';
-    if (field === undefined || name === '') return undefined;
+    if (field === undefined || name === '' || !field.hasRoomForName(this.#names.length)) return undefined;
     if (!field.isFreeName(name) || [...this.#names, 'error', 'item'].includes(name)) {
       field.refuse('a name of letters, digits and _ that expressions do not have yet', JSON.stringify(name));
       return undefined;

@@ -1,8 +1,9 @@
 import type { CancelToken } from '../../../core/cancel.js';
 import { errorText } from '../../../core/errors.js';
 import { silentLogger } from '../../../core/logger.js';
+import { finishWithPauses } from '../../../core/time/slices.js';
 import { findHint } from '../check/rule-hints.js';
-import { compileRules, type RuleLanguage, type RuleSource } from '../rule-compiler.js';
+import { compileRulesInSlices, type RuleLanguage, type RuleSource } from '../rule-compiler.js';
 import { RuleRunner } from '../rule-runner.js';
 import type { RuleActivity, TrialEvent } from '../rule-view.js';
 import type { RuleHost } from '../state/rule-host.js';
@@ -22,6 +23,10 @@ export interface TrialSetup extends Pick<TrialRequest, 'waitMs' | 'answers'> {
   readonly nowMs: number;
   readonly cancel: Pick<CancelToken, 'cancelled'>;
   readonly onActivity: (activity: RuleActivity) => void;
+  /** Called between the slices in which the rules are compiled. */
+  readonly pause?: () => Promise<void>;
+  /** Gets the names of the rules, before they open a table. */
+  readonly onCompiled?: (names: readonly string[]) => void;
   /** Gets the warnings about the rules, before they run. Without it the first one is the hint of its rule. */
   readonly warn?: (doubt: string) => void;
 }
@@ -70,11 +75,13 @@ class RuleTrial {
       host: { codec },
     } = this.#setup;
     const [clock, bus] = [this.#clock, this.#bus];
-    const compiled = compileRules(sources, clock, {
+    const compiling = compileRulesInSlices(sources, clock, {
       ...language,
       steps: withoutEffects(language.steps ?? {}, this.#record),
     });
+    const compiled = await finishWithPauses(compiling, this.#setup.pause);
     if (compiled.kind === 'faulty') return { faults: compiled.faults, rules: [], hasPlans: false };
+    this.#setup.onCompiled?.(compiled.rules.map(({ name }) => name));
     for (const doubt of compiled.rules.flatMap((rule) => rule.findDoubts())) this.#setup.warn?.(doubt);
     const services = createTrialServices(clock, this.#record, answers);
     const host: RuleHost = {

@@ -36,7 +36,8 @@ export function* openInSlices(resource: StoredResource, warn?: (message: string)
   yield;
   return {
     name: id.slice(id.indexOf('/') + 1),
-    ...(tenant !== undefined && { tenant, isDraft: revision === 0 }),
+    ...(tenant !== undefined && { tenant }),
+    ...(revision === 0 && { isDraft: true }),
     fields,
     texts: read(typed),
     files,
