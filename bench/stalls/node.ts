@@ -1,6 +1,7 @@
 /** The node under load. It answers each message of its parent with its longest turn since the last one. */
 import { existsSync, openSync, readSync } from 'node:fs';
 import { createConsole, createMqttBroker, createNode, startListener } from '../../src/index.js';
+import { countParts } from './count-parts.js';
 
 const [name = '', data = '', key = '', seed] = process.argv.slice(2);
 const everything = ['/**'];
@@ -21,17 +22,18 @@ const node = createNode({
   accounts,
 });
 await node.start();
-const broker = createMqttBroker(node, {
-  listen: 'mqtt://127.0.0.1:0',
-  logins: [{ kind: 'accounts' }],
-  connectTimeout: '2m',
-});
+let broker: ReturnType<typeof createMqttBroker> | undefined;
 const httpConsole = createConsole(node, { listen: '127.0.0.1:0', accounts: true });
 await httpConsole.start();
 const listener = await startListener(node, { listen: 'http://127.0.0.1:0' });
 const coap = await startListener(node, { listen: 'coap://127.0.0.1:0' });
+const tcp = await startListener(node, { listen: 'tcp://127.0.0.1:0' });
+const udp = await startListener(node, { listen: 'udp://127.0.0.1:0' });
 const topics = new Set<string>();
-node.bus.subscribe(['/hall/**', '/device/homeassistant/*/message/**'], ({ topic }) => void topics.add(topic));
+node.bus.subscribe(['/hall/**', '/device/*/*/message/**'], ({ topic, value }) => {
+  // Counting is work of the bench, so it gets a turn of its own.
+  setTimeout(() => topics.add(`${topic} ${countParts(value)}`), 5);
+});
 
 const schedulerPath = '/proc/thread-self/schedstat';
 const scheduler = existsSync(schedulerPath) ? openSync(schedulerPath, 'r') : undefined;
@@ -57,11 +59,18 @@ process.send?.({
   console: httpConsole.url,
   http: `http://${listener.address}`,
   coap: `coap://${coap.address}`,
+  tcp: `tcp://${tcp.address}`,
+  udp: `udp://${udp.address}`,
 });
 
 async function obey(order: unknown): Promise<void> {
-  if (order === 'start broker') await broker.start();
-  if (order === 'stop broker') await broker.stop();
-  process.send?.({ turnMs, topics: [...topics], broker: order === 'start broker' ? broker.urls[0] : undefined });
+  if (order === 'start broker' || order === 'start broker with one slot') {
+    const slots = order === 'start broker' ? {} : { slots: 1 };
+    const logins = [{ kind: 'accounts' } as const];
+    broker = createMqttBroker(node, { listen: 'mqtt://127.0.0.1:0', logins, connectTimeout: '2m', ...slots });
+    await broker.start();
+  }
+  if (order === 'stop broker') await broker?.stop();
+  process.send?.({ turnMs, topics: order === 'topics' ? [...topics] : [], broker: broker?.urls[0] });
   if (order === 'longest turn') turnMs = 0;
 }

@@ -4,33 +4,50 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { extname, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { generate, parse } from 'coap-packet';
 import mqtt, { type IClientOptions, type MqttClient } from 'mqtt';
 import { readField } from '../../src/core/errors.js';
+import { createNode } from '../../src/index.js';
 
 /** Of all accounts. */
 export const key = 'the key of the bench of stalls';
 
+type BrokerStart = 'start broker' | 'start broker with one slot';
+
+/** A case with its longest turn, and the time until its last answer. */
+export interface Row {
+  readonly name: string;
+  readonly turnMs: number;
+  readonly allMs: number;
+}
+
+const caseMsMax = 60_000;
+
 /** A process with a heap of 256 MB. */
 export interface MeasuredNode {
-  /** Its `address`, and the URLs `console`, `http` and `coap`. */
+  /** Its `address`, and the URLs `console`, `http`, `coap`, `tcp` and `udp`. */
   find(name: string): string;
-  ask(order: 'start broker' | 'stop broker' | 'longest turn' | 'topics'): Promise<unknown>;
+  ask(order: BrokerStart | 'stop broker' | 'longest turn' | 'topics'): Promise<unknown>;
 }
 
 /** Starts nodes, and notes their longest turn during each case. */
 export class Rig {
-  readonly rows: { readonly name: string; readonly turnMs: number; readonly allMs: number }[] = [];
+  readonly rows: Row[] = [];
   readonly folder = mkdtempSync(join(tmpdir(), 'bench-stalls-'));
   /** Of the sizes of the cases. */
   readonly #share: number;
+  /** Nodes are quiet if they have no long turn for this time. */
+  readonly #quietMs: number;
+  /** Since the case began. */
+  #turnMs = 0;
   readonly #children: ChildProcess[] = [];
   readonly #nodes: MeasuredNode[] = [];
 
-  constructor(share: number) {
-    this.#share = share;
+  constructor(isSmoke: boolean) {
+    this.#share = isSmoke ? 0.01 : 1;
+    this.#quietMs = isSmoke ? 10 : 200;
   }
 
   /** A list of this length, or a shorter one in a smoke run. */
@@ -40,10 +57,10 @@ export class Rig {
 
   async startNode(...seeds: string[]): Promise<MeasuredNode> {
     const name = `n${this.#children.length}`;
-    const execArgv = ['--max-old-space-size=256', '--import', './scripts/typescript.js'];
-    const child = fork(join(import.meta.dirname, 'node.ts'), [name, join(this.folder, name), key, ...seeds], {
-      execArgv,
-    });
+    // `npm run bench` runs compiled files, and a test the source.
+    const program = join(import.meta.dirname, `node${extname(import.meta.filename)}`);
+    const execArgv = [...process.execArgv, '--max-old-space-size=256'];
+    const child = fork(program, [name, join(this.folder, name), key, ...seeds], { execArgv });
     this.#children.push(child);
     const ended = new AbortController();
     child.on('exit', () => ended.abort(new Error(`the node ${name} has ended`)));
@@ -60,20 +77,43 @@ export class Rig {
     return node;
   }
 
-  /** A case ends when the nodes are quiet, because some work follows the answer. */
+  /** An edge in this process, which the caller stops. */
+  async startEdge(hub: MeasuredNode): Promise<ReturnType<typeof createNode>> {
+    const own = { name: 'hall', label: 'hall', port: 0, seeds: [], data: mkdtempSync(join(this.folder, 'hall-')) };
+    const hall = createNode({ ...own, logger: false, edge: { hub: [hub.find('address')], key } });
+    await hall.start();
+    return hall;
+  }
+
+  /** Shows that the cluster port still serves an account. */
+  async visit(hub: MeasuredNode): Promise<void> {
+    const hall = await this.startEdge(hub);
+    const topic = `/hall/visit${this.rows.length}/end`;
+    await awaitTopic(hub, topic, () => hall.bus.publish(topic, 1)).finally(() => hall.stop());
+  }
+
+  /** A case ends when the nodes are quiet, because some work follows the answer. Rejects if it fails or takes too long. */
   async measure(name: string, run: () => Promise<unknown>): Promise<void> {
     await this.#takeTurnMs();
+    this.#turnMs = 0;
     const start = performance.now();
-    await run();
+    const late = once(AbortSignal.timeout(caseMsMax), 'abort').then(() => assert.fail('it has not ended'));
+    await Promise.race([run(), late]).catch((cause: unknown) => {
+      throw new Error(`the case "${name}" has failed`, { cause });
+    });
     const allMs = Math.round(performance.now() - start);
-    let turnMs = 0;
-    for (let round = 0, last = Infinity; last > 15 && round < 10; round += 1) {
-      await pause(300);
+    await this.awaitQuiet();
+    const turnMs = Math.ceil(this.#turnMs);
+    this.rows.push({ name, turnMs, allMs });
+    console.error(`${name}: ${turnMs} ms`);
+  }
+
+  async awaitQuiet(): Promise<void> {
+    await this.#takeTurnMs();
+    for (let round = 0, last = Infinity; last > 15 && round < 15; round += 1) {
+      await pause(this.#quietMs);
       last = await this.#takeTurnMs();
-      turnMs = Math.max(turnMs, last);
     }
-    this.rows.push({ name, turnMs: Math.round(turnMs), allMs });
-    console.error(`${name}: ${Math.round(turnMs)} ms`);
   }
 
   async stop(): Promise<void> {
@@ -85,13 +125,21 @@ export class Rig {
 
   async #takeTurnMs(): Promise<number> {
     const answers = await Promise.all(this.#nodes.map((node) => node.ask('longest turn')));
-    return Math.max(...answers.map((answer) => Number(readField(answer, 'turnMs'))));
+    const turnMs = Math.max(...answers.map((answer) => Number(readField(answer, 'turnMs'))));
+    this.#turnMs = Math.max(this.#turnMs, turnMs);
+    return turnMs;
   }
 }
 
-/** Starts the broker of a node, and returns a function that connects a client. */
-export async function startBroker(node: MeasuredNode): Promise<(options?: IClientOptions) => Promise<MqttClient>> {
-  const url = String(readField(await node.ask('start broker'), 'broker'));
+/** Connects a client. Its `received` has the payloads of its first `count` messages. */
+export type Connect = (
+  options?: IClientOptions,
+  count?: number,
+) => Promise<MqttClient & { readonly received: Promise<readonly string[]> }>;
+
+/** Starts the broker of a node. */
+export async function startBroker(node: MeasuredNode, order: BrokerStart = 'start broker'): Promise<Connect> {
+  const url = String(readField(await node.ask(order), 'broker'));
   const login = {
     username: 'fleet',
     password: key,
@@ -99,10 +147,18 @@ export async function startBroker(node: MeasuredNode): Promise<(options?: IClien
     reconnectPeriod: 0,
     connectTimeout: 120_000,
   } as const;
-  return async (options) => {
-    const client = await mqtt.connectAsync(url, { ...login, ...options }, false);
-    // A connection that is taken over may be reset.
-    return client.on('error', (error) => assert.equal(readField(error, 'code'), 'ECONNRESET'));
+  return async (options, count = 0) => {
+    const client = mqtt.connect(url, { ...login, ...options });
+    const payloads: string[] = [];
+    const received = new Promise<readonly string[]>((resolve) => {
+      client.on('message', (_topic, payload) => payloads.push(String(payload)) === count && resolve(payloads));
+    });
+    await new Promise((resolve, reject) => {
+      // A later error ends the connection, so a case that needs it fails. One that is taken over may be reset.
+      client.on('connect', resolve).on('error', reject);
+      client.on('close', () => reject(new Error('the broker has closed the connection')));
+    });
+    return Object.assign(client, { received });
   };
 }
 
@@ -143,6 +199,6 @@ export async function awaitTopic(node: MeasuredNode, part: string, again?: () =>
   do {
     assert.ok(performance.now() < end, `no event with ${part} has arrived`);
     await again?.();
-    await pause(100);
+    await pause(30);
   } while (!JSON.stringify(readField(await node.ask('topics'), 'topics')).includes(part));
 }

@@ -1,0 +1,56 @@
+/** Rules and products at the limits of an operator. */
+import assert from 'node:assert/strict';
+import { readField } from '../../src/core/errors.js';
+import { askApi, awaitTopic, type MeasuredNode, type Rig } from './rig.js';
+
+export async function rules(rig: Rig, node: MeasuredNode): Promise<void> {
+  const rule = (name: string, rest: string): string => `kind: rule\nname: ${name}\nfrom: /in/${name}\n${rest}`;
+  const lines = (length: number, make: (at: number) => string): string => `${rig.list(length, make).join('\n')}\n`;
+  const wide = (fields: number): string =>
+    rule('wide', `to: /hall/wide\nselect:\n${lines(fields, (at) => `  f${at}: value.a + ${at}`)}`);
+  const events = rig.list(1000, () => ({ topic: '/in/wide', value: { a: 1 } }));
+  await rig.measure('check a rule of 60 kB', async () => {
+    assert.deepEqual(readField(JSON.parse(await askApi(node, 'rules/check', { text: wide(2500) })), 'faults'), []);
+  });
+  await rig.measure('try it with 1,000 events', async () => {
+    assert.match(await askApi(node, 'rules/try', { text: wide(2500), events }), /"kind":"output"/);
+  });
+  const run = (name: string, text: string) => async () => {
+    await askApi(node, 'resources/apply', { text });
+    await awaitTopic(node, `/hall/${name}`, () => askApi(node, 'publish', { topic: `/in/${name}`, value: { a: 1 } }));
+  };
+  await rig.measure('apply and run a rule of 20,000 expressions', run('wide', wide(20_000)));
+  const named = lines(200, (at) => `  - { name: n${at}, select: value.a }`);
+  const steps = `steps:\n${named}  - to: /hall/steps\n${lines(8000, (at) => `  - { if: n0 > ${at + 1}, to: /out }`)}`;
+  await rig.measure('the same with 8,000 steps and 200 names', run('steps', rule('steps', steps)));
+  const command = `{ product: p, name: c, device: '${rig.list(20_000, () => '{value.a}').join('')}' }`;
+  const template = `steps:\n  - to: /hall/template\n  - command: ${command}\n`;
+  await rig.measure('the same with a template of 20,000 expressions', run('template', rule('template', template)));
+}
+
+export async function products(rig: Rig, node: MeasuredNode): Promise<void> {
+  const properties = (length: number, indent: string): string =>
+    rig.list(length, (at) => `${indent}p${at}: { type: number, min: 0 }\n`).join('');
+  const head = 'kind: product\nname: wide\n';
+  await rig.measure('check a product of 1,000 properties', () =>
+    askApi(node, 'products/check', { text: `${head}properties:\n${properties(1000, '  ')}` }),
+  );
+  const list = <Item>(make: (name: string) => Item): Item[] => rig.list(12_000, (at) => make(`p${at}`));
+  const model = (json: object): string => `model: '${JSON.stringify(json)}'\n`;
+  const bodies = {
+    '8,000 properties': `properties:\n${properties(8000, '  ')}`,
+    'one property of 8,000 fields': `properties:\n  one:\n${properties(8000, '    ')}`,
+    '12,000 properties of JetLinks': model({
+      properties: list((id) => ({ id, valueType: { type: 'float', min: 0 } })),
+    }),
+    'the same of Aliyun': model({ properties: list((identifier) => ({ identifier, dataType: { type: 'float' } })) }),
+    'the same in DTDL': model({
+      '@id': 'dtmi:wide;1',
+      '@type': 'Interface',
+      contents: list((name) => ({ '@type': 'Telemetry', name, schema: 'double' })),
+    }),
+  };
+  for (const [name, body] of Object.entries(bodies)) {
+    await rig.measure(`apply ${name}`, () => askApi(node, 'resources/apply', { text: head + body }));
+  }
+}

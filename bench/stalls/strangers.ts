@@ -1,0 +1,134 @@
+/** What a client without a login can send to each port of the measured node. After each case, a real client must still be served. */
+import assert from 'node:assert/strict';
+import { createCipheriv } from 'node:crypto';
+import { createSocket } from 'node:dgram';
+import { once } from 'node:events';
+import { createConnection, type Socket } from 'node:net';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { WebSocket } from 'ws';
+import { readField } from '../../src/core/errors.js';
+import { askApi, awaitTopic, type MeasuredNode, postByCoap, type Rig, startBroker } from './rig.js';
+
+/** The same bytes in each run. */
+const noise = createCipheriv('aes-128-ctr', Buffer.alloc(16), Buffer.alloc(16)).update(Buffer.alloc(1_000_000));
+
+/** Silent connections and noise on every port. */
+export async function ports(rig: Rig, node: MeasuredNode): Promise<void> {
+  const connect = await startBroker(node);
+  const first = await connect();
+  const { host, port } = first.options;
+  await first.endAsync();
+  let reports = 0;
+  const awaitReport = (send: (path: string) => unknown): Promise<void> => {
+    const device = `/meter/s${(reports += 1)}`;
+    return awaitTopic(node, `${device}/message/property`, () => send(`${device.slice(1)}/report`));
+  };
+  const join = (): Promise<void> => rig.visit(node);
+  const [cluster, tcp, udp] = [
+    new URL(`tcp://${node.find('address')}`),
+    new URL(node.find('tcp')),
+    new URL(node.find('udp')),
+  ];
+  const post = (path: string): unknown => fetch(new URL(path, node.find('http')), { method: 'POST', body: '{"a":1}' });
+  const streams = [
+    ['cluster', cluster, join],
+    ['console', new URL(node.find('console')), () => askApi(node, 'clients')],
+    ['MQTT', new URL(`tcp://${host}:${port}`), async () => (await connect()).endAsync()],
+    ['HTTP devices', new URL(node.find('http')), () => awaitReport(post)],
+    ['TCP devices', tcp, () => awaitReport((path) => sendAndClose(tcp, `${path} {"a":1}\n`))],
+  ] as const;
+  for (const [name, url, check] of streams) {
+    await rig.measure(`${name}: 900 silent connections`, async () => {
+      const sockets = await Promise.all(rig.list(900, () => open(url)));
+      await check();
+      for (const socket of sockets) socket.destroy();
+    });
+    await rig.measure(`${name}: 200 connections with 500 kB of noise`, async () => {
+      await Promise.all(rig.list(200, (at) => sendAndClose(url, noise.subarray(at * 1000, at * 1000 + 500_000))));
+      await check();
+    });
+  }
+  const datagrams = [
+    ['gossip', cluster, join],
+    [
+      'CoAP devices',
+      new URL(node.find('coap')),
+      () => awaitReport((path) => postByCoap(node, [path], Buffer.from('{"a":1}'))),
+    ],
+    ['UDP devices', udp, () => awaitReport((path) => sendDatagrams(udp, [Buffer.from(`${path} {"a":1}`)]))],
+  ] as const;
+  for (const [name, url, check] of datagrams) {
+    await rig.measure(`${name}: 20,000 datagrams of noise`, async () => {
+      await sendDatagrams(
+        url,
+        rig.list(20_000, (at) => noise.subarray(at * 40, at * 40 + 1 + (at % 1400))),
+      );
+      await rig.awaitQuiet();
+      await check();
+    });
+  }
+}
+
+/** The largest logins that the ports read, all at once and all wrong. */
+export async function logins(rig: Rig, node: MeasuredNode): Promise<void> {
+  const connect = await startBroker(node);
+  await (await connect()).endAsync();
+  await askApi(node, 'clients');
+  const userProperties = { a: rig.list(9000, () => 'b') };
+  await rig.measure('MQTT: 100 wrong logins with 9,000 properties', async () => {
+    const refused = (at: number): Promise<void> =>
+      assert.rejects(
+        connect({ username: `nobody${at}`, properties: { userProperties } }),
+        /refused|closed|ECONNRESET/i,
+      );
+    await Promise.all(rig.list(100, refused));
+    await (await connect()).endAsync();
+  });
+  const lists = rig.list(5000, () => []);
+  await rig.measure('console: 300 wrong logins of 15 kB', async () => {
+    const headers = { 'content-type': 'application/json', origin: new URL(node.find('console')).origin };
+    const refused = async (at: number): Promise<void> => {
+      const body = JSON.stringify({ name: `nobody${at}`, password: at % 2 === 0 ? lists : lists.join('abc') || 'abc' });
+      const response = await fetch(`${node.find('console')}api/login`, { method: 'POST', headers, body });
+      assert.ok([400, 403, 429].includes(response.status), `${response.status} ${await response.text()}`);
+    };
+    await Promise.all(rig.list(300, refused));
+    await askApi(node, 'clients');
+  });
+  await rig.measure('WebSocket: 300 wrong logins of 30 kB', async () => {
+    const url = `${node.find('console').replace('http', 'ws')}api/socket`;
+    const sockets = rig.list(300, () => new WebSocket(url));
+    await Promise.all(sockets.map((socket) => once(socket, 'open')));
+    const refused = async (socket: WebSocket, at: number): Promise<void> => {
+      socket.send(
+        JSON.stringify({ id: 0, type: 'hello', user: `nobody${at}`, password: 'wrong', more: [lists, lists] }),
+      );
+      const [answer] = await Promise.race([once(socket, 'message'), once(socket, 'close')]);
+      if (typeof answer !== 'number') assert.match(String(answer), /"error"/);
+      socket.terminate();
+    };
+    await Promise.all(sockets.map(refused));
+    await askApi(node, 'clients');
+  });
+}
+
+async function open({ hostname, port }: URL): Promise<Socket> {
+  const socket = createConnection(Number(port), hostname);
+  await once(socket, 'connect');
+  // The node may drop a stranger at any time.
+  return socket.on('error', (error) => assert.match(String(readField(error, 'code')), /^(ECONNRESET|EPIPE)$/)).resume();
+}
+
+async function sendAndClose(url: URL, data: Uint8Array | string): Promise<void> {
+  const socket = await open(url);
+  await new Promise((resolve) => socket.on('close', resolve).end(data));
+}
+
+async function sendDatagrams({ hostname, port }: URL, datagrams: readonly Uint8Array[]): Promise<void> {
+  const socket = createSocket('udp4');
+  for (const [at, datagram] of datagrams.entries()) {
+    await new Promise((resolve) => socket.send(datagram, Number(port), hostname, resolve));
+    if (at % 100 === 0) await nextTurn();
+  }
+  socket.close();
+}
