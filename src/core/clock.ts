@@ -13,6 +13,8 @@ export interface Clock {
   wallMs(): WallMs;
   /** Calls `fire` once, at `at` or later, never inside this call. A pending timer MUST NOT keep a process alive by itself. */
   setTimer(at: MonotonicMs, fire: () => void): CancelTimer;
+  /** Optional. Like `setTimer`, for a timer that serves many: `fire` does not inherit the asynchronous context of the caller, such as its deadline. */
+  setSharedTimer?(at: MonotonicMs, fire: () => void): CancelTimer;
   /**
    * Calls `run` once, after the other events of this turn of the event loop, and never inside this call. Functions of one turn run in
    * the order of the calls. It cannot be cancelled.

@@ -1,3 +1,4 @@
+import { AsyncResource } from 'node:async_hooks';
 import {
   type CancelTimer,
   type Clock,
@@ -6,6 +7,9 @@ import {
   toWallMs,
   type WallMs,
 } from '../../core/clock.js';
+
+/** The context in which this module was loaded. No node runs then, so it belongs to no call. */
+const outside = new AsyncResource('scalebus');
 
 /**
  * The clock of this machine. Its timers do not keep the process alive. The end of a turn is the check phase of Node's event loop, after the
@@ -25,6 +29,10 @@ export class NodeClock implements Clock {
 
   setTimer(at: MonotonicMs, fire: () => void): CancelTimer {
     return new Timer(at, fire, false).cancel;
+  }
+
+  setSharedTimer(at: MonotonicMs, fire: () => void): CancelTimer {
+    return outside.runInAsyncScope(() => this.setTimer(at, fire));
   }
 
   afterTurn(run: () => void): void {

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { after } from '../../../src/core/clock.js';
 import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
 
@@ -12,6 +13,18 @@ describe("Node's clock", () => {
       });
       assert.ok(clock.now() >= due, `${clock.now()} < ${due}`);
     }
+  });
+
+  it('gives a shared timer nothing of the context in which it was set', async () => {
+    const [clock, storage] = [new NodeClock(), new AsyncLocalStorage<string>()];
+    const seen = await storage.run('a call', () =>
+      Promise.all([
+        new Promise((resolve) => void clock.setTimer(clock.now(), () => resolve(storage.getStore()))),
+        new Promise((resolve) => void clock.setSharedTimer(clock.now(), () => resolve(storage.getStore()))),
+      ]),
+    );
+    storage.disable();
+    assert.deepEqual(seen, ['a call', undefined]);
   });
 
   it('fires a past time soon, and not inside the call', async () => {

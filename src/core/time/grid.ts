@@ -1,0 +1,114 @@
+import { type CancelTimer, type Clock, type MonotonicMs, toMonotonicMs } from '../clock.js';
+
+/**
+ * Calls `run` once, when the wall clock next shows a multiple of `periodMs`. All work of such a moment shares one timer and one turn, so also
+ * one write to each peer. Nodes whose clocks agree wake together. A step of the wall clock never makes the wait longer than the period.
+ */
+export function atGrid(clock: Clock, periodMs: number, run: () => void): CancelTimer {
+  const grid = gridOf(clock);
+  return grid.add(grid.next(periodMs, 0), run);
+}
+
+/** The time at which `atGrid` would call. */
+export function nextOnGrid(clock: Clock, periodMs: number): MonotonicMs {
+  return gridOf(clock).next(periodMs, 0);
+}
+
+/** Calls `run` at the last such moment before `at`. Returns `undefined`, and never calls, if that moment is over. */
+export function atGridBefore(
+  clock: Clock,
+  periodMs: number,
+  at: MonotonicMs,
+  run: () => void,
+): CancelTimer | undefined {
+  const grid = gridOf(clock);
+  const next = grid.next(periodMs, 0);
+  return next < at
+    ? grid.add(toMonotonicMs(next + (Math.ceil((at - next) / periodMs) - 1) * periodMs), run)
+    : undefined;
+}
+
+/**
+ * Like `every`, at the moments of `atGrid`: the first call comes within one period. Two calls are at least half a period apart, so a blocked
+ * process does not make up for those that it has missed.
+ */
+export function onGrid(clock: Clock, periodMs: number, run: () => void): CancelTimer {
+  const grid = gridOf(clock);
+  const tick = (): void => {
+    cancel = grid.add(grid.next(periodMs, periodMs / 2), tick);
+    run();
+  };
+  let cancel = grid.add(grid.next(periodMs, 0), tick);
+  return () => cancel();
+}
+
+const grids = new WeakMap<Clock, Grid>();
+
+/** The wall clock counts whole milliseconds, so its distance from the monotonic one seems to vary. */
+const jitterMs = 2;
+
+function gridOf(clock: Clock): Grid {
+  let grid = grids.get(clock);
+  if (grid === undefined) grids.set(clock, (grid = new Grid(clock)));
+  return grid;
+}
+
+interface Moment {
+  readonly works: Set<{ readonly run: () => void }>;
+  cancel: CancelTimer;
+}
+
+class Grid {
+  readonly #clock: Clock;
+  readonly #moments = new Map<MonotonicMs, Moment>();
+  #aheadMs = Infinity;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  next(periodMs: number, leastMs: number): MonotonicMs {
+    const now = this.#clock.now();
+    const aheadMs = Math.ceil(this.#clock.wallMs() - now);
+    if (Math.abs(aheadMs - this.#aheadMs) > jitterMs) this.#aheadMs = aheadMs;
+    // With fractions, a rounding error could name the present moment again and again.
+    const wholeMs = Math.max(1, Math.floor(periodMs));
+    const periods = Math.floor((Math.floor(now + leastMs) + this.#aheadMs) / wholeMs);
+    return toMonotonicMs((periods + 1) * wholeMs - this.#aheadMs);
+  }
+
+  add(at: MonotonicMs, run: () => void): CancelTimer {
+    const moment = this.#moments.get(at) ?? this.#open(at);
+    const work = { run };
+    moment.works.add(work);
+    return () => {
+      if (!moment.works.delete(work) || moment.works.size > 0) return;
+      moment.cancel();
+      if (this.#moments.get(at) === moment) this.#moments.delete(at);
+    };
+  }
+
+  #open(at: MonotonicMs): Moment {
+    const moment: Moment = { works: new Set(), cancel: this.#setTimer(at, () => this.#run(at, moment)) };
+    this.#moments.set(at, moment);
+    return moment;
+  }
+
+  #run(at: MonotonicMs, moment: Moment): void {
+    const { works } = moment;
+    this.#moments.delete(at);
+    try {
+      for (const work of works) {
+        works.delete(work);
+        work.run();
+      }
+    } finally {
+      // The works after one that threw still run.
+      if (works.size > 0) moment.cancel = this.#setTimer(at, () => this.#run(at, moment));
+    }
+  }
+
+  #setTimer(at: MonotonicMs, fire: () => void): CancelTimer {
+    return this.#clock.setSharedTimer?.(at, fire) ?? this.#clock.setTimer(at, fire);
+  }
+}
