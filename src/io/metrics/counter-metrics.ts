@@ -1,6 +1,6 @@
 import type { CancelTimer, Clock } from '../../core/clock.js';
-import { every } from '../../core/time/every.js';
 import type { MetricLabels, Metrics } from './api.js';
+import { keepUpdated } from './metric-updates.js';
 
 /** Numbers of one metric: `events` only grow, and each has its name as the label `event`; a `value` goes up and down. */
 export type CounterReading = { readonly name: string; readonly help: string; readonly labels: MetricLabels } & (
@@ -9,12 +9,11 @@ export type CounterReading = { readonly name: string; readonly help: string; rea
 );
 
 /**
- * Copies the counters of a module to the node's metrics, twice a second and once at the end. So a message costs the module one plain
+ * Copies the counters of a module to the node's metrics, at most twice a second and once at the end. So a message costs the module one plain
  * addition, whatever metrics the program uses.
  */
 export class CounterMetrics {
   readonly #metrics: Metrics;
-  readonly #clock: Clock;
   readonly #read: () => readonly CounterReading[];
   readonly #copied = new Map<string, number>();
   readonly #cancelTimer: CancelTimer;
@@ -22,10 +21,9 @@ export class CounterMetrics {
   /** Begins at once. */
   constructor(deps: { readonly metrics: Metrics; readonly clock: Clock }, read: () => readonly CounterReading[]) {
     this.#metrics = deps.metrics;
-    this.#clock = deps.clock;
     this.#read = read;
     this.#copy();
-    this.#cancelTimer = every(this.#clock, counterMetricsPeriodMs, () => this.#copy());
+    this.#cancelTimer = keepUpdated(deps, counterMetricsPeriodMs, () => this.#copy());
   }
 
   /** Copies the last numbers. Gauges are 0 from then on. */

@@ -2,6 +2,7 @@ import type { Clock } from '../../core/clock.js';
 import { textToBytes, utf8Length } from '../../core/text.js';
 import type { Metrics } from './api.js';
 import { type FamilyReader, headToText, seriesToText } from './metrics-text.js';
+import { updatesOf } from './metric-updates.js';
 import { ProcessMetrics } from './process-metrics.js';
 import { shareTurns, type VisitInTurns, visitInTurns } from '../../core/time/turns.js';
 import { readProcessUsage } from './process-usage.js';
@@ -36,9 +37,11 @@ export async function readMetricLines(
 ): Promise<readonly FamilyLines[]> {
   if (!(metrics instanceof ProcessMetrics)) return [];
   const label = process === undefined ? '' : `process="${process}"`;
+  const visit = shareTurns(clock);
+  // Each bridge has an update of its own, so all of them are too much for one turn.
+  await visit(updatesOf(metrics), (update) => update());
   const families = metrics.readers().toSorted((left, right) => left.bytes - right.bytes);
   const written: FamilyLines[] = [];
-  const visit = shareTurns(clock);
   let room = seriesBytesMax / processes;
   let missing = 0;
   for (const [index, family] of families.entries()) {

@@ -1,6 +1,7 @@
 import { assert } from '../../core/assert.js';
 import { utf8Length } from '../../core/text.js';
 import type { Counter, Gauge, Histogram, MetricLabels, Metrics } from './api.js';
+import { updateOnRead, updatesOf } from './metric-updates.js';
 import {
   type FamilyReader,
   type HistogramSample,
@@ -36,6 +37,8 @@ export class ProcessMetrics implements Metrics {
       durationBoundsMs.length + 3,
       (name) => new Distribution(boundsFor(name)),
     );
+    // A derived class may pass the numbers on, and is then never read.
+    if (new.target === ProcessMetrics) updateOnRead(this);
   }
 
   counter(name: string, help: string, labels: MetricLabels = {}): Counter {
@@ -59,6 +62,7 @@ export class ProcessMetrics implements Metrics {
 
   /** All metrics, sorted by name. The snapshot does not change later. */
   snapshot(): readonly MetricFamily[] {
+    this.#update();
     const families: MetricFamily[] = [];
     for (const { name, help, series } of this.#counters.all()) {
       families.push({
@@ -89,6 +93,7 @@ export class ProcessMetrics implements Metrics {
 
   /** All metrics, for a reader that takes several turns. Each value is read when the reader comes to it. */
   readers(): readonly FamilyReader[] {
+    this.#update();
     return [
       ...this.#counters.readers('counter', sumToSample),
       ...this.#gauges.readers('gauge', sumToSample),
@@ -103,12 +108,14 @@ export class ProcessMetrics implements Metrics {
 
   /** The value of a counter or gauge, or the number of observations of a histogram. `undefined` if there is no such series. */
   find(name: string, labels: MetricLabels = {}): number | undefined {
+    this.#update();
     const sum = this.#counters.find(name, labels) ?? this.#gauges.find(name, labels);
     return sum?.value ?? this.#histograms.find(name, labels)?.count;
   }
 
   /** Counters and gauges summed over their labels, and as `name:value` for each value of the label `event`. */
   totals(names: readonly string[]): Readonly<Record<string, number>> {
+    this.#update();
     const totals: Record<string, number> = {};
     for (const name of names) {
       for (const {
@@ -121,6 +128,10 @@ export class ProcessMetrics implements Metrics {
       }
     }
     return totals;
+  }
+
+  #update(): void {
+    for (const update of updatesOf(this)) update();
   }
 
   #claim(name: string, kind: MetricFamily['kind']): void {

@@ -1,22 +1,22 @@
 import type { CancelTimer, Clock } from '../../core/clock.js';
-import { every } from '../../core/time/every.js';
 import type { Metrics } from '../../io/metrics/api.js';
+import { keepUpdated } from '../../io/metrics/metric-updates.js';
 import type { HostedStream } from './hosted-stream.js';
 import { LimitedSeries } from './limited-series.js';
 
 /** How old the numbers in the metrics can be. */
 export const streamMetricsPeriodMs = 1000;
 
-/** Shows the streams and consumers of a node in its metrics. One timer reads them all, so an event costs nothing extra. */
+/** Shows the streams and consumers of a node in its metrics. One update reads them all, so an event costs nothing extra. */
 export class StreamMetrics {
-  readonly #clock: Clock;
+  readonly #deps: { readonly metrics: Metrics; readonly clock: Clock };
   readonly #streams: () => Iterable<HostedStream>;
   readonly #ofStreams: LimitedSeries;
   readonly #ofConsumers: LimitedSeries;
   #cancelTimer: CancelTimer | undefined;
 
   constructor(metrics: Metrics, clock: Clock, streams: () => Iterable<HostedStream>) {
-    this.#clock = clock;
+    this.#deps = { metrics, clock };
     this.#streams = streams;
     this.#ofStreams = new LimitedSeries(metrics, {
       events: { name: 'scalebus_stream_events_total', help: 'what happened to the records of a stream' },
@@ -35,7 +35,7 @@ export class StreamMetrics {
   }
 
   start(): void {
-    this.#cancelTimer = every(this.#clock, streamMetricsPeriodMs, () => this.update());
+    this.#cancelTimer = keepUpdated(this.#deps, streamMetricsPeriodMs, () => this.update());
   }
 
   /** Copies the numbers now. Called before a stream is closed, so that none is lost. */

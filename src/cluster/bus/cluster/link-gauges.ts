@@ -1,11 +1,11 @@
 import type { CancelTimer, Clock } from '../../../core/clock.js';
-import { every } from '../../../core/time/every.js';
 import type { Gauge, Metrics } from '../../../io/metrics/api.js';
+import { keepUpdated } from '../../../io/metrics/metric-updates.js';
 import type { BusLinkInfo } from '../link-info.js';
 
 /**
  * Shows in the metrics how much waits for each peer, so that a stalled peer is visible before events are dropped. It
- * reads the counters periodically, so events cost nothing extra. The series of a peer disappear with the peer.
+ * reads the counters when they are needed, so events cost nothing extra. The series of a peer disappear with the peer.
  */
 export class LinkGauges {
   readonly #metrics: Metrics;
@@ -21,7 +21,8 @@ export class LinkGauges {
   }
 
   start(): void {
-    this.#cancelTimer ??= every(this.#clock, linkGaugesPeriodMs, () => this.#show(this.#read()));
+    const deps = { metrics: this.#metrics, clock: this.#clock };
+    this.#cancelTimer ??= keepUpdated(deps, linkGaugesPeriodMs, () => this.#show(this.#read()));
   }
 
   /** Removes all series. A second call does nothing. */
@@ -65,7 +66,7 @@ export class LinkGauges {
   }
 }
 
-/** How often the gauges are set. */
+/** How old the gauges can be. */
 export const linkGaugesPeriodMs = 500;
 
 const unacknowledgedName = 'scalebus_bus_link_unacknowledged';

@@ -1,0 +1,40 @@
+import type { Clock } from '../../core/clock.js';
+import type { Unlisten } from '../../core/listeners.js';
+import { onGrid } from '../../core/time/grid.js';
+import type { Metrics } from './api.js';
+import { noMetrics } from './no-metrics.js';
+
+const updates = new WeakMap<Metrics, Set<() => void>>();
+
+/** Says that these metrics call each of `updatesOf` before they are read. */
+export function updateOnRead(metrics: Metrics): void {
+  updates.set(metrics, new Set());
+}
+
+/** The functions that bring the metrics up to date. */
+export function updatesOf(metrics: Metrics): Iterable<() => void> {
+  return updates.get(metrics) ?? [];
+}
+
+/**
+ * Calls `update` so that no reader of the metrics sees numbers that are older than `ageMaxMs`, and not more often. The node's own metrics call
+ * it when they are read, so they cost nothing while nobody looks. Those of a program get it from a timer.
+ */
+export function keepUpdated(
+  { metrics, clock }: { readonly metrics: Metrics; readonly clock: Clock },
+  ageMaxMs: number,
+  update: () => void,
+): Unlisten {
+  if (metrics === noMetrics) return () => undefined;
+  const all = updates.get(metrics);
+  if (all === undefined) return onGrid(clock, ageMaxMs, update);
+  let updatedAt = -Infinity;
+  const updateIfOld = (): void => {
+    const now = clock.now();
+    if (now - updatedAt < ageMaxMs) return;
+    updatedAt = now;
+    update();
+  };
+  all.add(updateIfOld);
+  return () => void all.delete(updateIfOld);
+}

@@ -1,0 +1,42 @@
+import assert from 'node:assert/strict';
+import type { Metrics } from '../../../src/io/metrics/api.js';
+import { keepUpdated } from '../../../src/io/metrics/metric-updates.js';
+import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
+import { protectMetrics } from '../../../src/io/metrics/safe-metrics.js';
+import { silentLogger } from '../../../src/core/logger.js';
+import { Simulator } from '../../../src/testing/simulator.js';
+
+describe('numbers that are copied to the metrics', () => {
+  it("reach the node's own metrics when these are read, at most once in their period", () => {
+    const [metrics, clock] = [new ProcessMetrics(), new Simulator({ seed: 1 })];
+    let updates = 0;
+    const end = keepUpdated({ metrics, clock }, 500, () => metrics.gauge('m', 'updates').set((updates += 1)));
+    const reads = [
+      () => metrics.find('m'),
+      () => metrics.totals(['m']),
+      () => metrics.readers(),
+      () => metrics.toPrometheusText(),
+    ];
+    for (const [index, read] of reads.entries()) {
+      assert.equal(clock.run(500), 0);
+      read();
+      read();
+      assert.equal(updates, index + 1);
+    }
+    end();
+    clock.run(500);
+    assert.equal(metrics.find('m'), reads.length);
+  });
+
+  it('reach the metrics of a program without a reader', () => {
+    class Forwarding extends ProcessMetrics {}
+    const given: readonly Metrics[] = [protectMetrics(new ProcessMetrics(), silentLogger), new Forwarding()];
+    for (const metrics of given) {
+      const clock = new Simulator({ seed: 1 });
+      let updates = 0;
+      keepUpdated({ metrics, clock }, 500, () => (updates += 1));
+      clock.run(2000);
+      assert.equal(updates, 4);
+    }
+  });
+});
