@@ -1,11 +1,11 @@
 import type { ByteReader } from '../../core/bytes.js';
-import type { CancelTimer, Clock, MonotonicMs } from '../../core/clock.js';
+import type { Clock, MonotonicMs } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { FaultLog } from '../../core/fault-log.js';
 import type { NodeId } from '../../core/ids.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
-import { every } from '../../core/time/every.js';
+import { Ticker } from '../../core/time/ticker.js';
 import { waitFor } from '../../core/time/waiting.js';
 import { leaseMs } from './machine/lease.js';
 import { keyToSlot } from './machine/key-slot.js';
@@ -71,8 +71,10 @@ export class NodePlacement implements Placement {
   readonly #erasing = new Set<string>();
   readonly #counts: Record<string, number> = {};
   readonly #unlisten: readonly Unlisten[];
-  readonly #cancelTick: CancelTimer;
+  readonly #ticker: Ticker;
   #tickedAt: MonotonicMs;
+  /** How long the last tick has let the next one wait. */
+  #restMs = 0;
   readonly #faults: FaultLog;
   #stopping: Promise<void> | undefined;
   #isStopped = false;
@@ -83,6 +85,7 @@ export class NodePlacement implements Placement {
     this.#faults = new FaultLog(deps.clock, deps.logger);
     this.#self = links.self.name;
     this.#tickedAt = clock.now();
+    this.#ticker = new Ticker(clock, { tickMs, tick: () => this.#tick(clock.now()), rest: () => this.#rest() });
     this.#present = new PresentNodes(deps);
     this.#machine = new PlacementMachine(
       {
@@ -94,6 +97,7 @@ export class NodePlacement implements Placement {
       {
         sendNode: (node, message) => this.#channels.sendNode(node, message),
         sendSlot: (node, role, message) => this.#channels.sendSlot(node, role, message),
+        woken: () => this.#ticker.wake(),
       },
       clock.now(),
       deps.transferBytesPerSecond,
@@ -126,12 +130,15 @@ export class NodePlacement implements Placement {
       links.serve('placement', (incoming) =>
         incoming.interaction === 'channel' ? this.#channels.accept(incoming) : acceptCall(incoming, serving),
       ),
-      links.listen(() => this.#channels.update(this.#present.names)),
+      links.listen(() => {
+        this.#ticker.wake();
+        this.#channels.update(this.#present.names);
+      }),
       membership.listen(() => this.#refresh()),
       table.listen((change) => this.#tableChanged(change)),
     ];
     this.#refresh();
-    this.#cancelTick = every(this.#deps.clock, tickMs, () => this.#tick(this.#deps.clock.now()));
+    this.#ticker.start();
   }
 
   /** Events since the start. */
@@ -220,6 +227,7 @@ export class NodePlacement implements Placement {
     try {
       this.#checkRunning();
       checkKey(request.key);
+      this.#ticker.wake();
       return this.#caller.call(request);
     } catch (error) {
       return Promise.reject(ClusterError.from(error, 'internal'));
@@ -262,7 +270,7 @@ export class NodePlacement implements Placement {
   close(): void {
     this.#isStopped = true;
     for (const unlisten of this.#unlisten) unlisten();
-    this.#cancelTick();
+    this.#ticker.stop();
     this.#channels.stop();
     this.#caller.stop();
   }
@@ -272,12 +280,20 @@ export class NodePlacement implements Placement {
   }
 
   #tick(now: MonotonicMs): void {
-    if (now - this.#tickedAt > leaseMs) this.#present.resumed(this.#tickedAt, now);
+    if (now - this.#tickedAt > leaseMs + this.#restMs) this.#present.resumed(this.#tickedAt, now);
     this.#tickedAt = now;
+    this.#restMs = 0;
     this.#machine.view.isReady = this.#present.isReady(now);
     this.#machine.tick(now);
     for (const home of this.#homes.values()) home.tick(now);
     this.#caller.checkAll();
+  }
+
+  #rest(): number | undefined {
+    for (const home of this.#homes.values()) if (!home.isSteady) return undefined;
+    const restMs = this.#machine.rest(this.#deps.clock.now());
+    this.#restMs = restMs ?? 0;
+    return restMs;
   }
 
   #receive(from: NodeId, item: ByteReader): boolean {
@@ -304,6 +320,7 @@ export class NodePlacement implements Placement {
   /** Looks again who takes part. */
   #refresh(): void {
     const now = this.#deps.clock.now();
+    this.#ticker.wake();
     const { gone, stopped, isChanged } = this.#present.refresh();
     this.#machine.view.isReady = this.#present.isReady(now);
     if (!isChanged) return;
@@ -332,6 +349,7 @@ export class NodePlacement implements Placement {
     const key = readRoleKey(change.key);
     const view = key === undefined ? undefined : this.#views.get(key.role);
     if (key === undefined || view === undefined) return;
+    this.#ticker.wake();
     const value = change.kind === 'set' ? change.value : undefined;
     if (key.part === undefined) {
       view.setNode(node.name, value);

@@ -1,4 +1,3 @@
-import { sameBytes } from '../../core/bytes.js';
 import type { Clock } from '../../core/clock.js';
 import type { SlotState } from './machine/slot-state.js';
 import type { SharedTable } from '../../cluster/table/api.js';
@@ -52,10 +51,9 @@ export class OwnRows {
   }
 
   setMode(strict: boolean, stance: RoleStance): void {
-    const row = { ...this.#row, strict, stance };
-    if (sameBytes(writeRoleRow(row), writeRoleRow(this.#row))) return;
-    this.#row = row;
-    this.setPhase(row.phase);
+    if (strict === this.#row.strict && isSameStance(stance, this.#row.stance)) return;
+    this.#row = { ...this.#row, strict, stance };
+    this.setPhase(this.#row.phase);
   }
 
   /** This node owns a slot, or does not own it any more. The changes of one turn of the event loop are told together. */
@@ -84,4 +82,16 @@ export class OwnRows {
       else this.#table.set(key, writeCounters(counters));
     }
   }
+}
+
+function isSameStance(
+  { wantsStrict, isFirm, isCopyOnly, standing }: RoleStance,
+  other: RoleStance | undefined,
+): boolean {
+  return (
+    wantsStrict === other?.wantsStrict &&
+    isFirm === other.isFirm &&
+    isCopyOnly === other.isCopyOnly &&
+    standing === other.standing
+  );
 }

@@ -118,6 +118,11 @@ export class RoleHome implements PlacedRole {
     return this.#definition.strict !== true && this.#machine.context.settings.confirmAlone;
   }
 
+  /** False while the role starts or ends on this node. */
+  get isSteady(): boolean {
+    return this.#rows.phase === 'settled' && this.#whenReady === undefined;
+  }
+
   get isCopyOnly(): boolean {
     return this.#definition.isCopyOnly === true;
   }
@@ -194,6 +199,7 @@ export class RoleHome implements PlacedRole {
     const { index, ownership } = this.#owned(this.slotOf(key));
     checkKey(key);
     checkValue(key, value);
+    this.#machine.context.effects.woken?.();
     this.#changes.addUnconfirmed(index, { key, value: value === undefined ? undefined : new Uint8Array(value) });
     if (ownership?.handover !== undefined) this.#changes.flush(index);
   }
@@ -227,6 +233,7 @@ export class RoleHome implements PlacedRole {
   }
 
   serve(call: ArrivedCall): void {
+    this.#machine.context.effects.woken?.();
     this.#calls.serve(this.slotOf(call.key), call);
   }
 

@@ -1,7 +1,7 @@
-import type { Clock } from '../../core/clock.js';
+import type { CancelTimer, Clock } from '../../core/clock.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
-import { every } from '../../core/time/every.js';
+import { atGrid } from '../../core/time/grid.js';
 import type { TakerDirectory, TakerRole } from '../takers/api.js';
 import type { PlacedRole } from './api.js';
 
@@ -38,22 +38,26 @@ export class TakerCopies {
   readonly #due = new Set<string>();
   /** What each role was last joined with. */
   readonly #joined = new Map<string, TakerRole>();
-  readonly #ends: readonly Unlisten[];
+  readonly #unlisten: Unlisten;
+  #cancelLook: CancelTimer | undefined;
   #isChanged = true;
 
   constructor(deps: TakerCopiesDeps) {
     this.#deps = deps;
-    this.#ends = [deps.takers.listen((id) => this.#changed(id)), every(deps.clock, lookMs, () => this.#look())];
+    this.#unlisten = deps.takers.listen((id) => this.#changed(id));
+    this.#lookLater();
   }
 
   stop(): void {
-    for (const end of this.#ends) end();
+    this.#unlisten();
+    this.#cancelLook?.();
   }
 
   /** A rule of the same name may begin at once, and must not find the old state. */
   #changed(deletedId: string | undefined): void {
     const { takers, clock } = this.#deps;
     this.#isChanged = true;
+    this.#lookLater();
     if (deletedId !== undefined) {
       this.#deleted.set(deletedId, clock.now() + unlistMs);
       this.#drop(deletedId, []);
@@ -61,12 +65,18 @@ export class TakerCopies {
     for (const id of this.#deleted.keys()) if (!takers.listed.has(id)) this.#deleted.delete(id);
   }
 
+  #lookLater(): void {
+    this.#cancelLook ??= atGrid(this.#deps.clock, lookMs, () => this.#look());
+  }
+
   #look(): void {
+    this.#cancelLook = undefined;
     const ids = [...(this.#isChanged ? this.#deps.takers.listed.keys() : this.#due)];
     for (const [id, untilMs] of this.#deleted) if (this.#deps.clock.now() > untilMs) this.#deleted.delete(id);
     this.#isChanged = this.#deleted.size > 0;
     this.#due.clear();
     for (const id of ids) if (!this.#deleted.has(id)) this.#follow(id);
+    if (this.#isChanged || this.#due.size > 0) this.#lookLater();
   }
 
   #follow(id: string): void {

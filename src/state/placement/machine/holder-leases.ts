@@ -6,6 +6,8 @@ interface HolderLease {
   heldFrom: number;
   /** All copies on that node were begun after this time, or the node has seen this one from their beginning until then. */
   trustedAt: number;
+  /** Questions that a rest has left out since the last answer. */
+  skipped: number;
   isLapsed: boolean;
 }
 
@@ -31,12 +33,19 @@ export class HolderLeases {
     return (this.#leases.get(node)?.heldFrom ?? sentAt) < sentAt;
   }
 
-  /** A question goes to a node. Returns true if its lease lapses now. */
-  asked(node: string, question: number): boolean {
+  /** A question goes to a node. Returns true if its lease lapses now. The `skipped` ones count too, so that a rest does not delay that. */
+  asked(node: string, question: number, skipped = 0): boolean {
     const never = Number.NEGATIVE_INFINITY;
-    const lease = this.#leases.get(node) ?? { question, heldFrom: never, trustedAt: never, isLapsed: false };
+    const lease = this.#leases.get(node) ?? {
+      question,
+      heldFrom: never,
+      trustedAt: never,
+      skipped: 0,
+      isLapsed: false,
+    };
     this.#leases.set(node, lease);
-    if (lease.isLapsed || question - lease.question <= questionsMax) return false;
+    lease.skipped += skipped;
+    if (lease.isLapsed || question - lease.question + lease.skipped <= questionsMax) return false;
     lease.isLapsed = true;
     return true;
   }
@@ -56,6 +65,7 @@ export class HolderLeases {
     const isBack = lease.isLapsed && now - sentAt < holderLeaseMs;
     lease.trustedAt = isBroken ? now : Math.max(lease.trustedAt, sentAt);
     lease.question = Math.max(lease.question, question);
+    lease.skipped = 0;
     lease.heldFrom = Math.max(lease.heldFrom, sentAt);
     if (isBack) lease.isLapsed = false;
     if (isBroken) return 'broken';

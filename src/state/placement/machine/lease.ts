@@ -26,16 +26,17 @@ export class Lease {
     return ageMs < overMs ? 'stale' : 'over';
   }
 
-  /** Returns the nodes to ask now, and the number of the question. The last giver comes first; all are asked when half of the time is over. */
+  /** Returns the nodes to ask now, and the number of the question. The last giver comes first; all are asked when the last answered one is older than `lateMs`. */
   ask(
     now: MonotonicMs,
     present: ReadonlyMap<string, number>,
+    lateMs: number = leaseMs / 2,
   ): { readonly question: number; readonly nodes: readonly string[] } {
     const question = this.#next;
     this.#next += 1;
     this.#questions.set(question, now);
     for (const [old, sentAt] of this.#questions) if (now - sentAt > overMs) this.#questions.delete(old);
-    const isLate = now - this.#heldFrom > leaseMs / 2;
+    const isLate = now - this.#heldFrom > lateMs;
     const giver = this.#giver;
     return { question, nodes: giver !== undefined && !isLate && present.has(giver) ? [giver] : [...present.keys()] };
   }

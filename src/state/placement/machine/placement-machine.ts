@@ -17,6 +17,8 @@ import type { StrictLedger } from './strict-ledger.js';
 export interface PlacementEffects {
   sendNode(node: string, message: NodeMessage): void;
   sendSlot(node: string, role: string, message: SlotMessage): void;
+  /** Something has happened, so a rest must end. */
+  woken?(): void;
 }
 
 /** The state machine of placement on one node: its roles, its lease, and the nodes that it sees. */
@@ -31,6 +33,10 @@ export class PlacementMachine {
   /** Nodes that asked whether they may own a slot, with the time. They must know whom this node sees. */
   readonly #askers = new Map<string, MonotonicMs>();
   #leaseAskedAt = 0;
+  /** Nodes that have not answered the last question for a lease yet. */
+  readonly #unanswered = new Set<string>();
+  /** The time that was planned from that question to the next one. */
+  #askPauseMs = leaseAskMs;
 
   constructor(self: NodeId, effects: PlacementEffects, now: MonotonicMs, transferBytesPerSecond: number) {
     this.view = new ClusterView(self, now);
@@ -47,7 +53,11 @@ export class PlacementMachine {
       holderLeases: this.#holderLeases,
       directory,
       limits: placementLimits,
-      effects: { ...effects, send: (node, message) => this.#effects.sendSlot(node, name, message) },
+      effects: {
+        ...effects,
+        send: (node, message) => this.#effects.sendSlot(node, name, message),
+        woken: () => this.#effects.woken?.(),
+      },
       settings,
       ledger,
       ranking: new Ranking([]),
@@ -79,14 +89,31 @@ export class PlacementMachine {
     for (const role of this.roles.values()) role.reconnected(node, now);
   }
 
-  /** Called every `tickMs`. */
+  /** Called every `tickMs`, or after the time that `rest` has named. */
   tick(now: MonotonicMs): void {
     const { view, lease } = this;
     if (view.present.size === 0) lease.checkWitness(0, now);
     this.#checkLease(now);
     if (view.isReady && view.present.size === 0) lease.setAlone(true, now);
-    if (this.roles.size > 0 && now - this.#leaseAskedAt >= leaseAskMs) this.#askLeases(now);
+    // A timer is never exact, and the question must not slip to the next tick.
+    if (this.roles.size > 0 && now - this.#leaseAskedAt >= leaseAskMs - tickMs / 2) this.#askLeases(now);
     for (const role of this.roles.values()) role.tick(now);
+  }
+
+  /**
+   * Called after a tick when nothing has happened for a while. Returns how long the next one may wait, or `undefined` if work is left.
+   * All leases stay valid during a rest, so no call waits for one.
+   */
+  rest(now: MonotonicMs): number | undefined {
+    if (!this.view.isReady) return undefined;
+    let pauseMs = restMs;
+    for (const { isIdle, context } of this.roles.values()) {
+      if (!isIdle) return undefined;
+      if (context.settings.lease && this.view.present.size > 0) pauseMs = leaseAskMs;
+    }
+    if (this.roles.size > 0 && now - this.#leaseAskedAt >= tickMs / 2) this.#askLeases(now);
+    this.#askPauseMs = pauseMs;
+    return pauseMs;
   }
 
   /** Goes on after the effect `paused` of a role, unless the role has ended. */
@@ -109,6 +136,8 @@ export class PlacementMachine {
         this.#checkLease(now);
         this.lease.granted(message.question, from);
         this.#holderGranted(from, message, now);
+        this.#unanswered.delete(from);
+        if (now - (this.lease.sentAtOf(message.question) ?? 0) > tickMs) this.#effects.woken?.();
         return;
       case 'members':
         this.view.setViewOf(from, message.names);
@@ -139,14 +168,22 @@ export class PlacementMachine {
   /** Strict roles need a lease of each of their nodes, and the others one of any node. */
   #askLeases(now: MonotonicMs): void {
     const { present } = this.view;
-    const { question, nodes } = this.lease.ask(now, present);
+    const pauseMs = Math.min(this.#askPauseMs, now - this.#leaseAskedAt);
+    const skipped = Math.max(0, pauseMs / leaseAskMs - 1);
+    const isAnswered = this.#unanswered.size === 0;
+    const { question, nodes } = this.lease.ask(now, present, isAnswered && skipped > 0 ? 2 * restMs : undefined);
     const strictRoles = this.#strictRoles;
+    if (!isAnswered) this.#effects.woken?.();
+    this.#unanswered.clear();
     this.#leaseAskedAt = now;
+    this.#askPauseMs = leaseAskMs;
     for (const node of present.keys()) {
       const isHolder = strictRoles.some(({ context }) => context.peers.has(node));
       if (!isHolder) this.#holderLeases.remove(node);
-      else if (this.#holderLeases.asked(node, question)) for (const role of strictRoles) role.review(now);
-      if (isHolder || nodes.includes(node)) this.#effects.sendNode(node, { kind: 'lease', question });
+      else if (this.#holderLeases.asked(node, question, skipped)) for (const role of strictRoles) role.review(now);
+      if (!isHolder && !nodes.includes(node)) continue;
+      this.#unanswered.add(node);
+      this.#effects.sendNode(node, { kind: 'lease', question });
     }
   }
 
@@ -185,6 +222,9 @@ export interface RoleParts {
 
 /** How often the driver calls `tick`. */
 export const tickMs = 100;
+
+/** The same at rest, unless a role needs the short lease of the node. It leaves a second of the lease of a holder. */
+const restMs = 500;
 
 /** A new owner starts within this time, or asks again. */
 const askerMs = 10_000;

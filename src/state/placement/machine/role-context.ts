@@ -34,6 +34,8 @@ export interface RoleEffects {
   whenStored(run: () => void): void;
   /** Work is left: call `proceed` after other events had their turn. */
   paused(): void;
+  /** Something has happened, so `tick` must come regularly for a while. */
+  woken?(): void;
   count(event: PlacementEvent): void;
 }
 
@@ -156,6 +158,7 @@ export class RoleContext {
   wake(now: MonotonicMs): void {
     this.now = now;
     this.idleUntil = 0;
+    this.effects.woken?.();
   }
 
   replace(slot: SlotState, contents: SlotContents): void {

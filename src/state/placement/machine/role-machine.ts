@@ -45,6 +45,11 @@ export class RoleMachine {
     this.#handovers = new Handovers(context);
   }
 
+  /** True if the last tick has left nothing to do. */
+  get isIdle(): boolean {
+    return this.context.now < this.context.idleUntil && this.#changed.size === 0 && this.#transfers.isIdle;
+  }
+
   /** The nodes that can own slots have changed. */
   setCandidates(candidates: readonly Candidate[], now: MonotonicMs): void {
     const { context } = this;
@@ -70,7 +75,7 @@ export class RoleMachine {
     }
   }
 
-  /** Called ten times a second. It looks at the slots only if something has happened, or may be due. */
+  /** Called ten times a second, unless it is idle. It looks at the slots only if something has happened, or may be due. */
   tick(now: MonotonicMs, copiesMax: number = this.context.limits.startsMax): void {
     const { context } = this;
     context.now = now;
@@ -184,6 +189,7 @@ export class RoleMachine {
       done(undefined);
       return;
     }
+    effects.woken?.();
     this.#lookAgain(slot);
     for (const { key, value } of changes) {
       slot.contents.change(key, value, memory);
@@ -227,6 +233,8 @@ export class RoleMachine {
     if (slot === undefined) return;
     this.context.now = now;
     if (message.kind === 'change' || message.kind === 'held') this.#changed.add(slot);
+    // Copies say regularly what they hold. That must not keep a node awake.
+    else if (message.kind === 'holding') this.context.idleUntil = 0;
     else this.context.wake(now);
     const { following, ownership } = slot;
     if (message.kind === 'change') {

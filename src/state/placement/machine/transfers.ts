@@ -43,6 +43,10 @@ export class Transfers {
     this.#step = step;
   }
 
+  get isIdle(): boolean {
+    return this.#routes.size === 0;
+  }
+
   add(order: TransferOrder, urgency: Urgency): void {
     let route = this.#routes.get(order.to);
     if (route === undefined) {

@@ -1,0 +1,44 @@
+import assert from 'node:assert/strict';
+import { holderLeaseMs } from '../../../src/state/placement/machine/holder-leases.js';
+import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
+import { PlacedNodes } from './placed-nodes.js';
+
+const names = ['a', 'b', 'c'];
+
+async function startAtRest(strict: boolean): Promise<PlacedNodes> {
+  const nodes = new PlacedNodes(1, names, { strict, slots: 8 });
+  const registry = new MemoryRegistry(nodes.cluster.simulator);
+  for (const name of names) await nodes.start(name, { registry });
+  await nodes.cluster.pass(6000);
+  await nodes.call('a', 'k', 'one');
+  await nodes.cluster.pass(4000);
+  return nodes;
+}
+
+describe('placement at rest', function () {
+  this.timeout(60_000);
+
+  for (const strict of [false, true]) {
+    it(`serves ${strict ? 'strict' : 'plain'} keys at every moment`, async () => {
+      const nodes = await startAtRest(strict);
+      const role = nodes.role(nodes.placesOf('k').owner);
+      const slot = role.slotOf('k');
+      assert.equal(await nodes.cluster.simulator.runUntil(() => !role.isServing(slot), 5000), false);
+    });
+  }
+
+  it('replaces a silent holder as soon after its last lease as a busy node does', async () => {
+    const nodes = await startAtRest(true);
+    const { simulator, network } = nodes.cluster;
+    const { owner, copy } = nodes.placesOf('k');
+    const role = nodes.role(owner);
+    const slot = role.slotOf('k');
+    // The last question has just been answered.
+    await nodes.cluster.pass(520 - (simulator.now() % 500));
+    const askedMs = simulator.now() - 20;
+    network.machine(copy).loop.pause(10_000);
+    await nodes.cluster.until(() => !role.isServing(slot));
+    await nodes.cluster.until(() => role.isServing(slot));
+    assert.ok(simulator.now() - askedMs <= holderLeaseMs + 250, `after ${simulator.now() - askedMs} ms`);
+  });
+});
