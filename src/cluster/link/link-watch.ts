@@ -1,9 +1,10 @@
-import { after, type CancelTimer } from '../../core/clock.js';
+import type { CancelTimer } from '../../core/clock.js';
 import { emptyBytes } from '../../core/bytes.js';
 import { isNodeName } from '../../core/ids.js';
 import { nodeNameBytesMax } from '../../core/limits.js';
 import type { Logger } from '../../core/logger.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
+import { onGrid } from '../../core/time/grid.js';
 import type { Member, Membership } from '../membership/api.js';
 import type { IncomingStream, Link, LinkPeer, StreamSink } from './api.js';
 import { Dial, type DialDeps } from './dial.js';
@@ -120,15 +121,19 @@ export class LinkWatch {
     return this.#deps.dial.hello.options.capabilities.includes(relayCapability);
   }
 
+  get #isNeeded(): boolean {
+    return this.#ways.size >= 2 || [...this.#ways.values()].some(({ via }) => via !== undefined);
+  }
+
   #lookLater(): void {
     const { clock, hello } = this.#deps.dial;
-    const isNeeded = this.#ways.size >= 2 || [...this.#ways.values()].some(({ via }) => via !== undefined);
-    if (this.#cancelLook !== undefined || !isNeeded) return;
-    this.#cancelLook = clock.setTimer(after(clock.now(), hello.options.watchMs), () => {
-      this.#cancelLook = undefined;
+    if (this.#cancelLook !== undefined || !this.#isNeeded) return;
+    this.#cancelLook = onGrid(clock, hello.options.watchMs, () => {
       for (const [name, way] of this.#ways) this.#measure(name, way);
       for (const [name, way] of this.#ways) this.#decide(name, way);
-      this.#lookLater();
+      if (this.#isNeeded) return;
+      this.#cancelLook?.();
+      this.#cancelLook = undefined;
     });
   }
 

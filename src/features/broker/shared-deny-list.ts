@@ -10,7 +10,7 @@ import type { CancelTimer } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { LimitedLog } from '../../core/limited-log.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
-import { every } from '../../core/time/every.js';
+import { onGrid } from '../../core/time/grid.js';
 import type { StateTable } from '../../io/storage/state-store.js';
 import type { HostNode } from '../../host/host-node.js';
 import type { DenyReport } from './admin-rows.js';
@@ -58,7 +58,7 @@ export class SharedDenyList {
       }
     });
     await Promise.all(this.#peers().map((peer) => this.#pull(peer)));
-    this.#cancel = every(this.#node.parts.clock, comparePeriodMs, () => this.#compare());
+    this.#cancel = onGrid(this.#node.parts.clock, comparePeriodMs, () => this.#compare());
     return () => {
       this.#cancel?.();
       unlisten();

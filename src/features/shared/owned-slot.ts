@@ -50,6 +50,11 @@ export class OwnedSlot {
     for (const collection of this.#collections.values()) this.#tidy(collection);
   }
 
+  /** True if `sweep` and `wakeAll` have nothing to look at. */
+  get isIdle(): boolean {
+    return this.#watched.size === 0 && this.#expiring.size === 0;
+  }
+
   handle(id: string, request: Required<SharedRequest>): CallResult | Promise<CallResult> {
     const { operation } = request;
     if (operation === 'is-partial') return { answer: textToBytes(String(this.#isPartial())) };

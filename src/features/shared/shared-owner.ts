@@ -1,4 +1,4 @@
-import { after } from '../../core/clock.js';
+import { Ticker } from '../../core/time/ticker.js';
 import type { PlacedRole, Placement } from '../../state/placement/api.js';
 import { OwnedSlot, type OwnerDeps } from './owned-slot.js';
 import { mergeRecords } from './shared-record.js';
@@ -6,25 +6,36 @@ import { bytesToRequest, roleName } from './shared-wire.js';
 
 const slots = 64;
 const tickMs = 100;
+const restMs = 1000;
 
 /** Lets this node own collections. */
 export class SharedOwner {
   readonly #deps: OwnerDeps;
   readonly #role: PlacedRole;
   readonly #slots = new Map<number, OwnedSlot>();
+  readonly #ticker: Ticker;
   #isStopping = false;
 
   constructor(placement: Placement, strict: boolean, deps: OwnerDeps) {
     this.#deps = deps;
+    this.#ticker = new Ticker(deps.clock, {
+      tickMs,
+      tick: () => this.#tick(),
+      rest: () => ([...this.#slots.values()].every(({ isIdle }) => isIdle) ? restMs : undefined),
+    });
     this.#role = placement.join({
       name: roleName,
       slots,
       strict,
-      handle: ({ slot, key, body }) => this.#open(slot).handle(key, bytesToRequest(body)),
+      handle: ({ slot, key, body }) => {
+        this.#ticker.wake();
+        return this.#open(slot).handle(key, bytesToRequest(body));
+      },
       merge: (_key, sides, dropped) => mergeRecords(sides, dropped),
       loaded: (slot) => this.#drop(slot),
       released: (slot) => this.#drop(slot),
     });
+    this.#ticker.start();
     this.#tick();
   }
 
@@ -40,14 +51,13 @@ export class SharedOwner {
   }
 
   #drop(slot: number): void {
+    this.#ticker.wake();
     this.#slots.get(slot)?.wakeAll();
     this.#slots.delete(slot);
   }
 
   #tick(): void {
-    const { clock } = this.#deps;
-    if (this.#isStopping && this.#slots.size === 0) return;
-    clock.setTimer(after(clock.now(), tickMs), () => this.#tick());
+    if (this.#isStopping && this.#slots.size === 0) return this.#ticker.stop();
     for (const slot of this.#role.owned()) {
       if (this.#role.isServing(slot)) this.#sweep(slot);
       else this.#slots.get(slot)?.wakeAll();

@@ -1,6 +1,6 @@
 import type { Clock } from '../../core/clock.js';
 import type { Unlisten } from '../../core/listeners.js';
-import { every } from '../../core/time/every.js';
+import { onGrid } from '../../core/time/grid.js';
 import type { Claim, Takers } from '../takers/api.js';
 import type { StreamDirectory } from './stream-directory.js';
 
@@ -23,7 +23,7 @@ export class ForeignTakers {
       directory.listen((name) => this.#look(name)),
       directory.listenToNodes(() => this.#lookAtAll()),
       // The directory tells nobody when it forgets a stream with copies.
-      every(clock, lookMs, () => {
+      onGrid(clock, lookMs, () => {
         for (const name of this.#claims.keys()) this.#look(name);
       }),
     ];

@@ -2,6 +2,7 @@ import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../
 import type { Connection, ConnectionHandlers } from '../../../io/transport/connections.js';
 import type { MqttVersion } from './mqtt-packets.js';
 import { type FrameAnswer, PacketFramer } from '../../../io/mqtt/machine/packet-framer.js';
+import { atGridBefore } from '../../../core/time/grid.js';
 import { whenOverdue } from '../../../core/time/when-overdue.js';
 import { writeJoined } from './write-joined.js';
 import type { Stranger } from '../../../io/transport/stranger-limit.js';
@@ -38,6 +39,8 @@ export interface ChannelDeps {
   /** Called once when the connection has ended, after the owner's `onClosed`. */
   readonly onGone: (channel: MqttChannel) => void;
 }
+
+const lookMs = 250;
 
 /**
  * One connection as MQTT packets in both directions. It cuts and joins packets and watches for silence, but does not know what packets mean.
@@ -213,7 +216,10 @@ export class MqttChannel implements ConnectionHandlers {
 
   #arm(): void {
     const at = after(this.#heardAt, this.#silenceMs);
-    this.#cancelWatch = whenOverdue(this.#deps.clock, at, () => this.#judgeSilence());
+    const { clock } = this.#deps;
+    // Nearly every client sends something in time. So all connections share a look shortly before, and only a silent one needs its own timer.
+    this.#cancelWatch =
+      atGridBefore(clock, lookMs, at, () => this.#arm()) ?? whenOverdue(clock, at, () => this.#judgeSilence());
   }
 
   #judgeSilence(): void {

@@ -1,6 +1,7 @@
 import { unlessAborted } from '../../../core/abort-listener.js';
 import { after } from '../../../core/clock.js';
 import { ClusterError, notRun } from '../../../core/errors.js';
+import { atGrid, nextOnGrid } from '../../../core/time/grid.js';
 import { sleep } from '../../../core/time/waiting.js';
 import type { RegistrySession, RegistryState } from '../api.js';
 import type { ClientContext } from './client-context.js';
@@ -115,12 +116,16 @@ export class SessionKeeper {
     await sleep(clock, heartbeatMs);
     while (session.isValid) {
       const sentAt = clock.now();
+      // Renewals that come together share one round of the voters.
+      const nextAt = nextOnGrid(clock, heartbeatMs);
       const cancel = clock.setTimer(after(sentAt, heartbeatMs), suspend);
       try {
         if (await backend.renewSession(session.id).finally(cancel)) session.renewed(sentAt);
         else session.end();
         change(['suspended'], 'reconnected');
-        await sleep(clock, Math.max(0, sentAt + heartbeatMs - clock.now()));
+        await (clock.now() < nextAt
+          ? new Promise<void>((due) => void atGrid(clock, heartbeatMs, due))
+          : sleep(clock, 0));
       } catch (error) {
         logger.debug('the session with the registry was not renewed', { error });
         suspend();

@@ -30,7 +30,8 @@ interface Contact {
   silentSince: number | undefined;
 }
 
-const pingMs = 500;
+/** The leader is asked at every second calm tick. The time is shorter than these two, because a timer is never exact. */
+const pingMs = 400;
 /** After this time without an answer of the leader, the other voters are asked too. */
 const suspectMs = 400;
 /** A connection that is silent for this long is dialed again. */

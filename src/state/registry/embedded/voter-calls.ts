@@ -1,6 +1,7 @@
 import { after, type CancelTimer } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { Unlisten } from '../../../core/listeners.js';
+import { atGrid, nextOnGrid } from '../../../core/time/grid.js';
 import type { Answer, Result } from '../machine/answers.js';
 import { type Command, encodeCommands, encodeQueries, type Query } from '../machine/requests.js';
 import type { ChangeFollower } from '../api/registry-backend.js';
@@ -160,10 +161,11 @@ export class VoterCalls {
 
   #tickIn(delayMs: number): void {
     const { clock, timeoutMs } = this.#deps;
-    const at = after(clock.now(), delayMs);
+    const isCalm = delayMs === calmTickMs;
+    const at = isCalm ? nextOnGrid(clock, delayMs) : after(clock.now(), delayMs);
     this.#cancelTick?.();
     if (this.#isClosed) return;
-    this.#cancelTick = clock.setTimer(at, () => {
+    const tick = (): void => {
       const finder = this.#finder;
       const now = clock.now();
       finder.tick(now - at);
@@ -173,7 +175,8 @@ export class VoterCalls {
         this.#fail(call, new ClusterError('deadline-exceeded', `the registry did not answer within ${timeoutMs} ms`));
       }
       this.#tickIn(finder.isSearching && !finder.isOutage ? searchTickMs : calmTickMs);
-    });
+    };
+    this.#cancelTick = isCalm ? atGrid(clock, delayMs, tick) : clock.setTimer(at, tick);
   }
 
   #fail(call: Call, error: ClusterError): void {

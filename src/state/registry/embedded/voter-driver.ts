@@ -1,6 +1,7 @@
 import { must } from '../../../core/assert.js';
 import { after, type CancelTimer, type MonotonicMs } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
+import { atGrid, nextOnGrid } from '../../../core/time/grid.js';
 import { sleep } from '../../../core/time/waiting.js';
 import { defaultRaftRules, type RaftEffects, type RaftSnapshot } from '../machine/raft/raft-effects.js';
 import { type RaftEntry, type Voter, votersToBytes } from '../machine/raft/raft-entry.js';
@@ -239,17 +240,22 @@ export class VoterDriver {
     if (this.#grownBytes > Math.max(snapshotBytes, state.store.bytes)) void this.#compact();
   }
 
+  /** Only an election has a timer of its own: on the grid, the voters would begin theirs at the same moment. */
   #setTimer(): void {
     const { clock } = this.#deps;
-    const delayMs = Math.min(heartbeatMs, Math.max(1, this.machine.wakeAt - clock.now()));
-    this.#cancelTimer = clock.setTimer(after(clock.now(), delayMs), () => this.#guard(() => this.#tick()));
+    const { role, wakeAt } = this.machine;
+    const tick = (): void => this.#guard(() => this.#tick());
+    this.#cancelTimer =
+      role === 'leader' || wakeAt > nextOnGrid(clock, heartbeatMs)
+        ? atGrid(clock, heartbeatMs, tick)
+        : clock.setTimer(after(clock.now(), Math.max(1, wakeAt - clock.now())), tick);
   }
 
   #tick(): void {
     const now = this.#deps.clock.now();
     const { machine } = this;
     this.#majorityAt = machine.findMajorityHeardAt(now) ?? this.#majorityAt;
-    machine.tick(now);
+    machine.tick(now, true);
     this.#service?.tick();
     this.#handOverIfHanging(now);
     if (machine.isTransferring) this.#endService();

@@ -1,5 +1,6 @@
 import { emptyBytes } from '../../../core/bytes.js';
-import { after, type CancelTimer } from '../../../core/clock.js';
+import type { CancelTimer } from '../../../core/clock.js';
+import { atGrid } from '../../../core/time/grid.js';
 import { ClusterError, readField } from '../../../core/errors.js';
 import type { Unlisten } from '../../../core/listeners.js';
 import { waitUntil } from '../../../core/time/waiting.js';
@@ -247,7 +248,7 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
 
   #lookLater(): void {
     const { clock } = this.#parts;
-    this.#cancelTimer ??= clock.setTimer(after(clock.now(), lookMs), () => {
+    this.#cancelTimer ??= atGrid(clock, lookMs, () => {
       this.#cancelTimer = undefined;
       this.#look();
       void this.#checkForDamage();

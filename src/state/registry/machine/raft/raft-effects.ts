@@ -16,7 +16,7 @@ export interface RaftRules {
 
 /** Suits an event loop that may stand still for 100 ms, and disks that need some milliseconds. */
 export const defaultRaftRules: RaftRules = {
-  heartbeatMs: 200,
+  heartbeatMs: 250,
   electionMs: 1000,
   waitingBytesMax: 0x0200_0000,
   messageBytes: 0x4_0000,

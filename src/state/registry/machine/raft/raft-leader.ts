@@ -78,6 +78,12 @@ export class RaftLeader {
     if (now >= this.#heartbeatAt) this.#beat(now);
   }
 
+  /** Makes the heartbeat due now, and the check of the quorum too if it is near. */
+  hasten(now: MonotonicMs): void {
+    this.#heartbeatAt = now;
+    if (this.#quorumAt - now < this.#context.rules.heartbeatMs / 2) this.#quorumAt = now;
+  }
+
   /** After a pause of this process, what others sent meanwhile is read before the quorum is judged. */
   grant(now: MonotonicMs): void {
     const later = after(now, this.#context.rules.heartbeatMs);

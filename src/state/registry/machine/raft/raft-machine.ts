@@ -132,13 +132,15 @@ export class RaftMachine {
     if (this.#log.voters.length === 1) this.#askVoters(now);
   }
 
-  tick(now: MonotonicMs): void {
+  /** `isBeat`: a leader sends its heartbeat now. A driver that says so in each `heartbeatMs` need not wake a leader at `wakeAt`. */
+  tick(now: MonotonicMs, isBeat = false): void {
     const { heartbeatMs, electionMs } = this.#deps.rules;
     // This process stood still. What others sent meanwhile is read first.
     if (now - this.wakeAt > electionMs / 2) {
       this.#electionAt = after(now, heartbeatMs);
       this.#leading?.grant(now);
     }
+    if (isBeat) this.#leading?.hasten(now);
     if (this.#leading !== undefined) this.#leading.tick(now);
     else if (now >= this.#electionAt) this.#askVoters(now);
   }

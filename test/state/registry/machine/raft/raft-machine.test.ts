@@ -93,7 +93,7 @@ describe('protocol/raft', () => {
     assert.ok((leader.machine?.log.start ?? 0) > 50);
     lab.start(late);
     assert.ok(lab.until(() => late.machine?.commit === leader.machine?.commit, 5000));
-    assert.ok((late.disk.snapshot?.index ?? 0) > 50);
+    assert.ok(lab.until(() => (late.disk.snapshot?.index ?? 0) > 50, 50));
   });
 
   it('adds and removes one voter at a time, the leader included', () => {
