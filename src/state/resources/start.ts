@@ -38,7 +38,8 @@ export interface ResourcesHostOptions {
 /** Connects the copy of the resources, the runner, the kinds and the service of a running node. */
 export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<RunningResources> {
   checkRunning(node);
-  const kinds = new Map(await node.createKinds({ exists: (id) => mirror.log.resources.has(id) }));
+  const forgotten = new Set<string>();
+  const kinds = new Map(await node.createKinds({ exists: (id) => mirror.log.resources.has(id) || forgotten.has(id) }));
   const documents = await node.loadDocumentKinds();
   checkRunning(node);
   const { startup, parts } = node;
@@ -76,7 +77,7 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
   mirror.changes.add(refresh);
   reportNodesWithoutTenants(node, mirror);
   const takers = keeperOf(node);
-  if (takers !== undefined) unlistDeleted(mirror, takers);
+  if (takers !== undefined) unlistDeleted(mirror, takers, forgotten);
   dataKeys.holders.add({ isConverted: (key) => mirror.isSealedWith(key), convert: (key) => editor.convert(key) });
   const search = createSecretSearch({ keys: dataKeys, clock, show: (resource) => editor.show(resource) });
   mirror.changes.add(() => {

@@ -42,6 +42,8 @@ export interface Takers extends Keeper {
   remove(kind: TakerKind, name: string): Promise<void>;
   /** Like `remove`, but it does nothing for a taker that runs here, or that this node has not heard of. So it needs no registry then. */
   removeListed(kind: TakerKind, name: string): Promise<void>;
+  /** Says whether a new registry lacks the resource of a bridge or rule. Such a taker is awaited when it stops here. */
+  setForgotten(kind: TakerKind, name: string, isForgotten: boolean): void;
   /** False if it is certain that there is no such taker. */
   mayBeListed(kind: TakerKind, name: string): boolean;
   /** Says how this node appends to any stream. */

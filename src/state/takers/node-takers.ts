@@ -31,12 +31,14 @@ import type {
   TakerRole,
   Takers,
 } from './api.js';
+import { findAwaitedConcern, toRemedy } from './awaited-concern.js';
 import { Beat } from './beat.js';
 import { Keeping } from './keeping.js';
 import { OwnTakers } from './own-takers.js';
-import { entryToPath, type TakerEntry, takerId } from './taker-entry.js';
+import { awaitedRoot, entryToPath, type TakerEntry, takerId } from './taker-entry.js';
 import { type Delivery, TakerLine } from './taker-line.js';
 import { leaseMs, TakerList } from './taker-list.js';
+import { TakerMemory } from './taker-memory.js';
 import { takersContract } from './takers-contract.js';
 
 const tickMs = 250;
@@ -71,6 +73,8 @@ export class NodeTakers implements Takers, TakerDirectory {
   #idCount = 0;
   #client: ServiceClient<typeof takersContract.methods> | undefined;
   #append: ((stream: string, event: KeptEvent) => Promise<unknown>) | undefined;
+  #memory: TakerMemory | undefined;
+  #clearAwaited: (() => void) | undefined;
   #freshMs = 0;
   #clearConcern: (() => void) | undefined;
   #isStopped = false;
@@ -126,6 +130,7 @@ export class NodeTakers implements Takers, TakerDirectory {
       { take: ({ taker, event }) => this.#takeHere(taker, event), refresh: () => this.#list.check() },
       { id: 'node' },
     );
+    this.#remember();
     this.#freshMs = environment.clock.now();
     let count = 0;
     this.#ends.push(
@@ -145,6 +150,7 @@ export class NodeTakers implements Takers, TakerDirectory {
     for (const end of this.#ends) end();
     for (const line of this.#lines.values()) line.end(this.#stopped());
     this.#lines.clear();
+    this.#memory?.stop();
     this.#own.stop();
     this.#list.stop();
     this.#loaded.resolve();
@@ -204,6 +210,11 @@ export class NodeTakers implements Takers, TakerDirectory {
     const id = takerId({ kind, name });
     this.#changes.tell(id);
     if (this.#list.newest.has(id) && this.#own.find(id) === undefined) await this.remove(kind, name);
+  }
+
+  setForgotten(kind: TakerKind, name: string, isForgotten: boolean): void {
+    if (isForgotten) this.#own.forgotten.add(takerId({ kind, name }));
+    else this.#own.forgotten.delete(takerId({ kind, name }));
   }
 
   mayBeListed(kind: TakerKind, name: string): boolean {
@@ -268,12 +279,14 @@ export class NodeTakers implements Takers, TakerDirectory {
     const id = takerId(taker);
     const known = this.#lines.get(id);
     if (known !== undefined) return known;
-    const host = this.#host;
+    const [host, { newest }] = [this.#host, this.#list];
     const line = new TakerLine({
       id,
       clock: host.environment.clock,
       concerns: concernsOf(host),
-      remedy: `Start its node, or remove the ${taker.kind}. If it is gone for good, delete its keys at ${entryToPath({ kind: taker.kind, name: taker.name })} with scalebus registry delete.`,
+      get remedy() {
+        return toRemedy(newest.get(id) ?? taker);
+      },
       send: (delivery) => this.#send(id, delivery),
     });
     this.#lines.set(id, line);
@@ -296,7 +309,7 @@ export class NodeTakers implements Takers, TakerDirectory {
     for (let except: ReadonlySet<string> | undefined; ;) {
       const node = clusterParts.bus.bypass.findMember(group, topic, key, except);
       if (node === undefined || node === self) return undefined;
-      const entry = this.#list.entries.get(entryToPath({ ...taker, node }));
+      const entry = this.#list.entries.get(entryToPath({ kind: taker.kind, name: taker.name, node }));
       if (entry !== undefined && (entry.isPlain !== true || this.#findSwitched(takerId(taker)).length === 0)) {
         return node;
       }
@@ -306,7 +319,7 @@ export class NodeTakers implements Takers, TakerDirectory {
 
   /** The entries of nodes with the switch, the newest last. */
   #findSwitched(id: string): readonly TakerEntry[] {
-    return Array.from(this.#list.entriesOf(id), ([, entry]) => entry).filter(({ isPlain }) => isPlain !== true);
+    return Array.from(this.#list.entriesOf(id), ([, entry]) => entry).filter(({ isPlain, isAwaited }) => !isPlain && !isAwaited);
   }
 
   async #takeHere(id: string, event: KeptEvent): Promise<void> {
@@ -316,8 +329,27 @@ export class NodeTakers implements Takers, TakerDirectory {
     await outsideCalls(async () => take(event));
   }
 
+  #remember(): void {
+    const { storage, environment } = this.#host;
+    if (storage === undefined) return;
+    const { clock, logger } = environment;
+    this.#memory = new TakerMemory({ store: storage.state, clock, logger, known: () => this.#list.known });
+    const known = this.#memory.load();
+    if (known !== undefined) this.#list.holdEarlier(known);
+  }
+
+  /** It looks at all takers only while some may be awaited. */
+  #showAwaited(): void {
+    const list = this.#list;
+    const concern = list.has(awaitedRoot) ? findAwaitedConcern(list.newest.values()) : undefined;
+    if (concern === undefined) this.#clearAwaited?.();
+    this.#clearAwaited = concern && concernsOf(this.#host).raise(concern);
+  }
+
   #changed(): void {
     this.#loaded.resolve();
+    this.#memory?.saveSoon();
+    this.#showAwaited();
     for (const [id, line] of this.#lines) {
       if (this.#list.newest.has(id)) continue;
       this.#lines.delete(id);

@@ -1,19 +1,21 @@
 import type { Clock } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
 import type { Logger } from '../../core/logger.js';
 import { Pending } from '../../core/pending.js';
 import { endsInTime } from '../../core/time/waiting.js';
 import type { Registry } from '../registry/api.js';
 import type { RegistryWrite } from '../registry/api/registry-backend.js';
+import { nameToPath } from '../registry/api/registry-checks.js';
 import type { Claim, TakerClaim } from './api.js';
-import { entryToPath, entryToText, type TakerEntry, takerId, takersRoot } from './taker-entry.js';
-import { leaseMs, type TakerList } from './taker-list.js';
+import { awaitedRoot, earlierRoot, entryToPath, entryToText, type TakerEntry, takerId, takersRoot, toAwaited } from './taker-entry.js';
+import { type KnownTakers, leaseMs, type TakerList } from './taker-list.js';
 
 /** What the writer needs. */
 export interface OwnTakersDeps {
   readonly self: string;
   /** This node runs without the switch `copies`. It writes nothing before `wake`. */
   readonly isPlain: boolean;
-  readonly registry: () => Pick<Registry, 'commit'>;
+  readonly registry: () => Pick<Registry, 'commit' | 'get'>;
   readonly list: TakerList;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -45,6 +47,8 @@ interface Ending {
 export class OwnTakers {
   /** Nodes that an operator has declared lost. Their entries are deleted. */
   lostNodes: ReadonlySet<string> = new Set();
+  /** The ids of the takers whose resources a new registry lacks. They stop here, and are awaited from then on. */
+  readonly forgotten: Set<string> = new Set();
   readonly #deps: OwnTakersDeps;
   readonly #own = new Map<string, Own>();
   /** Those that still have to be written to the registry. Others are only written if they are missing, so that two versions do not replace each other for ever. */
@@ -96,7 +100,8 @@ export class OwnTakers {
       release,
       handOver: () => {
         if (release() && !this.#isAsleep) {
-          this.#ending.set(id, { isEverywhere: false, dueMs: this.#deps.clock.now() + handOverMs });
+          const dueMs = this.forgotten.has(id) ? 0 : this.#deps.clock.now() + handOverMs;
+          this.#ending.set(id, { isEverywhere: false, dueMs });
         }
       },
       withdraw: async () => (release() ? this.end(id, false) : undefined),
@@ -113,7 +118,7 @@ export class OwnTakers {
   /** Writes what the list lacks. */
   sync(): void {
     this.#isRepairDue ||= this.#findAllWrites().length > 0;
-    if (this.#isRepairDue || this.#waiting.length > 0) this.#startSync();
+    if (this.#isRepairDue || this.#waiting.length > 0 || this.#deps.list.earlier !== undefined) this.#startSync();
   }
 
   /** The entries stay: the takers of a node that has stopped still count. */
@@ -158,10 +163,11 @@ export class OwnTakers {
 
   /** Returns true if it has listed something new. */
   async #round(): Promise<boolean> {
-    const { list, registry, newSalt, clock } = this.#deps;
+    const { list, clock } = this.#deps;
     const claims = [...this.#new];
     const ending = [...this.#ending].filter(([, { dueMs }]) => dueMs <= clock.now());
     await list.check();
+    const isCarried = list.earlier !== undefined && (await this.#carryOver(list.earlier));
     const writes = this.#isRepairDue
       ? this.#findAllWrites()
       : this.#findWrites(
@@ -169,14 +175,45 @@ export class OwnTakers {
           ending.flatMap(([id]) => [...list.entriesOf(id)]),
         );
     this.#isRepairDue = false;
-    const root = { type: 'put', path: takersRoot, value: list.salt ?? newSalt() } as const;
-    for (let start = 0; start < writes.length; start += writesMax) {
-      await registry().commit({ writes: [...writes.slice(start, start + writesMax), root] });
-    }
+    await this.#commit(writes);
     for (const own of claims) this.#new.delete(own);
     for (const [id, end] of ending) if (this.#ending.get(id) === end) this.#ending.delete(id);
     if (writes.length > 0) await list.check();
-    return writes.some(({ type }) => type === 'put');
+    return isCarried || writes.some(({ type }) => type === 'put');
+  }
+
+  /** Lists the takers of an earlier registry as awaited. Returns false if a node that knew as much has done so: an operator may have given them up since. */
+  async #carryOver(earlier: KnownTakers): Promise<boolean> {
+    const { list, registry } = this.#deps;
+    const path = nameToPath(earlierRoot, earlier.salt);
+    const isDue = !(Number((await registry().get(path))?.value) >= earlier.revision);
+    await list.read();
+    if (isDue) {
+      const missing = [...earlier.takers].filter(([id]) => [...list.entriesOf(id)].length === 0);
+      const mark = { type: 'put', path, value: String(earlier.revision) } as const;
+      await this.#commit([...missing.map(([, entry]) => toPut(entry)), mark]);
+      await list.check();
+    }
+    list.releaseEarlier(earlier);
+    return isDue;
+  }
+
+  async #commit(writes: readonly RegistryWrite[]): Promise<void> {
+    const { list, registry, newSalt } = this.#deps;
+    for (let start = 0; start < writes.length;) {
+      const some = writes.slice(start, start + writesMax);
+      const hasAwaited = some.some(({ type, path }) => type === 'put' && path.startsWith(`${awaitedRoot}/`));
+      if (hasAwaited) some.push({ type: 'put', path: awaitedRoot, value: '' });
+      const { salt } = list;
+      // The first salt must stay, because another one means a new registry.
+      const conditions = salt === undefined ? [{ path: takersRoot, revision: 0 }] : [];
+      const root = { type: 'put', path: takersRoot, value: salt ?? newSalt() } as const;
+      const { committed } = await registry().commit({ conditions, writes: [...some, root] });
+      if (committed) start += writesMax;
+      if (salt !== undefined) continue;
+      await list.check();
+      if (list.salt === undefined) throw new ClusterError('unavailable', 'the list of takers was deleted meanwhile');
+    }
   }
 
   #findAllWrites(): readonly RegistryWrite[] {
@@ -191,14 +228,14 @@ export class OwnTakers {
   }
 
   #findWrites(claims: Iterable<Own>, listed: Iterable<[string, TakerEntry]>): readonly RegistryWrite[] {
-    const writes: RegistryWrite[] = [];
-    for (const own of claims) {
-      if (this.#isMissing(own)) writes.push({ type: 'put', path: own.path, value: entryToText(own.entry) });
+    const puts = [...claims].filter((own) => this.#isMissing(own)).map(({ entry }) => toPut(entry));
+    const over = [...listed].filter(([path, entry]) => !this.#isOwn(path, entry) && this.#isOver(path, entry));
+    for (const [, entry] of over) {
+      if (entry.node === this.#deps.self && this.forgotten.has(takerId(entry))) puts.push(toPut(toAwaited(entry)));
     }
-    for (const [path, entry] of listed) {
-      if (!this.#isOwn(path, entry) && this.#isOver(path, entry)) writes.push({ type: 'delete', path });
-    }
-    return writes;
+    const written = new Set(puts.map(({ path }) => path));
+    // The deletions come last, so that no taker is without an entry between two commits.
+    return [...puts, ...over.flatMap(([path]) => (written.has(path) ? [] : { type: 'delete' as const, path }))];
   }
 
   #isOwn(path: string, entry: TakerEntry): boolean {
@@ -206,8 +243,9 @@ export class OwnTakers {
   }
 
   #isOver(path: string, entry: TakerEntry): boolean {
-    const { clock, self, logger } = this.#deps;
+    const { clock, self, logger, list } = this.#deps;
     const taker = takerId(entry);
+    if (entry.isAwaited === true && (!list.has(awaitedRoot) || this.#isBack(taker))) return true;
     if (!this.#ending.has(taker) && clock.now() - (this.#unclaimedSinceMs.get(path) ?? Infinity) >= unclaimedMaxMs) {
       logger.warn('this node has not started a bridge or rule again, so reports wait for it no more', { taker });
       this.#ending.set(taker, { isEverywhere: false, dueMs: 0 });
@@ -215,6 +253,12 @@ export class OwnTakers {
     const end = this.#ending.get(taker);
     const isEnded = end !== undefined && end.dueMs <= clock.now() && (end.isEverywhere || entry.node === self);
     return isEnded || this.lostNodes.has(entry.node ?? '');
+  }
+
+  /** A node that has started with the resources on its disk runs a taker only until it hears of the new registry. */
+  #isBack(id: string): boolean {
+    const own = this.#own.get(id);
+    return own !== undefined && !this.forgotten.has(id) && this.#deps.list.entries.has(own.path);
   }
 
   #isMissing(own: Own): boolean {
@@ -227,4 +271,8 @@ export class OwnTakers {
       other !== undefined && entryToText({ ...other, node: '' }) === entryToText({ ...entry, node: '' });
     return this.#new.has(own) && !(isSame(entries.get(path)) && isSame(newest.get(id)));
   }
+}
+
+function toPut(entry: TakerEntry): RegistryWrite {
+  return { type: 'put', path: entryToPath(entry), value: entryToText(entry) };
 }

@@ -6,11 +6,29 @@ import type { Taker, TakerRole } from './api.js';
 /** Every change below this key also writes the key itself, so one read shows whether anything has changed. Its value is the salt of ids. */
 export const takersRoot = '/takers';
 
+/** The takers that only an earlier registry has listed are below this key. An operator gives all of them up by deleting it. */
+export const awaitedRoot = `${takersRoot}/awaited`;
+
+/** Below this key, each earlier registry whose takers were carried over has its salt as a name, and the revision of these takers as the value. */
+export const earlierRoot = `${takersRoot}/earlier`;
+
 /** A key of the registry. A stream has one. A bridge or rule has one for each node that runs it. */
 export interface TakerEntry extends Taker {
   readonly node?: string;
   /** That node runs without the switch `copies`. */
   readonly isPlain?: true | undefined;
+  /** An earlier registry has listed this taker, and no node has started it again. Such an entry has no node. */
+  readonly isAwaited?: true | undefined;
+}
+
+/** The entry that stands for a taker until it is back. */
+export function toAwaited({ kind, name, patterns, group }: Taker): TakerEntry {
+  return { kind, name, patterns, ...(group !== undefined && { group }), isAwaited: true };
+}
+
+/** False for the keys below the root that name no taker. */
+export function isEntryPath(path: string): boolean {
+  return path !== takersRoot && path !== awaitedRoot && !path.startsWith(`${earlierRoot}/`);
 }
 
 /** Names a taker in logs and maps. It is the id of its subscription too. */
@@ -19,14 +37,14 @@ export function takerId({ kind, name }: Pick<Taker, 'kind' | 'name'>): string {
 }
 
 /** The key of an entry. */
-export function entryToPath({ kind, name, node }: Omit<TakerEntry, 'patterns'>): string {
-  const path = nameToPath(`${takersRoot}/${kind}`, name);
+export function entryToPath({ kind, name, node, isAwaited }: Omit<TakerEntry, 'patterns'>): string {
+  const path = nameToPath(`${isAwaited === true ? awaitedRoot : takersRoot}/${kind}`, name);
   return node === undefined ? path : nameToPath(path, node);
 }
 
 /** Equal entries have equal texts. */
-export function entryToText({ kind, name, patterns, group, node, roles, isPlain }: TakerEntry): string {
-  return JSON.stringify({ kind, name, patterns, group, node, roles, isPlain });
+export function entryToText({ kind, name, patterns, group, node, roles, isPlain, isAwaited }: TakerEntry): string {
+  return JSON.stringify({ kind, name, patterns, group, node, roles, isPlain, isAwaited });
 }
 
 /** Throws for a value that this release did not write. */
@@ -41,7 +59,8 @@ function isEntry(value: unknown): value is TakerEntry {
   const kind = readField(value, 'kind');
   const patterns = readField(value, 'patterns');
   const roles = readField(value, 'roles') ?? [];
-  const texts = kind === 'stream' ? ['name'] : ['name', 'group', 'node'];
+  const place = readField(value, 'isAwaited') === true ? ['group'] : ['group', 'node'];
+  const texts = kind === 'stream' ? ['name'] : ['name', ...place];
   return (
     (kind === 'stream' || kind === 'bridge' || kind === 'rule') &&
     texts.every((name) => typeof readField(value, name) === 'string') &&

@@ -7,7 +7,7 @@ import { waitFor } from '../../core/time/waiting.js';
 import { parsePattern, type TopicPattern } from '../../core/topic.js';
 import type { Registry } from '../registry/api.js';
 import type { RegistryChange, RegistryListing } from '../registry/api/registry-backend.js';
-import { type TakerEntry, takerId, takersRoot, textToEntry } from './taker-entry.js';
+import { isEntryPath, type TakerEntry, takerId, takersRoot, textToEntry, toAwaited } from './taker-entry.js';
 
 /** A node acknowledges for this long after it has asked the registry. So a new taker waits at most this long for a node that is cut off. */
 export const leaseMs = 5000;
@@ -18,6 +18,16 @@ const catchUpMs = 250;
 /** The takers of one topic. */
 export interface TopicTakers extends Bypassed {
   readonly takers: readonly TakerEntry[];
+}
+
+/** The takers that one registry has listed. */
+export interface KnownTakers {
+  /** Names the registry. */
+  readonly salt: string;
+  /** That of the key `takersRoot`. */
+  readonly revision: number;
+  /** By their ids. */
+  readonly takers: ReadonlyMap<string, TakerEntry>;
 }
 
 /** What the list needs. */
@@ -43,6 +53,7 @@ export class TakerList {
   readonly #updates = new Listeners<void>();
   /** The list has all changes up to this revision of the registry. */
   #revision: number | undefined;
+  #earlier: KnownTakers | undefined;
   #updateCount = 0;
   #watch: { readonly closed: boolean; unsubscribe(): void } | undefined;
   #freshUntilMs = -Infinity;
@@ -71,6 +82,36 @@ export class TakerList {
     return this.#deps.clock.now() < this.#freshUntilMs;
   }
 
+  /** The takers of a registry before this one. They count on this node until `releaseEarlier`. */
+  get earlier(): KnownTakers | undefined {
+    return this.#earlier;
+  }
+
+  /** What this node must still know after a restart. */
+  get known(): KnownTakers | undefined {
+    const { salt, revision = this.#revisions.get(takersRoot) ?? 0 } = this.#earlier ?? { salt: this.salt };
+    return salt === undefined ? undefined : { salt, revision, takers: this.#newest };
+  }
+
+  has(path: string): boolean {
+    return this.#revisions.has(path);
+  }
+
+  /** Lets these takers count until `releaseEarlier`, or until the registry shows their salt. */
+  holdEarlier(known: KnownTakers): void {
+    const takers = new Map(Array.from(known.takers, ([id, entry]) => [id, toAwaited(entry)]));
+    this.#earlier = takers.size === 0 ? undefined : { ...known, takers };
+    for (const id of takers.keys()) this.#findNewest(id);
+  }
+
+  /** The registry has these earlier takers now, or an operator has given them up. */
+  releaseEarlier(earlier: KnownTakers): void {
+    if (this.#earlier !== earlier) return;
+    this.#earlier = undefined;
+    for (const id of earlier.takers.keys()) this.#findNewest(id);
+    this.#deps.changed();
+  }
+
   /** The entries of one taker, with their keys. */
   entriesOf(id: string): Iterable<[string, TakerEntry]> {
     return this.#byTaker.get(id) ?? [];
@@ -86,7 +127,9 @@ export class TakerList {
     if (!this.isLoaded) return this.read();
     const { clock, registry } = this.#deps;
     const [askedMs, updateCount] = [clock.now(), this.#updateCount];
-    const wanted = (await registry().get(takersRoot))?.revision ?? 0;
+    const root = await registry().get(takersRoot);
+    if (this.salt !== undefined && root?.value !== this.salt) return this.read();
+    const wanted = root?.revision ?? 0;
     const untilMs = clock.now() + catchUpMs;
     for (;;) {
       const known = this.#revisions.get(takersRoot) ?? 0;
@@ -136,7 +179,9 @@ export class TakerList {
 
   #findChanges({ entries }: RegistryListing): RegistryChange[] {
     const listed = new Set(entries.map(({ path }) => path));
-    const changed = entries.filter(({ path, revision }) => this.#revisions.get(path) !== revision);
+    // A new registry gives the old revisions to other values.
+    const isNew = entries.find(({ path }) => path === takersRoot)?.value !== this.salt;
+    const changed = entries.filter(({ path, revision }) => isNew || this.#revisions.get(path) !== revision);
     return [
       ...[...this.#revisions.keys()]
         .filter((path) => !listed.has(path))
@@ -148,18 +193,30 @@ export class TakerList {
   }
 
   #apply(revision: number, changes: readonly RegistryChange[]): void {
+    const root = changes.findLast(({ path }) => path === takersRoot);
+    if (root !== undefined && (root.type === 'delete' || root.value !== this.salt)) this.#leaveRegistry();
     for (const change of changes) {
       const { path } = change;
       const value = change.type === 'put' ? change.value : undefined;
       if (change.type === 'put') this.#revisions.set(path, change.revision);
       else this.#revisions.delete(path);
       if (path === takersRoot) this.salt = value;
-      else this.#set(path, value === undefined ? undefined : this.#toEntry(path, value));
+      else if (isEntryPath(path)) this.#set(path, value === undefined ? undefined : this.#toEntry(path, value));
     }
     this.#revision = revision;
     this.#updateCount += 1;
+    if (this.#earlier !== undefined && this.#earlier.salt === this.salt) this.releaseEarlier(this.#earlier);
     this.#updates.tell();
     this.#deps.changed();
+  }
+
+  /** A new registry does not know the takers of the old one, which does not mean that they are gone. */
+  #leaveRegistry(): void {
+    const known = this.salt === undefined ? undefined : this.known;
+    if (known === undefined) return;
+    this.holdEarlier(known);
+    // The next reading replaces each of these keys.
+    for (const path of this.#revisions.keys()) this.#revisions.set(path, -1);
   }
 
   #toEntry(path: string, value: string): TakerEntry | undefined {
@@ -187,7 +244,8 @@ export class TakerList {
 
   #findNewest(id: string): void {
     const before = this.#newest.get(id);
-    const newest = [...this.entriesOf(id)].at(-1)?.[1];
+    const entries = Array.from(this.entriesOf(id), ([, entry]) => entry);
+    const newest = entries.findLast(({ isAwaited }) => !isAwaited) ?? entries.at(-1) ?? this.#earlier?.takers.get(id);
     if (newest === before) return;
     if (before !== undefined) for (const pattern of patternsOf(before)) this.#trie.remove(pattern, before);
     if (newest === undefined) {

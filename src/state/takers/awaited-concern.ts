@@ -1,0 +1,28 @@
+import type { Concern } from '../../host/concerns.js';
+import { awaitedRoot, entryToPath, type TakerEntry, takerId } from './taker-entry.js';
+
+const namesMax = 5;
+
+/** Tells an operator of the takers that a new registry lacks; `undefined` if there are none. */
+export function findAwaitedConcern(takers: Iterable<TakerEntry>): Concern | undefined {
+  const awaited = [...takers].filter(({ isAwaited }) => isAwaited === true);
+  const [first] = awaited;
+  if (first === undefined) return undefined;
+  const names = awaited.slice(0, namesMax).map(takerId).join(', ');
+  const more = awaited.length > namesMax ? ` and ${awaited.length - namesMax} more` : '';
+  return {
+    kind: 'stopped',
+    subject: 'takers of an earlier registry',
+    message: `The registry is new, and these are not back, so reports on their topics are not acknowledged: ${names}${more}.`,
+    remedy: `${toRemedy(first)} To go on without all of them: scalebus registry delete ${awaitedRoot}`,
+  };
+}
+
+/** What an operator can do about a taker that takes nothing. */
+export function toRemedy(taker: TakerEntry): string {
+  const { kind, name, isAwaited } = taker;
+  const path = entryToPath({ kind, name, isAwaited });
+  return isAwaited === true
+    ? `Apply the resources again, or start their programs. To go on without ${takerId(taker)}, run scalebus registry delete ${path}.`
+    : `Start its node, or remove the ${kind}. If it is gone for good, delete its keys at ${path} with scalebus registry delete.`;
+}

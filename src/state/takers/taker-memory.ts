@@ -1,0 +1,94 @@
+import { after, type CancelTimer, type Clock } from '../../core/clock.js';
+import { readField } from '../../core/errors.js';
+import type { Logger } from '../../core/logger.js';
+import { bytesToText, textToBytes } from '../../core/text.js';
+import type { StateStore } from '../../io/storage/state-store.js';
+import { entryToText, type TakerEntry, textToEntry, toAwaited } from './taker-entry.js';
+import type { KnownTakers } from './taker-list.js';
+
+/** What the memory needs. */
+export interface TakerMemoryDeps {
+  readonly store: StateStore;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly known: () => KnownTakers | undefined;
+}
+
+const tableName = 'takers';
+/** Every other key is the id of a taker, which has a space. */
+const registryKey = 'registry';
+/** Many takers start together, and each look costs as much as all of them. */
+const saveMs = 250;
+const saveAgainMs = 2000;
+
+/** Keeps the takers that a node knows in its data folder, so that it can tell a new registry of them. */
+export class TakerMemory {
+  readonly #deps: TakerMemoryDeps;
+  #cancelTimer: CancelTimer | undefined;
+  #hasFailed = false;
+  #isStopped = false;
+
+  constructor(deps: TakerMemoryDeps) {
+    this.#deps = deps;
+  }
+
+  /** What the node knew when it stopped. */
+  load(): KnownTakers | undefined {
+    const takers = new Map<string, TakerEntry>();
+    let registry: unknown;
+    for (const [key, bytes] of this.#deps.store.table(tableName).entries()) {
+      try {
+        if (key === registryKey) registry = JSON.parse(bytesToText(bytes));
+        else takers.set(key, textToEntry(bytesToText(bytes)));
+      } catch (error) {
+        this.#deps.logger.warn('a taker in the data folder cannot be read, and is ignored', { key, error });
+      }
+    }
+    const [salt, revision] = [readField(registry, 'salt'), readField(registry, 'revision')];
+    return typeof salt === 'string' && typeof revision === 'number' ? { salt, revision, takers } : undefined;
+  }
+
+  /** Call it after each change of the list. */
+  saveSoon(delayMs: number = saveMs): void {
+    const { clock } = this.#deps;
+    if (!this.#isStopped) this.#cancelTimer ??= clock.setTimer(after(clock.now(), delayMs), () => void this.#save());
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#cancelTimer?.();
+    if (this.#cancelTimer !== undefined) void this.#save();
+  }
+
+  async #save(): Promise<void> {
+    const { store, logger } = this.#deps;
+    const known = this.#deps.known();
+    this.#cancelTimer = undefined;
+    if (known === undefined) return;
+    try {
+      if (this.#write(known) || this.#hasFailed) await store.stored();
+      this.#hasFailed = false;
+    } catch (error) {
+      if (!this.#hasFailed) logger.warn('the takers in the data folder stay old until the disk takes them', { error });
+      this.#hasFailed = true;
+      this.saveSoon(saveAgainMs);
+    }
+  }
+
+  /** Returns true if it has changed something. The revision comes last, so that it never claims more than the table has. */
+  #write({ salt, revision, takers }: KnownTakers): boolean {
+    const table = this.#deps.store.table(tableName);
+    const gone = Array.from(table.entries(), ([key]) => key).filter((key) => key !== registryKey && !takers.has(key));
+    let isChanged = gone.length > 0;
+    const put = (key: string, text: string): void => {
+      const before = table.get(key);
+      if (before !== undefined && bytesToText(before) === text) return;
+      table.put(key, textToBytes(text));
+      isChanged = true;
+    };
+    for (const [id, entry] of takers) put(id, entryToText(toAwaited(entry)));
+    for (const key of gone) table.delete(key);
+    put(registryKey, JSON.stringify({ salt, revision }));
+    return isChanged;
+  }
+}
