@@ -1,17 +1,14 @@
 import type { Clock } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
 import type { Logger } from '../../core/logger.js';
-import { bytesToText, textToBytes } from '../../core/text.js';
-import { packageVersion } from '../../core/version.js';
 import type { Checksum } from './machine/layout.js';
 import { bytesToHex } from './machine/log-id.js';
 import { TargetPool } from './machine/target-pool.js';
 import type { Files } from './files.js';
 import type { Metrics } from '../metrics/api.js';
 import type { Secrets } from '../../core/secrets.js';
+import { checkFolderSign } from './check-folder-sign.js';
 import { DiskWatch } from './disk-watch.js';
 import { LogStore } from './log-store.js';
-import { readWindow } from './read-window.js';
 import { LengthMark, readLengthMark } from './state/length-mark.js';
 import { LogStateStore, stateFileBytes } from './state/log-state-store.js';
 import { StateCheck } from './state/state-check.js';
@@ -31,9 +28,6 @@ export interface DataFolderParts {
   readonly nodeName?: string;
 }
 
-/** The format of the folder as a whole: which files are where. The logs in it have versions of their own. */
-export const folderFormat = 1;
-
 /** An open data folder. */
 export interface DataFolder {
   readonly logs: LogStore;
@@ -46,19 +40,12 @@ export interface DataFolder {
   close(): Promise<void>;
 }
 
-/** What the format file says. */
-interface FolderSign {
-  readonly format: number;
-  readonly writtenBy: string;
-  readonly node: string | undefined;
-}
-
 /** Locks and opens a data folder, and makes it if it is new. Rejects with `in-use`, `incompatible`, `disk-full` or `disk-failed`. */
 export async function openDataFolder(parts: DataFolderParts): Promise<DataFolder> {
   const files = new SnapshotFiles(parts.files);
   const unlock = await files.lock();
   try {
-    await checkFormat(files, parts);
+    await checkFolderSign(files, parts);
     const metrics = new StorageMetrics(parts.metrics);
     const disk = new DiskWatch(files, parts.logger, metrics, parts.nodeName);
     await disk.look();
@@ -114,71 +101,3 @@ async function settled(step: Promise<void>): Promise<PromiseSettledResult<void>>
   const [result] = await Promise.allSettled([step]);
   return result;
 }
-
-/** Refuses a folder of a newer release, and signs a new one. */
-async function checkFormat(files: Files, parts: DataFolderParts): Promise<void> {
-  const isKnown = (await files.list('')).some(({ name }) => name === formatFile);
-  if (!isKnown) await sign(files, { format: folderFormat, writtenBy: packageVersion, node: parts.nodeName });
-  // Each time: a power failure during the first start can keep the format file and lose this folder.
-  await files.makeFolder('logs');
-  // Logs sync names in their folders, not in this one; and a process that made it may have ended before it did.
-  await files.syncFolder('');
-  if (!isKnown) return;
-  const found = await readFormat(files);
-  const { format, writtenBy } = found;
-  if (format <= folderFormat) return rememberName(files, found, parts);
-  const text = `the data folder has format ${format}, written by scalebus ${writtenBy}; this is ${packageVersion}: use a newer release`;
-  throw new ClusterError('incompatible', text, { details: { format, writtenBy } });
-}
-
-async function rememberName(files: Files, found: FolderSign, { nodeName, logger }: DataFolderParts): Promise<void> {
-  if (nodeName === undefined || nodeName === found.node) return;
-  if (found.node !== undefined) {
-    const text =
-      'this data folder belonged to a node of another name: strict data whose holders are all renamed does not answer until one has its old name again';
-    logger.warn(text, { oldName: found.node });
-  }
-  try {
-    await sign(files, { ...found, node: nodeName });
-    await files.syncFolder('');
-  } catch (cause) {
-    // A node must start on a full disk, so that it can delete.
-    logger.warn('the data folder could not note the name of this node: give the name at the next start', { cause });
-  }
-}
-
-async function readFormat(files: Files): Promise<FolderSign> {
-  const file = await files.open(formatFile, 'read');
-  try {
-    const text: unknown = JSON.parse(bytesToText(await readWindow(file, 0, 4096)));
-    if (typeof text !== 'object' || text === null) throw new TypeError('no object');
-    const [format, writtenBy] = [Reflect.get(text, 'format') as unknown, Reflect.get(text, 'writtenBy') as unknown];
-    if (typeof format !== 'number') throw new TypeError('no format');
-    const node: unknown = Reflect.get(text, 'node');
-    return { format, writtenBy: String(writtenBy), node: typeof node === 'string' ? node : undefined };
-  } catch (cause) {
-    throw new ClusterError(
-      'damaged',
-      `${formatFile} in the data folder cannot be read; delete it if the folder is yours`,
-      { cause },
-    );
-  } finally {
-    await file.close();
-  }
-}
-
-/** Written beside and renamed: a power failure leaves either no sign or a whole one. */
-async function sign(files: Files, content: FolderSign): Promise<void> {
-  const draft = `${formatFile}.new`;
-  await files.remove(draft);
-  const file = await files.open(draft, 'create');
-  try {
-    await file.write([textToBytes(`${JSON.stringify(content)}\n`)], 0);
-    await file.sync();
-  } finally {
-    await file.close();
-  }
-  await files.rename(draft, formatFile);
-}
-
-const formatFile = 'scalebus.json';

@@ -1,0 +1,99 @@
+import { ClusterError } from '../../core/errors.js';
+import type { Logger } from '../../core/logger.js';
+import { bytesToText, textToBytes } from '../../core/text.js';
+import { packageVersion } from '../../core/version.js';
+import type { Files } from './files.js';
+import { type FolderSign, signFiles, signToText, textToSign } from './machine/folder-sign.js';
+import { readWindow } from './read-window.js';
+
+/** The format of the folder as a whole: which files are where. The logs in it have versions of their own. */
+export const folderFormat = 1;
+
+/** Who opens the folder. */
+interface Opener {
+  readonly logger: Logger;
+  readonly nodeName?: string;
+}
+
+/** One of the `signFiles` that exists. */
+type Reading = { readonly sign: FolderSign; readonly text: string } | { readonly sign?: undefined; readonly text?: undefined; readonly cause: unknown };
+
+const [mainFile, copyFile] = signFiles;
+
+/** Refuses a folder of a newer release, signs a new one, and repairs a damaged sign. */
+export async function checkFolderSign(files: Files, opener: Opener): Promise<void> {
+  const { logger, nodeName } = opener;
+  const names = new Set((await files.list('')).map(({ name }) => name));
+  const main = names.has(mainFile) ? await read(files, mainFile) : undefined;
+  const copy = names.has(copyFile) ? await read(files, copyFile) : undefined;
+  const own = { format: folderFormat, writtenBy: packageVersion, node: nodeName };
+  const isNew = main === undefined && copy?.sign === undefined;
+  if (isNew) await write(files, mainFile, signToText(own));
+  // Each time: a power failure during the first start can keep the sign and lose this folder.
+  await files.makeFolder('logs');
+  // Logs sync names in their folders, not in this one; and a process that made it may have ended before it did.
+  await files.syncFolder('');
+  const found = main?.sign ?? copy?.sign;
+  if (found !== undefined) checkFormat(found);
+  if (main !== undefined && main.sign === undefined) await reportDamage(files, main.cause, found, logger);
+  if (found?.node !== undefined && nodeName !== undefined && nodeName !== found.node) {
+    const text =
+      'this data folder belonged to a node of another name: strict data whose holders are all renamed does not answer until one has its old name again';
+    logger.warn(text, { oldName: found.node });
+  }
+  const text = signToText({ ...(found ?? own), node: nodeName ?? found?.node });
+  const due = [isNew || main?.text === text ? [] : mainFile, copy?.text === text ? [] : copyFile].flat();
+  try {
+    for (const name of due) await write(files, name, text);
+    if (due.length > 0) await files.syncFolder('');
+  } catch (cause) {
+    // A node must start on a full disk, so that it can delete.
+    logger.warn('the data folder could not note the name of this node: give the name at the next start', { cause });
+  }
+}
+
+function checkFormat({ format, writtenBy }: FolderSign): void {
+  if (format <= folderFormat) return;
+  const text = `the data folder has format ${format}, written by scalebus ${writtenBy}; this is ${packageVersion}: use a newer release`;
+  throw new ClusterError('incompatible', text, { details: { format, writtenBy } });
+}
+
+/** Without a copy, the log of the state shows that the folder is ours. Otherwise the file may be one of the user. */
+async function reportDamage(files: Files, cause: unknown, copy: FolderSign | undefined, logger: Logger): Promise<void> {
+  if (copy !== undefined) {
+    logger.error(`${mainFile} in the data folder was damaged, and is repaired from its copy: check the disk`, { cause });
+    return;
+  }
+  if (!(await files.list('logs')).some(({ name }) => name === '%24state')) {
+    const text = `${mainFile} in the data folder cannot be read; delete it if the folder is yours`;
+    throw new ClusterError('damaged', text, { cause });
+  }
+  const text = `${mainFile} in the data folder was damaged, and is written again: check the disk, and that this node has its old name`;
+  logger.error(text, { cause });
+}
+
+async function read(files: Files, name: string): Promise<Reading> {
+  const file = await files.open(name, 'read');
+  try {
+    const text = bytesToText(await readWindow(file, 0, 4096));
+    return { sign: textToSign(text), text };
+  } catch (cause) {
+    return { cause };
+  } finally {
+    await file.close();
+  }
+}
+
+/** Written beside and renamed: a power failure leaves either the old sign or the whole new one. */
+async function write(files: Files, name: string, text: string): Promise<void> {
+  const draft = `${name}.new`;
+  await files.remove(draft);
+  const file = await files.open(draft, 'create');
+  try {
+    await file.write([textToBytes(text)], 0);
+    await file.sync();
+  } finally {
+    await file.close();
+  }
+  await files.rename(draft, name);
+}

@@ -1,0 +1,77 @@
+import assert from 'node:assert/strict';
+import { cpSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { silentLogger } from '../../../src/core/logger.js';
+import { bytesToText, textToBytes } from '../../../src/core/text.js';
+import { readFolderName } from '../../../src/io/nodejs/folder-name.js';
+import { NodeFiles } from '../../../src/io/nodejs/node-files.js';
+import { checkFolderSign } from '../../../src/io/storage/check-folder-sign.js';
+import { signFiles, signToText, textToSign } from '../../../src/io/storage/machine/folder-sign.js';
+import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { makeFolder, openRealFolder } from './real-folder.js';
+
+describe('the sign of a data folder', () => {
+  let folder: ReturnType<typeof makeFolder>;
+  let errors: string[];
+  const logger = { ...silentLogger, error: (text: string) => void errors.push(text) };
+  const textOf = (name: string): string => readFileSync(join(folder.path, name), 'utf8');
+
+  beforeEach(() => void ([folder, errors] = [makeFolder(), []]));
+  afterEach(() => folder.remove());
+
+  it('never says anything else after a flipped bit or a lost end', () => {
+    const sign = { format: 1, writtenBy: '0.1.0', node: 'plant-7' };
+    const whole = textToBytes(signToText(sign));
+    const flip = (bit: number): Uint8Array => whole.map((byte, at) => (at === bit >> 3 ? byte ^ (1 << (bit & 7)) : byte));
+    const damaged = Array.from({ length: whole.length * 8 }, (_, bit) => flip(bit));
+    for (const bytes of [...damaged, ...Array.from(whole.keys(), (end) => whole.subarray(0, end))]) {
+      let read = sign as object;
+      try {
+        read = textToSign(bytesToText(bytes));
+      } catch (error) {
+        assert.ok(error instanceof Error);
+      }
+      assert.deepEqual(read, sign);
+    }
+  });
+
+  it('stops no node when it is shortened', async () => {
+    const cluster = new SimCluster(1, ['a']);
+    await cluster.settle((await cluster.settle(cluster.start('a', { data: 'data' }))).streams.define('s'));
+    await cluster.settle(cluster.stop('a'));
+    const files = [...cluster.disk('a').backUp()];
+    assert.ok(files.some(([path]) => path.endsWith('scalebus.json')));
+    cluster
+      .disk('a')
+      .restore(new Map(files.map(([path, bytes]) => [path, path.endsWith('scalebus.json') ? bytes.slice(0, 9) : bytes])));
+    const { streams } = await cluster.settle(cluster.start('a', { data: 'data' }));
+    assert.equal((await cluster.settle(streams.list())).length, 1);
+  });
+
+  for (const name of signFiles) {
+    it(`keeps the name of the node when ${name} is damaged, and is repaired`, async () => {
+      const files = new NodeFiles(folder.path);
+      await checkFolderSign(files, { logger, nodeName: 'a' });
+      const whole = textOf(name);
+      writeFileSync(join(folder.path, name), whole.replace('"a"', '"c"'));
+      assert.equal(readFolderName(folder.path), 'a');
+      await checkFolderSign(files, { logger, nodeName: 'a' });
+      assert.deepEqual([signFiles.map(textOf), errors.length], [[whole, whole], name === 'scalebus.json' ? 1 : 0]);
+    });
+  }
+
+  it('still refuses the folder of a newer release by its copy', async () => {
+    writeFileSync(join(folder.path, signFiles[0]), '{"for');
+    writeFileSync(join(folder.path, signFiles[1]), signToText({ format: 2, writtenBy: '9.1.0', node: 'a' }));
+    await assert.rejects(openRealFolder(folder.path), { code: 'incompatible' });
+  });
+
+  it('is written again in the folder of an earlier release, which has no copy', async () => {
+    cpSync('test/fixtures/data-format-1', folder.path, { recursive: true });
+    writeFileSync(join(folder.path, signFiles[0]), '');
+    const opened = await openRealFolder(folder.path, logger);
+    assert.deepEqual(await opened.logs.list(), ['Readings/ä', 'cut']);
+    await opened.close();
+    assert.deepEqual([textToSign(textOf(signFiles[0])).format, errors.length], [1, 1]);
+  });
+});
