@@ -16,33 +16,46 @@ interface Opener {
 }
 
 /** One of the `signFiles` that exists. */
-type Reading = { readonly sign: FolderSign; readonly text: string } | { readonly sign?: undefined; readonly text?: undefined; readonly cause: unknown };
+type Reading =
+  | { readonly sign: FolderSign; readonly text: string }
+  | { readonly sign?: undefined; readonly text?: undefined; readonly cause: unknown };
 
-const [mainFile, copyFile] = signFiles;
+const [mainFile] = signFiles;
 
 /** Refuses a folder of a newer release, signs a new one, and repairs a damaged sign. */
 export async function checkFolderSign(files: Files, opener: Opener): Promise<void> {
-  const { logger, nodeName } = opener;
-  const names = new Set((await files.list('')).map(({ name }) => name));
-  const main = names.has(mainFile) ? await read(files, mainFile) : undefined;
-  const copy = names.has(copyFile) ? await read(files, copyFile) : undefined;
-  const own = { format: folderFormat, writtenBy: packageVersion, node: nodeName };
-  const isNew = main === undefined && copy?.sign === undefined;
-  if (isNew) await write(files, mainFile, signToText(own));
+  const readings = await readAll(files);
+  const own = { format: folderFormat, writtenBy: packageVersion, node: opener.nodeName };
+  const found = [...readings.values()].find(({ sign }) => sign !== undefined)?.sign;
+  if (found === undefined && !readings.has(mainFile)) {
+    await write(files, mainFile, signToText(own));
+    readings.set(mainFile, { sign: own, text: signToText(own) });
+  }
   // Each time: a power failure during the first start can keep the sign and lose this folder.
   await files.makeFolder('logs');
   // Logs sync names in their folders, not in this one; and a process that made it may have ended before it did.
   await files.syncFolder('');
-  const found = main?.sign ?? copy?.sign;
   if (found !== undefined) checkFormat(found);
-  if (main !== undefined && main.sign === undefined) await reportDamage(files, main.cause, found, logger);
-  if (found?.node !== undefined && nodeName !== undefined && nodeName !== found.node) {
+  const main = readings.get(mainFile);
+  if (main !== undefined && main.sign === undefined) await reportDamage(files, main.cause, found, opener.logger);
+  await renew(files, readings, found ?? own, opener);
+}
+
+/** Gives both files the sign, with the name of this node. */
+async function renew(
+  files: Files,
+  readings: ReadonlyMap<string, Reading>,
+  sign: FolderSign,
+  opener: Opener,
+): Promise<void> {
+  const { logger, nodeName: node = sign.node } = opener;
+  if (sign.node !== undefined && node !== sign.node) {
     const text =
       'this data folder belonged to a node of another name: strict data whose holders are all renamed does not answer until one has its old name again';
-    logger.warn(text, { oldName: found.node });
+    logger.warn(text, { oldName: sign.node });
   }
-  const text = signToText({ ...(found ?? own), node: nodeName ?? found?.node });
-  const due = [isNew || main?.text === text ? [] : mainFile, copy?.text === text ? [] : copyFile].flat();
+  const text = signToText({ ...sign, node });
+  const due = signFiles.filter((name) => readings.get(name)?.text !== text);
   try {
     for (const name of due) await write(files, name, text);
     if (due.length > 0) await files.syncFolder('');
@@ -61,7 +74,9 @@ function checkFormat({ format, writtenBy }: FolderSign): void {
 /** Without a copy, the log of the state shows that the folder is ours. Otherwise the file may be one of the user. */
 async function reportDamage(files: Files, cause: unknown, copy: FolderSign | undefined, logger: Logger): Promise<void> {
   if (copy !== undefined) {
-    logger.error(`${mainFile} in the data folder was damaged, and is repaired from its copy: check the disk`, { cause });
+    logger.error(`${mainFile} in the data folder was damaged, and is repaired from its copy: check the disk`, {
+      cause,
+    });
     return;
   }
   if (!(await files.list('logs')).some(({ name }) => name === '%24state')) {
@@ -70,6 +85,13 @@ async function reportDamage(files: Files, cause: unknown, copy: FolderSign | und
   }
   const text = `${mainFile} in the data folder was damaged, and is written again: check the disk, and that this node has its old name`;
   logger.error(text, { cause });
+}
+
+async function readAll(files: Files): Promise<Map<string, Reading>> {
+  const names = new Set((await files.list('')).map(({ name }) => name));
+  const readings = new Map<string, Reading>();
+  for (const name of signFiles) if (names.has(name)) readings.set(name, await read(files, name));
+  return readings;
 }
 
 async function read(files: Files, name: string): Promise<Reading> {

@@ -15,6 +15,8 @@ import { sourceOf, type StoredResource } from './stored-resource.js';
 export interface LocalDeps {
   readonly clock: Clock;
   readonly logger: Logger;
+  /** The ids of resources that nobody has deleted, but which a new registry lacks. They stop as for a new version, so they keep their data. */
+  readonly forgotten: ReadonlySet<string>;
   /** A call of the kind has ended after its deadline. */
   readonly onLate: () => void;
 }
@@ -114,8 +116,9 @@ export class LocalResource {
 
   async #try(): Promise<void> {
     const kind = this.#kind;
+    const reason = this.#deps.forgotten.has(this.#wanted.id) ? 'replaced' : 'removed';
     try {
-      await (kind === undefined ? this.#stopRunning('removed') : this.#start(kind));
+      await (kind === undefined ? this.#stopRunning(reason) : this.#start(kind));
       // `want` sets a time if another version came during the call.
       if (this.#dueAt === undefined) this.report(kind === undefined ? 'unused' : 'ready', this.#note());
     } catch (error) {

@@ -1,3 +1,4 @@
+import { outsideCalls } from '../../cluster/rpc/call-scope.js';
 import type { CancelTimer, Clock, MonotonicMs } from '../../core/clock.js';
 import { Listeners } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
@@ -16,6 +17,8 @@ export interface RunnerDeps {
   readonly logger: Logger;
   readonly startup: Pick<Startup, 'parts'>;
   readonly findKind: (id: string) => ResourceKind | undefined;
+  /** See `LocalDeps.forgotten`. */
+  readonly forgotten: ReadonlySet<string>;
   readonly target: () => { readonly revision: number; readonly resources: ResourceSet };
 }
 
@@ -55,7 +58,7 @@ export class ResourceRunner {
   /** To call when resources, kinds or parts of the node have changed. Resolves when everything was tried. */
   refresh(): Promise<void> {
     this.#isDue = true;
-    this.#passes ??= Promise.resolve().then(() => this.#runPasses());
+    this.#passes ??= outsideCalls(() => this.#runPasses());
     return this.#passes;
   }
 
@@ -111,8 +114,8 @@ export class ResourceRunner {
 
   /** What stops comes first, so that its ports and names are free. */
   #plan(resources: ResourceSet): readonly LocalResource[] {
-    const { self, clock, logger, findKind } = this.#deps;
-    const deps = { clock, logger, onLate: () => void this.refresh() };
+    const { self, clock, logger, findKind, forgotten } = this.#deps;
+    const deps = { clock, logger, forgotten, onLate: () => void this.refresh() };
     const wanted: [string, LocalResource][] = [];
     for (const [id, resource] of resources) {
       if (!isSelected(resource, self)) continue;

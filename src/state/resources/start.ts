@@ -38,8 +38,7 @@ export interface ResourcesHostOptions {
 /** Connects the copy of the resources, the runner, the kinds and the service of a running node. */
 export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<RunningResources> {
   checkRunning(node);
-  const forgotten = new Set<string>();
-  const kinds = new Map(await node.createKinds({ exists: (id) => mirror.log.resources.has(id) || forgotten.has(id) }));
+  const kinds = new Map(await node.createKinds({ exists: (id) => mirror.log.resources.has(id) }));
   const documents = await node.loadDocumentKinds();
   checkRunning(node);
   const { startup, parts } = node;
@@ -48,7 +47,8 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
   const checker = createChecker(node, kinds);
   const dataKeys = dataKeysOf(node);
   const mirror = new ResourceMirror({ registry, clock, logger, dataKeys, store: storage?.state });
-  const runner = new ResourceRunner({ ...checker, startup, target: () => mirror.log });
+  const forgotten = new Set<string>();
+  const runner = new ResourceRunner({ ...checker, startup, forgotten, target: () => mirror.log });
   const random = parts.random.fork('resources');
   const unique = (): string => digest(`${node.name} ${node.epoch} ${random.below(2 ** 30)}`).slice(0, 12);
   const findFields = (kind: string): Field | undefined => documents.get(kind)?.fields;

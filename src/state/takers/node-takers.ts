@@ -319,7 +319,9 @@ export class NodeTakers implements Takers, TakerDirectory {
 
   /** The entries of nodes with the switch, the newest last. */
   #findSwitched(id: string): readonly TakerEntry[] {
-    return Array.from(this.#list.entriesOf(id), ([, entry]) => entry).filter(({ isPlain, isAwaited }) => !isPlain && !isAwaited);
+    return Array.from(this.#list.entriesOf(id), ([, entry]) => entry).filter(
+      ({ isPlain, isAwaited }) => !isPlain && !isAwaited,
+    );
   }
 
   async #takeHere(id: string, event: KeptEvent): Promise<void> {
@@ -338,7 +340,7 @@ export class NodeTakers implements Takers, TakerDirectory {
     if (known !== undefined) this.#list.holdEarlier(known);
   }
 
-  /** It looks at all takers only while some may be awaited. */
+  /** It looks at all takers only in a registry that has replaced another one. */
   #showAwaited(): void {
     const list = this.#list;
     const concern = list.has(awaitedRoot) ? findAwaitedConcern(list.newest.values()) : undefined;

@@ -7,7 +7,16 @@ import type { Registry } from '../registry/api.js';
 import type { RegistryWrite } from '../registry/api/registry-backend.js';
 import { nameToPath } from '../registry/api/registry-checks.js';
 import type { Claim, TakerClaim } from './api.js';
-import { awaitedRoot, earlierRoot, entryToPath, entryToText, type TakerEntry, takerId, takersRoot, toAwaited } from './taker-entry.js';
+import {
+  awaitedRoot,
+  earlierRoot,
+  entryToPath,
+  entryToText,
+  type TakerEntry,
+  takerId,
+  takersRoot,
+  toAwaited,
+} from './taker-entry.js';
 import { type KnownTakers, leaseMs, type TakerList } from './taker-list.js';
 
 /** What the writer needs. */
@@ -97,11 +106,12 @@ export class OwnTakers {
     const release = (): boolean => this.#own.get(id) === own && this.#own.delete(id);
     return {
       known: () => this.#await(synced),
-      release,
+      release: () => {
+        if (release() && this.forgotten.has(id)) this.#ending.set(id, { isEverywhere: false, dueMs: 0 });
+      },
       handOver: () => {
         if (release() && !this.#isAsleep) {
-          const dueMs = this.forgotten.has(id) ? 0 : this.#deps.clock.now() + handOverMs;
-          this.#ending.set(id, { isEverywhere: false, dueMs });
+          this.#ending.set(id, { isEverywhere: false, dueMs: this.#deps.clock.now() + handOverMs });
         }
       },
       withdraw: async () => (release() ? this.end(id, false) : undefined),

@@ -15,6 +15,8 @@ export const leaseMs = 5000;
 /** The time that the watch has to bring a change. After it the node reads all entries. */
 const catchUpMs = 250;
 
+const noRoot = { revision: 0, value: undefined };
+
 /** The takers of one topic. */
 export interface TopicTakers extends Bypassed {
   readonly takers: readonly TakerEntry[];
@@ -127,9 +129,8 @@ export class TakerList {
     if (!this.isLoaded) return this.read();
     const { clock, registry } = this.#deps;
     const [askedMs, updateCount] = [clock.now(), this.#updateCount];
-    const root = await registry().get(takersRoot);
-    if (this.salt !== undefined && root?.value !== this.salt) return this.read();
-    const wanted = root?.revision ?? 0;
+    const { revision: wanted, value: salt } = (await registry().get(takersRoot)) ?? noRoot;
+    if (this.salt !== undefined && salt !== this.salt) return this.read();
     const untilMs = clock.now() + catchUpMs;
     for (;;) {
       const known = this.#revisions.get(takersRoot) ?? 0;

@@ -22,7 +22,8 @@ describe('the sign of a data folder', () => {
   it('never says anything else after a flipped bit or a lost end', () => {
     const sign = { format: 1, writtenBy: '0.1.0', node: 'plant-7' };
     const whole = textToBytes(signToText(sign));
-    const flip = (bit: number): Uint8Array => whole.map((byte, at) => (at === bit >> 3 ? byte ^ (1 << (bit & 7)) : byte));
+    const flip = (bit: number): Uint8Array =>
+      whole.map((byte, at) => (at === bit >> 3 ? byte ^ (1 << (bit & 7)) : byte));
     const damaged = Array.from({ length: whole.length * 8 }, (_, bit) => flip(bit));
     for (const bytes of [...damaged, ...Array.from(whole.keys(), (end) => whole.subarray(0, end))]) {
       let read = sign as object;
@@ -43,7 +44,9 @@ describe('the sign of a data folder', () => {
     assert.ok(files.some(([path]) => path.endsWith('scalebus.json')));
     cluster
       .disk('a')
-      .restore(new Map(files.map(([path, bytes]) => [path, path.endsWith('scalebus.json') ? bytes.slice(0, 9) : bytes])));
+      .restore(
+        new Map(files.map(([path, bytes]) => [path, path.endsWith('scalebus.json') ? bytes.slice(0, 9) : bytes])),
+      );
     const { streams } = await cluster.settle(cluster.start('a', { data: 'data' }));
     assert.equal((await cluster.settle(streams.list())).length, 1);
   });

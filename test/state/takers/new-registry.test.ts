@@ -106,6 +106,8 @@ describe('takers that a new registry does not know', function () {
 
   function concerns(name: string): string {
     const found = concernsOf(cluster.node(name)).list();
-    return found.flatMap(({ subject, message, remedy }) => (subject.startsWith('takers') ? `${message} ${remedy}` : [])).join();
+    return found
+      .flatMap(({ subject, message, remedy }) => (subject.startsWith('takers') ? `${message} ${remedy}` : []))
+      .join();
   }
 });
