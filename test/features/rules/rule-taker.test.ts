@@ -29,6 +29,7 @@ async function startRule(text: string, options: RuleRunnerOptions = {}): Promise
     mayBeListed: () => true,
     remove: done,
     removeListed: done,
+    setForgotten: () => undefined,
     serveStreams: () => undefined,
   };
   const deps = { ...parts, bus: createLocalBus({ clock }), host: createLocalHost(parts), takers };

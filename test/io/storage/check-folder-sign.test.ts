@@ -45,7 +45,7 @@ describe('the sign of a data folder', () => {
     cluster
       .disk('a')
       .restore(
-        new Map(files.map(([path, bytes]) => [path, path.endsWith('scalebus.json') ? bytes.slice(0, 9) : bytes])),
+        new Map(files.map(([path, bytes]) => [path, path.endsWith('scalebus.json') ? bytes?.slice(0, 9) : bytes])),
       );
     const { streams } = await cluster.settle(cluster.start('a', { data: 'data' }));
     assert.equal((await cluster.settle(streams.list())).length, 1);
