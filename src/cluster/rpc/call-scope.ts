@@ -1,5 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Context, TextMapGetter, TextMapSetter } from '@opentelemetry/api';
+import { isSystemService } from '../access/system-names.js';
 import type { CallContext } from './service-types.js';
 import { loadTraceApi, type TraceApi } from './trace-api.js';
 import type { TurnClock } from './turn-clock.js';
@@ -18,10 +19,13 @@ let storageUsers = 0;
  * On Node 20 an AsyncLocalStorage slows down every promise of the process after its first use. So it is not used before the program
  * makes the node's first client or calls `current()`. Until then a field has the call, but only for the synchronous part of a handler: if a
  * handler makes the node's first client after an `await`, that client finds no call to inherit from.
+ *
+ * The built-in services make clients in every node. So their handlers do not begin its use: they make do with the field until a handler of the program runs.
  */
 export class CallScope {
   readonly #tracing: boolean;
   readonly #inheriting: boolean;
+  readonly #isLazy: boolean;
   readonly #turn: Pick<TurnClock, 'reading'>;
   #isWatched: boolean;
   #usesStorage = false;
@@ -38,6 +42,7 @@ export class CallScope {
     this.#turn = turn;
     this.#tracing = options.tracing;
     this.#inheriting = options.inheritance !== false;
+    this.#isLazy = options.inheritance === 'lazy';
     this.#isWatched = options.inheritance === true;
   }
 
@@ -106,13 +111,17 @@ export class CallScope {
     const outer = this.#running;
     this.#running = call;
     try {
-      if (!this.#isWatched) return work(input, call);
+      if (!this.#isWatched || this.#savesStorage(call)) return work(input, call);
       if (!this.#usesStorage) storageUsers += 1;
       this.#usesStorage = true;
       return storage.run({ scope: this, call }, work, input, call);
     } finally {
       this.#running = outer;
     }
+  }
+
+  #savesStorage({ service }: CallContext): boolean {
+    return !this.#usesStorage && this.#isLazy && isSystemService(service);
   }
 }
 

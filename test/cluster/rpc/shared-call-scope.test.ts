@@ -18,6 +18,20 @@ describe('the call scopes of several nodes in one process', () => {
     own.stop();
   });
 
+  it('add nothing to a promise while only built-in services run', async () => {
+    const scope = new CallScope({ tracing: false, inheritance: 'lazy' }, { reading: 0 });
+    const builtIn = { service: 'scalebus.takers', headers: {} } as CallContext;
+    const handler = async (): Promise<unknown> => [
+      scope.current(),
+      await Promise.resolve().then(() => scope.current()),
+    ];
+    scope.watch();
+    assert.deepEqual(await scope.run(builtIn, handler, undefined), [builtIn, undefined]);
+    assert.deepEqual(await scope.run(call, handler, undefined), [call, call]);
+    assert.deepEqual(await scope.run(builtIn, handler, undefined), [builtIn, builtIn]);
+    scope.stop();
+  });
+
   it('add no more to a promise than one node does', () => {
     const scopes = Array.from({ length: 50 }, create);
     const countFields = (): number => Object.getOwnPropertySymbols(Promise.resolve()).length;
