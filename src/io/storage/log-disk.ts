@@ -5,6 +5,7 @@ import type { LogContext } from './storage-context.js';
 
 /** What the disk side of a log tells it. */
 export interface LogDiskEvents {
+  hasReaders(): boolean;
   wrote(): void;
   writeFailed(fault: DiskFault): void;
   synced(): void;
@@ -80,6 +81,7 @@ export class LogDisk implements WriterEffects {
       this.#log.segments.add({ name: segment.name, first: segment.first, life: segment.life, bytes });
     }
     this.#log.segments.grow(segment.name, bytes);
+    if (this.#events.hasReaders()) this.#log.segments.keepRecent(segment.name, at, parts);
     this.#events.wrote();
   }
 

@@ -32,6 +32,8 @@ export class SegmentLogReader implements LogReader {
   #place: Place | undefined;
   #isReading = false;
   #isClosed = false;
+  /** The first read goes to the disk, because a new reader may be looking for damage. */
+  #isFollowing = false;
 
   constructor(log: ReadableLog, from: number) {
     this.#log = log;
@@ -91,7 +93,9 @@ export class SegmentLogReader implements LogReader {
     for (;;) {
       const base = walk.at;
       const lengthBytes = Math.max(wantedBytes, walk.wantedBytes);
-      const bytes = await readWindow(file, base, lengthBytes);
+      const recent = this.#isFollowing ? this.#log.files.findRecent(segment, base, lengthBytes) : undefined;
+      const bytes = recent ?? (await readWindow(file, base, lengthBytes));
+      this.#isFollowing = true;
       const batches: LogBatch[] = [];
       const isEnd = this.#collect(place, { bytes, base, isEnd: bytes.length < lengthBytes }, limit, batches);
       if (isEnd) await this.#finish(place, limit, batches);

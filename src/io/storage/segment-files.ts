@@ -2,6 +2,7 @@ import { must } from '../../core/assert.js';
 import { ClusterError } from '../../core/errors.js';
 import type { Logger } from '../../core/logger.js';
 import { type Checksum, readSegmentHeader, type SegmentHeaderRead, segmentStart } from './machine/layout.js';
+import { RecentBytes } from './machine/recent-bytes.js';
 import { SeekIndex } from './machine/seek-index.js';
 import type { SegmentFile } from './machine/segments.js';
 import type { Files, OpenFile } from './files.js';
@@ -41,6 +42,7 @@ export class SegmentFiles {
   /** Files whose records are replaced by a later life, until that one is safe. */
   #replaced: readonly SegmentFile[];
   #writable: Map<string, Promise<OpenFile>> | undefined;
+  #recent: { readonly segment: Segment; readonly bytes: RecentBytes } | undefined;
   #removing: Promise<void> = Promise.resolve();
   /** Whether the name of the log's folder survives a power failure: the process that made it may not have come to that. */
   #isFolderSafe = false;
@@ -96,6 +98,23 @@ export class SegmentFiles {
   grow(name: string, bytes: number): void {
     const segment = this.#segments.findLast((one) => one.name === name);
     if (segment !== undefined) segment.bytes = bytes;
+  }
+
+  /** Keeps what was just written to a file in memory, for `findRecent`. */
+  keepRecent(name: string, at: number, parts: readonly Uint8Array[]): void {
+    const segment = this.#segments.at(-1);
+    if (segment?.name !== name) return;
+    if (this.#recent?.segment !== segment) this.#recent = { segment, bytes: new RecentBytes() };
+    this.#recent.bytes.add(at, parts);
+  }
+
+  /** A part of a file, if it is still in memory. */
+  findRecent(segment: Segment, at: number, lengthBytes: number): Uint8Array | undefined {
+    return this.#recent?.segment === segment ? this.#recent.bytes.find(at, lengthBytes) : undefined;
+  }
+
+  forgetRecent(): void {
+    this.#recent = undefined;
   }
 
   /**

@@ -5,7 +5,7 @@ import { bodyBytesMax, type Checksum, originBytes } from './machine/layout.js';
 import { type DiskFault, LogWriter } from './machine/log-writer.js';
 import { hasRecords } from './machine/record-cursor.js';
 import type { RecordChoice } from './machine/remove-records.js';
-import type { CleanedRecords, Durability, Log, LogHold, LogLoss, LogReader, LogRecord, NewBatch } from './log.js';
+import type { CleanedRecords, Durability, Log, LogHold, LogLoss, LogReader, LogRecord, NewBatch, Pace } from './log.js';
 import { LogCleaner } from './log-cleaner.js';
 import { LogDisk } from './log-disk.js';
 import { cutLog, markEnd, type RestingLog } from './log-end.js';
@@ -15,6 +15,7 @@ import { LogWaiters } from './log-waiters.js';
 import type { OpenedLog } from './open-log.js';
 import type { SegmentFiles } from './segment-files.js';
 import type { LogContext } from './storage-context.js';
+import { WriteTick } from './write-tick.js';
 
 /** A log on files, see `Log`. Decisions are the writer's; this class joins it with the disk, with readers and with those who wait. */
 export class SegmentLog implements Log, ReadableLog {
@@ -31,6 +32,7 @@ export class SegmentLog implements Log, ReadableLog {
   #readyWaits: (() => void)[] = [];
   #isTurnPlanned = false;
   #turnMs = 0;
+  #tick: WriteTick | undefined;
   #cancelSync: CancelTimer | undefined;
   #segmentCount = 0;
   #wasUsed = false;
@@ -60,6 +62,7 @@ export class SegmentLog implements Log, ReadableLog {
   /** Only a log that is written needs it. */
   #createDisk(): LogDisk {
     return new LogDisk(this.#log, {
+      hasReaders: () => this.#readers !== undefined,
       wrote: () => this.#writer.wrote(this.#disk),
       writeFailed: (fault) => this.#writer.writeFailed(fault, this.#disk),
       synced: () => this.#writer.synced(this.#disk),
@@ -102,15 +105,15 @@ export class SegmentLog implements Log, ReadableLog {
     return this.#log.shared.checksum;
   }
 
-  append(record: LogRecord): number {
+  append(record: LogRecord, pace: Pace = 'turn'): number {
     this.#checkOpen();
-    return this.#writer.append(record, this.#beginTurn(), this.#disk);
+    return this.#writer.append(record, this.#begin(pace), this.#disk);
   }
 
   /** Like `append`, but also on a disk that is nearly full: for records that lead to more room, or that were accepted before. */
-  appendToReserve(record: LogRecord): number {
+  appendToReserve(record: LogRecord, pace: Pace = 'turn'): number {
     if (this.#closing !== undefined) throw stoppedError(this.name);
-    return this.#writer.append(record, this.#beginTurn(), this.#disk);
+    return this.#writer.append(record, this.#begin(pace), this.#disk);
   }
 
   appendBatch(batch: NewBatch): number {
@@ -127,10 +130,10 @@ export class SegmentLog implements Log, ReadableLog {
     return this.#writer.appendBatch(batch, this.#beginTurn(), this.#disk);
   }
 
-  stored(durability: Durability = this.#log.options.durability): Promise<void> {
+  stored(durability: Durability = this.#log.options.durability, pace: Pace = 'turn'): Promise<void> {
     if (this.#closing !== undefined) return Promise.reject(stoppedError(this.name));
     const promise = this.#waiters.wait(durability);
-    if (this.#waiters.wantsSync) this.#beginTurn();
+    if (this.#waiters.wantsSync || (pace === 'turn' && this.#writer.isHolding)) this.#beginTurn();
     return promise;
   }
 
@@ -141,6 +144,8 @@ export class SegmentLog implements Log, ReadableLog {
 
   read(from: number): LogReader {
     if (this.#closing !== undefined) throw stoppedError(this.name);
+    // It may read only up to now, and must not wait for the tick to get there.
+    if (this.#writer.isHolding) this.#beginTurn();
     const reader = new SegmentLogReader(this, from);
     (this.#readers ??= new Set()).add(reader);
     return reader;
@@ -164,7 +169,7 @@ export class SegmentLog implements Log, ReadableLog {
           if (batch.kind === 'records' && batch.timeMs >= wallMs) return batch.first;
         }
       }
-      return this.next;
+      return this.#writer.findWaiting(wallMs);
     } finally {
       reader.close();
     }
@@ -227,6 +232,7 @@ export class SegmentLog implements Log, ReadableLog {
     this.#restCount += 1;
     // A log that promises no sync gets one from time to time, so that it need not be searched far after a power failure.
     if (wasUsed && this.#restCount % syncEveryRests === 0 && syncedNext < next) this.#writer.requestSync(this.#disk);
+    if (!wasUsed) this.files.forgetRecent();
     if (wasUsed || !isIdle || segment === undefined || this.#closing !== undefined) return;
     if (this.#readers === undefined) this.files.forgetIndexes();
     if (syncedNext < next) {
@@ -260,6 +266,24 @@ export class SegmentLog implements Log, ReadableLog {
     if (shared.disk.isFull && options.priority === 'normal') throw shared.disk.fullError();
     if (this.#keeper.isFull) throw new ClusterError('disk-full', `log ${this.name} has reached its limit of bytes`);
   }
+
+  /** Plans the write of a record that comes now, and returns its time. */
+  #begin(pace: Pace): number {
+    const writer = this.#writer;
+    if (pace === 'turn' || this.#isTurnPlanned || !writer.mayHold) return this.#beginTurn();
+    const { clock } = this.#log.shared;
+    if (!(this.#tick ??= new WriteTick(clock, this.#endTick)).takes()) return this.#beginTurn();
+    // Those who wait already must not share a promise with this record.
+    if (!writer.isHolding) this.#waiters.endTurn();
+    const wallMs = clock.wallMs();
+    this.#wasUsed = true;
+    writer.hold(wallMs);
+    return wallMs;
+  }
+
+  readonly #endTick = (): void => {
+    if (this.#writer.isHolding && !this.#isTurnPlanned) this.#endTurn();
+  };
 
   /** Returns the wall's time, read once in each turn. What came in the turn is written at its end. */
   #beginTurn(): number {
@@ -322,6 +346,7 @@ export class SegmentLog implements Log, ReadableLog {
 
   async #close(): Promise<void> {
     for (const reader of this.#readers ?? []) reader.close();
+    this.#tick?.stop();
     this.#endTurn();
     const { next, syncedNext } = this.#writer;
     try {

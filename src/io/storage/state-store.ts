@@ -1,6 +1,6 @@
 /**
  * Small state that survives a restart: positions, sessions, settings, timers. It is held in memory, so reading is immediate, and every
- * change goes to a log that all tables share: one sync makes the changes of all of them safe.
+ * change goes to a log that all tables share: one sync makes the changes of all of them safe. Until somebody calls `stored`, a change may wait 40 ms for others.
  *
  * For values that together fit into memory: the one on the log takes 1 GiB of keys and values.
  */

@@ -61,6 +61,8 @@ export class LogWriter {
   #writing = 0;
   #open: PendingBatch | undefined;
   #openBytes = 1024;
+  /** Records from this sequence on wait for `endTurn`, also when the disk is free. */
+  #heldFrom = Infinity;
   #segment: WriterSegment | undefined;
   /** This segment counts as full. */
   #ended: WriterSegment | undefined;
@@ -150,6 +152,28 @@ export class LogWriter {
     return this.#waitingBytes >= this.#options.waitingBytesMax;
   }
 
+  /** True from `hold` until `endTurn`. */
+  get isHolding(): boolean {
+    return this.#heldFrom !== Infinity;
+  }
+
+  /** False when enough waits to be worth a write of its own. */
+  get mayHold(): boolean {
+    return this.#waitingBytes < heldBytesMax;
+  }
+
+  /** The next record waits for `endTurn`, perhaps over many turns. Each time gets its own batch, because a search by time finds only batches. */
+  hold(wallMs: number): void {
+    if (this.#open !== undefined && this.#open.timeMs < wallMs) this.#closeBatch();
+    this.#heldFrom = Math.min(this.#heldFrom, this.#next);
+  }
+
+  /** The first record that is not stored yet, and was appended at this time or later; `next` when there is none. */
+  findWaiting(wallMs: number): number {
+    const first = this.#queue.find(({ timeMs }) => timeMs >= wallMs)?.first;
+    return first ?? this.#next - (this.#open !== undefined && this.#open.timeMs >= wallMs ? this.#open.count : 0);
+  }
+
   /** Takes one record, see `Log.append`. */
   append(record: LogRecord, wallMs: number, out: WriterEffects): number {
     const bytes = recordBytesAtMost(record);
@@ -183,6 +207,7 @@ export class LogWriter {
 
   /** The turn is over: writes what came in it. */
   endTurn(out: WriterEffects): void {
+    this.#heldFrom = Infinity;
     this.#closeBatch();
     this.#write(out);
   }
@@ -268,7 +293,8 @@ export class LogWriter {
     if (this.#open !== undefined) {
       // More than expected came in one turn: larger batches, and the disk begins while the rest is encoded.
       this.#openBytes = Math.min(this.#openBytes * 4, this.#pool.bytesMax);
-      this.endTurn(out);
+      this.#closeBatch();
+      this.#write(out);
     }
     this.#checkOpen();
     this.#timeMs = Math.max(this.#timeMs, wallMs);
@@ -300,7 +326,8 @@ export class LogWriter {
   /** Begins a write of what waits, unless one is under way. */
   #write(out: WriterEffects): void {
     const first = this.#queue[this.#written];
-    if (first === undefined || this.#writing > 0 || this.#fault !== undefined || this.#mustWaitForSync()) return;
+    if (first === undefined || first.first >= this.#heldFrom) return;
+    if (this.#writing > 0 || this.#fault !== undefined || this.#mustWaitForSync()) return;
     const segment = this.#segmentFor(first, out);
     const place = { life: this.#life, seed: segment.seed, synced: this.#syncs.syncedNext };
     const parts: Uint8Array[] = [];
@@ -416,6 +443,8 @@ const refusalTexts: Readonly<Record<DiskFault, string>> = {
   'disk-full': 'the disk is full; the log takes records again when there is space',
   'disk-failed': 'the disk failed; the log tries it again within five seconds',
 };
+
+const heldBytesMax = 0x2_0000;
 
 /** Most bytes of one write: enough for the full speed of a disk, and soon over. */
 const writeBytesMax = 0x10_0000;

@@ -152,7 +152,7 @@ export class LogStateStore implements StateStore, TableOwner {
   #append(space: 'free' | 'reserve'): number {
     this.#writtenBytes += this.#writer.length;
     const record = { topic: '', value: this.#writer.view() };
-    return space === 'free' ? this.#log.append(record) : this.#log.appendToReserve(record);
+    return space === 'free' ? this.#log.append(record, 'tick') : this.#log.appendToReserve(record, 'tick');
   }
 
   #apply(name: string, key: string, value: Uint8Array | undefined, sequence: number): void {

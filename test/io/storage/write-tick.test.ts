@@ -1,0 +1,148 @@
+import assert from 'node:assert/strict';
+import type { Log } from '../../../src/io/storage/log.js';
+import { RecentBytes } from '../../../src/io/storage/machine/recent-bytes.js';
+import { writeTickMs } from '../../../src/io/storage/machine/write-pace.js';
+import { SimFolder } from './sim-folder.js';
+
+const record = { topic: '/report', value: new Uint8Array(100) };
+
+async function start() {
+  const sim = new SimFolder();
+  const { simulator, disk } = sim;
+  const pass = (durationMs: number) => simulator.runUntil(() => false, durationMs);
+  const settle = async <T>(promise: Promise<T>): Promise<T> => {
+    let isSettled = false;
+    void promise.finally(() => (isSettled = true));
+    assert.ok(await simulator.runUntil(() => isSettled, 60_000));
+    return promise;
+  };
+  const timeOf = async (promise: Promise<unknown>): Promise<number> => {
+    const startMs = simulator.now();
+    await settle(promise);
+    return simulator.now() - startMs;
+  };
+  const folder = await settle(sim.open());
+  const log = await settle(folder.logs.open('reports'));
+  log.append(record);
+  await settle(log.stored());
+  /** Makes a change each 2 ms, and ends with one that has nearly a whole tick before it. */
+  const runDensely = async (change: () => unknown, count = 100): Promise<void> => {
+    for (let done = 0; done < count || simulator.wallMs() % writeTickMs > 4; done += 1) {
+      change();
+      await pass(2);
+    }
+    change();
+  };
+  const appendDensely = (count?: number) => runDensely(() => log.append(record, 'tick'), count);
+  return { simulator, disk, folder, log, pass, settle, timeOf, runDensely, appendDensely };
+}
+
+/** The simulated disk needs less for a write and a sync. */
+const atOnceMs = writeTickMs / 2;
+
+describe('records for which nobody waits', () => {
+  it('share one write and one sync for each tick, and none waits longer', async () => {
+    const { disk, log, appendDensely, timeOf } = await start();
+    await appendDensely();
+    const before = { ...disk.counts, next: log.next };
+    await appendDensely(500);
+    const ticks = ((log.next - before.next) * 2) / writeTickMs + 1;
+    assert.ok(disk.counts.writes - before.writes <= ticks && disk.counts.syncs - before.syncs <= ticks);
+    const waitMs = await timeOf(log.stored('synced', 'tick'));
+    assert.ok(waitMs > atOnceMs && waitMs < writeTickMs + atOnceMs, `${waitMs} ms`);
+    assert.equal(log.end, log.next);
+  });
+
+  it('are stored at once when they come alone', async () => {
+    const { log, pass, timeOf } = await start();
+    for (let count = 0; count < 20; count += 1) {
+      log.append(record, 'tick');
+      assert.ok((await timeOf(log.stored('synced', 'tick'))) < atOnceMs);
+      await pass(21);
+    }
+  });
+
+  const hurries: Record<string, (log: Log) => Promise<unknown>> = {
+    'a wait for them': (log) => log.stored(),
+    'a record that cannot wait': (log) => (log.append(record), log.stored('synced', 'tick')),
+    'a new reader': (log) => log.read(log.next - 1).next(1000),
+    'the end of the log': (log) => log.close(),
+  };
+  for (const [name, hurry] of Object.entries(hurries)) {
+    it(`are stored at once after ${name}`, async () => {
+      const { log, appendDensely, timeOf } = await start();
+      await appendDensely();
+      assert.ok((await timeOf(hurry(log))) < atOnceMs);
+      assert.equal(log.end, log.next);
+    });
+  }
+
+  it('do not delay an earlier record for which somebody waits', async () => {
+    const { log, appendDensely, pass, timeOf } = await start();
+    await appendDensely();
+    log.append(record);
+    await pass(0.001);
+    const stored = log.stored();
+    log.append(record, 'tick');
+    void log.stored('synced', 'tick');
+    assert.ok((await timeOf(stored)) < atOnceMs);
+  });
+
+  it('do not wait when they are many', async () => {
+    const { log, appendDensely, timeOf } = await start();
+    await appendDensely();
+    for (let count = 0; count < 5000; count += 1) log.append(record, 'tick');
+    assert.ok((await timeOf(log.stored('synced', 'tick'))) < atOnceMs);
+  });
+
+  it('hardly slow a program that sends each one when it has read the one before', async () => {
+    const durations: number[] = [];
+    for (const pace of ['turn', 'tick'] as const) {
+      const { log, timeOf } = await start();
+      const reader = log.read(log.next);
+      const loop = async (): Promise<void> => {
+        for (let count = 0; count < 3000; count += 1) {
+          log.append(record, pace);
+          await reader.next(1000);
+        }
+      };
+      durations.push(await timeOf(loop()));
+    }
+    const [turnMs = 0, tickMs = Infinity] = durations;
+    assert.ok(tickMs < turnMs * 1.1 + 5 * writeTickMs, `${tickMs} ms instead of ${turnMs}`);
+  });
+
+  it('are found by their time, while they wait and afterwards', async () => {
+    const { simulator, log, appendDensely, pass, settle } = await start();
+    await appendDensely();
+    await pass(3);
+    const [wallMs, sequence] = [simulator.wallMs(), log.append(record, 'tick')];
+    assert.equal(await settle(log.findTime(wallMs)), sequence);
+    await settle(log.stored());
+    assert.equal(await settle(log.findTime(wallMs)), sequence);
+  });
+
+  it('include changes of the state, until somebody asks that they are stored', async () => {
+    const { disk, folder, runDensely, timeOf } = await start();
+    const before = disk.counts.syncs;
+    await runDensely(() => folder.state.table('values').put('d1', record.value), 500);
+    assert.ok(disk.counts.syncs - before < 40, `${disk.counts.syncs - before} syncs`);
+    assert.ok((await timeOf(folder.state.stored())) < atOnceMs);
+  });
+});
+
+describe('the recent bytes of a file', () => {
+  it('give a copy of what was written, and nothing if a part is missing', () => {
+    const recent = new RecentBytes();
+    const part = Uint8Array.of(1, 2);
+    recent.add(100, [part, Uint8Array.of(3)]);
+    recent.add(103, [Uint8Array.of(4)]);
+    part.fill(0);
+    recent.find(100, 4)?.fill(0);
+    assert.deepEqual(recent.find(101, 3), Uint8Array.of(2, 3, 4));
+    assert.deepEqual([recent.find(99, 2), recent.find(103, 2)], [undefined, undefined]);
+    recent.add(104, [new Uint8Array(100_000)]);
+    recent.add(100_104, [Uint8Array.of(5)]);
+    assert.deepEqual([recent.find(104, 1), recent.find(100_104, 1)], [undefined, Uint8Array.of(5)]);
+  });
+});
