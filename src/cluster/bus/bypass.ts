@@ -1,4 +1,4 @@
-import type { BusEvent, ConfirmOptions, ConfirmReport, PublishOptions, Receipt } from './api.js';
+import type { BusEvent, ConfirmOptions, ConfirmReport, EventHandler, PublishOptions, Receipt } from './api.js';
 import { bypassHeader, createMark } from './bypass-mark.js';
 import { checkHeaderTexts } from './event-options.js';
 import type { Draft } from './hooks.js';
@@ -10,6 +10,17 @@ export interface Bypassed {
   readonly subscriptions: readonly string[];
   /** The event may wait for others on its way to other nodes, until this calls `send`. A later event without it takes it along. */
   readonly later?: ((send: () => void) => void) | undefined;
+}
+
+/**
+ * An option of `subscribe` for scalebus itself, for a subscription that `Bypassed.subscriptions` can name. Other nodes learn its id, so that they need
+ * not send an event that passes it. The value is the handler for those events whose publisher, or a later priority, waits for the result.
+ */
+export const awaitedHandler: unique symbol = Symbol.for('scalebus.awaitedHandler');
+
+/** The options that have `awaitedHandler`. */
+export interface TakerOptions {
+  readonly [awaitedHandler]?: EventHandler;
 }
 
 /** Gets an event as the hooks have left it, with its topic in normal form, before anybody else does. */
@@ -36,12 +47,12 @@ export interface BusBypass {
 export function leaveOut(
   draft: Draft,
   choose: ChooseBypassed,
-): { options: PublishOptions; mark?: string } & Pick<Bypassed, 'later'> {
+): { options: PublishOptions; mark?: string } & Partial<Pick<Bypassed, 'later' | 'subscriptions'>> {
   const { groups, subscriptions, later } = choose(draft);
   const given = draft.options;
   const options = { ...given, exceptGroups: groups.concat(given.exceptGroups ?? []) };
   if (subscriptions.length === 0) return { options, later };
   const mark = createMark(draft.topic, subscriptions);
   checkHeaderTexts({ ...given.headers, [bypassHeader]: mark });
-  return { options, mark, later };
+  return { options, mark, later, subscriptions };
 }

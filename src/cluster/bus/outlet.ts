@@ -122,6 +122,8 @@ export interface Outgoing {
   readonly confirm: ConfirmListener | undefined;
   /** See `Bypassed`. */
   readonly later?: ((send: () => void) => void) | undefined;
+  /** The ids of subscriptions that get the event in another way. A node that has no others gets no copy. */
+  readonly bypassed?: readonly string[] | undefined;
 }
 
 /** Learns what happened to an event. `settle` is called once for each accepted copy; a node may get several copies. */

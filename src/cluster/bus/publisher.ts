@@ -178,10 +178,20 @@ export class Publisher {
 
   #toWide(draft: Draft, value: unknown, choose: ChooseBypassed | undefined, watch?: Watch): WideEvent {
     const { topic, match } = this.#delivery.find(draft.topic);
-    const { options, mark, later } =
+    const { options, mark, later, subscriptions } =
       choose === undefined ? { options: draft.options } : leaveOut({ ...draft, topic, value }, choose);
     const route = this.#outlet?.find(topic);
-    return { topic, broadcast: false, recipients: match.own, route, options, watch, mark, later };
+    return {
+      topic,
+      broadcast: false,
+      recipients: match.own,
+      route,
+      options,
+      watch,
+      mark,
+      later,
+      bypassed: subscriptions,
+    };
   }
 
   /** Runs the hooks. They see the topic in normal form, and may change, drop or refuse the event. */
@@ -233,6 +243,7 @@ export class Publisher {
       winners,
       confirm: watch?.confirming,
       later: wide.later,
+      bypassed: wide.bypassed,
     });
   }
 
@@ -404,6 +415,7 @@ interface WideEvent {
   readonly watch?: Watch | undefined;
   readonly mark?: string | undefined;
   readonly later?: Bypassed['later'];
+  readonly bypassed?: readonly string[] | undefined;
 }
 
 interface PlainTargets {

@@ -12,6 +12,7 @@ import { findLaneFault } from './machine/interest-row.js';
 import {
   type CurrentGroupStrategy,
   deprecatedGroupStrategies,
+  type EventHandler,
   type Gap,
   groupStrategies,
   type OverflowPolicy,
@@ -19,6 +20,7 @@ import {
 } from './api.js';
 import type { SubscriptionFilter } from './subscription-filter.js';
 import { hasTopic } from './answers.js';
+import { awaitedHandler, type TakerOptions } from './bypass.js';
 
 /** `SubscribeOptions` with all defaults applied. */
 export interface ResolvedSubscribeOptions {
@@ -38,6 +40,8 @@ export interface ResolvedSubscribeOptions {
   readonly onDropped: ((count: number) => void) | undefined;
   /** See `hasTopic`. */
   readonly has?: (topic: string) => boolean;
+  /** See `awaitedHandler`. */
+  readonly awaited?: EventHandler;
 }
 
 /** The group of a subscription or responder. */
@@ -102,7 +106,7 @@ export const lanesOfNodeMax = 1024;
 export const noSubscribeOptions: SubscribeOptions = Object.freeze({});
 
 function resolve(
-  options: SubscribeOptions & { readonly [hasTopic]?: (topic: string) => boolean },
+  options: SubscribeOptions & TakerOptions & { readonly [hasTopic]?: (topic: string) => boolean },
 ): ResolvedSubscribeOptions {
   checkOptionNames(options, optionNames, 'a subscription');
   const overflow = resolveOverflow(options.overflow);
@@ -136,6 +140,7 @@ function resolve(
     onGap: options.onGap,
     onDropped: options.onDropped,
     ...(options[hasTopic] && { has: options[hasTopic] }),
+    ...(options[awaitedHandler] && { awaited: options[awaitedHandler] }),
   };
 }
 

@@ -213,7 +213,8 @@ export class Subscriber implements SubscriptionStats {
     let isLater: boolean;
     try {
       const { tracing } = this.#host;
-      result = tracing === undefined ? this.#handler(event) : this.#runTraced(tracing, event);
+      if (done === undefined && tracing === undefined) result = this.#handler(event);
+      else result = this.#runWatched(event, done !== undefined);
       isLater = isThenable(result);
     } catch (error) {
       this.#fail(event, error, done);
@@ -240,8 +241,11 @@ export class Subscriber implements SubscriptionStats {
     );
   }
 
-  #runTraced(tracing: Tracing, event: BusEvent): unknown {
-    return traceHandler(tracing, { kind: 'consumer', id: this.id, filter: this.#filter }, event, this.#handler);
+  #runWatched(event: BusEvent, isAwaited: boolean): unknown {
+    const { tracing } = this.#host;
+    const handler = (isAwaited ? this.options.awaited : undefined) ?? this.#handler;
+    if (tracing === undefined) return handler(event);
+    return traceHandler(tracing, { kind: 'consumer', id: this.id, filter: this.#filter }, event, handler);
   }
 
   #finish(): void {

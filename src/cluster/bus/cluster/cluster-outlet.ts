@@ -33,7 +33,7 @@ import { PeerDirectory } from './peer-directory.js';
 import { answerStream, askLink } from './remote-requests.js';
 import type { Responder } from '../responder.js';
 import { whenLinked } from './link-wait.js';
-import { assertGroupStrategy, type PeerRoute } from './routes.js';
+import { assertGroupStrategy, type PeerRoute, withoutBypassed } from './routes.js';
 import { copyOf, formFor, SendTally } from './send-tally.js';
 import { hasOwnLane } from '../subscribe-options.js';
 import type { Subscriber } from '../subscriber.js';
@@ -168,7 +168,8 @@ export class ClusterOutlet implements Outlet {
   }
 
   send(message: Outgoing): SendResult {
-    const { peers, lanes } = message.route === undefined ? winnersOnly : this.#asRoute(message.route);
+    const { route, bypassed } = message;
+    const { peers, lanes } = route === undefined ? winnersOnly : withoutBypassed(this.#asRoute(route), bypassed);
     if (peers.length === 0 && lanes.length === 0 && message.winners === undefined) return nothingSent;
     let event: OutEvent | undefined;
     try {

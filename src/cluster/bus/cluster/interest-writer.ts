@@ -4,6 +4,7 @@ import {
   bucketOf,
   findInterestKey,
   interestKeyToText,
+  rowIdsMax,
   writeHashes,
   writeLaneInterest,
   writePatternInterest,
@@ -43,6 +44,8 @@ export class InterestWriter {
   readonly #plain = new Map<string, number>();
   /** How many of them have only some topics of the pattern. */
   readonly #unsure = new Map<string, number>();
+  /** The ids of those among them that an event can pass, once for each claim. */
+  readonly #ids = new Map<string, readonly string[]>();
   /** For each row of a pattern: its groups. */
   readonly #groups = new Map<string, Map<string, GroupClaims>>();
   /**
@@ -203,6 +206,7 @@ export class InterestWriter {
     if (group === undefined) {
       changeCount(this.#plain, key, by);
       if (part.options.has !== undefined) changeCount(this.#unsure, key, by);
+      if (part.options.awaited !== undefined && part.options.id !== undefined) this.#changeId(key, part.options.id, by);
     } else {
       const groups = this.#groups.get(key) ?? new Map<string, GroupClaims>();
       changeGroup(groups, group, part.order, by);
@@ -210,6 +214,13 @@ export class InterestWriter {
       else this.#groups.delete(key);
     }
     this.#dirty.add(key);
+  }
+
+  #changeId(key: string, id: string, by: 1 | -1): void {
+    const before = this.#ids.get(key) ?? [];
+    const ids = by > 0 ? [...before, id] : before.toSpliced(before.indexOf(id), 1);
+    if (ids.length > 0) this.#ids.set(key, ids);
+    else this.#ids.delete(key);
   }
 
   #flushLater(): void {
@@ -244,11 +255,17 @@ export class InterestWriter {
     const isExact = row?.kind === 'events' && !this.#isHashed && this.#exact.has(row.pattern);
     const isPlain = isExact || this.#plain.has(key);
     const isUnsure = isPlain && this.#unsure.get(key) === (this.#plain.get(key) ?? 0);
-    if (groups !== undefined || isUnsure) {
+    const ids = isExact ? undefined : this.#findIds(key);
+    if (groups !== undefined || isUnsure || ids !== undefined) {
       const own = Array.from(groups ?? [], toGroupInterest);
-      return writePatternInterest({ plain: isPlain ? 1 : 0, isUnsure, groups: own });
+      return writePatternInterest({ plain: isPlain ? 1 : 0, isUnsure, ids, groups: own });
     }
     return isPlain ? this.#onePlain : undefined;
+  }
+
+  #findIds(key: string): readonly string[] | undefined {
+    const ids = this.#ids.get(key);
+    return ids !== undefined && ids.length === this.#plain.get(key) && ids.length <= rowIdsMax ? ids : undefined;
   }
 
   #findGroups(key: string, row: InterestKey | undefined): ReadonlyMap<string, GroupClaims> | undefined {

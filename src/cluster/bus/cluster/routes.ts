@@ -31,6 +31,23 @@ export interface PeerRoute extends Route, NumberedTopic {
   readonly wants: readonly PeerInterest[];
 }
 
+/** The part of a route that is left when these subscriptions get the event in another way. */
+export function withoutBypassed(
+  route: PeerRoute,
+  bypassed: readonly string[] | undefined,
+): Pick<PeerRoute, 'peers' | 'lanes'> {
+  if (bypassed === undefined) return route;
+  const peers = route.peers.filter((peer) => route.wants.some((want) => want.peer === peer && isLeft(want, bypassed)));
+  return { peers, lanes: route.lanes };
+}
+
+/** True if the row stands for a subscription on the shared lane, outside groups, that is not bypassed. */
+function isLeft(want: PeerInterest, bypassed: readonly string[]): boolean {
+  if (want.kind !== 'pattern') return want.kind !== 'lane';
+  const { plain, ids } = want.interest;
+  return plain > 0 && (ids === undefined || ids.some((id) => !bypassed.includes(id)));
+}
+
 /** A group with its peers. */
 export interface PeerRouteGroup extends RouteGroup {
   readonly nodes: readonly PeerMember[];

@@ -46,12 +46,17 @@ export function interestKeyToText(key: InterestKey): string {
   return key.kind === 'events' ? `e ${key.pattern}` : `r ${key.pattern}`;
 }
 
+/** Most ids in one row. */
+export const rowIdsMax = 8;
+
 /** The interest of one node in a pattern. */
 export interface PatternInterest {
   /** Number of subscriptions or responders outside groups. */
   readonly plain: number;
   /** Each of these responders has only some topics of the pattern, so a requester asks first. */
   readonly isUnsure?: boolean;
+  /** The ids of all these subscriptions, if an event can pass each of them; at most `rowIdsMax`. */
+  readonly ids?: readonly string[] | undefined;
   readonly groups: readonly GroupInterest[];
 }
 
@@ -89,7 +94,10 @@ export function writePatternInterest(interest: PatternInterest): Uint8Array {
   }
   // Earlier releases stop reading before these bytes: one for the row, and one for each group.
   const marks = [interest.isUnsure, ...interest.groups.map(({ hasOldName }) => hasOldName)];
-  if (marks.includes(true)) for (const mark of marks) writer.u8(mark === true ? 1 : 0);
+  const { ids = [] } = interest;
+  if (marks.includes(true) || ids.length > 0) for (const mark of marks) writer.u8(mark === true ? 1 : 0);
+  if (ids.length > 0) writer.varint(ids.length);
+  for (const id of ids) writer.text(id);
   return writer.take();
 }
 
@@ -119,7 +127,16 @@ export function readPatternInterest(bytes: Uint8Array): PatternInterest | undefi
     const hasOldName = isMarked();
     if (group !== undefined) groups.push(hasOldName ? { ...group, hasOldName } : group);
   }
-  return isUnsure ? { plain, groups, isUnsure } : { plain, groups };
+  const ids = readIds(reader);
+  return { plain, groups, ...(isUnsure && { isUnsure }), ...(ids && { ids }) };
+}
+
+/** Without ids a node gets every event, so ids that cannot be read do no harm. */
+function readIds(reader: ByteReader): readonly string[] | undefined {
+  const count = reader.remaining > 0 ? reader.varint() : 0;
+  if (count === 0 || count > rowIdsMax) return undefined;
+  const ids = Array.from({ length: count }, () => reader.text(nameBytesMax));
+  return reader.ok ? ids : undefined;
 }
 
 /** Writes the value of a `lane` or `member` row. */

@@ -248,6 +248,14 @@ describe('protocol/bus interest rows', () => {
     assert.deepEqual(readPatternInterest(writePatternInterest(marked)), marked);
   });
 
+  it('carry the ids of subscriptions after the marks, and are read without ids that are cut off', () => {
+    const interest = { plain: 1, groups: [{ name: 'g', strategy: 'by-key' as const, order: 0, members: 1 }] };
+    const row = writePatternInterest({ ...interest, ids: ['s', 't'] });
+    assert.deepEqual([...row], [...writePatternInterest(interest), 0, 0, 2, 1, 0x73, 1, 0x74]);
+    assert.deepEqual(readPatternInterest(row), { ...interest, ids: ['s', 't'] });
+    for (let cut = 1; cut <= 7; cut += 1) assert.deepEqual(readPatternInterest(row.subarray(0, -cut)), interest);
+  });
+
   it('can say of each set of patterns whether one row takes it', () => {
     const many = (count: number, length: number): readonly string[] =>
       Array.from({ length: count }, (_, index) => `/${String(index).padEnd(length, 'x')}`);
