@@ -15,6 +15,7 @@ const retryMs = 50;
 
 interface Waiting {
   readonly record: NewRecord;
+  readonly isOnBeat: boolean;
   readonly resolve: (receipt: AppendReceipt) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -22,6 +23,8 @@ interface Waiting {
 /** Records that are sent together. */
 interface Tries {
   readonly records: readonly NewRecord[];
+  /** See `StreamHost.append`. */
+  readonly beatOf: string | undefined;
   /** The error of an earlier try that may have stored them. */
   unknown?: ClusterError;
 }
@@ -43,7 +46,8 @@ export class AppendLine {
     this.#parts = parts;
   }
 
-  append(record: NewRecord): Promise<AppendReceipt> {
+  /** With `isOnBeat`, the record has waited for a beat, and may wait for the records that other nodes send on it. */
+  append(record: NewRecord, isOnBeat = false): Promise<AppendReceipt> {
     this.#hasCopies ??= this.#parts.hasCopies(this.#stream);
     try {
       const host = this.#hasCopies || this.#isSending ? undefined : this.#parts.hostOf(this.#stream);
@@ -52,15 +56,15 @@ export class AppendLine {
       this.#hasCopies = this.#parts.hasCopies(this.#stream);
       if (!this.#hasCopies) throw error;
     }
-    return this.#enqueue(record);
+    return this.#enqueue(record, isOnBeat);
   }
 
-  #enqueue(record: NewRecord): Promise<AppendReceipt> {
+  #enqueue(record: NewRecord, isOnBeat: boolean): Promise<AppendReceipt> {
     if (this.#waiting.length >= waitingMax) {
       return Promise.reject(new ClusterError('overloaded', `${waitingMax} records wait for stream ${this.#stream}`));
     }
     return new Promise((resolve, reject) => {
-      this.#waiting.push({ record, resolve, reject });
+      this.#waiting.push({ record, isOnBeat, resolve, reject });
       if (!this.#isSending) void this.#send();
     });
   }
@@ -71,7 +75,8 @@ export class AppendLine {
     await Promise.resolve();
     while (this.#waiting.length > 0) {
       const batch = this.#take();
-      const tries: Tries = { records: batch.map(({ record }) => record) };
+      const beatOf = batch.every(({ isOnBeat }) => isOnBeat) ? this.#parts.self : undefined;
+      const tries: Tries = { records: batch.map(({ record }) => record), beatOf };
       try {
         const results = await this.#sendBatch(tries);
         batch.forEach(({ resolve, reject }, index) => {
@@ -91,7 +96,7 @@ export class AppendLine {
 
   /** While a stream with copies changes its home, records are sent again if that cannot store them twice. */
   async #sendBatch(tries: Tries): Promise<readonly AppendResult[]> {
-    const { records } = tries;
+    const { records, beatOf } = tries;
     const { clock, hostOf } = this.#parts;
     const untilMs = clock.now() + takeOverMs;
     const isRepeated = (error: unknown): boolean => {
@@ -101,7 +106,7 @@ export class AppendLine {
     };
     for (;;) {
       try {
-        const results = await hostOf(this.#stream).append(this.#stream, records);
+        const results = await hostOf(this.#stream).append(this.#stream, records, beatOf);
         if (!results.every((result) => 'error' in result && isRepeated(result.error))) return results;
         for (const result of results) if ('error' in result && isUnknown(result.error)) tries.unknown = result.error;
       } catch (error) {

@@ -5,6 +5,7 @@ import type { StateTable } from '../../io/storage/state-store.js';
 import type { StreamDefinition, StreamInfo } from './api.js';
 import { checkSameSettings, type ConsumerSettings, toRules } from './consumers/consumer-options.js';
 import { ConsumerHome } from './consumers/consumer-home.js';
+import { BeatJoin } from './copies/beat-join.js';
 import { syncOf, toShown } from './keeping.js';
 import type { LocalStreamsParts, StreamState } from './stream-context.js';
 import { type Life, LogLives } from './lives/log-lives.js';
@@ -43,6 +44,7 @@ export class HostedStream {
   readonly #settings: StateTable;
   /** Made by the first use, so that an idle stream stays small. */
   #usedOrigins: Origins | undefined;
+  #beat: BeatJoin | undefined;
   #endError: ClusterError | undefined;
   #usedConsumers: Map<string, ConsumerHome> | undefined;
   readonly recorder: StreamRecorder | undefined;
@@ -73,6 +75,10 @@ export class HostedStream {
 
   get definition(): StreamDefinition {
     return this.home.definition;
+  }
+
+  get beat(): BeatJoin {
+    return (this.#beat ??= new BeatJoin(this.#parts.clock));
   }
 
   get #consumers(): ReadonlyMap<string, ConsumerHome> {

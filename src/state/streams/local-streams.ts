@@ -326,12 +326,10 @@ export class LocalStreams implements StreamHost {
     await this.#parts.store.stored();
   }
 
-  async append(name: string, records: readonly NewRecord[]): Promise<readonly AppendResult[]> {
-    const { home } = this.#find(name);
-    const results = await Promise.allSettled(records.map((record) => home.append(record)));
-    return results.map((result) => {
-      return result.status === 'fulfilled' ? result.value : { error: ClusterError.from(result.reason, 'disk-failed') };
-    });
+  async append(name: string, records: readonly NewRecord[], beatOf?: string): Promise<readonly AppendResult[]> {
+    const others = beatOf === undefined ? undefined : this.#find(name).beat.join(beatOf, records.length);
+    if (others !== undefined) await others;
+    return this.#find(name).home.appendAll(records);
   }
 
   appendOne(name: string, record: NewRecord): Promise<AppendReceipt> {

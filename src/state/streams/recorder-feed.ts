@@ -1,9 +1,11 @@
 import type { BusApi, BusEvent, BusSubscription } from '../../cluster/bus/api.js';
+import { awaitedHandler } from '../../cluster/bus/bypass.js';
+import type { Pace } from '../../io/storage/log.js';
 
 /** Takes the events for a stream. */
 export interface FeedSink {
   /** Resolves when the event is stored. */
-  readonly record: (event: BusEvent) => Promise<void> | undefined;
+  readonly record: (event: BusEvent, pace: Pace) => Promise<void> | undefined;
   /** Events are missing since this time, or since now. */
   readonly miss: (sinceMs?: number) => void;
 }
@@ -26,12 +28,14 @@ export class RecorderFeed {
 
   constructor(bus: BusApi, stream: string, topics: readonly string[], sink: FeedSink) {
     this.sink = sink;
-    this.subscription = bus.subscribe(topics, (event) => this.sink.record(event), {
+    const options = {
       id: `stream ${stream}`,
       concurrencyMax: queueMax,
       queueMax,
       onDropped: () => this.sink.miss(),
       onGap: () => this.sink.miss(),
-    });
+      [awaitedHandler]: (event: BusEvent) => this.sink.record(event, 'turn'),
+    };
+    this.subscription = bus.subscribe(topics, (event) => this.sink.record(event, 'tick'), options);
   }
 }

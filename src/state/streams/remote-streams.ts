@@ -34,8 +34,8 @@ export class RemoteStreams implements StreamHost {
     this.#node = node;
   }
 
-  async append(stream: string, records: readonly NewRecord[]): Promise<readonly AppendResult[]> {
-    const results = await this.#ask(this.#client.append({ stream, records }, { node: this.#node }));
+  async append(stream: string, records: readonly NewRecord[], beatOf?: string): Promise<readonly AppendResult[]> {
+    const results = await this.#ask(this.#client.append({ stream, records, beatOf }, { node: this.#node }));
     return results.map(toResult);
   }
 

@@ -20,6 +20,14 @@ export type HomeMessage =
   | { readonly kind: 'events'; readonly chunk: Uint8Array; readonly attempts: readonly number[] }
   | { readonly kind: 'stored'; readonly number: number };
 
+/** See `StreamHost.append`. */
+interface SentAppend {
+  readonly stream: string;
+  readonly records: readonly NewRecord[];
+  /** Earlier releases neither send nor read it. */
+  readonly beatOf?: string | undefined;
+}
+
 /** Records of another log for a stream. */
 export interface SentTransfer {
   readonly stream: string;
@@ -36,7 +44,7 @@ export type StreamMethods = typeof streamContract.methods;
 export const streamContract = defineService('scalebus.streams', {
   version: '1.0.0',
   methods: {
-    append: call<{ readonly stream: string; readonly records: readonly NewRecord[] }, readonly SentResult[]>(),
+    append: call<SentAppend, readonly SentResult[]>(),
     read: stream<ReadRequest, Uint8Array>({ raw: false }),
     consume: channel<MemberMessage, HomeMessage>(),
     transferPosition: call<{ readonly stream: string; readonly log: string }, number>({ idempotent: true }),

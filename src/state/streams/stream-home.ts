@@ -3,12 +3,12 @@ import { begun, ClusterError } from '../../core/errors.js';
 import type { Logger } from '../../core/logger.js';
 import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
 import { readRecordHead, writeRecordHead } from './machine/record-head.js';
-import type { BatchOrigin, Durability, Log, NewBatch } from '../../io/storage/log.js';
+import type { BatchOrigin, Durability, Log, NewBatch, Pace } from '../../io/storage/log.js';
 import type { AppendReceipt, StreamDefinition } from './api.js';
 import { syncOf } from './keeping.js';
 import type { LogLives } from './lives/log-lives.js';
 import type { CopiedStorage } from './stream-context.js';
-import type { NewRecord } from './stream-host.js';
+import type { AppendResult, NewRecord } from './stream-host.js';
 import { NewestPerTopic } from './reading/newest-per-topic.js';
 import { type IndexedRecord, RecentIds, type StreamIndex, TopicHeads } from './stream-index.js';
 import { TopicCleaner } from './topic-cleaner.js';
@@ -56,22 +56,55 @@ export class StreamHome {
 
   /** Stores a record; see `EventStream.append`. */
   async append(record: NewRecord): Promise<AppendReceipt> {
-    const { topic, head, expect } = record;
+    const { head, expect } = record;
     for (let loading = this.#prepare(record); loading !== undefined; loading = this.#prepare(record)) {
       // A record that needs no index only waits for its turn.
       await (head.id === undefined && expect === undefined ? loading.catch(() => undefined) : loading);
     }
-    let sequence = head.id === undefined ? undefined : this.#ids?.find(head.id);
-    const repeated = sequence !== undefined;
-    if (!repeated && expect !== undefined) this.#checkNewest(topic, expect);
-    sequence ??= this.write(record);
+    const receipt = this.#place(record);
     try {
       await this.stored();
     } catch (error) {
       // A write that failed may have reached the disk in part, with this record.
       throw begun(ClusterError.from(error, 'disk-failed'));
     }
-    return this.copied === undefined ? { sequence, repeated } : { sequence, repeated, copies: this.copied.copies() };
+    return this.#withCopies(receipt);
+  }
+
+  /** Like `append` for each record, but all of them wait for one promise. */
+  async appendAll(records: readonly NewRecord[]): Promise<readonly AppendResult[]> {
+    if (records.some((record) => this.#prepare(record) !== undefined)) {
+      return Promise.all(records.map((record) => this.append(record).catch(toFailure)));
+    }
+    const results = records.map((record) => {
+      try {
+        return this.#place(record);
+      } catch (error) {
+        return toFailure(error);
+      }
+    });
+    if (results.every((result) => 'error' in result)) return results;
+    try {
+      await this.stored();
+    } catch (error) {
+      const failure = { error: begun(ClusterError.from(error, 'disk-failed')) };
+      return results.map((result) => ('error' in result ? result : failure));
+    }
+    return results.map((result) => ('error' in result ? result : this.#withCopies(result)));
+  }
+
+  /** Writes a record, unless the stream has its id. The receipt holds when `stored()` resolves. */
+  #place(record: NewRecord): AppendReceipt {
+    const { topic, head, expect } = record;
+    const sequence = head.id === undefined ? undefined : this.#ids?.find(head.id);
+    if (sequence !== undefined) return { sequence, repeated: true };
+    if (expect !== undefined) this.#checkNewest(topic, expect);
+    return { sequence: this.write(record), repeated: false };
+  }
+
+  #withCopies(receipt: AppendReceipt): AppendReceipt {
+    if (this.copied === undefined) return receipt;
+    return { sequence: receipt.sequence, repeated: receipt.repeated, copies: this.copied.copies() };
   }
 
   /** Reads what the stream must know of its records before it is used, and deletes what it need not keep. */
@@ -86,13 +119,13 @@ export class StreamHome {
   }
 
   /** Stores a record and returns its sequence at once. It is stored for sure when `stored()` resolves. */
-  write({ topic, head, value }: NewRecord): number {
+  write({ topic, head, value }: NewRecord, pace?: Pace): number {
     if (this.#refusal !== undefined) throw this.#refusal;
     if (head.missed === undefined) this.checkRoom();
     this.#lives?.begin();
     headWriter.reset();
     writeRecordHead(headWriter, head);
-    const sequence = this.log.append({ topic, headers: headWriter.view(), value });
+    const sequence = this.log.append({ topic, headers: headWriter.view(), value }, pace);
     if (this.#hasIndex) this.#index({ topic, id: head.id, sequence });
     return sequence;
   }
@@ -154,8 +187,8 @@ export class StreamHome {
     this.#cleaner?.added();
   }
 
-  stored(): Promise<void> {
-    const stored = this.log.stored(this.#durability);
+  stored(pace?: Pace): Promise<void> {
+    const stored = this.log.stored(this.#durability, pace);
     // All records of one turn share the promise.
     if (this.#hasIndex && stored !== this.#lastStored) {
       this.#lastStored = stored;
@@ -211,6 +244,10 @@ export class StreamHome {
     const text = `stream ${this.name} has record ${newest} on ${topic}, newer than the expected ${expect}`;
     throw new ClusterError('conflict', text, { details: { newest } });
   }
+}
+
+function toFailure(error: unknown): { readonly error: ClusterError } {
+  return { error: ClusterError.from(error, 'disk-failed') };
 }
 
 /** All streams share these, so that an idle one stays small. */

@@ -94,8 +94,11 @@ export interface ConsumerRequest {
  * method rejects with `not-found` for a stream that does not live there.
  */
 export interface StreamHost {
-  /** Stores records in order. One that is refused does not keep the others from being stored. */
-  append(stream: string, records: readonly NewRecord[]): Promise<readonly AppendResult[]>;
+  /**
+   * Stores records in order. One that is refused does not keep the others from being stored. `beatOf` names the node on whose beat they travel;
+   * they may then wait for those of other nodes.
+   */
+  append(stream: string, records: readonly NewRecord[], beatOf?: string): Promise<readonly AppendResult[]>;
   /** Only on the home itself: stores one record without a call. */
   appendOne?(stream: string, record: NewRecord): Promise<AppendReceipt>;
   read(request: ReadRequest): Promise<ChunkSource>;

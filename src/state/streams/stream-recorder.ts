@@ -4,6 +4,7 @@ import type { Logger } from '../../core/logger.js';
 import type { BusApi, BusEvent } from '../../cluster/bus/api.js';
 import type { Concerns } from '../../host/concerns.js';
 import type { Codec } from '../../io/codec/api.js';
+import type { Pace } from '../../io/storage/log.js';
 import type { Claim, Takers } from '../takers/api.js';
 import { type EarlyFeed, type FeedSink, RecorderFeed } from './recorder-feed.js';
 import type { StreamCounts } from './stream-counts.js';
@@ -39,7 +40,10 @@ export class StreamRecorder {
   constructor(home: StreamHome, topics: readonly string[], parts: RecorderParts, early?: EarlyFeed) {
     this.#home = home;
     this.#parts = parts;
-    const sink: FeedSink = { record: (event) => this.#record(event), miss: (sinceMs) => this.#miss(sinceMs) };
+    const sink: FeedSink = {
+      record: (event, pace) => this.#record(event, pace),
+      miss: (sinceMs) => this.#miss(sinceMs),
+    };
     this.feed = early?.attach(sink) ?? new RecorderFeed(parts.bus, home.name, topics, sink);
     this.#claim = parts.takers?.claim({ kind: 'stream', name: home.name, patterns: topics });
     this.#tryWriteMissed();
@@ -70,12 +74,12 @@ export class StreamRecorder {
     await this.#home.stored();
   }
 
-  #record({ topic, value, headers, source }: BusEvent): Promise<void> {
+  #record({ topic, value, headers, source }: BusEvent, pace: Pace): Promise<void> {
     try {
       if (this.#missedSinceMs !== undefined) this.#writeMissed();
       const { edge } = this.#parts;
       const head = { source, headers, id: undefined, key: undefined, edge, missed: undefined };
-      this.#home.write({ topic, head, value: this.#parts.codec.encode(value) });
+      this.#home.write({ topic, head, value: this.#parts.codec.encode(value) }, pace);
     } catch (error) {
       this.#miss();
       this.#clearConcern ??= this.#parts.concerns.raise({
@@ -89,8 +93,8 @@ export class StreamRecorder {
     }
     this.#clearConcern?.();
     this.#clearConcern = undefined;
-    const stored = this.#home.stored();
-    // All events of one turn share the promise.
+    const stored = this.#home.stored(pace);
+    // All events of one write share the promise.
     if (stored !== this.#stored) {
       this.#stored = stored;
       const sinceMs = this.#parts.clock.wallMs();

@@ -10,8 +10,8 @@ import type { HomeMessage, MemberMessage, StreamMethods } from './stream-contrac
 /** Serves the streams of this node to others. */
 export function streamHandlers(local: LocalStreams, takers?: Takers): ServiceHandlers<StreamMethods> {
   return {
-    append: async ({ stream, records }) => {
-      const results = await local.append(stream, records);
+    append: async ({ stream, records, beatOf }) => {
+      const results = await local.append(stream, records, beatOf);
       return results.map((result) => {
         if (!('error' in result)) return result;
         return { code: result.error.code, text: result.error.message, mayBeStored: mayHaveRun(result.error) };

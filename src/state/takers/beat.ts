@@ -24,6 +24,10 @@ export class Beat {
     this.#clock = clock;
   }
 
+  get isOn(): boolean {
+    return this.#isOn;
+  }
+
   /** An event begins. Returns true if its work should be given to `later`. `end` MUST follow. */
   begin(): boolean {
     const isFirstOfTurn = this.#countInTurn === 0;

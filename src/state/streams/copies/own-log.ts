@@ -8,6 +8,7 @@ import type {
   LogReader,
   LogRecord,
   NewBatch,
+  Pace,
 } from '../../../io/storage/log.js';
 import type { DiskTrouble } from './disk-trouble.js';
 import type { HeldStream } from './held-stream.js';
@@ -58,8 +59,8 @@ export class OwnLog implements Log {
     return this.#log.loss;
   }
 
-  stored(durability?: Durability): Promise<void> {
-    return this.#log.stored(durability);
+  stored(durability?: Durability, pace?: Pace): Promise<void> {
+    return this.#log.stored(durability, pace);
   }
 
   read(from: number): LogReader {
@@ -84,9 +85,9 @@ export class OwnLog implements Log {
     return this.#log.clean?.(from, isNeeded);
   }
 
-  append(record: LogRecord): number {
+  append(record: LogRecord, pace?: Pace): number {
     try {
-      return this.#log.append(record);
+      return this.#log.append(record, pace);
     } catch (error) {
       this.#trouble.note(error);
       throw error;

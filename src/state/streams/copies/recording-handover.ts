@@ -30,7 +30,7 @@ export async function handOverRecording(
   const markers = new Markers(marker, parts.clock);
   const { sink, subscription } = feed;
   feed.sink = {
-    record: (event) => (markers.take(event) || markers.has(event.source) ? undefined : sink.record(event)),
+    record: (event, pace) => (markers.take(event) || markers.has(event.source) ? undefined : sink.record(event, pace)),
     miss: sink.miss,
   };
   subscription.update([...(definition.topics ?? []), marker]);
@@ -110,7 +110,7 @@ export class Standby implements EarlyFeed {
     const isEarly = !this.#markers.has(event.source);
     if (isEarly) this.#unmarked.add(event.source);
     const pass = async (sink: FeedSink): Promise<void> => {
-      if (!isEarly) await sink.record(event);
+      if (!isEarly) await sink.record(event, 'turn');
       else if (!this.#markers.has(event.source)) {
         throw new ClusterError('unavailable', 'the stream changed its home, and may lack this event');
       }

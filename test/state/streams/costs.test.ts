@@ -1,0 +1,124 @@
+import assert from 'node:assert/strict';
+import { must } from '../../../src/core/assert.js';
+import { writeTickMs } from '../../../src/io/storage/machine/write-pace.js';
+import { joinMs } from '../../../src/state/streams/copies/beat-join.js';
+import { keeperOf } from '../../../src/state/takers/api/keeper-of.js';
+import { SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
+
+const count = 500;
+
+async function start(names: readonly string[]) {
+  const cluster = new SimCluster(1, names);
+  await cluster.startAll(names.length === 1 ? { data: '/data' } : withCopies(names));
+  const stream = await cluster.settle(cluster.node('a').streams.define('reports', { topics: ['/report/*'] }));
+  await cluster.settle(stream.append(0, { topic: '/first' }));
+  await cluster.pass(names.length === 1 ? 0 : 8000);
+  const read = (): readonly number[] => [
+    cluster.network.faults.counts.pieces,
+    ...(['writes', 'syncs'] as const).map((kind) =>
+      names.reduce((sum, name) => sum + cluster.disk(name).counts[kind], 0),
+    ),
+  ];
+  /** Sends 500 reports in one second. Returns what all nodes needed for one of them. */
+  const measure = async (send: (node: string, topic: string) => unknown) => {
+    const [before, sent]: [readonly number[], unknown[]] = [read(), []];
+    for (let device = 0; device < count; device += 1) {
+      sent.push(send(names[device % names.length] ?? '', `/report/d${device}`));
+      await cluster.pass(2);
+    }
+    await cluster.settle(Promise.all(sent));
+    const [sockets = NaN, files = NaN, syncs = NaN] = read().map((now, at) => (now - (before[at] ?? 0)) / count);
+    return { sockets, files, syncs };
+  };
+  const timeOf = async (work: Promise<unknown>): Promise<number> => {
+    const startMs = cluster.simulator.now();
+    await cluster.settle(work);
+    return cluster.simulator.now() - startMs;
+  };
+  const countReports = async (): Promise<number> => {
+    const topics: string[] = [];
+    for await (const { topic } of stream.read({ untilNow: true })) topics.push(topic);
+    return topics.filter((topic) => topic.startsWith('/report/')).length;
+  };
+  const keep = (node: string, topic: string) => must(keeperOf(cluster.node(node)), 'the keeper').keep(topic, 20);
+  return { cluster, stream, measure, timeOf, countReports, keep };
+}
+
+describe('a stream that records 500 reports a second', function () {
+  this.timeout(60_000);
+
+  it('needs one write and one sync for each tick on one node', async () => {
+    const { cluster, measure, countReports } = await start(['a']);
+    const costs = await measure((node, topic) => cluster.node(node).bus.publish(topic, 20));
+    // Without the tick both are 1.
+    assert.ok(costs.files < 0.07 && costs.syncs < 0.07, JSON.stringify(costs));
+    assert.equal(await cluster.settle(countReports()), count);
+  });
+
+  it('lets no append and no confirmed publish wait for the tick', async () => {
+    const { cluster, stream, measure, timeOf } = await start(['a']);
+    const { bus } = cluster.node('a');
+    const waits: number[] = [];
+    const note = (work: Promise<unknown>): Promise<unknown> => {
+      const startMs = cluster.simulator.now();
+      return work.then(() => waits.push(cluster.simulator.now() - startMs));
+    };
+    await measure((_, topic) => {
+      bus.publish(topic, 20);
+      if (topic.endsWith('03')) return note(stream.append(1, { topic: '/direct' }));
+      return topic.endsWith('47') ? note(bus.publishConfirmed(topic, 1, { level: 'handled' })) : undefined;
+    });
+    waits.push(await timeOf(stream.append(1, { topic: '/direct' })));
+    assert.ok(waits.length === 10 && Math.max(...waits) < writeTickMs / 2, waits.join());
+  });
+
+  it('shows a gap for the reports that waited when the power failed', async () => {
+    const { cluster, measure } = await start(['a']);
+    const { bus } = cluster.node('a');
+    await measure((_, topic) => bus.publish(topic, cluster.simulator.wallMs()));
+    bus.publish('/report/last', cluster.simulator.wallMs());
+    const failedMs = cluster.simulator.wallMs();
+    cluster.failPower();
+    const node = await cluster.settle(cluster.start('a', { data: '/data' }));
+    const [times, gaps]: [unknown[], unknown[]] = [[], []];
+    const readAll = async (): Promise<void> => {
+      const stream = await node.streams.open('reports');
+      const onGap = (gap: object): void => void gaps.push('sinceMs' in gap ? gap.sinceMs : gap);
+      for await (const { value } of stream.read({ untilNow: true, onGap })) times.push(value);
+    };
+    await cluster.settle(readAll());
+    assert.deepEqual(gaps, [times.at(-1)]);
+    assert.ok(failedMs - Number(times.at(-1)) < 1.5 * writeTickMs);
+  });
+
+  it('shares the syncs of three holders, and each report travels to the home once @slow', async () => {
+    const { cluster, measure, timeOf, countReports, keep } = await start(['a', 'b', 'c']);
+    const countEvents = (): number =>
+      cluster
+        .node('a')
+        .bus.links()
+        .reduce((sum, { received }) => sum + received, 0);
+    const before = countEvents();
+    const costs = await measure(keep);
+    assert.ok(costs.sockets < 1.3 && costs.files < 0.8 && costs.syncs < 0.5, JSON.stringify(costs));
+    assert.equal(countEvents(), before);
+    assert.equal(await cluster.settle(countReports()), count);
+    await cluster.pass(30);
+    assert.ok((await timeOf(keep('b', '/report/lone'))) < joinMs);
+  });
+
+  it('leaves their events to another subscription of its home @slow', async () => {
+    const { cluster, countReports, keep } = await start(['a', 'b', 'c']);
+    for (const pattern of ['/report/*', '/report/**', '/report/d1']) {
+      const topics: string[] = [];
+      const subscription = cluster.node('a').bus.subscribe(pattern, ({ topic }) => void topics.push(topic));
+      await cluster.settle(subscription.ready({ scope: 'cluster' }));
+      await cluster.settle(keep('b', '/report/d1'));
+      await cluster.until(() => topics.length === 1);
+      subscription.stop();
+    }
+    await cluster.pass(100);
+    await cluster.settle(cluster.node('b').bus.publishConfirmed('/report/plain', 1, { level: 'handled' }));
+    assert.equal(await cluster.settle(countReports()), 4);
+  });
+});
