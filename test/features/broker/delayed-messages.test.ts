@@ -46,6 +46,18 @@ describe('a delayed message', () => {
     assert.deepEqual([reader.take(), delayed, delayedBytes, retained], [['publish a q0 late'], 0, 0, 1]);
   });
 
+  it('is as punctual when the broker has been at rest', async () => {
+    const fixture = await new BrokerFixture().start();
+    const reader = await subscribed(fixture, 'reader', { topic: 'a', qos: 0 });
+    // One of these times is long before the next tick of a broker that rests.
+    for (const offsetMs of [0, 100, 100]) {
+      await reader.turn(offsetMs);
+      reader.send(message('$delayed/5/a', 'late', 0));
+      await reader.turn(5120);
+      assert.deepEqual(reader.take(), ['publish a q0 late']);
+    }
+  });
+
   it('needs the right to its real topic', async () => {
     const mayPublish = (topic: string): boolean => topic !== 'secret';
     const fixture = await new BrokerFixture({ authenticate: () => ({ kind: 'admitted', mayPublish }) }).start();

@@ -1,8 +1,8 @@
-import type { CancelTimer, Clock } from '../../../core/clock.js';
+import type { Clock } from '../../../core/clock.js';
 import type { LimitedLog } from '../../../core/limited-log.js';
 import { Pending } from '../../../core/pending.js';
 import type { Random } from '../../../core/random.js';
-import { every } from '../../../core/time/every.js';
+import { Ticker } from '../../../core/time/ticker.js';
 import type { Concerns } from '../../../host/concerns.js';
 import type { Message, MessageFields } from '../../../io/mqtt/machine/message.js';
 import { codes } from '../../../io/mqtt/machine/reason-codes.js';
@@ -96,8 +96,9 @@ export class BrokerCluster {
   /** Slots with a check on its way; true if another check must follow. */
   readonly #checks = new Map<number, boolean>();
   readonly #spread = new Map<number, { readonly stamp: number; readonly known: Promise<void> }>();
-  #cancelTick: CancelTimer | undefined;
+  readonly #ticker: Ticker;
   #tickedAt: number;
+  #hasRested = false;
   #count = 0;
 
   constructor(deps: BrokerClusterDeps, handlers: ClusterHandlers) {
@@ -105,17 +106,19 @@ export class BrokerCluster {
     this.#deps = deps;
     this.#handlers = handlers;
     this.#tickedAt = clock.now();
+    this.#ticker = new Ticker(clock, { tickMs, tick: () => this.#tick(), rest: () => this.#rest() });
+    const wake = (): void => this.#ticker.wake();
     const source = `${random.below(0x1_0000_0000).toString(36)}${random.below(0x1_0000_0000).toString(36)}`;
     this.#source = source;
     this.allSlots = Array.from({ length: limits.slots }, (_, slot) => slot);
-    const peers = new BrokerPeers(links, clock, (request, node) => this.#serve(request, node));
+    const peers = new BrokerPeers(links, clock, (request, node) => this.#serve(request, node), wake);
     this.peers = peers;
     this.missing = new MissingNodes({ ...deps, peers });
     const onDropped = ({ tried }: DirectNotice): void =>
       deps.reports.add('droppedFull', tried.at(-1) ?? '', 'too many messages wait for the node of its connection');
     this.notices = new NodeNotices({ clock, peers, source, onDropped, onNotice: (notice) => this.#onNotice(notice) });
     const runJob = (job: JobRecord): Promise<void> => this.ready.then(() => handlers.runJob(job));
-    this.revoked = new RevokedSessions(clock);
+    this.revoked = new RevokedSessions(clock, wake);
     this.#slots = new OwnedSlots({
       ...deps,
       host: this.#createHost(),
@@ -124,6 +127,7 @@ export class BrokerCluster {
       missing: this.missing,
       revoked: this.revoked,
       runJob,
+      onMoved: wake,
     });
     const isCrowded = (): boolean => this.missing.isCrowded;
     const isStrict = (): boolean => this.#slots.role.isStrict;
@@ -153,7 +157,7 @@ export class BrokerCluster {
 
   start(): void {
     this.#checkAll();
-    this.#cancelTick = every(this.#deps.clock, tickMs, () => this.#tick());
+    this.#ticker.start();
     this.#tick();
   }
 
@@ -163,6 +167,7 @@ export class BrokerCluster {
     const isSame = added.length === 0 && others.size === this.peers.others.size;
     this.peers.others = others;
     if (isSame) return;
+    this.#ticker.wake();
     this.missing.onBrokers();
     for (const node of added) {
       for (const slot of this.#slots.role.owned()) this.notices.send(node, { kind: 'moved', slot });
@@ -220,7 +225,7 @@ export class BrokerCluster {
 
   /** After `leave`. */
   stop(): void {
-    this.#cancelTick?.();
+    this.#ticker.stop();
     this.missing.stop();
     this.peers.stop();
     this.outbox.stop();
@@ -262,10 +267,17 @@ export class BrokerCluster {
     const now = this.#deps.clock.now();
     if (now - this.#tickedAt > pauseMs) this.#onPause(now);
     this.#tickedAt = now;
-    this.#slots.tick();
+    this.#slots.tick(this.#hasRested ? restMs / tickMs : 1);
+    this.#hasRested = false;
     this.held.review();
     this.outbox.tick();
     this.notices.tick();
+  }
+
+  #rest(): number | undefined {
+    const isIdle = this.outbox.isEmpty && this.held.isIdle && this.revoked.isIdle;
+    this.#hasRested = isIdle && this.#slots.dueMs > this.#deps.clock.wallMs() + restMs;
+    return this.#hasRested ? restMs : undefined;
   }
 
   /** The others may have removed this node meanwhile, and changed routes without it. */
@@ -275,6 +287,7 @@ export class BrokerCluster {
   }
 
   #serve(request: PeerRequest, node: string): Promise<PeerReply> {
+    this.#ticker.wake();
     if (request.kind === 'commands') {
       const reply = this.#slots.serve(request, node);
       this.held.review();
@@ -330,5 +343,6 @@ export class BrokerCluster {
 }
 
 const tickMs = 100;
+const restMs = 500;
 /** No node is removed from the cluster after a shorter pause. */
 const pauseMs = 2000;

@@ -27,13 +27,15 @@ export class BrokerPeers {
   readonly #links: BrokerLinks;
   readonly #clock: Clock;
   readonly #serve: ServePeer;
+  readonly #onAsk: () => void;
   #unlisten: Unlisten | undefined;
 
-  constructor(links: BrokerLinks, clock: Clock, serve: ServePeer) {
+  constructor(links: BrokerLinks, clock: Clock, serve: ServePeer, onAsk: () => void) {
     this.self = links.self.name;
     this.#links = links;
     this.#clock = clock;
     this.#serve = serve;
+    this.#onAsk = onAsk;
   }
 
   start(): void {
@@ -52,6 +54,7 @@ export class BrokerPeers {
   /** Resolves with `undefined` if no reply came; the request may have run then. An older broker has no answers to a question that it does not know. */
   ask(node: string, request: PeerRequest): Promise<PeerReply | undefined> {
     if (node === this.self) return this.#serve(request, node);
+    this.#onAsk();
     return new Promise((resolve) => {
       const end = (reply?: PeerReply): void => {
         cancelTimer();

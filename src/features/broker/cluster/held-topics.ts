@@ -43,6 +43,11 @@ export class HeldTopics {
     this.#deps = deps;
   }
 
+  /** True while no node holds messages back, and the heap of this one has room. */
+  get isIdle(): boolean {
+    return this.#own === noHold && this.#holds.size === 0 && this.#state === 'light';
+  }
+
   /** A slot that lacks sessions can keep no more messages. */
   get isCrowded(): boolean {
     return this.#holds.size > 0 && [...this.#holds.values()].some(({ isCrowded }) => isCrowded);

@@ -38,6 +38,8 @@ export interface OwnedSlotsDeps {
   readonly revoked: RevokedSessions;
   /** Resolves when the job is done. Jobs MUST begin in the order of the calls. */
   readonly runJob: (job: JobRecord) => Promise<void>;
+  /** A slot has come or gone, so the next tick has work. */
+  readonly onMoved?: () => void;
 }
 
 interface Owned {
@@ -65,6 +67,8 @@ interface Owned {
 /** Runs the slots that this node owns: stores their changes through placement, and carries out their effects after the confirmation. */
 export class OwnedSlots {
   readonly role: PlacedRole;
+  /** The wall time before which no tick has work, as the last one has found. */
+  dueMs = 0;
   readonly #deps: OwnedSlotsDeps;
   readonly #owned = new Map<number, Owned>();
   /** Owned slots whose records are not read yet. */
@@ -161,8 +165,8 @@ export class OwnedSlots {
     return !(effect === 'wills' ? owned.endings : owned.receipts).has(clientId);
   }
 
-  /** Does what is due, and sweeps one slot. */
-  tick(): void {
+  /** Does what is due, and sweeps the next `sweeps` slots. */
+  tick(sweeps = 1): void {
     const { clock, host, revoked } = this.#deps;
     revoked.tick();
     const [now, wallMs] = [clock.now(), clock.wallMs()];
@@ -174,20 +178,27 @@ export class OwnedSlots {
       return now - since >= missingMs;
     };
     for (const index of [...this.#arrived, ...this.#loaded.keys()]) this.#find(index);
-    this.#sweepAt = (this.#sweepAt + 1) % this.role.slots;
+    const { slots } = this.role;
+    this.#sweepAt = (this.#sweepAt + sweeps) % slots;
+    let dueMs = Number.POSITIVE_INFINITY;
     const gaps: SlotGaps[] = [];
     for (const owned of this.#owned.values()) {
       if (owned.slot.gaps.state !== 'closed') gaps.push(owned.slot.gaps);
-      if (!this.role.isServing(owned.index)) continue;
+      if (!this.role.isServing(owned.index)) {
+        dueMs = 0;
+        continue;
+      }
       owned.slot.setTime(wallMs);
       if (owned.checked !== revoked.version) revoked.sweep(owned.slot);
       owned.checked = revoked.version;
       owned.slot.clients.tick(isGone);
       owned.slot.gaps.tick();
       owned.slot.delayed.tick();
-      if (owned.index === this.#sweepAt) owned.slot.sweep();
+      if ((this.#sweepAt - owned.index + slots) % slots < sweeps) owned.slot.sweep();
       this.#commit(owned);
+      dueMs = Math.min(dueMs, owned.slot.clients.dueAt, owned.slot.delayed.dueAt);
     }
+    this.dueMs = this.#arrived.size + this.#loading.size + gaps.length + missingSince.size > 0 ? 0 : dueMs;
     this.#missingSince = missingSince;
     this.#deps.missing.report(gaps);
   }
@@ -258,6 +269,7 @@ export class OwnedSlots {
   }
 
   #unload(index: number): void {
+    this.#deps.onMoved?.();
     this.#loading.get(index)?.();
     this.#loading.delete(index);
     this.#loaded.delete(index);

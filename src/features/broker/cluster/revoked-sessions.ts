@@ -28,12 +28,19 @@ export class RevokedSessions {
   readonly #marks = { session: new Marks(), will: new Marks() };
   /** The users that have lost a right, with the wall time of their check; the earliest comes first. */
   readonly #doubted = new Map<string, { readonly atMs: number; readonly findRights: () => SessionRights }>();
+  readonly #onChange: () => void;
   #version = 0;
   /** When the connections of the revocations so far have had their time. */
   #dueMs = Number.POSITIVE_INFINITY;
 
-  constructor(clock: Pick<Clock, 'wallMs'>) {
+  constructor(clock: Pick<Clock, 'wallMs'>, onChange: () => void = () => undefined) {
     this.#clock = clock;
+    this.#onChange = onChange;
+  }
+
+  /** True if no later tick has to check sessions. */
+  get isIdle(): boolean {
+    return this.#doubted.size === 0 && this.#dueMs === Number.POSITIVE_INFINITY;
   }
 
   get isEmpty(): boolean {
@@ -52,6 +59,7 @@ export class RevokedSessions {
     if (findRights === undefined) return;
     this.#doubted.delete(user);
     this.#doubted.set(user, { atMs: this.#clock.wallMs() + settleMs, findRights });
+    this.#onChange();
   }
 
   /** Ends the sessions, or only the delayed wills, of a verified user, or those that a test finds. */
@@ -60,6 +68,7 @@ export class RevokedSessions {
     this.#marks[what].add(whose, nowMs);
     this.#version += 1;
     this.#dueMs = nowMs + connectionMs;
+    this.#onChange();
   }
 
   tick(): void {

@@ -35,6 +35,11 @@ export class SlotClients {
     this.uses = new SlotPacketUses(journal);
   }
 
+  /** The wall time of the next will or end of a session. */
+  get dueAt(): number {
+    return this.#dueAt;
+  }
+
   /** Sessions send nothing until the node of their connection has called `check`: that node may be on the other side of a partition. */
   *load(records: SlotRecords, messages: ReadonlyMap<string, Uint8Array>): Sliced<void> {
     const journal = this.#journal;

@@ -114,6 +114,12 @@ export class SlotDelayed {
     return codes.success;
   }
 
+  /** The wall time of the next message. */
+  get dueAt(): number {
+    const first = this.#records[0];
+    return first === undefined ? Number.POSITIVE_INFINITY : keyToTime(first.key);
+  }
+
   /** Publishes what is due. The rest follows at the next call, if there is much. */
   tick(): void {
     const journal = this.#journal;
