@@ -105,7 +105,8 @@ interface Watch {
   seen: string;
 }
 
-const periodMs = 1000;
+/** A change counts at its second check, so a user who leaves a password file is revoked within a second. */
+const periodMs = 450;
 
 async function stampOf(paths: readonly string[]): Promise<string> {
   const stamps = paths.map((path) =>

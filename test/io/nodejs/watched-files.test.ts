@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { mock } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import type { Clock } from '../../../src/core/clock.js';
 import { silentLogger } from '../../../src/core/logger.js';
@@ -51,6 +52,23 @@ describe('a watched file', () => {
     await files.reload();
     files.stop();
     assert.deepEqual(seen, ['settled', 'ann', 'settled']);
+  });
+
+  it('counts within a second after its change', async () => {
+    const simulator = new Simulator({ seed: 1 });
+    const setTimer = mock.method(simulator, 'setTimer');
+    const path = join(folder, 'revoked');
+    const files = new WatchedFiles({ clock: simulator, logger: silentLogger });
+    writeFileSync(path, 'ann bea');
+    const current = await files.watch([path], (text) => text);
+    const startMs = simulator.now();
+    writeFileSync(path, 'ann');
+    for (let checks = 1; current() !== 'ann'; checks += 1) {
+      await simulator.runAsync(Number(setTimer.mock.calls.at(-1)?.arguments[0]) - simulator.now());
+      while (setTimer.mock.callCount() === checks) await setImmediate();
+    }
+    files.stop();
+    assert.ok(simulator.now() - startMs < 1000, `${simulator.now() - startMs} ms`);
   });
 
   it('is read at once on request, without settling, and keeps its value if the new text is wrong', async () => {
