@@ -39,6 +39,8 @@ import { startTelemetry } from './telemetry/start-telemetry.js';
 import { UndoStack } from '../core/collections/undo-stack.js';
 import type { ClusterParts } from '../host/cluster-parts.js';
 import { GuessLimit } from '../cluster/access/guess-limit.js';
+import { Usage } from '../cluster/access/usage.js';
+import { ForeignAccounts } from '../cluster/rpc/serving/foreign-accounts.js';
 import { CertifiedGossip } from './certified-gossip.js';
 
 /** The parts of a running node, connected to each other. */
@@ -61,6 +63,7 @@ export async function startParts(
   environment: NodeEnvironment,
   options: ResolvedNodeOptions,
   cancel: CancelToken = new CancelSource(),
+  usage: Usage = new Usage(environment),
 ): Promise<RunningParts> {
   const undo = new UndoStack();
   const { clock, random, logger, metrics } = environment;
@@ -85,7 +88,9 @@ export async function startParts(
     const codec = createMsgpackCodec(options);
     const busCodec = chooseBusCodec(codec, options.bus);
     const guesses = new GuessLimit(environment);
-    const links = createLinks(environment, options, { membership, guesses, createEngine, codec: busCodec });
+    const foreignAccounts = new ForeignAccounts(options.access, usage);
+    const linkParts = { membership, guesses, foreignAccounts, createEngine, codec: busCodec };
+    const links = createLinks(environment, options, linkParts);
     accept = (connection) => links.accept(connection);
     if (certified !== undefined) links.listen((event) => certified.onLink(event));
     links.start();
@@ -99,7 +104,7 @@ export async function startParts(
     const opened = openTables(tables);
     const readHeapLimit = (): number => environment.readHeap?.().limitBytes ?? 0;
     const rpc = new NodeRpc(
-      { ...shared, tables, random: random.fork('rpc'), codec, foreignCodecs, tags, readHeapLimit },
+      { ...shared, tables, random: random.fork('rpc'), codec, foreignCodecs, foreignAccounts, tags, readHeapLimit },
       options.rpc,
     );
     const { exposeStacks } = options;
@@ -198,6 +203,7 @@ function createLinks(
   environment: NodeEnvironment,
   options: ResolvedNodeOptions,
   parts: Pick<RunningParts, 'membership' | 'guesses'> & {
+    readonly foreignAccounts: ForeignAccounts;
     readonly createEngine: EngineFactory;
     readonly codec: LaneCodec;
   },
@@ -220,6 +226,7 @@ function createLinks(
     },
     withRing(membership.keyRing, {
       authenticate: options.authenticate,
+      connectAccount: (account, end) => parts.foreignAccounts.connect(account, end),
       capabilities: [
         ...parts.codec.capabilities,
         ...capabilitiesOf(createEngine),

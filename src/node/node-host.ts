@@ -18,6 +18,7 @@ import { auditOf } from '../host/node-audit.js';
 import { NodeFeatures, type StopStep } from '../host/node-features.js';
 import { NodeModules } from '../host/node-modules.js';
 import { NodeStartup } from '../host/node-startup.js';
+import { usageOf } from '../host/node-usage.js';
 import { StopSteps } from '../host/stop-steps.js';
 import { streams } from '../state/streams/feature.js';
 import { type RunningParts, startParts, stopParts } from './assemble.js';
@@ -161,7 +162,7 @@ export class NodeHost implements FeatureHost<ResolvedNodeOptions> {
       // First, so that two nodes with one folder never meet in the cluster.
       this.#storage = await this.environment.openStorage?.();
       this.#reportLoss(this.#storage?.loss);
-      const parts = await startParts(this.environment, this.options, this.stopAsked);
+      const parts = await startParts(this.environment, this.options, this.stopAsked, usageOf(this));
       this.#parts = parts;
       parts.membership.listenFault((fault) => this.#endReplaced(fault));
       parts.links.watch.listen((name, via) => this.#reportRelayed(name, via));

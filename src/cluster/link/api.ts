@@ -47,7 +47,7 @@ export const traitMark = 'has:';
 
 /** The other end of a link. Hello proved what is said here. */
 export interface LinkPeer extends NodeId {
-  /** Set for a guest that proved an account of its own instead of the cluster key. It may only make calls, and only those that accounts are for. */
+  /** Set for a guest that proved an account of its own instead of the cluster key, and for an RSocket client that acts as one. It may only make calls, and only those that accounts are for. */
   readonly account?: string;
   readonly role: LinkRole;
   readonly address: string;

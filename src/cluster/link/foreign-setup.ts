@@ -1,3 +1,5 @@
+import { errorText, readField, withoutCode } from '../../core/errors.js';
+import type { Unlisten } from '../../core/listeners.js';
 import type { LinkPeer } from './api.js';
 import { connectionErrorCodes } from './machine/frame.js';
 import type { Setup, SetupRefusal } from './machine/setup.js';
@@ -11,6 +13,8 @@ export class ForeignSetup {
   readonly #options: LinkOptions;
   readonly #guesses: GuessLimit;
   readonly #owner: ForeignSetupOwner;
+  /** Each ends the count of a client that acts as an account. */
+  readonly #releases = new Map<RsocketLink, Unlisten>();
 
   constructor(options: LinkOptions, guesses: GuessLimit, owner: ForeignSetupOwner) {
     this.#guesses = guesses;
@@ -37,19 +41,25 @@ export class ForeignSetup {
         resolve(authenticate({ remote, certificate, metadataMime, dataMime, metadata, data }));
       }).catch(() => undefined);
     void this.#guesses
-      .guard(login, ask, { isRight: (name) => typeof name === 'string' && name !== '', held: () => undefined })
-      .then((name) => this.#onAnswer(link, name, dataMime));
+      .guard(login, ask, { isRight: (answer) => findLogin(answer, link) !== undefined, held: () => undefined })
+      .then((answer) => this.#onAnswer(link, findLogin(answer, link), dataMime));
     return 'wait';
   }
 
-  #onAnswer(link: RsocketLink, name: unknown, dataType: string): void {
+  /** A connection ended. */
+  onEnded(link: RsocketLink): void {
+    this.#releases.get(link)?.();
+    this.#releases.delete(link);
+  }
+
+  #onAnswer(link: RsocketLink, login: ForeignLogin | undefined, dataType: string): void {
     if (link.isEnded) return;
     const { rejectedSetup } = connectionErrorCodes;
-    if (typeof name !== 'string' || name === '') {
+    if (login === undefined) {
       link.engine.refuseSetup(this.#refusal(rejectedSetup, 'not authenticated'));
       return;
     }
-    const refusal = this.#owner.findRefusal(name);
+    const refusal = this.#owner.findRefusal(login.name) ?? this.#connect(link, login.account);
     if (refusal !== undefined) {
       link.engine.refuseSetup(this.#refusal(rejectedSetup, refusal));
       return;
@@ -57,7 +67,7 @@ export class ForeignSetup {
     const { remote } = link.connection;
     link.engine.metadataForm = 'composite';
     const known = {
-      name,
+      ...login,
       epoch: 0,
       role: 'stock',
       address: remote,
@@ -68,10 +78,35 @@ export class ForeignSetup {
     link.engine.acceptSetup();
   }
 
+  /** Says why the account cannot have the connection. */
+  #connect(link: RsocketLink, account: string | undefined): string | undefined {
+    if (account === undefined) return undefined;
+    const { connectAccount } = this.#options;
+    if (connectAccount === undefined) return 'this node has no accounts';
+    try {
+      this.#releases.set(
+        link,
+        connectAccount(account, () => link.close('closed')),
+      );
+      return undefined;
+    } catch (error) {
+      return withoutCode(errorText(error));
+    }
+  }
+
   #refusal(code: number, text: string): SetupRefusal {
     this.#owner.onRefused();
     return { code, text };
   }
+}
+
+type ForeignLogin = Pick<LinkPeer, 'name' | 'account'>;
+
+/** Many clients can share an account, so each of their links gets a name of its own. */
+function findLogin(answer: unknown, { id }: RsocketLink): ForeignLogin | undefined {
+  if (typeof answer === 'string') return answer === '' ? undefined : { name: answer };
+  const account = readField(answer, 'account');
+  return typeof account === 'string' && account !== '' ? { name: `${account} #${id}`, account } : undefined;
 }
 
 /** What the owner of the links does for RSocket clients. */

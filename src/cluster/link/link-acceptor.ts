@@ -97,6 +97,11 @@ export class LinkAcceptor {
 
   /** A connection ended. */
   onEnded(link: RsocketLink): void {
+    this.#endHello(link);
+    this.#foreignSetup.onEnded(link);
+  }
+
+  #endHello(link: RsocketLink): void {
     link.stranger?.leave();
     link.stranger = undefined;
     this.#pendingHellos.delete(link);
@@ -193,7 +198,7 @@ export class LinkAcceptor {
 
   /** `isNamed`: the connection becomes the link of its peer; an exchange does not. */
   #bringUp(link: RsocketLink, peer: LinkPeer, isNamed: boolean): void {
-    this.onEnded(link);
+    this.#endHello(link);
     if (isNamed) this.#owner.install(link, peer);
     else this.#deps.hub.bringUp(link, peer, false);
   }

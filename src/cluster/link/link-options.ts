@@ -1,5 +1,6 @@
 import { ClusterError } from '../../core/errors.js';
 import { wireVersion, wireVersionMin, type WireVersions } from '../../core/limits.js';
+import type { Unlisten } from '../../core/listeners.js';
 import type { PeerCertificate } from '../../io/transport/connections.js';
 import { type EngineOptions, resolveEngineOptions } from './machine/rsocket-options.js';
 
@@ -52,7 +53,12 @@ export interface LinkOptions {
   /** The wire versions that this node supports. @defaultValue all that this build supports */
   readonly wireVersions: WireVersions;
   /** Decides which RSocket clients may connect. @defaultValue undefined: none */
-  readonly authenticate: RsocketAuthenticator | undefined;
+  readonly authenticate: RsocketAuthenticator<string | RsocketAccount> | undefined;
+  /**
+   * Counts the connection of an RSocket client that acts as an account, until the result is called. It calls `end` when the account changes, and throws to
+   * refuse the client. @defaultValue undefined: no accounts
+   */
+  readonly connectAccount: ((account: string, end: () => void) => Unlisten) | undefined;
   /** Says whether the certificate of the other side belongs to the node of this name. @defaultValue undefined: any certificate does */
   readonly checkCertificate: CertificateCheck | undefined;
   /** Limits of each connection. */
@@ -69,11 +75,16 @@ export interface RsocketClient {
   readonly data: Uint8Array;
 }
 
+/** The account as which an RSocket client acts. It has the right `call` and the quotas of that account, and a change of the account disconnects it. */
+export interface RsocketAccount {
+  readonly account: string;
+}
+
 /**
- * Decides on an RSocket client: returns the client's name, or `undefined` to refuse it. A promise that rejects, an exception, and the name
+ * Decides on an RSocket client: returns its account, or only a name for one that is trusted like a node, or `undefined` to refuse it. A promise that rejects, an exception, and the name
  * of a member or a guest refuse it too. A later client of the same name replaces the earlier one.
  */
-export type RsocketAuthenticator = (client: RsocketClient) => Promise<string | undefined>;
+export type RsocketAuthenticator<Answer = string> = (client: RsocketClient) => Promise<Answer | undefined>;
 
 /** Compares a certificate with the name that its owner says in hello. `dialed`: this side dialed the other; `accepted`: it was dialed. */
 export type CertificateCheck = (certificate: PeerCertificate, name: string, side: 'dialed' | 'accepted') => boolean;
@@ -115,5 +126,6 @@ const linkDefaults: Omit<LinkOptions, 'engine'> = {
   capabilities: [],
   wireVersions: { min: wireVersionMin, max: wireVersion },
   authenticate: undefined,
+  connectAccount: undefined,
   checkCertificate: undefined,
 };

@@ -86,9 +86,11 @@ export const consoleWay: Way = defineWay({
   },
   revoke: async ({ name, client }, site) => {
     const live = await client.send('live?topic=/own/quiet');
-    await site.putAccount(name, { ...rights, key: 'another key, long enough' });
-    assert.match(await live.text(), /the login has ended/);
-    assert.equal(await client.status('members'), 401);
+    await site.withinSecond(async () => {
+      await site.putAccount(name, { ...rights, key: 'another key, long enough' });
+      assert.match(await live.text(), /the login has ended/);
+      assert.equal(await client.status('members'), 401);
+    });
   },
 });
 
@@ -118,9 +120,10 @@ export const browserWay: Way = defineWay({
         .catch((error: unknown) => assert.equal(readField(error, 'code'), 'too-large')),
     ),
   revoke: async ({ name, client }, site) => {
-    await site.deleteAccount(name);
-    // Shorter than the time between two regular checks of the login.
-    await eventually('the socket is closed', () => client.state === 'closed', 8000);
+    await site.withinSecond(async () => {
+      await site.deleteAccount(name);
+      await eventually('the socket is closed', () => client.state === 'closed');
+    });
   },
 });
 
@@ -218,7 +221,9 @@ export const edgeWay: Way = defineWay({
   quota: ({ name, edge }, site) => trySizes(site, `/own/${name}`, (text) => edge.bus.publish(`/own/${name}`, text)),
   revoke: async ({ name, edge }, site) => {
     await tryServices(edge, '');
-    await site.deleteAccount(name);
-    await eventually('the link has ended', () => edge.rpc.instances('own').length === 0);
+    await site.withinSecond(async () => {
+      await site.deleteAccount(name);
+      await eventually('the link has ended', () => edge.rpc.instances('own').length === 0);
+    });
   },
 });

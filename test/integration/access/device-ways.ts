@@ -36,8 +36,10 @@ function createWay(logIn: (site: Site, user: string) => Promise<Device>): Way {
     quota: ({ name, report }, site) => trySizes(site, `/device/boiler/${name}/message/**`, (pad) => report(name, pad)),
     revoke: async (device, site) => {
       await trySpeak(device, site);
-      await site.node.devices.put(`boiler/${device.name}`, { secrets: { password: 'another' } });
-      await eventually('the old password is worthless', device.isLockedOut);
+      await site.withinSecond(async () => {
+        await site.node.devices.put(`boiler/${device.name}`, { secrets: { password: 'another' } });
+        await eventually('the old password is worthless', device.isLockedOut);
+      });
     },
   });
 }
@@ -106,8 +108,10 @@ export const certificateWay: Way = defineWay({
   quota: ({ name, report }, site) => trySizes(site, `/device/boiler/${name}/message/**`, (pad) => report(name, pad)),
   revoke: async ({ name, report, isLockedOut }, site) => {
     await trySizes(site, `/device/boiler/${name}/message/**`, (pad) => report(name, pad));
-    await site.node.devices.put(`boiler/${name}`, { secrets: { password: 'another' } });
-    await eventually('the connection has ended', isLockedOut);
+    await site.withinSecond(async () => {
+      await site.node.devices.put(`boiler/${name}`, { secrets: { password: 'another' } });
+      await eventually('the connection has ended', isLockedOut);
+    });
   },
 });
 

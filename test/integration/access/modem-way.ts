@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict';
 import { connect } from 'node:net';
 import { productsOf } from '../../../src/features/devices/api/node-products.js';
 import { rtuFrames } from '../../../src/features/devices/network/modbus/modbus-frames.js';
@@ -68,11 +69,12 @@ export const modemWay: Way = defineWay({
   revoke: async ({ own, other }, site) => {
     await dial(site, { [own]: [own, other] });
     await passPolls(site, own);
-    await site.node.devices.put(`well/${own}`, { disabled: true });
-    await eventually('only the other unit reports', async () => {
-      const before = reportsOf(site, own);
-      await passPolls(site, other);
-      return reportsOf(site, own) === before;
+    await site.withinSecond(async () => {
+      await site.node.devices.put(`well/${own}`, { disabled: true });
+      await eventually('the unit is offline', () => site.published.includes(`/device/well/${own}/offline`));
     });
+    const before = reportsOf(site, own);
+    await passPolls(site, other);
+    assert.equal(reportsOf(site, own), before);
   },
 });

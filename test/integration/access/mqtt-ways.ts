@@ -47,9 +47,11 @@ async function revoke({ name, base, options, url, revoke: end }: Visitor, site: 
   const admin = await site.connect({ username: 'admin' });
   await admin.publishAsync(`${base}/invoke`, '{}', { qos: 1 });
   const disconnected = here && nextDisconnect(here);
-  await end();
-  if (disconnected !== undefined) assert.equal((await disconnected).reasonCode, 0x87);
-  await eventually('the stored sessions have ended', () => site.broker.stats().sessionsAway === sessionsAway);
+  await site.withinSecond(async () => {
+    await end();
+    if (disconnected !== undefined) assert.equal((await disconnected).reasonCode, 0x87);
+    await eventually('the stored sessions have ended', () => site.broker.stats().sessionsAway === sessionsAway);
+  });
   // A session that just ends would publish its will, before this message.
   await admin.publishAsync(`${base}/last`, '{}', { qos: 1 });
   assert.equal(site.published.includes(findBusTopic(will.topic) ?? ''), false, 'a will was published');
@@ -205,10 +207,12 @@ export const mqttWays: Readonly<Record<string, Way>> = {
       },
     },
     // It reads only what the device gateway sends, so it has no queued messages.
-    revoke: async ({ client, revoke: end }) => {
+    revoke: async ({ client, revoke: end }, site) => {
       const disconnected = nextDisconnect(client);
-      await end();
-      assert.equal((await disconnected).reasonCode, 0x87);
+      await site.withinSecond(async () => {
+        await end();
+        assert.equal((await disconnected).reasonCode, 0x87);
+      });
     },
   }),
   'password-file': createWay(async (site, name) => {

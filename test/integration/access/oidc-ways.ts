@@ -46,8 +46,10 @@ function defineOidcWay(logIn: (opened: OidcConsole) => Promise<Record<string, st
     },
     revoke: async ({ name, client }, site) => {
       assert.equal(await client.status('members'), 200);
-      await site.node.resources.delete([`role/${name}`]);
-      await eventually('the rights have ended', async () => (await client.status('members')) === 403);
+      await site.withinSecond(async () => {
+        await site.node.resources.delete([`role/${name}`]);
+        await eventually('the rights have ended', async () => (await client.status('members')) === 403);
+      });
     },
   });
 }

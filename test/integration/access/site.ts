@@ -17,16 +17,20 @@ import {
   type ClusterNode,
   createConsole,
   createMqttBroker,
-  createNode,
   defineService,
   loadDeviceProtocol,
   type MqttBroker,
   type MqttListener,
   type MqttLogin,
   type NodeOptions,
+  type RsocketAccount,
 } from '../../../src/index.js';
+import { createNodeIn } from '../../../src/node/create-node.js';
+import { createNodeEnvironment, createOptionSources } from '../../../src/node/node-environment.js';
+import { resolveNodeOptions } from '../../../src/node/options/node-options.js';
 import { Client, key } from '../console/console-fixture.js';
 import { eventually } from '../process-fixture.js';
+import { LimitedClock } from './limited-clock.js';
 
 /** The text of a file of the test certificates. */
 export function pem(name: string): string {
@@ -47,14 +51,28 @@ export class Site {
   /** The topics of all events. */
   readonly published: string[] = [];
   readonly node: ClusterNode;
+  /** What the hook says about the next RSocket client. */
+  rsocketAnswer: RsocketAccount | undefined;
+  /** That of all nodes. Their sockets and disks have the real one. */
+  readonly #clock = new LimitedClock();
   readonly #folder = mkdtempSync(join(tmpdir(), 'ways-in-'));
   readonly #ends: (() => unknown)[] = [];
   readonly #users = new Set<string>();
   #open: { readonly broker: MqttBroker; readonly client: Client } | undefined;
   #count = 0;
+  #secondsCount = 0;
 
   constructor() {
-    this.node = this.createNode({ name: 'hub', registry: true });
+    this.node = this.createNode({
+      name: 'hub',
+      registry: true,
+      authenticate: () => Promise.resolve(this.rsocketAnswer),
+    });
+  }
+
+  /** How often `withinSecond` was used. */
+  get secondsCount(): number {
+    return this.#secondsCount;
   }
 
   get broker(): MqttBroker {
@@ -90,6 +108,12 @@ export class Site {
     rmSync(this.#folder, { recursive: true });
   }
 
+  /** Runs a revocation and the checks of its effects. The nodes get one simulated second for them. */
+  withinSecond(work: () => Promise<unknown>): Promise<void> {
+    this.#secondsCount += 1;
+    return this.#clock.allow(1000, work);
+  }
+
   onEnd(end: () => unknown): void {
     this.#ends.push(end);
   }
@@ -99,7 +123,16 @@ export class Site {
   }
 
   createNode(options: NodeOptions & { readonly name: string }): ClusterNode {
-    const node = createNode({ port: 0, seeds: [], logger: false, data: join(this.#folder, options.name), ...options });
+    const given: NodeOptions = {
+      port: 0,
+      seeds: [],
+      logger: false,
+      data: join(this.#folder, options.name),
+      ...options,
+    };
+    const resolved = resolveNodeOptions(given, createOptionSources());
+    const clock = this.#clock;
+    const node = createNodeIn({ ...createNodeEnvironment(given, resolved), clock, callClock: clock }, resolved);
     this.onEnd(() => node.stop());
     return node;
   }

@@ -25,9 +25,11 @@ export const tokenWay: Way = defineWay({
   },
   revoke: async ({ id, name, client }, site) => {
     const live = await client.send('live?topic=/own/quiet');
-    await site.console.as(name).text('tokens/revoke', { id });
-    assert.match(await live.text(), /the login has ended/);
-    assert.equal(await client.status('members'), 401);
+    await site.withinSecond(async () => {
+      await site.console.as(name).text('tokens/revoke', { id });
+      assert.match(await live.text(), /the login has ended/);
+      assert.equal(await client.status('members'), 401);
+    });
   },
 });
 
@@ -78,8 +80,10 @@ export const commandWay: Way = defineWay({
       site.node.bus.publish('/own/last', 1);
       return terminal.lines.length > 0;
     });
-    await site.deleteAccount(name);
-    assert.equal(await end, 5);
-    assert.match(terminal.notes.join(), /the login has ended/);
+    await site.withinSecond(async () => {
+      await site.deleteAccount(name);
+      assert.equal(await end, 5);
+      assert.match(terminal.notes.join(), /the login has ended/);
+    });
   },
 });

@@ -14,7 +14,7 @@ export interface Row<Visitor> {
   readonly scope: Probe<Visitor> | string;
   /** The first try is within the quota, the second one above it. */
   readonly quota: Probe<Visitor>;
-  /** Revokes the login, and resolves when everything of it has ended. */
+  /** Revokes the login, and resolves when everything of it has ended. It MUST do both inside `site.withinSecond`. */
   revoke(visitor: Visitor, site: Site): Promise<void>;
 }
 

@@ -3,15 +3,18 @@ import { adminAreas } from '../../../src/cluster/access/api.js';
 import type { Action } from '../../../src/cluster/access/grants.js';
 import { operations as ownOperations } from '../../../src/console/operations.js';
 import { toRoutes } from '../../../src/console/route.js';
+import { after as timeAfter } from '../../../src/core/clock.js';
 import { loginField } from '../../../src/features/broker/logins/login-options.js';
 import { transportShapes } from '../../../src/features/devices/listeners/options.js';
 import { loadOperations } from '../../../src/node/all-operations.js';
+import { eventually } from '../process-fixture.js';
 import { browserWay, consoleWay, edgeWay } from './account-ways.js';
 import { certificateWay, gatewayWay, listenerWays } from './device-ways.js';
 import { mqttWays } from './mqtt-ways.js';
 import { addressesByRight, methodsWithoutRelay } from './operation-rights.js';
 import { commandWay, tokenWay } from './token-ways.js';
 import { oidcWays } from './oidc-ways.js';
+import { rsocketWay } from './rsocket-ways.js';
 import { Site } from './site.js';
 import type { Way } from './way.js';
 import { Caller } from '../../../src/console/access/caller.js';
@@ -27,6 +30,8 @@ const table: Readonly<Record<string, Way | string>> = {
   ...withPrefix('OIDC', oidcWays),
   browser: browserWay,
   edge: edgeWay,
+  'RSocket client with an account': rsocketWay,
+  'RSocket client with only a name': 'the hook trusts it like a node; see foreign-accounts.test.ts',
   ...withPrefix('broker login', mqttWays),
   'MQTT gateway': gatewayWay,
   ...withPrefix('listener', listenerWays),
@@ -78,13 +83,30 @@ describe('the ways in', function suite() {
     );
   });
 
+  it('get no more than their second', async () => {
+    const { clock } = site.node.parts;
+    const fired: number[] = [];
+    await site.withinSecond(async () => {
+      for (const delayMs of [1000, 1001]) {
+        clock.setTimer(timeAfter(clock.now(), delayMs), () => void fired.push(delayMs));
+      }
+      await eventually('the second is over', () => fired.length > 0);
+      await site.putAccount(site.nextName(), {});
+      assert.deepEqual(fired, [1000]);
+    });
+  });
+
   for (const [name, way] of Object.entries(table)) {
     if (typeof way === 'string') continue;
     describe(name, () => {
       for (const [column, probe] of way.probes) {
         it(`keeps to ${column}`, async () => assert.deepEqual(await probe(site), [true, false]));
       }
-      it('ends with its login', () => way.revoke(site));
+      it('ends within a second with its login', async () => {
+        const { secondsCount } = site;
+        await way.revoke(site);
+        assert.equal(site.secondsCount, secondsCount + 1);
+      });
     });
   }
 

@@ -11,23 +11,23 @@ import {
   type Links,
   type Stream,
   streamErrorCodes,
-  type StreamFault,
   type StreamSink,
 } from '../../link/api.js';
 import type { MethodKind } from '../api.js';
 import type { CallHead, Route } from '../call-metadata.js';
 import { readCompositeMetadata } from '../composite-metadata.js';
 import { bringsDefinitions, LinkCodec, type LinkValues } from '../link-values.js';
-import { checkItemSize } from '../payload-size.js';
-import { createRawCodec, decodeData, encodeToSend } from '../raw-codec.js';
+import { createRawCodec, decodeData } from '../raw-codec.js';
 import type { Registration, ServedMethod } from './registration.js';
 import type { ErrorOrigin } from '../../../core/error-body.js';
-import { readError, writeError } from '../remote-error.js';
+import { writeError } from '../remote-error.js';
 import { toForeignCodec } from '../foreign-codec.js';
-import { AccountSink, beyondCredit } from './account-sink.js';
+import { AccountSink } from './account-sink.js';
+import type { AccountCall, ForeignAccounts } from './foreign-accounts.js';
 import { LongInputs } from './long-inputs.js';
 import { type FoundHead, RouteCache } from './route-cache.js';
 import { type AnswerPort, ServedCall, type ServingContext } from './served-call.js';
+import { StreamPort } from './stream-port.js';
 
 /** What the serving side of a node needs. */
 export interface RpcServerDeps {
@@ -37,6 +37,7 @@ export interface RpcServerDeps {
   readonly values: LinkValues;
   /** For RSocket clients that are not nodes. The name of a codec is its media type, and the first is the default. */
   readonly foreignCodecs: readonly Codec[];
+  readonly foreignAccounts?: ForeignAccounts | undefined;
   readonly shared: ServingContext;
   readonly origin: ErrorOrigin;
 }
@@ -125,12 +126,41 @@ export class RpcServer {
       stream.fail(streamErrorCodes.invalid, emptyBytes);
       return ignoringSink;
     }
+    if (foreign !== undefined && stream.link.peer.account !== undefined) {
+      return this.#acceptForAccount(incoming, foreign, stream.link.peer.account);
+    }
     const kind = kindOf[incoming.interaction];
     const method = findAccountFault(stream.link, request.route.service) ?? this.#findCached(request, kind);
     if (method instanceof ClusterError) return this.#refuse(stream, method);
     const codec = method.raw ? this.#rawCodec : foreign === undefined ? this.#codecOf(stream.link) : foreign.codec;
     if (codec === undefined) return this.#refuse(stream, this.#unknownType(foreign?.dataType));
     return this.#begin(incoming, method, request, codec);
+  }
+
+  /** The right is checked first, so that an account does not learn which other services exist. */
+  #acceptForAccount(
+    { stream, payload, interaction }: IncomingStream,
+    request: ForeignCall,
+    account: string,
+  ): StreamSink {
+    const { foreignAccounts, shared, origin } = this.#deps;
+    let counted: AccountCall | undefined;
+    try {
+      counted = foreignAccounts?.openCall(account, request.route.service);
+      if (counted === undefined) throw new ClusterError('unauthorized', 'this node has no accounts');
+      const method = this.#find(request.route, kindOf[interaction], request);
+      if (method instanceof ClusterError) throw method;
+      const codec = method.raw ? this.#rawCodec : request.codec;
+      if (codec === undefined) throw this.#unknownType(request.dataType);
+      const port = new StreamPort(stream, codec, origin, counted);
+      const input = method.kind !== 'channel' || payload.dataLength > 0 ? port.read(payload) : undefined;
+      port.call = new ServedCall(shared, method, { ...request, headers: counted.toHeaders(request.headers) }, port);
+      port.call.start(input);
+      return port;
+    } catch (error) {
+      counted?.end();
+      return this.#refuse(stream, ClusterError.from(error, 'invalid-value'));
+    }
   }
 
   #begin({ stream, payload }: IncomingStream, method: ServedMethod, request: CallHead, codec: Codec): StreamSink {
@@ -265,86 +295,6 @@ const otherNames: Readonly<Record<string, string>> = {
   'application/x-msgpack': 'application/msgpack',
   'application/vnd.msgpack': 'application/msgpack',
 };
-
-/** Connects a served call with its stream. */
-class StreamPort implements AnswerPort, StreamSink {
-  readonly #stream: Stream;
-  readonly #codec: Codec;
-  readonly #origin: ErrorOrigin;
-  call: ServedCall | undefined;
-
-  constructor(stream: Stream, codec: Codec, origin: ErrorOrigin) {
-    this.#stream = stream;
-    this.#codec = codec;
-    this.#origin = origin;
-  }
-
-  get caller(): string {
-    const { account, name } = this.#stream.link.peer;
-    return account ?? name;
-  }
-
-  get credit(): number {
-    return this.#stream.credit;
-  }
-
-  item(value: unknown): void {
-    const data = this.#codec.encode(value);
-    checkItemSize(this.#stream, 'an item of the answer', data);
-    this.#stream.next(emptyBytes, data);
-  }
-
-  answer(value: unknown): void {
-    const data = encodeToSend(this.#codec, value);
-    checkItemSize(this.#stream, 'the answer', data);
-    this.#stream.nextAndComplete(emptyBytes, data);
-  }
-
-  complete(): void {
-    this.#stream.complete();
-    this.#stream.cancel();
-  }
-
-  fail(error: ClusterError, ran: boolean): void {
-    const { code, data } = writeError(error, ran, this.#origin);
-    this.#stream.fail(code, data);
-  }
-
-  request(count: number): void {
-    this.#stream.request(count);
-  }
-
-  onNext(payload: PayloadView): void {
-    try {
-      const value = decodeData(this.#codec, payload);
-      if (this.call?.receive(value) === false) this.call.refuse(beyondCredit());
-    } catch (error) {
-      this.call?.fail(ClusterError.from(error, 'invalid-value'));
-    }
-  }
-
-  onComplete(): void {
-    this.call?.receiveEnd();
-  }
-
-  onFail(fault: StreamFault): void {
-    const why =
-      fault.kind === 'link'
-        ? new ClusterError('link-lost', `the link ended: ${fault.reason}`)
-        : new ClusterError('cancelled', 'the items of the caller failed', { cause: readError(fault, this.caller) });
-    this.call?.cancel(why);
-  }
-
-  onCredit(): void {
-    this.call?.credited();
-  }
-
-  onCancel(): void {
-    this.call?.cancel(new ClusterError('cancelled', 'the caller wants no answer any more'));
-    // For a channel the caller's own items end too.
-    this.#stream.cancel();
-  }
-}
 
 const kindOf: Readonly<Record<Interaction, MethodKind>> = {
   'fire-and-forget': 'one-way',

@@ -1,0 +1,106 @@
+import { emptyBytes } from '../../../core/bytes.js';
+import type { ErrorOrigin } from '../../../core/error-body.js';
+import { ClusterError } from '../../../core/errors.js';
+import type { PayloadView } from '../../../core/payload-view.js';
+import type { Codec } from '../../../io/codec/api.js';
+import type { Stream, StreamFault, StreamSink } from '../../link/api.js';
+import { checkItemSize } from '../payload-size.js';
+import { decodeData, encodeToSend } from '../raw-codec.js';
+import { readError, writeError } from '../remote-error.js';
+import { beyondCredit } from './account-sink.js';
+import type { AccountCall } from './foreign-accounts.js';
+import type { AnswerPort, ServedCall } from './served-call.js';
+
+/** Connects a served call with its stream. */
+export class StreamPort implements AnswerPort, StreamSink {
+  readonly #stream: Stream;
+  readonly #codec: Codec;
+  readonly #origin: ErrorOrigin;
+  /** Only for an RSocket client that acts as an account. */
+  readonly #counted: AccountCall | undefined;
+  call: ServedCall | undefined;
+
+  constructor(stream: Stream, codec: Codec, origin: ErrorOrigin, counted?: AccountCall) {
+    this.#counted = counted;
+    this.#stream = stream;
+    this.#codec = codec;
+    this.#origin = origin;
+  }
+
+  get caller(): string {
+    const { account, name } = this.#stream.link.peer;
+    return account ?? name;
+  }
+
+  get credit(): number {
+    return this.#stream.credit;
+  }
+
+  read(payload: PayloadView): unknown {
+    this.#counted?.take(payload, this.#codec);
+    return decodeData(this.#codec, payload);
+  }
+
+  item(value: unknown): void {
+    const data = this.#codec.encode(value);
+    checkItemSize(this.#stream, 'an item of the answer', data);
+    this.#stream.next(emptyBytes, data);
+  }
+
+  answer(value: unknown): void {
+    const data = encodeToSend(this.#codec, value);
+    checkItemSize(this.#stream, 'the answer', data);
+    this.#stream.nextAndComplete(emptyBytes, data);
+    this.#counted?.end();
+  }
+
+  complete(): void {
+    this.#counted?.end();
+    this.#stream.complete();
+    this.#stream.cancel();
+  }
+
+  fail(error: ClusterError, ran: boolean): void {
+    this.#counted?.end();
+    const { code, data } = writeError(error, ran, this.#origin);
+    this.#stream.fail(code, data);
+  }
+
+  request(count: number): void {
+    this.#counted?.onRequested(count);
+    this.#stream.request(count);
+  }
+
+  onNext(payload: PayloadView): void {
+    try {
+      const value = this.read(payload);
+      if (this.call?.receive(value) === false) this.call.refuse(beyondCredit());
+    } catch (error) {
+      this.call?.fail(ClusterError.from(error, 'invalid-value'));
+    }
+  }
+
+  onComplete(): void {
+    this.call?.receiveEnd();
+  }
+
+  onFail(fault: StreamFault): void {
+    const why =
+      fault.kind === 'link'
+        ? new ClusterError('link-lost', `the link ended: ${fault.reason}`)
+        : new ClusterError('cancelled', 'the items of the caller failed', { cause: readError(fault, this.caller) });
+    this.#counted?.end();
+    this.call?.cancel(why);
+  }
+
+  onCredit(): void {
+    this.call?.credited();
+  }
+
+  onCancel(): void {
+    this.#counted?.end();
+    this.call?.cancel(new ClusterError('cancelled', 'the caller wants no answer any more'));
+    // For a channel the caller's own items end too.
+    this.#stream.cancel();
+  }
+}

@@ -1,0 +1,163 @@
+import assert from 'node:assert/strict';
+import { writeCompositeMetadata } from '../../../../src/cluster/rpc/composite-metadata.js';
+import { call, channel, defineService } from '../../../../src/cluster/rpc/contract.js';
+import type { Link, Stream, StreamRequest } from '../../../../src/cluster/link/api.js';
+import { GuestLinks } from '../../../../src/cluster/link/guest-links.js';
+import { resolveLinkOptions } from '../../../../src/cluster/link/link-options.js';
+import { ForeignAccounts } from '../../../../src/cluster/rpc/serving/foreign-accounts.js';
+import { PayloadView } from '../../../../src/core/payload-view.js';
+import type { Codec } from '../../../../src/io/codec/api.js';
+import { jsonCodec } from '../../../../src/io/codec/json-codec.js';
+import { emptyBytes } from '../../../../src/core/bytes.js';
+import { silentLogger } from '../../../../src/core/logger.js';
+import { bytesToText, textToBytes } from '../../../../src/core/text.js';
+import { usageOf } from '../../../../src/host/node-usage.js';
+import type { ClusterNode, RsocketAccount } from '../../../../src/index.js';
+import { createPlainMsgpackCodec } from '../../../../src/io/codec/plain-msgpack-codec.js';
+import { noMetrics } from '../../../../src/io/metrics/no-metrics.js';
+import { NodeSecrets } from '../../../../src/io/nodejs/node-secrets.js';
+import { SimCluster } from '../../../../src/testing/sim-cluster.js';
+
+const shop = defineService('shop', {
+  version: '1.0.0',
+  methods: { who: call<unknown, unknown>(), echo: channel() },
+});
+const key = 'a key that is long enough';
+const accounts = {
+  java: { key, call: ['*'] },
+  few: { key, call: ['shop'], quotas: { connectionsMax: 1, messagesPerSecondMax: 2 } },
+  viewer: { key, view: ['metrics'] },
+};
+
+describe('an RSocket client of another library', () => {
+  let cluster: SimCluster;
+  let node: ClusterNode;
+  let answer: string | RsocketAccount;
+
+  beforeEach(async () => {
+    cluster = new SimCluster(1, ['a', 'java']);
+    node = await cluster.settle(cluster.start('a', { accounts, seeds: [], authenticate: async () => answer }));
+    node.rpc.register(shop, { who: (_input, { caller, headers }) => [caller, headers], echo: (items) => items });
+  });
+
+  async function connect(as: typeof answer): Promise<Link> {
+    answer = as;
+    const { clock, connections } = cluster.network.machine('java');
+    const parts = { clock, connections, secrets: new NodeSecrets(), logger: silentLogger, metrics: noMetrics };
+    const links = new GuestLinks({ ...parts, self: { name: 'java', epoch: 1 } }, resolveLinkOptions());
+    const connection = await cluster.settle(connections.dial({ host: 'a', port: 7700 }, { timeoutMs: 1000 }));
+    const link = links.linkRsocket(connection, 'a', 'application/json');
+    await cluster.pass(100);
+    return link;
+  }
+
+  /** Gives the texts of the answers and of the error, as they come. */
+  function open(
+    link: Link,
+    tag: string,
+    request: Partial<StreamRequest> & { readonly dataType?: string } = {},
+  ): [string[], Stream] {
+    const headers = { 'scalebus-user': 'root', order: '7' };
+    const metadata = writeCompositeMetadata({ tag, dataType: request.dataType, headers });
+    const texts: string[] = [];
+    const stream = link.open(
+      { kind: 'rpc', interaction: 'response', metadata, data: emptyBytes, credit: 100, ...request },
+      {
+        onNext: (payload) => void texts.push(bytesToText(payload.data())),
+        onFail: (fault) => void texts.push(fault.kind === 'remote' ? bytesToText(fault.data) : fault.reason),
+        onComplete: () => undefined,
+        onCredit: () => undefined,
+        onCancel: () => undefined,
+      },
+    );
+    assert.ok(typeof stream === 'object');
+    return [texts, stream];
+  }
+
+  async function ask(...request: Parameters<typeof open>): Promise<string> {
+    const [texts] = open(...request);
+    await cluster.until(() => texts.length > 0);
+    return texts.join();
+  }
+
+  it('is trusted like a guest if the hook gives only a name, also that of an account', async () => {
+    const link = await connect('viewer');
+    assert.equal(await ask(link, 'shop/who'), '["viewer",{"scalebus-user":"root","order":"7"}]');
+    assert.equal(await ask(link, 'scalebus.stream-access/list'), '[]');
+  });
+
+  it('calls as its account, and neither the services nor with the headers of the system', async () => {
+    const link = await connect({ account: 'java' });
+    assert.equal(await ask(link, 'shop/who'), '["java",{"order":"7","scalebus-user":"java"}]');
+    for (const tag of ['scalebus.stream-access/list', 'scalebus.edge/position', 'scalebus.absent/x']) {
+      assert.match(await ask(link, tag), /"unauthorized"/);
+    }
+  });
+
+  it('is refused for an account that is unknown or may call nothing, and above its connections', async () => {
+    const links: Link[] = [];
+    for (const account of ['nobody', 'viewer', '', 'java', 'java', 'few', 'few']) {
+      links.push(await connect({ account }));
+    }
+    assert.deepEqual(
+      links.map(({ up }) => up),
+      [false, false, false, true, true, true, false],
+    );
+    links[5]?.close('closed');
+    await cluster.pass(100);
+    assert.equal((await connect({ account: 'few' })).up, true);
+  });
+
+  it('has the rate of its account, also for the items of a channel', async () => {
+    const [texts, stream] = open(await connect({ account: 'few' }), 'shop/echo', { interaction: 'channel' });
+    for (const text of ['1', '2', '3']) {
+      await cluster.pass(50);
+      stream.next(emptyBytes, textToBytes(text));
+    }
+    await cluster.pass(50);
+    assert.match(texts.join(), /^1,2,.*messagesPerSecondMax/);
+  });
+
+  it('sends no value that is too long or has too many parts', () => {
+    const counted = new ForeignAccounts(node.parts.access, usageOf(node)).openCall('java', 'shop');
+    const take = (codec: Codec, data: Uint8Array): void => counted.take(PayloadView.of(emptyBytes, data), codec);
+    const msgpack = createPlainMsgpackCodec();
+    const readings = Array.from({ length: 25_000 }, (_, at) => ({ at, id: 'b1', value: 1.5 }));
+    for (const codec of [jsonCodec, msgpack]) {
+      take(codec, codec.encode(readings));
+      assert.throws(() => take(codec, codec.encode('x'.repeat(1_100_000))), { code: 'too-large' });
+    }
+    assert.throws(() => take(jsonCodec, textToBytes(`[${'{},'.repeat(300_000)}0]`)), { code: 'too-large' });
+    const emptyMaps = new Uint8Array(5 + 0x5_0000).fill(0x80);
+    emptyMaps.set([0xdd, 0, 5, 0, 0]);
+    assert.throws(() => take(msgpack, emptyMaps), { code: 'too-large' });
+  });
+
+  it('gives back the memory of its calls, however they end', async () => {
+    const usage = usageOf(node);
+    const openRequest = usage.openRequest.bind(usage);
+    let held = 0;
+    usage.openRequest = (payer, bytes) => {
+      const release = openRequest(payer, bytes);
+      held += 1;
+      return () => {
+        held -= 1;
+        release();
+      };
+    };
+    const link = await connect({ account: 'java' });
+    for (const tag of ['shop/who', 'shop/absent']) await ask(link, tag);
+    await ask(link, 'shop/who', { data: textToBytes('{') });
+    await ask(link, 'shop/who', { dataType: 'application/cbor' });
+    const [completed, cancelled] = [1, 2, 3].map(() => open(link, 'shop/echo', { interaction: 'channel' })[1]);
+    await cluster.pass(100);
+    assert.equal(held, 3);
+    completed?.complete();
+    cancelled?.cancel();
+    await cluster.pass(100);
+    assert.equal(held, 1);
+    link.close('closed');
+    await cluster.pass(100);
+    assert.equal(held, 0);
+  });
+});
