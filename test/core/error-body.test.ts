@@ -3,6 +3,7 @@ import * as fc from 'fast-check';
 import { readErrorBody, writeErrorBody } from '../../src/core/error-body.js';
 import { ClusterError, mayHaveRun } from '../../src/core/errors.js';
 import { textToBytes } from '../../src/core/text.js';
+import { fuzzRuns } from '../fuzz-runs.js';
 
 const quiet = { node: 'here', exposeStacks: false };
 
@@ -104,6 +105,7 @@ describe('error body', () => {
         assert.ok(read instanceof ClusterError);
         assert.equal(mayHaveRun(read), false);
       }),
+      fuzzRuns(),
     );
     const told = (data: Uint8Array): string => readErrorBody({ data, node: 'n', ran: true, code: 'remote' }).message;
     assert.equal(told(textToBytes('plain words')), '[remote] plain words (at n)');

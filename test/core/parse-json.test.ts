@@ -1,6 +1,7 @@
 import { deepEqual, throws } from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { parseJson } from '../../src/core/parse-json.js';
+import { fuzzRuns } from '../fuzz-runs.js';
 
 describe('parseJson', () => {
   it('keeps the digits of each integer, and leaves texts and other numbers alone', () => {
@@ -12,7 +13,7 @@ describe('parseJson', () => {
         const ids = [Number.isSafeInteger(Number(id)) ? Number(id) : String(id)];
         deepEqual(parseJson(json), { text: given, ids, double: double + 0, none: null });
       }),
-      { seed: 1, numRuns: 500 },
+      fuzzRuns(500),
     );
   });
 

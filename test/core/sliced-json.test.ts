@@ -3,6 +3,7 @@ import * as fc from 'fast-check';
 import { parseExactJson } from '../../src/core/parse-json.js';
 import { parseExactJsonInSlices, parseJsonInSlices } from '../../src/core/sliced-json.js';
 import { finishNow } from '../../src/core/time/slices.js';
+import { fuzzRuns } from '../fuzz-runs.js';
 
 /** The text of the value shows the order of its fields too. */
 function outcomeOf(parse: () => unknown): unknown {
@@ -51,7 +52,7 @@ describe('JSON that is parsed in slices', () => {
         compare(text.slice(0, at) + sign + text.slice(at + cut), length);
       },
     );
-    fc.assert(property, { seed: 1, numRuns: 1000 });
+    fc.assert(property, fuzzRuns(1000));
   });
 
   it('pauses within a wide object at any depth', () => {
@@ -83,7 +84,7 @@ describe('JSON with long integers that is read in slices', () => {
       const text = `{"a":[${parts.join(',')}]}`;
       deepEqual(finishNow(parseExactJsonInSlices(text, length)), parseExactJson(text));
     });
-    fc.assert(property, { seed: 1, numRuns: 200 });
+    fc.assert(property, fuzzRuns(200));
     throws(() => finishNow(parseExactJsonInSlices(`{${long}:1}`)), SyntaxError);
   });
 

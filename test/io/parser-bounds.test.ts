@@ -18,8 +18,9 @@ import { createMsgpackCodec } from '../../src/io/codec/msgpack-codec.js';
 import { PacketFramer } from '../../src/io/mqtt/machine/packet-framer.js';
 import { readPacket } from '../../src/io/mqtt/machine/read-packet.js';
 import { Simulator } from '../../src/testing/simulator.js';
+import { fuzzRuns, mutated } from '../fuzz-runs.js';
 
-const runs = { seed: Number(process.env['FUZZ_SEED'] ?? 1), numRuns: Number(process.env['FUZZ_RUNS'] ?? 100) };
+const runs = fuzzRuns();
 
 /** A buffer that doubles copies each byte a few times. A parser that starts again with each piece does so hundreds of times. */
 const stepsPerByteMax = 8;
@@ -61,15 +62,6 @@ function assertLinear(bytes: number, run: () => void): void {
 
 function cut(bytes: Uint8Array, size: number): Uint8Array[] {
   return Array.from({ length: Math.ceil(bytes.length / size) }, (_, at) => bytes.subarray(at * size, (at + 1) * size));
-}
-
-/** Samples with up to three wrong bytes. */
-function mutated(samples: fc.Arbitrary<Uint8Array>): fc.Arbitrary<Uint8Array> {
-  return fc.tuple(samples, fc.array(fc.tuple(fc.nat(), fc.nat(255)), { maxLength: 3 })).map(([sample, changes]) => {
-    const bytes = new Uint8Array(sample);
-    for (const [at, byte] of changes) bytes[at % bytes.length] = byte;
-    return bytes;
-  });
 }
 
 function countParts(value: unknown): number {

@@ -4,6 +4,7 @@ import { ByteReader, ByteWriter } from '../../../src/core/bytes.js';
 import { wireVersion } from '../../../src/core/limits.js';
 import { readCallMetadata, type Route, writeCallMetadata } from '../../../src/cluster/rpc/call-metadata.js';
 import { readCompositeMetadata, writeCompositeMetadata } from '../../../src/cluster/rpc/composite-metadata.js';
+import { fuzzRuns } from '../../fuzz-runs.js';
 
 const route: Route = { service: 'thermostat', instanceId: 'default', method: 'read' };
 
@@ -29,6 +30,7 @@ describe('call metadata', () => {
           assert.deepEqual(read, { route, ...written });
         }
       }),
+      fuzzRuns(),
     );
   });
 
@@ -84,6 +86,7 @@ describe('call metadata', () => {
         assert.ok([...known.keys()].every((number) => number <= 4096));
         readCompositeMetadata(bytes);
       }),
+      fuzzRuns(),
     );
   });
 
@@ -104,6 +107,7 @@ describe('call metadata', () => {
         });
         for (let end = 0; end < bytes.length; end += 1) readCompositeMetadata(bytes.subarray(0, end));
       }),
+      fuzzRuns(),
     );
   });
 

@@ -118,7 +118,7 @@ describe('the records that an edge sends to its hub', () => {
       assert.equal(events.length + gaps.length, values.length);
     });
     fc.assert(property, fuzzRuns(50));
-  }).timeout(0);
+  });
 
   it('are stored in batches that a reader takes in one turn', () => {
     const { batches, events } = screenValues(Array.from({ length: 9 }, () => codec.encode('x'.repeat(60_000))));

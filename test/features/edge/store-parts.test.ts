@@ -110,7 +110,7 @@ describe('the parts that a hub gets', () => {
       );
     });
     await fc.assert(property, fuzzRuns());
-  }).timeout(0);
+  });
 
   it('take the room of their edge, however many lines it opens, and give it back', async () => {
     const ends: (() => void)[] = [];

@@ -5,6 +5,7 @@ import { common } from '../../../src/io/codec/msgpack-forms.js';
 import { MsgpackScanner, sharedRecordsMax } from '../../../src/io/codec/msgpack-scan.js';
 import { notRead, RecordReader } from '../../../src/io/codec/record-reader.js';
 import { dataDepthMax } from '../../../src/core/data.js';
+import { fuzzRuns } from '../../fuzz-runs.js';
 
 describe('record reader', function recordReader() {
   // Tens of thousands of damaged values, on a machine that may be busy.
@@ -57,7 +58,7 @@ describe('record reader', function recordReader() {
           if (!JSON.stringify([value, expected]).includes('\ufffd')) assert.deepEqual(value, expected);
         }
       }),
-      { numRuns: 20_000 },
+      fuzzRuns(20_000),
     );
   });
 

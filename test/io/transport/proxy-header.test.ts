@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { readProxyHeader } from '../../../src/io/transport/proxy-header.js';
+import { fuzzRuns } from '../../fuzz-runs.js';
 
 const binary = (hex: string): Buffer => Buffer.from(`0d0a0d0a000d0a515549540a${hex.replaceAll(' ', '')}`, 'hex');
 const word = (value: number): string => value.toString(16).padStart(4, '0');
@@ -56,7 +57,7 @@ describe('the header of the PROXY protocol', () => {
       assert.equal(remotes[0], remotes[1]);
       assert.ok(remotes[0]?.endsWith(`${isOld ? host : ''}:${port}`));
     });
-    fc.assert(property, { seed: 1, numRuns: 500 });
+    fc.assert(property, fuzzRuns(500));
   });
 
   it('stays within its bytes when one of them is damaged', () => {
@@ -64,6 +65,6 @@ describe('the header of the PROXY protocol', () => {
       const header = readProxyHeader(Uint8Array.from(bytes).with(at % bytes.length, value));
       return typeof header === 'string' || header.length <= bytes.length;
     });
-    fc.assert(property, { seed: 1, numRuns: 5000 });
+    fc.assert(property, fuzzRuns(5000));
   });
 });

@@ -3,6 +3,7 @@ import * as fc from 'fast-check';
 import { PayloadView } from '../../../../src/core/payload-view.js';
 import { Assembly } from '../../../../src/cluster/link/machine/assembly.js';
 import { SlabPool } from '../../../../src/cluster/link/machine/send-buffer.js';
+import { fuzzRuns } from '../../../fuzz-runs.js';
 
 const nothing = new Uint8Array(0);
 
@@ -25,6 +26,7 @@ describe('assembly', () => {
         assert.deepEqual([view.isOwned, view.metadata()], [true, metadata]);
         assert.deepEqual(view.data(), Uint8Array.from(expected));
       }),
+      fuzzRuns(),
     );
   });
 

@@ -6,6 +6,7 @@ import { KeyRing } from '../../../../src/cluster/membership/machine/gossip-keys.
 import { ReplayWindow } from '../../../../src/cluster/membership/machine/replay-window.js';
 import { NodeCipher } from '../../../../src/io/nodejs/node-cipher.js';
 import { NodeSecrets } from '../../../../src/io/nodejs/node-secrets.js';
+import { fuzzRuns } from '../../../fuzz-runs.js';
 
 const now = toMonotonicMs(0);
 const plain = Uint8Array.from({ length: 60 }, (_, index) => index);
@@ -53,6 +54,7 @@ describe('sealed datagrams', () => {
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         assert.equal(typeof right.open(now, bytes), 'string');
       }),
+      fuzzRuns(),
     );
   });
 
@@ -140,6 +142,7 @@ describe('a replay window', () => {
           taken.add(number);
         }
       }),
+      fuzzRuns(),
     );
   });
 });

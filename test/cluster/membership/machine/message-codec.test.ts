@@ -96,7 +96,7 @@ describe('the swim wire', () => {
 
   it(`takes ${mutationsMax} mutated datagrams without throwing`, function () {
     this.timeout(600_000);
-    const seed = Number(process.env['SIM_SEED'] ?? 1);
+    const seed = Number(process.env['FUZZ_SEED'] ?? process.env['SIM_SEED'] ?? 1);
     const random = new SeededRandom(seed);
     const bench = Bench.up(['a', 'b', 'c'], {}, seed);
     const originals = fc.sample(anyMessage, { seed, numRuns: 200 }).map((message) => bench.packet('a', [message]));
@@ -114,7 +114,7 @@ describe('the swim wire', () => {
 
   it(`with a key, is not moved by ${sealedMax} mutated datagrams, and answers none`, function () {
     this.timeout(600_000);
-    const seed = Number(process.env['SIM_SEED'] ?? 1);
+    const seed = Number(process.env['FUZZ_SEED'] ?? process.env['SIM_SEED'] ?? 1);
     const random = new SeededRandom(seed);
     const peer = sealer();
     const bench = new Bench({}, seed, sealer());

@@ -6,6 +6,7 @@ import { wireVersion } from '../../../../src/core/limits.js';
 import { PayloadView } from '../../../../src/core/payload-view.js';
 import { readCallMetadata, type Route, writeCallMetadata } from '../../../../src/cluster/rpc/call-metadata.js';
 import { type FoundHead, RouteCache } from '../../../../src/cluster/rpc/serving/route-cache.js';
+import { fuzzRuns } from '../../../fuzz-runs.js';
 
 describe('route cache', () => {
   it('returns the same object for equal plain calls', () => {
@@ -49,7 +50,7 @@ describe('route cache', () => {
           assert.deepEqual(found && withoutMethod(found), expected);
         }
       }),
-      { numRuns: 500 },
+      fuzzRuns(500),
     );
   });
 });

@@ -8,6 +8,7 @@ import { countHop } from '../../../../src/features/rules/rule-hops.js';
 import { ruleMessage } from '../../../../src/testing/conformance/rule-node.js';
 import { readPublishStart } from '../../../../src/io/mqtt/machine/read-packet.js';
 import { writeAcknowledgement } from '../../../../src/io/mqtt/machine/write-packet.js';
+import { fuzzRuns } from '../../../fuzz-runs.js';
 
 describe('user properties of an MQTT message', () => {
   const ofCount = (count: number): Record<string, string> =>
@@ -69,7 +70,7 @@ describe('the beginning of a PUBLISH', () => {
         const start = readPublishStart(bytes.subarray(0, 4096), true);
         assert.deepEqual(start, { topic, qos, packetId: qos === 0 ? 0 : messageId });
       }),
-      { seed: 1 },
+      fuzzRuns(),
     );
   });
 
@@ -79,7 +80,7 @@ describe('the beginning of a PUBLISH', () => {
         const start = readPublishStart(bytes, true);
         assert.ok(start === undefined || (start.qos === 0) === (start.packetId === 0));
       }),
-      { seed: 1, numRuns: 2000 },
+      fuzzRuns(2000),
     );
   });
 });

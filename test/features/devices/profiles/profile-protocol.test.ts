@@ -1,6 +1,7 @@
 import { deepEqual, match, ok, rejects } from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { speak } from '../protocols/speaker.js';
+import { fuzzRuns } from '../../../fuzz-runs.js';
 
 const profile = (topics: string) => ({ file: 'p.yaml', text: `product: p\ntopics:${topics}` });
 
@@ -146,7 +147,7 @@ describe('a profile', () => {
           }
         },
       ),
-      { seed: 1, numRuns: 1500 },
+      fuzzRuns(1500),
     );
     match(hear('tele/t/SENSOR', `{"a":${'['.repeat(50_000)}${']'.repeat(50_000)}}`).join(), /^payload-invalid/);
   });

@@ -8,6 +8,7 @@ import {
 import { WireMessage, writeField } from '../../../../src/features/devices/protocols/sparkplug/protobuf.js';
 import { compressed, largeBirth } from './sparkplug-payloads.js';
 import { speak } from './speaker.js';
+import { fuzzRuns } from '../../../fuzz-runs.js';
 
 /** Our own values, encoded by sparkplug-payload 1.0.3 of Eclipse Tahu. */
 const tahu = {
@@ -102,7 +103,7 @@ describe('Sparkplug B', () => {
         fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n),
         (value) => String(read(writeMetricValue(value, 4), 4)) === String(value),
       ),
-      { seed: 1 },
+      fuzzRuns(),
     );
   });
 
@@ -183,7 +184,7 @@ describe('Sparkplug B', () => {
         bytes[at] = byte;
         ok(hear('spBv1.0/g/DBIRTH/n/d', bytes.subarray(0, end).toString('hex')).length > 0);
       }),
-      { seed: 1, numRuns: 3000 },
+      fuzzRuns(3000),
     );
   });
 });

@@ -2,6 +2,7 @@ import { deepEqual, equal } from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { findLooseJson } from '../../../../src/features/devices/protocols/thingsboard/thingsboard-payloads.js';
 import { speak } from './speaker.js';
+import { fuzzRuns } from '../../../fuzz-runs.js';
 
 async function speakAs(user: string | undefined): ReturnType<typeof speak> {
   const speaker = await speak('thingsboard');
@@ -103,6 +104,6 @@ describe("ThingsBoard's protocol", () => {
         deepEqual(findLooseJson(Buffer.from(`{all:${text}}`)), findLooseJson(Buffer.from(`{"all":${text}}`)));
       },
     );
-    fc.assert(property, { seed: 1 });
+    fc.assert(property, fuzzRuns());
   });
 });

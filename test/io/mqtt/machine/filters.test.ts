@@ -4,6 +4,7 @@ import { matchesSegments, topicToSegments } from '../../../../src/core/topic.js'
 import { filterToPattern, findBusTopic, findMqttTopic } from '../../../../src/io/mqtt/machine/topic-map.js';
 import { FilterTree } from '../../../../src/io/mqtt/machine/filter-tree.js';
 import { matchesFilter, parseFilter } from '../../../../src/io/mqtt/machine/topic-filter.js';
+import { fuzzRuns } from '../../../fuzz-runs.js';
 
 const level = fc.constantFrom('a', 'b', '', '$x', 'a,b', '*', '%', 'ü', '{c}');
 const topics = fc
@@ -53,7 +54,7 @@ describe('topic filters of MQTT', () => {
         for (const filter of all) tree.delete(filter, filter);
         tree.match(topic, () => assert.fail('the tree is empty'));
       }),
-      { numRuns: 300 },
+      fuzzRuns(300),
     );
   });
 
@@ -64,7 +65,7 @@ describe('topic filters of MQTT', () => {
         assert.ok(busTopic !== undefined);
         assert.equal(findMqttTopic(busTopic), topic);
       }),
-      { numRuns: 200 },
+      fuzzRuns(200),
     );
     assert.equal(findBusTopic('a/b'), '/mqtt/a/b');
     assert.equal(findBusTopic('x'.repeat(1100)), undefined);

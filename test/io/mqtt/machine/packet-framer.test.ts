@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { type FrameAnswer, PacketFramer } from '../../../../src/io/mqtt/machine/packet-framer.js';
+import { fuzzRuns } from '../../../fuzz-runs.js';
 
 describe('a packet framer', () => {
   it('gives the same packets however the bytes are cut', () => {
@@ -19,6 +20,7 @@ describe('a packet framer', () => {
         assert.deepEqual(got, whole);
         assert.equal(framer.heldBytes, 0);
       }),
+      fuzzRuns(),
     );
   });
 
@@ -35,6 +37,7 @@ describe('a packet framer', () => {
         for (let round = 0; round < 10; round += 1) framer.proceed(take);
         assert.deepEqual(got, packets);
       }),
+      fuzzRuns(),
     );
   });
 
@@ -66,7 +69,7 @@ describe('a packet framer', () => {
           packets.slice(1, 3).map((packet) => packet.subarray(0, 4096)),
         );
       }),
-      { numRuns: 50 },
+      fuzzRuns(50),
     );
   });
 

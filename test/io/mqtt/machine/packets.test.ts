@@ -7,6 +7,7 @@ import { readConnect } from '../../../../src/io/mqtt/machine/read-connect.js';
 import { readPacket } from '../../../../src/io/mqtt/machine/read-packet.js';
 import { writeConnack, writeReason, writeSuback } from '../../../../src/io/mqtt/machine/write-packet.js';
 import { writePublish } from '../../../../src/io/mqtt/machine/write-publish.js';
+import { fuzzRuns } from '../../../fuzz-runs.js';
 
 const connect: IConnectPacket = {
   cmd: 'connect',
@@ -82,7 +83,7 @@ describe('packets of MQTT', () => {
         assert.ok(typeof result === 'string' || result.kind.length > 0);
         assert.ok(readConnect(packet).kind.length > 0);
       }),
-      { numRuns: 300 },
+      fuzzRuns(300),
     );
   });
 
@@ -121,7 +122,7 @@ describe('packets of MQTT', () => {
         assert.deepEqual(second, writePublish(level, message, plain));
         assert.equal(first.length, second.length);
       }),
-      { numRuns: 200 },
+      fuzzRuns(200),
     );
   });
 

@@ -7,6 +7,7 @@ import {
   RecordHeadReader,
   writeRecordHead,
 } from '../../../../src/state/streams/machine/record-head.js';
+import { fuzzRuns } from '../../../fuzz-runs.js';
 
 const text = fc.string({ unit: 'grapheme', maxLength: 20 });
 const option = fc.option(text, { nil: undefined });
@@ -39,6 +40,7 @@ describe('the head of a record', () => {
         assert.deepEqual(reader.read(bytes, 0, bytes.length), head);
         assert.deepEqual(reader.read(bytes, 0, bytes.length), head);
       }),
+      fuzzRuns(),
     );
   });
 
@@ -48,7 +50,11 @@ describe('the head of a record', () => {
         const bytes = toBytes(head);
         assert.equal(readRecordHead(bytes, 0, cut % bytes.length), undefined);
       }),
+      fuzzRuns(),
     );
-    fc.assert(fc.property(fc.uint8Array(), (bytes) => void readRecordHead(bytes, 0, bytes.length)));
+    fc.assert(
+      fc.property(fc.uint8Array(), (bytes) => void readRecordHead(bytes, 0, bytes.length)),
+      fuzzRuns(),
+    );
   });
 });

@@ -4,6 +4,7 @@ import { read as readOption } from '../../../../../src/config/read.js';
 import { framingField } from '../../../../../src/features/devices/network/framing/framing-field.js';
 import { Framer } from '../../../../../src/features/devices/network/framing/framer.js';
 import type { Framing } from '../../../../../src/features/devices/api/device.js';
+import { fuzzRuns } from '../../../../fuzz-runs.js';
 
 const cases: readonly (readonly [Framing, string, readonly string[]])[] = [
   [{ size: 3 }, 'abcdefg', ['abc', 'def']],
@@ -52,7 +53,7 @@ describe('a framer', () => {
       const framing = { ...given, max: 12 };
       assert.deepEqual(read(framing, pieces), read(framing, [Buffer.concat(pieces)]));
     });
-    fc.assert(property, { seed: 23, numRuns: 3000 });
+    fc.assert(property, fuzzRuns(3000));
   });
 
   it('ends at a wrong length before the frame arrives', () => {

@@ -4,6 +4,7 @@ import { ClusterError } from '../../../../../src/core/errors.js';
 import { EntityValues } from '../../../../../src/features/devices/protocols/home-assistant/entity-values.js';
 import { compileTemplate } from '../../../../../src/features/devices/protocols/home-assistant/value-template.js';
 import { speak } from '../speaker.js';
+import { fuzzRuns } from '../../../../fuzz-runs.js';
 
 const json = { a: { 'b-c': [4, 5] }, on: false, p: 12.5, color: '10,20,30,40', none: null, word: 'left_hold' };
 const run = (text: string): unknown => compileTemplate(text)({ value: '215', json, nowMs: 1_767_607_200_000 });
@@ -130,7 +131,7 @@ describe('templates of Home Assistant', () => {
         }
         match(JSON.stringify(hearWith(text)[0]), /^\["report",.*"b":1/);
       }),
-      { seed: 1, numRuns: 3000, examples: [[['~ range(value_json.x)']]] },
+      { ...fuzzRuns(3000), examples: [[['~ range(value_json.x)']]] },
     );
   });
 });

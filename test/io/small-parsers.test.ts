@@ -1,0 +1,183 @@
+/** The parsers on our ports that read one short unit. With any input they give a result within its bounds, or the fault that their callers expect. */
+import assert from 'node:assert/strict';
+import { isIP } from 'node:net';
+import { generate as generateCoap, parse as parseCoap } from 'coap-packet';
+import * as fc from 'fast-check';
+import { generate } from 'mqtt-packet';
+import { decodeHello, encodeHello, nonceBytes, splitProof } from '../../src/cluster/link/hello-message.js';
+import { readCompositeMetadata, writeCompositeMetadata } from '../../src/cluster/rpc/composite-metadata.js';
+import { SocketFrame } from '../../src/console/clients/socket-frame.js';
+import { isLoopbackHost } from '../../src/core/address.js';
+import { readField } from '../../src/core/errors.js';
+import { isNodeName } from '../../src/core/ids.js';
+import { hasHeavierParts } from '../../src/core/json-size.js';
+import { bytesToText, textToBytes } from '../../src/core/text.js';
+import { finishNow } from '../../src/core/time/slices.js';
+import { blockBytesMax, findBlock } from '../../src/features/devices/network/coap/coap-options.js';
+import { lineToMessage } from '../../src/features/devices/network/framing/topic-line.js';
+import { readConnect } from '../../src/io/mqtt/machine/read-connect.js';
+import { readPacket } from '../../src/io/mqtt/machine/read-packet.js';
+import { findForwardedHost } from '../../src/io/transport/forwarded-for.js';
+import { proxiesToRanges } from '../../src/io/transport/proxies-field.js';
+import { speak } from '../features/devices/protocols/speaker.js';
+import { fuzzRuns, mutated } from '../fuzz-runs.js';
+
+const runs = fuzzRuns();
+
+/** Damaged samples, their beginnings, and any bytes. */
+function damaged(...samples: readonly Uint8Array[]): fc.Arbitrary<Uint8Array> {
+  const changed = mutated(fc.constantFrom(...samples));
+  const cut = fc.tuple(changed, fc.nat()).map(([bytes, at]) => bytes.subarray(0, at % bytes.length));
+  return fc.oneof(changed, changed, cut, fc.uint8Array());
+}
+
+describe(`the small parsers on the ports (seed ${runs.seed})`, () => {
+  it('take a hello only with a valid name and nonce, and with few capabilities', () => {
+    const who = { name: 'a', epoch: 1, role: 'peer', purpose: 'link', address: 'a:1', wireMin: 1, wireMax: 1 } as const;
+    const rest = { nonce: new Uint8Array(nonceBytes), insists: true, wanted: 'b', lastEpoch: 1, dialerFirst: true };
+    const samples = [1, 70].map((length) =>
+      encodeHello('hello', { ...who, ...rest, capabilities: Array.from({ length }, () => 'c') }),
+    );
+    const property = fc.property(damaged(...samples), (bytes) => {
+      assert.equal(splitProof(bytes)?.proof.length ?? 32, 32);
+      const { kind, message } = decodeHello(bytes) ?? {};
+      if (message === undefined) return;
+      assert.ok(message.capabilities.length <= 64 && message.address.length <= bytes.length);
+      if (kind === 'hello') assert.ok(isNodeName(message.name) && message.nonce.length === nonceBytes);
+    });
+    fc.assert(property, runs);
+  });
+
+  it('make no more headers of composite metadata than its limit', () => {
+    const samples = [1, 30, 40].map((length) => {
+      const headers = Object.fromEntries(Array.from({ length }, (_, at) => [at === 0 ? '__proto__' : `h${at}`, 'x']));
+      return writeCompositeMetadata({ tag: 'shop/twice', dataType: 'application/json', headers });
+    });
+    const property = fc.property(damaged(...samples), (bytes) => {
+      const { headers = {}, route } = readCompositeMetadata(bytes) ?? {};
+      assert.ok(Object.keys(headers).length < 32 && Object.getPrototypeOf(headers) === Object.prototype);
+      assert.ok(route === undefined || (route.service !== '' && route.service.length + route.method.length < 256));
+    });
+    fc.assert(property, runs);
+  });
+
+  it('read the properties of MQTT 5 within their packet', () => {
+    const userProperties = { a: ['1', '2'], b: '3' };
+    const properties = { userProperties, contentType: 't', correlationData: Buffer.of(1), responseTopic: 'r' };
+    const will = { topic: 'w', payload: Buffer.of(1), properties };
+    const packets = [
+      { cmd: 'connect', protocolVersion: 5, clientId: 'c', username: 'u', will, properties: { userProperties } },
+      { cmd: 'publish', topic: 'a', payload: 'x', qos: 1, messageId: 1, dup: false, retain: false, properties },
+      { cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: 'a', qos: 1 }], properties: { userProperties } },
+      { cmd: 'disconnect', reasonCode: 4, properties: { userProperties, sessionExpiryInterval: 1 } },
+    ] satisfies Parameters<typeof generate>[0][];
+    const samples = packets.map((packet) => generate(packet, { protocolVersion: 5 }));
+    const property = fc.property(mutated(fc.constantFrom(...samples)), fc.nat(255), (bytes, behind) => {
+      // What lies behind a packet belongs to the next one, or to another client.
+      const [one, other] = [behind, behind ^ 0xff].map((byte) => {
+        const memory = new Uint8Array(bytes.length + 300).fill(byte);
+        memory.set(bytes);
+        const packet = memory.subarray(0, bytes.length);
+        return [readPacket(packet, 5), readConnect(packet)];
+      });
+      assert.deepEqual(one, other);
+    });
+    fc.assert(property, runs);
+  });
+
+  it('believe X-Forwarded-For only from a proxy, only its end, and no loopback address of another machine', () => {
+    const proxies = proxiesToRanges(['10.0.0.0/8']);
+    const odd = fc.constantFrom(
+      '10.0.0.2',
+      '127.0.0.1',
+      '::1',
+      '::ffff:127.0.0.1',
+      '[::1]:80',
+      '1.2.3.4:5',
+      '',
+      'unknown',
+    );
+    const header = fc.array(fc.oneof(odd, fc.ipV4(), fc.ipV6(), fc.string())).map((hops) => hops.join(', '));
+    const property = fc.property(header, (text) => {
+      assert.equal(findForwardedHost('192.0.2.1', text, proxies), '192.0.2.1');
+      assert.equal(findForwardedHost('10.0.0.1', `${text}, 192.0.2.7`, proxies), '192.0.2.7');
+      const host = findForwardedHost('10.0.0.1', text, proxies);
+      assert.ok(isIP(host) !== 0 && !isLoopbackHost(host), host);
+    });
+    fc.assert(property, runs);
+  });
+
+  it('cut a line of a device into a short topic and the rest', () => {
+    const samples = ['p/d/report {}', 'p/d/event/x\r\n', 'x'.repeat(2000)].map(textToBytes);
+    const property = fc.property(damaged(...samples), (line) => {
+      const { topic, payload } = lineToMessage(line);
+      assert.ok(topic.length <= 1024 && !/[ \r\n]/.test(topic));
+      assert.ok(topic.length + payload.length <= line.length && payload.length >= line.length - 1026);
+    });
+    fc.assert(property, runs);
+  });
+
+  it('give a block of CoAP an allowed size, whatever its option is', () => {
+    const property = fc.property(fc.uint8Array({ maxLength: 9 }), (value) => {
+      const packet = parseCoap(
+        generateCoap({ messageId: 1, options: [{ name: 'Block1', value: Buffer.from(value) }] }),
+      );
+      const { index = -1, size = 0 } = findBlock(packet, 'Block1') ?? {};
+      assert.ok(Number.isSafeInteger(index) && index >= 0 && size >= 16 && size <= blockBytesMax);
+    });
+    fc.assert(property, runs);
+  });
+
+  it('take a message of a browser only with a type and an id', () => {
+    const sample = textToBytes('{"type":"publish","id":1,"topic":"/a","headers":{"a":"b"},"value":[{}]}');
+    const property = fc.property(fc.oneof(damaged(sample).map(bytesToText), fc.json()), (text) => {
+      let frame: SocketFrame;
+      try {
+        frame = finishNow(SocketFrame.read(text));
+      } catch (error) {
+        assert.equal(readField(error, 'code'), 'protocol');
+        return;
+      }
+      assert.ok(typeof frame.type === 'string' && Number.isSafeInteger(frame.id));
+    });
+    fc.assert(property, runs);
+  });
+
+  it('weigh JSON with at least the objects that it becomes', () => {
+    const count = (value: unknown): number =>
+      typeof value === 'object' && value !== null
+        ? Object.values(value).reduce<number>((sum, part) => sum + count(part), 1)
+        : 0;
+    const property = fc.property(fc.json(), (text) => {
+      assert.ok(hasHeavierParts(text, 64 * count(JSON.parse(text)) - 1));
+    });
+    fc.assert(property, runs);
+  });
+
+  it('make messages or a fault of each payload of the protocols json and jetlinks', async () => {
+    const speakers = [await speak('json'), await speak('jetlinks')];
+    const ends = ['report', 'reply', 'event/e', 'properties/report', 'properties/read/reply', 'function/invoke/reply'];
+    const more = [
+      'register',
+      'online',
+      'time-sync',
+      'direct',
+      'child/c/register',
+      'child-reply/c/properties/write/reply',
+    ];
+    const topic = fc.tuple(fc.constantFrom('p/d/', '/p/d/', '//', ''), fc.constantFrom(...ends, ...more));
+    const name = fc.constantFrom('id', 'messageId', 'properties', 'headers', 'timestamp', 'success', 'data', 'output');
+    const payload = fc.oneof(
+      fc.dictionary(name, fc.jsonValue()).map((value) => JSON.stringify(value)),
+      fc.json(),
+      fc.string(),
+    );
+    const property = fc.property(topic, payload, (levels, text) => {
+      for (const { hear } of speakers) {
+        const items = hear(levels.join(''), text);
+        assert.ok(items.length <= 3 && items.every(([kind]) => typeof kind === 'string'));
+      }
+    });
+    fc.assert(property, runs);
+  });
+});
