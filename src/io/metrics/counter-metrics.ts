@@ -18,7 +18,7 @@ export class CounterMetrics {
   readonly #copied = new Map<string, number>();
   readonly #cancelTimer: CancelTimer;
 
-  /** Begins at once. */
+  /** Begins at once. `read` MUST only read: it is not called while nobody looks at the metrics. */
   constructor(deps: { readonly metrics: Metrics; readonly clock: Clock }, read: () => readonly CounterReading[]) {
     this.#metrics = deps.metrics;
     this.#read = read;

@@ -1,22 +1,22 @@
 import type { CancelTimer, Clock } from '../../core/clock.js';
+import { onGrid } from '../../core/time/grid.js';
 import type { Metrics } from '../../io/metrics/api.js';
-import { keepUpdated } from '../../io/metrics/metric-updates.js';
 import type { HostedStream } from './hosted-stream.js';
 import { LimitedSeries } from './limited-series.js';
 
 /** How old the numbers in the metrics can be. */
 export const streamMetricsPeriodMs = 1000;
 
-/** Shows the streams and consumers of a node in its metrics. One update reads them all, so an event costs nothing extra. */
+/** Shows the streams and consumers of a node in its metrics. One timer reads them all, so an event costs nothing extra. */
 export class StreamMetrics {
-  readonly #deps: { readonly metrics: Metrics; readonly clock: Clock };
+  readonly #clock: Clock;
   readonly #streams: () => Iterable<HostedStream>;
   readonly #ofStreams: LimitedSeries;
   readonly #ofConsumers: LimitedSeries;
   #cancelTimer: CancelTimer | undefined;
 
   constructor(metrics: Metrics, clock: Clock, streams: () => Iterable<HostedStream>) {
-    this.#deps = { metrics, clock };
+    this.#clock = clock;
     this.#streams = streams;
     this.#ofStreams = new LimitedSeries(metrics, {
       events: { name: 'scalebus_stream_events_total', help: 'what happened to the records of a stream' },
@@ -35,7 +35,8 @@ export class StreamMetrics {
   }
 
   start(): void {
-    this.#cancelTimer = keepUpdated(this.#deps, streamMetricsPeriodMs, () => this.update());
+    // Not only for a reader: a consumer needs the time until the next update to find its oldest event in the log.
+    this.#cancelTimer = onGrid(this.#clock, streamMetricsPeriodMs, () => this.update());
   }
 
   /** Copies the numbers now. Called before a stream is closed, so that none is lost. */

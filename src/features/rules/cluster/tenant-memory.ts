@@ -1,5 +1,6 @@
 import { usualRuleBytes } from '../../../cluster/access/tenant.js';
 import { LimitedLog } from '../../../core/limited-log.js';
+import { onGrid } from '../../../core/time/grid.js';
 import { Budget } from '../../../expression/budget.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { perNode } from '../../../host/host-of.js';
@@ -7,41 +8,49 @@ import { CounterMetrics, type CounterReading } from '../../../io/metrics/counter
 import { TenantShare } from '../share/tenant-share.js';
 
 interface Watch {
-  readonly metrics: CounterMetrics;
+  readonly stop: () => void;
   ruleCount: number;
 }
+
+const lookMs = 500;
 
 const watchesOf = perNode('memory of the rules of tenants', () => new Map<string, Watch>());
 
 /** Gives the rules of a tenant their limit, and reports their memory until each caller has called the result. */
 export function limitTenantMemory(node: HostNode, tenant: string): () => void {
   const watches = watchesOf(node);
-  const watch = watches.get(tenant) ?? { metrics: startWatch(node, tenant), ruleCount: 0 };
+  const watch = watches.get(tenant) ?? { stop: startWatch(node, tenant), ruleCount: 0 };
   watches.set(tenant, watch);
   watch.ruleCount += 1;
   return () => {
     watch.ruleCount -= 1;
     if (watch.ruleCount > 0) return;
     watches.delete(tenant);
-    watch.metrics.stop();
+    watch.stop();
   };
 }
 
-function startWatch({ parts }: HostNode, tenant: string): CounterMetrics {
+function startWatch({ parts }: HostNode, tenant: string): () => void {
   const share = TenantShare.of(Budget.of(parts.clock, tenant));
   share.findBytesMax = () => parts.access.findTenant(tenant)?.ruleBytesMax ?? usualRuleBytes;
   // The metrics still have the counts of the tenant's earlier rules.
   for (const account of share.accounts) account.overCount = 0;
   const log = new LimitedLog(parts.logger, parts.clock, 1);
   const told = new Map<string, number>();
-  return new CounterMetrics(parts, () => {
+  const warn = (): void => {
     for (const { part, overCount } of share.accounts) {
       if (overCount === (told.get(part) ?? 0)) continue;
       told.set(part, overCount);
       log.warn('the rules of a tenant have no memory left: raise its ruleBytesMax', { tenant, part });
     }
-    return toReadings(share, tenant);
-  });
+  };
+  const cancelLook = onGrid(parts.clock, lookMs, warn);
+  const metrics = new CounterMetrics(parts, () => toReadings(share, tenant));
+  return () => {
+    cancelLook();
+    warn();
+    metrics.stop();
+  };
 }
 
 function toReadings({ accounts }: TenantShare, tenant: string): CounterReading[] {
