@@ -8,6 +8,7 @@ import type { ConsoleRequest } from '../../src/console/http-message.js';
 import { silentLogger } from '../../src/core/logger.js';
 import { textToBytes } from '../../src/core/text.js';
 import type { Sliced } from '../../src/core/time/slices.js';
+import { TurnBudget } from '../../src/core/time/turn-budget.js';
 import { ClusterError, createLocalBus } from '../../src/index.js';
 import type { Access } from '../../src/cluster/access/api.js';
 import { Simulator } from '../../src/testing/simulator.js';
@@ -45,6 +46,7 @@ function open() {
     logger: silentLogger,
     usage: new Usage({ clock, readHeap: () => ({ liveBytes: 0, limitBytes: 2 ** 28 }) }),
     longMessages: new LongMessages(clock),
+    firstMessages: new TurnBudget(clock, 100_000),
     audit: { record: () => undefined },
     dropped: { add: () => undefined },
     guard: { findCaller, checkSource: () => undefined, follow: () => () => undefined },
@@ -54,7 +56,7 @@ function open() {
     for (const message of messages) connection.onMessage(textToBytes(JSON.stringify(message)));
     await clock.runAsync(1);
   };
-  return { clock, bus, sent, login, socket, say, connection, longMessages: parts.longMessages };
+  return { clock, bus, sent, login, socket, say, connection, longMessages: parts.longMessages, parts };
 }
 
 async function subscribed() {
@@ -83,6 +85,18 @@ describe('the connection of a WebSocket client', () => {
     await say({ type: 'cancel', id: 2 });
     await say({ ...request, id: 13 });
     deepEqual(sent, []);
+  });
+
+  it('reads its first message in a later turn if others have used up this one', async () => {
+    const [patient, hasty] = [open(), open()];
+    for (const { parts } of [patient, hasty]) parts.firstMessages.take(100_000);
+    const said = patient.say({ type: 'hello', id: 0 });
+    ok(patient.parts.firstMessages.waitingCost > 0);
+    await Promise.all([said, hasty.say({ type: 'hello', id: 0 }, { type: 'hello', id: 1 })]);
+    deepEqual(
+      [patient.sent, hasty.sent].map((sent) => sent.map(({ type }) => type)),
+      [['result'], ['closed']],
+    );
   });
 
   it('ends without a login', async () => {

@@ -1,3 +1,4 @@
+import type { TurnBudget } from '../../core/time/turn-budget.js';
 import { after, type CancelTimer, type Clock } from '../../core/clock.js';
 import { ClusterError, errorText } from '../../core/errors.js';
 import type { Unlisten } from '../../core/listeners.js';
@@ -33,6 +34,8 @@ export interface ConnectionParts extends Pick<SessionParts, 'node' | 'audit' | '
   readonly logger: Logger;
   readonly usage: Usage;
   readonly longMessages: LongMessages;
+  /** Counts the bytes of messages before a login, of which hundreds can arrive in one turn. */
+  readonly firstMessages: TurnBudget;
   readonly guard: Pick<RequestGuard, 'findCaller' | 'checkSource' | 'follow'>;
 }
 
@@ -40,6 +43,9 @@ export interface ConnectionParts extends Pick<SessionParts, 'node' | 'audit' | '
 const tickMs = 10_000;
 const silentTicksMax = 3;
 const helloLengthMax = 32_768;
+const helloFirst = 'send {"type":"hello","id":0} first, and wait for its result';
+/** A login costs as much as reading this many bytes. */
+const firstMessageCost = 2000;
 /** Above it, events are dropped and streams wait. */
 const fullBytes = 1024 * 1024;
 /** Answers are never dropped. A client that does not read them is disconnected. */
@@ -62,6 +68,7 @@ export class SocketConnection {
   /** A long message, and those that came behind it. The socket is not read meanwhile. */
   #waitingCount = 0;
   #isClosed = false;
+  #hasSpoken = false;
 
   constructor(parts: ConnectionParts, socket: ClientSocket, request: ConsoleRequest, onAdmitted: () => void) {
     this.#parts = parts;
@@ -74,6 +81,17 @@ export class SocketConnection {
   onMessage(bytes: Uint8Array): void {
     if (this.#phase === 'ended') return;
     this.onPong();
+    const { firstMessages } = this.#parts;
+    const isFirst = !this.#hasSpoken;
+    const cost = firstMessageCost + Math.min(bytes.length, helloLengthMax);
+    this.#hasSpoken = true;
+    if (!isFirst && this.#session === undefined) this.end(new ClusterError('protocol', helloFirst));
+    else if (!isFirst || firstMessages.take(cost)) this.#take(bytes);
+    else void firstMessages.runLater(cost, () => this.#take(bytes));
+  }
+
+  #take(bytes: Uint8Array): void {
+    if (this.#phase === 'ended') return;
     try {
       if (this.#caller !== undefined && (this.#waitingCount > 0 || bytes.length > shortMessageBytesMax)) {
         this.#parts.longMessages.add(this.#caller.name, bytes.length, this.#takeLater(bytes));
@@ -91,7 +109,7 @@ export class SocketConnection {
         this.#phase = 'greeted';
         this.#request = withCredentials(this.#request, frame);
         void this.#checkLogin((caller) => this.#admit(caller, frame.id));
-      } else throw new ClusterError('protocol', 'send {"type":"hello","id":0} first, and wait for its result');
+      } else throw new ClusterError('protocol', helloFirst);
     } catch (error) {
       this.end(error);
     }

@@ -7,6 +7,7 @@ import type { Gauge, Metrics } from '../../io/metrics/api.js';
 import { refusal } from '../error-answer.js';
 import { toRequest } from '../http-listener.js';
 import { type ConsoleRequest, type PlainAnswer, readHeader } from '../http-message.js';
+import { TurnBudget } from '../../core/time/turn-budget.js';
 import { LongMessages } from './long-messages.js';
 import { type ConnectionParts, SocketConnection } from './socket-connection.js';
 import { type Stranger, StrangerLimit } from '../../io/transport/stranger-limit.js';
@@ -14,7 +15,7 @@ import { refuseTinyFragments } from '../../io/transport/tiny-fragments.js';
 import type { ConsolePort } from '../access/console-port.js';
 
 /** What the listener is made from. */
-export interface SocketParts extends Omit<ConnectionParts, 'dropped' | 'longMessages'> {
+export interface SocketParts extends Omit<ConnectionParts, 'dropped' | 'longMessages' | 'firstMessages'> {
   readonly metrics: Metrics;
   readonly port: Pick<ConsolePort, 'findClient'>;
   /** Other sites whose pages may connect. */
@@ -46,6 +47,7 @@ export class SocketListener {
     this.#parts = {
       ...parts,
       longMessages: new LongMessages(parts.clock),
+      firstMessages: new TurnBudget(parts.clock, 100_000),
       dropped: metrics.counter('scalebus_http_socket_dropped_total', 'Events that slow WebSocket clients have missed'),
     };
     this.#strangers = new StrangerLimit(parts, { port: 'console', connectionsMax: strangersMax });
