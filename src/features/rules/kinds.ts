@@ -6,6 +6,7 @@ import { finishNow, finishWithPauses, type Sliced } from '../../core/time/slices
 import { createYield } from '../../core/time/turns.js';
 import { fields } from '../../config/kinds.js';
 import { decodeTextFile } from '../../config/text-file.js';
+import { CompiledRoom } from './compiled-room.js';
 import { ruleFields } from './options.js';
 import type { RuleExtensions } from './api.js';
 import { compileRulesInSlices, resourceFields, type RuleLanguage } from './rule-compiler.js';
@@ -20,12 +21,14 @@ import { readTable } from './cluster/rule-tables.js';
 import type { FeatureHost, KindContext } from '../../host/feature.js';
 import { namesTenant } from '../../state/resources/api/open-document.js';
 import { isAllowedOrigin } from './cluster/tenant-rules.js';
-import type { TenantReach } from './fields/file-field.js';
+import type { SecretSource, TenantReach } from './fields/file-field.js';
 import { toClusterName } from '../../core/tenant-names.js';
 
 const { name: _name, ...ownFields } = ruleFields.shape;
 /** A rule up to this length is compiled in one step. */
 const shortLengthMax = 8192;
+
+type DraftLimits = Pick<SecretSource, 'reach' | 'heapBytesMax'>;
 
 /** What is known about rules without a node. No expression runs, so none needs the time. */
 export const documentKinds = {
@@ -43,7 +46,7 @@ export function createKinds(
   host: FeatureHost<{ readonly resources: RuleExtensions }>,
   { exists }: KindContext,
 ): Record<string, ResourceKind> {
-  return { rule: createRuleKind(host, host.options.resources, exists) };
+  return { rule: createRuleKind(host, host.options.resources, exists, host.environment.readHeap?.().limitBytes) };
 }
 
 /** The kind `rule`. Its fields are those of a rule file. */
@@ -51,22 +54,40 @@ export function createRuleKind(
   node: HostNode,
   extensions: RuleExtensions,
   exists: (id: string) => boolean,
+  heapLimitBytes?: number,
 ): ResourceKind {
   const { clock } = node.parts;
   const served = serveRules(node);
   served.extend(extensions);
   const { steps = {}, functions = {} } = extensions;
   const compiled = new WeakMap<ResourceDocument, CompiledRule>();
+  const room = new CompiledRoom(clock, heapLimitBytes);
   const compile = (document: ResourceDocument): Sliced<CompiledRule> =>
-    compileDocument(document, clock, { ...served.language, steps, functions }, findReach(node, document));
-  const ruleOf = (document: ResourceDocument): CompiledRule => compiled.get(document) ?? finishNow(compile(document));
+    compileDocument(
+      document,
+      clock,
+      { ...served.language, steps, functions },
+      {
+        reach: findReach(node, document),
+        heapBytesMax: document.isDraft === true ? room.findFree(document) : undefined,
+      },
+    );
+  const ruleOf = (document: ResourceDocument): CompiledRule => {
+    const rule = compiled.get(document) ?? finishNow(compile(document));
+    compiled.set(document, rule);
+    return rule;
+  };
   return {
     check: (document) => {
-      const keep = (rule: CompiledRule): void => void compiled.set(document, checkTables(document, rule));
+      const keep = (rule: CompiledRule): void => {
+        compiled.set(document, checkTables(document, rule));
+        if (document.isDraft === true) room.onChecked(document, rule.heapBytes);
+      };
       if (document.source.length <= shortLengthMax) return keep(finishNow(compile(document)));
       return finishWithPauses(compile(document), createYield(clock)).then(keep);
     },
     start: async (first) => {
+      // No closure may use `first`, which would keep the first version compiled.
       let newest = first;
       const unwatch = first.tenant === undefined ? undefined : limitTenantMemory(node, first.tenant);
       const started = await startRunner(
@@ -78,15 +99,22 @@ export function createRuleKind(
         unwatch?.();
         throw error;
       });
+      room.onRunning(first, ruleOf(first).heapBytes);
       return {
         update: (document) => {
           newest = document;
-          return started.runner.replace(ruleOf(document));
+          const next = ruleOf(document);
+          room.onRunning(document, next.heapBytes);
+          return started.runner.replace(next);
         },
         note: () => started.runner.stats()[0]?.note,
         // A rule that only moves to other nodes takes its state along.
-        stop: (reason) =>
-          started.stop(reason === 'removed' && !exists(`rule/${first.name}`) ? 'deleted' : reason).finally(unwatch),
+        stop: (reason) => {
+          room.onStopped(newest);
+          return started
+            .stop(reason === 'removed' && !exists(`rule/${newest.name}`) ? 'deleted' : reason)
+            .finally(unwatch);
+        },
       };
     },
   };
@@ -108,17 +136,17 @@ function* compileDocument(
   document: ResourceDocument,
   clock: WallClock,
   language: RuleLanguage,
-  reach?: TenantReach,
+  limits: DraftLimits = {},
 ): Sliced<CompiledRule> {
   const { tenant } = document;
-  if (tenant === undefined) return yield* compileSource(document, clock, language);
+  if (tenant === undefined) return yield* compileSource(document, clock, language, limits);
   const doubts: string[] = [];
   const findModel: RuleLanguage['findModel'] = (product) => language.findModel?.(toClusterName(tenant, product));
   const rule = yield* compileSource(
     { ...document, warn: (doubt) => doubts.push(doubt) },
     clock,
     { tenant, findModel },
-    reach,
+    limits,
   );
   if (rule.joins.some(({ kind }) => kind === 'map')) doubts.push('with: it has no shared maps');
   // A warning is no help here: such a pattern would hold up all other tenants.
@@ -130,7 +158,7 @@ function* compileSource(
   document: ResourceDocument,
   clock: WallClock,
   language: RuleLanguage,
-  reach?: TenantReach,
+  limits: DraftLimits,
 ): Sliced<CompiledRule> {
   const { name, source: text, keepsPlaceholders, warn, isDraft } = document;
   const readFile = (file: string): string => textOf(document, file);
@@ -141,8 +169,8 @@ function* compileSource(
     readFile,
     keepsPlaceholders,
     warn,
-    reach,
     isDraft,
+    ...limits,
   };
   const result = yield* compileRulesInSlices([source], clock, language);
   if (result.kind === 'rules') return must(result.rules[0], 'the rule of a document');

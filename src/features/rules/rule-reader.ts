@@ -39,6 +39,8 @@ export interface CompiledRule extends RuleMemory {
   readonly budget: Budget | undefined;
   /** Makes all actions, with their conditions, retries and failure paths. */
   buildActions(context: RuleContext, fail: OnFailure): RunActions;
+  /** An estimate of what it takes. */
+  readonly heapBytes: number;
   /** The YAML of this rule. */
   readonly text: string;
   readonly explainWhere: ExplainCondition;
@@ -117,6 +119,8 @@ export class RuleReader {
     if (actions.length === 0) rule.refuse('an action, such as "to", "command" or "steps"', 'none');
     const { budget } = scope.expressions;
     const running = budget === undefined ? { ...flow, actions } : meterFlow({ ...flow, actions }, budget);
+    const heapBytes = weigh(rule, later.heapBytes, flow.names.length);
+    if (heapBytes === undefined) return undefined;
     yield* later.finish();
     const memory = reader.finish(name);
     const read = { node: rule.node, patterns: scope.patterns, plan: memory.plan };
@@ -132,6 +136,7 @@ export class RuleReader {
       mayWait: outlastsOutputs(flow) || unplanned.some((one) => isUsed(one, field) && waitOfStep(one.step) !== 'none'),
       capturesOf: createCaptureReader(scope.patterns),
       buildActions: (context, fail) => buildFlow(running, context, fail),
+      heapBytes,
       text: textOf(rule),
       explainWhere: explainCondition(find('where')?.node, reader.eventExpressions),
       findDoubts: () =>
@@ -195,6 +200,19 @@ export class RuleReader {
     }
     return names.filter((name) => !taken.includes(name));
   }
+}
+
+/** The heap of a rule with its tree of YAML, before most of its expressions are compiled. Reports a rule that is too large, and returns `undefined`. */
+function weigh(rule: FileField, expressionBytes: number, nameCount: number): number | undefined {
+  const bytes = 10_000 + 50 * textOf(rule).length + expressionBytes + 100 * nameCount ** 2;
+  const { heapBytesMax = Infinity } = rule.scope.secrets;
+  if (bytes <= heapBytesMax) return bytes;
+  const [free, needed] = [heapBytesMax, bytes].map((one) => `${Math.max(0, Math.round(one / 1000))} kB`);
+  rule.refuse(
+    `a rule that fits into ${free} of the heap; remove other rules, or raise --max-old-space-size`,
+    `about ${needed}`,
+  );
+  return undefined;
 }
 
 function readFrom(field: FileField): PlacedText[] {

@@ -31,6 +31,8 @@ export interface SecretSource {
   readonly warn?: ((message: string) => void) | undefined;
   /** The rule was sent to a node and is not stored yet, so `namesMax` holds. */
   readonly isDraft?: boolean | undefined;
+  /** The most heap that the compiled rule may take. */
+  readonly heapBytesMax?: number | undefined;
   /** Only for a new rule of a tenant. */
   readonly reach?: TenantReach | undefined;
 }

@@ -6,12 +6,18 @@ import type { CompileLater, RuleValue } from '../../../expression/api.js';
 const sliceLength = 12_000;
 /** What an expression costs besides its characters. */
 const expressionLength = 30;
+const bytesPerCharacter = 45;
 
 /** The expressions of one rule. The first ones are compiled at once, and the others in slices, all in their order. */
 export class LaterExpressions implements CompileLater {
   readonly #waiting: { readonly length: number; readonly run: () => unknown }[] = [];
   #length = 0;
   #isFinished = false;
+
+  /** Of all expressions so far, when they are compiled. */
+  get heapBytes(): number {
+    return this.#length * bytesPerCharacter;
+  }
 
   /** An expression that runs before `finish` is compiled then. */
   add<T>(textLength: number, compile: () => RuleValue<T> | undefined): RuleValue<T> | undefined {

@@ -1,0 +1,45 @@
+import { deepEqual, equal, match, ok } from 'node:assert/strict';
+import { toMonotonicMs } from '../../../src/core/clock.js';
+import { CompiledRoom } from '../../../src/features/rules/compiled-room.js';
+import { compileRules } from '../../../src/features/rules/rule-compiler.js';
+
+describe('the room for compiled rules', () => {
+  let now = 0;
+  const createRoom = (): CompiledRoom => new CompiledRoom({ now: () => toMonotonicMs(now) }, 4000);
+
+  it('counts running rules, and checked ones for a minute', () => {
+    const room = createRoom();
+    equal(room.findFree({ name: 'new' }), 500);
+    room.onRunning({ name: 'a' }, 400);
+    room.onChecked({ name: 'a' }, 100);
+    room.onChecked({ name: 'b' }, 450);
+    equal(room.findFree({ name: 'new' }), 150);
+    room.onRunning({ name: 'c' }, 200);
+    now += 60_000;
+    equal(room.findFree({ name: 'new' }), 400);
+    room.onStopped({ name: 'c' });
+    equal(room.findFree({ name: 'new' }), 500);
+  });
+
+  it('gives a tenant a quarter, and a stored rule what it has', () => {
+    const room = createRoom();
+    room.onRunning({ name: 'a', tenant: 'one' }, 200);
+    deepEqual(
+      ['one', 'two'].map((tenant) => room.findFree({ name: 'new', tenant })),
+      [50, 250],
+    );
+    room.onRunning({ name: 'stored' }, 5000);
+    deepEqual(
+      ['new', 'stored'].map((name) => room.findFree({ name })),
+      [0, 5000],
+    );
+  });
+
+  it('refuses a rule before its expressions are compiled', () => {
+    const text = `name: r\nfrom: /in\ncommand: { product: p, name: c, device: '${'{topic}'.repeat(1000)}{unknown}' }\n`;
+    const result = compileRules([{ file: 'r', text, heapBytesMax: 1_000_000 }], { wallMs: () => 0 });
+    ok(result.kind === 'faulty');
+    equal(result.faults.length, 1);
+    match(result.faults[0]?.expected ?? '', /fits into 1000 kB of the heap/);
+  });
+});
