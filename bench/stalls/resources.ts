@@ -19,13 +19,19 @@ export async function rules(rig: Rig, node: MeasuredNode): Promise<void> {
     await askApi(node, 'resources/apply', { text });
     await awaitTopic(node, `/hall/${name}`, () => askApi(node, 'publish', { topic: `/in/${name}`, value: { a: 1 } }));
   };
-  await rig.measure('apply and run a rule of 20,000 expressions', run('wide', wide(20_000)));
+  await rig.measure('apply and run a rule of 10,000 expressions', run('wide', wide(10_000)));
   const named = lines(200, (at) => `  - { name: n${at}, select: value.a }`);
-  const steps = `steps:\n${named}  - to: /hall/steps\n${lines(8000, (at) => `  - { if: n0 > ${at + 1}, to: /out }`)}`;
-  await rig.measure('the same with 8,000 steps and 200 names', run('steps', rule('steps', steps)));
-  const command = `{ product: p, name: c, device: '${rig.list(20_000, () => '{value.a}').join('')}' }`;
-  const template = `steps:\n  - to: /hall/template\n  - command: ${command}\n`;
-  await rig.measure('the same with a template of 20,000 expressions', run('template', rule('template', template)));
+  const steps = `steps:\n${named}  - to: /hall/steps\n${lines(4000, (at) => `  - { if: n0 > ${at + 1}, to: /out }`)}`;
+  await rig.measure('the same with 4,000 steps and 200 names', run('steps', rule('steps', steps)));
+  const template = (length: number): string => {
+    const command = `{ product: p, name: c, device: '${'{value.a}'.repeat(length)}' }`;
+    return rule('template', `steps:\n  - to: /hall/template\n  - command: ${command}\n`);
+  };
+  await rig.measure('the same with a template of 4,000 expressions', run('template', template(rig.count(4000))));
+  // A smoke run needs this size too, because a smaller rule fits.
+  await rig.measure('refuse a rule that the heap has no room for', async () => {
+    assert.match(await askApi(node, 'resources/apply', { text: template(30_000) }, 400), /of the heap/);
+  });
 }
 
 export async function products(rig: Rig, node: MeasuredNode): Promise<void> {

@@ -50,9 +50,14 @@ export class Rig {
     this.#quietMs = isSmoke ? 10 : 200;
   }
 
+  /** This number, or a smaller one in a smoke run. */
+  count(full: number): number {
+    return Math.ceil(full * this.#share);
+  }
+
   /** A list of this length, or a shorter one in a smoke run. */
   list<Item>(length: number, make: (index: number) => Item): Item[] {
-    return Array.from({ length: Math.ceil(length * this.#share) }, (_, index) => make(index));
+    return Array.from({ length: this.count(length) }, (_, index) => make(index));
   }
 
   async startNode(...seeds: string[]): Promise<MeasuredNode> {

@@ -112,16 +112,19 @@ export async function logins(rig: Rig, node: MeasuredNode): Promise<void> {
   });
 }
 
+/** The node may drop a stranger at any time, also before the connection is reported as open. */
 async function open({ hostname, port }: URL): Promise<Socket> {
-  const socket = createConnection(Number(port), hostname);
-  await once(socket, 'connect');
-  // The node may drop a stranger at any time.
-  return socket.on('error', (error) => assert.match(String(readField(error, 'code')), /^(ECONNRESET|EPIPE)$/)).resume();
+  const socket = createConnection(Number(port), hostname).resume();
+  await new Promise((resolve, reject) => {
+    socket.on('connect', resolve).on('close', resolve);
+    socket.on('error', (error) => /^(ECONNRESET|EPIPE)$/.test(String(readField(error, 'code'))) || reject(error));
+  });
+  return socket;
 }
 
 async function sendAndClose(url: URL, data: Uint8Array | string): Promise<void> {
   const socket = await open(url);
-  await new Promise((resolve) => socket.on('close', resolve).end(data));
+  if (!socket.closed) await new Promise((resolve) => socket.on('close', resolve).end(data));
 }
 
 async function sendDatagrams({ hostname, port }: URL, datagrams: readonly Uint8Array[]): Promise<void> {
