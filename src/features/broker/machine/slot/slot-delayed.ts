@@ -1,6 +1,7 @@
 import { heapCosts, noQuotas } from '../../../../cluster/access/machine/quotas.js';
 import type { Holding } from '../../../../cluster/access/usage.js';
 import { sortInSlices } from '../../../../core/collections/sort-in-slices.js';
+import { compareKeys, SortedRecords } from '../../../../core/collections/sorted-records.js';
 import type { IsFull, Sliced } from '../../../../core/time/slices.js';
 import type { MessageFields } from '../../../../io/mqtt/machine/message.js';
 import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
@@ -9,7 +10,6 @@ import { keyMarks, recordLayouts, type Serial } from './records.js';
 import { type Charge, findCharge, RetainedCharges } from './retained-charges.js';
 import type { SlotJournal } from './slot-journal.js';
 import { recordSteps } from './slot-records.js';
-import { compareKeys, findKeyPlace } from './slot-retained.js';
 import { bytesToMessage } from './stored-message.js';
 
 /** No client or program can publish on such a topic, because it has a wildcard. */
@@ -54,7 +54,9 @@ export class SlotDelayed {
   readonly #holding: Holding | undefined;
   readonly #charges: RetainedCharges;
   /** Sorted by key, so the first one is due first. */
-  #records: DelayedRecord[] = [];
+  #records = new SortedRecords<DelayedRecord>();
+  /** What `load` has counted, until it has sorted them. */
+  #loading: DelayedRecord[] = [];
 
   constructor(journal: SlotJournal) {
     this.#journal = journal;
@@ -66,16 +68,17 @@ export class SlotDelayed {
     for (const [key, value] of records) {
       const record = decode(recordLayouts.retained, value);
       const envelope = record && findEnvelope(record.message);
-      this.#records.push({ key, value, account: envelope?.retainer, at: record?.at ?? 0 });
+      this.#loading.push({ key, value, account: envelope?.retainer, at: record?.at ?? 0 });
       this.#count(value, 1);
       this.#charges.set(key, findDelayedCharge(envelope?.payload));
       if (isFull(2 * recordSteps)) yield;
     }
-    this.#records = yield* sortInSlices(this.#records, compareKeys, isFull);
+    this.#records = new SortedRecords(yield* sortInSlices(this.#loading, compareKeys, isFull));
+    this.#loading = [];
   }
 
   unload(): void {
-    for (const { value } of this.#records) this.#count(value, -1);
+    for (const { value } of [...this.#loading, ...this.#records.from('')]) this.#count(value, -1);
     this.#holding?.close();
     this.#charges.clear();
   }
@@ -98,8 +101,7 @@ export class SlotDelayed {
   add({ topic, payload, retainer, bytes }: Envelope): number {
     const { host, now } = this.#journal;
     const key = keyMarks.retained + topic;
-    const at = findKeyPlace(this.#records, key);
-    if (this.#records[at]?.key === key) return codes.success;
+    if (this.#records.get(key) !== undefined) return codes.success;
     const value = encode(recordLayouts.retained, { at: now, message: bytes });
     const { counters, limits } = host;
     const isFull =
@@ -108,7 +110,7 @@ export class SlotDelayed {
     const charge = findDelayedCharge(payload);
     if (!this.#charges.allows(key, charge)) return codes.quota;
     this.#charges.set(key, charge);
-    this.#records.splice(at, 0, { key, value, account: retainer, at: now });
+    this.#records.set({ key, value, account: retainer, at: now });
     this.#count(value, 1);
     this.#journal.write(key, value);
     return codes.success;
@@ -116,43 +118,38 @@ export class SlotDelayed {
 
   /** The wall time of the next message. */
   get dueAt(): number {
-    const first = this.#records[0];
+    const first = this.#records.findFirst('');
     return first === undefined ? Number.POSITIVE_INFINITY : keyToTime(first.key);
   }
 
   /** Publishes what is due. The rest follows at the next call, if there is much. */
   tick(): void {
     const journal = this.#journal;
-    let count = 0;
-    for (const { key, value } of this.#records) {
-      if (keyToTime(key) > journal.now || journal.isBusy || count === tickMessagesMax) break;
-      count += 1;
+    for (let count = 0; count < tickMessagesMax && !journal.isBusy; count += 1) {
+      const first = this.#records.findFirst('');
+      if (first === undefined || keyToTime(first.key) > journal.now) return;
+      const { key, value } = first;
       this.#remove(key, value);
       const message = valueToMessage(value);
       if (message === undefined) journal.host.onUnreadable(`a delayed message of slot ${journal.slot}`, '');
       else journal.addJob({ kind: 'publish', message, willId: undefined });
     }
-    if (count > 0) this.#records.splice(0, count);
   }
 
   /** Drops and reports the messages that were taken before the revocation of their user. `findRevokedAt` gives a wall time, or 0. */
   revoke(findRevokedAt: (account: string) => number): void {
-    const kept: DelayedRecord[] = [];
-    for (const record of this.#records) {
-      const { key, value, account, at } = record;
-      if (account === undefined || at >= findRevokedAt(account)) {
-        kept.push(record);
-        continue;
-      }
+    const all = [...this.#records.from('')];
+    for (const { key, value, account, at } of all) {
+      if (account === undefined || at >= findRevokedAt(account)) continue;
       this.#remove(key, value);
       const bytes = valueToMessage(value);
       const message = bytes && bytesToMessage(bytes, 0);
       this.#journal.host.onDropped('revoked', message?.publisher ?? '', message?.topic);
     }
-    this.#records = kept;
   }
 
   #remove(key: string, value: Uint8Array): void {
+    this.#records.delete(key);
     this.#count(value, -1);
     this.#journal.write(key, undefined);
     this.#charges.set(key, undefined);

@@ -105,7 +105,7 @@ export class SlotJournal {
   }
 
   write(key: string, value: Uint8Array | undefined): void {
-    this.host.writtenBytes += key.length + (value?.length ?? 0);
+    this.host.writtenBytes += key.length + (value?.length ?? 0) + (key[0] === keyMarks.delivery ? deliveryBytes : 0);
     this.#open().changes.set(key, value);
   }
 
@@ -252,6 +252,8 @@ export function findSender(job: Job): string | undefined {
 
 /** How long a repeated command is recognised. */
 const progressMs = 3_600_000;
+/** One message makes thousands of short records of deliveries. Each takes the time of this many more bytes. */
+const deliveryBytes = 256;
 const jobsMax = 65_536;
 const jobBytesMax = 64 * 1024 * 1024;
 const writeBytesMax = 14 * 1024 * 1024;

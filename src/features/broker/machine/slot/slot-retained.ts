@@ -1,4 +1,5 @@
 import { sortInSlices } from '../../../../core/collections/sort-in-slices.js';
+import { compareKeys, SortedRecords } from '../../../../core/collections/sorted-records.js';
 import type { IsFull, Sliced } from '../../../../core/time/slices.js';
 import type { Message } from '../../../../io/mqtt/machine/message.js';
 import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
@@ -26,9 +27,11 @@ interface RetainedRecord {
  */
 export class SlotRetained {
   readonly #journal: SlotJournal;
-  #records: RetainedRecord[] = [];
+  #records = new SortedRecords<RetainedRecord>();
   /** False if no message has an expiry: then a sweep has nothing to do. */
   #mayExpire = true;
+  /** What this slot has added to the counters of the node. */
+  readonly #counted = { count: 0, bytes: 0 };
   readonly #holding: Holding | undefined;
   readonly #charges: RetainedCharges;
 
@@ -39,18 +42,21 @@ export class SlotRetained {
   }
 
   *load(records: readonly (readonly [string, Uint8Array])[], isFull: IsFull): Sliced<void> {
+    const all: RetainedRecord[] = [];
     for (const [key, value] of records) {
       const message = valueToMessage(value);
-      this.#records.push({ key, value, expiresAt: message?.expiresAt });
+      all.push({ key, value, expiresAt: message?.expiresAt });
       this.#count(value, 1);
       this.#charges.set(key, findCharge(message));
       if (isFull(recordSteps)) yield;
     }
-    this.#records = yield* sortInSlices(this.#records, compareKeys, isFull);
+    this.#records = new SortedRecords(yield* sortInSlices(all, compareKeys, isFull));
   }
 
   unload(): void {
-    for (const { value } of this.#records) this.#count(value, -1);
+    const { counters } = this.#journal.host;
+    counters.retained -= this.#counted.count;
+    counters.retainedBytes -= this.#counted.bytes;
     this.#holding?.close();
     this.#charges.clear();
   }
@@ -61,10 +67,10 @@ export class SlotRetained {
     const message = bytesToMessage(bytes, 0);
     if (message === undefined) return codes.unspecified;
     const key = keyMarks.retained + message.topic;
-    const at = findKeyPlace(this.#records, key);
-    const earlier = this.#records[at]?.key === key ? this.#records[at].value : undefined;
+    const known = this.#records.get(key);
+    const earlier = known?.value;
     if (message.payload.length === 0) {
-      if (earlier !== undefined && !isRepeated) this.#remove(at);
+      if (known !== undefined && !isRepeated) this.#remove(known);
       return codes.success;
     }
     const value = encode(recordLayouts.retained, { at: now, message: bytes });
@@ -75,7 +81,7 @@ export class SlotRetained {
     }
     if (isRepeated) return codes.success;
     if (earlier !== undefined) this.#count(earlier, -1);
-    this.#records.splice(at, earlier === undefined ? 0 : 1, { key, value, expiresAt: message.expiresAt });
+    this.#records.set({ key, value, expiresAt: message.expiresAt });
     this.#count(value, 1);
     this.#charges.set(key, charge);
     this.#journal.write(key, value);
@@ -85,46 +91,37 @@ export class SlotRetained {
 
   /** False if no topic begins with `prefix`, see `filterToPrefix`. */
   mayHave(prefix: string): boolean {
-    return this.#records[findKeyPlace(this.#records, prefix)]?.key.startsWith(prefix) === true;
+    return this.#records.findFirst(prefix)?.key.startsWith(prefix) === true;
   }
 
   /** The next topics that may match a filter. */
   topicsAfter(filter: string, after: string, count: number): readonly string[] {
-    const prefix = filterToPrefix(filter);
-    const start = Math.max(
-      findKeyPlace(this.#records, prefix),
-      findKeyPlace(this.#records, `${keyMarks.retained}${after}\0`),
-    );
-    return this.#records.slice(start, start + count).flatMap(({ key }) => (key.startsWith(prefix) ? key.slice(1) : []));
+    const topics: string[] = [];
+    for (const { key } of this.#findCandidates(filter, after)) if (topics.push(key.slice(1)) >= count) break;
+    return topics;
   }
 
   /** The message of a topic. */
   find(topic: string): Uint8Array | undefined {
-    const key = keyMarks.retained + topic;
-    const record = this.#records[findKeyPlace(this.#records, key)];
-    return record?.key === key ? decode(recordLayouts.retained, record.value)?.message : undefined;
+    const record = this.#records.get(keyMarks.retained + topic);
+    return record && decode(recordLayouts.retained, record.value)?.message;
   }
 
   /** The next messages for a filter. The work is limited, so a page may be empty although more follow. */
   read(filter: string, after: string): Answer {
-    const prefix = filterToPrefix(filter);
-    const start = Math.max(
-      findKeyPlace(this.#records, prefix),
-      findKeyPlace(this.#records, `${keyMarks.retained}${after}\0`),
-    );
-    const end = /[+#]/.test(filter) ? this.#records.length : start + 1;
+    const hasWildcard = /[+#]/.test(filter);
     const messages: Uint8Array[] = [];
-    let size = 0;
-    for (let at = start; at < end; at += 1) {
-      const record = this.#records[at];
-      if (record?.key.startsWith(prefix) !== true) break;
+    let [size, visited] = [0, 0];
+    for (const record of this.#findCandidates(filter, after)) {
       const topic = record.key.slice(1);
       const message = matchesFilter(filter, topic) ? decode(recordLayouts.retained, record.value)?.message : undefined;
       if (message !== undefined) {
         messages.push(message);
         size += message.length;
       }
-      if (size >= pageBytes || at - start >= pageTopicsMax) return { kind: 'page', messages, next: topic };
+      if (size >= pageBytes || visited >= pageTopicsMax) return { kind: 'page', messages, next: topic };
+      if (!hasWildcard) break;
+      visited += 1;
     }
     return { kind: 'page', messages, next: undefined };
   }
@@ -133,17 +130,22 @@ export class SlotRetained {
   sweep(): void {
     if (!this.#mayExpire) return;
     this.#mayExpire = false;
-    let left = sweepMessagesMax;
-    this.#records = this.#records.filter((record) => {
-      if (record.expiresAt === undefined) return true;
-      const stays = record.expiresAt > this.#journal.now || left === 0;
-      if (stays) this.#mayExpire = true;
-      else {
-        left -= 1;
-        this.#forget(record);
-      }
-      return stays;
-    });
+    const expired: RetainedRecord[] = [];
+    for (const record of this.#records.from('')) {
+      if (record.expiresAt === undefined) continue;
+      if (record.expiresAt <= this.#journal.now && expired.length < sweepMessagesMax) expired.push(record);
+      else this.#mayExpire = true;
+    }
+    for (const record of expired) this.#remove(record);
+  }
+
+  /** The records after a topic that begin as a filter does. */
+  *#findCandidates(filter: string, after: string): Generator<RetainedRecord, void> {
+    const [prefix, next] = [filterToPrefix(filter), `${keyMarks.retained}${after}\0`];
+    for (const record of this.#records.from(prefix > next ? prefix : next)) {
+      if (!record.key.startsWith(prefix)) return;
+      yield record;
+    }
   }
 
   /** A node that took over slots may be above its limits. Its messages can still be replaced. */
@@ -155,11 +157,8 @@ export class SlotRetained {
     return growth <= 0 || counters.retainedBytes + growth <= limits.retainedBytesMax;
   }
 
-  #remove(at: number): void {
-    for (const record of this.#records.splice(at, 1)) this.#forget(record);
-  }
-
-  #forget({ key, value }: RetainedRecord): void {
+  #remove({ key, value }: RetainedRecord): void {
+    this.#records.delete(key);
     this.#count(value, -1);
     this.#charges.set(key, undefined);
     this.#journal.write(key, undefined);
@@ -167,27 +166,12 @@ export class SlotRetained {
 
   #count(value: Uint8Array, sign: 1 | -1): void {
     const { counters } = this.#journal.host;
+    this.#counted.count += sign;
+    this.#counted.bytes += sign * value.length;
     counters.retained += sign;
     this.#holding?.add('retained', 0, sign * heapCosts.message);
     counters.retainedBytes += sign * value.length;
   }
-}
-
-/** The order of records, whose keys differ. */
-export function compareKeys(left: { readonly key: string }, right: { readonly key: string }): number {
-  return left.key < right.key ? -1 : 1;
-}
-
-/** The place of the first key that is not smaller, in records that are sorted by key. */
-export function findKeyPlace(records: readonly { readonly key: string }[], key: string): number {
-  let low = 0;
-  let high = records.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((records[middle]?.key ?? key) < key) low = middle + 1;
-    else high = middle;
-  }
-  return low;
 }
 
 function valueToMessage(value: Uint8Array): Message | undefined {
