@@ -75,11 +75,11 @@ export class SlotTables {
     const side = this.#sides.get(slot) ?? 0;
     const table = this.#format.recordTable(slot, side);
     let bytes = 0;
-    for (const key of keys) bytes += changeBytes(key, records.get(key)?.length);
+    for (const key of keys) if ((bytes += changeBytes(key, records.get(key)?.length)) > togetherBytesMax) break;
     if (bytes > togetherBytesMax && keys.size > 1) {
       const head = this.#head(slot, 1 - side, contents);
       const other = this.#format.recordTable(slot, 1 - side);
-      plan.rest.push(this.#move({ from: table, to: other }, freeze(records.keys(), records), head, plan));
+      plan.rest.push(this.#move({ from: table, to: other }, freezeAll(records), head, plan));
       this.#sides.set(slot, 1 - side);
       return;
     }
@@ -222,6 +222,12 @@ interface Frozen {
 function freeze(keys: Iterable<string>, records: ReadonlyMap<string, PackedRecord>): Frozen[] {
   const frozen: Frozen[] = [];
   for (const key of keys) frozen.push({ key, record: records.get(key)?.copy() });
+  return frozen;
+}
+
+function freezeAll(records: ReadonlyMap<string, PackedRecord>): Frozen[] {
+  const frozen: Frozen[] = [];
+  records.forEach((record, key) => frozen.push({ key, record: record.copy() }));
   return frozen;
 }
 
