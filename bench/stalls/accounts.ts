@@ -56,8 +56,8 @@ export async function yaml(rig: Rig, node: MeasuredNode): Promise<void> {
   await rig.measure('refuse 100,000 mistakes', apply('wrong', ` [a${rig.list(100_000, () => ',').join('')}]`, 400));
   await rig.measure('list the resources', () => askApi(node, 'resources'));
   const short = ` [${rig.list(7000, () => 1).join(',')}]`;
-  const diffs = (): Promise<string>[] => rig.list(50, () => askApi(node, 'resources/diff', config('short', short)));
-  await rig.measure('50 diffs of 14 kB at once', () => Promise.all(diffs()));
+  const diffs = (): Promise<string>[] => rig.list(15, () => askApi(node, 'resources/diff', config('short', short)));
+  await rig.measure('15 diffs of 14 kB at once', () => Promise.all(diffs()));
 }
 
 /** Each template runs until its steps are used up, in a process that has not run any. */

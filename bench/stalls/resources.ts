@@ -23,6 +23,9 @@ export async function rules(rig: Rig, node: MeasuredNode): Promise<void> {
   const named = lines(200, (at) => `  - { name: n${at}, select: value.a }`);
   const steps = `steps:\n${named}  - to: /hall/steps\n${lines(4000, (at) => `  - { if: n0 > ${at + 1}, to: /out }`)}`;
   await rig.measure('the same with 4,000 steps and 200 names', run('steps', rule('steps', steps)));
+  await rig.measure('show that rule', async () =>
+    assert.match(await askApi(node, 'rules/info?name=steps'), /steps\.2/),
+  );
   const template = (length: number): string => {
     const command = `{ product: p, name: c, device: '${'{value.a}'.repeat(length)}' }`;
     return rule('template', `steps:\n  - to: /hall/template\n  - command: ${command}\n`);
