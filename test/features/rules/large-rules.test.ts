@@ -1,4 +1,7 @@
-import { deepEqual, equal, ok } from 'node:assert/strict';
+import { deepEqual, equal, fail, ok } from 'node:assert/strict';
+import { describeFlow } from '../../../src/features/rules/check/describe-flow.js';
+import { builtInSteps } from '../../../src/features/rules/steps/built-in-steps.js';
+import { outlastsOutputs } from '../../../src/features/rules/flow/flow-waits.js';
 import { compileRules, compileRulesInSlices } from '../../../src/features/rules/rule-compiler.js';
 
 const clock = { wallMs: () => 0 };
@@ -50,8 +53,16 @@ describe('a rule with very many other parts', () => {
     return result.kind === 'faulty' ? result.faults.map(({ line, expected }) => `${line} ${expected}`) : [];
   };
 
-  it('reads its steps in slices', () => {
+  it('reads and draws its steps in slices', () => {
     ok(countSlices(`steps:\n${repeat(200, () => '  - to: /out\n')}`) >= 8);
+    equal([...describeFlow(`steps:\n${repeat(200, () => '  - to: /out\n')}`, builtInSteps)].length, 2);
+  });
+
+  it('needs no stack for each step', () => {
+    const step = { path: '', work: { kind: 'action', wait: 'none', create: () => fail() } } as const;
+    const steps = Array.from({ length: 12_000 }, () => step);
+    const actions = [{ path: 'steps', work: { kind: 'steps', steps } } as const];
+    equal(outlastsOutputs({ actions, onFailure: undefined, names: [] }), false);
   });
 
   it('compiles one long template in slices, and finds its last mistake', () => {

@@ -1,18 +1,20 @@
 import { isMap, isSeq, type ParsedNode } from 'yaml';
 import { simplify } from '../../../config/similar-names.js';
 import { parseYaml } from '../../../config/yaml.js';
+import { countSteps, type Sliced } from '../../../core/time/slices.js';
 import type { RuleSteps } from '../api.js';
 import { flowFields } from '../flow/flow-reader.js';
 import type { FlowBox, RuleFlow } from '../rule-view.js';
 import { findChild, itemsOf, pairsOf, textOf } from '../fields/yaml-nodes.js';
 
 /** The drawing of one correct rule. */
-export function describeFlow(text: string, steps: RuleSteps): RuleFlow {
+export function* describeFlow(text: string, steps: RuleSteps): Sliced<RuleFlow> {
+  const isFull = countSteps(stepsPerSlice);
   const [document] = parseYaml(text);
   const rule = document?.tree.contents ?? null;
   const actions = flowFields(steps).filter((name) => name !== 'retry' && name !== 'onFailure');
   const filters = [...new Set([...Object.keys(steps), 'every'])].filter((name) => !actions.includes(name));
-  const toBox = (node: ParsedNode, kind: string, id: string, path: string): FlowBox => {
+  function* toBox(node: ParsedNode, kind: string, id: string, path: string): Sliced<FlowBox> {
     // The step `everyMs` is also written `every`, unless the program has a step of that name.
     const box = {
       id: id === 'every' && !Object.hasOwn(steps, id) ? 'everyMs' : id,
@@ -20,37 +22,52 @@ export function describeFlow(text: string, steps: RuleSteps): RuleFlow {
       line: document?.placeAt(node.range[0]).line ?? 1,
     };
     return kind === 'steps' || kind === 'parallel'
-      ? { ...box, text: '', steps: toList(node, path) }
+      ? { ...box, text: '', steps: yield* toList(node, path) }
       : { ...box, text: toLine(node) };
-  };
-  const toStep = (item: ParsedNode, id: string): FlowBox => {
-    const kind = [...actions, ...filters].find((name) => findChild(item, name) !== undefined) ?? 'select';
-    return {
-      ...toBox(findChild(item, kind) ?? item, kind, id, `${id}.${kind}`),
-      ...Object.fromEntries(
-        present(item, ['name', 'if', 'forEach', 'retry']).map(([name, node]) => [name, toLine(node)]),
-      ),
-      ...Object.fromEntries(
-        present(item, ['else', 'onFailure']).map(([name, node]) => [name, toList(node, `${id}.${name}`)]),
-      ),
-    };
-  };
-  const toList = (list: ParsedNode | undefined, path: string): FlowBox[] =>
-    itemsOf(list).map((item, index) => toStep(item, `${path}.${index + 1}`));
-  const toBoxes = (names: readonly string[]): FlowBox[] =>
-    present(rule, names).map(([name, node]) => toBox(node, name, name, name));
+  }
+  const kinds = [...actions, ...filters];
+  function* toStep(item: ParsedNode, id: string): Sliced<FlowBox> {
+    const kind = present(item, kinds)[0]?.[0] ?? 'select';
+    const box = yield* toBox(findChild(item, kind) ?? item, kind, id, `${id}.${kind}`);
+    const lines = present(item, ['name', 'if', 'forEach', 'retry']).map(([name, node]) => [name, toLine(node)]);
+    const lists: [string, FlowBox[]][] = [];
+    for (const [name, node] of present(item, ['else', 'onFailure'])) {
+      lists.push([name, yield* toList(node, `${id}.${name}`)]);
+    }
+    return { ...box, ...Object.fromEntries(lines), ...Object.fromEntries(lists) };
+  }
+  function* toList(list: ParsedNode | undefined, path: string): Sliced<FlowBox[]> {
+    const boxes: FlowBox[] = [];
+    for (const item of itemsOf(list)) {
+      boxes.push(yield* toStep(item, `${path}.${boxes.length + 1}`));
+      if (isFull()) yield;
+    }
+    return boxes;
+  }
+  function* toBoxes(names: readonly string[]): Sliced<FlowBox[]> {
+    const boxes: FlowBox[] = [];
+    for (const [name, node] of present(rule, names)) boxes.push(yield* toBox(node, name, name, name));
+    return boxes;
+  }
   return {
-    stages: toBoxes([...new Set([...stages, ...filters, 'select'])]),
-    actions: toBoxes(actions),
-    onFailure: toList(findChild(rule, 'onFailure'), 'onFailure'),
+    stages: yield* toBoxes([...new Set([...stages, ...filters, 'select'])]),
+    actions: yield* toBoxes(actions),
+    onFailure: yield* toList(findChild(rule, 'onFailure'), 'onFailure'),
   };
 }
 
+const stepsPerSlice = 100;
 const stages = ['from', 'at', 'time', 'each', 'with', 'where', 'window', 'aggregate', 'having', 'alarm'];
 
 function present(map: ParsedNode | null, names: readonly string[]): (readonly [string, ParsedNode])[] {
+  // A rule can have thousands of steps, so each name is simplified once. The first of two spellings wins.
+  const given = new Map(
+    pairsOf(map)
+      .toReversed()
+      .map(([name, node]) => [simplify(name), node]),
+  );
   return names.flatMap((name) => {
-    const node = findChild(map, name);
+    const node = given.get(simplify(name));
     return node === undefined ? [] : [[name, node] as const];
   });
 }

@@ -195,7 +195,9 @@ async function withSources<Result>(
 function* check(node: HostNode, served: ServedRules, sources: readonly RuleSource[]): Sliced<RuleCheck> {
   const result = yield* compileRulesInSlices(sources, node.parts.clock, served.language);
   if (result.kind === 'faulty') return { faults: result.faults.slice(0, 200), rules: [] };
-  return { faults: [], rules: result.rules.map(({ name, text }) => ({ name, flow: served.flowOf(text) })) };
+  const rules: RuleCheck['rules'][number][] = [];
+  for (const { name, text } of result.rules) rules.push({ name, flow: yield* served.flowOf(text) });
+  return { faults: [], rules };
 }
 
 async function tryRules(

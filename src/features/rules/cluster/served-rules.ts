@@ -1,5 +1,5 @@
 import { withYaml } from '../../../config/yaml.js';
-import { finishWithPauses } from '../../../core/time/slices.js';
+import { finishWithPauses, type Sliced } from '../../../core/time/slices.js';
 import { createYield } from '../../../core/time/turns.js';
 import { Observable } from 'rxjs/internal/Observable';
 import { must } from '../../../core/assert.js';
@@ -88,7 +88,7 @@ export class ServedRules {
     const { clock } = this.#node.parts;
     const shown = await withYaml(clock, text, async () => ({
       text: await finishWithPauses(hideSecrets(text, ruleFields), createYield(clock)),
-      flow: this.flowOf(text),
+      flow: await finishWithPauses(this.flowOf(text), createYield(clock)),
     }));
     return {
       ...this.#row(name),
@@ -98,7 +98,7 @@ export class ServedRules {
     };
   }
 
-  flowOf(text: string): RuleFlow {
+  flowOf(text: string): Sliced<RuleFlow> {
     return describeFlow(text, { ...builtInSteps, ...this.language.steps });
   }
 

@@ -27,8 +27,12 @@ function waitOfPlan({ work, otherwise = [], items, onFailure }: StepPlan): StepW
   return items === undefined || wait === 'none' ? wait : 'open';
 }
 
-function waitOfList([first, ...rest]: readonly StepPlan[]): StepWait {
-  return first === undefined ? 'none' : followedBy(waitOfPlan(first), rest);
+function waitOfList(steps: readonly StepPlan[]): StepWait {
+  for (const [at, step] of steps.entries()) {
+    const wait = waitOfPlan(step);
+    if (wait !== 'none') return at === steps.length - 1 ? wait : 'open';
+  }
+  return 'none';
 }
 
 /** Steps behind one that waits have not begun when the acknowledgement is decided. */
