@@ -94,7 +94,11 @@ export class Rig {
   async visit(hub: MeasuredNode): Promise<void> {
     const hall = await this.startEdge(hub);
     const topic = `/hall/visit${this.rows.length}/end`;
-    await awaitTopic(hub, topic, () => hall.bus.publish(topic, 1)).finally(() => hall.stop());
+    try {
+      await awaitTopic(hub, topic, () => hall.bus.publish(topic, 1));
+    } finally {
+      await hall.stop();
+    }
   }
 
   /** A case ends when the nodes are quiet, because some work follows the answer. Rejects if it fails or takes too long. */

@@ -109,8 +109,7 @@ export class RuleReader {
     const fields = given.map((one) => one.with({ ...scope, expressions: reader.outputExpressions }));
     const [find, field] = [planned.optional, fields.optional];
     const hasEach = find('each') !== undefined;
-    const keyOf = fields.get('key');
-    const key: RuleValue<string> | undefined = keyOf === undefined ? undefined : (message) => String(keyOf(message));
+    const key = toText(fields.get('key'));
     const unplanned = this.#filters.filter((one) => one.name !== 'where' && (one.name !== 'everyMs' || !hasEach));
     const filters = readSteps(unplanned, field);
     const flow = yield* joinSteps(readFlow(steps, field), stepsPerSlice);
@@ -213,6 +212,10 @@ function weigh(rule: FileField, expressionBytes: number, nameCount: number): num
     `about ${needed}`,
   );
   return undefined;
+}
+
+function toText(valueOf: RuleValue | undefined): RuleValue<string> | undefined {
+  return valueOf && ((message) => String(valueOf(message)));
 }
 
 function readFrom(field: FileField): PlacedText[] {

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { fieldToSchema } from '../../../src/config/json-schema.js';
 import type { RuleSteps } from '../../../src/features/rules/api.js';
+import { finishNow } from '../../../src/core/time/slices.js';
 import { describeFlow } from '../../../src/features/rules/check/describe-flow.js';
 import { defineRuleStep } from '../../../src/features/rules/define-rule-step.js';
 import { documentKinds } from '../../../src/features/rules/kinds.js';
@@ -46,7 +47,7 @@ describe('the fields of a rule', () => {
   });
 
   it('draw every as the step that reports it', () => {
-    const { stages } = describeFlow(`${head}every: 5s\nto: /b`, builtInSteps);
+    const { stages } = finishNow(describeFlow(`${head}every: 5s\nto: /b`, builtInSteps));
     assert.deepEqual(stages.at(-1), { id: 'everyMs', kind: 'every', line: 3, text: '5s' });
   });
 
@@ -55,7 +56,7 @@ describe('the fields of a rule', () => {
       "http: { url: 'https://a', tls: { passphrase: hunter2 } }",
       "notify: { text: a, mail: { server: 'smtp://a:25', pass_word: hunter2, from: a@b, to: a@b } }",
     ];
-    const drawing = JSON.stringify(describeFlow(head + steps.join('\n'), builtInSteps));
+    const drawing = JSON.stringify(finishNow(describeFlow(head + steps.join('\n'), builtInSteps)));
     assert.match(drawing, /smtp:/);
     assert.doesNotMatch(drawing, /hunter2/);
   });
