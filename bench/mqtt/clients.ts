@@ -15,6 +15,8 @@ export interface Traffic {
   readonly burst: number;
   /** Publisher and subscribers use the same port. */
   readonly isLocal?: boolean;
+  /** The subscribers have persistent sessions. */
+  readonly isStored?: boolean;
 }
 
 const payload = Buffer.alloc(100, 'x');
@@ -22,12 +24,14 @@ const sockets: Socket[] = [];
 let lastId = 0;
 let hasLogins = false;
 
-async function open(port: number): Promise<Socket> {
+async function open(port: number, clean = true): Promise<Socket> {
   const socket = connect({ port, host: '127.0.0.1', noDelay: true });
   sockets.push(socket);
   lastId += 1;
   const login = hasLogins ? { username: `meter/${lastId}`, password: Buffer.from(`secret ${lastId}`) } : {};
-  socket.write(generate({ cmd: 'connect', clientId: `client-${process.pid}-${lastId}`, keepalive: 600, ...login }));
+  socket.write(
+    generate({ cmd: 'connect', clientId: `client-${process.pid}-${lastId}`, keepalive: 600, clean, ...login }),
+  );
   assert.deepEqual(await once(socket, 'data'), [Buffer.of(0x20, 2, 0, 0)]);
   return socket;
 }
@@ -37,8 +41,13 @@ function toPacket(topic: string, qos: 0 | 1): Buffer {
 }
 
 /** Checks length, kind and order of the messages, and acknowledges them. */
-async function subscribe(port: number, topic: string, qos: 0 | 1, onMessages: (count: number) => void): Promise<void> {
-  const socket = await open(port);
+async function subscribe(
+  port: number,
+  topic: string,
+  { qos, isStored }: Traffic,
+  onMessages: (count: number) => void,
+): Promise<void> {
+  const socket = await open(port, isStored !== true);
   socket.write(generate({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic, qos }] }));
   assert.deepEqual(await once(socket, 'data'), [Buffer.of(0x90, 3, 0, 1, qos)]);
   const model = toPacket(topic, qos);
@@ -60,11 +69,8 @@ async function subscribe(port: number, topic: string, qos: 0 | 1, onMessages: (c
 }
 
 /** Connects the clients of one topic. The result sends until a time, and resolves with the number of deliveries. */
-async function openTopic(
-  from: number,
-  to: number,
-  { subscribers, qos, burst }: Traffic,
-): Promise<(end: number) => Promise<number>> {
+async function openTopic(from: number, to: number, traffic: Traffic): Promise<(end: number) => Promise<number>> {
+  const { subscribers, qos, burst } = traffic;
   lastId += 1;
   const topic = `${process.pid}/${lastId}/value`;
   let missing = 0;
@@ -75,7 +81,7 @@ async function openTopic(
   };
   // In steps, because mosquitto lets only 100 connections wait.
   for (let left = subscribers; left > 0; left -= 50) {
-    await Promise.all(Array.from({ length: Math.min(50, left) }, () => subscribe(to, topic, qos, onMessages)));
+    await Promise.all(Array.from({ length: Math.min(50, left) }, () => subscribe(to, topic, traffic, onMessages)));
   }
   const publisher = (await open(from)).on('data', (acks: Buffer) => onMessages(acks.length / 4));
   const model = toPacket(topic, qos);

@@ -27,11 +27,14 @@ const pairGoals: readonly Goal[] = [
   ['2 nodes', 'scalebus', 1.5],
   ['3 nodes', 'scalebus', 1.5],
 ];
+const cleanCase = 'pairs, QoS 1, singly';
+const storedCase = `${cleanCase}, persistent`;
 const cases: readonly (readonly [string, Traffic, readonly Goal[]])[] = [
   ['pairs, QoS 0, in bursts', { topics: 50, subscribers: 1, qos: 0, burst: 16 }, pairGoals],
   ['pairs, QoS 0, singly', { topics: 50, subscribers: 1, qos: 0, burst: 1 }, pairGoals],
   ['pairs, QoS 1, in bursts', { topics: 50, subscribers: 1, qos: 1, burst: 16 }, pairGoals],
-  ['pairs, QoS 1, singly', { topics: 50, subscribers: 1, qos: 1, burst: 1 }, pairGoals],
+  [cleanCase, { topics: 50, subscribers: 1, qos: 1, burst: 1 }, pairGoals],
+  [storedCase, { topics: 50, subscribers: 1, qos: 1, burst: 1, isStored: true }, []],
   ['fan-out, singly', { topics: 1, subscribers: 1000, qos: 0, burst: 1 }, [['scalebus', 'mosquitto', 1 / 1.5]]],
   ['fan-out, in bursts', { topics: 1, subscribers: 1000, qos: 0, burst: 16 }, [['scalebus', 'mosquitto', 1 / 4]]],
 ];
@@ -43,11 +46,15 @@ export async function runMqttBench(options: BenchOptions): Promise<void> {
   const chosen = cases.filter(([name]) => name.includes(only)).slice(0, smoke ? 3 : undefined);
   const withClusters = options.peers.includes('all') && !smoke ? [...names, ...Object.keys(clusters)] : names;
   await withSides(chosen.length === 0 ? [] : withClusters, async (sides) => {
+    let clean: Readonly<Record<string, number>> = {};
     for (const [name, traffic, goals] of chosen) {
       const able = sides.filter((side) =>
         side.name === 'bare' ? traffic.qos === 0 : side.brokers.length === 1 || traffic.topics > 1,
       );
-      show(options, `${name} (µs of broker CPU for each delivery)`, await measure(able, traffic, options), goals);
+      const figures = await measure(able, traffic, options);
+      if (name === cleanCase) clean = figures;
+      const all = name === storedCase ? compareWithClean(figures, clean) : { figures, goals };
+      show(options, `${name} (µs of broker CPU for each delivery)`, all.figures, all.goals);
     }
   });
   if ('secrets'.includes(only)) await measureLogins(smoke ? 200 : 15_000, options);
@@ -59,6 +66,17 @@ export async function runMqttBench(options: BenchOptions): Promise<void> {
     );
   }
   if ('flood'.includes(only)) await measureFlood(options);
+}
+
+function compareWithClean(
+  stored: Readonly<Record<string, number>>,
+  clean: Readonly<Record<string, number>>,
+): { figures: Record<string, number>; goals: readonly Goal[] } {
+  const ours = Object.entries(clean).filter(([name]) => name === 'scalebus' || name in clusters);
+  return {
+    figures: { ...stored, ...Object.fromEntries(ours.map(([name, cpuUs]) => [`${name} clean`, cpuUs])) },
+    goals: ours.map(([name]) => [name, `${name} clean`, 2.5]),
+  };
 }
 
 function findPeers({ peers }: BenchOptions): readonly string[] {
