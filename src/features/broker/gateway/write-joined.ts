@@ -4,24 +4,38 @@ const sharedBytes = 65_536;
 let shared = new ArrayBuffer(sharedBytes);
 /** The bytes before this offset belong to connections that could not send them at once. */
 let used = 0;
+/** V8 keeps shorter arrays in its heap, and must move one out before the system can read it. */
+const inHeapBytesMax = 64;
+/** The views of short writes that begin at `used`, by their lengths. A new view costs more than filling it. */
+let views: (Buffer | undefined)[] = [];
 
 /** Copies packets into one write. The system usually takes it at once, so all connections use the same memory. */
 export function writeJoined(connection: Connection, packets: readonly Uint8Array[], length: number): void {
   const [first] = packets;
   const isLarge = length > sharedBytes / 4;
-  if (isLarge && first?.length === length) return connection.write(first);
   // A client that does not read must not keep many shared blocks in memory.
   const isShared = !isLarge && connection.bufferedBytes < 1;
-  if (isShared && used + length > sharedBytes) {
-    shared = new ArrayBuffer(sharedBytes);
-    used = 0;
-  }
-  const joined = isShared ? Buffer.from(shared, used, length) : Buffer.allocUnsafeSlow(length);
+  if (first?.length === length && (isLarge || (isShared && length > inHeapBytesMax))) return connection.write(first);
+  const joined = isShared ? viewOfShared(length) : Buffer.allocUnsafeSlow(length);
   let at = 0;
   for (const packet of packets) {
     joined.set(packet, at);
     at += packet.length;
   }
   connection.write(joined);
-  if (isShared && connection.bufferedBytes > 0) used += length;
+  if (isShared && connection.bufferedBytes > 0) beginAt(used + length);
+}
+
+function viewOfShared(length: number): Buffer {
+  if (used + length > sharedBytes) {
+    shared = new ArrayBuffer(sharedBytes);
+    beginAt(0);
+  }
+  if (length > inHeapBytesMax) return Buffer.from(shared, used, length);
+  return (views[length] ??= Buffer.from(shared, used, length));
+}
+
+function beginAt(offset: number): void {
+  used = offset;
+  views = [];
 }

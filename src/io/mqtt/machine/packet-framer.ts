@@ -100,7 +100,8 @@ export class PacketFramer {
         continue;
       }
       if (size > end - at) return at;
-      const answer = take(bytes.subarray(at, at + size));
+      // A single packet needs no view of its own.
+      const answer = take(size === bytes.length ? bytes : bytes.subarray(at, at + size));
       at += size;
       if (answer === 'stop') return 'stopped';
       if (answer === 'wait') {
