@@ -1,9 +1,12 @@
+import { BytePool } from '../../../../core/byte-pool.js';
 import { ByteReader, ByteWriter } from '../../../../core/bytes.js';
 
 /** How a value is written and read. `read` never throws: it fails the reader. */
 export interface Layout<T> {
   write(writer: ByteWriter, value: T): void;
   read(reader: ByteReader): T;
+  /** See `shortLived`. */
+  readonly isShortLived?: boolean;
 }
 
 /** A whole number from 0. */
@@ -118,17 +121,24 @@ function anyFields<T extends object>(entries: readonly (readonly [string, Layout
   };
 }
 
+/** For what is copied and forgotten soon after `encode`. It shares its memory with others, because memory of its own costs more than the writing. */
+export function shortLived<T>(layout: Layout<T>): Layout<T> {
+  return { ...layout, isShortLived: true };
+}
+
 /** The first byte of every record, and of everything that brokers send to each other. */
 export const slotFormat = 1;
 
 const scratch = new ByteWriter(1024);
+const pool = new BytePool();
 
 /** Writes the format and a value. */
 export function encode<T>(layout: Layout<T>, value: T): Uint8Array {
   scratch.reset();
-  scratch.u8(slotFormat);
-  layout.write(scratch, value);
-  return scratch.take();
+  const writer = layout.isShortLived === true ? pool.begin(2048) : scratch;
+  writer.u8(slotFormat);
+  layout.write(writer, value);
+  return writer === scratch ? scratch.take() : pool.end();
 }
 
 /** Reads what `encode` wrote; `undefined` if it is malformed or has another format. */

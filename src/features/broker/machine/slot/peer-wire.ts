@@ -11,7 +11,7 @@ import type {
   SharedMember,
   SlotRoute,
 } from './commands.js';
-import { bytes, fields, flag, kinds, type Layout, list, oneOf, optional, text, whole } from './layout.js';
+import { bytes, fields, flag, kinds, type Layout, list, oneOf, optional, shortLived, text, whole } from './layout.js';
 import {
   connectionLayout,
   type DeliveryTerms,
@@ -123,23 +123,27 @@ const notice = kinds<Notice>({
 });
 
 /** A request on a link. */
-export const requestLayout: Layout<PeerRequest> = kinds<PeerRequest>({
-  commands: {
-    source: text,
-    slots: list(whole),
-    commands: list(fields<NumberedCommand>({ number: whole, slot: whole, command })),
-  },
-  notices: { source: text, number: whole, notices: list(notice) },
-  describe: { clients },
-  wills: { clientIds: list(text) },
-  retained: { slots: list(whole) },
-  receipts: { clientIds: list(text) },
-  sessions: { after: text },
-  messages: { filter: text, after: text },
-  reports: { clientId: text },
-  held: { isCrowded: flag, filters: list(text), owners: optional(list(text)) },
-  offline: {},
-});
+export const requestLayout: Layout<PeerRequest> = shortLived(
+  kinds<PeerRequest>({
+    commands: {
+      source: text,
+      slots: list(whole),
+      commands: list(fields<NumberedCommand>({ number: whole, slot: whole, command })),
+    },
+    notices: { source: text, number: whole, notices: list(notice) },
+    describe: { clients },
+    wills: { clientIds: list(text) },
+    retained: { slots: list(whole) },
+    receipts: { clientIds: list(text) },
+    sessions: { after: text },
+    messages: { filter: text, after: text },
+    reports: { clientId: text },
+    held: { isCrowded: flag, filters: list(text), owners: optional(list(text)) },
+    offline: {},
+  }),
+);
 
 /** A reply on a link. */
-export const replyLayout: Layout<PeerReply> = fields<PeerReply>({ confirmed: list(whole), answers: list(answer) });
+export const replyLayout: Layout<PeerReply> = shortLived(
+  fields<PeerReply>({ confirmed: list(whole), answers: list(answer) }),
+);

@@ -18,7 +18,8 @@ const layout: Layout<MessageFields> = {
     flag.write(writer, message.retain);
     writer.text(message.publisher ?? '');
     time.write(writer, message.expiresAt);
-    writeProperties(writer, message.properties ?? noProperties);
+    if (message.properties === undefined) writer.u8(0);
+    else writeProperties(writer, message.properties);
     // Earlier releases skip what follows the properties.
     if (message.retainer !== undefined) writer.text(message.retainer);
   },
