@@ -306,8 +306,11 @@ export class SessionEntry implements OfConnection {
     const { clientId, connection } = this;
     const slots = [cluster.slotOf(clientId)];
     return new RemoteSession(clientId, {
-      acknowledge: (packet, packetId, code) =>
-        cluster.outbox.post(slots, { kind: 'acknowledge', clientId, connection, packet, packetId, code }),
+      acknowledge: (packet, packetId, code, mayWait) => {
+        const command = { kind: 'acknowledge', clientId, connection, packet, packetId, code } as const;
+        if (mayWait === true) cluster.outbox.postSoon(slots, command);
+        else cluster.outbox.post(slots, command);
+      },
       mayRead: (topic, publisher) => this.#client.mayRead(topic, publisher),
       onDropped: (why, topic) => reports.drop(why, clientId, topic),
     });

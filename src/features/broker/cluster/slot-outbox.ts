@@ -1,4 +1,4 @@
-import type { Clock } from '../../../core/clock.js';
+import { after, type Clock } from '../../../core/clock.js';
 import { codes } from '../../../io/mqtt/machine/reason-codes.js';
 import { type Answer, type Command, done, type NumberedCommand } from '../machine/slot/commands.js';
 import { type BrokerPeers, itemBytes, requestBytes, sizeOf } from './broker-peers.js';
@@ -15,6 +15,7 @@ export interface SlotOutboxDeps {
 
 interface Posted extends NumberedCommand {
   readonly deadlineAt: number;
+  readonly mayWait: boolean;
   slotsLeft: number;
   /** The last list that has taken it: cheaper than a set, for a command in hundreds of queues. */
   listedIn: object | undefined;
@@ -27,6 +28,8 @@ interface SlotQueue {
   readonly posted: Posted[];
   owner: string | undefined;
   isSending: boolean;
+  /** It has a command that must not wait for others. */
+  isUrgent: boolean;
 }
 
 /**
@@ -37,6 +40,8 @@ export class SlotOutbox {
   readonly #deps: SlotOutboxDeps;
   readonly #queues = new Map<number, SlotQueue>();
   readonly #due = new Set<SlotQueue>();
+  /** Their commands wait for others. */
+  readonly #waiting = new Set<SlotQueue>();
   #number = 0;
   #bytes = 0;
   #isStopped = false;
@@ -64,6 +69,15 @@ export class SlotOutbox {
    * jobs and checks have no deadline: no client waits for them.
    */
   post(slots: readonly number[], command: Command, onAnswer?: (answer: Answer) => void): void {
+    this.#post(slots, command, onAnswer, false);
+  }
+
+  /** Like `post`, for a command that nobody waits for. It shares the request and the write of the next command for its slot, or leaves after a moment. */
+  postSoon(slots: readonly number[], command: Command): void {
+    this.#post(slots, command, undefined, true);
+  }
+
+  #post(slots: readonly number[], command: Command, onAnswer: Posted['onAnswer'], mayWait: boolean): void {
     if (this.#isStopped) {
       onAnswer?.(done(codes.busy));
       return;
@@ -82,6 +96,7 @@ export class SlotOutbox {
       slot: slots[0] ?? 0,
       command,
       deadlineAt,
+      mayWait,
       slotsLeft: slots.length,
       listedIn: undefined,
       answer: undefined,
@@ -89,7 +104,9 @@ export class SlotOutbox {
     };
     for (const slot of slots) {
       const queue = this.#queueOf(slot);
-      if (queue.posted.push(posted) === 1) this.#plan(queue);
+      queue.posted.push(posted);
+      if (mayWait) this.#planSoon(queue);
+      else if (!queue.isUrgent) this.#plan(queue);
     }
   }
 
@@ -129,12 +146,26 @@ export class SlotOutbox {
 
   #queueOf(slot: number): SlotQueue {
     let queue = this.#queues.get(slot);
-    if (queue === undefined) this.#queues.set(slot, (queue = { slot, posted: [], owner: undefined, isSending: false }));
+    if (queue === undefined) {
+      this.#queues.set(slot, (queue = { slot, posted: [], owner: undefined, isSending: false, isUrgent: false }));
+    }
     return queue;
   }
 
+  #planSoon(queue: SlotQueue): void {
+    const { clock } = this.#deps;
+    if (this.#waiting.size === 0) clock.setTimer(after(clock.now(), soonMs), this.#endWaits);
+    this.#waiting.add(queue);
+  }
+
+  readonly #endWaits = (): void => {
+    for (const queue of this.#waiting) this.#plan(queue);
+    this.#waiting.clear();
+  };
+
   #plan(queue: SlotQueue): void {
-    if (queue.isSending || queue.posted.length === 0) return;
+    queue.isUrgent = queue.posted.length > 0;
+    if (queue.isSending || !queue.isUrgent) return;
     if (this.#due.size === 0) this.#deps.clock.afterTurn(() => this.#flush());
     this.#due.add(queue);
   }
@@ -166,7 +197,9 @@ export class SlotOutbox {
       }
       const end = queue.posted.findIndex(({ number }) => number > last);
       for (const posted of queue.posted.splice(0, end < 0 ? queue.posted.length : end)) posted.slotsLeft -= 1;
-      this.#plan(queue);
+      // The timer of a waiting queue still runs.
+      if (this.#waiting.has(queue) && queue.posted.every(({ mayWait }) => mayWait)) queue.isUrgent = false;
+      else this.#plan(queue);
     }
     for (const [index, posted] of commands.entries()) {
       const next = reply?.answers[index];
@@ -219,6 +252,7 @@ export function answerToCode(value: Answer): number {
   return value.kind === 'done' ? value.code : codes.success;
 }
 
+const soonMs = 20;
 /** A message must fit into one write of its slot. */
 const messageBytesMax = 8 * 1024 * 1024;
 const waitingBytesMax = 128 * 1024 * 1024;

@@ -7,7 +7,8 @@ import type { SendNotice } from './slot/commands.js';
 
 /** What a remote session sends to its slot, and what it asks its node. */
 export interface RemoteSessionEffects {
-  acknowledge(packet: 'puback' | 'pubrec' | 'pubcomp', packetId: number, code: number): void;
+  /** With `mayWait`, the slot can send further messages without it. */
+  acknowledge(packet: 'puback' | 'pubrec' | 'pubcomp', packetId: number, code: number, mayWait?: boolean): void;
   mayRead(topic: string, publisher?: string): boolean;
   onDropped(why: DropReason, topic?: string): void;
 }
@@ -26,6 +27,8 @@ export class RemoteSession implements ClientSession {
   readonly #held: { readonly notice: SendNotice; readonly message: Message | undefined }[] = [];
   #incoming: Set<number> | undefined;
   #lastPlace = 0;
+  /** Acknowledgements that were allowed to wait since the last one that was not. The slot may still count their messages as in flight. */
+  #waitingCount = 0;
   #link: SessionLink | undefined;
 
   constructor(clientId: string, effects: RemoteSessionEffects) {
@@ -147,7 +150,10 @@ export class RemoteSession implements ClientSession {
     if (packet === 'pubrec' && code < 0x80) owed.packet = 'none';
     else this.#owed.delete(packetId);
     if (code >= 0x80) this.#effects.onDropped('refused');
-    this.#effects.acknowledge(packet, packetId, code);
+    const inFlightCount = this.#waitingCount + this.#owed.size + this.#held.length + 1;
+    const mayWait = packet === 'puback' && 2 * inFlightCount <= (this.#link?.receiveMax ?? 0);
+    this.#waitingCount = mayWait ? this.#waitingCount + 1 : 0;
+    this.#effects.acknowledge(packet, packetId, code, mayWait);
     this.proceed();
     return true;
   }
