@@ -16,6 +16,7 @@ import { devicesHandlers } from './devices-service.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { placementOf } from '../../state/placement/feature.js';
 import { streams } from '../../state/streams/feature.js';
+import { keeperOf } from '../../state/takers/api/keeper-of.js';
 import { bridgeHistory, deviceRevocationsOf, type RunningDevices } from './api/directory.js';
 import { productsOf } from './api/node-products.js';
 import type { Revocations } from '../../cluster/access/revocations.js';
@@ -53,6 +54,7 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
       isStrict: copiesOf(node) !== undefined,
       secrets,
       rpc,
+      keeper: keeperOf(node),
       findRegisteredMax: (tenant) => parts.access.findTenant(tenant)?.registeredDevicesMax,
       wire: new DirectoryWire(createMsgpackCodec({ codeGeneration: false }), createViewingCodec()),
       holders: new Holders(node),

@@ -46,6 +46,8 @@ export interface Takers extends Keeper {
   setForgotten(kind: TakerKind, name: string, isForgotten: boolean): void;
   /** False if it is certain that there is no such taker. */
   mayBeListed(kind: TakerKind, name: string): boolean;
+  /** Runs a function when the reports that wait now go to their takers, so that what it sends shares their writes. That is within one beat. */
+  withReports(run: () => void): void;
   /** Says how this node appends to any stream. */
   serveStreams(append: (stream: string, event: KeptEvent) => Promise<unknown>): void;
   /** Like `keep`, for an event that nobody sends again: it waits for the takers without a limit. Throws like `publish`. */

@@ -198,6 +198,11 @@ export class NodeTakers implements Takers, TakerDirectory {
     return { reached: 1, outcome: keeping.outcome };
   }
 
+  withReports(run: () => void): void {
+    if (this.#beat.isOn) this.#beat.later(run);
+    else this.#host.environment.clock.afterTurn(run);
+  }
+
   claim(taker: TakerClaim): Claim {
     return this.#own.claim(taker);
   }

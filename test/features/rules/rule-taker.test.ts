@@ -31,6 +31,7 @@ async function startRule(text: string, options: RuleRunnerOptions = {}): Promise
     removeListed: done,
     setForgotten: () => undefined,
     serveStreams: () => undefined,
+    withReports: () => undefined,
   };
   const deps = { ...parts, bus: createLocalBus({ clock }), host: createLocalHost(parts), takers };
   const runner = new RuleRunner(deps, textToRules(text, clock), options);

@@ -152,6 +152,12 @@ export class SlotOutbox {
     return queue;
   }
 
+  /** What came during a request goes on waiting if it may, and its time is not over. */
+  #planRest(queue: SlotQueue): void {
+    if (this.#waiting.has(queue) && queue.posted.every(({ mayWait }) => mayWait)) queue.isUrgent = false;
+    else this.#plan(queue);
+  }
+
   #planSoon(queue: SlotQueue): void {
     const { clock } = this.#deps;
     if (this.#waiting.size === 0) clock.setTimer(after(clock.now(), soonMs), this.#endWaits);
@@ -197,9 +203,7 @@ export class SlotOutbox {
       }
       const end = queue.posted.findIndex(({ number }) => number > last);
       for (const posted of queue.posted.splice(0, end < 0 ? queue.posted.length : end)) posted.slotsLeft -= 1;
-      // The timer of a waiting queue still runs.
-      if (this.#waiting.has(queue) && queue.posted.every(({ mayWait }) => mayWait)) queue.isUrgent = false;
-      else this.#plan(queue);
+      this.#planRest(queue);
     }
     for (const [index, posted] of commands.entries()) {
       const next = reply?.answers[index];

@@ -48,6 +48,13 @@ export function mergeActivity(older: Activity, newer: Activity, onDrop?: OnDrop)
   return { values, log: newer.log.reduce((log, line) => addLine(log, line), older.log) };
 }
 
+/** Says whether one device may keep all of these values. */
+export function isWithinLimits(values: readonly LastValue[]): boolean {
+  let size = 0;
+  for (const one of values) size += one[0].length + sizeOf(one[2], 0);
+  return values.length <= propertiesMax && size <= valuesSizeMax;
+}
+
 /** The later of two values of a property, or `next` if their times are equal. A partial one gets its other fields from the earlier one. */
 export function joinValues(last: LastValue | undefined, next: LastValue, onDrop?: OnDrop): LastValue {
   if (last === undefined) return next;

@@ -1,3 +1,4 @@
+import { hashText } from '../../../core/hash.js';
 import { LimitedLog } from '../../../core/limited-log.js';
 import { KeyLimit } from '../../../core/time/rate-limit.js';
 import { after, type CancelTimer, type MonotonicMs } from '../../../core/clock.js';
@@ -10,9 +11,10 @@ import { refToName } from './device-name.js';
 import { hashHolder, hashVersion } from './device-record.js';
 import type { Eviction, Owners } from './directory-calls.js';
 import { announce, type DirectoryContext } from './directory-context.js';
-import { NewsOutbox } from './news-outbox.js';
+import { NewsOutbox, type ReportKind } from './news-outbox.js';
 import { forEachAtOnce } from './pacer.js';
 import { Rounds } from './rounds.js';
+import { sweepMs } from './slot-sweep.js';
 import { toOwnName } from '../../../core/tenant-names.js';
 
 /** A device that this node has. */
@@ -32,6 +34,9 @@ export interface HeldDevice {
   version: number;
   sinceMs: number;
   heardAt: MonotonicMs;
+  /** The time of its last report, and a hash of the names in it. */
+  reportedAt: number;
+  reportShape: number;
   cancelTimer: CancelTimer | undefined;
 }
 
@@ -79,14 +84,16 @@ export class HeldDevices {
     if (earlier !== undefined) this.#remove(earlier);
     this.#add(held);
     if (continues) {
-      Object.assign(held, { session: earlier.session, version: earlier.version, sinceMs: earlier.sinceMs });
+      const { session, version, sinceMs, reportedAt, reportShape } = earlier;
+      Object.assign(held, { session, version, sinceMs, reportedAt, reportShape });
     } else {
       this.log(name, 'connected', `${port.clientId} from ${port.remote}`);
       this.#assert(held);
     }
     return {
       heard: () => this.onHeard(held),
-      report: (properties, timeMs, isPartial) => this.outbox.report(name, timeMs, properties, isPartial),
+      report: (properties, timeMs, isPartial) =>
+        this.outbox.report(name, timeMs, properties, isPartial === true ? 'partial' : this.#onReport(held, properties)),
       backUp: () => this.outbox.backups?.cover(name),
       close: (reason) => {
         held.isConnected = false;
@@ -115,7 +122,7 @@ export class HeldDevices {
     // Values need a record. This claim makes one, and loses against every other claim.
     const needsClaim = this.find(name) === undefined && !this.outbox.hasClaim(name);
     if (needsClaim) this.release(name, { state: 'unknown', epoch: 0, version: 0 });
-    this.outbox.report(name, timeMs, properties, isPartial);
+    this.outbox.report(name, timeMs, properties, isPartial ? 'partial' : 'whole');
   }
 
   /** Says whether the device was here. */
@@ -184,6 +191,8 @@ export class HeldDevices {
       version: 0,
       sinceMs: clock.wallMs(),
       heardAt: now,
+      reportedAt: -Infinity,
+      reportShape: 0,
       cancelTimer: undefined,
     };
   }
@@ -213,6 +222,17 @@ export class HeldDevices {
     if (held.state === 'online') return;
     this.#watchSilence(held);
     this.#change(held, 'online');
+  }
+
+  /** Readers ask only the node that has a device for its newest values, so only there they may wait long. */
+  #onReport(held: HeldDevice, properties: Readonly<Record<string, unknown>>): ReportKind {
+    const now = this.#context.clock.now();
+    let shape = 0;
+    for (const property in properties) shape = hashText(property, shape) | 0;
+    const isRepeated = shape === held.reportShape && now - held.reportedAt < sweepMs && held.state !== 'ended';
+    held.reportShape = shape;
+    held.reportedAt = now;
+    return isRepeated ? 'repeated' : 'whole';
   }
 
   #watchSilence(held: HeldDevice): void {

@@ -9,6 +9,7 @@ import {
   type Activity,
   addLine,
   isSmall,
+  isWithinLimits,
   joinValues,
   type LastValue,
   type LogLine,
@@ -21,6 +22,7 @@ import { DelayedNames } from './delayed-names.js';
 import type { DeviceNews, Eviction, Owners } from './directory-calls.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
 import { devicesPerTurn } from './pacer.js';
+import { SlotSweep } from './slot-sweep.js';
 import type { ValueBackups } from './value-backups.js';
 
 /** What the owner of a device's record has not confirmed yet. */
@@ -42,6 +44,9 @@ const activityGapMs = 250;
 const unsentMax = 500_000;
 const stopMsMax = 3000;
 
+/** A `repeated` report has the same properties as the last one of its device, which is not long ago. So its values will soon be replaced too. */
+export type ReportKind = 'whole' | 'partial' | 'repeated';
+
 /** What the outbox tells the devices of its node. */
 export interface OutboxHandlers {
   evict(eviction: Eviction): void;
@@ -60,6 +65,7 @@ export class NewsOutbox {
   readonly #due = new Map<number, Set<string>>();
   readonly #leaving: DelayedNames;
   readonly #active: DelayedNames;
+  readonly #repeating: SlotSweep;
   #onIdle: (() => void) | undefined;
   #isStopped = false;
 
@@ -69,6 +75,7 @@ export class NewsOutbox {
     this.#handlers = handlers;
     this.#leaving = new DelayedNames(context.clock, reconnectMs, 5, (name) => this.#send(name));
     this.#active = new DelayedNames(context.clock, activityMs, activityGapMs, (name) => this.#send(name));
+    this.#repeating = new SlotSweep(context.clock, (name) => this.#send(name));
   }
 
   get size(): number {
@@ -92,7 +99,7 @@ export class NewsOutbox {
   }
 
   /** Runs for each report. */
-  report(name: string, timeMs: number, properties: Readonly<Record<string, unknown>>, isPartial = false): void {
+  report(name: string, timeMs: number, properties: Readonly<Record<string, unknown>>, kind: ReportKind): void {
     const unsent = this.#open(name, unsentMax);
     if (unsent === undefined) return;
     const values = (unsent.values ??= new Map<string, LastValue>());
@@ -104,11 +111,11 @@ export class NewsOutbox {
       if (value !== given) this.#handlers.reportDrop(name, `${property.slice(0, 64)} is too large for a latest value`);
       if (last === undefined && (values.size >= propertiesMax || property.length > 256)) {
         this.#handlers.reportDrop(name, tooManyText);
-      } else if (isPartial && hasFields(value)) this.#join(name, values, [property, timeMs, value, true]);
+      } else if (kind === 'partial' && hasFields(value)) this.#join(name, values, [property, timeMs, value, true]);
       else if (last?.length === 3) replaceValue(last, timeMs, value);
       else this.#join(name, values, [property, timeMs, value]);
     }
-    this.#markChanged(name, unsent);
+    this.#markChanged(name, unsent, kind === 'repeated');
   }
 
   log(name: string, line: LogLine): void {
@@ -116,7 +123,7 @@ export class NewsOutbox {
     const unsent = this.#open(name, unsentMax / 2);
     if (unsent === undefined) return;
     unsent.log = addLine(unsent.log, line);
-    this.#markChanged(name, unsent);
+    this.#markChanged(name, unsent, false);
   }
 
   forget(name: string): void {
@@ -127,13 +134,12 @@ export class NewsOutbox {
   /** The values that wait. The claim comes with them, because values need a record. */
   findUnstored(name: string): DeviceNews | undefined {
     const unsent = this.#unsent.get(name);
-    return unsent && { name, claim: unsent.claim, activity: { values: this.activityOf(name).values, log: [] } };
+    return unsent && { name, claim: unsent.claim, activity: { values: valuesOf(unsent), log: noActivity.log } };
   }
 
   activityOf(name: string): Activity {
-    const { values, log = [] } = this.#unsent.get(name) ?? {};
-    const data = [...(values?.values() ?? [])].filter(([, , value]) => isData(value, 8));
-    return { values: mergeActivity(noActivity, { values: data, log: [] }).values, log };
+    const unsent = this.#unsent.get(name);
+    return unsent === undefined ? noActivity : { values: valuesOf(unsent), log: unsent.log };
   }
 
   /** Sends what waits, for a limited time. The owners find out the rest when this node has left. */
@@ -141,6 +147,7 @@ export class NewsOutbox {
     const { clock } = this.#context;
     this.#leaving.clear();
     this.#active.clear();
+    this.#repeating.clear();
     for (const name of this.#unsent.keys()) this.#send(name);
     if (this.#due.size > 0) await waitFor(clock, stopMsMax, (done) => void (this.#onIdle = done));
     this.#isStopped = true;
@@ -165,8 +172,9 @@ export class NewsOutbox {
     return unsent;
   }
 
-  #markChanged(name: string, unsent: Unsent): void {
-    if (!unsent.isChanged) this.#active.add(name);
+  #markChanged(name: string, unsent: Unsent, isRepeated: boolean): void {
+    if (!isRepeated) this.#active.add(name);
+    else if (!unsent.isChanged) this.#repeating.add(this.#owners.slotOf(name), name);
     unsent.isChanged = true;
   }
 
@@ -181,7 +189,7 @@ export class NewsOutbox {
     while (names.size > 0 && !this.#isStopped) {
       await pacer.take(1);
       await pacer.take(Math.min(names.size, devicesPerTurn) / 2);
-      const news = this.#take(names);
+      const news = this.#take(slot, names);
       try {
         const evictions = await this.#owners.call(slot, 'tell', news);
         for (const sent of news) this.#confirm(sent);
@@ -198,7 +206,7 @@ export class NewsOutbox {
     if (this.#due.size === 0) this.#onIdle?.();
   }
 
-  #take(names: Set<string>): readonly DeviceNews[] {
+  #take(slot: number, names: Set<string>): readonly DeviceNews[] {
     const news: DeviceNews[] = [];
     for (const name of names) {
       if (news.length === devicesPerTurn) break;
@@ -207,6 +215,7 @@ export class NewsOutbox {
       if (unsent === undefined) continue;
       unsent.isChanged = false;
       this.#active.delete(name);
+      this.#repeating.delete(slot, name);
       const activity = this.activityOf(name);
       if (activity.values.length < (unsent.values?.size ?? 0)) this.#handlers.reportDrop(name, tooManyText);
       news.push({
@@ -234,6 +243,12 @@ export class NewsOutbox {
     if (unsent.claim === claim) unsent.claim = unsent.earlier = undefined;
     if (unsent.claim === undefined && !unsent.isChanged) this.forget(name);
   }
+}
+
+function valuesOf({ values }: Unsent): readonly LastValue[] {
+  const data: LastValue[] = [];
+  if (values !== undefined) for (const one of values.values()) if (isData(one[2], 8)) data.push(one);
+  return isWithinLimits(data) ? data : mergeActivity(noActivity, { values: data, log: [] }).values;
 }
 
 /** The usual report makes no new objects. */

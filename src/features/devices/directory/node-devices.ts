@@ -3,6 +3,7 @@ import { ClusterError } from '../../../core/errors.js';
 import { bytesToText, textToBytes } from '../../../core/text.js';
 import type { RpcManager } from '../../../cluster/rpc/rpc-manager.js';
 import type { BusSubscription } from '../../../cluster/bus/api.js';
+import type { Takers } from '../../../state/takers/api.js';
 import type { Admission, ConnectAttempt, DeviceLogin, DirectoryAnswer, DirectoryQuestion } from '../api/device.js';
 import type {
   DeviceCommandOptions,
@@ -44,6 +45,8 @@ import type { SlotQueries } from './slot-queries.js';
 export interface NodeDevicesDeps extends OwnerDeps {
   readonly history: HistorySources;
   readonly rpc: RpcManager;
+  /** Only under the switch `copies`. */
+  readonly keeper: Takers | undefined;
   /** The `registeredDevicesMax` of a tenant. */
   readonly findRegisteredMax: (tenant: string) => number | undefined;
 }
@@ -81,7 +84,8 @@ export class NodeDevices implements Devices {
     this.#commands = new ClusterCommands(context, this.#owner, deps.holders, this.host.held);
     this.#owner.onDrop = (name, why) => this.host.held.reportDrop(name, why);
     const { outbox } = this.host.held;
-    if (deps.isStrict) outbox.backups = new ValueBackups(context, deps.rpc, this.#owner, outbox);
+    const { rpc, keeper } = deps;
+    if (keeper !== undefined) outbox.backups = new ValueBackups(context, { rpc, keeper }, this.#owner, outbox);
     this.index = this.#owner.index;
     this.#search = new DeviceSearch(context, deps);
     this.#oldNodes = followOldNodes(context, this.host.held);

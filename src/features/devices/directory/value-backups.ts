@@ -2,6 +2,7 @@ import { call, defineService } from '../../../cluster/rpc/contract.js';
 import type { RpcManager } from '../../../cluster/rpc/rpc-manager.js';
 import { Pending } from '../../../core/pending.js';
 import { sleep } from '../../../core/time/waiting.js';
+import type { Takers } from '../../../state/takers/api.js';
 import type { DeviceNews, Owners } from './directory-calls.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
 import { devicesPerTurn } from './pacer.js';
@@ -31,6 +32,12 @@ export interface UnstoredNews {
   findUnstored(name: string): DeviceNews | undefined;
 }
 
+/** The ways to the other nodes. */
+export interface BackupWays {
+  readonly rpc: RpcManager;
+  readonly keeper: Pick<Takers, 'withReports'>;
+}
+
 const backupContract = defineService('scalebus.device-values', {
   version: '1.0.0',
   methods: { hold: call<BackupNews>() },
@@ -49,6 +56,7 @@ const devicesPerCall = 256;
 export class ValueBackups {
   readonly #context: DirectoryContext;
   readonly #rpc: RpcManager;
+  readonly #keeper: BackupWays['keeper'];
   readonly #client;
   readonly #owners: Owners;
   readonly #unstored: UnstoredNews;
@@ -65,12 +73,15 @@ export class ValueBackups {
   readonly #sent = new Set<string>();
   #changed = new Set<string>();
   #next: Pending<boolean> | undefined;
+  /** The time of the next round has come. */
+  #isDue = false;
   #isSending = false;
   #isStopped = false;
 
-  constructor(context: DirectoryContext, rpc: RpcManager, owners: Owners, unstored: UnstoredNews) {
+  constructor(context: DirectoryContext, { rpc, keeper }: BackupWays, owners: Owners, unstored: UnstoredNews) {
     this.#context = context;
     this.#rpc = rpc;
+    this.#keeper = keeper;
     this.#client = rpc.client(backupContract);
     this.#owners = owners;
     this.#unstored = unstored;
@@ -101,19 +112,27 @@ export class ValueBackups {
     this.#isStopped = true;
   }
 
+  /** The values leave with their reports, so they need no write of their own. */
   #plan(): Promise<boolean> {
-    this.#next ??= new Pending();
-    if (!this.#isSending) {
-      this.#isSending = true;
-      this.#context.clock.afterTurn(() => void this.#sendAll());
+    if (this.#next === undefined) {
+      this.#next = new Pending();
+      this.#keeper.withReports(this.#onDue);
     }
     return this.#next.promise;
   }
 
+  readonly #onDue = (): void => {
+    this.#isDue = true;
+    if (!this.#isSending) void this.#sendAll();
+  };
+
   /** One round at a time. The reports that come meanwhile share the next one. */
   async #sendAll(): Promise<void> {
+    this.#isSending = true;
     for (let round = this.#next; round !== undefined; round = this.#next) {
+      if (!this.#isDue) break;
       const names = this.#changed;
+      this.#isDue = false;
       this.#next = undefined;
       this.#changed = new Set();
       const isCovered = await this.#send(names);

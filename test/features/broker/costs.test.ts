@@ -1,0 +1,95 @@
+import assert from 'node:assert/strict';
+import { SimBrokers } from '../../../src/features/broker/sim/sim-brokers.js';
+import { SimMqttClient } from '../../../src/features/broker/sim/sim-mqtt-client.js';
+import { SimFleet } from '../../../src/features/devices/sim/sim-fleet.js';
+import { type SimCluster, withCopies } from '../../../src/testing/sim-cluster.js';
+import { connect, nodes, numbers, otherNode, startBrokers } from './cluster-fixture.js';
+
+interface Costs {
+  readonly writes: number;
+  readonly syncs: number;
+}
+
+/** What all nodes and clients have done during the work. Each write to a connection is one piece on the simulated network. */
+async function count(cluster: SimCluster, work: () => Promise<unknown>): Promise<Costs> {
+  const read = (): Costs => ({
+    writes: cluster.network.faults.counts.pieces,
+    syncs: nodes.reduce((sum, name) => sum + cluster.disk(name).counts.syncs, 0),
+  });
+  const before = read();
+  await work();
+  const after = read();
+  return { writes: after.writes - before.writes, syncs: after.syncs - before.syncs };
+}
+
+/** Three brokers with gateways, and a stream that takes their reports. */
+async function startPlant(): Promise<SimCluster> {
+  const brokers = new SimBrokers(1, nodes, { slots: 2 }, withCopies(nodes));
+  const fleet = new SimFleet(brokers.cluster);
+  brokers.openDevices = async (node) => {
+    await fleet.open(node, true);
+    return {
+      accept: (client) => fleet.accept(node.name, client),
+      findCommandsIn: () => undefined,
+      reportUnwanted: () => undefined,
+    };
+  };
+  const { cluster } = await brokers.startAll();
+  await cluster.settle(cluster.node('a').streams.define('reports', { topics: ['/device/*/*/message/**'] }));
+  await cluster.pass(8000);
+  return cluster;
+}
+
+describe('the writes and syncs of three brokers', function () {
+  this.timeout(180_000);
+
+  it('are shared by the reports of many devices, whose last values survive their node @slow', async () => {
+    const cluster = await startPlant();
+    const clients = numbers(300).map((clientId) => new SimMqttClient(cluster, { clientId, clean: true }));
+    for (const client of clients) client.connect('b');
+    await cluster.until(() => clients.every(({ state }) => state === 'connected'));
+    const report = async (...levels: number[]): Promise<void> => {
+      for (const level of levels) {
+        for (const client of clients) {
+          client.publish(`meter/${client.clientId}/report`, JSON.stringify({ level }), 1);
+          await cluster.pass(3);
+        }
+      }
+      await cluster.until(() => clients.every(({ openCount }) => openCount === 0));
+    };
+    await report(1);
+    await cluster.pass(3000);
+    const costs = await count(cluster, () => report(2, 3, 4));
+    // Two writes are the report and its PUBACK.
+    const [writes, syncs] = [costs.writes / 900 - 2, costs.syncs / 900];
+    // With a call of their own for the last values, the writes are 3.3.
+    assert.ok(writes < 2 && syncs < 0.6, `${writes} writes and ${syncs} syncs for a report`);
+    cluster.kill('b', 'reset');
+    await cluster.pass(10_000);
+    const values = await cluster.settle(
+      Promise.all(clients.map(({ clientId }) => cluster.node('a').devices.read(`meter/${clientId}`))),
+    );
+    assert.deepEqual(new Set(values.map(({ properties }) => properties['level'])), new Set([4]));
+  });
+
+  it('are shared by a message to a persistent session and the acknowledgements of earlier ones', async () => {
+    const brokers = await startBrokers({}, { data: 'data' });
+    const { cluster } = brokers;
+    const { owner, copy } = brokers.placeOf('reader');
+    const reader = await connect(brokers, otherNode(owner, copy), { clientId: 'reader', filters: ['t'] });
+    const publisher = await connect(brokers, owner, { clientId: 'publisher', clean: true });
+    const { writes, syncs } = await count(cluster, async () => {
+      for (const payload of numbers(100)) {
+        publisher.publish('t', payload, 1);
+        while (!publisher.acknowledged.has(payload)) await cluster.pass(1);
+      }
+      await cluster.pass(50);
+    });
+    // If each PUBACK goes to the slot at once, they are 1,333 and 305.
+    assert.ok(writes < 1200 && syncs < 260, `${writes} writes and ${syncs} syncs for 100 messages`);
+    assert.deepEqual(reader.payloads, numbers(100));
+    reader.connect(copy);
+    await cluster.pass(1000);
+    assert.deepEqual([reader.state, reader.payloads], ['connected', numbers(100)]);
+  });
+});
