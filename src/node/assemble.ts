@@ -40,7 +40,7 @@ import { UndoStack } from '../core/collections/undo-stack.js';
 import type { ClusterParts } from '../host/cluster-parts.js';
 import { GuessLimit } from '../cluster/access/guess-limit.js';
 import { Usage } from '../cluster/access/usage.js';
-import { ForeignAccounts } from '../cluster/rpc/serving/foreign-accounts.js';
+import { LinkAccounts } from '../cluster/rpc/serving/link-accounts.js';
 import { CertifiedGossip } from './certified-gossip.js';
 
 /** The parts of a running node, connected to each other. */
@@ -88,8 +88,8 @@ export async function startParts(
     const codec = createMsgpackCodec(options);
     const busCodec = chooseBusCodec(codec, options.bus);
     const guesses = new GuessLimit(environment);
-    const foreignAccounts = new ForeignAccounts(options.access, usage);
-    const linkParts = { membership, guesses, foreignAccounts, createEngine, codec: busCodec };
+    const accounts = new LinkAccounts(options.access, usage);
+    const linkParts = { membership, guesses, accounts, createEngine, codec: busCodec };
     const links = createLinks(environment, options, linkParts);
     accept = (connection) => links.accept(connection);
     if (certified !== undefined) links.listen((event) => certified.onLink(event));
@@ -104,7 +104,7 @@ export async function startParts(
     const opened = openTables(tables);
     const readHeapLimit = (): number => environment.readHeap?.().limitBytes ?? 0;
     const rpc = new NodeRpc(
-      { ...shared, tables, random: random.fork('rpc'), codec, foreignCodecs, foreignAccounts, tags, readHeapLimit },
+      { ...shared, tables, random: random.fork('rpc'), codec, foreignCodecs, accounts, tags, readHeapLimit },
       options.rpc,
     );
     const { exposeStacks } = options;
@@ -203,7 +203,7 @@ function createLinks(
   environment: NodeEnvironment,
   options: ResolvedNodeOptions,
   parts: Pick<RunningParts, 'membership' | 'guesses'> & {
-    readonly foreignAccounts: ForeignAccounts;
+    readonly accounts: LinkAccounts;
     readonly createEngine: EngineFactory;
     readonly codec: LaneCodec;
   },
@@ -226,7 +226,7 @@ function createLinks(
     },
     withRing(membership.keyRing, {
       authenticate: options.authenticate,
-      connectAccount: (account, end) => parts.foreignAccounts.connect(account, end),
+      connectAccount: (account, end) => parts.accounts.connect(account, end),
       capabilities: [
         ...parts.codec.capabilities,
         ...capabilitiesOf(createEngine),

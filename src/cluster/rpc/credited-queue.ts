@@ -18,6 +18,8 @@ export class CreditedQueue<T> implements AsyncIterableIterator<T> {
   readonly #credit: CreditReturn;
   readonly #items: BoundedQueue<IteratorYieldResult<T>>;
   readonly #readers: Reader<T>[] = [];
+  /** Called for each item that the reader gets while the sender can still send. */
+  onTaken: (() => void) | undefined;
   #taken = 0;
   #ended = false;
   #error: unknown;
@@ -92,6 +94,7 @@ export class CreditedQueue<T> implements AsyncIterableIterator<T> {
   }
 
   #give(count: number): void {
+    this.onTaken?.();
     this.#taken += count;
     if (this.#taken * 2 < this.#window) return;
     const taken = this.#taken;

@@ -47,7 +47,7 @@ import type {
   ServiceHandlers,
 } from './service-types.js';
 import { createRegistration, type Registration } from './serving/registration.js';
-import type { ForeignAccounts } from './serving/foreign-accounts.js';
+import type { LinkAccounts } from './serving/link-accounts.js';
 import { RpcServer } from './serving/rpc-server.js';
 import type { ServedCall, ServingContext } from './serving/served-call.js';
 import { TurnClock } from './turn-clock.js';
@@ -63,8 +63,8 @@ export interface NodeRpcDeps {
   readonly codec: Codec;
   /** For RSocket clients that are not nodes. The name of a codec is its media type, and the first is the default. */
   readonly foreignCodecs: readonly Codec[];
-  /** Without them, RSocket clients that act as accounts may call nothing. */
-  readonly foreignAccounts?: ForeignAccounts;
+  /** Without them, RSocket clients that act as accounts may call nothing, and the calls of edges are not counted. */
+  readonly accounts?: LinkAccounts;
   /** How the metadata of calls is written. @defaultValue as between nodes */
   readonly routes?: CallRoutes;
   /** Tags that every instance of this node has, beside its own. @defaultValue none */
@@ -122,10 +122,10 @@ export class NodeRpc implements RpcManager, Startable {
         });
       },
     };
-    const { foreignCodecs, foreignAccounts } = deps;
+    const { foreignCodecs, accounts } = deps;
     const values = new LinkValues(codec, deps.readHeapLimit);
     this.#server = new RpcServer(
-      { links, codec, values, foreignCodecs, foreignAccounts, shared: this.#serving, origin },
+      { links, codec, values, foreignCodecs, accounts, shared: this.#serving, origin },
       this.#options,
     );
     this.#calling = {

@@ -1,6 +1,7 @@
 import { ClusterError } from '../../../core/errors.js';
 import type { PayloadView } from '../../../core/payload-view.js';
 import type { StreamFault, StreamSink } from '../../link/api.js';
+import type { AccountCall } from './link-accounts.js';
 import type { InputLine, InputTaker } from './long-inputs.js';
 import type { ServedCall } from './served-call.js';
 
@@ -13,10 +14,17 @@ export function beyondCredit(): ClusterError {
 export class AccountSink implements StreamSink, InputTaker {
   readonly #port: StreamSink;
   readonly #call: ServedCall;
+  readonly #counted: AccountCall | undefined;
   readonly #line: InputLine;
   #state: 'new' | 'started' | 'refused' = 'new';
 
-  constructor(port: StreamSink, call: ServedCall, openLine: (taker: InputTaker) => InputLine) {
+  constructor(
+    port: StreamSink,
+    call: ServedCall,
+    counted: AccountCall | undefined,
+    openLine: (taker: InputTaker) => InputLine,
+  ) {
+    this.#counted = counted;
     this.#port = port;
     this.#call = call;
     this.#line = openLine(this);
@@ -29,10 +37,16 @@ export class AccountSink implements StreamSink, InputTaker {
   }
 
   take(value: unknown): void {
-    if (this.#state === 'new') {
-      this.#state = 'started';
-      this.#call.start(value);
-    } else if (!this.#call.receive(value)) this.fail(beyondCredit());
+    try {
+      if (this.#state === 'new') {
+        if (value !== undefined) this.#counted?.hold(value);
+        this.#state = 'started';
+        this.#call.start(value);
+      } else if (this.#call.receive(value)) this.#counted?.hold(value);
+      else this.fail(beyondCredit());
+    } catch (error) {
+      this.fail(ClusterError.from(error, 'overloaded'));
+    }
   }
 
   fail(error: ClusterError): void {

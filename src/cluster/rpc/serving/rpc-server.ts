@@ -23,7 +23,7 @@ import type { ErrorOrigin } from '../../../core/error-body.js';
 import { writeError } from '../remote-error.js';
 import { toForeignCodec } from '../foreign-codec.js';
 import { AccountSink } from './account-sink.js';
-import type { AccountCall, ForeignAccounts } from './foreign-accounts.js';
+import type { AccountCall, LinkAccounts } from './link-accounts.js';
 import { LongInputs } from './long-inputs.js';
 import { type FoundHead, RouteCache } from './route-cache.js';
 import { type AnswerPort, ServedCall, type ServingContext } from './served-call.js';
@@ -37,7 +37,7 @@ export interface RpcServerDeps {
   readonly values: LinkValues;
   /** For RSocket clients that are not nodes. The name of a codec is its media type, and the first is the default. */
   readonly foreignCodecs: readonly Codec[];
-  readonly foreignAccounts?: ForeignAccounts | undefined;
+  readonly accounts?: LinkAccounts | undefined;
   readonly shared: ServingContext;
   readonly origin: ErrorOrigin;
 }
@@ -65,11 +65,14 @@ export class RpcServer {
   readonly #rawCodec = createRawCodec();
   readonly #foreignCodecs: readonly Codec[];
   readonly #longInputs: LongInputs;
+  /** One account leaves room for the calls of the cluster. */
+  readonly #accountCallsMax: number;
   #refusing = false;
 
   constructor(deps: RpcServerDeps, limits: RpcServerLimits) {
     this.#deps = deps;
     this.#limits = limits;
+    this.#accountCallsMax = Math.ceil(limits.servedMax / 2);
     this.#longInputs = new LongInputs(deps.shared.clock);
     this.#foreignCodecs = deps.foreignCodecs.map(toForeignCodec);
   }
@@ -143,18 +146,21 @@ export class RpcServer {
     request: ForeignCall,
     account: string,
   ): StreamSink {
-    const { foreignAccounts, shared, origin } = this.#deps;
+    const { accounts, shared, origin } = this.#deps;
     let counted: AccountCall | undefined;
     try {
-      counted = foreignAccounts?.openCall(account, request.route.service);
-      if (counted === undefined) throw new ClusterError('unauthorized', 'this node has no accounts');
+      if (accounts === undefined) throw new ClusterError('unauthorized', 'this node has no accounts');
+      accounts.require(account, request.route.service);
+      counted = accounts.openCall(account, this.#accountCallsMax);
       const method = this.#find(request.route, kindOf[interaction], request);
       if (method instanceof ClusterError) throw method;
       const codec = method.raw ? this.#rawCodec : request.codec;
       if (codec === undefined) throw this.#unknownType(request.dataType);
       const port = new StreamPort(stream, codec, origin, counted);
       const input = method.kind !== 'channel' || payload.dataLength > 0 ? port.read(payload) : undefined;
-      port.call = new ServedCall(shared, method, { ...request, headers: counted.toHeaders(request.headers) }, port);
+      if (input !== undefined) counted.hold(input);
+      const head = { ...request, headers: counted.toHeaders(request.headers) };
+      port.call = new ServedCall(counted.toContext(shared), method, head, port);
       port.call.start(input);
       return port;
     } catch (error) {
@@ -168,9 +174,16 @@ export class RpcServer {
     const hasInput = method.kind !== 'channel' || payload.dataLength > 0;
     const { account } = stream.link.peer;
     if (account !== undefined && codec instanceof LinkCodec) {
-      const port = new StreamPort(stream, codec, this.#deps.origin);
-      port.call = new ServedCall(this.#deps.shared, method, request, port);
-      const sink = new AccountSink(port, port.call, (taker) => this.#longInputs.open(account, codec, taker));
+      let counted: AccountCall | undefined;
+      try {
+        counted = this.#deps.accounts?.openCall(account, this.#accountCallsMax);
+      } catch (error) {
+        return this.#refuse(stream, ClusterError.from(error, 'overloaded'));
+      }
+      const port = new StreamPort(stream, codec, this.#deps.origin, counted);
+      const { shared } = this.#deps;
+      port.call = new ServedCall(counted?.toContext(shared) ?? shared, method, request, port);
+      const sink = new AccountSink(port, port.call, counted, (taker) => this.#longInputs.open(account, codec, taker));
       sink.start(hasInput ? payload : undefined);
       return sink;
     }

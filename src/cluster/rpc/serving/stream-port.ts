@@ -8,7 +8,7 @@ import { checkItemSize } from '../payload-size.js';
 import { decodeData, encodeToSend } from '../raw-codec.js';
 import { readError, writeError } from '../remote-error.js';
 import { beyondCredit } from './account-sink.js';
-import type { AccountCall } from './foreign-accounts.js';
+import type { AccountCall } from './link-accounts.js';
 import type { AnswerPort, ServedCall } from './served-call.js';
 
 /** Connects a served call with its stream. */
@@ -16,7 +16,7 @@ export class StreamPort implements AnswerPort, StreamSink {
   readonly #stream: Stream;
   readonly #codec: Codec;
   readonly #origin: ErrorOrigin;
-  /** Only for an RSocket client that acts as an account. */
+  /** Only for an account. */
   readonly #counted: AccountCall | undefined;
   call: ServedCall | undefined;
 
@@ -37,7 +37,7 @@ export class StreamPort implements AnswerPort, StreamSink {
   }
 
   read(payload: PayloadView): unknown {
-    this.#counted?.take(payload, this.#codec);
+    this.#counted?.check(payload, this.#codec);
     return decodeData(this.#codec, payload);
   }
 
@@ -67,7 +67,6 @@ export class StreamPort implements AnswerPort, StreamSink {
   }
 
   request(count: number): void {
-    this.#counted?.onRequested(count);
     this.#stream.request(count);
   }
 
@@ -75,6 +74,7 @@ export class StreamPort implements AnswerPort, StreamSink {
     try {
       const value = this.read(payload);
       if (this.call?.receive(value) === false) this.call.refuse(beyondCredit());
+      else this.#counted?.hold(value);
     } catch (error) {
       this.call?.fail(ClusterError.from(error, 'invalid-value'));
     }

@@ -1,4 +1,8 @@
 import type { RpcManager } from '../../../cluster/rpc/rpc-manager.js';
+import { heapCosts } from '../../../cluster/access/machine/quotas.js';
+import type { Holding } from '../../../cluster/access/usage.js';
+import { usageOf } from '../../../host/node-usage.js';
+import type { DeviceRef } from './device.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { onlineTopic } from './device-topic.js';
 import type { EdgeDevices } from '../directory/edge-devices.js';
@@ -38,6 +42,8 @@ export function takeEdgeStates(
   return async function* (states, edge) {
     const { name } = edge;
     let devices: EdgeDevices | undefined;
+    const holding = usageOf(node).open(edge);
+    const admits = createHeapCheck(holding);
     newest.set(name, states);
     try {
       yield true;
@@ -45,14 +51,36 @@ export function takeEdgeStates(
         devices ??= (await loadDevices(node)).openEdge({
           name,
           prefix: edge.scope.prefix ?? '',
-          mayTell: (device) => edge.allows('publish', onlineTopic(device)),
+          mayTell: (device) => edge.allows('publish', onlineTopic(device)) && admits(device),
           mayCommand: (topic) => edge.allows('answer', topic),
         });
         await devices.take(state);
       }
     } finally {
+      holding.close();
       if (newest.get(name) === states) newest.delete(name);
       await devices?.end(() => newest.has(name));
     }
+  };
+}
+
+/** What this node keeps of a device for as long as the edge is connected. Its record in the directory stays longer. */
+const toldDeviceBytes = 1024;
+
+/** Counts each device of an edge once. Returns false for a new one while the heap guard refuses the edge, which the guard reports. */
+function createHeapCheck(holding: Holding): (device: DeviceRef) => boolean {
+  const { usage, payer } = holding;
+  const known = new Set<string>();
+  return ({ product, id }) => {
+    const name = `${product}/${id}`;
+    if (known.has(name)) return true;
+    if (usage.isShortOfHeap(payer.owner)) {
+      usage.refuseByHeap(payer);
+      return false;
+    }
+    known.add(name);
+    holding.add('devices', 0, toldDeviceBytes);
+    holding.leave(`${payer.owner} ${name}`, heapCosts.device);
+    return true;
   };
 }

@@ -4,7 +4,7 @@ import { call, channel, defineService } from '../../../../src/cluster/rpc/contra
 import type { Link, Stream, StreamRequest } from '../../../../src/cluster/link/api.js';
 import { GuestLinks } from '../../../../src/cluster/link/guest-links.js';
 import { resolveLinkOptions } from '../../../../src/cluster/link/link-options.js';
-import { ForeignAccounts } from '../../../../src/cluster/rpc/serving/foreign-accounts.js';
+import { LinkAccounts } from '../../../../src/cluster/rpc/serving/link-accounts.js';
 import { PayloadView } from '../../../../src/core/payload-view.js';
 import type { Codec } from '../../../../src/io/codec/api.js';
 import { jsonCodec } from '../../../../src/io/codec/json-codec.js';
@@ -119,8 +119,8 @@ describe('an RSocket client of another library', () => {
   });
 
   it('sends no value that is too long or has too many parts', () => {
-    const counted = new ForeignAccounts(node.parts.access, usageOf(node)).openCall('java', 'shop');
-    const take = (codec: Codec, data: Uint8Array): void => counted.take(PayloadView.of(emptyBytes, data), codec);
+    const counted = new LinkAccounts(node.parts.access, usageOf(node)).openCall('java', 1);
+    const take = (codec: Codec, data: Uint8Array): void => counted.check(PayloadView.of(emptyBytes, data), codec);
     const msgpack = createPlainMsgpackCodec();
     const readings = Array.from({ length: 25_000 }, (_, at) => ({ at, id: 'b1', value: 1.5 }));
     for (const codec of [jsonCodec, msgpack]) {
