@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { silentLogger } from '../../../src/core/logger.js';
 import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
 import { message } from '../../features/broker/broker-fixture.js';
 import { subscribe, TenantSite } from './tenant-site.js';
@@ -20,9 +21,11 @@ describe('the memory of the rule of a tenant', () => {
   describe('with little memory for acknowledged reports', () => {
     const metrics = new ProcessMetrics();
     const from = '/device/boiler/*/message/property/report';
+    const warnings: string[] = [];
+    const logger = { ...silentLogger, warn: (text: string) => void warnings.push(text) };
     let site: TenantSite;
     before(async () => {
-      site = await TenantSite.start({ copies: 3, metrics }, ['b', 'c']);
+      site = await TenantSite.start({ copies: 3, metrics, logger }, ['b', 'c']);
       await site.plant.apply('{ kind: tenant, name: acme, ruleBytesMax: 64KiB }');
     });
 
@@ -46,6 +49,8 @@ describe('the memory of the rule of a tenant', () => {
         ),
         [50, 50],
       );
+      // The warning does not wait for a reader of the metrics.
+      assert.match(warnings.join('\n'), /no memory left/);
       // Half of 4 KiB has room for 8 ids.
       assert.match(metrics.toPrometheusText(), /^scalebus_tenant_rule_overflows_total\{.*"ids"\} 42$/m);
     });
