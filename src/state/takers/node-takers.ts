@@ -8,7 +8,7 @@ import { ClusterError } from '../../core/errors.js';
 import { Listeners, type Unlisten } from '../../core/listeners.js';
 import { Pending } from '../../core/pending.js';
 import { textToBytes } from '../../core/text.js';
-import { every } from '../../core/time/every.js';
+import { nextOnGrid, onGrid } from '../../core/time/grid.js';
 import { sleep } from '../../core/time/waiting.js';
 import { findTopicFault } from '../../core/topic.js';
 import { concernsOf } from '../../host/concerns.js';
@@ -42,9 +42,9 @@ import { TakerMemory } from './taker-memory.js';
 import { takersContract } from './takers-contract.js';
 
 const tickMs = 250;
-/** Ticks between two checks of a fresh list, and between two whole readings, which notice a watch that has missed something. */
-const checkTicks = 4;
-const readTicks = 20;
+/** Time between two checks of a fresh list, and between two whole readings, which notice a watch that has missed something. */
+const checkMs = 1000;
+const readMs = 5000;
 const keepMs = 20_000;
 /** Wait for another node. After it the group chooses again. */
 const takeMs = 3000;
@@ -76,6 +76,8 @@ export class NodeTakers implements Takers, TakerDirectory {
   #memory: TakerMemory | undefined;
   #clearAwaited: (() => void) | undefined;
   #freshMs = 0;
+  #checkAtMs = -Infinity;
+  #readAtMs = -Infinity;
   #clearConcern: (() => void) | undefined;
   #isStopped = false;
 
@@ -132,9 +134,8 @@ export class NodeTakers implements Takers, TakerDirectory {
     );
     this.#remember();
     this.#freshMs = environment.clock.now();
-    let count = 0;
     this.#ends.push(
-      every(environment.clock, tickMs, () => this.#tick((count += 1))),
+      onGrid(environment.clock, tickMs, () => this.#tick()),
       watchLostNodes(
         this.#host.api(registry),
         (lost) => void (this.#own.lostNodes = lost),
@@ -142,7 +143,7 @@ export class NodeTakers implements Takers, TakerDirectory {
       ),
     );
     this.#own.wake();
-    this.#tick(0);
+    this.#tick();
   }
 
   stop(): void {
@@ -377,11 +378,16 @@ export class NodeTakers implements Takers, TakerDirectory {
   }
 
   /** A check does not wait for the one before it, which may hang at a leader that is paused. */
-  #tick(count: number): void {
+  #tick(): void {
     const list = this.#list;
     if (!this.#isPlain) this.#showUnknown();
-    if (list.isFresh && count % checkTicks !== 0) return;
-    (count % readTicks === 0 ? list.read() : list.check()).then(
+    const { clock } = this.#host.environment;
+    if (list.isFresh && clock.now() < this.#checkAtMs) return;
+    const isRead = clock.now() >= this.#readAtMs;
+    // The questions of all nodes come together, so that one round of the voters confirms them.
+    this.#checkAtMs = nextOnGrid(clock, checkMs);
+    if (isRead) this.#readAtMs = nextOnGrid(clock, readMs);
+    (isRead ? list.read() : list.check()).then(
       () => (this.#isStopped ? undefined : this.#own.sync()),
       (error: unknown) => this.#host.environment.logger.debug('the takers could not be read', { error }),
     );
