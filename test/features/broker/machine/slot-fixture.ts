@@ -18,6 +18,7 @@ export function createSlot(
   records: Iterable<readonly [string, Uint8Array]> = [],
   limits: BrokerLimits = {},
   onUnreadable: SlotHost['onUnreadable'] = (what) => assert.fail(what),
+  more: Partial<SlotHost> = {},
 ): BrokerSlot {
   let jobs = 0;
   const host: SlotHost = {
@@ -37,6 +38,7 @@ export function createSlot(
     onRetainRefused: () => undefined,
     onExpired: () => undefined,
     onUnreadable,
+    ...more,
   };
   const slot = new BrokerSlot(0, host, startMs);
   finishNow(slot.load({ records }));

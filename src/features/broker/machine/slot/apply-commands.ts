@@ -66,7 +66,7 @@ function publish(
     const subscriptions = subscribers.map(({ subscription }) => subscription);
     const terms = findTerms(session, subscriptions, message);
     // Before the test for a repetition, whose first answer may have been the same. The publisher of a job waits for no answer.
-    if (job === undefined && slot.clients.queues.mustWithhold(session.clientId, message, terms)) {
+    if (job === undefined && slot.clients.queues.mustWithhold(session.clientId, message, terms, serial)) {
       isWithheld = true;
       continue;
     }

@@ -199,7 +199,7 @@ export class BrokerSlot {
     const message = bytesToMessage(command.message, 0);
     if (message === undefined) return codes.unspecified;
     // Nobody waits for the answer about a job, or about the retained message for a new subscription.
-    if (job === undefined && !terms.retain && this.clients.queues.mustWithhold(clientId, message, terms)) {
+    if (job === undefined && !terms.retain && this.clients.queues.mustWithhold(clientId, message, terms, serial)) {
       return codes.busy;
     }
     return isRepeated ? codes.success : this.#give(command, message, job ?? serial);

@@ -10,6 +10,7 @@ import {
   keyMarks,
   type OfClient,
   recordLayouts,
+  type Serial,
 } from './records.js';
 import type { SlotJournal } from './slot-journal.js';
 import { recordSteps, type SlotRecords } from './slot-records.js';
@@ -56,11 +57,19 @@ export class SlotQueues implements SessionKeeper {
     return this.#journal.host.isStrict?.() === true;
   }
 
-  /** True if the message of a client must get no acknowledgement, because its broker has not heard in time that this session has no room. */
-  mustWithhold(clientId: string, { publisher }: Message, { qos }: DeliveryTerms): boolean {
+  /**
+   * True if the message of a client must get no acknowledgement, because its broker has not heard in time that this session has no room.
+   * That answer may be lost, and a repeated command is not carried out. So the slot stores the last such command of each source, and
+   * withholds each repetition up to it.
+   */
+  mustWithhold(clientId: string, { publisher }: Message, { qos }: DeliveryTerms, serial: Serial): boolean {
     if (qos === 0 || publisher === '' || !this.isStrict) return false;
+    const journal = this.#journal;
+    if (journal.hasSeen(serial)) return journal.hasSeen(toWithheld(serial));
     const holding = this.#clients.get(clientId)?.holding;
-    return holding?.usage.hasUsedUp(holding.payer.owner) === true;
+    if (holding?.usage.hasUsedUp(holding.payer.owner) !== true) return false;
+    journal.see(toWithheld(serial));
+    return true;
   }
 
   /** Fills the sessions, and removes what belongs to none. */
@@ -236,4 +245,9 @@ export class SlotQueues implements SessionKeeper {
 /** No text of MQTT has the character 0. */
 function deliveryKey(messageId: string, clientId: string): string {
   return `${keyMarks.delivery}${clientId}\0${messageId}`;
+}
+
+/** A record of progress, because earlier releases know and remove those. */
+function toWithheld({ source, number }: Serial): Serial {
+  return { source: `${source} withheld`, number };
 }

@@ -1,0 +1,56 @@
+import assert from 'node:assert/strict';
+import { Usage } from '../../../../src/cluster/access/usage.js';
+import type { BrokerSlot } from '../../../../src/features/broker/machine/slot/broker-slot.js';
+import { answerToCode } from '../../../../src/features/broker/cluster/slot-outbox.js';
+import type { Command } from '../../../../src/features/broker/machine/slot/commands.js';
+import { codes } from '../../../../src/io/mqtt/machine/reason-codes.js';
+import { Simulator } from '../../../../src/testing/simulator.js';
+import { apply, createSlot, messageOf, sampleCommands } from './slot-fixture.js';
+
+const message = messageOf('t/1', 'x', { qos: 1, publisher: 'sender' });
+const terms = { qos: 1, retain: false, subscriptionIds: undefined, shared: undefined } as const;
+const commands: readonly Command[] = [
+  { kind: 'publish', message, job: undefined },
+  { kind: 'give', clientId: 'me', message, terms, job: undefined },
+];
+
+describe('a message for which the heap had no room', () => {
+  for (const command of commands) {
+    it(`gets no acknowledgement when its ${command.kind} is repeated later, also at the next owner`, () => {
+      const usage = new Usage({
+        clock: new Simulator({ seed: 1 }),
+        readHeap: () => ({ liveBytes: 0, limitBytes: 1e6 }),
+      });
+      const payer = { owner: 'ann', quotas: {} };
+      const host = { users: { usage, payerOf: () => payer }, isStrict: () => true };
+      const slot = createSlot([], {}, undefined, host);
+      apply(slot, 'own', sampleCommands.slice(0, 2));
+      const queues = usage.open(payer, 'stored');
+      queues.add('queued', 0, 1e6);
+      // The other command changes the slot, so that it notes the whole request as seen.
+      const request = [
+        { kind: 'retain', message: messageOf('r', 'x', { retain: true }), job: undefined } as const,
+        command,
+      ];
+      const send = (to: BrokerSlot, sent: readonly Command[]): number | undefined =>
+        apply(to, 'other', sent).map(answerToCode).at(-1);
+      assert.equal(send(slot, request), codes.busy);
+      queues.close();
+      const records = [...(slot.journal.take()?.changes ?? [])].flatMap(([key, value]) =>
+        value ? [[key, value] as const] : [],
+      );
+      for (const owner of [slot, createSlot(records, {}, undefined, host)]) {
+        assert.equal(send(owner, request), codes.busy);
+        // The client sends it again, and the answer to that is lost too.
+        assert.deepEqual(
+          [1, 2].map(() => send(owner, [...request, command])),
+          [codes.success, codes.success],
+        );
+        assert.equal(
+          owner.list('me').reduce((sum, { queued, inFlight }) => sum + queued + inFlight, 0),
+          1,
+        );
+      }
+    });
+  }
+});
