@@ -11,7 +11,7 @@ import { NodeClock } from '../../io/nodejs/node-clock.js';
 import { bridgeResource } from './options.js';
 
 const oneCopyText =
-  'nodes: its queue has one copy, so reports wait while that node is away, and are lost with its disk; remove this field';
+  'nodes: its queue has one copy, so reports wait while that node is away, and are lost with its disk; replace this field by queue: { copies: 3 } and whenSplit: one';
 
 /** The kind `bridge`. Deleting the document keeps the queue. */
 export function createKinds(host: FeatureHost, { exists }: KindContext): Record<string, ResourceKind> {

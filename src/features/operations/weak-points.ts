@@ -1,6 +1,7 @@
 import type { WeakPoint } from '../../host/concerns.js';
 import type { Copies } from '../../host/copies.js';
 import type { StreamDefinition } from '../../state/streams/api.js';
+import { awaitsStrict } from '../../state/streams/api/first-copy.js';
 import type { RoleInfo } from '../../state/placement/api.js';
 
 /** A member with a data folder. */
@@ -31,6 +32,8 @@ export interface Keeping {
 }
 
 const setSwitch = 'set `copies: 3` on three nodes';
+/** A queue keeps its one copy when `nodes` is only removed. */
+const queueRemedy = 'in its bridge, remove `nodes`, and give `queue: { copies: 3 }` and `whenSplit: one`';
 
 /** What one failure can lose. Nodes that see the same thing give the same words, so that a reader can list it once. */
 export function findWeakPoints(keeping: Keeping): readonly WeakPoint[] {
@@ -93,7 +96,12 @@ function judgeStream(name: string, definition: StreamDefinition, copies: Copies 
   const subject = `stream ${name}`;
   if (definition.strict !== true && (definition.copies ?? 1) === 1) {
     const message = 'it has one copy, so its records are lost with the disk of its home';
-    return [{ subject, message, remedy: remedyOf('give it `copies: 3`', copies) }];
+    const isQueue = copies !== undefined && name.startsWith('bridge.') && !name.endsWith('.dead');
+    return [{ subject, message, remedy: isQueue ? queueRemedy : remedyOf('give it `copies: 3`', copies) }];
+  }
+  if (awaitsStrict(definition)) {
+    const message = 'its first copy is not complete, so only the disk of its home has its records, also the new ones';
+    return [{ subject, message, remedy: 'stop no node until this line has gone; the copy is filled by itself' }];
   }
   if (copies !== undefined || (definition.topics ?? []).length === 0) return [];
   return [

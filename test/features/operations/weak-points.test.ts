@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { stripVTControlCharacters } from 'node:util';
 import { operate } from '../../../src/features/operations/operations-contract.js';
-import { mergeWeakPoints } from '../../../src/host/concerns.js';
+import { concernsOf, mergeWeakPoints } from '../../../src/host/concerns.js';
 import { type ClusterNode, defineObject, type NodeOptions } from '../../../src/index.js';
 import { weakPointsToLines } from '../../../src/state/resources/commands/resource-lines.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
@@ -47,6 +47,38 @@ describe('what one failure can lose', () => {
     const cluster = await startAll(() => ({ copies: 3 }));
     await defineData(cluster);
     assert.deepEqual(await subjectsOf(cluster, cluster.node('b')), []);
+  });
+
+  it('has the queue of a bridge with nodes, until its remedy is followed @slow', async () => {
+    const cluster = await startAll(() => ({ copies: 3 }));
+    const { resources } = cluster.node('b');
+    const apply = async (fields: string): Promise<string> => {
+      const text = `kind: bridge\nname: up\nserver: tcp://cloud\nforwards: [/up]\n${fields}\n`;
+      await cluster.settle(resources.apply([{ file: 'f', text }]));
+      await cluster.pass(5000);
+      return weakPointsToLines(await cluster.settle(resources.status())).join();
+    };
+    const named = /stream bridge\.up.*one copy.*remove `nodes`.*`queue: \{ copies: 3 \}` and `whenSplit: one`/;
+    assert.match(await apply('nodes: [a]'), named);
+    assert.match(await apply(''), named);
+    assert.equal(await apply('queue: { copies: 3 }\nwhenSplit: one'), '');
+  });
+
+  it('has a stream from before the switch until its first copy is complete @slow', async () => {
+    const cluster = await startAll(() => ({}));
+    const stream = await cluster.settle(cluster.node('a').streams.define('old'));
+    for (let count = 0; count < 3; count += 1) await cluster.settle(stream.append(new Uint8Array(500_000)));
+    await cluster.settle(Promise.all(names.map((name) => cluster.stop(name))));
+    await cluster.settle(Promise.all(names.map((name) => cluster.start(name, { ...stored, copies: 3 }))));
+    const seen = new Set<string>();
+    const look = (): boolean => {
+      const points = cluster.running.flatMap((name) => concernsOf(cluster.node(name)).weakPoints());
+      for (const { subject, message } of points) seen.add(`${subject}: ${message}`);
+      return seen.size > 0 && points.length === 0;
+    };
+    await cluster.until(look);
+    assert.match([...seen].join(), /stream old: its first copy is not complete/);
+    assert.equal((await cluster.settle(cluster.node('a').streams.list()))[0]?.definition.strict, true);
   });
 
   it('has nodes that disagree about the switch, in the status and in the log', async () => {
