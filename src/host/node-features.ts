@@ -1,3 +1,4 @@
+import { beginOutsideCalls } from '../cluster/rpc/call-scope.js';
 import { must } from '../core/assert.js';
 import { ClusterError } from '../core/errors.js';
 import type {
@@ -43,7 +44,8 @@ export class NodeFeatures<Options> {
     if (state === 'stopped' || (this.#stopped.has(name) && feature.startsWhileDraining !== true)) {
       return Promise.reject(new ClusterError('stopped', 'the node has stopped', { ran: false }));
     }
-    const start = this.#start(feature);
+    // A handler may be the first to use a feature.
+    const start = beginOutsideCalls(() => this.#start(feature));
     this.#starts.set(name, start);
     return start;
   }

@@ -5,11 +5,17 @@ import type { CallContext } from './service-types.js';
 import { loadTraceApi, type TraceApi } from './trace-api.js';
 import type { TurnClock } from './turn-clock.js';
 
+/** A call as its scope knows it. */
+export interface ScopedCall extends CallContext {
+  /** Its handler has ended. A call that only ran out of time, or was cancelled, may still have one. */
+  readonly isHandled?: boolean;
+}
+
 /**
  * All nodes of a process share one storage. On Node 20 each storage adds work to every promise, and a simulation kills thousands of nodes
  * without stopping them.
  */
-const storage = new AsyncLocalStorage<{ readonly scope: CallScope; readonly call: CallContext } | undefined>();
+const storage = new AsyncLocalStorage<{ readonly scope: CallScope; readonly call: ScopedCall } | undefined>();
 let storageUsers = 0;
 
 /**
@@ -47,16 +53,16 @@ export class CallScope {
   }
 
   /** The call that the running code belongs to, if there is one. */
-  current(): CallContext | undefined {
+  current(): ScopedCall | undefined {
     if (!this.#isWatched) return undefined;
     const stored = storage.getStore();
     return stored?.scope === this ? stored.call : this.#running;
   }
 
-  /** The call from which a new call to a service inherits. */
+  /** The call from which a new call to a service inherits. Timers and sockets carry a call for ever, so it counts only while its handler runs. */
   outerOf(service: string): CallContext | undefined {
     const call = this.current();
-    return call === undefined || isBackgroundService(service) ? undefined : call;
+    return call === undefined || call.isHandled === true || isBackgroundService(service) ? undefined : call;
   }
 
   /** From now on `current` may be used. */
@@ -144,6 +150,11 @@ export function isBackgroundService(service: string): boolean {
 export async function outsideCalls<T>(work: () => Promise<T>): Promise<T> {
   // Leaves the synchronous part of the handler.
   await Promise.resolve();
+  return beginOutsideCalls(work);
+}
+
+/** Like `outsideCalls`, for work that must begin at once. It frees only what runs later: timers, sockets and promises. */
+export function beginOutsideCalls<T>(work: () => T): T {
   return storage.getStore() === undefined ? work() : storage.run(undefined, work);
 }
 

@@ -1,3 +1,4 @@
+import { beginOutsideCalls } from '../../cluster/rpc/call-scope.js';
 import { readField } from '../../core/errors.js';
 import { checkFunction, optionError } from '../../core/option-checks.js';
 import { defineFeature, extend, type FeatureHost } from '../../host/feature.js';
@@ -29,7 +30,8 @@ function createApi(host: FeatureHost): Bridges {
   return {
     start: async (name, fields) => {
       const running = await load();
-      await running.run(await running.read({ name, fields }, false));
+      const file = await running.read({ name, fields }, false);
+      await beginOutsideCalls(() => running.run(file));
     },
     stop: async (name) => (await load()).end(name, 'ended'),
     send: async (name, topic, value, { isKept, ...options } = {}) =>

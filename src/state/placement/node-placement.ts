@@ -1,3 +1,4 @@
+import { beginOutsideCalls } from '../../cluster/rpc/call-scope.js';
 import type { ByteReader } from '../../core/bytes.js';
 import type { Clock, MonotonicMs } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
@@ -169,7 +170,7 @@ export class NodePlacement implements Placement {
       return copies;
     }
     copies?.end();
-    return this.#createHome(role, slots);
+    return beginOutsideCalls(() => this.#createHome(role, slots));
   }
 
   #createHome(role: RoleDefinition, slots: number): PlacedRole {

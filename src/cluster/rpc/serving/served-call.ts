@@ -6,12 +6,12 @@ import { releaseSource } from '../../../core/release-source.js';
 import { isThenable } from '../../../core/thenable.js';
 import type { TimerWheel, WheelEntry } from '../../../core/time/timer-wheel.js';
 import type { CallHead } from '../call-metadata.js';
-import type { CallScope } from '../call-scope.js';
+import type { CallScope, ScopedCall } from '../call-scope.js';
 import { CreditedQueue } from '../credited-queue.js';
 import type { Live, LiveList } from '../../../core/collections/live-list.js';
 import { isPushing, type Pump, type PumpTarget, startPump } from '../pump.js';
 import { checkValue, checkValueNow } from './schema-check.js';
-import type { CallContext, ServerInterceptor } from '../service-types.js';
+import type { ServerInterceptor } from '../service-types.js';
 import type { ServedMethod } from './registration.js';
 import type { TurnClock } from '../turn-clock.js';
 
@@ -54,7 +54,7 @@ export interface ServingContext {
  * One call on the serving side. It ends by its handler, by the caller, by its deadline, when the link is lost, or when this node stops. In all
  * cases but the first the handler's `signal` is aborted.
  */
-export class ServedCall implements CallContext, WheelEntry, PumpTarget, Live<ServedCall> {
+export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<ServedCall> {
   readonly #shared: ServingContext;
   readonly #method: ServedMethod;
   readonly #head: CallHead;
@@ -67,6 +67,7 @@ export class ServedCall implements CallContext, WheelEntry, PumpTarget, Live<Ser
   liveNext: ServedCall | undefined;
   livePrevious: ServedCall | undefined;
   isLive = false;
+  isHandled = false;
   #abort: AbortController | undefined;
   #abortReason: ClusterError | undefined;
   #input: CreditedQueue<unknown> | undefined;
@@ -205,12 +206,14 @@ export class ServedCall implements CallContext, WheelEntry, PumpTarget, Live<Ser
   }
 
   complete(): void {
+    this.isHandled = true;
     if (this.#ended) return;
     this.#port.complete();
     this.#end(undefined);
   }
 
   fail(error: unknown): void {
+    this.isHandled = true;
     if (this.#ended) return;
     const { kind, failed } = this.#method;
     failed.add();
@@ -279,6 +282,7 @@ export class ServedCall implements CallContext, WheelEntry, PumpTarget, Live<Ser
   }
 
   #answerWith(value: unknown): void {
+    this.isHandled = true;
     if (this.#ended) return;
     this.#port.answer(value);
     this.#end(undefined);
@@ -331,6 +335,7 @@ export class ServedCall implements CallContext, WheelEntry, PumpTarget, Live<Ser
     if (this.#ended) {
       // The handler took longer than the caller waited.
       releaseSource(source);
+      this.isHandled = true;
       return;
     }
     this.#isReadingApart = isPushing(source);
@@ -366,6 +371,7 @@ export class ServedCall implements CallContext, WheelEntry, PumpTarget, Live<Ser
     else this.#input?.fail(reason);
     this.#pump?.stop();
     this.#source?.unsubscribe();
+    if (this.#pump !== undefined || this.#source !== undefined) this.isHandled = true;
     if (reason !== undefined) {
       this.#abortReason = reason;
       this.#abort?.abort(reason);

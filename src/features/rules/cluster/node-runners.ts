@@ -1,3 +1,4 @@
+import { beginOutsideCalls } from '../../../cluster/rpc/call-scope.js';
 import type { RuleExtensions } from '../api.js';
 import type { CompiledRule } from '../rule-reader.js';
 import { RuleRunner } from '../rule-runner.js';
@@ -63,7 +64,7 @@ export async function startRunner(
   const served = serveRules(node);
   served.extend(options);
   const hide = served.add(runner, { ...host, ...ownHost });
-  await runner.start().catch((error: unknown) => {
+  await beginOutsideCalls(() => runner.start()).catch((error: unknown) => {
     hide();
     throw error;
   });
