@@ -133,6 +133,7 @@ export class SegmentLog implements Log, ReadableLog {
   stored(durability: Durability = this.#log.options.durability, pace: Pace = 'turn'): Promise<void> {
     if (this.#closing !== undefined) return Promise.reject(stoppedError(this.name));
     const promise = this.#waiters.wait(durability);
+    if (pace === 'turn') this.#tick?.noteWait();
     if (this.#waiters.wantsSync || (pace === 'turn' && this.#writer.isHolding)) this.#beginTurn();
     return promise;
   }

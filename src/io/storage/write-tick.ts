@@ -20,6 +20,11 @@ export class WriteTick {
     return true;
   }
 
+  /** See `WritePace.noteWait`. */
+  noteWait(): void {
+    this.#pace.noteWait();
+  }
+
   stop(): void {
     this.#cancel?.();
   }

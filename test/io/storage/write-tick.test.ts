@@ -62,6 +62,14 @@ describe('records for which nobody waits', () => {
     }
   });
 
+  it('are stored at once after many for which somebody has waited', async () => {
+    const { log, runDensely, timeOf } = await start();
+    await runDensely(() => (log.append(record, 'tick'), log.stored()));
+    await timeOf(log.stored());
+    log.append(record, 'tick');
+    assert.ok((await timeOf(log.stored('synced', 'tick'))) < atOnceMs);
+  });
+
   const hurries: Record<string, (log: Log) => Promise<unknown>> = {
     'a wait for them': (log) => log.stored(),
     'a record that cannot wait': (log) => (log.append(record), log.stored('synced', 'tick')),

@@ -33,6 +33,11 @@ export class WritePace {
     return this.#isWaiting;
   }
 
+  /** Somebody waits for the records so far after all. They are no reason to begin a tick, which would only wake the process. */
+  noteWait(): void {
+    this.#turnCount = 0;
+  }
+
   /** The tick that was due at this time has come. Returns true if records go on waiting. */
   tick(dueMs: number): boolean {
     if (dueMs - this.#lastMs < writeTickMs / 2) {
