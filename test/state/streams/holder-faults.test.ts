@@ -77,7 +77,8 @@ describe('the holders of a stream', () => {
     await nodes.cluster.pass(100);
     nodes.killAll();
     nodes.cluster.disk('a').faults.totalBytes = 1;
-    await nodes.start(...names);
+    // So the others know of the longest log before they can go on together.
+    for (const name of names) await nodes.start(name);
     await appendsInTime('b', 'two');
     assert.deepEqual(await nodes.read('b'), ['one', 'two']);
   });

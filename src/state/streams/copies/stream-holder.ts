@@ -331,8 +331,8 @@ export class StreamHolder {
     try {
       await this.#takeOver({ others, isOlder, isPatient, isProven, history });
     } catch (error) {
-      // The other copy must not wait for this one.
-      if (others.ids.length > 0 && isProven && isDiskError(error)) this.#giveUp();
+      // The others must not wait for this one. After a restart they go on as if it were away, which needs two of them.
+      if (others.ids.length > (isProven ? 0 : 1) && isDiskError(error)) this.#giveUp();
       throw error;
     }
   }
