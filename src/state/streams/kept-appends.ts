@@ -1,11 +1,9 @@
-import type { KeptEvent } from '../takers/api.js';
+import type { Takers } from '../takers/api.js';
 import { AppendLine } from './append-line.js';
 import type { NodeStreamParts } from './stream-context.js';
 
-type AppendKept = (stream: string, event: KeptEvent, isOnBeat?: boolean) => Promise<unknown>;
-
 /** Appends the events that wait for their acknowledgement on this node. They become the same records as recorded ones, and have an id. */
-export function createKeptAppends(parts: NodeStreamParts): AppendKept {
+export function createKeptAppends(parts: NodeStreamParts): Parameters<Takers['serveStreams']>[0] {
   const lines = new Map<string, AppendLine>();
   return (stream, { topic, value, headers, source, id }, isOnBeat) => {
     const line = lines.get(stream) ?? new AppendLine(stream, parts);

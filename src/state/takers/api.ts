@@ -48,8 +48,8 @@ export interface Takers extends Keeper {
   mayBeListed(kind: TakerKind, name: string): boolean;
   /** Runs a function when the reports that wait now go to their takers, so that what it sends shares their writes. That is within one beat. */
   withReports(run: () => void): void;
-  /** Says how this node appends to any stream. */
-  serveStreams(append: (stream: string, event: KeptEvent) => Promise<unknown>): void;
+  /** Says how this node appends to any stream. `isOnBeat`: many reports come, and this one has waited for others. */
+  serveStreams(append: (stream: string, event: KeptEvent, isOnBeat: boolean) => Promise<unknown>): void;
   /** Like `keep`, for an event that nobody sends again: it waits for the takers without a limit. Throws like `publish`. */
   keepOutput(topic: string, value: unknown, options: PublishOptions & { readonly id: string }): KeptOutput;
 }

@@ -72,7 +72,7 @@ export class NodeTakers implements Takers, TakerDirectory {
   readonly #idPrefix: string;
   #idCount = 0;
   #client: ServiceClient<typeof takersContract.methods> | undefined;
-  #append: ((stream: string, event: KeptEvent) => Promise<unknown>) | undefined;
+  #append: Parameters<Takers['serveStreams']>[0] | undefined;
   #memory: TakerMemory | undefined;
   #clearAwaited: (() => void) | undefined;
   #freshMs = 0;
@@ -227,7 +227,7 @@ export class NodeTakers implements Takers, TakerDirectory {
     return !this.#list.isFresh || this.#list.newest.has(takerId({ kind, name }));
   }
 
-  serveStreams(append: (stream: string, event: KeptEvent) => Promise<unknown>): void {
+  serveStreams(append: Parameters<Takers['serveStreams']>[0]): void {
     this.#append = append;
   }
 
@@ -302,7 +302,7 @@ export class NodeTakers implements Takers, TakerDirectory {
   #send(id: string, { event, key }: Delivery): Promise<unknown> | undefined {
     const taker = this.#list.newest.get(id);
     if (taker === undefined) return Promise.resolve();
-    if (taker.group === undefined) return this.#append?.(taker.name, event);
+    if (taker.group === undefined) return this.#append?.(taker.name, event, this.#beat.isOn);
     const own = this.#own.find(id);
     const node = own?.isLocalFirst === true ? undefined : this.#findOther(taker, taker.group, event.topic, key);
     if (node !== undefined) return this.#client?.take({ taker: id, event }, { node, timeoutMs: takeMs });

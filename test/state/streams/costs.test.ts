@@ -91,7 +91,7 @@ describe('a stream that records 500 reports a second', function () {
     assert.ok(failedMs - Number(times.at(-1)) < 1.5 * writeTickMs);
   });
 
-  it('shares the syncs of three holders, and each report travels to the home once @slow', async () => {
+  it('needs one sync on each of three holders for a beat, and each report travels to the home once @slow', async () => {
     const { cluster, measure, timeOf, countReports, keep } = await start(['a', 'b', 'c']);
     const countEvents = (): number =>
       cluster
@@ -100,7 +100,7 @@ describe('a stream that records 500 reports a second', function () {
         .reduce((sum, { received }) => sum + received, 0);
     const before = countEvents();
     const costs = await measure(keep);
-    assert.ok(costs.sockets < 1.3 && costs.files < 0.8 && costs.syncs < 0.5, JSON.stringify(costs));
+    assert.ok(costs.sockets < 1.15 && costs.files < 0.36 && costs.syncs < 0.36, JSON.stringify(costs));
     assert.equal(countEvents(), before);
     assert.equal(await cluster.settle(countReports()), count);
     await cluster.pass(30);
