@@ -1,4 +1,5 @@
 /** The benches, in order of importance. */
+import { copiesBench } from './copies/suite.js';
 import { gatewayBench } from './gateway/suite.js';
 import type { Bench } from './harness/run.js';
 import { logBench } from './log/suite.js';
@@ -11,6 +12,7 @@ import { failureBench } from './suite/failure.js';
 import { interestBench } from './suite/interest.js';
 import { latencyBench } from './suite/latency.js';
 import { localBench } from './suite/local.js';
+import { loneBench } from './suite/lone.js';
 import { microBench } from './suite/micro.js';
 import { rpcBench } from './suite/rpc.js';
 import { scaleBench } from './suite/scale.js';
@@ -21,6 +23,8 @@ import { streamBench } from './suite/stream.js';
 export const benches: readonly Bench[] = [
   rpcBench,
   busBench,
+  loneBench,
+  copiesBench,
   failureBench,
   startupBench,
   localBench,
@@ -36,6 +40,3 @@ export const benches: readonly Bench[] = [
   rulesBench,
   microBench,
 ];
-
-/** The benches of bench/README.md. A bench without a share of the time budget only prints its figures. */
-export const pageBenches: readonly Bench[] = benches.filter(({ weight }) => weight > 0);

@@ -5,7 +5,7 @@ import type { BytesAs, Payload } from './payload.js';
 /** What an adapter is told. */
 export interface Setup {
   readonly payload: Payload;
-  /** Settings of the variant: serializer, batching. */
+  /** Settings of the variant: serializer, batching. For an earlier release of scalebus, the path of its entry. */
   readonly variant: string;
   /** A free port that this process may listen on. */
   readonly port: number;
@@ -142,8 +142,6 @@ export interface LogSetup {
   readonly folder: string;
   /** An acknowledged record survives a power failure, for systems that can do it. */
   readonly isSynced: boolean;
-  /** Address of the broker, for systems with one. */
-  readonly broker: string | undefined;
 }
 
 /** A log that records are appended to and read from. */
@@ -179,6 +177,8 @@ export interface ServerProgram {
   /** How a person gets it. */
   readonly get: string;
   readonly args: (port: number) => readonly string[];
+  /** An older server is left out. */
+  readonly versionMin?: string;
 }
 
 /** What the list says about a contender without loading it. */
@@ -202,6 +202,10 @@ export interface Entry {
   readonly store?: StoreType;
   /** It is a Java program, and `module` is its source file. It runs only in cases that ask for Java. */
   readonly java?: boolean;
+  /** The folder with the pom.xml of a Java program that needs no other file. */
+  readonly project?: string;
+  /** It is the Go client of NATS, and `module` is its source file. It runs only in cases that ask for it. */
+  readonly go?: boolean;
   /** Its bus has groups: one member gets each event. */
   readonly groups?: boolean;
   /** Its bus confirms single events. */
@@ -219,4 +223,4 @@ export interface Entry {
 }
 
 /** What a contender can do. */
-export type Kind = 'rules' | 'rpc' | 'registry' | 'bus' | 'stream' | 'cluster' | 'local' | 'log';
+export type Kind = 'rules' | 'rpc' | 'registry' | 'bus' | 'stream' | 'cluster' | 'local' | 'log' | 'copies';

@@ -1,24 +1,15 @@
 /** Every system that the bench knows, in the order in which rounds go. */
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Entry, Kind, ServerProgram } from './contender.js';
+import { listCopyEntries } from './copies/entries.js';
 import { ruleEntries } from './rules/entries.js';
 import { rootDir } from './harness/paths.js';
 import type { Payload } from './payload.js';
 
 const natsServer: ServerProgram = {
   program: 'nats-server',
-  get: 'apt-get install nats-server',
+  get: 'go install github.com/nats-io/nats-server/v2@latest; NATS_SERVER may name the program',
   args: (port) => ['--addr', '127.0.0.1', '--port', port.toString()],
-};
-/** Where the JetStream server of a port keeps its files. The bench removes it. */
-export function jetstreamFolder(port: string): string {
-  return join(tmpdir(), `scalebus-bench-js-${port}`);
-}
-
-const jetstreamServer: ServerProgram = {
-  ...natsServer,
-  args: (port) => [...natsServer.args(port), '--jetstream', '--store_dir', jetstreamFolder(port.toString())],
 };
 const redisServer: ServerProgram = {
   program: 'redis-server',
@@ -38,7 +29,7 @@ export const itself: Entry = {
   family: 'scalebus',
   module: 'bench/ours/node.ts',
   variant: '',
-  does: ['rules', 'rpc', 'bus', 'stream', 'cluster', 'local', 'registry', 'log'],
+  does: ['rules', 'rpc', 'bus', 'stream', 'cluster', 'local', 'registry', 'log', 'copies'],
   settings: 'defaults',
   packages: [],
   groups: true,
@@ -73,6 +64,14 @@ const roomyItself: Entry = {
   nodeFlags: ['--initial-old-space-size=64'],
   settings: 'defaults, in processes started with --initial-old-space-size=64, as its guide advises for large payloads',
 };
+const releasedItself: Entry = {
+  ...itself,
+  name: 'scalebus-23bcc59',
+  family: 'scalebus-23bcc59',
+  does: ['rpc', 'bus'],
+  byName: true,
+  settings: 'defaults of that release, built from the history of the clone; only in the bench lone',
+};
 const limit: Entry = {
   name: 'limit',
   family: 'limit',
@@ -89,6 +88,7 @@ export const entries: readonly Entry[] = [
   msgpackrAlone,
   awakeItself,
   roomyItself,
+  releasedItself,
   limit,
   {
     ...limit,
@@ -120,16 +120,7 @@ export const entries: readonly Entry[] = [
   },
   ...moleculer(),
   ...nats(),
-  {
-    name: 'jetstream',
-    family: 'jetstream',
-    module: 'bench/log/jetstream.ts',
-    variant: '',
-    does: ['log'],
-    settings: 'file storage at its default, which syncs every two minutes; publishes overlap',
-    packages: ['@nats-io/jetstream', '@nats-io/transport-node'],
-    broker: jetstreamServer,
-  },
+  ...listCopyEntries(natsServer),
   {
     name: 'redis',
     family: 'redis',
@@ -263,6 +254,16 @@ function nats(): Entry[] {
     },
     {
       ...base,
+      name: 'nats-go',
+      module: 'bench/peers/go/echo.go',
+      does: ['rpc'],
+      only: 'bytes',
+      settings: 'nats.go on both sides, all answers on one subscription',
+      packages: [],
+      go: true,
+    },
+    {
+      ...base,
       name: 'nats-batched',
       variant: 'batched',
       does: ['bus'],
@@ -385,6 +386,11 @@ export function chooseEntries({ kind, ours: withOurs, peers, payload }: Choice):
     if (family.startsWith('scalebus') && !withOurs) return false;
     return name === 'scalebus' || peers.includes(name) || peers.includes(family) || (!byName && peers.includes('all'));
   });
+}
+
+/** Says whether a contender is a program in another language. */
+export function isProgram({ java, go }: Entry): boolean {
+  return java === true || go === true;
 }
 
 /** Who takes part in a case unasked. */

@@ -1,23 +1,22 @@
 /** `npm run bench`: chooses benches, runs them, and ends with 1 when one of ours or of the limit broke. */
 import { resolve } from 'node:path';
-import { benches, pageBenches } from './catalogue.js';
+import { runAll, runReport } from './all.js';
+import { benches } from './catalogue.js';
 import { entries } from './contenders.js';
 import { nodeFlagsVariable } from './harness/agents.js';
 import { compile } from './harness/compile.js';
-import { type Line, readLines } from './harness/lines.js';
-import { nextPage, readPage, renewPage } from './harness/page.js';
-import { writeReport } from './harness/report.js';
 import { profileDirVariable } from './harness/profile.js';
-import { type Bench, Run } from './harness/run.js';
-import { nextShare, roundsMin } from './harness/schedule.js';
+import { runBench } from './harness/run.js';
 import { alignRows } from './harness/table.js';
-import { type BenchOptions, isKept, parseOptions } from './options.js';
+import { type BenchOptions, parseOptions } from './options.js';
 import { others } from './others.js';
+import { suites } from './suites.js';
 
 const args = process.argv.slice(2);
 /** `npm run bench -- all` runs the benches of the page, one after the other. */
 const allName = 'all';
-const names = [allName, ...[...benches, ...others].map(({ name }) => name)];
+const reportName = 'report';
+const names = [allName, reportName, ...[...benches, ...others].map(({ name }) => name)];
 const own = others.find(({ name, ownArguments }) => ownArguments && name === args[0]);
 const parsed = parseOptions(own === undefined ? args : [own.name], names);
 if (own !== undefined && parsed.kind === 'run') {
@@ -35,17 +34,22 @@ async function main(options: BenchOptions): Promise<number> {
     console.log(listText());
     return 0;
   }
-  const refused = refusedSetting(options);
+  const refused = refusedChoice(options) ?? refusedSetting(options);
   if (refused !== undefined) {
     console.error(refused);
     return 1;
   }
+  if (options.bench === reportName) return runReport();
   if (options.profileDir !== undefined) process.env[profileDirVariable] = resolve(options.profileDir);
   if (options.nodeFlags !== undefined) process.env[nodeFlagsVariable] = options.nodeFlags;
   await compile();
+  return options.bench === allName ? runAll(options) : runChosen(options);
+}
+
+/** Runs the named bench, or all benches of a smoke run. */
+async function runChosen(options: BenchOptions): Promise<number> {
   const wanted = (name: string, smoke: boolean): boolean =>
     options.bench === undefined ? smoke : options.bench === name;
-  if (options.bench === allName) return runAll(options);
   let failed = 0;
   for (const bench of benches) {
     if (wanted(bench.name, true) && (await runBench(bench, options)).isFailed) failed += 1;
@@ -57,9 +61,20 @@ async function main(options: BenchOptions): Promise<number> {
   return failed > 0 ? 1 : 0;
 }
 
+/** Finds a wrong use of the options of `plant` and `all`. */
+function refusedChoice(options: BenchOptions): string | undefined {
+  const { bench: chosen, nodes, soak, short, smoke } = options;
+  if ((nodes ?? soak) !== undefined && chosen !== 'plant') return '--nodes and --soak are settings of plant';
+  if (soak !== undefined && nodes === 1) return 'a soak has three nodes';
+  if ((short || options.suites !== undefined) && chosen !== allName) return '--short and --suites are settings of all';
+  if (short && smoke) return 'give --short or --smoke, not both';
+  const unknown = options.suites?.find((name) => !suites.some((one) => one.name === name));
+  if (unknown === undefined) return undefined;
+  return `no suite is called ${unknown}; suites: ${suites.map(({ name }) => name).join(', ')}`;
+}
+
 /** Finds an option that the bench would ignore. */
 function refusedSetting(options: BenchOptions): string | undefined {
-  if (options.nodes !== undefined && options.bench !== 'plant') return '--nodes is a setting of plant';
   const takes = benches.find(({ name }) => name === options.bench)?.takes ?? [];
   const refused = (['payload', 'concurrency'] as const).find(
     (one) => options[one] !== undefined && !takes.includes(one),
@@ -69,60 +84,17 @@ function refusedSetting(options: BenchOptions): string | undefined {
   return `--${refused} is a setting of ${those.join(', ')}; ${options.bench ?? 'a run of all'} has none`;
 }
 
-/** Every bench of the page in order of importance, within a budget if there is one, and the page after each. */
-async function runAll(options: BenchOptions): Promise<number> {
-  const startedAt = performance.now();
-  let weightsLeft = pageBenches.reduce((sum, { weight }) => sum + weight, 0);
-  let failed = 0;
-  for (const bench of pageBenches) {
-    const { budgetSeconds } = options;
-    const spent = (performance.now() - startedAt) / 1000;
-    const share = budgetSeconds === undefined ? undefined : nextShare(budgetSeconds - spent, bench.weight, weightsLeft);
-    weightsLeft -= bench.weight;
-    const outcome = await runBench(bench, { ...options, budgetSeconds: share });
-    if (outcome.isFailed) failed += 1;
-    turnPage(bench.name, outcome, options);
-  }
-  return failed > 0 ? 1 : 0;
-}
-
-/** What became of a bench. */
-interface Outcome {
-  readonly lines: readonly Line[];
-  /** It did not come to its end. */
-  readonly isBroken: boolean;
-  readonly isFailed: boolean;
-}
-
-async function runBench(bench: Bench, options: BenchOptions): Promise<Outcome> {
-  const run = new Run(bench.name, options, bench.cases);
-  let isBroken = false;
-  try {
-    await bench.run(run);
-  } catch (cause) {
-    isBroken = true;
-    console.error(`${bench.name}: ${cause instanceof Error ? (cause.stack ?? '') : String(cause)}`);
-  }
-  run.finish();
-  return { lines: run.lines, isBroken, isFailed: isBroken || run.failed };
-}
-
-/** Writes the page after a bench of `all`. */
-function turnPage(bench: string, { lines, isBroken }: Outcome, options: BenchOptions): void {
-  const { ours, peers, only, rounds } = options;
-  if (!isKept(options)) return;
-  // A run with all contenders and cases replaces the bench on the page. Other runs are checked case by case.
-  const isAnew = ours && peers.includes('all') && only === undefined && rounds >= roundsMin && !isBroken;
-  const page = isAnew ? renewPage(readPage(), bench, lines) : nextPage(readPage(), readLines()).lines;
-  if (page.length > 0) writeReport({ lines: page, benches: pageBenches, entries });
-}
-
 function listText(): string {
-  const page = {
-    name: allName,
-    summary: 'every bench of the page one after the other, and the report; see --budget-minutes',
-  };
-  const rows = [page, ...benches, ...others].map(({ name, summary }) => [name, summary]);
+  const total = (field: 'minutes' | 'shortMinutes'): number =>
+    Math.ceil(suites.reduce((sum, one) => sum + one[field], 0));
+  const page = [
+    {
+      name: allName,
+      summary: `measures the page and writes it: about ${total('minutes')} minutes, ${total('shortMinutes')} with --short; see --suites`,
+    },
+    { name: reportName, summary: 'rewrites the page with the cases that bench/results has newer and as fully' },
+  ];
+  const rows = [...page, ...benches, ...others].map(({ name, summary }) => [name, summary]);
   const peers = entries.map(({ name, does, settings }) => [name, does.join(' '), settings]);
   return `benches\n${alignRows(rows)}\n\ncontenders\n${alignRows(peers, 3)}`;
 }

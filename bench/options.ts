@@ -13,6 +13,12 @@ export interface BenchOptions {
   readonly concurrency: number | undefined;
   /** Of scalebus, `plant` runs only the cluster of this size. */
   readonly nodes: 1 | 3 | undefined;
+  /** The minutes of a soak, which `plant` runs in place of its cases. */
+  readonly soak: number | undefined;
+  /** The benches that `all` runs; `undefined` is every one. */
+  readonly suites: readonly string[] | undefined;
+  /** `all` runs only the cases of the goals. */
+  readonly short: boolean;
   readonly rounds: number;
   readonly seconds: number;
   readonly warmSeconds: number;
@@ -37,14 +43,24 @@ export function isKept({ smoke, profileDir, nodeFlags }: BenchOptions): boolean 
   return !smoke && profileDir === undefined && nodeFlags === undefined;
 }
 
+/** The lengths of a run, for the page. */
+export function describeMethod({ seconds, warmSeconds }: BenchOptions): string {
+  return `rounds of ${seconds} s after at least ${warmSeconds} s of warm-up`;
+}
+
 /** What a parse gives: options, or text for the user and an exit code. */
 export type Parsed =
   | { readonly kind: 'run'; readonly options: BenchOptions }
   | { readonly kind: 'text'; readonly text: string; readonly exitCode: number };
 
+/** The length of a soak that goes on the page. */
+export const soakMinutes = 30;
+
 const defaults = { rounds: 5, seconds: 3, warmSeconds: 1.5 };
 /** With a budget many short rounds say more than few long ones. */
 const budgeted = { rounds: 5, seconds: 1, warmSeconds: 0.7 };
+/** The page has many cases. */
+const ofPage = { ...budgeted, rounds: 3 };
 /** Short enough for all benches together to end within a minute. */
 const smoke = { rounds: 1, seconds: 0.2, warmSeconds: 0.1 };
 
@@ -54,6 +70,9 @@ interface Raw {
   readonly payload?: Payload;
   readonly concurrency?: number;
   readonly nodes?: 1 | 3;
+  readonly soak?: number | true;
+  readonly suites?: readonly string[];
+  readonly short?: boolean;
   readonly rounds?: number;
   readonly seconds?: number;
   readonly warm?: number;
@@ -88,8 +107,9 @@ export function parseOptions(args: readonly string[], names: readonly string[]):
 }
 
 function resolve(bench: string | undefined, raw: Raw): BenchOptions {
-  const given = raw.smoke === true ? smoke : raw.budgetMinutes === undefined ? defaults : budgeted;
-  const everybody = raw.budgetMinutes === undefined ? ['limit'] : ['all'];
+  const usual = bench === 'all' ? ofPage : defaults;
+  const given = raw.smoke === true ? smoke : raw.budgetMinutes === undefined ? usual : budgeted;
+  const everybody = raw.budgetMinutes === undefined && bench !== 'all' ? ['limit'] : ['all'];
   return {
     bench,
     peers: raw.smoke === true ? ['limit'] : (raw.peers ?? everybody),
@@ -97,6 +117,9 @@ function resolve(bench: string | undefined, raw: Raw): BenchOptions {
     payload: raw.payload,
     concurrency: raw.concurrency,
     nodes: raw.nodes,
+    soak: raw.soak === true ? soakMinutes : raw.soak,
+    suites: raw.suites,
+    short: raw.short === true,
     rounds: raw.rounds ?? given.rounds,
     seconds: raw.seconds ?? given.seconds,
     warmSeconds: raw.warm ?? given.warmSeconds,
@@ -119,6 +142,9 @@ function makeCommand(names: readonly string[]): Command {
     .option('--payload <size>', 'iot, or bytes such as 100, 1KiB, 15MiB', payload)
     .option('--concurrency <n>', 'operations in flight', whole)
     .option('--nodes <n>', 'plant: only one node, or only three (both)', oneOrThree)
+    .option('--soak [minutes]', `plant: a soak of three nodes in place of the cases (${soakMinutes})`, positive)
+    .option('--suites <names>', 'all: only these benches of the page', words)
+    .option('--short', 'all: only the cases of the goals')
     .option('--rounds <n>', 'rounds in turn; figures are their median (5)', whole)
     .option('--seconds <s>', 'measured seconds of each round (3)', positive)
     .option('--warm <s>', 'seconds of warm-up before each (1.5)', positive)

@@ -1,16 +1,12 @@
-/** What else `npm run bench` does: benches with a program of their own, and the report. */
+/** What else `npm run bench` does: benches that start their systems themselves. */
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { pageBenches } from './catalogue.js';
-import { entries } from './contenders.js';
 import { compiledPath, rootDir } from './harness/paths.js';
-import { readLines } from './harness/lines.js';
-import { nextPage, readPage } from './harness/page.js';
-import { writeReport } from './harness/report.js';
 import { runProcessesBench } from './processes/processes-bench.js';
 import { runMqttBench } from './mqtt/mqtt-bench.js';
 import { runPlantBench } from './plant/plant-bench.js';
+import { runSoak } from './plant/soak.js';
 import type { BenchOptions } from './options.js';
 
 /** Something that `npm run bench -- <name>` does besides measuring contenders. */
@@ -27,7 +23,7 @@ export interface Other {
 
 const membershipMain = 'bench/membership/main.ts';
 
-/** The report, and the bench of membership where it is there; it must take `--smoke` and `--json`. */
+/** The bench of membership is listed where it is there; it must take `--smoke` and `--json`. */
 export const others: readonly Other[] = [
   ...(existsSync(join(rootDir, membershipMain))
     ? [
@@ -45,7 +41,7 @@ export const others: readonly Other[] = [
     summary: 'the whole job: paced reports through broker, model, alarm rule and stream, on one node and on three',
     smoke: true,
     ownArguments: false,
-    run: (options) => runPlantBench(options).then(() => 0),
+    run: async (options) => ((await (options.soak === undefined ? runPlantBench : runSoak)(options)).isFailed ? 1 : 0),
   },
   {
     name: 'console',
@@ -63,8 +59,9 @@ export const others: readonly Other[] = [
   },
   {
     name: 'stalls',
-    summary: 'the longest turn of the event loop while one account sends the largest things that a small node takes',
-    smoke: false,
+    summary:
+      'the longest turn of the event loop while one stranger or account sends the largest things that a node takes',
+    smoke: true,
     ownArguments: true,
     run: (_options, args) => runProgram('bench/stalls/main.ts', args),
   },
@@ -114,22 +111,7 @@ export const others: readonly Other[] = [
       return runProgram('bench/mqtt-sessions/main.ts', options.json ? ['--json'] : []);
     },
   },
-  {
-    name: 'report',
-    summary: 'rewrites bench/README.md and its plots, with the cases that bench/results has newer and as fully',
-    smoke: false,
-    ownArguments: false,
-    run: report,
-  },
 ];
-
-function report(): number {
-  const { lines, refused } = nextPage(readPage(), readLines());
-  for (const run of refused) console.error(`not taken: ${run}`);
-  if (lines.length === 0) console.error('nothing was measured yet: the page is left as it is');
-  else for (const path of writeReport({ lines, benches: pageBenches, entries })) console.log(path);
-  return 0;
-}
 
 function runProgram(main: string, args: readonly string[]): number {
   return runNode([compiledPath(main), ...args]);

@@ -9,7 +9,6 @@ export const bridgeBench: Bench = {
   name: 'bridge',
   summary: 'bridges with a synced queue: to MQTT beside the bridge of mosquitto, to Kafka, and the time of a failover',
   cases: 5,
-  weight: 0,
   async run(run) {
     if (spawnSync('mosquitto', ['-h']).error === undefined) await runMqtt(run);
     else run.say('the MQTT cases are left out: mosquitto is not installed');

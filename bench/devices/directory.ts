@@ -6,7 +6,7 @@ import { createNode } from '../../src/index.js';
 
 setFlagsFromString('--expose-gc');
 const collect = runInNewContext('gc') as () => void;
-const count = Number(process.argv[2] ?? 1_000_000);
+const count = Number(process.argv.slice(2).find((word) => !word.startsWith('--')) ?? 1_000_000);
 const node = createNode({ name: 'directory', port: 0, seeds: [] });
 await node.start();
 await node.devices.count();
@@ -24,10 +24,12 @@ for (const size of [Math.ceil(count / 10), count]) {
     }
   });
   const countMs = await measureCpuMs(async () => assert.equal((await node.devices.count()).unknown, size));
-  console.log(
-    `${size} devices: ${((readBytes() - emptyBytes) / size).toFixed(0)} bytes each; CPU for a put ${((1000 * putMs) / added).toFixed(0)} µs, ` +
-      `for a get ${getMs.toFixed(0)} µs, to count all ${countMs.toFixed(0)} ms`,
-  );
+  const [bytesEach, putUs] = [(readBytes() - emptyBytes) / size, (1000 * putMs) / added];
+  const text =
+    `${size} devices: ${bytesEach.toFixed(0)} bytes each; CPU for a put ${putUs.toFixed(0)} µs, ` +
+    `for a get ${getMs.toFixed(0)} µs, to count all ${countMs.toFixed(0)} ms`;
+  const row = { name: `${size} devices`, bytesEach, putUs, getUs: getMs, countMs };
+  console.log(process.argv.includes('--json') ? JSON.stringify(row) : text);
 }
 await node.stop();
 

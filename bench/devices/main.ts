@@ -11,7 +11,7 @@ import { readCollectorSpans, type Span, traceFlags } from './collector-times.js'
 import { measureLists } from './list-devices.js';
 import type { Callback, DevicesRun } from './one-run.js';
 
-const count = Number(process.argv[2] ?? 100_000);
+const count = Number(process.argv.slice(2).find((word) => !word.startsWith('--')) ?? 100_000);
 console.log(await measureLists(8));
 const runs = [runOnce(), runOnce(), runOnce()] as const;
 const { slow: _slow, spans: _spans, ...first } = runs[0];
@@ -26,14 +26,16 @@ for (const phase of ['connect', 'kill']) {
   const own = runs.map(({ slow, spans }) => timesOf(slow, spans));
   const numbers = new Set(own.flatMap((run) => Array.from(run.keys())));
   console.log(`${phase}: callbacks above 10 ms, and the longest`);
-  show('our code, median of each callback', [
+  show(phase, 'our code, median of each callback', [
     Array.from(numbers, (number) => median(own.map((run) => run.get(number) ?? 1))),
   ]);
   show(
+    phase,
     'our code, each run',
     own.map((run) => Array.from(run.values())),
   );
   show(
+    phase,
     'with garbage collection, each run',
     runs.map(({ slow }) => Array.from(timesOf(slow, []).values())),
   );
@@ -52,7 +54,10 @@ function msWithout({ fromMs, toMs, cpuMs }: Callback, spans: readonly Span[]): n
   return Math.min(cpuMs, toMs - fromMs - insideMs);
 }
 
-function show(title: string, lists: readonly (readonly number[])[]): void {
+function show(phase: string, title: string, lists: readonly (readonly number[])[]): void {
+  if (process.argv.includes('--json')) {
+    return console.log(JSON.stringify({ phase, title, longestCallbackMs: Math.max(1, ...lists.flat()) }));
+  }
   const texts = lists.map(
     (times) => `${times.filter((ms) => ms > 10).length} (${Math.max(1, ...times).toFixed(1)} ms)`,
   );

@@ -20,7 +20,6 @@ export const gatewayBench: Bench = {
   name: 'gateway',
   summary: 'messages of devices per CPU second for each transport, beside a bare socket with the same framing',
   cases: loads.length + 1,
-  weight: 0,
   async run(run) {
     for (const load of run.options.smoke ? loads.slice(0, 1) : loads) await compare(run, load);
     if (!run.options.smoke) {

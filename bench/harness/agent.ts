@@ -12,6 +12,8 @@ export interface Actor {
   readonly info?: unknown;
   /** What the parent may ask for, by name. Arguments and answers cross as JSON. */
   readonly verbs?: Readonly<Record<string, (args: never) => unknown>>;
+  /** The count of bytes keeps each closed socket, so a process whose memory is watched must do without it. */
+  readonly countsNoBytes?: boolean;
   stop(): Promise<void> | void;
 }
 
@@ -91,6 +93,7 @@ async function create({ module, role, options }: CreateArgs): Promise<unknown> {
   const make = roles[role];
   if (make === undefined) throw new Error(`${module} has no role ${role}`);
   actor = await make(options as never);
+  if (actor.countsNoBytes === true) meter.stopCounting();
   return actor.info;
 }
 

@@ -23,12 +23,12 @@ export interface BrokerCost {
 
 /** Says whether a program is installed. Debian puts servers where a user's path may not look. */
 export function hasProgram(program: string): boolean {
-  return !('code' in (spawnSync(program, ['--version'], { env: serverEnv(), stdio: 'ignore' }).error ?? {}));
+  return !('code' in (spawnSync(toPath(program), ['--version'], { env: serverEnv(), stdio: 'ignore' }).error ?? {}));
 }
 
 /** What a server says of its own version, in one line; empty when it is not installed. */
 export function programVersion(program: string): string {
-  const { stdout, stderr } = spawnSync(program, ['--version'], { env: serverEnv(), encoding: 'utf8' });
+  const { stdout, stderr } = spawnSync(toPath(program), ['--version'], { env: serverEnv(), encoding: 'utf8' });
   // mosquitto has no version flag. It prints its usage text, which contains the version.
   const said = `${stdout}${stderr}`.split('\n');
   return said.find((line) => /\d+\.\d+/.test(line))?.trim() ?? '';
@@ -37,7 +37,7 @@ export function programVersion(program: string): string {
 /** `program` starts a server and waits for its port; `own` asks the adapter. */
 export const roles: Roles = {
   program: async ({ program, args, port }: BrokerOptions): Promise<Actor> => {
-    const child = spawn(program, args, { env: serverEnv(), stdio: 'ignore' });
+    const child = spawn(toPath(program), args, { env: serverEnv(), stdio: 'ignore' });
     let failure: Error | undefined;
     child.once('error', (cause) => (failure = cause));
     child.once('exit', (code) => (failure ??= new Error(`${program} ended: ${String(code)}`)));
@@ -48,6 +48,7 @@ export const roles: Roles = {
     });
     const pid = child.pid ?? 0;
     return {
+      info: pid,
       verbs: { cost: (): BrokerCost => readProcess(pid) },
       // Waits for the end: a child whose parent left first stays in the process table.
       stop: async () => {
@@ -82,6 +83,11 @@ function guard(server: ChildProcess): void {
   const watcher = spawn('sh', ['-c', script], { stdio: ['pipe', 'ignore', 'ignore'] });
   // Its number may be given to another process.
   server.once('exit', () => watcher.kill('SIGKILL'));
+}
+
+/** The nats-server of a distribution is often years old. */
+function toPath(program: string): string {
+  return (program === 'nats-server' ? process.env['NATS_SERVER'] : undefined) ?? program;
 }
 
 function serverEnv(): NodeJS.ProcessEnv {

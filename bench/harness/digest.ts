@@ -2,8 +2,10 @@
  * The short table at the top of bench/README.md and in the README of the package. Both are generated from bench
  * results, and a test compares them.
  */
-import { budgetSpent, type FigureLine, type Line } from './lines.js';
+import { toPlantCase } from '../goals.js';
+import { budgetSpent, type Line } from './lines.js';
 import { amount, bold, isOther } from './table.js';
+import { findFigure } from './verdicts.js';
 
 /** The marks in README.md between which the report writes. */
 export const digestMarks = {
@@ -15,35 +17,49 @@ interface Headline {
   readonly bench: string;
   readonly case: string;
   readonly text: string;
-  /** The figure that is shown; the rate when absent. */
-  readonly figure?: string;
-  readonly unit: string;
-  /** The best of the others is the smallest. */
-  readonly isCost?: boolean;
+  /** The heading of the figure that is shown. A rate is better when it is larger, and any other figure when it is smaller. */
+  readonly figure: string;
+  readonly ours: string;
+  /** No best system is named unless these were measured. */
+  readonly needs: readonly string[];
+  /** Systems that do less work than the row says. */
+  readonly except?: readonly string[];
 }
 
+const rate = { figure: 'ops/s', ours: 'scalebus' };
+const plant = { bench: 'plant', case: toPlantCase(3000), figure: 'CPU us' };
+
+/** The README repeats at most five figures. */
 const headlines: readonly Headline[] = [
-  { bench: 'rpc', case: '100 B x64', text: 'calls, 100 B, 64 in flight', unit: '/s' },
-  { bench: 'rpc', case: 'iot x64', text: 'calls, a device event both ways, 64 in flight', unit: '/s' },
-  { bench: 'bus', case: '1:1 iot', text: 'device events from one node to another', unit: '/s' },
-  { bench: 'bus', case: '1:10 iot', text: 'device events from one node to ten', unit: '/s' },
-  { bench: 'local', case: 'exact 10', text: 'publishes inside one node', unit: '/s' },
   {
-    bench: 'startup',
-    case: 'third node',
-    text: 'process start to joined',
-    figure: 'joined ms',
-    unit: ' ms',
-    isCost: true,
+    ...plant,
+    text: 'CPU for a report through broker, rule and stream, 3,000 a second, one node',
+    ours: 'scalebus-one-node',
+    needs: ['stack'],
+    except: ['mosquitto'],
   },
   {
-    bench: 'failure',
-    case: 'kill -9',
-    text: 'events lost without a report',
-    figure: 'untold',
-    unit: '',
-    isCost: true,
+    ...plant,
+    text: 'the same with three copies on three nodes; mosquitto stores nothing',
+    ours: 'scalebus-three-nodes',
+    needs: ['mosquitto'],
   },
+  {
+    bench: 'mqtt',
+    case: 'pairs, QoS 1, singly',
+    text: 'CPU for a single MQTT message at QoS 1',
+    figure: 'CPU us',
+    ours: 'scalebus',
+    needs: ['mosquitto'],
+  },
+  {
+    ...rate,
+    bench: 'copies',
+    case: 'write, synced',
+    text: 'synced records to a stream with three copies',
+    needs: ['jetstream', 'kafka'],
+  },
+  { ...rate, bench: 'rpc', case: '100 B x64', text: 'calls, 100 B, 64 in flight', needs: ['rsocket-java', 'nats-go'] },
 ];
 
 /** The cases of a bench that the table shows. All contenders must run in them, because the table names the best one. */
@@ -55,15 +71,14 @@ export function headlinesOf(bench: string): string[] {
 export function digestText(lines: readonly Line[]): string {
   const rows = headlines.flatMap((headline) => rowOf(headline, lines));
   if (rows.length === 0) return 'Nothing was measured yet.';
-  const first = lines.find((line) => line.kind === 'figure');
-  const where = first === undefined ? '' : `${first.cpu}, ${first.cores.toString()} cores, Node ${first.node}`;
+  const shown = lines.filter((line) => headlinesOf(line.bench).includes(line.case));
+  const machines = new Set(shown.map(({ cpu, cores, node }) => `${cpu}, ${cores} cores, Node ${node}`));
   return [
-    '| | scalebus | bare sockets | best other system | bench |',
-    '| --- | ---: | ---: | ---: | --- |',
+    '| | scalebus | best other system | bench | commit |',
+    '| --- | ---: | ---: | --- | --- |',
     ...rows,
     '',
-    `Medians of one run on one machine (${where}); compare inside a row.`,
-    'Bold is the better of scalebus and the best other system.',
+    `Each row is from one run on one machine (${[...machines].join('; ')}); compare inside a row. Bold is the better figure.`,
   ].join('\n');
 }
 
@@ -83,32 +98,35 @@ export function findDigest(readme: string): string | undefined {
 }
 
 function rowOf(headline: Headline, lines: readonly Line[]): string[] {
-  const all = lines.filter((line) => line.bench === headline.bench && line.case === headline.case);
-  const mine = all.filter((line) => line.kind === 'figure');
-  const valueOf = (line: FigureLine | undefined): number | undefined =>
-    headline.figure === undefined ? line?.opsPerSec : line?.figures?.[headline.figure];
-  const ours = valueOf(mine.find(({ peer }) => peer === 'scalebus'));
-  if (ours === undefined) return [];
-  const limit = valueOf(mine.find(({ peer }) => peer === 'limit'));
-  const others = mine
-    .filter(({ peer }) => isOther(peer))
+  const { bench, figure, needs, except = [] } = headline;
+  const all = lines.filter((line) => line.bench === bench && line.case === headline.case);
+  const own = all.find((line) => (line.kind === 'figure' || line.kind === 'failed') && line.peer === headline.ours);
+  if (own === undefined) return [];
+  const isRate = figure === 'ops/s';
+  const ours = own.kind === 'figure' ? findFigure(own, figure) : undefined;
+  const others = all
+    .filter((line) => line.kind === 'figure')
+    .filter(({ peer }) => isOther(peer) && !except.includes(peer))
     .flatMap((line) => {
-      const value = valueOf(line);
+      const value = findFigure(line, figure);
       return value === undefined ? [] : [{ peer: line.peer, value }];
     })
-    .toSorted((left, right) => (headline.isCost === true ? left.value - right.value : right.value - left.value));
-  // The best system is named only if all installed systems were measured.
-  const isWhole = !all.some((line) => line.kind === 'skipped' && line.why === budgetSpent);
+    .toSorted((left, right) => (isRate ? right.value - left.value : left.value - right.value));
+  const isWhole =
+    needs.every((name) => others.some(({ peer }) => peer === name)) &&
+    !all.some((line) => line.kind === 'skipped' && line.why === budgetSpent);
   const best = isWhole ? others[0] : undefined;
   // Equal ones both win.
-  const wins = (value: number, than: number): boolean => (headline.isCost === true ? value <= than : value >= than);
-  const text = (value: number, isBest = false): string => bold(`${amount(value)}${headline.unit}`, isBest);
+  const wins = (value: number, than: number): boolean => (isRate ? value >= than : value <= than);
+  const text = (value: number, isBest: boolean): string => bold(`${amount(value)}${isRate ? '/s' : ' µs'}`, isBest);
   const cells = [
     headline.text,
-    text(ours, best !== undefined && wins(ours, best.value)),
-    limit === undefined ? '' : text(limit),
-    best === undefined ? '' : `${text(best.value, wins(best.value, ours))} (${best.peer})`,
-    `\`${headline.bench} --case '${headline.case}'\``,
+    ours === undefined ? 'failed' : text(ours, best !== undefined && wins(ours, best.value)),
+    best === undefined
+      ? 'not all measured'
+      : `${text(best.value, ours === undefined || wins(best.value, ours))} (${best.peer})`,
+    `\`${bench}\``,
+    own.commit,
   ];
   return [`| ${cells.join(' | ')} |`];
 }

@@ -1,8 +1,8 @@
 /** Compiles and runs small Java programs. Their libraries come from Maven Central. */
-import { type ChildProcessWithoutNullStreams, spawn, spawnSync } from 'node:child_process';
+import { spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
-import { createInterface } from 'node:readline';
+import { LineProcess } from './line-process.js';
 import { rootDir } from './paths.js';
 
 /** A Java program, by paths from the root of the checkout. */
@@ -16,7 +16,6 @@ export interface JavaSources {
 export type JavaBuild = { readonly classPath: string } | { readonly missing: string };
 
 const buildTimeoutMs = 240_000;
-const lineTimeoutMs = 90_000;
 const classPathGoal = 'org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath';
 
 /** Downloads the libraries and compiles the program. Throws if the source does not compile. */
@@ -38,47 +37,7 @@ export function buildJava({ project, files }: JavaSources): JavaBuild {
   return { classPath };
 }
 
-/** A running Java program that talks in lines. It MUST exit when its input closes, so that it ends with this process. */
-export class JavaProcess {
-  readonly #child: ChildProcessWithoutNullStreams;
-  readonly #lines: AsyncIterator<string>;
-  readonly #closed: Promise<unknown>;
-  #errors = '';
-
-  constructor(classPath: string, args: readonly string[]) {
-    const child = spawn('java', ['-cp', classPath, ...args]);
-    const note = (text: unknown): void => {
-      this.#errors = `${this.#errors}${String(text)}`.slice(-8000);
-    };
-    child.on('error', note);
-    child.stdin.on('error', note);
-    child.stderr.on('data', note);
-    this.#child = child;
-    this.#lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
-    this.#closed = new Promise((resolve) => {
-      child.once('close', resolve);
-    });
-  }
-
-  get pid(): number {
-    return this.#child.pid ?? 0;
-  }
-
-  writeLine(line: string): void {
-    this.#child.stdin.write(`${line}\n`);
-  }
-
-  /** Rejects if the program ends or stays silent. */
-  async readLine(): Promise<string> {
-    const deadline = setTimeout(() => this.#child.kill('SIGKILL'), lineTimeoutMs);
-    const line = await this.#lines.next();
-    clearTimeout(deadline);
-    if (line.done === true) throw new Error(`the Java program did not answer: ${this.#errors}`);
-    return line.value;
-  }
-
-  async stop(): Promise<void> {
-    this.#child.kill('SIGKILL');
-    await this.#closed;
-  }
+/** Starts a compiled program. `args` are the flags of Java, the main class and its arguments. */
+export function startJava(classPath: string, args: readonly string[]): LineProcess {
+  return new LineProcess('java', ['-cp', classPath, ...args]);
 }

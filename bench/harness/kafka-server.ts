@@ -34,12 +34,14 @@ interface KafkaOptions {
   readonly controllerPort?: number;
   /** Broker 1 is also the controller. The others join it at `controllerPort`. */
   readonly id?: number;
+  /** For a broker whose speed counts. */
+  readonly javaFlags?: readonly string[];
 }
 
 /** Starts a broker, without waiting for it. */
 export async function startKafka(
   classPath: string,
-  { secure, controllerPort, id = 1 }: KafkaOptions = {},
+  { secure, controllerPort, id = 1, javaFlags = smallJava }: KafkaOptions = {},
 ): Promise<StoreServer> {
   const folder = mkdtempSync(join(tmpdir(), 'scalebus-kafka-'));
   const [port, controller] = [await freePort(), controllerPort ?? (await freePort())];
@@ -73,7 +75,7 @@ export async function startKafka(
     );
   }
   writeFileSync(join(folder, 'server.properties'), settings.join('\n'));
-  const java = [...smallJava, '-Dorg.slf4j.simpleLogger.defaultLogLevel=error', '-cp', classPath];
+  const java = ['-Dorg.slf4j.simpleLogger.defaultLogLevel=error', '-cp', classPath];
   const format = [
     'format',
     '-t',
@@ -83,8 +85,11 @@ export async function startKafka(
     '-S',
     'SCRAM-SHA-512=[name=plant,password=secret]',
   ];
-  await promisify(execFile)('java', [...java, 'kafka.tools.StorageTool', ...format], { cwd: folder });
-  return new StoreServer({ folder, port }, { command: ['java', ...java, 'kafka.Kafka', 'server.properties'] });
+  await promisify(execFile)('java', [...smallJava, ...java, 'kafka.tools.StorageTool', ...format], { cwd: folder });
+  return new StoreServer(
+    { folder, port },
+    { command: ['java', ...javaFlags, ...java, 'kafka.Kafka', 'server.properties'] },
+  );
 }
 
 /** Runs calls with a client for administration. */

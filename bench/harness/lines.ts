@@ -16,6 +16,8 @@ export interface Machine {
   readonly platform: string;
   /** Wall time of the run, for people. */
   readonly at: string;
+  /** The lengths of the run, where the command line sets them. */
+  readonly method?: string;
 }
 
 /** One figure line: a bench, a case, a contender. Figures that were not measured are absent. */
@@ -58,6 +60,9 @@ export interface AbsentLine extends Machine {
 /** Why a contender was skipped that could have been measured. */
 export const budgetSpent = 'the budget of the run was spent';
 
+/** The case of a failure that ended a bench. */
+export const wholeBench = 'the whole bench';
+
 /** A figure that has a goal. */
 export interface GoalLine extends Machine {
   readonly kind: 'goal';
@@ -71,6 +76,14 @@ export interface GoalLine extends Machine {
 
 /** Any line. */
 export type Line = FigureLine | AbsentLine | GoalLine;
+
+/** What became of a bench. */
+export interface Outcome {
+  readonly lines: readonly Line[];
+  /** It did not come to its end. */
+  readonly isBroken: boolean;
+  readonly isFailed: boolean;
+}
 
 /** What one round of one contender gave. */
 export interface Round {
@@ -126,7 +139,7 @@ export function figureLine(
 }
 
 /** Describes this machine and checkout. */
-export function describeMachine(): Machine {
+export function describeMachine(method?: string): Machine {
   const [first] = cpus();
   return {
     commit: commitOf(rootDir),
@@ -135,6 +148,7 @@ export function describeMachine(): Machine {
     cores: cpus().length,
     platform: `${platform()} ${arch()}`,
     at: new Date().toISOString(),
+    ...(method === undefined ? {} : { method }),
   };
 }
 

@@ -40,6 +40,7 @@ export class Meter {
   #cpu = process.cpuUsage();
   #written = 0;
   #read = 0;
+  #isCounting = true;
 
   /**
    * Tracks every TCP and Unix socket from its creation. Node's diagnostics channels miss sockets that are created
@@ -65,6 +66,12 @@ export class Meter {
     });
   }
 
+  /** Forgets all sockets, and tracks no new ones. */
+  stopCounting(): void {
+    this.#isCounting = false;
+    this.#all.clear();
+  }
+
   /** Begins a span. */
   begin(): void {
     this.#cpu = process.cpuUsage();
@@ -86,7 +93,7 @@ export class Meter {
   }
 
   #watch(socket: Socket): void {
-    if (this.#known.has(socket)) return;
+    if (!this.#isCounting || this.#known.has(socket)) return;
     this.#known.add(socket);
     const handle: unknown = Reflect.get(socket, '_handle');
     const counters = typeof handle === 'object' && handle !== null ? handle : undefined;

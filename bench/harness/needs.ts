@@ -2,23 +2,32 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import type { Entry } from '../contender.js';
+import type { Entry, ServerProgram } from '../contender.js';
 import { hasProgram, programVersion } from './broker.js';
 import { buildJava, type JavaBuild } from './java.js';
+import { buildNatsClient } from './nats.js';
 import { rootDir } from './paths.js';
 import { findMissingStore } from './store-servers.js';
 
 /** Why an entry cannot run here, or empty. Installs the peers' packages the first time that one is asked for. */
-export function missing({ packages, broker, java, module, store }: Entry): string {
+export function missing({ packages, broker, java, go, module, project, store }: Entry): string {
   if (store !== undefined) return findMissingStore(store) ?? '';
   if (java === true) {
-    const build = javaBuildOf(module);
+    const build = javaBuildOf(module, project);
     return 'missing' in build ? build.missing : '';
   }
-  if (broker !== undefined && broker !== 'own' && !hasProgram(broker.program)) {
-    return `${broker.program} is not installed (${broker.get})`;
-  }
+  const ofServer = typeof broker === 'object' ? missingServer(broker) : '';
+  if (ofServer !== '') return ofServer;
+  if (go === true) return buildNatsClient();
   return packages.length > 0 ? installPeers() : '';
+}
+
+function missingServer({ program, get, versionMin }: ServerProgram): string {
+  if (!hasProgram(program)) return `${program} is not installed (${get})`;
+  if (versionMin === undefined) return '';
+  const version = /\d[\d.]*/.exec(programVersion(program))?.[0] ?? '0';
+  const isOld = version.localeCompare(versionMin, 'en', { numeric: true }) < 0;
+  return isOld ? `${program} ${version} is older than ${versionMin} (${get})` : '';
 }
 
 /** The version of the server that an entry talks to, for its lines. */
@@ -29,9 +38,9 @@ export function serverOf({ broker }: Entry): { readonly server?: string } {
 const javaBuilds = new Map<string, JavaBuild>();
 
 /** Compiles the source file of a Java contender, once for each run. */
-export function javaBuildOf(file: string): JavaBuild {
-  const files = [file, 'bench/peers/java/EchoLoop.java'];
-  const build = javaBuilds.get(file) ?? buildJava({ project: dirname(file), files });
+export function javaBuildOf(file: string, project?: string): JavaBuild {
+  const files = project === undefined ? [file, 'bench/peers/java/EchoLoop.java'] : [file];
+  const build = javaBuilds.get(file) ?? buildJava({ project: project ?? dirname(file), files });
   javaBuilds.set(file, build);
   return build;
 }

@@ -4,7 +4,7 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { budgetSpent, isLine, type Line, type Machine } from './lines.js';
+import { budgetSpent, isLine, type Line, type Machine, wholeBench } from './lines.js';
 import { rootDir } from './paths.js';
 import { roundsMin } from './schedule.js';
 
@@ -21,8 +21,16 @@ export function readPage(): Line[] {
 export function pageText(lines: readonly Line[]): string {
   const rows: string[] = [];
   let last = '';
-  for (const { commit, node, cpu, cores, platform, at, ...rest } of lines) {
-    const machine = JSON.stringify({ commit, node, cpu, cores, platform, at } satisfies Machine);
+  for (const { commit, node, cpu, cores, platform, at, method, ...rest } of lines) {
+    const machine = JSON.stringify({
+      commit,
+      node,
+      cpu,
+      cores,
+      platform,
+      at,
+      ...(method === undefined ? {} : { method }),
+    } satisfies Machine);
     if (machine !== last) rows.push(machine);
     last = machine;
     rows.push(JSON.stringify(rest));
@@ -73,17 +81,30 @@ export function nextPage(page: readonly Line[], kept: readonly Line[]): NextPage
 
 /**
  * Replaces all cases of a bench with one complete run. Cases that no longer exist are removed. A case in which scalebus
- * failed keeps its old result.
+ * did not take part keeps its old result, but a failure replaces it.
  */
 export function renewPage(page: readonly Line[], bench: string, run: readonly Line[]): Line[] {
   const known = groupLines(page, caseOf);
-  const renewed = [...groupLines(run, caseOf)].map(([key, lines]) => (isFull(lines) ? lines : known.get(key)) ?? lines);
+  const renewed = [...groupLines(run, caseOf)].map(
+    ([key, lines]) => (hasOurs(lines) ? lines : known.get(key)) ?? lines,
+  );
   return [...page.filter((line) => line.bench !== bench), ...renewed.flat()];
+}
+
+/** Replaces the cases that the run has, each as a whole, and keeps the others. */
+export function replaceCases(page: readonly Line[], run: readonly Line[]): Line[] {
+  const renewed = [...groupLines(run, caseOf)].filter(([, lines]) => hasOurs(lines));
+  const kept = page.filter((line) => line.case !== wholeBench || line.bench !== run[0]?.bench);
+  return [...new Map([...groupLines(kept, caseOf), ...renewed]).values()].flat();
+}
+
+function hasOurs(run: readonly Line[]): boolean {
+  return run.some((line) => (line.kind === 'figure' || line.kind === 'failed') && line.peer.startsWith('scalebus'));
 }
 
 function isFull(run: readonly Line[]): boolean {
   const ours = run.filter((line) => line.kind === 'figure').filter(({ peer }) => peer.startsWith('scalebus'));
-  return ours.some(({ peer }) => peer === 'scalebus') && ours.every(({ rounds }) => rounds >= roundsMin);
+  return ours.length > 0 && ours.every(({ rounds }) => rounds >= roundsMin);
 }
 
 /** Names the contenders of the page that a run skipped. A missing server or a failure does not count as skipped. */

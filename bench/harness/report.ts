@@ -2,12 +2,14 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Entry } from '../contender.js';
+import { goals as mainGoals } from '../goals.js';
 import { rootDir } from './paths.js';
 import { digestText, withDigest } from './digest.js';
 import type { FigureLine, GoalLine, Line } from './lines.js';
 import { pageFile, pageText } from './page.js';
 import { type BarGroup, plotSvg } from './svg.js';
 import { absentTexts, amount, bestLines, bold, figureCells, goalCells, goalHead } from './table.js';
+import { judge, verdictRows } from './verdicts.js';
 
 type Versions = Readonly<Record<string, string>>;
 
@@ -30,11 +32,13 @@ export interface ReportFile {
 /** Makes the files; writes nothing. */
 export function makeReport({ lines, benches, entries, versions }: ReportInput): ReportFile[] {
   const files: ReportFile[] = [];
-  const parts = [head(lines), `## At a glance\n\n${digestText(lines)}`];
+  const parts = [head(), `## At a glance\n\n${digestText(lines)}`, goalsText(lines)];
   for (const { name, summary } of benches) {
     const mine = lines.filter((line) => line.bench === name);
-    if (mine.length === 0) continue;
-    parts.push(`## ${name}\n\n${summary[0]?.toUpperCase() ?? ''}${summary.slice(1)}. \`npm run bench -- ${name}\`.`);
+    parts.push(
+      `## ${name}\n\n${summary[0]?.toUpperCase() ?? ''}${summary.slice(1)}. \`npm run bench -- all --suites ${name}\`.`,
+    );
+    parts.push(mine.length === 0 ? 'It was not measured yet.' : runsText(mine));
     const figures = mine.filter((line) => line.kind === 'figure');
     for (const plot of plotsOf(name, figures, [...machineTexts(mine), versionsText(figures, entries, versions)])) {
       files.push(plot);
@@ -75,7 +79,7 @@ export function peerVersions(): Versions {
   return dependencies;
 }
 
-function head(lines: readonly Line[]): string {
+function head(): string {
   const intro = [
     '# Bench',
     '',
@@ -83,11 +87,31 @@ function head(lines: readonly Line[]): string {
     '',
     'Figures of scalebus, of the bare sockets of Node (`limit`) and of other systems, each from one run on one machine: compare',
     'inside a table, never across machines. How it is measured: [METHOD.md](METHOD.md).',
-    'Run it yourself: `npm run bench -- <name> --peers all`; `npm run bench -- --list` names benches and contenders.',
+    '`npm run bench -- all` measures and writes this page, and `npm run bench -- all --short` only its goals. A commit with `+` had changes.',
     'Bold is the best rate of a case among scalebus at its defaults and the other systems that were measured.',
+    'The [membership](membership/README.md) and the [times after faults](../docs/internals/fault-tests.md#times) have pages of their own.',
   ];
-  if (lines.length === 0) return [...intro, '', 'Nothing was measured yet.'].join('\n');
-  return [...intro, '', 'Measured on:', '', ...machineTexts(lines).map((text) => `- ${text}`)].join('\n');
+  return intro.join('\n');
+}
+
+function goalsText(lines: readonly Line[]): string {
+  const [headings = [], ...rows] = verdictRows(mainGoals.map((goal) => judge(goal, lines)));
+  const marked = rows.map((row) => row.map((cell) => bold(cell, cell === 'missed')));
+  const intro =
+    'A value is a figure or a ratio within one run. CPU time is that of all nodes. The sections below have further goals.';
+  return `## Goals\n\n${intro}\n\n${markdown(headings, marked, 2)}`;
+}
+
+/** Says where and how a bench was measured. If its cases come from several runs, each run names its own. */
+function runsText(lines: readonly Line[]): string {
+  const runs = new Map<string, Set<string>>();
+  for (const line of lines) {
+    const text = [...machineTexts([line]), ...(line.method === undefined ? [] : [line.method])].join('; ');
+    runs.set(text, (runs.get(text) ?? new Set<string>()).add(line.case));
+  }
+  return [...runs]
+    .map(([text, cases]) => `- Measured on ${text}${runs.size === 1 ? '' : `: ${[...cases].join('; ')}`}.`)
+    .join('\n');
 }
 
 /** Where the lines were measured, each machine and commit once. */

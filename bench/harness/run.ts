@@ -1,7 +1,8 @@
 /** Runs a bench: prepares the contenders, runs their rounds in turn, prints and stores the results. */
-import { chooseEntries, familyOf, itself, joinersOf } from '../contenders.js';
+import { chooseEntries, familyOf, isProgram, itself, joinersOf } from '../contenders.js';
 import type { Entry, Kind, Setup } from '../contender.js';
-import { type BenchOptions, isKept } from '../options.js';
+import { listNeeded } from '../goals.js';
+import { type BenchOptions, describeMethod, isKept } from '../options.js';
 import { type Payload, payloadText } from '../payload.js';
 import type { Agent, Crew } from './agents.js';
 import type { BrokerCost } from './broker.js';
@@ -16,6 +17,7 @@ import {
   type GoalLine,
   type Line,
   type Machine,
+  type Outcome,
   type Round,
 } from './lines.js';
 import type { Usage } from './meter.js';
@@ -32,6 +34,8 @@ export interface Case {
   readonly concurrency: number;
   /** Families that a goal of this case divides by: with a budget they keep all their rounds. */
   readonly rivals?: readonly string[];
+  /** A further round needs no new processes, so every contender keeps all its rounds. */
+  readonly hasCheapRounds?: boolean;
 }
 
 /** A bench: what `npm run bench -- <name>` runs. */
@@ -40,8 +44,6 @@ export interface Bench {
   readonly summary: string;
   /** The number of cases in a full run, used to divide the time budget. An estimate is enough. */
   readonly cases: number;
-  /** Share of a budget for all benches. */
-  readonly weight: number;
   /** Settings of the command line that choose among its cases; given to another bench they are refused. */
   readonly takes?: readonly ('payload' | 'concurrency')[];
   run(run: Run): Promise<void>;
@@ -92,7 +94,7 @@ export class Run {
     this.#headlines = headlinesOf(bench);
     this.#sharesLeft = cases + this.#headlines.length * (headlineShare - 1);
     this.options = options;
-    this.#machine = describeMachine();
+    this.#machine = describeMachine(describeMethod(options));
   }
 
   /** True when ours or the limit failed: peers may fail without failing the bench. */
@@ -105,6 +107,12 @@ export class Run {
     return this.#lines;
   }
 
+  /** Says whether the options leave a case. */
+  isChosen(name: string): boolean {
+    const { only = '', short } = this.options;
+    return name.includes(only) && (!short || listNeeded(this.bench, name).length > 0);
+  }
+
   /** Measures the cases that the options leave, each in rounds: ours, limit, peers, and again. */
   async measure(
     kind: Kind,
@@ -112,21 +120,20 @@ export class Run {
     once: (entry: Entry, one: Case) => Promise<Round>,
     more: MeasureOptions = {},
   ): Promise<void> {
-    const { ours, only, smoke } = this.options;
-    const takesPart = more.takesPart ?? (({ java }: Entry) => java !== true);
+    const { ours, smoke } = this.options;
+    const takesPart = more.takesPart ?? ((entry: Entry) => !isProgram(entry));
     for (const one of cases) {
-      if (only !== undefined && !one.name.includes(only)) continue;
+      if (!this.isChosen(one.name)) continue;
       const joiners = smoke ? [] : joinersOf(this.bench, one.name);
       const peers = [...this.options.peers, ...(more.also ?? []), ...joiners];
       const chosen = chooseEntries({ kind, ours, peers, payload: one.payload }).filter(takesPart);
-      await this.#measureCase(one, chosen, once);
+      await this.#measureCase(one, this.options.short ? this.#shorten(one, chosen) : chosen, once);
     }
   }
 
   /** Measures a case that has one contender, scalebus itself unless another is given. */
   async alone(one: Case, once: () => Promise<Round>, entry: Entry = itself): Promise<void> {
-    const { only } = this.options;
-    if (only !== undefined && !one.name.includes(only)) return;
+    if (!this.isChosen(one.name)) return;
     await this.#measureCase(one, [entry], once);
   }
 
@@ -216,6 +223,12 @@ export class Run {
     this.#keep(this.#lines.filter(({ kind }) => kind === 'goal'));
   }
 
+  /** A short run has the contenders of the goals, and all other systems where the best one is named. */
+  #shorten({ name }: Case, chosen: readonly Entry[]): Entry[] {
+    const needed = listNeeded(this.bench, name);
+    return chosen.filter((entry) => needed.includes(entry.name) || (this.#headlines.includes(name) && !isOurs(entry)));
+  }
+
   #keep(lines: readonly Line[]): void {
     if (isKept(this.options)) keepLines(this.bench, lines);
   }
@@ -245,7 +258,8 @@ export class Run {
     const startedAt = this.#elapsedSeconds();
     const turns = turnsOf(chosen, {
       rounds: this.options.rounds,
-      isMain: (entry) => isMain(entry, one),
+      isMain: (entry) =>
+        listNeeded(this.bench, one.name).includes(entry.name) || isMain(entry, one, this.options.short),
       isWhole,
       budgetSeconds,
       elapsedSeconds: () => this.#elapsedSeconds() - startedAt,
@@ -309,12 +323,26 @@ export class Run {
   }
 }
 
+/** Runs a bench and prints its lines. */
+export async function runBench(bench: Bench, options: BenchOptions): Promise<Outcome> {
+  const run = new Run(bench.name, options, bench.cases);
+  let isBroken = false;
+  try {
+    await bench.run(run);
+  } catch (cause) {
+    isBroken = true;
+    console.error(`${bench.name}: ${cause instanceof Error ? (cause.stack ?? '') : String(cause)}`);
+  }
+  run.finish();
+  return { lines: run.lines, isBroken, isFailed: isBroken || run.failed };
+}
+
 /** The share of the budget for a case with all contenders. Other cases have a share of 1. */
 const headlineShare = 4;
 
 /** scalebus, the limit, and the contenders that a goal of the case names. */
-function isMain(entry: Entry, { rivals = [] }: Case): boolean {
-  return isOurs(entry) || rivals.includes(entry.family);
+function isMain(entry: Entry, { rivals = [], hasCheapRounds = false }: Case, isShort: boolean): boolean {
+  return hasCheapRounds || isOurs(entry) || (!isShort && rivals.includes(entry.family));
 }
 
 /** scalebus or the bare sockets, in any form. */

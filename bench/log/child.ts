@@ -13,7 +13,6 @@ import { bytesOf, iotEvent, type Payload, poolSize } from '../payload.js';
 /** What is appended, and how. */
 export interface LogOptions {
   readonly module: string;
-  readonly broker: string | undefined;
   readonly payload: Payload;
   readonly isSynced: boolean;
   /** Records that are appended together; the next ones follow when all are acknowledged. */
@@ -37,7 +36,7 @@ export const roles: Roles = {
     const contender = await loadContender(options.module);
     if (contender.log === undefined) throw new Error(`${options.module} has no log`);
     const folder = mkdtempSync(join(tmpdir(), 'scalebus-bench-log-'));
-    const log = await contender.log.open({ folder, isSynced: options.isSynced, broker: options.broker });
+    const log = await contender.log.open({ folder, isSynced: options.isSynced });
     const values = new Values(options.payload);
     return {
       verbs: {

@@ -1,6 +1,4 @@
 /** Appending to a log on the disk and reading it again. */
-import { rmSync } from 'node:fs';
-import { jetstreamFolder } from '../contenders.js';
 import { Crew } from '../harness/agents.js';
 import type { Round } from '../harness/lines.js';
 import type { Bench, Case, Run } from '../harness/run.js';
@@ -13,7 +11,7 @@ interface LogCase extends Case {
   readonly isRead: boolean;
 }
 
-const rivals = ['jetstream', 'limit'];
+const rivals = ['limit'];
 
 function appendCase(payload: number, concurrency: number, isSynced: boolean): LogCase {
   const name = `append ${payload.toString()} B x${concurrency.toString()}${isSynced ? ', synced' : ''}`;
@@ -31,9 +29,8 @@ const all: readonly LogCase[] = [
 /** The bench `log`. */
 export const logBench: Bench = {
   name: 'log',
-  summary: 'records a second to a log on the disk and back, beside bare writes and JetStream',
+  summary: 'records a second to a log on the disk and back, beside a bare file, and streams inside one node',
   cases: all.length,
-  weight: 0,
   async run(run) {
     const cases = run.options.smoke ? all.slice(0, 1) : all;
     await run.measure('log', cases, async (entry, one) => measure(run, entry, one as LogCase));
@@ -44,14 +41,10 @@ export const logBench: Bench = {
 
 async function measure(run: Run, entry: Entry, one: LogCase): Promise<Round> {
   const crew = new Crew();
-  let storeFolder = '';
   try {
-    const broker = await run.broker(crew, entry);
-    if (broker.address !== undefined) storeFolder = jetstreamFolder(broker.address);
     const { seconds, warmSeconds } = run.options;
     const options: LogOptions = {
       module: entry.module,
-      broker: broker.address,
       payload: one.payload ?? 0,
       isSynced: one.isSynced,
       inFlight: one.concurrency,
@@ -60,7 +53,6 @@ async function measure(run: Run, entry: Entry, one: LogCase): Promise<Round> {
     };
     const { agent } = await crew.add({ name: entry.name, module: 'bench/log/child.ts', role: 'log', options });
     const appended = await agent.ask<LogResult>('append', undefined, 180_000);
-    const before = await broker.cost();
     const {
       records,
       seconds: taken,
@@ -68,28 +60,22 @@ async function measure(run: Run, entry: Entry, one: LogCase): Promise<Round> {
       p50us,
       p99us,
     } = one.isRead ? await agent.ask<LogResult>('read', appended.records, 180_000) : appended;
-    const after = await broker.cost();
-    const ofBroker = one.isRead && after.cpuUs > before.cpuUs ? { broker: (after.cpuUs - before.cpuUs) / records } : {};
     return {
       opsPerSec: records / taken,
       ...(p50us === undefined || p99us === undefined ? {} : { p50us, p99us }),
-      cpuUsPerOpBySide: { process: cpuUs / records, ...ofBroker },
+      cpuUsPerOpBySide: { process: cpuUs / records },
     };
   } finally {
     await crew.stop();
-    if (storeFolder !== '') rmSync(storeFolder, { recursive: true, force: true });
   }
 }
 
 function goals(run: Run): void {
-  const [synced, written, , read, events] = all.map(({ name }) => name);
+  const [synced, written] = all.map(({ name }) => name);
   ratioToLimit(run, synced ?? '', 0.7);
-  run.ratioGoal(synced ?? '', 'jetstream', 3);
   ratioToLimit(run, written ?? '', 0.6);
   rateGoal(run, written ?? '', 500_000);
-  run.ratioGoal(read ?? '', 'jetstream', 5);
-  rateGoal(run, events ?? '', 1_000_000);
-  run.ratioGoal(events ?? '', 'jetstream', 5);
+  rateGoal(run, 'read iot', 1_000_000);
 }
 
 function ratioToLimit(run: Run, name: string, atLeast: number): void {

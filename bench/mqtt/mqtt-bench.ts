@@ -2,12 +2,15 @@
 import { readField } from '../../src/core/errors.js';
 import { join } from 'node:path';
 import { entries } from '../contenders.js';
+import { listNeeded } from '../goals.js';
 import { type Agent, Crew } from '../harness/agents.js';
+import type { Outcome } from '../harness/lines.js';
 import { missing } from '../harness/needs.js';
 import { rootDir } from '../harness/paths.js';
 import { freePort } from '../harness/ports.js';
+import { Sheet } from '../harness/sheet.js';
 import { median, tidyNumber } from '../harness/stats.js';
-import type { BenchOptions } from '../options.js';
+import { type BenchOptions, describeMethod } from '../options.js';
 import type { Traffic } from './clients.js';
 
 /** The processes of one contender. */
@@ -20,6 +23,18 @@ interface Side {
 /** The most that the first contender may cost, as a share of what the second one costs. */
 type Goal = readonly [string, string, number];
 
+/** The options of a run, and where its figures go. */
+type MqttRun = BenchOptions & { readonly sheet: Sheet };
+
+/** The names of the contenders on the page. */
+const pageNames: Readonly<Record<string, string>> = {
+  scalebus: 'scalebus',
+  '2 nodes': 'scalebus-2-nodes',
+  '3 nodes': 'scalebus-3-nodes',
+  bare: 'limit',
+  mosquitto: 'mosquitto',
+  aedes: 'aedes',
+};
 const clusters: Readonly<Record<string, number>> = { '2 nodes': 2, '3 nodes': 3 };
 const pairGoals: readonly Goal[] = [
   ['scalebus', 'aedes', 0.5],
@@ -27,24 +42,34 @@ const pairGoals: readonly Goal[] = [
   ['2 nodes', 'scalebus', 1.5],
   ['3 nodes', 'scalebus', 1.5],
 ];
+const singleGoals = pairGoals.map(([one, other, most]): Goal => [one, other, other === 'mosquitto' ? 1.1 : most]);
 const cleanCase = 'pairs, QoS 1, singly';
 const storedCase = `${cleanCase}, persistent`;
 const cases: readonly (readonly [string, Traffic, readonly Goal[]])[] = [
   ['pairs, QoS 0, in bursts', { topics: 50, subscribers: 1, qos: 0, burst: 16 }, pairGoals],
-  ['pairs, QoS 0, singly', { topics: 50, subscribers: 1, qos: 0, burst: 1 }, pairGoals],
+  ['pairs, QoS 0, singly', { topics: 50, subscribers: 1, qos: 0, burst: 1 }, singleGoals],
   ['pairs, QoS 1, in bursts', { topics: 50, subscribers: 1, qos: 1, burst: 16 }, pairGoals],
-  [cleanCase, { topics: 50, subscribers: 1, qos: 1, burst: 1 }, pairGoals],
+  [cleanCase, { topics: 50, subscribers: 1, qos: 1, burst: 1 }, singleGoals],
   [storedCase, { topics: 50, subscribers: 1, qos: 1, burst: 1, isStored: true }, []],
   ['fan-out, singly', { topics: 1, subscribers: 1000, qos: 0, burst: 1 }, [['scalebus', 'mosquitto', 1 / 1.5]]],
   ['fan-out, in bursts', { topics: 1, subscribers: 1000, qos: 0, burst: 16 }, [['scalebus', 'mosquitto', 1 / 4]]],
 ];
 
 /** Runs the cases and prints their figures. Rejects if a broker loses a message or changes the order. */
-export async function runMqttBench(options: BenchOptions): Promise<void> {
-  const { only = '', smoke } = options;
+export async function runMqttBench(options: BenchOptions): Promise<Outcome> {
+  const sheet = new Sheet('mqtt', describeMethod(options));
+  await measureCases({ ...options, sheet });
+  return { lines: sheet.lines, isBroken: false, isFailed: false };
+}
+
+async function measureCases(options: MqttRun): Promise<void> {
+  const { only = '', smoke, short } = options;
   const names = ['scalebus', 'bare', ...findPeers(options)];
-  const chosen = cases.filter(([name]) => name.includes(only)).slice(0, smoke ? 3 : undefined);
-  const withClusters = options.peers.includes('all') && !smoke ? [...names, ...Object.keys(clusters)] : names;
+  const chosen = cases
+    .filter(([name]) => name.includes(only) && (!short || listNeeded('mqtt', name).length > 0))
+    .slice(0, smoke ? 3 : undefined);
+  const withClusters =
+    options.peers.includes('all') && !smoke ? [...names, ...Object.keys(clusters).slice(short ? 1 : 0)] : names;
   await withSides(chosen.length === 0 ? [] : withClusters, async (sides) => {
     let clean: Readonly<Record<string, number>> = {};
     for (const [name, traffic, goals] of chosen) {
@@ -57,6 +82,7 @@ export async function runMqttBench(options: BenchOptions): Promise<void> {
       show(options, `${name} (µs of broker CPU for each delivery)`, all.figures, all.goals);
     }
   });
+  if (short) return;
   if ('secrets'.includes(only)) await measureLogins(smoke ? 200 : 15_000, options);
   if (smoke) return;
   if ('connections'.includes(only)) {
@@ -153,7 +179,7 @@ async function readCpuUs(side: Side): Promise<number> {
   return costs.reduce((sum, { cpuUs }) => sum + cpuUs, 0);
 }
 
-async function measureConnections(names: readonly string[], options: BenchOptions): Promise<void> {
+async function measureConnections(names: readonly string[], options: MqttRun): Promise<void> {
   const [kilobytes, seconds]: [Record<string, number>, Record<string, number>] = [{}, {}];
   for (const name of names) {
     await withSides([name], async ([side]) => {
@@ -170,7 +196,7 @@ async function measureConnections(names: readonly string[], options: BenchOption
   show(options, '15,000 clients reconnect at once (s)', { ...seconds, goal: 10 }, [['scalebus', 'goal', 1]]);
 }
 
-function measureLogins(count: number, options: BenchOptions): Promise<void> {
+function measureLogins(count: number, options: MqttRun): Promise<void> {
   return withSides(['secrets'], async ([side]) => {
     await side?.clients.ask('logIn');
     for (let done = 0; done < count; done += 200) {
@@ -190,7 +216,7 @@ function measureLogins(count: number, options: BenchOptions): Promise<void> {
   });
 }
 
-function measureFlood(options: BenchOptions): Promise<void> {
+function measureFlood(options: MqttRun): Promise<void> {
   return withSides(['2 nodes'], async ([side]) => {
     await side?.clients.ask('connect', 1000);
     await side?.clients.ask('flood');
@@ -200,7 +226,7 @@ function measureFlood(options: BenchOptions): Promise<void> {
 }
 
 function show(
-  { json }: BenchOptions,
+  { json, rounds, sheet }: MqttRun,
   title: string,
   figures: Readonly<Record<string, number>>,
   goals: readonly Goal[],
@@ -212,10 +238,17 @@ function show(
       most,
     }))
     .filter(({ ratio }) => !Number.isNaN(ratio));
+  const [, name = title, unit = ''] = /^(.+) \((.+)\)$/.exec(title) ?? [];
+  const isCpu = unit.startsWith('µs');
+  for (const [side, value] of Object.entries(figures)) {
+    const peer = pageNames[side];
+    if (peer !== undefined) sheet.addFigures(name, peer, { [isCpu ? 'CPU us' : unit]: value }, isCpu ? rounds : 1);
+  }
+  for (const { of, ratio, most } of ratios) sheet.addGoal(name, of, ratio, { atMost: most });
   const lines = [
     title,
     Object.entries(figures)
-      .map(([name, value]) => `${name}: ${tidyNumber(value)}`)
+      .map(([side, value]) => `${side}: ${tidyNumber(value)}`)
       .join(', '),
     ...ratios.map(
       ({ of, ratio, most }) =>

@@ -57,7 +57,6 @@ export const objectsBench: Bench = {
   name: 'objects',
   summary: 'keyed objects: calls beside plain calls, confirmed changes, a move to a new node, memory',
   cases: cases.length,
-  weight: 0,
   async run(run) {
     for (const one of run.options.smoke ? cases.slice(0, 1) : cases) {
       await run.alone(one, async () => {

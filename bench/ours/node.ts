@@ -3,6 +3,7 @@
  * this is the one file to change when the surface does.
  */
 import { existsSync } from 'node:fs';
+import { isAbsolute } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type {
   BusSide,
@@ -83,17 +84,18 @@ const queueMax = 65_536;
 /** Items on the way, as the other contenders ask for. */
 const credit = 256;
 
-async function surface(): Promise<Required<Surface>> {
-  if (!existsSync(packageEntry)) throw new Error(`scalebus exports no createNode: there is no ${packageEntry}`);
+async function surface(variant = ''): Promise<Required<Surface>> {
+  const entry = isAbsolute(variant) ? variant : packageEntry;
+  if (!existsSync(entry)) throw new Error(`scalebus exports no createNode: there is no ${entry}`);
   let loaded: Surface;
   try {
-    loaded = (await import(pathToFileURL(packageEntry).href)) as Surface;
+    loaded = (await import(pathToFileURL(entry).href)) as Surface;
   } catch (cause) {
-    throw new Error(`scalebus cannot be loaded from ${packageEntry}: ${String(cause)}`, { cause });
+    throw new Error(`scalebus cannot be loaded from ${entry}: ${String(cause)}`, { cause });
   }
   const { createNode } = loaded;
   if (createNode === undefined) {
-    throw new Error(`scalebus exports no createNode from ${packageEntry}: nothing to measure`);
+    throw new Error(`scalebus exports no createNode from ${entry}: nothing to measure`);
   }
   return { ...loaded, createNode };
 }
@@ -105,7 +107,7 @@ const variants: Readonly<Record<string, { readonly compiledShapes?: boolean; rea
 };
 
 async function startNode({ port, peers, variant }: Setup, name = `node-${port.toString()}`): Promise<Node> {
-  const { createNode } = await surface();
+  const { createNode } = await surface(variant);
   const more = variants[variant] ?? {};
   const node = createNode({ name, host: '127.0.0.1', port, seeds: peers.slice(0, 3), ...more });
   await node.start();
@@ -116,8 +118,8 @@ function addressOf({ port }: Setup): string {
   return `127.0.0.1:${port.toString()}`;
 }
 
-async function contract(name: string): Promise<unknown> {
-  const { defineService, call, stream } = await surface();
+async function contract(name: string, { variant }: Setup): Promise<unknown> {
+  const { defineService, call, stream } = await surface(variant);
   return defineService(name, {
     version: '1.0.0',
     methods: { echo: call(), raw: call({ raw: true }), items: stream(), rawItems: stream({ raw: true }) },
@@ -141,13 +143,13 @@ const rpc: RpcSide = {
   async serve(setup) {
     const node = await startNode(setup);
     const echo = (input: unknown): unknown => input;
-    node.rpc.register(await contract('bench'), { echo, raw: echo, items: () => [], rawItems: () => [] });
+    node.rpc.register(await contract('bench', setup), { echo, raw: echo, items: () => [], rawItems: () => [] });
     return { address: addressOf(setup), stop: async () => node.stop() };
   },
 
   async connect(setup) {
     const node = await startNode(setup);
-    const client = node.rpc.client(await contract('bench'));
+    const client = node.rpc.client(await contract('bench', setup));
     await served(client);
     // Bytes go through a raw method, objects through the codec.
     const method = setup.payload === 'iot' ? client.echo.bind(client) : client.raw.bind(client);
@@ -199,13 +201,13 @@ const stream: StreamSide = {
       for (let sent = 0; ; sent += 1) yield values[sent % values.length];
     };
     const echo = (input: unknown): unknown => input;
-    node.rpc.register(await contract('bench'), { echo, raw: echo, items, rawItems: items });
+    node.rpc.register(await contract('bench', setup), { echo, raw: echo, items, rawItems: items });
     return { address: addressOf(setup), stop: async () => node.stop() };
   },
 
   async connect(setup) {
     const node = await startNode(setup);
-    const client = node.rpc.client(await contract('bench'));
+    const client = node.rpc.client(await contract('bench', setup));
     await served(client);
     // As with calls: bytes go raw.
     const open = setup.payload === 'iot' ? client.items.bind(client) : client.rawItems.bind(client);
@@ -250,10 +252,10 @@ const cluster: ClusterSide = {
       publish: (topic, value) => node.bus.publish(topic, value).nodes,
       async serve(service) {
         const echo = (input: unknown): unknown => input;
-        node.rpc.register(await contract(service), { echo, raw: echo, items: () => [], rawItems: () => [] });
+        node.rpc.register(await contract(service, setup), { echo, raw: echo, items: () => [], rawItems: () => [] });
       },
       async call(service, value, timeoutMs) {
-        const client = clients.get(service) ?? node.rpc.client(await contract(service));
+        const client = clients.get(service) ?? node.rpc.client(await contract(service, setup));
         clients.set(service, client);
         return client.echo(value, { timeoutMs });
       },

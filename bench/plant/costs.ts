@@ -27,8 +27,7 @@ export async function measureLoad(system: System, load: Load): Promise<Costs> {
   const after = await readCounters(system);
   await crew.end(keepers);
   const each = (name: keyof typeof after): number => (after[name] - before[name]) / count;
-  // A page that the processes of PostgreSQL share counts once.
-  const memoryMiB = sum(pids(), (pid) => readNumber(`/proc/${pid}/smaps_rollup`, /^Pss:\s+(\d+)/m)) / 1024;
+  const memoryMiB = readMemoryMiB(pids());
   return { cpuUs: each('cpuUs'), p99Ms, memoryMiB, calls: each('calls'), syncs: each('syncs') };
 }
 
@@ -56,7 +55,8 @@ function report({ fleet }: System, load: Load): Promise<Waits> {
   return fleet.ask('report', load, (load.seconds + 120) * 1000);
 }
 
-async function untilStored({ fleet, keepers: [keeper] }: System): Promise<void> {
+/** Waits until the system has stored as many reports as were sent. */
+export async function untilStored({ fleet, keepers: [keeper] }: System): Promise<void> {
   const sent = await fleet.ask<number>('sent');
   await until('the last report', async () => (await keeper.ask<number>('stored')) >= sent, 120_000);
 }
@@ -69,9 +69,19 @@ async function readCounters({ pids, keepers }: System): Promise<Pick<Costs, 'cpu
 }
 
 /** The scheduler counts nanoseconds, which an idle process needs. */
-function readCpuUs(pids: readonly number[]): number {
+export function readCpuUs(pids: readonly number[]): number {
   const tasks = pids.flatMap((pid) => readdirSync(`/proc/${pid}/task`).map((task) => `/proc/${pid}/task/${task}`));
   return sum(tasks, (task) => readNumber(`${task}/schedstat`, /^(\d+)/)) / 1000;
+}
+
+/** A page that the processes share counts once. */
+export function readMemoryMiB(pids: readonly number[]): number {
+  return sum(pids, (pid) => readNumber(`/proc/${pid}/smaps_rollup`, /^Pss:\s+(\d+)/m)) / 1024;
+}
+
+/** Sockets count too. */
+export function readOpenFiles(pids: readonly number[]): number {
+  return sum(pids, (pid) => readdirSync(`/proc/${pid}/fd`).length);
 }
 
 function readNumber(path: string, pattern: RegExp): number {

@@ -1,12 +1,22 @@
 /** `npm run bench -- plant`: paced reports of devices through broker, model, alarm rule and stream, beside what users would build instead. */
+import { goals, idleCase, listNeeded, toPlantCase } from '../goals.js';
+import { keepLines, type Outcome } from '../harness/lines.js';
+import { Sheet } from '../harness/sheet.js';
 import { median } from '../harness/stats.js';
-import { alignRows } from '../harness/table.js';
-import type { BenchOptions } from '../options.js';
+import { alignRows, tableText } from '../harness/table.js';
+import { judge, verdictRows } from '../harness/verdicts.js';
+import { type BenchOptions, describeMethod, isKept } from '../options.js';
 import { check, type Costs, holds, measureIdle, measureLoad } from './costs.js';
 import { findMissing, type System, type SystemName, withSystem } from './systems.js';
 
-/** A figure of a run, by the name of its case and of its system. */
-type Figures = Map<string, Partial<Costs> & { readonly idlePercent?: number; readonly rateMax?: number }>;
+type Figures = Partial<Costs> & { readonly idlePercent?: number; readonly rateMax?: number };
+
+/** The cases that one start of a system measures. `undefined` stands for a rate that it does not hold. */
+interface Part {
+  readonly devices: number;
+  readonly titles: readonly string[];
+  measure(system: System): AsyncIterable<Figures | undefined>;
+}
 
 interface Case {
   readonly devices: number;
@@ -21,75 +31,123 @@ const cases: readonly Case[] = [
   { devices: 15_000, rate: 3000 },
 ];
 const smokeCase: Case = { devices: 100, rate: 500 };
-const idleCase = 'idle with 1000 devices';
 const highestCase = 'highest rate of 3000 devices';
 /** The compiler of Node needs some thousand reports, and new nodes get their slots after 5 s. */
 const warmSeconds = 10;
 const lowRate = 500;
 const rateStep = 1.25;
-/** The figures of a rate that a system does not hold. */
-const tooMuch = { cpuUs: Infinity, p99Ms: Infinity };
+const peers: Readonly<Record<SystemName, string>> = {
+  'three nodes': 'scalebus-three-nodes',
+  'one node': 'scalebus-one-node',
+  mosquitto: 'mosquitto',
+  stack: 'stack',
+};
+const headings = {
+  cpuUs: 'CPU us',
+  p99Ms: 'p99 ms',
+  memoryMiB: 'MiB',
+  calls: 'reads and writes',
+  syncs: 'syncs',
+  idlePercent: '% of a core',
+  rateMax: 'reports/s',
+} as const;
 
-/** Rejects if a system loses a report or an alarm. */
-export async function runPlantBench(options: BenchOptions): Promise<void> {
-  if (process.platform !== 'linux') return console.error('plant is left out: it reads the costs from /proc of Linux');
-  const { only = '', smoke } = options;
-  const figures: Figures = new Map();
-  const chosen = smoke ? [smokeCase] : cases.filter((one) => titleOf(one).includes(only));
+/** It fails if scalebus loses a report or an alarm. */
+export async function runPlantBench(options: BenchOptions): Promise<Outcome> {
+  if (process.platform !== 'linux') {
+    console.error('plant is left out: it reads the costs from /proc of Linux');
+    return { lines: [], isBroken: true, isFailed: false };
+  }
+  const sheet = new Sheet('plant', describeMethod({ ...options, warmSeconds }));
+  const found = new Map<string, Figures>();
+  let isFailed = false;
   for (const name of listSystems(options)) {
-    for (const devices of new Set(chosen.map((one) => one.devices))) {
-      const own = chosen.filter((one) => one.devices === devices);
-      await withSystem(name, devices, (system) => measureCases(system, own, options, figures));
-    }
-    if (smoke) continue;
-    if (name === 'three nodes' && idleCase.includes(only)) {
-      figures.set(`${idleCase}: ${name}`, { idlePercent: await withSystem(name, 1000, measureRest) });
-    }
-    if (highestCase.includes(only)) {
-      figures.set(`${highestCase}: ${name}`, { rateMax: await withSystem(name, 3000, findHighestRate) });
+    for (const part of listParts(name, options)) {
+      const titles = [...part.titles];
+      const take = (figures: Figures | undefined): void => {
+        const title = titles.shift() ?? '';
+        found.set(`${title}: ${name}`, figures ?? { cpuUs: Infinity, p99Ms: Infinity });
+        if (figures === undefined) sheet.addAbsent('failed', title, peers[name], 'it does not hold this rate');
+        else sheet.addFigures(title, peers[name], withHeadings(figures), 'cpuUs' in figures ? options.rounds : 1);
+      };
+      const absent = await runPart(name, part, take);
+      if (absent === undefined) continue;
+      console.error(`${name}: ${absent.kind}: ${absent.why}`);
+      for (const title of titles) sheet.addAbsent(absent.kind, title, peers[name], absent.why);
+      isFailed ||= absent.kind === 'failed' && peers[name].startsWith('scalebus');
     }
   }
-  show(figures, options);
+  show(sheet, found, options);
+  if (isKept(options)) keepLines('plant', sheet.lines);
+  return { lines: sheet.lines, isBroken: false, isFailed };
+}
+
+/** Says why the part did not come to its end. */
+async function runPart(
+  name: SystemName,
+  part: Part,
+  take: (figures: Figures | undefined) => void,
+): Promise<{ kind: 'skipped' | 'failed'; why: string } | undefined> {
+  const why = findMissing(name);
+  if (why !== undefined) return { kind: 'skipped', why };
+  try {
+    await withSystem(name, part, async (system) => {
+      for await (const figures of part.measure(system)) take(figures);
+    });
+    return undefined;
+  } catch (cause) {
+    return { kind: 'failed', why: cause instanceof Error ? cause.message : String(cause) };
+  }
 }
 
 function titleOf({ devices, rate }: Case): string {
-  return `${rate} a second from ${devices} devices`;
+  return toPlantCase(rate, devices);
 }
 
-function listSystems({ ours, peers, smoke, nodes }: BenchOptions): readonly SystemName[] {
-  const wanted = (['mosquitto', 'stack'] as const).filter((name) => peers.includes('all') || peers.includes(name));
+function listSystems({ ours, peers: names, smoke, nodes }: BenchOptions): readonly SystemName[] {
+  const wanted = (['mosquitto', 'stack'] as const).filter((name) => names.includes('all') || names.includes(name));
   // A smoke run shares the machine with tests, and three new nodes would fight them for it.
   const sizes = nodes === undefined ? (smoke ? [1] : [3, 1]) : [nodes];
   const own = sizes.map((size): SystemName => (size === 1 ? 'one node' : 'three nodes'));
-  return [...(ours ? own : []), ...wanted].filter((name) => {
-    const why = findMissing(name);
-    if (why !== undefined) console.error(`${name} is left out: ${why}`);
-    return why === undefined;
-  });
+  return [...(ours ? own : []), ...wanted];
 }
 
-async function measureCases(
+function listParts(name: SystemName, options: BenchOptions): readonly Part[] {
+  const { only = '', smoke, short } = options;
+  const isChosen = (title: string): boolean =>
+    !smoke && title.includes(only) && (!short || listNeeded('plant', title).includes(peers[name]));
+  const chosen = smoke ? [smokeCase] : cases.filter((one) => isChosen(titleOf(one)));
+  const parts = [...new Set(chosen.map((one) => one.devices))].map((devices): Part => {
+    const own = chosen.filter((one) => one.devices === devices);
+    return { devices, titles: own.map(titleOf), measure: (system) => measureCases(system, own, options) };
+  });
+  if (name === 'three nodes' && isChosen(idleCase)) {
+    parts.push({ devices: 1000, titles: [idleCase], measure: measureRest });
+  }
+  if (isChosen(highestCase)) parts.push({ devices: 3000, titles: [highestCase], measure: findHighestRate });
+  return parts;
+}
+
+async function* measureCases(
   system: System,
   own: readonly Case[],
-  options: BenchOptions,
-  figures: Figures,
-): Promise<void> {
-  const { rounds, seconds, smoke } = options;
-  for (const one of own) {
-    const { devices, rate } = one;
-    await measureLoad(system, { rate: lowRate, seconds: Math.max(smoke ? 0 : warmSeconds, devices / lowRate) });
-    if (!smoke && !(await climbs(system, rate))) {
-      await check(system, devices);
-      figures.set(`${titleOf(one)}: ${system.name}`, tooMuch);
+  { rounds, seconds, smoke }: BenchOptions,
+): AsyncGenerator<Figures | undefined> {
+  for (const [index, { devices, rate }] of own.entries()) {
+    if (index === 0) {
+      await measureLoad(system, { rate: lowRate, seconds: Math.max(smoke ? 0 : warmSeconds, devices / lowRate) });
+    }
+    const isHeld = smoke || (await climbs(system, rate));
+    await check(system, devices);
+    if (!isHeld) {
+      yield undefined;
       continue;
     }
-    await check(system, devices);
     const samples: Costs[] = [];
     while (samples.length < rounds) samples.push(await measureLoad(system, { rate, seconds }));
     await check(system, devices);
     const middle = (name: keyof Costs): [string, number] => [name, median(samples.map((sample) => sample[name]))];
-    const names = ['cpuUs', 'p99Ms', 'memoryMiB', 'calls', 'syncs'] as const;
-    figures.set(`${titleOf(one)}: ${system.name}`, Object.fromEntries(names.map(middle)));
+    yield Object.fromEntries((['cpuUs', 'p99Ms', 'memoryMiB', 'calls', 'syncs'] as const).map(middle));
   }
 }
 
@@ -100,70 +158,37 @@ async function climbs(system: System, rate: number): Promise<boolean> {
 }
 
 /** Each device has reported, and what that has begun is over. */
-async function measureRest(system: System): Promise<number> {
+async function* measureRest(system: System): AsyncGenerator<Figures> {
   await measureLoad(system, { rate: 100, seconds: warmSeconds });
   await measureIdle(system, warmSeconds);
-  return measureIdle(system, 20);
+  yield { idlePercent: await measureIdle(system, 20) };
 }
 
 /** Climbs in short steps until one fails, and then descends until a rate holds for a minute. */
-async function findHighestRate(system: System): Promise<number> {
+async function* findHighestRate(system: System): AsyncGenerator<Figures> {
   let rate = lowRate;
   await measureLoad(system, { rate, seconds: warmSeconds });
   while (await holds(system, { rate: rate * rateStep, seconds: 5 })) rate *= rateStep;
   while (rate > 100 && !(await holds(system, { rate, seconds: 60 }))) rate /= rateStep;
   await check(system, 3000);
-  return Math.round(rate);
+  yield { rateMax: Math.round(rate) };
 }
 
-/** The goals whose figures the run has. */
-function listGoals(figures: Figures): readonly { goal: string; value: number; most: number }[] {
-  const find = (one: Case, name: SystemName): Partial<Costs> => figures.get(`${titleOf(one)}: ${name}`) ?? {};
-  const cpuOf = (rate: number, name: SystemName, devices = 3000): number => find({ devices, rate }, name).cpuUs ?? NaN;
-  const ofRate = (rate: number, most: number): [string, number, number][] => [
-    [
-      `three nodes at ${rate} a second, of mosquitto's CPU`,
-      share(cpuOf(rate, 'three nodes'), cpuOf(rate, 'mosquitto')),
-      most,
-    ],
-    [`three nodes at ${rate} a second, p99 in ms`, find({ devices: 3000, rate }, 'three nodes').p99Ms ?? NaN, 50],
-  ];
-  const all: readonly [string, number, number][] = [
-    ...ofRate(500, 6),
-    ...ofRate(3000, 4),
-    ...ofRate(12_000, 2.5),
-    ["one node at 3000 a second, of the stack's CPU", share(cpuOf(3000, 'one node'), cpuOf(3000, 'stack')), 1],
-    ['ten times the devices, CPU', share(cpuOf(3000, 'three nodes', 15_000), cpuOf(3000, 'three nodes', 1500)), 1.3],
-    ['idle node, % of a core', figures.get(`${idleCase}: three nodes`)?.idlePercent ?? NaN, 0.5],
-  ];
-  return all.flatMap(([goal, value, most]) => (Number.isNaN(value) ? [] : { goal, value, most }));
+function withHeadings(figures: Figures): Record<string, number> {
+  return Object.fromEntries(Object.entries(figures).map(([name, value]) => [headings[name as keyof Figures], value]));
 }
 
-function show(figures: Figures, { json }: BenchOptions): void {
-  const goals = listGoals(figures);
-  if (json) return console.log(JSON.stringify({ bench: 'plant', figures: Object.fromEntries(figures), goals }));
-  const rows = [...figures]
-    .toSorted(([left], [right]) => left.localeCompare(right, 'en', { numeric: true }))
-    .map(([name, { cpuUs, p99Ms, memoryMiB, calls, syncs, rateMax }]) =>
-      name.split(': ').concat([cpuUs, p99Ms, memoryMiB, calls, syncs, rateMax].map(toCell)),
-    );
-  const head = ['case', 'system', 'CPU µs', 'p99 ms', 'MiB', 'reads and writes', 'syncs', 'a second'];
-  console.log(`plant (CPU, calls and syncs of all processes, for one report)\n${alignRows([head, ...rows])}\n`);
-  const verdicts = goals.map(({ goal, value, most }) => [
-    goal,
-    toCell(value),
-    String(most),
-    value <= most ? 'met' : 'missed',
-  ]);
-  if (goals.length > 0) console.log(alignRows([['goal', 'value', 'at most', ''], ...verdicts], 1));
-}
-
-/** A rate that is not held has missed its goal whatever the other figure is. */
-function share(own: number, other: number): number {
-  return own === Infinity ? own : own / other;
-}
-
-function toCell(value: number | undefined): string {
-  if (value === undefined) return '';
-  return value === Infinity ? 'not held' : String(Number(value.toPrecision(3)));
+function show({ lines }: Sheet, found: ReadonlyMap<string, Figures>, { json }: BenchOptions): void {
+  const verdicts = goals.map((goal) => judge(goal, lines)).filter(({ result }) => result !== 'not measured');
+  if (json) {
+    const judged = verdicts.map(({ goal, value = Infinity }) => ({
+      goal: goal.text,
+      value,
+      most: 'atMost' in goal ? goal.atMost : undefined,
+    }));
+    return console.log(JSON.stringify({ bench: 'plant', figures: Object.fromEntries(found), goals: judged }));
+  }
+  const sorted = lines.toSorted((left, right) => left.case.localeCompare(right.case, 'en', { numeric: true }));
+  console.log(`plant (CPU, calls and syncs of all processes, for one report)\n${tableText(sorted)}\n`);
+  if (verdicts.length > 0) console.log(alignRows(verdictRows(verdicts)));
 }

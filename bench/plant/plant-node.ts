@@ -44,15 +44,24 @@ export const roles: Roles = {
     await node.startup.whenReady();
     const verbs = {
       apply: () => apply(node),
+      leave: () => node.stop(),
+      home: async () => (await (await node.streams.open('reports')).info()).home,
+      liveBytes,
       syncs: () => Number(/^scalebus_log_syncs_total\S* (\d+)/m.exec(node.metricsText())?.[1]),
       isSettled: () => !/^scalebus_placement_incomplete\S* [1-9]/m.test(node.metricsText()),
       stored: async () => ((await (await node.streams.open('reports')).info()).next ?? 1) - 1,
       check: async (sent: Sent) =>
         checkKept({ numbers: await readNumbers(node), alarms: await listAlarms(scalebus.clusterAlarms(node)) }, sent),
     };
-    return { verbs, stop: () => undefined };
+    return { verbs, countsNoBytes: true, stop: () => undefined };
   },
 };
+
+function liveBytes(): number {
+  globalThis.gc?.();
+  const { heapUsed, external } = process.memoryUsage();
+  return heapUsed + external;
+}
 
 async function apply({ resources }: Scalebus.ClusterNode): Promise<void> {
   const { revision } = await resources.apply([{ file: 'plant.yaml', text: plant }]);

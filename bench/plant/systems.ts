@@ -22,9 +22,17 @@ export interface System {
   readonly keepers: readonly [Agent, ...Agent[]];
   readonly fleet: Agent;
   readonly crew: Crew;
+  /** Stops the node that is the home of the stream in order, and starts it again. Returns its name. */
+  readonly restartHome: () => Promise<string>;
 }
 
-interface Started extends Pick<System, 'pids' | 'keepers'> {
+/** The devices of a soak reconnect. */
+export interface Devices {
+  readonly devices: number;
+  readonly isSoak?: boolean;
+}
+
+interface Started extends Pick<System, 'pids' | 'keepers' | 'restartHome'> {
   readonly ports: readonly number[];
 }
 
@@ -45,7 +53,7 @@ export function findMissing(name: SystemName): string | undefined {
 /** Runs the work with a new system, and removes all of it afterwards. */
 export async function withSystem<Result>(
   name: SystemName,
-  devices: number,
+  { devices, isSoak = false }: Devices,
   work: (system: System) => Promise<Result>,
 ): Promise<Result> {
   const place: Place = { crew: new Crew(), folder: mkdtempSync(join(tmpdir(), 'bench-plant-')), ends: [] };
@@ -55,7 +63,8 @@ export async function withSystem<Result>(
     const { ports, ...started } = await (isOurs
       ? startNodes(name === 'one node' ? 1 : 3, place)
       : startPeer(name, place));
-    const spec = { name: 'devices', module: 'bench/plant/fleet.ts', role: 'fleet', options: { ports, devices } };
+    const module = isSoak ? 'bench/plant/roaming-fleet.ts' : 'bench/plant/fleet.ts';
+    const spec = { name: 'devices', module, role: 'fleet', options: { ports, devices } };
     return await work({ name, ...started, crew, fleet: (await crew.add(spec)).agent });
   } finally {
     await crew.stop();
@@ -67,16 +76,27 @@ export async function withSystem<Result>(
 async function startNodes(count: number, { crew, folder }: Place): Promise<Started> {
   const draw = (): Promise<number[]> => Promise.all(Array.from({ length: count }, freePort));
   const [ports, mqttPorts] = [await draw(), await draw()];
-  const added = mqttPorts.map((mqttPort, index) => {
-    const options: NodeSetup = { index, ports, mqttPort, data: join(folder, `n${index}`) };
-    return crew.add({ name: `n${index}`, module: 'bench/plant/plant-node.ts', role: 'node', options });
-  });
-  const keepers = (await Promise.all(added)).map(({ agent }) => agent) as [Agent, ...Agent[]];
+  const add = async (index: number): Promise<Agent> => {
+    const name = `n${index}`;
+    const options: NodeSetup = { index, ports, mqttPort: mqttPorts[index] ?? 0, data: join(folder, name) };
+    const spec = { name, module: 'bench/plant/plant-node.ts', role: 'node', options, nodeFlags: ['--expose-gc'] };
+    return (await crew.add(spec)).agent;
+  };
+  const keepers = (await Promise.all(ports.map((_, index) => add(index)))) as [Agent, ...Agent[]];
   await keepers[0].ask('apply');
   const isSettled = async (): Promise<boolean> =>
     (await Promise.all(keepers.map((node) => node.ask<boolean>('isSettled')))).every(Boolean);
   await until('the copies', isSettled, 60_000);
-  return { ports: mqttPorts, keepers, pids: () => keepers.map(({ pid }) => pid) };
+  const restartHome = async (): Promise<string> => {
+    const home = await keepers[0].ask<string>('home');
+    const index = keepers.findIndex(({ name }) => name === home);
+    await keepers[index]?.ask('leave');
+    await keepers[index]?.stop();
+    keepers[index] = await add(index);
+    await until('the copies after the restart', isSettled, 120_000);
+    return home;
+  };
+  return { ports: mqttPorts, keepers, restartHome, pids: () => keepers.map(({ pid }) => pid) };
 }
 
 async function startPeer(name: 'mosquitto' | 'stack', { crew, folder, ends }: Place): Promise<Started> {
@@ -93,5 +113,10 @@ async function startPeer(name: 'mosquitto' | 'stack', { crew, folder, ends }: Pl
     broker.pid ?? 0,
     ...(database === undefined ? [] : [agent.pid, ...database.pids]),
   ];
-  return { ports: [mqttPort], keepers: [agent], pids };
+  return {
+    ports: [mqttPort],
+    keepers: [agent],
+    pids,
+    restartHome: () => Promise.reject(new Error(`${name} has no nodes`)),
+  };
 }

@@ -4,11 +4,13 @@ import { on, once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { connectGuest, type GuestNode } from '../../src/index.js';
 import { type Agent, Crew } from '../harness/agents.js';
+import type { Outcome } from '../harness/lines.js';
 import { rootDir } from '../harness/paths.js';
 import { freePort } from '../harness/ports.js';
+import { Sheet } from '../harness/sheet.js';
 import { median, tidyNumber } from '../harness/stats.js';
 import type { Traffic } from '../mqtt/clients.js';
-import type { BenchOptions } from '../options.js';
+import { type BenchOptions, describeMethod } from '../options.js';
 
 /** Pairs of a publisher and a subscriber for each process. */
 const pairs = 200;
@@ -17,7 +19,8 @@ const sliceMs = 100;
 type Ends = (() => Promise<unknown>)[];
 
 /** Runs the cases and prints their figures. Rejects if a message is lost or overtaken. */
-export async function runProcessesBench(options: BenchOptions): Promise<void> {
+export async function runProcessesBench(options: BenchOptions): Promise<Outcome> {
+  const sheet = new Sheet('processes', describeMethod(options));
   const crew = new Crew();
   const ends: Ends = [];
   try {
@@ -66,8 +69,9 @@ export async function runProcessesBench(options: BenchOptions): Promise<void> {
         const rates = await runRound(sides, options);
         for (const [at, side] of sides.entries()) side.rates[round] = rates[at] ?? 0;
       }
-      show(options, title, sides);
+      show(options, title, sides, sheet);
     }
+    return { lines: sheet.lines, isBroken: false, isFailed: false };
   } finally {
     await crew.stop();
     for (const end of ends.toReversed()) await end();
@@ -115,9 +119,10 @@ function measure(guests: readonly GuestNode[], method: 'begin' | 'end'): Promise
 
 /** Each round is compared with the same round of one process, because the speed of a machine drifts. */
 function show(
-  { json }: BenchOptions,
+  { json, rounds }: BenchOptions,
   title: string,
   sides: readonly { name: string; goal: number; rates: readonly number[] }[],
+  sheet: Sheet,
 ): void {
   const figures = sides.map(({ name, goal, rates }) => ({
     name,
@@ -125,6 +130,11 @@ function show(
     rate: median(rates),
     ratio: median(rates.map((rate, round) => rate / (sides[0]?.rates[round] ?? 0))),
   }));
+  for (const { name, goal, rate, ratio } of figures) {
+    const named = { 'deliveries for a CPU second': rate, 'of one process': ratio };
+    sheet.addFigures(title, `scalebus, ${name}`, named, rounds);
+    if (goal !== 1) sheet.addGoal(title, `${name} / one process`, ratio, { atLeast: goal });
+  }
   const lines = figures.map(
     ({ name, rate, ratio, goal }) =>
       `${name}: ${tidyNumber(rate)} = ${ratio.toFixed(2)}x${goal === 1 ? '' : `, at least ${goal}: ${ratio >= goal ? 'met' : 'missed'}`}`,

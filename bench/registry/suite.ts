@@ -23,7 +23,6 @@ export const registryBench: Bench = {
   name: 'registry',
   summary: 'writes, reads, locks, failover and apply with three voters, beside etcd, ZooKeeper and databases',
   cases: 5,
-  weight: 0,
   async run(run) {
     for (const one of run.options.smoke ? [write] : [write, read]) {
       await run.measure('registry', [one], async (entry) =>

@@ -17,7 +17,6 @@ export const rulesBench: Bench = {
   name: 'rules',
   summary: 'rules beside a hand-written handler and Node-RED: filter and map, windows, the death of an owner',
   cases: 3,
-  weight: 0,
   async run(run) {
     const { smoke } = run.options;
     await run.measure('rules', smoke ? [filter] : [filter, average], (entry, one) => measure(entry, one, run));

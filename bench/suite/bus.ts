@@ -64,7 +64,6 @@ export const busBench: Bench = {
   name: 'bus',
   summary: 'events between processes: 1:1, 1:10, 10:1, groups, confirmations',
   cases: 10,
-  weight: 28,
   takes: ['payload', 'concurrency'],
   async run(run) {
     const cases = busCases(run);
@@ -195,7 +194,8 @@ export function lostOf({ family }: Entry, sent: number, arrived: number): number
   return Math.max(0, sent - arrived);
 }
 
-async function measureBus(run: Run, entry: Entry, one: BusCase): Promise<Round> {
+/** One round of a contender. */
+export async function measureBus(run: Run, entry: Entry, one: BusCase): Promise<Round> {
   const crew = new Crew();
   try {
     const broker = await run.broker(crew, entry);

@@ -10,7 +10,6 @@ export const interestBench: Bench = {
   name: 'interest',
   summary: 'very many subscriptions of one node of ten, simulated: bytes to each peer, time until all know',
   cases: 3,
-  weight: 1,
   async run(run) {
     const many = run.options.smoke ? 2000 : 100_000;
     await measure(run, 'each', many);

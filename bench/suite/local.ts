@@ -38,7 +38,6 @@ export const localBench: Bench = {
   name: 'local',
   summary: 'publishes a second in one process, by subscriptions; memory of a subscription',
   cases: 9,
-  weight: 10,
   async run(run) {
     for (const [shape, subscriptions] of run.options.smoke ? smoke : all) {
       const name = `${shape} ${subscriptions.toLocaleString('en')}`;

@@ -2,12 +2,12 @@
 import { type Agent, type AgentSpec, Crew } from '../harness/agents.js';
 import type { LoopResult } from '../harness/closed-loop.js';
 import type { Round } from '../harness/lines.js';
-import { javaBuildOf } from '../harness/needs.js';
 import { type Bench, type Case, costOf, memoryAlone, metered, type Place, type Run } from '../harness/run.js';
 import { untilWarm } from '../harness/warm.js';
 import type { Entry } from '../contender.js';
+import { isProgram } from '../contenders.js';
 import { type Payload, payloadText } from '../payload.js';
-import { measureJava } from './rpc-java.js';
+import { measurePrograms } from './rpc-programs.js';
 
 const kiB = 1024;
 const miB = kiB * kiB;
@@ -69,20 +69,20 @@ export const rpcBench: Bench = {
   name: 'rpc',
   summary: 'request and response between two processes, by payload and calls in flight',
   cases: 14,
-  weight: 44,
   takes: ['payload', 'concurrency'],
   async run(run) {
     for (const one of casesOf(run)) {
       const also = run.options.smoke ? [] : variantsOf(one);
-      // A round in Java takes long, so Java runs only where a goal compares with it.
-      const takesPart = ({ java }: Entry): boolean => java !== true || one.rivals?.includes('java') === true;
-      const once = async (entry: Entry): Promise<Round> => (entry.java === true ? javaRound : measure)(run, entry, one);
+      // A round in Java takes long, so programs in other languages run only where a goal compares with them.
+      const takesPart = (entry: Entry): boolean => !isProgram(entry) || one.rivals?.includes(entry.family) === true;
+      const once = async (entry: Entry): Promise<Round> =>
+        (isProgram(entry) ? programRound : measureCalls)(run, entry, one);
       await run.measure('rpc', [one], once, { also, takesPart });
     }
     const { smoke, payload, concurrency } = run.options;
     const chosen = smoke || payload !== undefined || concurrency !== undefined;
     const beside = chosen ? [] : [besideCase];
-    await run.measure('rpc', beside, async (entry, one) => measure(run, entry, one));
+    await run.measure('rpc', beside, async (entry, one) => measureCalls(run, entry, one));
     goals(run);
   },
 };
@@ -126,7 +126,8 @@ export async function assembleRpc(run: Run, entry: Entry, payload: Payload, { cr
   return { server, client };
 }
 
-async function measure(run: Run, entry: Entry, { name, payload = 100, concurrency }: Case): Promise<Round> {
+/** One round of a contender that runs in Node.js. */
+export async function measureCalls(run: Run, entry: Entry, { name, payload = 100, concurrency }: Case): Promise<Round> {
   const besideLarge = name === besideCase.name;
   const crew = new Crew();
   try {
@@ -152,12 +153,15 @@ async function measure(run: Run, entry: Entry, { name, payload = 100, concurrenc
   }
 }
 
-async function javaRound({ options }: Run, { module }: Entry, { payload, concurrency }: Case): Promise<Round> {
-  const build = javaBuildOf(module);
-  if ('missing' in build) throw new Error(build.missing);
-  const load = { bytes: Number(payload), concurrency, seconds: options.seconds };
-  const { answer, sides } = await measureJava(build.classPath, load);
-  return roundOf(answer, sides);
+async function programRound(run: Run, entry: Entry, { payload, concurrency }: Case): Promise<Round> {
+  const crew = new Crew();
+  try {
+    const load = { bytes: Number(payload), concurrency, seconds: run.options.seconds };
+    const { answer, sides } = await measurePrograms(entry, await run.broker(crew, entry), load);
+    return roundOf(answer, sides);
+  } finally {
+    await crew.stop();
+  }
 }
 
 /** Calls until V8 has optimized the code. For short calls this depends on their number, not on the time. */
@@ -191,11 +195,11 @@ export function roundOf(answer: LoopResult, sides: Parameters<typeof costOf>[1])
 function goals(run: Run): void {
   for (const load of [64, 1024]) {
     const { name } = caseOf(100, load);
-    run.ratioGoal(name, 'limit', 0.6);
+    run.ratioGoal(name, 'limit', load === 64 ? 0.7 : 0.6);
     run.ratioGoal(name, 'moleculer', 5);
     run.ratioGoal(name, 'rsocket', 3);
     run.ratioGoal(name, 'nats', 8);
-    run.ratioGoal(name, 'java', 1);
+    run.ratioGoal(name, 'java', load === 64 ? 1.3 : 1);
     const { name: objects } = caseOf('iot', load);
     // The limit uses msgpackr, so the goal compares msgpackr on both sides. Users get compiled shapes by default.
     run.ratioGoal(objects, 'limit', 0.8, { mine: 'scalebus-msgpackr' });

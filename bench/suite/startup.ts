@@ -11,7 +11,6 @@ export const startupBench: Bench = {
   name: 'startup',
   summary: 'process start to joined in a three-node cluster; memory at rest',
   cases: 1,
-  weight: 4,
   async run(run) {
     const one = { name: 'third node', payload: undefined, concurrency: 1, rivals: ['bare-node'] };
     // Bare Node is what the goal compares with, so it always takes part.

@@ -16,7 +16,6 @@ export const streamBench: Bench = {
   name: 'stream',
   summary: 'items a second with credit; memory when the consumer never reads',
   cases: 5,
-  weight: 8,
   takes: ['payload'],
   async run(run) {
     const { payload, smoke } = run.options;

@@ -13,48 +13,54 @@ const machine = {
 };
 
 describe('figures in the README', () => {
-  it('stand nowhere else in README and guide', () => {
-    const guide = readdirSync('docs/guide', { recursive: true, encoding: 'utf8' })
-      .filter((file) => file.endsWith('.md'))
-      .map((file) => `docs/guide/${file}`);
-    for (const path of ['README.md', ...guide]) {
+  it('stand nowhere else in README, guide and reference', () => {
+    const pages = ['docs/guide', 'docs/reference'].flatMap((folder) =>
+      readdirSync(folder, { recursive: true, encoding: 'utf8' })
+        .filter((file) => file.endsWith('.md'))
+        .map((file) => `${folder}/${file}`),
+    );
+    const rate =
+      /\d[\d,.]*\s?(k|M|million|thousand)?\s?(events|messages|calls|publishes|ops|requests|reports|reads|writes)\s?(\/\s?s\b|a second|per second)/i;
+    const measured = /\d,000\/s\b|\d µs|AMD EPYC|two shared cores|medians? of `npm run bench/i;
+    for (const path of ['README.md', ...pages]) {
       const text = readFileSync(path, 'utf8');
       const outside = text.replace(findDigest(text) ?? '', '');
-      const rate =
-        /\d[\d,.]*\s?(k|M|million|thousand)?\s?(events|messages|calls|publishes|ops|requests)\s?(\/\s?s\b|a second|per second)/i.exec(
-          outside,
-        );
-      assert.equal(rate, null, `${path}: a figure that no bench printed: ${rate?.[0] ?? ''}`);
+      // The reference gives rates as limits.
+      const found = measured.exec(outside) ?? (path.startsWith('docs/reference') ? null : rate.exec(outside));
+      assert.equal(found, null, `${path}: a figure that belongs into bench/README.md: ${found?.[0] ?? ''}`);
     }
   });
 });
 
 describe('bench digest', () => {
-  it('shows ours, the bare sockets and the best of the others, with the bench named', () => {
-    const lines = [line('scalebus', 300_000), line('limit', 400_000), line('nats', 20_000), line('cote', 30_000)];
-    const text = digestText(lines);
-    assert.match(text, /\| \*\*300k\/s\*\* \| 400k\/s \| 30k\/s \(cote\) \| `rpc --case '100 B x64'` \|/);
+  const needed = [line('rsocket-java', 20_000), line('nats-go', 10_000)];
+
+  it('shows ours and the best of the others, with the bench and the commit', () => {
+    const text = digestText([line('scalebus', 300_000), line('limit', 400_000), ...needed, line('cote', 30_000)]);
+    assert.match(text, /\| \*\*300k\/s\*\* \| 30k\/s \(cote\) \| `rpc` \| abc \|/);
     assert.match(text, /a processor, 2 cores, Node v20/);
   });
 
   it('says so where another system is better, or as good', () => {
-    const row = (rate: number): string => digestText([line('scalebus', 20_000), line('nats', rate)]);
-    assert.match(row(30_000), /\| 20k\/s \|  \| \*\*30k\/s\*\* \(nats\) \|/);
-    assert.match(row(20_000), /\| \*\*20k\/s\*\* \|  \| \*\*20k\/s\*\* \(nats\) \|/);
-    const losses = (peer: string, untold: number): FigureLine =>
-      figureLine(machine, { bench: 'failure', case: 'kill -9', peer, payload: '', concurrency: 1 }, [
-        { figures: { untold } },
+    const row = (rate: number): string => digestText([line('scalebus', rate), ...needed]);
+    assert.match(row(15_000), /\| 15k\/s \| \*\*20k\/s\*\* \(rsocket-java\) \|/);
+    assert.match(row(20_000), /\| \*\*20k\/s\*\* \| \*\*20k\/s\*\* \(rsocket-java\) \|/);
+    const cost = (peer: string, cpuUs: number): FigureLine =>
+      figureLine(machine, { bench: 'mqtt', case: 'pairs, QoS 1, singly', peer, payload: '', concurrency: 1 }, [
+        { figures: { 'CPU us': cpuUs } },
       ]);
-    assert.match(digestText([losses('scalebus', 0), losses('nats', 9)]), /\| \*\*0\*\* \|  \| 9 \(nats\) \|/);
+    const costs = [cost('scalebus', 40), cost('aedes', 60), cost('mosquitto', 30)];
+    assert.match(digestText(costs), /\| 40 µs \| \*\*30 µs\*\* \(mosquitto\) \|/);
   });
 
-  it('names no best when the budget left somebody out, and one when a server is missing', () => {
-    const lines = [line('scalebus', 300_000), line('nats', 20_000)];
+  it('names no best without the strongest rivals or when the budget left somebody out', () => {
+    const ours = line('scalebus', 300_000);
     const skipped = (why: string): Line => {
       return { kind: 'skipped', bench: 'rpc', case: '100 B x64', peer: 'cote', why, ...machine };
     };
-    assert.match(digestText([...lines, skipped(budgetSpent)]), /\| 300k\/s \|  \|  \| `rpc/);
-    assert.match(digestText([...lines, skipped('no server')]), /\| \*\*300k\/s\*\* \|  \| 20k\/s \(nats\) \| `rpc/);
+    assert.match(digestText([ours, line('nats', 20_000)]), /\| 300k\/s \| not all measured \|/);
+    assert.match(digestText([ours, ...needed, skipped(budgetSpent)]), /\| 300k\/s \| not all measured \|/);
+    assert.match(digestText([ours, ...needed, skipped('no server')]), /\| \*\*300k\/s\*\* \| 20k\/s \(rsocket-java\)/);
   });
 
   it('leaves out what was not measured, and says so when nothing was', () => {

@@ -52,6 +52,18 @@ describe('bench options', () => {
     assert.deepEqual([run('rpc').nodes, run('rpc --nodes 1').nodes, run('rpc --nodes 3').nodes], [undefined, 1, 3]);
   });
 
+  it('soaks for 30 minutes unless it is given others', () => {
+    assert.deepEqual([run('rpc').soak, run('rpc --soak').soak, run('rpc --soak 2').soak], [undefined, 30, 2]);
+  });
+
+  it('measures the page with all peers, in rounds that make a median', () => {
+    const { peers, rounds, suites, short } = run('all --short --suites rpc,bus');
+    assert.deepEqual(
+      { peers, rounds, suites, short },
+      { peers: ['all'], rounds: 3, suites: ['rpc', 'bus'], short: true },
+    );
+  });
+
   it('leaves scalebus out when told so', () => {
     assert.equal(run('rpc --no-ours').ours, false);
   });

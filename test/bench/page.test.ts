@@ -1,11 +1,20 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
-import { pageBenches } from '../../bench/catalogue.js';
 import { entries } from '../../bench/contenders.js';
-import { digestText, findDigest } from '../../bench/harness/digest.js';
+import { goals } from '../../bench/goals.js';
+import { digestText, findDigest, headlinesOf } from '../../bench/harness/digest.js';
 import { budgetSpent, figureLine, type Line, type Machine } from '../../bench/harness/lines.js';
-import { nextPage, pageFile, pageText, parsePage, readPage, renewPage } from '../../bench/harness/page.js';
+import {
+  nextPage,
+  pageFile,
+  pageText,
+  parsePage,
+  readPage,
+  renewPage,
+  replaceCases,
+} from '../../bench/harness/page.js';
 import { makeReport, peerVersions } from '../../bench/harness/report.js';
+import { suites } from '../../bench/suites.js';
 import { someMachine as early } from './some-machine.js';
 
 const late: Machine = { ...early, at: '2026-01-02T00:00:00.000Z' };
@@ -15,7 +24,7 @@ describe('the page of the bench', () => {
   const lines = readPage();
 
   it('is exactly what the report makes of the lines that are kept with it', () => {
-    const files = makeReport({ lines, benches: pageBenches, entries, versions: peerVersions() });
+    const files = makeReport({ lines, benches: suites, entries, versions: peerVersions() });
     for (const { path, text } of files) {
       assert.ok(readFileSync(`bench/${path}`, 'utf8') === text, `${path}: ${differs}`);
     }
@@ -24,8 +33,17 @@ describe('the page of the bench', () => {
     assert.equal(readFileSync(`bench/${pageFile}`, 'utf8'), pageText(lines));
   });
 
-  it('gives the README of the package its table', () => {
-    assert.equal(findDigest(readFileSync('README.md', 'utf8')), digestText(lines), differs);
+  it('gives the README of the package its table, of at most five rows', () => {
+    const table = findDigest(readFileSync('README.md', 'utf8')) ?? '';
+    assert.equal(table, digestText(lines), differs);
+    assert.ok(readFileSync('bench/README.md', 'utf8').includes(table));
+    assert.ok(suites.flatMap(({ name }) => headlinesOf(name)).length <= 5);
+  });
+
+  it('has a bench for each goal, and a short form of at most 15 minutes for all but the soak', () => {
+    const short = new Map(suites.map(({ name, shortMinutes }) => [name, shortMinutes]));
+    for (const { bench } of goals) assert.equal((short.get(bench) ?? 0) > 0, bench !== 'soak', bench);
+    assert.ok([...short.values()].reduce((sum, minutes) => sum + minutes) <= 15);
   });
 });
 
@@ -72,6 +90,17 @@ describe('the lines of the page', () => {
     assert.deepEqual(renewPage([...page, gone, other], 'rpc', newer), [other, ...newer]);
     const broken = [figure(late, 'limit')];
     assert.deepEqual(renewPage(page, 'rpc', broken), page);
+  });
+
+  it('show a failure of scalebus in place of its earlier figure', () => {
+    const failed: Line = { kind: 'failed', bench: 'rpc', case: '100 B x64', peer: 'scalebus', why: 'lost', ...late };
+    assert.deepEqual(renewPage(page, 'rpc', [failed]), [failed]);
+    assert.deepEqual(replaceCases(page, [failed]), [failed]);
+  });
+
+  it('keep the commit of each case that a short run leaves out, and no old peer in the others', () => {
+    const other = { ...figure(early, 'scalebus'), case: '16 B x64' };
+    assert.deepEqual(replaceCases([...page, other], newer), [...newer, other]);
   });
 });
 

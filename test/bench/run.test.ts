@@ -47,6 +47,14 @@ describe('bench/harness/run', () => {
     assert.equal(run.failed, false);
   });
 
+  it('measures only the cases and contenders of the goals in a short run', async () => {
+    const run = new Run('rpc', { ...smoke(), short: true });
+    const cases = ['100 B x1024', '16 B x64'].map((name) => ({ ...one, name }));
+    await run.measure('rpc', cases, () => Promise.resolve({ opsPerSec: 1 }), { also: ['scalebus-awake'] });
+    const measured = run.lines.flatMap((line) => (line.kind === 'figure' ? [`${line.case}: ${line.peer}`] : []));
+    assert.deepEqual(measured, ['100 B x1024: scalebus', '100 B x1024: limit']);
+  });
+
   it('refuses a goal of a case that was not measured', () => {
     assert.throws(() => new Run('rpc', smoke()).goal('100 B', 'rate', 1, { atLeast: 1 }), /not measured/);
   });

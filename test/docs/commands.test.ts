@@ -222,7 +222,7 @@ function faultOfNpm([verb = '', ...rest]: readonly string[]): string | undefined
 }
 
 function faultOfBench(args: readonly string[]): string | undefined {
-  const known = ['all', ...[...benches, ...others].map(({ name }) => name)];
+  const known = ['all', 'report', ...[...benches, ...others].map(({ name }) => name)];
   const words = args.map((word) => (/^(<\w+>|NAME)$/.test(word) ? 'rpc' : word));
   const own = others.some(({ name, ownArguments }) => ownArguments && name === words[0]);
   const parsed = parseOptions(own ? words.slice(0, 1) : words, known);

@@ -3,7 +3,8 @@ import { createPrivateKey } from 'node:crypto';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import type { Socket } from 'node:net';
 import { compressionsAlgorithms, Consumer, Producer, stringDeserializers } from '@platformatic/kafka';
-import { buildJava, JavaProcess } from '../../bench/harness/java.js';
+import { buildJava, startJava } from '../../bench/harness/java.js';
+import type { LineProcess } from '../../bench/harness/line-process.js';
 import { createKafkaTopic, kafkaClientOptions, startKafka, withKafkaAdmin } from '../../bench/harness/kafka-server.js';
 import { freePort } from '../../bench/harness/ports.js';
 import type { StoreServer } from '../../bench/harness/store-servers.js';
@@ -43,7 +44,7 @@ describe('a bridge to a real Kafka', function kafkaBridge() {
   let broker: StoreServer;
   let remove: (() => Promise<void>) | undefined;
   let startSecond: () => Promise<StoreServer>;
-  let java: JavaProcess;
+  let java: LineProcess;
   let securePort = 0;
   let server = '';
   let topicCount = 0;
@@ -57,7 +58,7 @@ describe('a bridge to a real Kafka', function kafkaBridge() {
     const controllerPort = await freePort();
     broker = await startKafka(build.classPath, { controllerPort, secure: { port: securePort, pem } });
     startSecond = () => startKafka(build.classPath, { controllerPort, id: 2 });
-    java = new JavaProcess(build.classPath, ['-XX:TieredStopAtLevel=1', 'JavaClient', `127.0.0.1:${broker.port}`]);
+    java = startJava(build.classPath, ['-XX:TieredStopAtLevel=1', 'JavaClient', `127.0.0.1:${broker.port}`]);
     remove = () => java.stop().then(() => broker.remove());
     server = `kafka://127.0.0.1:${broker.port}`;
   });

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { call, channel, connectRsocket, createNode, defineService, oneWay, type RsocketServer, stream } from 'scalebus';
-import { buildJava, JavaProcess } from '../../bench/harness/java.js';
+import { buildJava, startJava } from '../../bench/harness/java.js';
+import type { LineProcess } from '../../bench/harness/line-process.js';
 import { skipBecause } from './needs.js';
 
 interface Order {
@@ -24,10 +25,10 @@ describe('Java programs', function javaPrograms() {
     for (const part of running.splice(0).toReversed()) await part.stop();
   });
 
-  function start(context: Mocha.Context, project: string, folder: string, name: string): JavaProcess {
+  function start(context: Mocha.Context, project: string, folder: string, name: string): LineProcess {
     const build = buildJava({ project, files: [`${folder}/${name}.java`] });
     if ('missing' in build) return skipBecause(context, build.missing);
-    const program = new JavaProcess(build.classPath, ['-XX:TieredStopAtLevel=1', name]);
+    const program = startJava(build.classPath, ['-XX:TieredStopAtLevel=1', name]);
     running.push(program);
     return program;
   }

@@ -3,7 +3,8 @@ import { createPrivateKey } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { buildJava, type JavaBuild, JavaProcess } from '../../../bench/harness/java.js';
+import { buildJava, type JavaBuild, startJava } from '../../../bench/harness/java.js';
+import type { LineProcess } from '../../../bench/harness/line-process.js';
 import { freePort } from '../../../bench/harness/ports.js';
 import { readTls, tlsFiles } from '../../features/bridges/ends/end-rig.js';
 
@@ -26,7 +27,7 @@ export class StandIn {
   readonly #classPath: string;
   readonly #folder = mkdtempSync(join(tmpdir(), 'rocketmq-'));
   readonly #topics = new Map<string, number>();
-  #process: JavaProcess | undefined;
+  #process: LineProcess | undefined;
 
   constructor(classPath: string) {
     this.#classPath = classPath;
@@ -45,7 +46,7 @@ export class StandIn {
       'tls.server.certPath': tlsFiles.cert,
       'tls.server.keyPath': key,
     };
-    this.#process = new JavaProcess(this.#classPath, [
+    this.#process = startJava(this.#classPath, [
       '-XX:TieredStopAtLevel=1',
       '-XX:+UseSerialGC',
       ...['java.nio', 'sun.nio.ch', 'jdk.internal.ref'].map((name) => `--add-opens=java.base/${name}=ALL-UNNAMED`),

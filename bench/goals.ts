@@ -1,0 +1,136 @@
+/** The goals at the top of the page. Each is computed from the figures of one run. */
+import type { Cell, Goal } from './harness/verdicts.js';
+
+/** The names of the cases of `plant`. */
+export function toPlantCase(rate: number, devices = 3000): string {
+  return `${rate} a second from ${devices} devices`;
+}
+
+export const idleCase = 'idle with 1000 devices';
+export const soakCase = 'soak of 30 minutes';
+
+const three = 'scalebus-three-nodes';
+const persistent = 'pairs, QoS 1, singly, persistent';
+
+const plantCpu = (peer: string, rate: number, devices?: number): Cell => [toPlantCase(rate, devices), peer, 'CPU us'];
+const mqttCpu = (name: string, peer: string): Cell => [name, peer, 'CPU us'];
+const besideSession = (kind: string): Cell => [`50 pairs, QoS 1, ${kind}, 1 at a time`, 'scalebus', 'sameNodeUs'];
+
+function ofRate(rate: number, atMost: number): Goal[] {
+  const text = `three nodes, ${rate.toLocaleString('en')} reports a second`;
+  return [
+    {
+      bench: 'plant',
+      text: `${text}: CPU, of mosquitto`,
+      of: plantCpu(three, rate),
+      by: plantCpu('mosquitto', rate),
+      atMost,
+    },
+    {
+      bench: 'plant',
+      text: `${text}: p99 of the acknowledgement, ms`,
+      of: [toPlantCase(rate), three, 'p99 ms'],
+      atMost: 50,
+    },
+  ];
+}
+
+function beside(name: string, peer: string, figure = 'ops/s'): Pick<Goal, 'of' | 'by'> {
+  return { of: [name, 'scalebus', figure], by: [name, peer, figure] };
+}
+
+/** In the order of the page. */
+export const goals: readonly Goal[] = [
+  ...ofRate(500, 6),
+  ...ofRate(3000, 4),
+  ...ofRate(12_000, 2.5),
+  {
+    bench: 'plant',
+    text: 'one node, 3,000 reports a second: CPU, of the stack with PostgreSQL',
+    of: plantCpu('scalebus-one-node', 3000),
+    by: plantCpu('stack', 3000),
+    atMost: 1,
+  },
+  {
+    bench: 'plant',
+    text: 'idle node of three, 1,000 devices: % of a core',
+    of: [idleCase, three, '% of a core'],
+    atMost: 0.5,
+  },
+  {
+    bench: 'plant',
+    text: 'ten times the devices at the same rate: CPU',
+    of: plantCpu(three, 3000, 15_000),
+    by: plantCpu(three, 3000, 1500),
+    atMost: 1.3,
+  },
+  {
+    bench: 'soak',
+    text: 'soak of 30 minutes: figures that are not flat',
+    of: [soakCase, three, 'not flat'],
+    atMost: 0,
+  },
+  {
+    bench: 'mqtt',
+    text: 'MQTT QoS 1 singly across three nodes: CPU for a persistent session, of a clean one',
+    of: mqttCpu(persistent, 'scalebus-3-nodes'),
+    by: mqttCpu('pairs, QoS 1, singly', 'scalebus-3-nodes'),
+    atMost: 2.5,
+  },
+  {
+    bench: 'mqtt-sessions',
+    text: 'the same with both clients on one node of the three',
+    of: besideSession('persistent'),
+    by: besideSession('clean'),
+    atMost: 2.5,
+  },
+  ...[0, 1].map((qos) => ({
+    bench: 'mqtt',
+    text: `MQTT QoS ${qos} singly on one node: CPU, of mosquitto`,
+    ...beside(`pairs, QoS ${qos}, singly`, 'mosquitto', 'CPU us'),
+    atMost: 1.1,
+  })),
+  {
+    bench: 'rules',
+    text: '5-minute average of 100,000 devices: rate, of a hand-written handler',
+    ...beside('5-minute average of 100,000 devices', 'limit-handler'),
+    atLeast: 0.6,
+  },
+  ...['write, synced', 'write, no sync', 'read'].map((name) => ({
+    bench: 'copies',
+    text: `stream with three copies, ${name}: rate, of JetStream`,
+    ...beside(name, 'jetstream'),
+    atLeast: 2,
+  })),
+  {
+    bench: 'rpc',
+    text: 'calls, 100 B, 64 in flight: rate, of rsocket-java',
+    ...beside('100 B x64', 'rsocket-java'),
+    atLeast: 1.3,
+  },
+  {
+    bench: 'rpc',
+    text: 'calls, 100 B, 64 in flight: rate, of bare sockets',
+    ...beside('100 B x64', 'limit'),
+    atLeast: 0.7,
+  },
+  {
+    bench: 'rpc',
+    text: 'calls, 100 B, 1,024 in flight: rate, of bare sockets',
+    ...beside('100 B x1024', 'limit'),
+    atLeast: 0.6,
+  },
+  ...['call', 'event'].map((name) => ({
+    bench: 'lone',
+    text: `a lone ${name}: median delay, of the release 23bcc59`,
+    ...beside(name, 'scalebus-23bcc59', 'p50 us'),
+    atMost: 1,
+  })),
+];
+
+/** The contenders that the goals need in a case. */
+export function listNeeded(bench: string, name: string): string[] {
+  return goals
+    .flatMap((goal) => (goal.bench === bench ? [goal.of, ...(goal.by === undefined ? [] : [goal.by])] : []))
+    .flatMap(([one, peer]) => (one === name ? [peer] : []));
+}

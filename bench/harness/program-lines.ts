@@ -1,0 +1,31 @@
+/** Result lines from a bench that is a program of its own. */
+import { spawnSync } from 'node:child_process';
+import { type Outcome, wholeBench } from './lines.js';
+import { compiledPath, rootDir } from './paths.js';
+import { Sheet } from './sheet.js';
+
+type Row = Readonly<Record<string, unknown>>;
+
+/** Runs the program with `--json`. */
+export function measureProgram(bench: string, main: string, args: readonly string[]): Outcome {
+  const sheet = new Sheet(bench);
+  const { status, stdout } = spawnSync(process.execPath, [compiledPath(main), ...args, '--json'], {
+    cwd: rootDir,
+    encoding: 'utf8',
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
+  process.stdout.write(stdout);
+  addRows(sheet, stdout);
+  if (status !== 0) sheet.addAbsent('failed', wholeBench, 'scalebus', `it ended with the code ${String(status)}`);
+  return { lines: sheet.lines, isBroken: status !== 0, isFailed: status !== 0 };
+}
+
+/** A line of JSON is a row or has `rows`. The texts of a row name its case, and its numbers are the figures. */
+export function addRows(sheet: Sheet, output: string): void {
+  const printed = output.split('\n').flatMap((line) => (line.startsWith('{') ? [JSON.parse(line) as Row] : []));
+  for (const row of printed.flatMap((one) => (one['rows'] as Row[] | undefined) ?? [one])) {
+    const name = Object.values(row).filter((value) => typeof value === 'string');
+    const figures = Object.entries(row).filter((field): field is [string, number] => typeof field[1] === 'number');
+    if (name.length > 0) sheet.addFigures(name.join(': '), 'scalebus', Object.fromEntries(figures), 0);
+  }
+}

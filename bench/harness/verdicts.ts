@@ -1,0 +1,55 @@
+/** Judges goals by result lines. */
+import type { FigureLine, Line } from './lines.js';
+import { amount } from './table.js';
+
+/** One figure of a bench. Its name is the heading of its column. */
+export type Cell = readonly [caseName: string, peer: string, figure: string];
+
+/** A limit for one figure, or for the ratio of two. */
+export type Goal = { readonly bench: string; readonly text: string; readonly of: Cell; readonly by?: Cell } & (
+  | { readonly atLeast: number }
+  | { readonly atMost: number }
+);
+
+/** What the lines say of a goal. A run in which scalebus failed has missed it, and has no value. */
+export interface Verdict {
+  readonly goal: Goal;
+  readonly result: 'met' | 'missed' | 'not measured';
+  readonly value?: number;
+  readonly commit?: string;
+}
+
+/** The figure of a line, by the heading of its column. */
+export function findFigure(line: FigureLine | undefined, figure: string): number | undefined {
+  if (figure === 'ops/s') return line?.opsPerSec;
+  return figure === 'p50 us' ? line?.p50us : line?.figures?.[figure];
+}
+
+/** Figures of different runs make no ratio. */
+export function judge(goal: Goal, lines: readonly Line[]): Verdict {
+  const find = ([name, peer]: Cell): Line | undefined =>
+    lines.find((line) => line.kind !== 'goal' && line.bench === goal.bench && line.case === name && line.peer === peer);
+  const own = find(goal.of);
+  if (own?.kind === 'failed') return { goal, result: 'missed', commit: own.commit };
+  const read = (cell: Cell): number => {
+    const line = find(cell);
+    return (line?.kind === 'figure' && line.at === own?.at ? findFigure(line, cell[2]) : undefined) ?? NaN;
+  };
+  const value = read(goal.of) / (goal.by === undefined ? 1 : read(goal.by));
+  if (own === undefined || !Number.isFinite(value)) return { goal, result: 'not measured' };
+  const isMet = 'atLeast' in goal ? value >= goal.atLeast : value <= goal.atMost;
+  return { goal, result: isMet ? 'met' : 'missed', value, commit: own.commit };
+}
+
+/** The headings, and a row for each verdict. */
+export function verdictRows(verdicts: readonly Verdict[]): string[][] {
+  const rows = verdicts.map(({ goal, result, value, commit = '' }) => [
+    goal.text,
+    goal.bench,
+    value === undefined && result === 'missed' ? 'failed' : amount(value),
+    'atLeast' in goal ? `at least ${goal.atLeast}` : `at most ${goal.atMost}`,
+    result,
+    commit,
+  ]);
+  return [['work', 'bench', 'value', 'goal', 'result', 'commit'], ...rows];
+}

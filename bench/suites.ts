@@ -1,0 +1,85 @@
+/** The sections of the page, in order, with what measures each. */
+import { benches } from './catalogue.js';
+import type { Outcome } from './harness/lines.js';
+import { measureProgram } from './harness/program-lines.js';
+import { runBench } from './harness/run.js';
+import { runMqttBench } from './mqtt/mqtt-bench.js';
+import { type BenchOptions, soakMinutes } from './options.js';
+import { others } from './others.js';
+import { runPlantBench } from './plant/plant-bench.js';
+import { runSoak } from './plant/soak.js';
+import { runProcessesBench } from './processes/processes-bench.js';
+
+/** One bench as `npm run bench -- all` runs it. */
+export interface Suite {
+  readonly name: string;
+  readonly summary: string;
+  /** About how long it takes on two cores: in full, and with `--short`. It is also its share of a budget. */
+  readonly minutes: number;
+  readonly shortMinutes: number;
+  measure(options: BenchOptions): Promise<Outcome> | Outcome;
+}
+
+/** A round of the plant ends with the wait for its last report, which would weigh too much in a shorter one. */
+const plantSecondsMin = 3;
+
+function suite(name: string, [minutes, shortMinutes = 0]: readonly [number, number?], own?: Suite['measure']): Suite {
+  const bench = benches.find((one) => one.name === name);
+  const { summary = '' } = bench ?? others.find((one) => one.name === name) ?? {};
+  const measure = bench === undefined ? own : (options: BenchOptions) => runBench(bench, options);
+  if (measure === undefined) throw new Error(`no bench is called ${name}`);
+  return { name, summary, minutes, shortMinutes, measure };
+}
+
+function program(name: string, minutes: readonly [number, number?], main = `bench/${name}/main.ts`): Suite {
+  return suite(name, minutes, ({ short, smoke }) =>
+    measureProgram(name, main, [...(short ? ['across'] : []), ...(smoke ? ['--smoke'] : [])]),
+  );
+}
+
+export const suites: readonly Suite[] = [
+  suite('plant', [30, 6.5], (options) =>
+    runPlantBench({ ...options, seconds: Math.max(options.seconds, plantSecondsMin) }),
+  ),
+  suite('copies', [2.5, 2.5]),
+  suite('rpc', [18, 2.5]),
+  suite('lone', [0.6, 0.6]),
+  suite('mqtt', [5, 1], runMqttBench),
+  program('mqtt-sessions', [4, 0.7]),
+  suite('rules', [2, 0.5]),
+  suite('bus', [12]),
+  suite('log', [4]),
+  suite('objects', [3]),
+  suite('registry', [6]),
+  suite('gateway', [3]),
+  suite('bridge', [5]),
+  suite('failure', [3]),
+  suite('startup', [1]),
+  suite('local', [4]),
+  suite('latency', [3]),
+  suite('stream', [3]),
+  suite('scale', [3]),
+  suite('interest', [1]),
+  suite('processes', [2], runProcessesBench),
+  program('console', [1]),
+  program('tenants', [3]),
+  program('stalls', [4]),
+  program('devices', [4]),
+  program('device-directory', [2], 'bench/devices/directory.ts'),
+  {
+    name: 'soak',
+    summary: 'three nodes of the plant for a long time, with reconnects and one restart',
+    minutes: soakMinutes + 1,
+    shortMinutes: 0,
+    measure: runSoak,
+  },
+];
+
+/** The suites of a run. Unless they are named, a smoke run and a budget leave out those whose length they cannot set. */
+export function chooseSuites({ suites: names, short, smoke, budgetSeconds }: BenchOptions): readonly Suite[] {
+  const isLimited = smoke || budgetSeconds !== undefined;
+  return suites.filter(({ name, shortMinutes }) => {
+    if (short && shortMinutes === 0) return false;
+    return names?.includes(name) ?? (!isLimited || benches.some((one) => one.name === name));
+  });
+}

@@ -1,0 +1,41 @@
+import assert from 'node:assert/strict';
+import { judgeTrends, restartSample, type Sample, sampleCount, sampleFigures } from '../../bench/plant/flatness.js';
+
+const level: Sample = { 'live MiB': 150, 'resident MiB': 500, 'open files': 3100, 'CPU us': 400 };
+
+describe('the verdict of a soak', () => {
+  const growing = (change: (at: number) => Partial<Sample>): string[] =>
+    judgeTrends(Array.from({ length: sampleCount }, (_, at) => ({ ...level, ...change(at) })))
+      .filter(({ isFlat }) => !isFlat)
+      .map(({ figure }) => figure);
+
+  it('passes a warm-up, and one slow sample', () => {
+    assert.deepEqual(
+      growing((at) => ({ 'live MiB': Math.min(150, 50 + at * 20), 'CPU us': at === 28 ? 4000 : 400 })),
+      [],
+    );
+  });
+
+  it('names each figure that grows', () => {
+    for (const figure of sampleFigures) {
+      assert.deepEqual(
+        growing((at) => ({ [figure]: level[figure] * (1 + at / 40) })),
+        [figure],
+      );
+    }
+  });
+
+  it('finds a leak that the restart has emptied once', () => {
+    assert.deepEqual(
+      growing((at) => ({ 'live MiB': 150 + (at < restartSample ? at * 50 : at) })),
+      ['live MiB'],
+    );
+  });
+
+  it('fails for a figure that could not be read', () => {
+    assert.deepEqual(
+      growing(() => ({ 'CPU us': NaN })),
+      ['CPU us'],
+    );
+  });
+});

@@ -1,0 +1,62 @@
+import assert from 'node:assert/strict';
+import { figureLine, type Line, type Machine } from '../../bench/harness/lines.js';
+import { addRows } from '../../bench/harness/program-lines.js';
+import { Sheet } from '../../bench/harness/sheet.js';
+import { type Goal, judge, verdictRows } from '../../bench/harness/verdicts.js';
+import { someMachine } from './some-machine.js';
+
+const goal: Goal = {
+  bench: 'plant',
+  text: 'CPU, of mosquitto',
+  of: ['a case', 'scalebus', 'CPU us'],
+  by: ['a case', 'mosquitto', 'CPU us'],
+  atMost: 4,
+};
+
+describe('the goals of the bench page', () => {
+  const cells = (...lines: Line[]): string =>
+    verdictRows([judge(goal, lines)])[1]
+      ?.slice(2)
+      .join(' | ') ?? '';
+
+  it('are met up to their bound, and missed beyond it', () => {
+    assert.equal(cells(cost('scalebus', 120), cost('mosquitto', 30)), '4 | at most 4 | met | abc1234');
+    assert.equal(cells(cost('scalebus', 123), cost('mosquitto', 30)), '4.1 | at most 4 | missed | abc1234');
+  });
+
+  it('are not measured without the peer, or with the peer of another run', () => {
+    const later = cost('mosquitto', 30, { ...someMachine, at: '2026-02-01T00:00:00.000Z' });
+    for (const lines of [[], [cost('scalebus', 1)], [cost('scalebus', 1), later]]) {
+      assert.equal(cells(...lines), ' | at most 4 | not measured | ');
+    }
+  });
+
+  it('are missed where scalebus has failed', () => {
+    const failed: Line = { kind: 'failed', bench: 'plant', case: 'a case', peer: 'scalebus', why: '', ...someMachine };
+    assert.equal(cells(failed), 'failed | at most 4 | missed | abc1234');
+  });
+});
+
+describe('the output of a bench program', () => {
+  it('gives a case for each row that has a name', () => {
+    const sheet = new Sheet('stalls');
+    const rows = [{ group: 'edge', name: 'lists', turnMs: 7, holds: true }];
+    addRows(
+      sheet,
+      [
+        'a sentence',
+        ...[{ bench: 'stalls', rows }, { name: 'move', p99Ms: 3 }, { count: 1 }].map((one) => JSON.stringify(one)),
+      ].join('\n'),
+    );
+    const found = sheet.lines.map((line) => [line.case, line.kind === 'figure' && line.figures]);
+    assert.deepEqual(found, [
+      ['edge: lists', { turnMs: 7 }],
+      ['move', { p99Ms: 3 }],
+    ]);
+  });
+});
+
+function cost(peer: string, cpuUs: number, machine: Machine = someMachine): Line {
+  const subject = { bench: 'plant', case: 'a case', peer, payload: '', concurrency: 1 };
+  return figureLine(machine, subject, [{ figures: { 'CPU us': cpuUs } }]);
+}
