@@ -22,7 +22,12 @@ export type {
 } from './cluster/bus/event-bus.js';
 export type { Explanation } from './cluster/bus/explain.js';
 export type { EventSource, PublishFromOptions, PublishFromReport } from './cluster/bus/publish-from.js';
-export type { RsocketAccount, RsocketAuthenticator, RsocketClient } from './cluster/link/link-options.js';
+export type {
+  RsocketAccount,
+  RsocketAccountAuthenticator,
+  RsocketAuthenticator,
+  RsocketClient,
+} from './cluster/link/link-options.js';
 export {
   call,
   channel,

@@ -53,7 +53,7 @@ export interface LinkOptions {
   /** The wire versions that this node supports. @defaultValue all that this build supports */
   readonly wireVersions: WireVersions;
   /** Decides which RSocket clients may connect. @defaultValue undefined: none */
-  readonly authenticate: RsocketAuthenticator<string | RsocketAccount> | undefined;
+  readonly authenticate: RsocketAccountAuthenticator | undefined;
   /**
    * Counts the connection of an RSocket client that acts as an account, until the result is called. It calls `end` when the account changes, and throws to
    * refuse the client. @defaultValue undefined: no accounts
@@ -81,10 +81,13 @@ export interface RsocketAccount {
 }
 
 /**
- * Decides on an RSocket client: returns its account, or only a name for one that is trusted like a node, or `undefined` to refuse it. A promise that rejects, an exception, and the name
+ * Decides on an RSocket client: returns a name for one that is trusted like a node, or `undefined` to refuse it. A promise that rejects, an exception, and the name
  * of a member or a guest refuse it too. A later client of the same name replaces the earlier one.
  */
-export type RsocketAuthenticator<Answer = string> = (client: RsocketClient) => Promise<Answer | undefined>;
+export type RsocketAuthenticator = (client: RsocketClient) => Promise<string | undefined>;
+
+/** An `RsocketAuthenticator` that may also return the account of the client. */
+export type RsocketAccountAuthenticator = (client: RsocketClient) => Promise<RsocketAccount | string | undefined>;
 
 /** Compares a certificate with the name that its owner says in hello. `dialed`: this side dialed the other; `accepted`: it was dialed. */
 export type CertificateCheck = (certificate: PeerCertificate, name: string, side: 'dialed' | 'accepted') => boolean;

@@ -1,7 +1,7 @@
 import { keyField } from '../../cluster/access/node-key.js';
 import { accessFields } from '../../cluster/access/options.js';
 import { busFields } from '../../cluster/bus/options.js';
-import type { RsocketAccount, RsocketAuthenticator } from '../../cluster/link/link-options.js';
+import type { RsocketAccountAuthenticator, RsocketAuthenticator } from '../../cluster/link/link-options.js';
 import type { Profile } from '../../cluster/membership/node-profiles.js';
 import { rpcFields } from '../../cluster/rpc/rpc-options.js';
 import type { Field } from '../../config/field.js';
@@ -211,7 +211,7 @@ export const nodeFields = fields({
    * also the built-in ones.
    * @defaultValue all of them are refused
    */
-  authenticate: callback<RsocketAuthenticator<string | RsocketAccount>>(),
+  authenticate: callback<RsocketAuthenticator | RsocketAccountAuthenticator>(),
   /** The RSocket implementation of the links. `rsocket-js` uses `rsocket-core` 0.0.27, which you install. It is slower and refuses values above 16 MiB. */
   engine: choice(['scalebus', 'rsocket-js'], { usual: 'scalebus', expected: "'scalebus' or 'rsocket-js'" }),
   /** Short texts that describe the node, such as `{ zone: 'a' }`. Other nodes see them and can select by them. At most 32. */
