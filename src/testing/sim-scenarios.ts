@@ -12,6 +12,7 @@ import { raftScenario } from '../state/registry/sim/raft-scenario.js';
 import { registryScenario } from '../state/registry/sim/registry-scenario.js';
 import { callScenario } from '../cluster/rpc/sim/rpc-seed.js';
 import { reportsScenario } from '../state/takers/sim/reports-scenario.js';
+import { alarmsScenario } from '../state/takers/sim/alarms-scenario.js';
 import { rulesScenario } from '../features/rules/sim/rules-scenario.js';
 import type { SimScenario } from './sim-scenario.js';
 import { copiesScenario } from '../state/streams/sim/copies-scenario.js';
@@ -34,6 +35,7 @@ export const simScenarios: readonly SimScenario[] = [
   rulesScenario,
   sessionsScenario,
   reportsScenario,
+  alarmsScenario,
   devicesScenario,
   placementScenario,
   raftScenario,

@@ -12,7 +12,7 @@ import type { SharedTable } from './share/shared-tables.js';
 const idsMax = 20_000;
 
 /** Gives an event to the rule. A promise resolves when the effect survives this node. */
-export type TakeEvent = (event: BusEvent, id: string) => void | Promise<void>;
+export type TakeEvent = (event: BusEvent, id: string, isOwn?: boolean) => void | Promise<void>;
 
 type TakenIds = SharedTable<Promise<void> | undefined>;
 
@@ -42,12 +42,12 @@ export class RuleTaker {
     // A schedule takes no events. It is listed because other nodes must keep its copies.
     if (from.length === 0 && roles.length === 0) return this.stop('ended');
     const filter = from.length === 0 ? undefined : createSubscriptionFilter(from);
-    const take = (kept: KeptEvent): Promise<void> | undefined => {
+    const take = (kept: KeptEvent, isOwn?: boolean): Promise<void> | undefined => {
       // Its sender has not heard of this version yet.
       if (filter?.wants(kept.topic) !== true) return undefined;
       const shared = new SharedEvent(kept.topic, kept.value, { ...kept, expiresAt: undefined });
       const event = filter.hasCaptures ? new OwnEvent(shared, kept.value, filter.patterns) : shared;
-      return role === undefined ? this.#takeOnce(event, kept.id) : (this.#take(event, kept.id) ?? undefined);
+      return role === undefined ? this.#takeOnce(event, kept.id) : (this.#take(event, kept.id, isOwn) ?? undefined);
     };
     // With state, the owner of the key decides, so the way over another member would only be longer.
     const isLocalFirst = role !== undefined;

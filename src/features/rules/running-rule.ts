@@ -73,7 +73,7 @@ export class RunningRule {
     this.#taker = new RuleTaker(
       takers,
       rule.name,
-      (event, id) => this.#onEvent(event, id),
+      (event, id, isOwn) => this.#onEvent(event, id, isOwn),
       this.#share?.idTables.create(),
     );
     if (deps.isPlain === true) return;
@@ -369,14 +369,14 @@ export class RunningRule {
     return this.#backlog.isBusy ? this.#backlog.add(event, messageToHeapBytes(event)) : void this.#onEvent(event);
   }
 
-  #onEvent(given: BusEvent, id?: string): void | Promise<void> {
+  #onEvent(given: BusEvent, id?: string, isOwn?: boolean): void | Promise<void> {
     if (id !== undefined && !this.#isPaused) this.rule.budget?.checkRoom('event');
-    const taken = this.#take(given, id);
+    const taken = this.#take(given, id, isOwn);
     if (this.#removed.isSelected(given.topic)) this.#forget(given.topic);
     return taken;
   }
 
-  #take(given: BusEvent, id: string | undefined): void | Promise<void> {
+  #take(given: BusEvent, id: string | undefined, isOwn?: boolean): void | Promise<void> {
     const { monitor, keyed } = this;
     if (this.#isPaused) return void (monitor.counters.paused += 1);
     let event: RuleEvent | undefined;
@@ -385,7 +385,7 @@ export class RunningRule {
       const isFirst = this.rule.isWhereFirst && monitor.watchers.size === 0;
       if (isFirst && this.rule.plan.where?.(given) === false) return monitor.ended('filtered', given);
       event = this.#toEvent(given);
-      if (keyed !== undefined) return keyed.take(keyOf(this.rule, event), event, id);
+      if (keyed !== undefined) return keyed.take(keyOf(this.rule, event), event, id, isOwn);
       if (!isFirst && !this.#passes(event)) return monitor.ended('filtered', event);
     } catch (error) {
       return monitor.failed(error, event ?? given);

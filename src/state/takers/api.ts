@@ -98,8 +98,11 @@ export interface TakerDirectory {
 export interface TakerClaim extends Taker {
   /** This node takes its own events, whatever the group would choose. */
   readonly isLocalFirst?: boolean;
-  /** Resolves when the event survives this node. It fails for good with `invalid-value`, `invalid-topic` or `too-large`. A stream has none. */
-  readonly take?: (event: KeptEvent) => Promise<unknown> | undefined;
+  /**
+   * Resolves when the event survives this node. It fails for good with `invalid-value`, `invalid-topic` or `too-large`. A stream has none.
+   * `isOwn`: this node has made the id, so the event never comes again after a success.
+   */
+  readonly take?: (event: KeptEvent, isOwn?: boolean) => Promise<unknown> | undefined;
 }
 
 /** An event on its way to a taker. */

@@ -306,7 +306,7 @@ export class NodeTakers implements Takers, TakerDirectory {
     const own = this.#own.find(id);
     const node = own?.isLocalFirst === true ? undefined : this.#findOther(taker, taker.group, event.topic, key);
     if (node !== undefined) return this.#client?.take({ taker: id, event }, { node, timeoutMs: takeMs });
-    return own === undefined ? undefined : this.#takeHere(id, event);
+    return own === undefined ? undefined : this.#takeHere(id, event, event.id.startsWith(this.#idPrefix));
   }
 
   /** The node that the group chooses, if it is another one. A member without the switch keeps less, so it is chosen only if the taker has no other. */
@@ -330,11 +330,11 @@ export class NodeTakers implements Takers, TakerDirectory {
     );
   }
 
-  async #takeHere(id: string, event: KeptEvent): Promise<void> {
+  async #takeHere(id: string, event: KeptEvent, isOwn = false): Promise<void> {
     const take = this.#own.find(id)?.take;
     if (take === undefined) throw new ClusterError('unavailable', `node ${this.#host.name} does not run ${id} now`);
     // What the taker begins must not end with the call that brought the event.
-    await outsideCalls(async () => take(event));
+    await outsideCalls(async () => take(event, isOwn));
   }
 
   #remember(): void {

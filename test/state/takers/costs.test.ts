@@ -50,6 +50,9 @@ describe('acknowledged reports on three nodes, with a rule and a stream', functi
 
   it('share their writes and syncs at 1,000 a second, and do not wait for others when they come alone @slow', async () => {
     const cluster = await startPlant();
+    // The first report of each slot is stored.
+    await cluster.settle(Promise.all(Array.from({ length: 500 }, (_, device) => report(cluster, device))));
+    await cluster.pass(1000);
     const [before, outcomes]: [readonly number[], Promise<KeepOutcome>[]] = [count(cluster), []];
     for (let device = 0; device < 500; device += 1) {
       outcomes.push(report(cluster, device));
@@ -59,8 +62,8 @@ describe('acknowledged reports on three nodes, with a rule and a stream', functi
     const [writes = NaN, syncs = NaN] = count(cluster).map((now, at) => (now - (before[at] ?? 0)) / outcomes.length);
     await cluster.pass(100);
     const loneMs = await cluster.settle(reportAlone(cluster));
-    // Without the beat they are 6.7 and 2.0.
-    assert.ok(writes < 3.2 && syncs < 0.8, `${writes} writes and ${syncs} syncs for a report`);
+    // The rule adds no sync: these reports change nothing in it.
+    assert.ok(writes < 1.45 && syncs < 0.35, `${writes} writes and ${syncs} syncs for a report`);
     assert.ok(loneMs < beatMs / 2, `${loneMs} simulated ms for a lone report`);
   });
 

@@ -6,6 +6,7 @@ import type { HostNode } from '../../../host/host-node.js';
 import { alarmsContract } from '../operations.js';
 import { clusterAlarms, readQuery, readWish } from './cluster-alarms.js';
 import { holdsTag, nameToClockId, PeerClocks } from './peer-clocks.js';
+import { PeerQuestions } from './peer-questions.js';
 import { peersContract } from './peers-contract.js';
 import { placementOf } from '../../../state/placement/feature.js';
 
@@ -35,11 +36,13 @@ export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleR
   );
   rpc.register(alarmsContract, { ...clusterAlarms(node) }, { id: 'node' });
   const clocks = new PeerClocks(node);
+  const questions = new PeerQuestions(node, placement);
   // Rules with state read these clocks, so they stop first.
   parts.onStop('rule state', async () => {
     const withState = [...runners].filter((runner) => runner.stats().some(({ state }) => state !== undefined));
     await Promise.all(withState.map((runner) => runner.stop()));
     clocks.stop();
+    questions.stop();
   });
   return {
     placement,
@@ -47,6 +50,7 @@ export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleR
     clockId: nameToClockId(node.name),
     aheadOf: (clockId) => clocks.aheadOf(clockId),
     hasOldNodes: () => clocks.oldNodes.size > 0,
+    questions,
   };
 }
 

@@ -32,6 +32,7 @@ interface Batch {
   count: number;
   /** For events with an id: settles with the call. */
   kept: Pending | undefined;
+  readonly keys: Set<string>;
 }
 
 /** The events for one slot. All its calls go to one key, which keeps them in order. */
@@ -39,7 +40,8 @@ interface Line {
   readonly slot: number;
   readonly key: string;
   readonly batches: Batch[];
-  openCount: number;
+  /** Those whose calls have not ended. */
+  readonly sent: Set<Batch>;
   lastCall?: Promise<void>;
 }
 
@@ -65,12 +67,20 @@ export class EventForwarder {
     return this.gate !== undefined || (this.#lines.size > 0 && this.#lines.has(slot));
   }
 
+  /** True if the next event of a key must wait behind others. */
+  holds(slot: number, key: string): boolean {
+    if (this.gate !== undefined) return true;
+    const line = this.#lines.get(slot);
+    return line !== undefined && [...line.sent, ...line.batches].some(({ keys }) => keys.has(key));
+  }
+
   /** Throws `invalid-value`. For an event with an id it returns a promise, which resolves when the owner has kept its effect. */
-  add(slot: number, { key, takenMs, event, id }: ForwardedEvent): Promise<void> | undefined {
-    const { topic, value, headers, source, captures } = event;
-    const fields = [key, takenMs, topic, value, headers, source, captures];
-    if (id !== undefined) fields.push(id);
-    const bytes = writeList(this.#deps.codec, fields);
+  add(
+    slot: number,
+    taken: ForwardedEvent,
+    bytes: Uint8Array = encodeEvent(this.#deps.codec, taken),
+  ): Promise<void> | undefined {
+    const { key, id } = taken;
     const error = this.#findRefusal(bytes.length, id !== undefined);
     if (error !== undefined) {
       if (id !== undefined && bytes.length <= waitingBytesMax) return Promise.reject(error);
@@ -78,19 +88,20 @@ export class EventForwarder {
       return undefined;
     }
     const known = this.#lines.get(slot);
-    const line = known ?? { slot, key, batches: [], openCount: 0 };
+    const line = known ?? { slot, key, batches: [], sent: new Set() };
     let batch = line.batches.at(-1);
     if (batch === undefined || batch.writer.length + bytes.length > batchBytes) {
-      batch = { writer: new ByteWriter(), count: 0, kept: undefined };
+      batch = { writer: new ByteWriter(), count: 0, kept: undefined, keys: new Set() };
       line.batches.push(batch);
     }
     this.#count(-batch.writer.length);
     batch.writer.block(bytes);
+    batch.keys.add(key);
     if (id === undefined) batch.count += 1;
     else batch.kept ??= new Pending();
     this.#count(batch.writer.length);
     if (known === undefined) void this.#open(line);
-    else if (line.openCount > 0 && !this.#isTimerSet) this.#sendSoon();
+    else if (line.sent.size > 0 && !this.#isTimerSet) this.#sendSoon();
     return id === undefined ? undefined : batch.kept?.promise;
   }
 
@@ -122,18 +133,19 @@ export class EventForwarder {
     this.#isTimerSet = true;
     clock.setTimer(after(clock.now(), waitMsMax), () => {
       this.#isTimerSet = false;
-      for (const line of this.#lines.values()) if (line.openCount > 0) this.#send(line);
+      for (const line of this.#lines.values()) if (line.sent.size > 0) this.#send(line);
     });
   }
 
   #send(line: Line): void {
     for (const batch of line.batches.splice(0)) line.lastCall = this.#call(line, batch);
-    if (line.openCount === 0) this.#lines.delete(line.slot);
+    if (line.sent.size === 0) this.#lines.delete(line.slot);
   }
 
-  async #call(line: Line, { writer, count, kept }: Batch): Promise<void> {
+  async #call(line: Line, batch: Batch): Promise<void> {
+    const { writer, count, kept } = batch;
     const { role, codec, clockId } = this.#deps;
-    line.openCount += 1;
+    line.sent.add(batch);
     try {
       const body = writeList(codec, ['events', clockId, writer.view()]);
       const answer = await role.call({ key: line.key, body, repeat: true, ordered: true, timeoutMs: forwardMsMax });
@@ -146,8 +158,8 @@ export class EventForwarder {
       this.#lose(count, error);
     }
     this.#count(-writer.length);
-    line.openCount -= 1;
-    if (line.openCount === 0) this.#send(line);
+    line.sent.delete(batch);
+    if (line.sent.size === 0) this.#send(line);
   }
 
   #count(bytes: number): void {
@@ -170,6 +182,14 @@ export interface ForwardedEvent {
   readonly event: RuleEvent;
   /** Only an event that waits for its acknowledgement has one. */
   readonly id: string | undefined;
+}
+
+/** Throws `invalid-value`. */
+export function encodeEvent(codec: Codec, { key, takenMs, event, id }: ForwardedEvent): Uint8Array {
+  const { topic, value, headers, source, captures } = event;
+  const fields = [key, takenMs, topic, value, headers, source, captures];
+  if (id !== undefined) fields.push(id);
+  return writeList(codec, fields);
 }
 
 /** Reads the events of one call. */

@@ -58,7 +58,15 @@ export class KeyStore {
     const changed = slot.changed.get(key);
     if (changed !== undefined) return changed.isStored ? changed : undefined;
     const record = this.#deps.placed.read(key);
-    return record === undefined ? undefined : readKeyRecord(key, record, this.#deps.codec);
+    if (record === undefined) return undefined;
+    const state = readKeyRecord(key, record, this.#deps.codec);
+    if (slot.usedMs.size > 0) state.usedMs = slot.usedMs.get(key) ?? state.usedMs;
+    return state;
+  }
+
+  /** True if the last use of a stored key need not be written. A merge needs that time, and so does the search for the alarms of removed devices. */
+  mayOmitUse(state: KeyState): boolean {
+    return this.#deps.placed.isStrict && state.alarm?.active !== true && this.memory === undefined;
   }
 
   /** Finds a key, or makes room for it. Throws `overloaded`. */
@@ -112,20 +120,22 @@ export class KeyStore {
     return merged && this.#encode(merged.state);
   }
 
-  /** All changes of a slot. They MUST be written before its next key is read. */
-  takeChanges(slot: OwnedSlot): SlotChange[] {
+  /** All changes of a slot. They MUST be written before its next key is read. `confirmed` is for the end of that write. */
+  takeChanges(slot: OwnedSlot): { readonly changes: SlotChange[]; readonly confirmed: () => void } {
     const { changed, changes } = slot;
     slot.changes = [];
     this.memory?.onWritten(slot);
-    if (changed.size === 0) return changes;
+    const confirmed = slot.unconfirmedKeys.add(changed);
+    if (changed.size === 0) return { changes, confirmed };
     for (const state of changed.values()) {
+      if (slot.usedMs.size > 0) slot.usedMs.delete(state.key);
       const value = state.isStored ? this.#encode(state) : undefined;
       changes.push({ key: state.key, value });
       this.memory?.set(slot, state.key, value?.length);
     }
     this.changedCount -= changed.size;
     slot.changed = new Map();
-    return changes;
+    return { changes, confirmed };
   }
 
   /** All keys of a slot. */
@@ -143,6 +153,7 @@ export class KeyStore {
     this.changedCount -= slot.changed.size;
     slot.changed.clear();
     slot.alarms.clear();
+    slot.usedMs.clear();
     this.memory?.unload(slot);
     if (this.size === 0) this.wakes = new WakeList();
   }

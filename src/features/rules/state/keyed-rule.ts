@@ -1,6 +1,7 @@
 import { must } from '../../../core/assert.js';
 import { after } from '../../../core/clock.js';
 import { ClusterError, errorText, readField, withoutCode } from '../../../core/errors.js';
+import type { Unlisten } from '../../../core/listeners.js';
 import { sleep } from '../../../core/time/waiting.js';
 import { KeyState } from '../machine/key-state.js';
 import type { RuleEvent } from '../machine/rule-effects.js';
@@ -11,6 +12,7 @@ import type { Alarm, AlarmRequest, RuleKeyInfo } from '../api/rule-state.js';
 import { findFillMax } from '../rule-hops.js';
 import { Backlog } from '../share/backlog.js';
 import { messageToHeapBytes } from '../share/heap-bytes.js';
+import { ChangeQuestions } from './change-questions.js';
 import { EventForwarder, type ForwardedEvent, forwardMsMax, readEvents } from './event-forwarder.js';
 import { OwnedSlot } from './owned-slot.js';
 import { isOfOtherProduct } from './removed-devices.js';
@@ -56,6 +58,9 @@ export class KeyedRule {
   readonly #slots = new Map<number, OwnedSlot>();
   readonly #role: RuleRole;
   readonly #forwarder: EventForwarder;
+  /** A tenant would pay twice for the expressions of an event, so its rules ask nothing. */
+  readonly #questions: ChangeQuestions | undefined;
+  readonly #stopAnswers: Unlisten | undefined;
   /** For the rule of a tenant: the events that have reached this node as the owner of their keys. */
   readonly #backlog: Backlog<ForwardedEvent> | undefined;
   readonly #keepsEvents: boolean;
@@ -78,6 +83,18 @@ export class KeyedRule {
           };
     this.state = new RuleState({ ...deps, placed: this.#role.placed, slots: this.#slots }, plan);
     this.#forwarder = new EventForwarder({ ...deps, role: this.#role, clockId: cluster?.clockId ?? 0 });
+    const peers = share === undefined && !keepsEvents ? cluster?.questions : undefined;
+    this.#stopAnswers = peers?.serve(name, (bytes) =>
+      readEvents(deps.codec, bytes).map((one) => this.state.judge(one)),
+    );
+    this.#questions =
+      peers &&
+      new ChangeQuestions({
+        ...deps,
+        forwarder: this.#forwarder,
+        findOwner: (key) => peers.findOwner(name, key),
+        ask: (owner, events) => peers.ask(owner, name, events),
+      });
     const mayRun = (): boolean => share?.budget.isLowFor('work') !== true && this.state.store.memory?.isHeavy !== true;
     this.#backlog = share && new Backlog({ ...deps, share, mayRun, run: (taken) => this.#takeDelayed(taken) });
   }
@@ -103,15 +120,16 @@ export class KeyedRule {
     return [...keys.values()];
   }
 
-  /** Throws `invalid-value`. With an id the event counts once, and the promise resolves when its effect is confirmed. */
-  take(key: string, event: RuleEvent, id?: string): Promise<void> | undefined {
+  /** Throws `invalid-value`. With an id the event counts once, and the promise resolves when its effect is confirmed. See `TakerClaim.take` for `isOwn`. */
+  take(key: string, event: RuleEvent, id?: string, isOwn: boolean = false): Promise<void> | undefined {
     const { state } = this;
     const { placed } = this.#role;
     const index = placed.slotOf(checkKey(key));
     const slot = state.slot(index);
     const taken = { key, event, takenMs: state.time.now(), id };
+    if (id === undefined && slot !== undefined) this.#questions?.giveUp(key);
     if (id !== undefined || slot === undefined || this.#forwarder.isBusy(index) || !placed.isServing(index)) {
-      return this.#forwarder.add(index, taken);
+      return this.#forward(index, taken, id === undefined || isOwn);
     }
     if (this.#backlog !== undefined && this.#backlog.size > 0) this.#backlog.add(taken, messageToHeapBytes(event));
     else state.take(slot, taken);
@@ -152,6 +170,7 @@ export class KeyedRule {
   /** Ends the alarm and the timers of a key whose device was removed. An owner of an earlier release only clears the alarm. */
   async forget(key: string, removalTopic: string): Promise<void> {
     const request = { rule: this.state.store.machine.plan.name, key, note: 'the device was removed' };
+    this.#questions?.giveUp(key);
     await this.#forwarder.drain(this.#role.placed.slotOf(checkKey(key)));
     await this.#ask(key, ['clear', request, removalTopic]).catch((error: unknown) => {
       if (readField(error, 'code') !== 'not-found') throw error;
@@ -185,9 +204,11 @@ export class KeyedRule {
     const { clock } = this.#deps;
     const { state } = this;
     const untilMs = after(clock.now(), drainMs);
-    while ((!this.#forwarder.isIdle || state.outbox.size + (this.#backlog?.size ?? 0) > 0) && clock.now() < untilMs) {
+    const isIdle = (): boolean => this.#forwarder.isIdle && this.#questions?.isIdle !== false;
+    while ((!isIdle() || state.outbox.size + (this.#backlog?.size ?? 0) > 0) && clock.now() < untilMs) {
       await sleep(clock, 10);
     }
+    this.#stopAnswers?.();
     this.#backlog?.drop();
     state.outbox.stop();
     state.time.stop();
@@ -199,10 +220,17 @@ export class KeyedRule {
 
   /** Deletes all that this node has of the rule. */
   erase(): Promise<void> {
+    this.#stopAnswers?.();
     this.#backlog?.drop();
     this.state.outbox.stop();
     this.state.time.stop();
     return this.#role.placed.erase();
+  }
+
+  #forward(index: number, taken: ForwardedEvent, mayAsk: boolean): Promise<void> | undefined {
+    if (mayAsk && this.state.mayJudge && this.#questions !== undefined) return this.#questions.add(index, taken);
+    this.#questions?.giveUp(taken.key);
+    return this.#forwarder.add(index, taken);
   }
 
   #callbacks(): Omit<PlacementRole, 'name'> {
@@ -247,7 +275,8 @@ export class KeyedRule {
     const answer = writeList(codec, [this.#answer(slot, key, request)]);
     if (request[0] === 'describe' || request[0] === 'latest') return { answer };
     // The changes go with the answer, so that a call which is sent again counts once. The write at the end of the turn releases their outputs.
-    return { answer, others: state.store.takeChanges(slot) };
+    const { changes, confirmed } = state.store.takeChanges(slot);
+    return { answer, others: changes, confirmed };
   }
 
   #answer(slot: OwnedSlot, key: string, request: OwnerRequest): unknown {

@@ -2,6 +2,7 @@ import type { KeyState } from '../machine/key-state.js';
 import type { KeyOutput } from '../machine/rule-effects.js';
 import type { SlotChange } from './rule-role.js';
 import type { SeenIds } from './seen-ids.js';
+import { UnconfirmedKeys } from './unconfirmed-keys.js';
 
 /** An output whose actions have not ended. */
 export interface PendingOutput {
@@ -31,6 +32,9 @@ export class OwnedSlot {
   outputCount: number = 0;
   /** The keys that changed since the last write. All others exist only as records. */
   changed: Map<string, KeyState> = new Map();
+  readonly unconfirmedKeys: UnconfirmedKeys = new UnconfirmedKeys();
+  /** The last use of stored keys, where an event has changed nothing else. It decides which key is forgotten first. */
+  readonly usedMs: Map<string, number> = new Map();
   /** Other changes for the next write. */
   changes: SlotChange[] = [];
   /** The outputs that the confirmation of the next write releases. */

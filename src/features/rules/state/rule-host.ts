@@ -1,6 +1,8 @@
+import type { Unlisten } from '../../../core/listeners.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { Placement } from '../../../state/placement/api.js';
 import type { LocalMap } from '../../shared/api.js';
+import type { ChangeAnswer } from './change-questions.js';
 
 /** What rules with state or with `with` take from their node. */
 export interface RuleHost {
@@ -30,6 +32,17 @@ export interface RuleCluster {
   aheadOf(clockId: number): number;
   /** True while a node with rules does not know held events. */
   hasOldNodes?(): boolean;
+  /** Without it each event is forwarded to the owner of its key. */
+  readonly questions?: RuleQuestions;
+}
+
+/** How the nodes of a rule ask each other whether events change anything. */
+export interface RuleQuestions {
+  serve(role: string, answer: (events: Uint8Array) => ChangeAnswer): Unlisten;
+  /** `undefined` without an owner, and for one of an earlier release. */
+  findOwner(role: string, key: string): string | undefined;
+  /** See `ChangeQuestionsDeps.ask`. */
+  ask(owner: string, role: string, events: Uint8Array): Promise<ChangeAnswer>;
 }
 
 /** Rows by their key. */

@@ -8,7 +8,7 @@ import type { KeyCall, PlacedRole, PlacementRole } from '../../../state/placemen
 export interface RuleRole {
   readonly placed: Pick<
     PlacedRole,
-    'slots' | 'slotOf' | 'isServing' | 'isPartial' | 'read' | 'records' | 'writeSlot' | 'leave' | 'erase'
+    'slots' | 'slotOf' | 'isStrict' | 'isServing' | 'isPartial' | 'read' | 'records' | 'writeSlot' | 'leave' | 'erase'
   >;
   call(request: Omit<KeyCall, 'role'>): Promise<Uint8Array>;
 }
@@ -64,6 +64,7 @@ export function createLocalRole(role: PlacementRole): RuleRole {
     placed: {
       slots: 1,
       slotOf: () => 0,
+      isStrict: false,
       isServing: () => true,
       isPartial: () => false,
       read: (key) => records.get(key),

@@ -1,11 +1,12 @@
 import type { Clock } from '../../../core/clock.js';
 import { ClusterError, readField } from '../../../core/errors.js';
 import { shareRetryMs } from '../../../expression/budget.js';
-import type { KeyState } from '../machine/key-state.js';
+import { KeyState } from '../machine/key-state.js';
 import type { KeyOutput, RuleEffects } from '../machine/rule-effects.js';
 import { RuleMachine } from '../machine/rule-machine.js';
 import { type RulePlan, singleKey } from '../machine/rule-plan.js';
 import { messageToHeapBytes } from '../share/heap-bytes.js';
+import { DryRun, isSameState, mayStayUnchanged, type QuietOutcome } from './dry-run.js';
 import type { ForwardedEvent } from './event-forwarder.js';
 import { KeyStore, type KeyStoreDeps } from './key-store.js';
 import { Outbox, type OutboxDeps } from './outbox.js';
@@ -37,6 +38,7 @@ export class RuleState {
   readonly time: RuleTime;
   readonly #deps: RuleStateDeps;
   readonly #effects: RuleEffects;
+  #dryRun: DryRun | undefined;
   #writeMs = Infinity;
   #isCommitPlanned = false;
   #pausedMs: number | undefined;
@@ -57,6 +59,11 @@ export class RuleState {
     this.time = new RuleTime(deps.clock, () => this.#wake());
     this.store = new KeyStore(deps, new RuleMachine(plan, this.#effects));
     this.outbox = new Outbox({ ...deps, finished: () => this.planWrite() });
+  }
+
+  /** False if each event must reach its key for real: it would change it, or somebody watches. */
+  get mayJudge(): boolean {
+    return mayStayUnchanged(this.store.machine.plan) && this.#deps.monitor.watchers.size === 0;
   }
 
   /** A slot that this node owns, with its records read. */
@@ -80,17 +87,34 @@ export class RuleState {
     const { store } = this;
     const { monitor } = this.#deps;
     let state: KeyState | undefined;
+    let before: object | undefined;
     try {
       if (id === undefined) this.checkRoom(1);
       state = store.open(slot, key, takenMs);
+      if (this.#mayStay(slot, state)) before = Object.assign({}, state);
       store.memory?.hold(slot, messageToHeapBytes(event));
       const outcome = store.machine.take(state, event, Math.max(takenMs, Math.min(state.usedMs, takenMs + 60_000)));
       monitor.ended(outcome, outcome === 'out' ? (this.#lastOutput ?? event) : event);
     } catch (error) {
       monitor.failed(error, event);
     }
-    if (state !== undefined) store.save(slot, state);
+    if (state !== undefined && before !== undefined && isSameState(before, state)) slot.usedMs.set(key, state.usedMs);
+    else if (state !== undefined) store.save(slot, state);
     this.planWrite();
+  }
+
+  /** The outcome of an event if it changes nothing, so that it is done without a write. */
+  judge({ key, event }: ForwardedEvent): QuietOutcome | null {
+    const { store } = this;
+    const { plan } = store.machine;
+    const slot = this.mayJudge && this.outbox.fill < 1 ? this.#findConfirmed(key) : undefined;
+    if (slot === undefined) return null;
+    const state = store.find(slot, key) ?? new KeyState(key);
+    if (state.isStored && !store.mayOmitUse(state)) return null;
+    if (this.#dryRun?.plan !== plan) this.#dryRun = new DryRun(plan, this.#effects);
+    const outcome = this.#dryRun.judge(state, event, this.time.now());
+    if (outcome !== undefined && state.isStored) slot.usedMs.set(key, state.usedMs);
+    return outcome ?? null;
   }
 
   /** Keeps an event of a rule without state until its actions have ended. Each is its own key, so none holds the record of another. */
@@ -119,11 +143,13 @@ export class RuleState {
     this.store.memory?.onWritten(slot);
     if (slot.changed.size + slot.changes.length + slot.unconfirmed.length === 0) return;
     const outputs = slot.unconfirmed.splice(0);
-    const writes = splitChanges(this.store.takeChanges(slot)).map((part) =>
-      this.#deps.placed.writeSlot(slot.index, part),
-    );
+    const { changes, confirmed } = this.store.takeChanges(slot);
+    const writes = splitChanges(changes).map((part) => this.#deps.placed.writeSlot(slot.index, part));
     Promise.all(writes).then(
-      () => this.outbox.confirmed(outputs),
+      () => {
+        confirmed();
+        return this.outbox.confirmed(outputs);
+      },
       (error: unknown) => {
         // The next owner runs the outputs that it finds.
         if (slot.phase === 'released') return;
@@ -177,6 +203,20 @@ export class RuleState {
     const sinceMs = this.#pausedMs ?? nowMs;
     this.#pausedMs = isPaused ? sinceMs : undefined;
     if (!isPaused) this.reload(this.store.machine.plan, nowMs - sinceMs);
+  }
+
+  /** The slot of a key, if every later owner finds the key as it is here now. */
+  #findConfirmed(key: string): OwnedSlot | undefined {
+    const { placed } = this.#deps;
+    const slot = this.slot(placed.slotOf(key));
+    if (slot === undefined || !placed.isServing(slot.index)) return undefined;
+    return slot.changed.has(key) || slot.unconfirmedKeys.has(key) ? undefined : slot;
+  }
+
+  #mayStay(slot: OwnedSlot, state: KeyState): boolean {
+    const { store } = this;
+    if (!state.isStored || !mayStayUnchanged(store.machine.plan)) return false;
+    return store.mayOmitUse(state) && !slot.changed.has(state.key);
   }
 
   #loadSome(): void {

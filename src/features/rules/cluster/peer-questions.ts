@@ -1,0 +1,72 @@
+import type { Subscription } from 'rxjs';
+import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
+import { call, defineService } from '../../../cluster/rpc/contract.js';
+import type { ServiceClient } from '../../../cluster/rpc/service-types.js';
+import type { Unlisten } from '../../../core/listeners.js';
+import type { HostNode } from '../../../host/host-node.js';
+import type { Placement } from '../../../state/placement/api.js';
+import type { ChangeAnswer } from '../state/change-questions.js';
+import type { RuleQuestions } from '../state/rule-host.js';
+
+/** Nodes of earlier releases do not have it. */
+const changesContract = defineService('scalebus.rule-changes', {
+  version: '1.0.0',
+  methods: {
+    /** Which of these events would change nothing. */
+    judge: call<{ readonly role: string; readonly events: Uint8Array }, ChangeAnswer>(),
+  },
+});
+
+/** An owner answers at once. If it is only busy, an earlier end would give it more work. */
+const answerMsMax = 1000;
+
+/** Carries the questions of `ChangeQuestions` to the rules of this node and of others. */
+export class PeerQuestions implements RuleQuestions {
+  readonly #node: HostNode;
+  readonly #placement: Placement;
+  readonly #answering = new Set<string>();
+  readonly #subscription: Subscription;
+  readonly #client: ServiceClient<typeof changesContract.methods>;
+  readonly #roles = new Map<string, (events: Uint8Array) => ChangeAnswer>();
+
+  constructor(node: HostNode, placement: Placement) {
+    const { rpc } = node;
+    this.#node = node;
+    this.#placement = placement;
+    this.#client = rpc.client(changesContract);
+    rpc.register(changesContract, { judge: ({ role, events }) => this.#answer(role, events) }, { id: 'node' });
+    this.#subscription = rpc.instances$(changesContract).subscribe(({ kind, instance }) => {
+      if (kind === 'added') this.#answering.add(instance.node);
+      else this.#answering.delete(instance.node);
+    });
+  }
+
+  stop(): void {
+    this.#subscription.unsubscribe();
+    this.#answering.clear();
+  }
+
+  serve(role: string, answer: (events: Uint8Array) => ChangeAnswer): Unlisten {
+    this.#roles.set(role, answer);
+    return () => void (this.#roles.get(role) === answer && this.#roles.delete(role));
+  }
+
+  findOwner(role: string, key: string): string | undefined {
+    const { owner } = this.#placement.explain(role, key);
+    return owner !== undefined && this.#answering.has(owner) ? owner : undefined;
+  }
+
+  async ask(owner: string, role: string, events: Uint8Array): Promise<ChangeAnswer> {
+    try {
+      if (owner === this.#node.name) return this.#answer(role, events);
+      return await outsideCalls(() => this.#client.judge({ role, events }, { node: owner, timeoutMs: answerMsMax }));
+    } catch (error) {
+      this.#node.parts.logger.debug('the owner of a key did not answer, so its events are forwarded', { owner, error });
+      return [];
+    }
+  }
+
+  #answer(role: string, events: Uint8Array): ChangeAnswer {
+    return this.#roles.get(role)?.(events) ?? [];
+  }
+}

@@ -1,0 +1,159 @@
+import { ByteWriter } from '../../../core/bytes.js';
+import { Pending } from '../../../core/pending.js';
+import type { Codec } from '../../../io/codec/api.js';
+import type { RuleMonitor } from '../rule-monitor.js';
+import type { QuietOutcome } from './dry-run.js';
+import { encodeEvent, type EventForwarder, type ForwardedEvent } from './event-forwarder.js';
+
+/** For each event of a question its outcome if it changes nothing, and else `null`. An owner may leave out the end. */
+export type ChangeAnswer = readonly (QuietOutcome | null)[];
+
+/** What the questions need. */
+export interface ChangeQuestionsDeps {
+  readonly codec: Codec;
+  readonly monitor: RuleMonitor;
+  readonly forwarder: EventForwarder;
+  /** The owner of a key, if it answers such questions. */
+  readonly findOwner: (key: string) => string | undefined;
+  /** It never rejects: without an answer in time it gives an empty one. */
+  readonly ask: (owner: string, events: Uint8Array) => Promise<ChangeAnswer>;
+}
+
+interface Asked {
+  readonly taken: ForwardedEvent;
+  readonly bytes: Uint8Array;
+  /** Only for an event with an id. */
+  readonly kept: Pending | undefined;
+}
+
+/** The events of one key in one question. */
+interface KeyQuestion {
+  readonly key: string;
+  readonly slot: number;
+  readonly events: Asked[];
+  isSent: boolean;
+}
+
+/** Further events are forwarded without a question. A question also fits into any frame. */
+const openBytesMax = 256 * 1024;
+/** When changes lead by this number, only some events are asked about. */
+const leadMax = 32;
+const sampleEvery = 16;
+/** An event that nobody waits for is asked about only behind another one, so a lone event needs no second round trip. */
+const denseMs = 20;
+
+/**
+ * Asks the owners whether events would change their keys, with one call for all events of a turn. Those that would not are done, and the others
+ * are forwarded. A question has no effect, so it may be lost, late or given up at any time.
+ */
+export class ChangeQuestions {
+  readonly #deps: ChangeQuestionsDeps;
+  readonly #open = new Map<string, KeyQuestion>();
+  #unsent = new Map<string, KeyQuestion[]>();
+  #bytes = 0;
+  #lead = 0;
+  #skippedCount = 0;
+  #lastMs = -Infinity;
+
+  constructor(deps: ChangeQuestionsDeps) {
+    this.#deps = deps;
+  }
+
+  get isIdle(): boolean {
+    return this.#open.size === 0;
+  }
+
+  /** Like `EventForwarder.add`. No other node may ever send the event again: nothing would remember that it has counted. */
+  add(slot: number, taken: ForwardedEvent): Promise<void> | undefined {
+    const { codec, forwarder } = this.#deps;
+    const { key, id } = taken;
+    const bytes = encodeEvent(codec, taken);
+    const question = this.#isWorthAsking(taken, bytes.length) ? this.#findQuestion(slot, key) : undefined;
+    if (question === undefined) {
+      this.giveUp(key);
+      return forwarder.add(slot, taken, bytes);
+    }
+    const kept = id === undefined ? undefined : new Pending();
+    question.events.push({ taken, bytes, kept });
+    this.#bytes += bytes.length;
+    return kept?.promise;
+  }
+
+  /** Forwards the events of a key now. It MUST be called before any other event of the key goes on, so that none is overtaken. */
+  giveUp(key: string): void {
+    const question = this.#open.size === 0 ? undefined : this.#open.get(key);
+    if (question === undefined) return;
+    this.#close(question);
+    for (const { taken, bytes, kept } of question.events) {
+      const forwarded = this.#deps.forwarder.add(question.slot, taken, bytes);
+      if (kept !== undefined) forwarded?.then(kept.resolve, kept.reject);
+    }
+  }
+
+  #isWorthAsking({ id, takenMs }: ForwardedEvent, bytes: number): boolean {
+    const isLone = id === undefined && Math.abs(takenMs - this.#lastMs) > denseMs;
+    this.#lastMs = takenMs;
+    if (isLone || this.#bytes + bytes > openBytesMax) return false;
+    return this.#lead < leadMax || (this.#skippedCount += 1) % sampleEvery === 0;
+  }
+
+  /** While an earlier event of the key is on its way, the state of the owner says nothing about a later one. */
+  #findQuestion(slot: number, key: string): KeyQuestion | undefined {
+    const known = this.#open.get(key);
+    if (known !== undefined) return known.isSent ? undefined : known;
+    const owner = this.#deps.forwarder.holds(slot, key) ? undefined : this.#deps.findOwner(key);
+    if (owner === undefined) return undefined;
+    const question = { key, slot, events: [], isSent: false };
+    this.#open.set(key, question);
+    if (this.#unsent.size === 0) void this.#sendAll();
+    const others = this.#unsent.get(owner);
+    if (others === undefined) this.#unsent.set(owner, [question]);
+    else others.push(question);
+    return question;
+  }
+
+  async #sendAll(): Promise<void> {
+    // The events of one beat go together, and in the same write as their other calls.
+    await Promise.resolve();
+    const unsent = this.#unsent;
+    this.#unsent = new Map();
+    for (const [owner, questions] of unsent) void this.#send(owner, questions.filter(this.#isOpen));
+  }
+
+  async #send(owner: string, questions: readonly KeyQuestion[]): Promise<void> {
+    if (questions.length === 0) return;
+    const writer = new ByteWriter();
+    for (const question of questions) {
+      question.isSent = true;
+      for (const { bytes } of question.events) writer.block(bytes);
+    }
+    const answer = await this.#deps.ask(owner, writer.view());
+    let start = 0;
+    for (const question of questions) {
+      const outcomes = answer.slice(start, (start += question.events.length)).filter((one) => one !== null);
+      if (this.#isOpen(question)) this.#settle(question, outcomes);
+    }
+  }
+
+  #settle(question: KeyQuestion, outcomes: readonly QuietOutcome[]): void {
+    const { monitor } = this.#deps;
+    const changes = outcomes.length < question.events.length;
+    this.#lead = Math.max(0, Math.min(leadMax, this.#lead + (changes ? 1 : -1)));
+    if (changes) return this.giveUp(question.key);
+    this.#close(question);
+    // This node counts them, because only it knows whether the answer is used.
+    for (const [at, { taken, kept }] of question.events.entries()) {
+      const outcome = outcomes[at] ?? 'held';
+      if (outcome !== 'filtered') monitor.counters.matched += 1;
+      monitor.ended(outcome, taken.event);
+      kept?.resolve();
+    }
+  }
+
+  readonly #isOpen = (question: KeyQuestion): boolean => this.#open.get(question.key) === question;
+
+  #close({ key, events }: KeyQuestion): void {
+    this.#open.delete(key);
+    for (const { bytes } of events) this.#bytes -= bytes.length;
+  }
+}

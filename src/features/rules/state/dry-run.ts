@@ -1,0 +1,54 @@
+import { isDeepStrictEqual } from 'node:util';
+import type { KeyState } from '../machine/key-state.js';
+import type { RuleEffects, RuleEvent } from '../machine/rule-effects.js';
+import { RuleMachine } from '../machine/rule-machine.js';
+import type { RulePlan } from '../machine/rule-plan.js';
+
+/** The outcomes that an event can have without a change. */
+export type QuietOutcome = 'filtered' | 'held' | 'throttled';
+
+/** False if the rule remembers something of nearly each event. Only such rules change lists of a key in place, which `isSameState` would miss. */
+export function mayStayUnchanged({ window, time, nextAt, keeps, alarm }: RulePlan): boolean {
+  return (window ?? time ?? nextAt ?? alarm?.silentMs) === undefined && !keeps.elapsed;
+}
+
+/** Compares a key with a flat copy from before an event, apart from the time of its last use. */
+export function isSameState(before: object, after: KeyState): boolean {
+  for (const [name, value] of Object.entries(before)) {
+    const now: unknown = Reflect.get(after, name);
+    if (now !== value && name !== 'usedMs' && (name !== 'previous' || !isDeepStrictEqual(now, value))) return false;
+  }
+  return true;
+}
+
+/** Finds out what an event would do to a key. It counts nothing, and no output leaves it. */
+export class DryRun {
+  readonly plan: RulePlan;
+  readonly #machine: RuleMachine;
+  #effectCount = 0;
+
+  constructor(plan: RulePlan, real: RuleEffects) {
+    const join: RuleEffects['join'] = (message, variables) => real.join(message, variables);
+    const note = (): void => void (this.#effectCount += 1);
+    this.plan = plan;
+    const effects = { join, output: note, failed: note, behind: note, count: () => undefined, mayHold: () => false };
+    this.#machine = new RuleMachine(plan, effects);
+  }
+
+  /** The outcome of an event that changes nothing; `undefined` for any other. It uses up `state`. */
+  judge(state: KeyState, event: RuleEvent, nowMs: number): QuietOutcome | undefined {
+    const before = state.isStored ? Object.assign({}, state) : undefined;
+    const effectCount = this.#effectCount;
+    try {
+      const outcome = this.#machine.take(state, event, Math.max(nowMs, state.usedMs));
+      if (outcome === 'out' || outcome === 'late' || outcome === 'failed') return undefined;
+      if (this.#effectCount > effectCount) return undefined;
+      const isSame =
+        before === undefined ? state.isBlank && this.#machine.dueMs(state) === Infinity : isSameState(before, state);
+      return isSame ? outcome : undefined;
+    } catch {
+      // The real run fails too, and reports it.
+      return undefined;
+    }
+  }
+}

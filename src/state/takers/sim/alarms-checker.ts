@@ -1,0 +1,19 @@
+/** The reports of one device in their order; `true` is too hot. */
+export interface DeviceReports {
+  readonly name: string;
+  readonly acknowledged: readonly boolean[];
+  /** The reports behind them. Each may have counted or not. */
+  readonly openCount: number;
+}
+
+/** An alarm changes exactly when the acknowledged reports of its device do. `changes` has the device of each change. */
+export function findAlarmFaults(devices: readonly DeviceReports[], changes: readonly string[]): string[] {
+  return devices.flatMap(({ name, acknowledged, openCount }) => {
+    const due = acknowledged.filter((isHot, at) => isHot !== (acknowledged[at - 1] ?? false)).length;
+    const count = changes.filter((device) => device === name).length;
+    if (count < due) return `the alarm of ${name} has missed ${due - count} of ${due} changes`;
+    return count > due + openCount
+      ? `the alarm of ${name} has changed ${count} times, and its reports ${due} times`
+      : [];
+  });
+}

@@ -1,0 +1,145 @@
+import { must } from '../../../core/assert.js';
+import type { Clock } from '../../../core/clock.js';
+import { readField } from '../../../core/errors.js';
+import { pickRandom, type Random } from '../../../core/random.js';
+import { endsInTime, sleep } from '../../../core/time/waiting.js';
+import { SimRules, textToRules } from '../../../features/rules/sim/sim-rules.js';
+import { withCopies } from '../../../testing/sim-cluster.js';
+import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../../testing/sim-scenario.js';
+import { keeperOf } from '../api/keeper-of.js';
+import { findAlarmFaults } from './alarms-checker.js';
+
+/** Reports that mostly change nothing, to an alarm rule on three nodes with the switch `copies`. */
+export const alarmsScenario: SimScenario = {
+  name: 'alarms',
+  weight: 25,
+  summary:
+    'devices get hot and cool again, and repeat old reports through any node, while each node in turn is killed, paused, cut off or stopped: each alarm changes exactly when the reports of its device do',
+  run: (seed) => new AlarmsRun(seed).run(),
+};
+
+const names = ['a', 'b', 'c'];
+const faultKinds = ['reset', 'pause', 'cut', 'silent', 'stop'] as const;
+const rule = "{ name: hot, from: '/in/{device}', each: device, alarm: { raise: value } }";
+const senders = 6;
+const patienceMs = 8000;
+
+interface Report {
+  readonly isHot: boolean;
+  /** As at QoS 2. Such a report may come again at any time. */
+  readonly id: string | undefined;
+}
+
+interface Device {
+  readonly name: string;
+  readonly reports: Report[];
+  openCount: number;
+}
+
+class AlarmsRun {
+  readonly #seed: number;
+  readonly #rules: SimRules;
+  readonly #clock: Clock;
+  readonly #random: Random;
+  readonly #devices: Device[] = [];
+  readonly #counts: Record<string, number> = {};
+  /** The nodes that take reports. */
+  readonly #ready = new Set(names);
+  #isSending = true;
+
+  constructor(seed: number) {
+    this.#seed = seed;
+    this.#rules = new SimRules(seed, names, { rules: (clock) => textToRules(rule, clock), node: withCopies(names) });
+    this.#clock = this.#rules.cluster.network.machine('clients').clock;
+    this.#random = this.#rules.cluster.simulator.random.fork('devices');
+  }
+
+  async run(): Promise<SimOutcome> {
+    const { cluster } = this.#rules;
+    await this.#rules.start(...names);
+    await cluster.settle(cluster.node('a').streams.define('alarms', { topics: ['/alarm/**'] }));
+    const sending = Promise.all(Array.from({ length: senders }, () => this.#sendAll()));
+    await cluster.pass(4000);
+    for (const [index, name] of names.entries()) await this.#disturb(name, this.#seed + index);
+    this.#isSending = false;
+    await cluster.settle(sending);
+    await cluster.pass(3000);
+    const changes = await cluster.settle(this.#readChanges());
+    const devices = this.#devices.map(({ name, reports, openCount }) => {
+      return { name, openCount, acknowledged: reports.map(({ isHot }) => isHot) };
+    });
+    const acknowledged = devices.reduce((sum, device) => sum + device.acknowledged.length, 0);
+    const faults = findAlarmFaults(devices, changes);
+    if (acknowledged < 10 * devices.length) faults.push(`only ${acknowledged} reports were acknowledged`);
+    return toOutcome(cluster.simulator, faults, { ...this.#counts, acknowledged, changes: changes.length });
+  }
+
+  /** A report without an acknowledgement may count at any later time, so another device takes the place of its sender. */
+  async #sendAll(): Promise<void> {
+    let device: Device | undefined;
+    while (this.#isSending) {
+      if (device?.openCount !== 0) {
+        device = { name: `d${this.#devices.length}`, reports: [], openCount: 0 };
+        this.#devices.push(device);
+      }
+      await this.#sendSome(device);
+      await sleep(this.#clock, this.#random.below(600));
+    }
+  }
+
+  /** The reports follow each other so closely that each can meet the one before it at any point of its way. */
+  async #sendSome(device: Device): Promise<void> {
+    const random = this.#random;
+    const node = pickRandom(random, [...this.#ready]);
+    const keeper = must(keeperOf(this.#rules.cluster.node(node)), 'the keeper');
+    const outcomes: Promise<unknown>[] = [];
+    let keptCount = 0;
+    const send = ({ isHot, id }: Report): void => {
+      const kept = keeper.keep(`/in/${device.name}`, isHot, { id });
+      outcomes.push(kept.then(({ kind }) => (keptCount += Number(kind === 'kept'))));
+    };
+    const old = device.reports.slice(-8).find(({ id }) => id !== undefined);
+    if (old !== undefined && random.below(3) === 0) {
+      addCount(this.#counts, 'repeated');
+      send(old);
+    }
+    const reports: Report[] = [];
+    for (let left = 1 + random.below(3); left > 0 && this.#ready.has(node); left -= 1) {
+      const id = random.below(5) === 0 ? String(device.reports.length + reports.length) : undefined;
+      const report = { isHot: random.below(4) === 0, id };
+      reports.push(report);
+      send(report);
+      if (random.below(4) > 0) await sleep(this.#clock, random.below(30) / 10);
+    }
+    await endsInTime(this.#clock, patienceMs, Promise.all(outcomes));
+    if (keptCount === outcomes.length) device.reports.push(...reports);
+    else device.openCount = reports.length;
+  }
+
+  async #disturb(name: string, number: number): Promise<void> {
+    const { cluster } = this.#rules;
+    const kind = faultKinds[number % faultKinds.length] ?? 'reset';
+    const awayMs = pickRandom(this.#random, [1000, 7000]);
+    addCount(this.#counts, kind);
+    // Devices still reach a node that is cut off.
+    if (kind === 'cut') cluster.network.faults.isolate(name);
+    else this.#ready.delete(name);
+    if (kind === 'stop') await cluster.settle(cluster.stop(name));
+    else if (kind === 'pause') cluster.network.machine(name).loop.stall(awayMs, 'timer');
+    else if (kind !== 'cut') cluster.kill(name, kind);
+    await cluster.pass(awayMs);
+    cluster.network.faults.heal();
+    if (!cluster.running.includes(name)) await this.#rules.start(name);
+    this.#ready.add(name);
+    await cluster.pass(7000);
+  }
+
+  async #readChanges(): Promise<string[]> {
+    const keys: string[] = [];
+    const stream = await this.#rules.cluster.node('a').streams.open('alarms');
+    for await (const { value } of stream.read({ untilNow: true, onGap: () => undefined })) {
+      keys.push(String(readField(value, 'key')));
+    }
+    return keys;
+  }
+}
