@@ -290,8 +290,8 @@ describe('a stream with three holders', () => {
       await begin(['a', 'b', 'c'].slice(0, copies), { copies, strict: true });
       for (let index = 0; index < 12; index += 1) await nodes.use('a', (one) => one.append(new Uint8Array(900_000)));
       await nodes.start('d');
-      // With two holders and a new home, d is the only second disk, and the first receipt needs three of its syncs in a row.
-      nodes.cluster.disk('d').faults.delayMaxMs = copies === 2 && name === 'a' ? 120 : 300;
+      // With two holders, d is the only second disk, and the first receipt needs several of its syncs in a row.
+      nodes.cluster.disk('d').faults.delayMaxMs = copies === 2 ? 120 : 300;
       const { clock } = nodes.cluster.network.machine('registry');
       const startMs = clock.now();
       const stop = async (): Promise<void> => {
