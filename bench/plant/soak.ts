@@ -57,9 +57,7 @@ async function takeSamples(system: System, periodMs: number, { json }: BenchOpti
   const samples: Sample[] = [];
   const startMs = performance.now();
   while (samples.length < sampleCount) {
-    if (samples.length === restartSample) {
-      print([`${await system.restartHome()}, the home of the stream, has restarted`]);
-    }
+    if (samples.length === restartSample) print([await system.restartHome()]);
     const [sentBefore, cpuBefore] = [await fleet.ask<number>('sent'), readCpuUs(pids())];
     await pause(periodMs);
     const cpuUs = (readCpuUs(pids()) - cpuBefore) / ((await fleet.ask<number>('sent')) - sentBefore);

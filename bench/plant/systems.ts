@@ -22,7 +22,7 @@ export interface System {
   readonly keepers: readonly [Agent, ...Agent[]];
   readonly fleet: Agent;
   readonly crew: Crew;
-  /** Stops the node that is the home of the stream in order, and starts it again. Returns its name. */
+  /** Stops the node that is the home of the stream in order, and starts it again. Says how long that took. */
   readonly restartHome: () => Promise<string>;
 }
 
@@ -90,11 +90,15 @@ async function startNodes(count: number, { crew, folder }: Place): Promise<Start
   const restartHome = async (): Promise<string> => {
     const home = await keepers[0].ask<string>('home');
     const index = keepers.findIndex(({ name }) => name === home);
-    await keepers[index]?.ask('leave');
+    const startMs = performance.now();
+    const since = (): string => `${((performance.now() - startMs) / 1000).toFixed(1)} s`;
+    await keepers[index]?.ask('leave', undefined, 120_000);
+    const stopped = since();
     await keepers[index]?.stop();
     keepers[index] = await add(index);
+    const started = since();
     await until('the copies after the restart', isSettled, 120_000);
-    return home;
+    return `${home}, the home of the stream, stopped after ${stopped}, ran again after ${started}, and had its copies after ${since()}`;
   };
   return { ports: mqttPorts, keepers, restartHome, pids: () => keepers.map(({ pid }) => pid) };
 }
