@@ -1,9 +1,8 @@
 import { emptyBytes } from '../../../core/bytes.js';
-import { after, type CancelTimer } from '../../../core/clock.js';
-import { ClusterError, readField } from '../../../core/errors.js';
-import { hashText } from '../../../core/hash.js';
-import type { Unlisten } from '../../../core/listeners.js';
+import type { CancelTimer } from '../../../core/clock.js';
 import { atGrid } from '../../../core/time/grid.js';
+import { ClusterError, readField } from '../../../core/errors.js';
+import type { Unlisten } from '../../../core/listeners.js';
 import { waitUntil } from '../../../core/time/waiting.js';
 import type { StateChange, StateTable } from '../../../io/storage/state-store.js';
 import type { StreamDefinition } from '../api.js';
@@ -248,19 +247,13 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
   }
 
   #lookLater(): void {
-    const { clock, newId } = this.#parts;
-    if (this.#cancelTimer !== undefined) return;
-    const look = (): void => {
+    const { clock } = this.#parts;
+    this.#cancelTimer ??= atGrid(clock, lookMs, () => {
       this.#cancelTimer = undefined;
       this.#look();
       void this.#checkForDamage();
       if (this.#holders.size > 0) this.#lookLater();
-    };
-    // Nodes that want to become the home must not try at the same moments, or each would always find the other one trying.
-    const isContested = [...this.#holders.values()].some((holder) => holder.isContested);
-    this.#cancelTimer = isContested
-      ? clock.setTimer(after(clock.now(), lookMs - (hashText(newId()) % (lookMs / 2))), look)
-      : atGrid(clock, lookMs, look);
+    });
   }
 
   /** One part of one stream at a time, so that the load does not grow with their number. */

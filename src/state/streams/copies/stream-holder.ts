@@ -43,8 +43,6 @@ interface Session {
  */
 export class StreamHolder {
   readonly backgroundCheck: BackgroundCheck;
-  /** The last look has found that the nodes must agree on the home or its copies. */
-  isContested = false;
   readonly #successorCheck: SuccessorCheck;
   readonly #held: HeldStream;
   readonly #parts: CopyParts;
@@ -151,7 +149,6 @@ export class StreamHolder {
   async look(): Promise<void> {
     this.#home?.tick();
     const isSettled = this.#isSettled();
-    this.isContested = !isSettled;
     if (isSettled) this.#vacantSinceMs = undefined;
     if (isSettled || this.#isLooking) return;
     this.#isLooking = true;
