@@ -1,4 +1,5 @@
-import { isDeepStrictEqual } from 'node:util';
+import { sameBytes } from '../../../core/bytes.js';
+import type { Codec } from '../../../io/codec/api.js';
 import type { KeyState } from '../machine/key-state.js';
 import type { RuleEffects, RuleEvent } from '../machine/rule-effects.js';
 import { RuleMachine } from '../machine/rule-machine.js';
@@ -13,24 +14,35 @@ export function mayStayUnchanged({ window, time, nextAt, keeps, alarm }: RulePla
 }
 
 /** Compares a key with a flat copy from before an event, apart from the time of its last use. */
-export function isSameState(before: object, after: KeyState): boolean {
+export function isSameState(before: object, after: KeyState, codec: Codec): boolean {
   for (const [name, value] of Object.entries(before)) {
     const now: unknown = Reflect.get(after, name);
-    if (now !== value && name !== 'usedMs' && (name !== 'previous' || !isDeepStrictEqual(now, value))) return false;
+    if (now !== value && name !== 'usedMs' && (name !== 'previous' || !isStoredAlike(now, value, codec))) return false;
   }
   return true;
+}
+
+function isStoredAlike(left: unknown, right: unknown, codec: Codec): boolean {
+  try {
+    return sameBytes(codec.encode([left]), codec.encode([right]));
+  } catch {
+    // The write fails too, and reports it.
+    return false;
+  }
 }
 
 /** Finds out what an event would do to a key. It counts nothing, and no output leaves it. */
 export class DryRun {
   readonly plan: RulePlan;
   readonly #machine: RuleMachine;
+  readonly #codec: Codec;
   #effectCount = 0;
 
-  constructor(plan: RulePlan, real: RuleEffects) {
+  constructor(plan: RulePlan, real: RuleEffects, codec: Codec) {
     const join: RuleEffects['join'] = (message, variables) => real.join(message, variables);
     const note = (): void => void (this.#effectCount += 1);
     this.plan = plan;
+    this.#codec = codec;
     const effects = { join, output: note, failed: note, behind: note, count: () => undefined, mayHold: () => false };
     this.#machine = new RuleMachine(plan, effects);
   }
@@ -43,9 +55,8 @@ export class DryRun {
       const outcome = this.#machine.take(state, event, Math.max(nowMs, state.usedMs));
       if (outcome === 'out' || outcome === 'late' || outcome === 'failed') return undefined;
       if (this.#effectCount > effectCount) return undefined;
-      const isSame =
-        before === undefined ? state.isBlank && this.#machine.dueMs(state) === Infinity : isSameState(before, state);
-      return isSame ? outcome : undefined;
+      if (before !== undefined) return isSameState(before, state, this.#codec) ? outcome : undefined;
+      return state.isBlank && this.#machine.dueMs(state) === Infinity ? outcome : undefined;
     } catch {
       // The real run fails too, and reports it.
       return undefined;

@@ -85,7 +85,7 @@ export class RuleState {
   /** Takes an event that reached the rule at `takenMs`. For one with an id, the caller MUST have used `checkRoom`. */
   take(slot: OwnedSlot, { key, event, takenMs, id }: ForwardedEvent): void {
     const { store } = this;
-    const { monitor } = this.#deps;
+    const { monitor, codec } = this.#deps;
     let state: KeyState | undefined;
     let before: object | undefined;
     try {
@@ -98,8 +98,9 @@ export class RuleState {
     } catch (error) {
       monitor.failed(error, event);
     }
-    if (state !== undefined && before !== undefined && isSameState(before, state)) slot.usedMs.set(key, state.usedMs);
-    else if (state !== undefined) store.save(slot, state);
+    if (state !== undefined && before !== undefined && isSameState(before, state, codec)) {
+      slot.usedMs.set(key, state.usedMs);
+    } else if (state !== undefined) store.save(slot, state);
     this.planWrite();
   }
 
@@ -111,7 +112,7 @@ export class RuleState {
     if (slot === undefined) return null;
     const state = store.find(slot, key) ?? new KeyState(key);
     if (state.isStored && !store.mayOmitUse(state)) return null;
-    if (this.#dryRun?.plan !== plan) this.#dryRun = new DryRun(plan, this.#effects);
+    if (this.#dryRun?.plan !== plan) this.#dryRun = new DryRun(plan, this.#effects, this.#deps.codec);
     const outcome = this.#dryRun.judge(state, event, this.time.now());
     if (outcome !== undefined && state.isStored) slot.usedMs.set(key, state.usedMs);
     return outcome ?? null;
