@@ -39,35 +39,42 @@ describe('the SQL login of a broker', function sqlLogin() {
     return asks;
   }
 
+  /** The refusal of a login whose database fails takes a second, so the cases of a test run side by side. */
+  async function assertTls(addresses: readonly string[]): Promise<void> {
+    const answers = await Promise.all(addresses.map(async (address) => [address, await asksForTls(address)]));
+    assert.deepEqual(
+      answers,
+      addresses.map((address) => [address, true]),
+    );
+  }
+
   for (const scheme of ['mysql', 'postgres']) {
-    for (const query of [
-      'sslmode=require',
-      'ssl-mode=REQUIRED',
-      'sslMode=VERIFY_IDENTITY',
-      'useSSL=true',
-      'ssl=true',
-    ]) {
-      it(`uses TLS for ${scheme} with ${query}`, async () => {
-        assert.equal(await asksForTls(`${scheme}://u:p@127.0.0.1:PORT/users?${query}`), true);
-      });
-    }
+    const address = `${scheme}://u:p@127.0.0.1:PORT/users`;
+
+    it(`uses TLS for ${scheme} with each parameter that asks for it`, async () => {
+      const queries = ['sslmode=require', 'ssl-mode=REQUIRED', 'sslMode=VERIFY_IDENTITY', 'useSSL=true', 'ssl=true'];
+      await assertTls(queries.map((query) => `${address}?${query}`));
+    });
 
     it(`uses TLS for ${scheme} with the option tls and by default, and none if it is turned off`, async () => {
-      assert.equal(await asksForTls(`${scheme}://u:p@127.0.0.1:PORT/users`, { tls: {} }), true);
-      assert.equal(await asksForTls(`${scheme}://u:p@127.0.0.1:PORT/users`), true);
-      assert.equal(await asksForTls(`${scheme}://u:p@127.0.0.1:PORT/users?sslmode=disable`), false);
+      const answers = [asksForTls(address, { tls: {} }), asksForTls(address), asksForTls(`${address}?sslmode=disable`)];
+      assert.deepEqual(await Promise.all(answers), [true, true, false]);
     });
   }
 
   it('takes the addresses of Java applications and of MariaDB', async () => {
-    assert.equal(await asksForTls('jdbc:mysql://127.0.0.1:PORT/users?user=u&useSSL=true&useUnicode=true'), true);
-    assert.equal(await asksForTls('jdbc:postgresql://127.0.0.1:PORT/users?user=u&sslmode=require'), true);
-    assert.equal(await asksForTls('mariadb://u:p@127.0.0.1:PORT/users'), true);
+    await assertTls([
+      'jdbc:mysql://127.0.0.1:PORT/users?user=u&useSSL=true&useUnicode=true',
+      'jdbc:postgresql://127.0.0.1:PORT/users?user=u&sslmode=require',
+      'mariadb://u:p@127.0.0.1:PORT/users',
+    ]);
   });
 
   it('keeps what only its drivers read', async () => {
-    assert.equal(await asksForTls('mysql://u:p@127.0.0.1:PORT/users?ssl={"rejectUnauthorized":false}'), true);
-    assert.equal(await asksForTls('postgres://u:p@127.0.0.1:PORT/users?sslmode=prefer'), true);
-    assert.equal(await asksForTls('postgres:///users?host=127.0.0.1&port=PORT&user=u'), true);
+    await assertTls([
+      'mysql://u:p@127.0.0.1:PORT/users?ssl={"rejectUnauthorized":false}',
+      'postgres://u:p@127.0.0.1:PORT/users?sslmode=prefer',
+      'postgres:///users?host=127.0.0.1&port=PORT&user=u',
+    ]);
   });
 });
