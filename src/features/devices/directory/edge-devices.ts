@@ -107,8 +107,8 @@ export class EdgeDevices {
     const name = findName(this.#atHub(capturedName(event)));
     if (name === undefined) return;
     const quality = readField(event.value, 'quality');
-    const kind = readField(event.value, 'partial') === true ? 'partial' : 'whole';
-    this.#held.outbox.report(name, this.#context.clock.wallMs(), goodValues({ ...properties }, quality), kind);
+    const isPartial = readField(event.value, 'partial') === true;
+    this.#held.outbox.report(name, this.#context.clock.wallMs(), goodValues({ ...properties }, quality), isPartial);
   }
 
   /** Edges with a prefix may use the same ids, so the prefix becomes a part of the id. */

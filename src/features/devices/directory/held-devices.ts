@@ -1,4 +1,3 @@
-import { hashText } from '../../../core/hash.js';
 import { LimitedLog } from '../../../core/limited-log.js';
 import { KeyLimit } from '../../../core/time/rate-limit.js';
 import { after, type CancelTimer, type MonotonicMs } from '../../../core/clock.js';
@@ -11,10 +10,9 @@ import { refToName } from './device-name.js';
 import { hashHolder, hashVersion } from './device-record.js';
 import type { Eviction, Owners } from './directory-calls.js';
 import { announce, type DirectoryContext } from './directory-context.js';
-import { NewsOutbox, type ReportKind } from './news-outbox.js';
+import { NewsOutbox } from './news-outbox.js';
 import { forEachAtOnce } from './pacer.js';
 import { Rounds } from './rounds.js';
-import { sweepMs } from './slot-sweep.js';
 import { toOwnName } from '../../../core/tenant-names.js';
 
 /** A device that this node has. */
@@ -34,9 +32,6 @@ export interface HeldDevice {
   version: number;
   sinceMs: number;
   heardAt: MonotonicMs;
-  /** The time of its last report, and a hash of the names in it. */
-  reportedAt: number;
-  reportShape: number;
   cancelTimer: CancelTimer | undefined;
 }
 
@@ -84,16 +79,14 @@ export class HeldDevices {
     if (earlier !== undefined) this.#remove(earlier);
     this.#add(held);
     if (continues) {
-      const { session, version, sinceMs, reportedAt, reportShape } = earlier;
-      Object.assign(held, { session, version, sinceMs, reportedAt, reportShape });
+      Object.assign(held, { session: earlier.session, version: earlier.version, sinceMs: earlier.sinceMs });
     } else {
       this.log(name, 'connected', `${port.clientId} from ${port.remote}`);
       this.#assert(held);
     }
     return {
       heard: () => this.onHeard(held),
-      report: (properties, timeMs, isPartial) =>
-        this.outbox.report(name, timeMs, properties, isPartial === true ? 'partial' : this.#onReport(held, properties)),
+      report: (properties, timeMs, isPartial) => this.outbox.report(name, timeMs, properties, isPartial),
       backUp: () => this.outbox.backups?.cover(name),
       close: (reason) => {
         held.isConnected = false;
@@ -122,7 +115,7 @@ export class HeldDevices {
     // Values need a record. This claim makes one, and loses against every other claim.
     const needsClaim = this.find(name) === undefined && !this.outbox.hasClaim(name);
     if (needsClaim) this.release(name, { state: 'unknown', epoch: 0, version: 0 });
-    this.outbox.report(name, timeMs, properties, isPartial ? 'partial' : 'whole');
+    this.outbox.report(name, timeMs, properties, isPartial);
   }
 
   /** Says whether the device was here. */
@@ -191,8 +184,6 @@ export class HeldDevices {
       version: 0,
       sinceMs: clock.wallMs(),
       heardAt: now,
-      reportedAt: -Infinity,
-      reportShape: 0,
       cancelTimer: undefined,
     };
   }
@@ -222,17 +213,6 @@ export class HeldDevices {
     if (held.state === 'online') return;
     this.#watchSilence(held);
     this.#change(held, 'online');
-  }
-
-  /** Readers ask only the node that has a device for its newest values, so only there they may wait long. */
-  #onReport(held: HeldDevice, properties: Readonly<Record<string, unknown>>): ReportKind {
-    const now = this.#context.clock.now();
-    let shape = 0;
-    for (const property in properties) shape = hashText(property, shape) | 0;
-    const isRepeated = shape === held.reportShape && now - held.reportedAt < sweepMs && held.state !== 'ended';
-    held.reportShape = shape;
-    held.reportedAt = now;
-    return isRepeated ? 'repeated' : 'whole';
   }
 
   #watchSilence(held: HeldDevice): void {

@@ -22,7 +22,6 @@ import { DelayedNames } from './delayed-names.js';
 import type { DeviceNews, Eviction, Owners } from './directory-calls.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
 import { devicesPerTurn } from './pacer.js';
-import { SlotSweep } from './slot-sweep.js';
 import type { ValueBackups } from './value-backups.js';
 
 /** What the owner of a device's record has not confirmed yet. */
@@ -44,9 +43,6 @@ const activityGapMs = 250;
 const unsentMax = 500_000;
 const stopMsMax = 3000;
 
-/** A `repeated` report has the same properties as the last one of its device, which is not long ago. So its values will soon be replaced too. */
-export type ReportKind = 'whole' | 'partial' | 'repeated';
-
 /** What the outbox tells the devices of its node. */
 export interface OutboxHandlers {
   evict(eviction: Eviction): void;
@@ -65,7 +61,6 @@ export class NewsOutbox {
   readonly #due = new Map<number, Set<string>>();
   readonly #leaving: DelayedNames;
   readonly #active: DelayedNames;
-  readonly #repeating: SlotSweep;
   #onIdle: (() => void) | undefined;
   #isStopped = false;
 
@@ -75,7 +70,6 @@ export class NewsOutbox {
     this.#handlers = handlers;
     this.#leaving = new DelayedNames(context.clock, reconnectMs, 5, (name) => this.#send(name));
     this.#active = new DelayedNames(context.clock, activityMs, activityGapMs, (name) => this.#send(name));
-    this.#repeating = new SlotSweep(context.clock, (name) => this.#send(name));
   }
 
   get size(): number {
@@ -99,7 +93,7 @@ export class NewsOutbox {
   }
 
   /** Runs for each report. */
-  report(name: string, timeMs: number, properties: Readonly<Record<string, unknown>>, kind: ReportKind): void {
+  report(name: string, timeMs: number, properties: Readonly<Record<string, unknown>>, isPartial = false): void {
     const unsent = this.#open(name, unsentMax);
     if (unsent === undefined) return;
     const values = (unsent.values ??= new Map<string, LastValue>());
@@ -111,11 +105,11 @@ export class NewsOutbox {
       if (value !== given) this.#handlers.reportDrop(name, `${property.slice(0, 64)} is too large for a latest value`);
       if (last === undefined && (values.size >= propertiesMax || property.length > 256)) {
         this.#handlers.reportDrop(name, tooManyText);
-      } else if (kind === 'partial' && hasFields(value)) this.#join(name, values, [property, timeMs, value, true]);
+      } else if (isPartial && hasFields(value)) this.#join(name, values, [property, timeMs, value, true]);
       else if (last?.length === 3) replaceValue(last, timeMs, value);
       else this.#join(name, values, [property, timeMs, value]);
     }
-    this.#markChanged(name, unsent, kind === 'repeated');
+    this.#markChanged(name, unsent);
   }
 
   log(name: string, line: LogLine): void {
@@ -123,7 +117,7 @@ export class NewsOutbox {
     const unsent = this.#open(name, unsentMax / 2);
     if (unsent === undefined) return;
     unsent.log = addLine(unsent.log, line);
-    this.#markChanged(name, unsent, false);
+    this.#markChanged(name, unsent);
   }
 
   forget(name: string): void {
@@ -147,7 +141,6 @@ export class NewsOutbox {
     const { clock } = this.#context;
     this.#leaving.clear();
     this.#active.clear();
-    this.#repeating.clear();
     for (const name of this.#unsent.keys()) this.#send(name);
     if (this.#due.size > 0) await waitFor(clock, stopMsMax, (done) => void (this.#onIdle = done));
     this.#isStopped = true;
@@ -172,9 +165,8 @@ export class NewsOutbox {
     return unsent;
   }
 
-  #markChanged(name: string, unsent: Unsent, isRepeated: boolean): void {
-    if (!isRepeated) this.#active.add(name);
-    else if (!unsent.isChanged) this.#repeating.add(this.#owners.slotOf(name), name);
+  #markChanged(name: string, unsent: Unsent): void {
+    if (!unsent.isChanged) this.#active.add(name);
     unsent.isChanged = true;
   }
 
@@ -189,7 +181,7 @@ export class NewsOutbox {
     while (names.size > 0 && !this.#isStopped) {
       await pacer.take(1);
       await pacer.take(Math.min(names.size, devicesPerTurn) / 2);
-      const news = this.#take(slot, names);
+      const news = this.#take(names);
       try {
         const evictions = await this.#owners.call(slot, 'tell', news);
         for (const sent of news) this.#confirm(sent);
@@ -206,7 +198,7 @@ export class NewsOutbox {
     if (this.#due.size === 0) this.#onIdle?.();
   }
 
-  #take(slot: number, names: Set<string>): readonly DeviceNews[] {
+  #take(names: Set<string>): readonly DeviceNews[] {
     const news: DeviceNews[] = [];
     for (const name of names) {
       if (news.length === devicesPerTurn) break;
@@ -215,7 +207,6 @@ export class NewsOutbox {
       if (unsent === undefined) continue;
       unsent.isChanged = false;
       this.#active.delete(name);
-      this.#repeating.delete(slot, name);
       const activity = this.activityOf(name);
       if (activity.values.length < (unsent.values?.size ?? 0)) this.#handlers.reportDrop(name, tooManyText);
       news.push({

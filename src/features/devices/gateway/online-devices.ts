@@ -143,7 +143,7 @@ export class OnlineDevices {
     const name = refToName(device);
     const { outbox } = this.#deps.host.held;
     const report: AttachedDevice['report'] = (properties, timeMs, isPartial) =>
-      outbox.report(name, timeMs, properties, isPartial === true ? 'partial' : 'whole');
+      outbox.report(name, timeMs, properties, isPartial);
     const attached = { report, backUp: () => outbox.backups?.cover(name) };
     return { reportTopic: reportTopic(device), orderKey: orderKeyOf(device), attached };
   }

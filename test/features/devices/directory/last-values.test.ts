@@ -1,0 +1,17 @@
+import assert from 'node:assert/strict';
+import { startFleet } from './fleet-fixture.js';
+
+describe('the last values of many devices that report often', () => {
+  it('are stored after a second, so they survive their node @slow', async () => {
+    const { fleet, cluster, devices } = await startFleet();
+    const names = Array.from({ length: 100 }, (_, at) => `p/${at}`);
+    const all = names.map((name) => fleet.connect('n2', name).say('report', { t: 1 }));
+    await cluster.pass(2000);
+    for (const device of all) device.say('report', { t: 2 });
+    await cluster.pass(1500);
+    cluster.kill('n2', 'reset');
+    await cluster.pass(8000);
+    const values = await cluster.settle(Promise.all(names.map((name) => devices.read(name))));
+    assert.deepEqual(new Set(values.map(({ properties }) => properties['t'])), new Set([2]));
+  }).timeout(120_000);
+});
