@@ -11,6 +11,7 @@ import { heapCosts } from '../../access/machine/quotas.js';
 import type { Principal } from '../../access/principal.js';
 import { withoutSystemHeaders } from '../../access/system-names.js';
 import { throwRefusal, type Usage } from '../../access/usage.js';
+import type { CallHead } from '../call-metadata.js';
 import { CreditedQueue } from '../credited-queue.js';
 import type { ServerInterceptor } from '../service-types.js';
 import type { ServingContext } from './served-call.js';
@@ -19,7 +20,7 @@ import type { ServingContext } from './served-call.js';
 const valueBytesMax = 1_048_576;
 /** What the parts of such a value may take. Readings of that size take half of it. */
 const valueHeapBytesMax = 16_777_216;
-/** What an open call costs besides its values. */
+/** What an open call costs besides its headers and values. */
 const callBytes = 4096;
 /** The items that wait in a channel are counted in amounts of at least this size, because counting takes longer than a small event. */
 const stepBytes = 4096;
@@ -57,11 +58,11 @@ export class LinkAccounts {
   }
 
   /** Counts a call, which MUST be ended. Throws `overloaded`. */
-  openCall(account: string, callsMax: number): AccountCall {
+  openCall(account: string, callsMax: number, headers: CallHead['headers'] = {}): AccountCall {
     const count = this.#callCounts.get(account) ?? 0;
     if (count >= callsMax) throw new ClusterError('overloaded', `account ${account} has ${count} open calls already`);
     const principal = this.#access.principalOf(account);
-    const release = this.#usage.openRequest(principal, callBytes);
+    const release = this.#usage.openRequest(principal, callBytes + toObjectBytes(headers));
     this.#callCounts.set(account, count + 1);
     return new AccountCall(principal, this.#usage, () => {
       release();
@@ -84,6 +85,8 @@ export class AccountCall {
   /** Values that the handler has taken before they were held. */
   #takenEarly = 0;
   #isEnded = false;
+  /** The method takes bytes of any length. A client can ask for the codec of bytes at every method, so that codec does not tell. */
+  isRaw = false;
 
   constructor(principal: Principal, usage: Usage, onEnd: () => void) {
     this.#principal = principal;
@@ -99,7 +102,7 @@ export class AccountCall {
   /** Checks a value of an RSocket client before it is decoded. Throws `too-large` or `overloaded`. */
   check(payload: PayloadView, codec: Codec): void {
     throwRefusal(this.#usage.takeMessage(this.#principal, payload.dataLength));
-    checkWeight(payload.data(), codec);
+    if (!this.isRaw) checkWeight(payload.data(), codec);
   }
 
   /** Counts a value until the handler has taken it. Call it after a channel has got the value, so that only one that waits can fail. Throws `overloaded`. */
@@ -140,8 +143,8 @@ export class AccountCall {
 
 function checkWeight(bytes: Uint8Array, { name }: Codec): void {
   const { length } = bytes;
-  if (name === 'application/octet-stream') return;
   if (length <= valueBytesMax) {
+    if (name === 'application/octet-stream') return;
     const range = { bytes, start: 0, end: length };
     const parts =
       name === jsonCodec.name ? findJsonHeapBytes(bytes) : scanner.weigh(range, plainMode, valueHeapBytesMax);

@@ -151,9 +151,10 @@ export class RpcServer {
     try {
       if (accounts === undefined) throw new ClusterError('unauthorized', 'this node has no accounts');
       accounts.require(account, request.route.service);
-      counted = accounts.openCall(account, this.#accountCallsMax);
+      counted = accounts.openCall(account, this.#accountCallsMax, request.headers);
       const method = this.#find(request.route, kindOf[interaction], request);
       if (method instanceof ClusterError) throw method;
+      counted.isRaw = method.raw;
       const codec = method.raw ? this.#rawCodec : request.codec;
       if (codec === undefined) throw this.#unknownType(request.dataType);
       const port = new StreamPort(stream, codec, origin, counted);
@@ -176,7 +177,7 @@ export class RpcServer {
     if (account !== undefined && codec instanceof LinkCodec) {
       let counted: AccountCall | undefined;
       try {
-        counted = this.#deps.accounts?.openCall(account, this.#accountCallsMax);
+        counted = this.#deps.accounts?.openCall(account, this.#accountCallsMax, request.headers);
       } catch (error) {
         return this.#refuse(stream, ClusterError.from(error, 'overloaded'));
       }

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { mock } from 'node:test';
 import { writeCompositeMetadata } from '../../../../src/cluster/rpc/composite-metadata.js';
 import { call, channel, defineService } from '../../../../src/cluster/rpc/contract.js';
 import type { Link, Stream, StreamRequest } from '../../../../src/cluster/link/api.js';
@@ -20,7 +21,7 @@ import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 
 const shop = defineService('shop', {
   version: '1.0.0',
-  methods: { who: call<unknown, unknown>(), echo: channel() },
+  methods: { who: call<unknown, unknown>(), echo: channel(), size: call<Uint8Array, Uint8Array>({ raw: true }) },
 });
 const key = 'a key that is long enough';
 const accounts = {
@@ -37,7 +38,11 @@ describe('an RSocket client of another library', () => {
   beforeEach(async () => {
     cluster = new SimCluster(1, ['a', 'java']);
     node = await cluster.settle(cluster.start('a', { accounts, seeds: [], authenticate: async () => answer }));
-    node.rpc.register(shop, { who: (_input, { caller, headers }) => [caller, headers], echo: (items) => items });
+    node.rpc.register(shop, {
+      who: (_input, { caller, headers }) => [caller, headers],
+      echo: (items) => items,
+      size: ({ length }) => textToBytes(String(length)),
+    });
   });
 
   async function connect(as: typeof answer): Promise<Link> {
@@ -55,9 +60,9 @@ describe('an RSocket client of another library', () => {
   function open(
     link: Link,
     tag: string,
-    request: Partial<StreamRequest> & { readonly dataType?: string } = {},
+    request: Partial<StreamRequest> & { readonly dataType?: string; readonly headers?: Record<string, string> } = {},
   ): [string[], Stream] {
-    const headers = { 'scalebus-user': 'root', order: '7' };
+    const { headers = { 'scalebus-user': 'root', order: '7' } } = request;
     const metadata = writeCompositeMetadata({ tag, dataType: request.dataType, headers });
     const texts: string[] = [];
     const stream = link.open(
@@ -131,6 +136,22 @@ describe('an RSocket client of another library', () => {
     const emptyMaps = new Uint8Array(5 + 0x5_0000).fill(0x80);
     emptyMaps.set([0xdd, 0, 5, 0, 0]);
     assert.throws(() => take(msgpack, emptyMaps), { code: 'too-large' });
+  });
+
+  it('sends longer bytes only to a raw method', async () => {
+    const link = await connect({ account: 'java' });
+    const request = { dataType: 'application/octet-stream', data: new Uint8Array(1_100_000) };
+    assert.equal(await ask(link, 'shop/size', request), '1100000');
+    assert.match(await ask(link, 'shop/who', request), /"too-large"/);
+  });
+
+  it('counts the headers of its open calls for the heap', async () => {
+    const openRequest = mock.method(usageOf(node), 'openRequest');
+    const headers = Object.fromEntries(Array.from({ length: 7 }, (_, at) => [`h${at}`, 'x'.repeat(8000)]));
+    open(await connect({ account: 'java' }), 'shop/echo', { interaction: 'channel', headers });
+    await cluster.pass(100);
+    const bytes = openRequest.mock.calls.reduce((sum, { arguments: [, counted] }) => sum + counted, 0);
+    assert.ok(bytes >= 56_000, `${bytes} bytes`);
   });
 
   it('gives back the memory of its calls, however they end', async () => {
