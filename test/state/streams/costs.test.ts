@@ -91,6 +91,25 @@ describe('a stream that records 500 reports a second', function () {
     assert.ok(failedMs - Number(times.at(-1)) < 1.5 * writeTickMs);
   });
 
+  for (const names of [['a'], ['a', 'b', 'c']]) {
+    it(`stores what waits for the tick when its home stops, on ${names.join(', ')} @slow`, async () => {
+      const { cluster, measure } = await start(names);
+      const home = cluster.node('a');
+      await measure((_, topic) => home.bus.publish(topic, 20));
+      home.bus.publish('/report/last', 20);
+      await cluster.settle(home.stop());
+      const node = names.length === 1 ? await cluster.settle(cluster.start('a', { data: '/data' })) : cluster.node('b');
+      const topics: string[] = [];
+      const readAll = async (): Promise<void> => {
+        const stream = await node.streams.open('reports');
+        for await (const { topic } of stream.read({ untilNow: true, onGap: () => undefined })) topics.push(topic);
+      };
+      await cluster.pass(1000);
+      await cluster.settle(readAll());
+      assert.deepEqual([topics.length, topics.at(-1)], [count + 2, '/report/last']);
+    });
+  }
+
   it('needs one sync on each of three holders for a beat, and each report travels to the home once @slow', async () => {
     const { cluster, measure, timeOf, countReports, keep } = await start(['a', 'b', 'c']);
     const countEvents = (): number =>
