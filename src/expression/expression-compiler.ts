@@ -54,8 +54,9 @@ export class ExpressionCompiler {
       .registerVariable('headers', 'map<string, string>')
       .registerVariable('source', 'string')
       .registerVariable('nowMs', 'double');
+    const untyped = new Set(variables);
     for (const name of this.#names.slice(builtInNames.length)) {
-      this.#environment.registerVariable(name, variables.includes(name) ? 'dyn' : 'string');
+      this.#environment.registerVariable(name, untyped.has(name) ? 'dyn' : 'string');
     }
   }
 

@@ -22,13 +22,15 @@ import type { FeatureHost, KindContext } from '../../host/feature.js';
 import { namesTenant } from '../../state/resources/api/open-document.js';
 import { isAllowedOrigin } from './cluster/tenant-rules.js';
 import type { SecretSource, TenantReach } from './fields/file-field.js';
+import { HeapShare } from './fields/rule-weight.js';
 import { toClusterName } from '../../core/tenant-names.js';
 
 const { name: _name, ...ownFields } = ruleFields.shape;
 /** A rule up to this length is compiled in one step. */
 const shortLengthMax = 8192;
+const remedy = 'remove other rules, or raise --max-old-space-size';
 
-type DraftLimits = Pick<SecretSource, 'reach' | 'heapBytesMax'>;
+type DraftLimits = Pick<SecretSource, 'reach' | 'heap'>;
 
 /** What is known about rules without a node. No expression runs, so none needs the time. */
 export const documentKinds = {
@@ -69,7 +71,7 @@ export function createRuleKind(
       { ...served.language, steps, functions },
       {
         reach: findReach(node, document),
-        heapBytesMax: document.isDraft === true ? room.findFree(document) : undefined,
+        heap: document.isDraft === true ? new HeapShare({ freeBytes: room.findFree(document), remedy }) : undefined,
       },
     );
   const ruleOf = (document: ResourceDocument): CompiledRule => {
@@ -160,7 +162,7 @@ function* compileSource(
   language: RuleLanguage,
   limits: DraftLimits,
 ): Sliced<CompiledRule> {
-  const { name, source: text, keepsPlaceholders, warn, isDraft } = document;
+  const { name, source: text, keepsPlaceholders, warn } = document;
   const readFile = (file: string): string => textOf(document, file);
   const source = {
     file: `rule/${name}`,
@@ -169,7 +171,6 @@ function* compileSource(
     readFile,
     keepsPlaceholders,
     warn,
-    isDraft,
     ...limits,
   };
   const result = yield* compileRulesInSlices([source], clock, language);

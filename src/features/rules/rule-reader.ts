@@ -19,6 +19,7 @@ import { alarmTopic, stateKeyOf } from './state/alarm-topic.js';
 import { to } from './steps/to.js';
 import type { FieldScope, FileField } from './fields/file-field.js';
 import { LaterExpressions } from './fields/later-expressions.js';
+import { RuleWeight } from './fields/rule-weight.js';
 import { ruleFields } from './options.js';
 import { toClusterName } from '../../core/tenant-names.js';
 
@@ -66,6 +67,9 @@ export interface RuleReaderDeps {
 }
 
 const stepsPerSlice = 25;
+/** The heap of a rule without its expressions and names: a fixed part, and its tree of YAML. */
+const baseBytes = 10_000;
+const bytesPerCharacter = 50;
 
 /** Reads the rules of one file. */
 export class RuleReader {
@@ -100,7 +104,8 @@ export class RuleReader {
     const isTimed = given.optional('at') !== undefined && !Object.hasOwn(steps, 'at');
     const from = isTimed ? [] : readFrom(given.required('from'));
     const later = new LaterExpressions();
-    const scope = this.#createScope(from, isTimed, later);
+    const weight = new RuleWeight(rule.scope.secrets.heap, (expected, found) => rule.refuse(expected, found));
+    const scope = { ...this.#createScope(from, isTimed, later), weight };
     // A step of the program wins over a newer field of the same name.
     const planned = given.map((one, of) =>
       stateFields.includes(of) && Object.hasOwn(steps, of) ? undefined : one.with(scope),
@@ -118,8 +123,7 @@ export class RuleReader {
     if (actions.length === 0) rule.refuse('an action, such as "to", "command" or "steps"', 'none');
     const { budget } = scope.expressions;
     const running = budget === undefined ? { ...flow, actions } : meterFlow({ ...flow, actions }, budget);
-    const heapBytes = weigh(rule, later.heapBytes, flow.names.length);
-    if (heapBytes === undefined) return undefined;
+    if (!weight.add(baseBytes + bytesPerCharacter * textOf(rule).length + later.heapBytes)) return undefined;
     yield* later.finish();
     const memory = reader.finish(name);
     const read = { node: rule.node, patterns: scope.patterns, plan: memory.plan };
@@ -135,7 +139,7 @@ export class RuleReader {
       mayWait: outlastsOutputs(flow) || unplanned.some((one) => isUsed(one, field) && waitOfStep(one.step) !== 'none'),
       capturesOf: createCaptureReader(scope.patterns),
       buildActions: (context, fail) => buildFlow(running, context, fail),
-      heapBytes,
+      heapBytes: weight.bytes,
       text: textOf(rule),
       explainWhere: explainCondition(find('where')?.node, reader.eventExpressions),
       findDoubts: () =>
@@ -199,19 +203,6 @@ export class RuleReader {
     }
     return names.filter((name) => !taken.includes(name));
   }
-}
-
-/** The heap of a rule with its tree of YAML, before most of its expressions are compiled. Reports a rule that is too large, and returns `undefined`. */
-function weigh(rule: FileField, expressionBytes: number, nameCount: number): number | undefined {
-  const bytes = 10_000 + 50 * textOf(rule).length + expressionBytes + 100 * nameCount ** 2;
-  const { heapBytesMax = Infinity } = rule.scope.secrets;
-  if (bytes <= heapBytesMax) return bytes;
-  const [free, needed] = [heapBytesMax, bytes].map((one) => `${Math.max(0, Math.round(one / 1000))} kB`);
-  rule.refuse(
-    `a rule that fits into ${free} of the heap; remove other rules, or raise --max-old-space-size`,
-    `about ${needed}`,
-  );
-  return undefined;
 }
 
 function toText(valueOf: RuleValue | undefined): RuleValue<string> | undefined {

@@ -1,7 +1,11 @@
 import { deepEqual, equal, match, ok } from 'node:assert/strict';
 import { toMonotonicMs } from '../../../src/core/clock.js';
 import { CompiledRoom } from '../../../src/features/rules/compiled-room.js';
+import { HeapShare } from '../../../src/features/rules/fields/rule-weight.js';
 import { compileRules } from '../../../src/features/rules/rule-compiler.js';
+
+const compileWithin = (freeBytes: number, text: string) =>
+  compileRules([{ file: 'r', text, heap: new HeapShare({ freeBytes, remedy: '' }) }], { wallMs: () => 0 });
 
 describe('the room for compiled rules', () => {
   let now = 0;
@@ -37,9 +41,21 @@ describe('the room for compiled rules', () => {
 
   it('refuses a rule before its expressions are compiled', () => {
     const text = `name: r\nfrom: /in\ncommand: { product: p, name: c, device: '${'{topic}'.repeat(1000)}{unknown}' }\n`;
-    const result = compileRules([{ file: 'r', text, heapBytesMax: 1_000_000 }], { wallMs: () => 0 });
+    const result = compileWithin(1_000_000, text);
     ok(result.kind === 'faulty');
     equal(result.faults.length, 1);
     match(result.faults[0]?.expected ?? '', /fits into 1000 kB of the heap/);
+  });
+
+  it('counts each name with those that it can use, in steps and in with', () => {
+    const repeat = (make: (at: number) => string): string => Array.from({ length: 100 }, (_, at) => make(at)).join('');
+    const steps = repeat((at) => `  - { name: n${at}, select: 1 }\n`);
+    const joins = repeat((at) => `  n${at}: { latest: /a }\n`);
+    deepEqual(
+      [`steps:\n${steps}`, `with:\n${joins}to: /out\n`, `parallel:\n${steps}`].map(
+        (rest) => compileWithin(600_000, `name: r\nfrom: /in\n${rest}`).kind,
+      ),
+      ['faulty', 'faulty', 'rules'],
+    );
   });
 });

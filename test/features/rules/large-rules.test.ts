@@ -1,6 +1,7 @@
 import { deepEqual, equal, fail, ok } from 'node:assert/strict';
 import { describeFlow } from '../../../src/features/rules/check/describe-flow.js';
 import { builtInSteps } from '../../../src/features/rules/steps/built-in-steps.js';
+import type { TenantReach } from '../../../src/features/rules/fields/file-field.js';
 import { outlastsOutputs } from '../../../src/features/rules/flow/flow-waits.js';
 import { compileRules, compileRulesInSlices } from '../../../src/features/rules/rule-compiler.js';
 
@@ -46,7 +47,7 @@ describe('a rule with very many expressions', () => {
 describe('a rule with very many other parts', () => {
   const repeat = (length: number, make: (at: number) => string): string =>
     Array.from({ length }, (_, at) => make(at)).join('');
-  const rule = (rest: string, isDraft = false) => [{ file: 'r', text: `name: r\nfrom: /in/{id}\n${rest}`, isDraft }];
+  const rule = (rest: string, reach?: TenantReach) => [{ file: 'r', text: `name: r\nfrom: /in/{id}\n${rest}`, reach }];
   const countSlices = (rest: string): number => [...compileRulesInSlices(rule(rest), clock, {})].length;
   const findFaults = (...given: Parameters<typeof rule>): string[] => {
     const result = compileRules(rule(...given), clock);
@@ -84,9 +85,12 @@ describe('a rule with very many other parts', () => {
     );
   });
 
-  it('has at most 200 named steps if it is new, and more if it is stored', () => {
+  it('has at most 200 named steps only if it is a new rule of a tenant', () => {
     const steps = `steps:\n${repeat(201, (at) => `  - { name: n${at}, select: 1 }\n`)}`;
-    deepEqual([findFaults(steps, true), findFaults(steps)], [['204 at most 200 names; split the rule'], []]);
+    deepEqual(
+      [findFaults(steps, { allowsServer: () => true }), findFaults(steps)],
+      [['204 at most 200 names; split the rule'], []],
+    );
   });
 
   it('compares its properties with a model in slices', () => {

@@ -27,12 +27,18 @@ import { ruleContract } from '../operations.js';
 import { ServedRules, shortenActivity, unknownRule } from './served-rules.js';
 import { runTrial } from '../trial/rule-trial.js';
 import { readTrialEvent } from '../trial/trial-event.js';
-import { perNode } from '../../../host/host-of.js';
+import { type HeapPool, HeapShare } from '../fields/rule-weight.js';
+import { hostOf, perNode } from '../../../host/host-of.js';
 import { hiddenText } from '../../../state/resources/api/hide-secrets.js';
 
 /** Registers the service `scalebus.rules` with the first call for a node. */
 export const serveRules = perNode('service of rules', (node): ServedRules => {
   const rules = new ServedRules(node);
+  // Apart from the room of the running rules, so that a full node still checks and tries.
+  const pool = {
+    freeBytes: (hostOf(node).environment.readHeap?.().limitBytes ?? Infinity) / 8,
+    remedy: 'wait for other checks and trials, or raise --max-old-space-size',
+  };
   node.rpc.register(
     ruleContract,
     {
@@ -49,18 +55,21 @@ export const serveRules = perNode('service of rules', (node): ServedRules => {
       },
       tap: ({ name, here = false }) => withOverflow(here ? rules.tap(name) : tapAll(node, name), 'drop-oldest', 4096),
       check: ({ text }) =>
-        withSources(node, text, (sources) =>
-          finishWithPauses(check(node, rules, sources), createYield(node.parts.clock)),
+        withHeap(pool, (heap) =>
+          withSources(node, { text, heap }, (sources) =>
+            finishWithPauses(check(node, rules, sources), createYield(node.parts.clock)),
+          ),
         ),
-      try: async (request, context) => {
-        // In a list, so that the parsed text is not held during the trial.
-        const [trial] = await withSources(
-          node,
-          request.text,
-          (sources) => [tryRules(node, rules, { ...request, sources }, cancelOf(context))] as const,
-        );
-        return trial;
-      },
+      try: (request, context) =>
+        withHeap(pool, async (heap) => {
+          // In a list, so that the parsed text is not held during the trial.
+          const [trial] = await withSources(
+            node,
+            { text: request.text, heap },
+            (sources) => [tryRules(node, rules, { ...request, sources }, cancelOf(context))] as const,
+          );
+          return trial;
+        }),
     },
     { id: 'node' },
   );
@@ -175,10 +184,19 @@ function tapAll(self: HostNode, name: string): Observable<RuleActivity> {
   });
 }
 
+async function withHeap<Result>(pool: HeapPool, use: (heap: HeapShare) => Promise<Result>): Promise<Result> {
+  const heap = new HeapShare(pool);
+  try {
+    return await use(heap);
+  } finally {
+    heap.release();
+  }
+}
+
 /** Parses the text of a request in slices, so that the compiler need not parse it. Throws `too-large` or `overloaded`. */
 async function withSources<Result>(
   node: HostNode,
-  given: unknown,
+  { text: given, heap }: { readonly text: unknown; readonly heap: HeapShare },
   use: (sources: readonly RuleSource[]) => Result | Promise<Result>,
 ): Promise<Result> {
   if (typeof given !== 'string' || given.length > textLengthMax) {
@@ -188,7 +206,7 @@ async function withSources<Result>(
   const text = given.replaceAll(hiddenText, 'https://hidden');
   // The compiler has no limits, because it also reads stored rules.
   const options = { file: 'rule', limits: findYamlLimits(0) };
-  const sources = [{ file: 'rule', text, otherFields: resourceFields, isDraft: true }];
+  const sources = [{ file: 'rule', text, otherFields: resourceFields, heap }];
   return withYaml(node.parts.clock, text, () => use(sources), options);
 }
 

@@ -20,6 +20,7 @@ import type { ExpressionCompiler } from '../../../expression/expression-compiler
 import { TemplateCompiler } from '../../../expression/template-compiler.js';
 import type { RuleField, RuleFieldMap, RuleValue } from '../api.js';
 import { FieldMap } from './field-map.js';
+import type { HeapShare, RuleWeight } from './rule-weight.js';
 import { describe, placeIn, placeOfTag } from './yaml-nodes.js';
 
 /** Where the secrets of one file come from. */
@@ -29,10 +30,8 @@ export interface SecretSource {
   /** The rule was stored before placeholders were resolved, so they stay its text. */
   readonly keepsPlaceholders?: boolean | undefined;
   readonly warn?: ((message: string) => void) | undefined;
-  /** The rule was sent to a node and is not stored yet, so `namesMax` holds. */
-  readonly isDraft?: boolean | undefined;
-  /** The most heap that the compiled rule may take. */
-  readonly heapBytesMax?: number | undefined;
+  /** Limits the heap of the compiled rules. Stored rules have none. */
+  readonly heap?: HeapShare | undefined;
   /** Only for a new rule of a tenant. */
   readonly reach?: TenantReach | undefined;
 }
@@ -50,6 +49,7 @@ export interface FieldScope {
   /** The topics that the rule subscribes to. */
   readonly patterns: readonly TopicPattern[];
   readonly secrets: SecretSource;
+  readonly weight?: RuleWeight;
 }
 
 /** Where a field stands. Without a node it is missing, and reading it reports that. */
@@ -224,10 +224,13 @@ export class FileField implements RuleField {
     return !reservedNames.test(name) && !this.scope.expressions.names.includes(name);
   }
 
-  /** Reports a further name in a draft that has `namesMax` of them. */
-  hasRoomForName(known: number): boolean {
-    if (known < namesMax || this.scope.secrets.isDraft !== true) return true;
-    this.refuse(`at most ${namesMax} names; split the rule`, 'more');
+  /** Counts the heap of a name that follows `known` others. Reports one that is too much, and returns false. */
+  takeRoomForName(known: number): boolean {
+    const { secrets, weight, expressions } = this.scope;
+    if (secrets.reach === undefined || known < tenantNamesMax) {
+      return weight?.add(bytesPerName * expressions.names.length) ?? true;
+    }
+    this.refuse(`at most ${tenantNamesMax} names; split the rule`, 'more');
     return false;
   }
 
@@ -342,8 +345,10 @@ function describeTimes({ least, most }: { readonly least: number; readonly most:
   return `${least === 1 ? 'a number above 0' : `${durationToText(least)} or more,`} with ms, s, m, h or d${limit}`;
 }
 
-/** Of steps, and of `with`. Each expression keeps all names before it, so the memory grows with their square. */
-const namesMax = 200;
+/** Of steps, and of `with`, in a new rule of a tenant. */
+const tenantNamesMax = 200;
+/** Each name makes a compiler that keeps all names before it, so the memory grows with their square. */
+const bytesPerName = 200;
 
 /** Nobody writes a deeper value by hand. */
 const depthMax = 16;

@@ -21,8 +21,9 @@ export interface JoinPlan {
 export function readJoins(field: FileField | undefined, watched: readonly string[]): JoinPlan[] {
   const joins: JoinPlan[] = [];
   for (const [name, one] of field?.entries(expectedOf(ruleFields.shape.with)) ?? []) {
-    if (!one.hasRoomForName(joins.length)) break;
-    if (checkName(name, one)) joins.push(readJoin(name, one.withVariables(joins.map((join) => join.name)), watched));
+    const wider = one.withVariables(joins.map((join) => join.name));
+    if (!wider.takeRoomForName(joins.length)) break;
+    if (checkName(name, one)) joins.push(readJoin(name, wider, watched));
   }
   return joins;
 }
