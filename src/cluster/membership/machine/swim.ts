@@ -169,7 +169,7 @@ export class SwimMachine {
     }
     parts.workQueue.wantProbe(slot);
     prober.hurry(now);
-    if (evidence.kind === 'refused') facts.accuse(now, slot, true, out);
+    if (evidence.kind === 'refused') this.#accuseRefusing(now, slot, out);
   }
 
   /** Takes an epoch of this node's own name, as an authenticated peer knows it. A higher one starts a new life above it. */
@@ -239,6 +239,18 @@ export class SwimMachine {
   get #hasLeft(): boolean {
     const { parts } = this.#engine;
     return parts.table.liveCount <= 1 || !parts.gossip.has(parts.table.findSlot(parts.self.life.name));
+  }
+
+  /**
+   * A refusal that counts is sent at once. Only one piece of news waits for each member, so the verdict or another accusation would
+   * replace it before the next round, and the other refuser would wait for the whole suspicion.
+   */
+  #accuseRefusing(now: MonotonicMs, slot: number, out: SwimEffects): void {
+    const { parts, facts } = this.#engine;
+    const isCounted = (): boolean => parts.suspicions.find(slot)?.refusers.includes(parts.self.life.name) === true;
+    const wasCounted = isCounted();
+    facts.accuse(now, slot, true, out);
+    if (!wasCounted && isCounted()) this.#gossip(now, out);
   }
 
   #gossip(now: MonotonicMs, out: SwimEffects): void {

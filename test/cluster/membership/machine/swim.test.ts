@@ -206,6 +206,27 @@ describe('the SWIM state machine', function machine() {
       assert.ok(bench.events.includes('failed b@100/0'));
     });
 
+    for (const [when, heardMs] of [
+      ['its own verdict follows at once', 600],
+      ['the other refusal follows at once', undefined],
+    ] as const) {
+      it(`tells the other observer of its refusal when ${when}`, () => {
+        const bench = Bench.up(['b', 'c'], { streamPing: false });
+        const hearOther = (): void => bench.receive('c', [suspect('b', 'c', { refused: true })]);
+        if (heardMs !== undefined) hearOther();
+        bench.run(heardMs ?? 0, () => answerPings(bench, ['b']));
+        bench.machine.report(
+          bench.now,
+          { node: { name: 'b', epoch: 100 }, address: 'b:1', kind: 'refused' },
+          bench.out,
+        );
+        hearOther();
+        bench.run(500, () => answerPings(bench, ['b']));
+        assert.ok(bench.events.includes('failed b@100/0'));
+        assert.ok(bench.partsOf('suspect').some(({ to, from, refused }) => to === 'c:1' && from === 'self' && refused));
+      });
+    }
+
     it('extends suspicions while it hears nothing at all', () => {
       const bench = Bench.up(others, { streamPing: false, suspicionConfirmations: 0 });
       bench.run(11_000);
