@@ -59,10 +59,16 @@ export class CallScope {
     return stored?.scope === this ? stored.call : this.#running;
   }
 
-  /** The call from which a new call to a service inherits. Timers and sockets carry a call for ever, so it counts only while its handler runs. */
-  outerOf(service: string): CallContext | undefined {
+  /**
+   * What a new call to a service inherits. Timers and sockets carry a call for ever, so its deadline counts only while its handler runs. Its
+   * depth still ends a loop of the program's calls. Built-in services may answer each other without end, so they begin a new chain.
+   */
+  outerOf(service: string): Pick<CallContext, 'depth' | 'remainingMs'> | undefined {
     const call = this.current();
-    return call === undefined || call.isHandled === true || isBackgroundService(service) ? undefined : call;
+    if (call === undefined || isBackgroundService(service)) return undefined;
+    if (call.isHandled !== true) return call;
+    if (isSystemService(service) || isSystemService(call.service)) return undefined;
+    return { depth: call.depth, remainingMs: () => Number.POSITIVE_INFINITY };
   }
 
   /** From now on `current` may be used. */

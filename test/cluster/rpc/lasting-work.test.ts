@@ -51,6 +51,17 @@ describe('work that a handler begins', () => {
     assert.deepEqual(await run(begin), ['answered']);
   });
 
+  it('is still a part of the chain, so that an endless loop of calls ends', async () => {
+    let count = 0;
+    const beginAgain = async (): Promise<void> => {
+      await sleep(node.parts.clock, 10);
+      if ((count += 1) > 100) outcomes.push('endless');
+      else await node.rpc.client(service).begin(undefined);
+    };
+    const note = (error: unknown): unknown => outcomes.push(ClusterError.from(error, 'internal').code);
+    assert.deepEqual(await run(() => void beginAgain().catch(note)), ['call-depth']);
+  });
+
   it('has its own deadlines in a resource, while the handler still runs', async () => {
     const kind = { check: () => undefined, start: () => askLate().then(() => ({ stop: () => undefined })) };
     const undefine = node.resources.define('late', { ...kind, start: () => ({ stop: () => undefined }) });
