@@ -290,7 +290,8 @@ describe('a stream with three holders', () => {
       await begin(['a', 'b', 'c'].slice(0, copies), { copies, strict: true });
       for (let index = 0; index < 12; index += 1) await nodes.use('a', (one) => one.append(new Uint8Array(900_000)));
       await nodes.start('d');
-      // With two holders, d is the only second disk, and the first receipt needs several of its syncs in a row.
+      // With two holders, d is the only second disk. A receipt may need three of its writes and syncs in a row: the end of the filling, the
+      // term and the record. These six delays must fit into the limit.
       nodes.cluster.disk('d').faults.delayMaxMs = copies === 2 ? 120 : 300;
       const { clock } = nodes.cluster.network.machine('registry');
       const startMs = clock.now();
