@@ -4,7 +4,7 @@ import type { Logger } from '../../core/logger.js';
 import { Pending } from '../../core/pending.js';
 import { endsInTime } from '../../core/time/waiting.js';
 import type { Registry } from '../registry/api.js';
-import type { RegistryWrite } from '../registry/api/registry-backend.js';
+import type { RegistryCondition, RegistryWrite } from '../registry/api/registry-backend.js';
 import { nameToPath } from '../registry/api/registry-checks.js';
 import type { Claim, TakerClaim } from './api.js';
 import {
@@ -24,7 +24,7 @@ export interface OwnTakersDeps {
   readonly self: string;
   /** This node runs without the switch `copies`. It writes nothing before `wake`. */
   readonly isPlain: boolean;
-  readonly registry: () => Pick<Registry, 'commit' | 'get'>;
+  readonly registry: () => Pick<Registry, 'commit' | 'list'>;
   readonly list: TakerList;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -48,6 +48,8 @@ interface Own {
 
 interface Ending {
   readonly isEverywhere: boolean;
+  /** Somebody has ended the taker on purpose, so it is not awaited either. */
+  readonly isWanted?: true;
   /** The entries stay until then. */
   readonly dueMs: number;
 }
@@ -64,6 +66,8 @@ export class OwnTakers {
   readonly #new = new Set<Own>();
   /** By the id of the taker: the entries to delete. */
   readonly #ending = new Map<string, Ending>();
+  /** The takers of an earlier registry that were deleted or given up before this node came. It may still run them from its disk. */
+  #givenUp: ReadonlySet<string> = new Set();
   #unclaimedSinceMs = new Map<string, number>();
   /** Resolved by the next round that succeeds. */
   readonly #waiting: Pending[] = [];
@@ -121,7 +125,7 @@ export class OwnTakers {
   /** Deletes the entry of this node, or all entries of a taker. */
   end(id: string, isEverywhere: boolean): Promise<void> {
     this.#own.delete(id);
-    if (!this.#isAsleep) this.#ending.set(id, { isEverywhere, dueMs: 0 });
+    if (!this.#isAsleep) this.#ending.set(id, { isEverywhere, isWanted: true, dueMs: 0 });
     return this.#await(this.#request());
   }
 
@@ -196,19 +200,32 @@ export class OwnTakers {
   async #carryOver(earlier: KnownTakers): Promise<boolean> {
     const { list, registry } = this.#deps;
     const path = nameToPath(earlierRoot, earlier.salt);
-    const isDue = !(Number((await registry().get(path))?.value) >= earlier.revision);
+    const { entries: marks } = await registry().list(earlierRoot);
+    const mark = marks.find((one) => one.path === path);
+    const isDue = !(Number(mark?.value) >= earlier.revision);
     await list.read();
+    const missing = [...earlier.takers].filter(([id]) => [...list.entriesOf(id)].length === 0);
+    this.#givenUp = new Set(isDue ? [] : missing.map(([id]) => id));
     if (isDue) {
-      const missing = [...earlier.takers].filter(([id]) => [...list.entriesOf(id)].length === 0);
-      const mark = { type: 'put', path, value: String(earlier.revision) } as const;
-      await this.#commit([...missing.map(([, entry]) => toPut(entry)), mark]);
+      const writes = missing.map(([, entry]) => toPut(entry));
+      // A node that knew less has listed takers that were deleted later. With a second mark they may be those of another registry.
+      if (mark !== undefined && marks.length === 1) writes.push(...this.#findDeleted(earlier));
+      writes.push({ type: 'put', path, value: String(earlier.revision) });
+      if (!(await this.#commit(writes, [{ path, revision: mark?.revision ?? 0 }]))) return this.#carryOver(earlier);
       await list.check();
     }
     list.releaseEarlier(earlier);
     return isDue;
   }
 
-  async #commit(writes: readonly RegistryWrite[]): Promise<void> {
+  #findDeleted({ takers }: KnownTakers): readonly RegistryWrite[] {
+    return [...this.#deps.list.entries].flatMap(([path, entry]) =>
+      entry.isAwaited === true && !takers.has(takerId(entry)) ? { type: 'delete' as const, path } : [],
+    );
+  }
+
+  /** Returns false if one of the `given` conditions does not hold. */
+  async #commit(writes: readonly RegistryWrite[], given: readonly RegistryCondition[] = []): Promise<boolean> {
     const { list, registry, newSalt } = this.#deps;
     for (let start = 0; start < writes.length;) {
       const some = writes.slice(start, start + writesMax);
@@ -216,14 +233,16 @@ export class OwnTakers {
       if (hasAwaited) some.push({ type: 'put', path: awaitedRoot, value: '' });
       const { salt } = list;
       // The first salt must stay, because another one means a new registry.
-      const conditions = salt === undefined ? [{ path: takersRoot, revision: 0 }] : [];
+      const conditions = salt === undefined ? [...given, { path: takersRoot, revision: 0 }] : given;
       const root = { type: 'put', path: takersRoot, value: salt ?? newSalt() } as const;
       const { committed } = await registry().commit({ conditions, writes: [...some, root] });
       if (committed) start += writesMax;
+      else if (salt !== undefined) return false;
       if (salt !== undefined) continue;
       await list.check();
       if (list.salt === undefined) throw new ClusterError('unavailable', 'the list of takers was deleted meanwhile');
     }
+    return true;
   }
 
   #findAllWrites(): readonly RegistryWrite[] {
@@ -241,11 +260,15 @@ export class OwnTakers {
     const puts = [...claims].filter((own) => this.#isMissing(own)).map(({ entry }) => toPut(entry));
     const over = [...listed].filter(([path, entry]) => !this.#isOwn(path, entry) && this.#isOver(path, entry));
     for (const [, entry] of over) {
-      if (entry.node === this.#deps.self && this.forgotten.has(takerId(entry))) puts.push(toPut(toAwaited(entry)));
+      if (entry.node === this.#deps.self && this.#mustAwait(takerId(entry))) puts.push(toPut(toAwaited(entry)));
     }
     const written = new Set(puts.map(({ path }) => path));
     // The deletions come last, so that no taker is without an entry between two commits.
     return [...puts, ...over.flatMap(([path]) => (written.has(path) ? [] : { type: 'delete' as const, path }))];
+  }
+
+  #mustAwait(id: string): boolean {
+    return this.forgotten.has(id) && !this.#givenUp.has(id) && this.#ending.get(id)?.isWanted !== true;
   }
 
   #isOwn(path: string, entry: TakerEntry): boolean {
@@ -261,7 +284,9 @@ export class OwnTakers {
       this.#ending.set(taker, { isEverywhere: false, dueMs: 0 });
     }
     const end = this.#ending.get(taker);
-    const isEnded = end !== undefined && end.dueMs <= clock.now() && (end.isEverywhere || entry.node === self);
+    const isMeant =
+      entry.isAwaited === true ? end?.isWanted === true : end?.isEverywhere === true || entry.node === self;
+    const isEnded = isMeant && end !== undefined && end.dueMs <= clock.now();
     return isEnded || this.lostNodes.has(entry.node ?? '');
   }
 

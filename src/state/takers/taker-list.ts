@@ -102,7 +102,8 @@ export class TakerList {
   /** Lets these takers count until `releaseEarlier`, or until the registry shows their salt. */
   holdEarlier(known: KnownTakers): void {
     const takers = new Map(Array.from(known.takers, ([id, entry]) => [id, toAwaited(entry)]));
-    this.#earlier = takers.size === 0 ? undefined : { ...known, takers };
+    // An empty list counts too: it tells a node that knew less that its takers were deleted.
+    this.#earlier = { ...known, takers };
     for (const id of takers.keys()) this.#findNewest(id);
   }
 

@@ -79,6 +79,50 @@ describe('takers that a new registry does not know', function () {
     assert.deepEqual([await keep('/in/x', 1, 'c'), concerns('c')], ['kept', '']);
   });
 
+  const returns: Record<string, () => Promise<void>> = {
+    last: async () => {
+      await start('v', 'a', 'b');
+      await start('c');
+    },
+    first: async () => {
+      await start('v', 'c');
+      await start('a', 'b');
+    },
+    'with the others': () => start('v', ...names),
+    'before it reaches the registry': async () => {
+      await start('v', 'a', 'b');
+      cluster.network.faults.isolate('c');
+      const started = cluster.start('c', withCopies(['v']));
+      await cluster.pass(15_000);
+      cluster.network.faults.heal();
+      await cluster.settle(started);
+    },
+  };
+  for (const [when, restart] of Object.entries(returns)) {
+    it(`are not those that the old registry had deleted, if a node that missed it starts ${when} @slow`, async () => {
+      cluster.failPower('c');
+      await cluster.settle(cluster.node('b').resources.delete(['rule/hot', 'bridge/up']));
+      await cluster.pass(3000);
+      wipe('a', 'b');
+      await restart();
+      await cluster.pass(20_000);
+      assert.deepEqual([await keepAll(), concerns('c')], [['kept', 'kept', 'kept'], '']);
+    });
+  }
+
+  it('are not those that a program has started again and ended @slow', async () => {
+    wipe();
+    await start('v');
+    await cluster.pass(20_000);
+    const keeper = must(keeperOf(cluster.node('b')), 'a keeper');
+    const rule = keeper.claim({ kind: 'rule', name: 'hot', patterns: ['/in/*'], group: 'rule/hot' });
+    const up = keeper.claim({ kind: 'bridge', name: 'up', patterns: ['/up/**'], group: 'up' });
+    await cluster.settle(Promise.all([rule.known(), up.known()]));
+    await cluster.settle(Promise.all([keeper.remove('rule', 'hot'), up.withdraw()]));
+    await cluster.pass(3000);
+    assert.deepEqual(await keepAll(), ['kept', 'kept', 'kept']);
+  });
+
   function wipe(...others: readonly string[]): void {
     cluster.failPower('v', ...others);
     cluster.disk('v').erase();
