@@ -100,7 +100,7 @@ export interface TakerClaim extends Taker {
   readonly isLocalFirst?: boolean;
   /**
    * Resolves when the event survives this node. It fails for good with `invalid-value`, `invalid-topic` or `too-large`. A stream has none.
-   * `isOwn`: this node has made the id, so the event never comes again after a success.
+   * `isOwn`: this node has made the id and has sent it nowhere before, so the event never comes again after a success.
    */
   readonly take?: (event: KeptEvent, isOwn?: boolean) => Promise<unknown> | undefined;
 }

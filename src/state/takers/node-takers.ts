@@ -293,20 +293,20 @@ export class NodeTakers implements Takers, TakerDirectory {
       get remedy() {
         return toRemedy(newest.get(id) ?? taker);
       },
-      send: (delivery) => this.#send(id, delivery),
+      send: (delivery, isFirst) => this.#send(id, delivery, isFirst),
     });
     this.#lines.set(id, line);
     return line;
   }
 
-  #send(id: string, { event, key }: Delivery): Promise<unknown> | undefined {
+  #send(id: string, { event, key }: Delivery, isFirst: boolean): Promise<unknown> | undefined {
     const taker = this.#list.newest.get(id);
     if (taker === undefined) return Promise.resolve();
     if (taker.group === undefined) return this.#append?.(taker.name, event, this.#beat.isOn);
     const own = this.#own.find(id);
     const node = own?.isLocalFirst === true ? undefined : this.#findOther(taker, taker.group, event.topic, key);
     if (node !== undefined) return this.#client?.take({ taker: id, event }, { node, timeoutMs: takeMs });
-    return own === undefined ? undefined : this.#takeHere(id, event, event.id.startsWith(this.#idPrefix));
+    return own === undefined ? undefined : this.#takeHere(id, event, isFirst && event.id.startsWith(this.#idPrefix));
   }
 
   /** The node that the group chooses, if it is another one. A member without the switch keeps less, so it is chosen only if the taker has no other. */

@@ -20,8 +20,8 @@ export interface TakerLineDeps {
   readonly remedy: string;
   readonly clock: Clock;
   readonly concerns: Concerns;
-  /** Gives the event to the taker. Returns `undefined` if no node runs it. */
-  readonly send: (delivery: Delivery) => Promise<unknown> | undefined;
+  /** Gives the event to the taker. Returns `undefined` if no node runs it. Unless `isFirst`, an earlier attempt may still be on its way. */
+  readonly send: (delivery: Delivery, isFirst: boolean) => Promise<unknown> | undefined;
 }
 
 const finalCodes: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['invalid-value', 'invalid-topic', 'too-large']);
@@ -82,13 +82,14 @@ export class TakerLine {
 
   readonly #sendHeld = (): void => {
     for (const delivery of this.#held.splice(0)) {
-      if (this.#open.has(delivery) && (this.#unsent.size > 0 || !this.#send(delivery))) this.#unsent.add(delivery);
+      if (!this.#open.has(delivery)) continue;
+      if (this.#unsent.size > 0 || !this.#send(delivery, true)) this.#unsent.add(delivery);
     }
   };
 
-  #send(delivery: Delivery): boolean {
+  #send(delivery: Delivery, isFirst: boolean): boolean {
     try {
-      const sent = this.#deps.send(delivery);
+      const sent = this.#deps.send(delivery, isFirst);
       sent?.then(
         () => this.#succeed(delivery),
         (error: unknown) => this.#fail(delivery, error),
@@ -147,7 +148,7 @@ export class TakerLine {
         late ??= new ClusterError('deadline-exceeded', `${id} has not taken the event in time: ${why}`);
         this.#finish(delivery, late);
       } else if (isSending && this.#unsent.delete(delivery)) {
-        isSending = this.#send(delivery);
+        isSending = this.#send(delivery, false);
         if (isSending) sentCount += 1;
         else this.#unsent.add(delivery);
       }

@@ -64,7 +64,7 @@ export class SimRules {
   async start(...names: readonly string[]): Promise<void> {
     const { cluster } = this;
     await cluster.settle(Promise.all(names.map((name) => cluster.start(name, this.#options.node))));
-    await cluster.settle(Promise.all(names.map((name) => this.#startRules(name))));
+    await cluster.settle(Promise.all(names.map((name) => this.startRules(name))));
   }
 
   /** Lets time pass until each slot has one owner and a complete copy. */
@@ -85,7 +85,8 @@ export class SimRules {
     );
   }
 
-  async #startRules(name: string): Promise<void> {
+  /** Starts the rules of a running node, also after they were stopped. */
+  async startRules(name: string): Promise<void> {
     const node = this.cluster.node(name);
     const cluster = { ...(await nodeRunners(node).host.cluster()), slots: 4 };
     const host = { ...this.#options.host, cluster: async () => cluster };

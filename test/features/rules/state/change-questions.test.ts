@@ -92,6 +92,26 @@ describe('a report that changes nothing in a rule', function () {
     assert.equal(await report('b', 20), false);
   });
 
+  it('clears no alarm if its first attempt, through another node, arrives late @slow', async () => {
+    const { rules, cluster } = await start(alarm);
+    await cluster.settle(rules.runner('a').stop('removed'));
+    await cluster.pass(3000);
+    const keeper = must(keeperOf(cluster.node('a')), 'the keeper');
+    const devices = Array.from({ length: 20 }, (_, index) => `d${index}`);
+    const reportAll = (value: number) => Promise.all(devices.map((one) => keeper.keep(`/in/${one}`, value)));
+    await cluster.settle(reportAll(20));
+    cluster.network.machine('b').loop.stall(7000, 'timer');
+    const cool = reportAll(20);
+    await cluster.pass(100);
+    const restarted = rules.startRules('a');
+    await cluster.settle(cool);
+    await cluster.settle(reportAll(90));
+    await cluster.settle(restarted);
+    await cluster.pass(10_000);
+    const alarms = names.reduce((all, name) => all + (rules.runner(name).stats()[0]?.state?.alarms ?? 0), 0);
+    assert.equal(alarms, devices.length);
+  });
+
   it('is shown to those who watch the rule at the owner @slow', async () => {
     const { rules, report } = await start(alarm);
     assert.ok(await report('a', 20));
