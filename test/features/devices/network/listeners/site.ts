@@ -11,6 +11,7 @@ import type { ProtocolDefinition } from '../../../../../src/features/devices/api
 import type { DeviceProtocol } from '../../../../../src/features/devices/api/device.js';
 import type { DeviceCommandOptions } from '../../../../../src/features/devices/api.js';
 import type { NodeOptions } from '../../../../../src/node/options/node-options.js';
+import type { ResourceCommit } from '../../../../../src/state/resources/api.js';
 import { Plant } from '../../../../state/resources/plant.js';
 
 /** Simulated nodes, and a machine `field` with devices. Node `a` watches and commands them. */
@@ -41,9 +42,14 @@ export class Site extends Plant {
     return listener;
   }
 
+  /** The check of a listener imports its code. */
+  override commit(...documents: readonly string[]): Promise<ResourceCommit> {
+    return this.load(this.resources.apply([{ file: 'site.yaml', text: documents.join('\n---\n') }]));
+  }
+
   /** Applies a document, and waits until each node runs it. */
   async deploy(text: string): Promise<void> {
-    await this.load(this.resources.apply([{ file: 'site.yaml', text }]));
+    await this.commit(text);
     await this.untilStates(/^(?!.*(?:failed|starting))/);
   }
 
