@@ -43,7 +43,7 @@ describe('YAML that is parsed in slices', function () {
     });
   }
 
-  it('gives the same tree or a mistake for any large value with any damage', () => {
+  it('gives the same tree or a mistake for any large value with any damage @slow', () => {
     const styles = fc.constantFrom('block' as const, 'flow' as const);
     const signs = fc.constantFrom('', ',', ':', '- ', '\n', ' ', '#', ']', '}', '? ', '"', '&a ');
     const items = fc.array(fc.jsonValue({ maxDepth: 2 }), { minLength: 1, maxLength: 5 });

@@ -31,7 +31,7 @@ describe('testing/event-scenario', function eventRuns() {
     });
   }
 
-  it('runs one seed the same way twice', async () => {
+  it('runs one seed the same way twice @slow', async () => {
     const [first, second] = [await eventScenario.run(2), await eventScenario.run(2)];
     assert.deepEqual([first.fingerprint, first.counts], [second.fingerprint, second.counts]);
   });

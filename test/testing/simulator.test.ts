@@ -180,7 +180,7 @@ describe('simulator', () => {
     assert.notEqual(prints[0], prints[2]);
   });
 
-  it('runs a million events of thousands of nodes', () => {
+  it('runs a million events of thousands of nodes @slow', () => {
     const simulator = new Simulator({ seed: 1 });
     const draw = simulator.random.fork('times');
     let ran = 0;

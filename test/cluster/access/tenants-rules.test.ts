@@ -38,7 +38,7 @@ describe('the rule of a tenant', () => {
     ['windows that close together', `${windows}, having: ${costly}, to: /mqtt/out`],
     ['the actions for such windows', `${windows}, steps: [{ if: ${costly}, to: /mqtt/out }]`],
   ]) {
-    it(`holds back ${what} while its share is low`, async () => {
+    it(`holds back ${what} while its share is low @slow`, async () => {
       const site = await TenantSite.start({ copies: 3 }, ['b', 'c']);
       const from = '/device/boiler/*/message/property/report';
       await site.plant.apply(`{ kind: rule, name: r, tenant: acme, from: ${from}, ${fields} }`);

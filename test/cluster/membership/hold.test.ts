@@ -99,7 +99,7 @@ describe('a cluster of swim memberships holds', () => {
     ['ten minutes', 600_000],
     ['twenty-five hours, beyond every tombstone', 90_000_000],
   ] as const) {
-    it(`through a split of ${duration}: one view within fifteen seconds, without a restart`, async function split() {
+    it(`through a split of ${duration}: one view within fifteen seconds, without a restart @slow`, async function split() {
       this.timeout(120_000);
       // Slower probes change nothing about who is remembered, and make a day of simulation short.
       const isLong = durationMs > 3_600_000;

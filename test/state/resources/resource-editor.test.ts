@@ -88,7 +88,7 @@ describe('commands for resources', function () {
     assert.equal((await texts(plant)).length, 101);
   });
 
-  it('show nothing of a large commit whose writer is cut off, and delete its keys later', async () => {
+  it('show nothing of a large commit whose writer is cut off, and delete its keys later @slow', async () => {
     const plant = await Plant.of({ a: {}, b: {} });
     const { registry } = plant.node('b');
     const values: unknown[] = [];

@@ -142,7 +142,7 @@ describe('the copies of a stream', () => {
       assert.equal((await nodes.append('program', 'one')).copies, 3);
     });
 
-    it('stay at the value of the stream', async () => {
+    it('stay at the value of the stream @slow', async () => {
       await begin(3);
       await nodes.define('a', { copies: 1 });
       await nodes.append('a', 'one');
@@ -150,7 +150,7 @@ describe('the copies of a stream', () => {
       assert.deepEqual(nodes.holders(), ['a']);
     });
 
-    it('come to a large stream while it gives receipts, and it becomes strict afterwards', async () => {
+    it('come to a large stream while it gives receipts, and it becomes strict afterwards @slow', async () => {
       await begin();
       await nodes.define('a', {});
       for (let count = 0; count < 4; count += 1) await nodes.use('a', (one) => one.append(new Uint8Array(900_000)));
@@ -166,7 +166,7 @@ describe('the copies of a stream', () => {
       assert.deepEqual((await nodes.info('b')).definition, { copies: 3, strict: true });
     });
 
-    it('come when the last node has been restarted with it', async () => {
+    it('come when the last node has been restarted with it @slow', async () => {
       await begin();
       await nodes.define('a', {});
       await nodes.append('a', 'one');

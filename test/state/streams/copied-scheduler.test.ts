@@ -7,7 +7,7 @@ describe('publishAt under the switch copies', function () {
   this.timeout(60_000);
 
   for (const fault of ['one node is lost', 'all nodes restart and one is wiped']) {
-    it(`publishes each event once and in order although ${fault}`, async () => {
+    it(`publishes each event once and in order although ${fault} @slow`, async () => {
       const nodes = new HolderCluster(names, { copies: 3 });
       const { cluster } = nodes;
       await nodes.start(...names);

@@ -171,7 +171,7 @@ describe('the holders of a stream with copies', () => {
         assert.deepEqual(await read('c'), orders);
       });
 
-      it(`add what only ${intact} has when ${damaged} went on without it, with strict: ${strict}`, async () => {
+      it(`add what only ${intact} has when ${damaged} went on without it, with strict: ${strict} @slow`, async () => {
         await startDamaged();
         await cluster.pass(15_000);
         await start(intact);
@@ -183,7 +183,7 @@ describe('the holders of a stream with copies', () => {
 
   for (const strict of [false, true]) {
     for (const end of ['stop', 'power failure']) {
-      it(`keep what a restored copy lacks that took over after a ${end} of the home, with strict: ${strict}`, async () => {
+      it(`keep what a restored copy lacks that took over after a ${end} of the home, with strict: ${strict} @slow`, async () => {
         await begin({ copies: 2, strict }, orders.slice(0, 3));
         const backup = cluster.disk('b').backUp();
         for (const order of orders.slice(3)) await append('a', order);
@@ -280,7 +280,7 @@ describe('the holders of a stream with copies', () => {
     });
   });
 
-  it('do not remove a strict stream whose home is only away', async () => {
+  it('do not remove a strict stream whose home is only away @slow', async () => {
     await begin({ strict: true });
     cluster.failPower('a', 'b');
     await start('b');
@@ -368,7 +368,7 @@ describe('the holders of a stream with copies', () => {
   });
 
   for (const retention of [{ events: 2 }, { untilAcknowledged: true }]) {
-    it(`delete at a new copy what ${JSON.stringify(retention)} names, and report no loss`, async () => {
+    it(`delete at a new copy what ${JSON.stringify(retention)} names, and report no loss @slow`, async () => {
       await begin({ copies: 2, retention });
       await use('a', (stream) => stream.consumer('billing').acknowledge(3));
       await cluster.pass(10_000);

@@ -57,7 +57,7 @@ describe('the holders of a stream', () => {
       });
     }
 
-    it(`do not wait for a node whose disk hangs while it begins its copy, with strict: ${strict}`, async () => {
+    it(`do not wait for a node whose disk hangs while it begins its copy, with strict: ${strict} @slow`, async () => {
       nodes = new HolderCluster(names);
       await nodes.start(...names);
       nodes.cluster.disk('c').faults.delayMaxMs = 1e9;
@@ -134,7 +134,7 @@ describe('the holders of a stream', () => {
     assert.deepEqual(await nodes.append('c', 'three'), { sequence: 3, repeated: false, copies: 2 });
   });
 
-  it('give no receipt with one disk while the option of the nodes adds the first copy', async () => {
+  it('give no receipt with one disk while the option of the nodes adds the first copy @slow', async () => {
     await begin({});
     await nodes.stop(...names);
     nodes.options = { copies: 3 };

@@ -234,7 +234,7 @@ describe('streams with faults that pass', () => {
   });
 
   for (const strict of [true, false]) {
-    it(`${strict ? 'keeps' : 'reports'} the oldest records on a disk that is nearly full, with strict: ${strict}`, async () => {
+    it(`${strict ? 'keeps' : 'reports'} the oldest records on a disk that is nearly full, with strict: ${strict} @slow`, async () => {
       const orders = await begin(['a', 'b'], { strict, retention: { bytes: 400_000 } });
       for (let count = 0; count < 15; count += 1) await cluster.settle(orders.append(new Uint8Array(20_000)));
       const free = await fill('a', 0.04);

@@ -95,7 +95,7 @@ describe('a stream with copies', () => {
     assert.equal((await values('a')).length, 50);
   });
 
-  it('fails no append during a rolling restart', async () => {
+  it('fails no append during a rolling restart @slow', async () => {
     await begin(['a', 'b', 'c']);
     await cluster.settle(cluster.start('writer'));
     const stream = await cluster.settle(cluster.node('writer').streams.open('jobs'));
@@ -182,7 +182,7 @@ describe('a stream with copies', () => {
     assert.deepEqual(await values('a'), []);
   });
 
-  it('stops in the half without the registry if it is strict, and can then be a source', async () => {
+  it('stops in the half without the registry if it is strict, and can then be a source @slow', async () => {
     const registry = await begin(['a', 'b', 'c', 'd'], { strict: true });
     await append('a', 'before');
     const { copy = '' } = await info('a');
@@ -237,7 +237,7 @@ describe('a stream with copies', () => {
   }
 
   for (const fault of [{ syncFailPercent: 100 }, { totalBytes: 1 }]) {
-    it(`goes on alone while the disk of the only other node has ${JSON.stringify(fault)}`, async () => {
+    it(`goes on alone while the disk of the only other node has ${JSON.stringify(fault)} @slow`, async () => {
       await begin(['a', 'b']);
       await append('a', 'one');
       Object.assign(cluster.disk('b').faults, fault);
@@ -294,7 +294,7 @@ describe('a stream with copies', () => {
 
 describe('the scenario of streams with copies', () => {
   for (const seed of [1, 2, 3]) {
-    it(`finds every confirmed record with seed ${seed}`, async () => {
+    it(`finds every confirmed record with seed ${seed} @slow`, async () => {
       assert.deepEqual((await copiesScenario.run(seed)).faults, []);
     });
   }

@@ -30,7 +30,7 @@ describe('a stream with three holders', () => {
       await nodes.cluster.pass(12_000);
     }
 
-    it('goes on by itself with two intact holders and a wiped one', async () => {
+    it('goes on by itself with two intact holders and a wiped one @slow', async () => {
       await begin(['a', 'b', 'c'], { copies: 3, strict: true });
       await restartWithWipedA('a', 'b', 'c');
       assert.deepEqual(await nodes.append('a', 'two'), { sequence: 2, repeated: false, copies: 3 });
@@ -67,7 +67,7 @@ describe('a stream with three holders', () => {
       });
     }
 
-    it('does not go on with two old copies while a member that they do not name is starting', async () => {
+    it('does not go on with two old copies while a member that they do not name is starting @slow', async () => {
       await begin(['a', 'b'], { strict: true });
       const { cluster } = nodes;
       cluster.failPower('a', 'b');
@@ -208,7 +208,7 @@ describe('a stream with three holders', () => {
     assert.match(concernsOf(nodes.cluster.node('c')).list()[0]?.message ?? '', /records from 2 on/);
   });
 
-  it('can be defined again when every node that had it is declared lost', async () => {
+  it('can be defined again when every node that had it is declared lost @slow', async () => {
     await begin(['a', 'b', 'c'], { copies: 3, strict: true });
     await nodes.start('d', 'e');
     for (const name of ['a', 'b', 'c']) nodes.cluster.kill(name, 'reset');
@@ -286,7 +286,7 @@ describe('a stream with three holders', () => {
     [3, 'a'],
     [3, 'b'],
   ] as const) {
-    it(`does not wait for a slow new copy when ${name} stops, with ${copies} copies`, async () => {
+    it(`does not wait for a slow new copy when ${name} stops, with ${copies} copies @slow`, async () => {
       await begin(['a', 'b', 'c'].slice(0, copies), { copies, strict: true });
       for (let index = 0; index < 12; index += 1) await nodes.use('a', (one) => one.append(new Uint8Array(900_000)));
       await nodes.start('d');

@@ -36,7 +36,7 @@ function sorted(values: readonly unknown[]): readonly number[] {
 }
 
 describe('a stream that two halves of a cluster defined', () => {
-  it('has every acknowledged record once after the partition, also those appended while the records move', async () => {
+  it('has every acknowledged record once after the partition, also those appended while the records move @slow', async () => {
     for (const seed of [31, 32]) {
       const cluster = await startPair(seed);
       cluster.network.faults.isolate('b');

@@ -26,7 +26,7 @@ describe('the trace of a message of an MQTT device', () => {
     ['filter', 'where: value.properties.t > 30', 'sent'],
     ['alarm', 'each: id\nalarm: { raise: value.properties.t > 30 }', 'replied'],
   ] as const) {
-    it(`goes through a ${kind} rule on another node, to its command (wait: ${wait}) and its bridge`, async () => {
+    it(`goes through a ${kind} rule on another node, to its command (wait: ${wait}) and its bridge @slow`, async () => {
       const data = mkdtempSync(join(tmpdir(), 'scalebus-trace-'));
       const web = await startWebServer([]);
       const gateway = createNode({ name: 'gateway', port: 0, seeds: [], logger: false });

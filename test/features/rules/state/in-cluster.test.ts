@@ -141,7 +141,7 @@ describe('rules with state in a cluster', function () {
   });
 
   for (const strict of [false, true]) {
-    it(`fire a schedule on one node, and in a partition ${strict ? 'only with the majority' : 'in each half'}`, async () => {
+    it(`fire a schedule on one node, and in a partition ${strict ? 'only with the majority' : 'in each half'} @slow`, async () => {
       const rules = await start(`name: r\nat: '* * * * * *'\nstrict: ${strict}\nto: /out/x`, strict ? voters : {});
       const { cluster } = rules;
       const owner = rules.ownerOf('all') ?? '';
@@ -159,7 +159,7 @@ describe('rules with state in a cluster', function () {
     });
   }
 
-  it('know last values and shared maps after a power failure', async () => {
+  it('know last values and shared maps after a power failure @slow', async () => {
     const joins = "with: { pump: { latest: '/in/pump/p{device}' }, mode: { map: modes, key: pump } }";
     const rules = await start(`${head}${joins}\nselect: mode\nto: /out/x`, { data: '/data' });
     const { cluster } = rules;

@@ -41,7 +41,7 @@ describe('the owner of a rule after a stall', () => {
     for (const seed of [835, 2045]) assert.deepEqual((await rulesScenario.run(seed)).faults, []);
   });
 
-  it('gets its keys back only when it can serve them', async () => {
+  it('gets its keys back only when it can serve them @slow', async () => {
     const { cluster, measureMs, owner } = await start('b', 'c');
     cluster.network.machine('b').loop.pause(6500);
     await measureMs();

@@ -69,7 +69,7 @@ describe('windows of rules', () => {
     assert.deepEqual([await rule.pass(1), rule.stats.counters.truncated], [[2], 1]);
   });
 
-  it('follow each other without a gap when the clocks change', () => {
+  it('follow each other without a gap when the clocks change @slow', () => {
     const changes = [
       ['Europe/Berlin', '03-29', 23],
       ['Europe/Berlin', '10-25', 25],

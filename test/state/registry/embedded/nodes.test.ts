@@ -87,7 +87,7 @@ describe('registry/embedded: whole nodes', function nodes() {
     );
   });
 
-  it('hands the leadership over in a rolling restart, so that no write waits for an election', async () => {
+  it('hands the leadership over in a rolling restart, so that no write waits for an election @slow', async () => {
     const { cluster, names, options } = await startVoters(3);
     const { registry } = await cluster.settle(cluster.start('client'));
     for (const name of names) {

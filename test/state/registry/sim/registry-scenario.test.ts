@@ -4,7 +4,7 @@ import { registryScenario } from '../../../../src/state/registry/sim/registry-sc
 describe('testing/registry/registry-scenario', function scenario() {
   this.timeout(120_000);
 
-  it('keeps legal histories under random faults', async () => {
+  it('keeps legal histories under random faults @slow', async () => {
     for (let seed = 1; seed <= 8; seed += 1) {
       assert.deepEqual((await registryScenario.run(seed)).faults, [], `seed ${seed}`);
     }

@@ -109,7 +109,7 @@ describe('templates of Home Assistant', () => {
     equal(compileTemplate('{{ value_json.n + 1000 }}')({ value: '', json: { n: '10000000000000000' } }), 1e16 + 1000);
   });
 
-  it('give a value or a reason for any text, and never cost the value of another entity', async () => {
+  it('give a value or a reason for any text, and never cost the value of another entity @slow', async () => {
     const { hear } = await speak('homeassistant');
     const hearWith = (template: string): unknown[][] => {
       const components = { a: { p: 'sensor', val_tpl: template }, b: { p: 'sensor', val_tpl: '{{ value_json.a }}' } };
