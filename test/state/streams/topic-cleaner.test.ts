@@ -54,7 +54,7 @@ describe('a stream that keeps the newest records of each topic', () => {
     return records;
   }
 
-  it('deletes the others from the disk, though one topic never changes @slow', async () => {
+  it('deletes the others from the disk, though one topic never changes', async () => {
     await write('/rare', 1);
     await write('/often/*', 39_999);
     // 40,000 records take 3.5 MB. The last file is not cleaned.
