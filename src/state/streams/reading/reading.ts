@@ -99,7 +99,7 @@ class EventIterator implements AsyncIterator<StreamEvent, undefined> {
     }
   }
 
-  /** Replaces the events by those of the next piece that has any. Returns false at the end. */
+  /** Replaces the events by those of the next piece, and skips pieces without events. Returns false at the end. */
   async #load(): Promise<boolean> {
     for (;;) {
       this.#events = [];
