@@ -5,10 +5,10 @@ import { call, type ClusterNode, defineService, type MethodDefinition, type Serv
 /** The label of the cluster, so that other nodes on this machine do not join the demo. */
 export const label: string = process.env['DEMO_LABEL'] ?? 'scalebus-demo';
 
-/** The data folder of a node. A node that runs alone has none. */
-export function dataOf(name: string): { readonly data?: string } {
+/** The data folder of a node, and the history that all such nodes keep. A node that runs alone has neither. */
+export function dataOf(name: string): { readonly data?: string; readonly history?: true } {
   const folder = process.env['DEMO_DATA'];
-  return folder === undefined ? {} : { data: join(folder, name) };
+  return folder === undefined ? {} : { data: join(folder, name), history: true };
 }
 
 /** Events per second, by node. Each node counts one pattern. */

@@ -37,14 +37,16 @@ describe('the demo', function demo() {
     const program = startDemo();
     await eventually('the observer is up', () => starts(program, 'observer').length === 1, startMaxMs);
     await eventually(
-      'the console shows nodes, devices and rules',
+      'the console shows nodes, devices, rules and the history',
       async () => {
         const [, url] = /the console is at (\S+)\n/.exec(program.errors) ?? [];
         if (url === undefined) return false;
         const texts = await Promise.all(
-          ['overview', 'devices', 'resources'].map(async (path) => (await fetch(`${url}api/${path}`)).text()),
+          ['overview', 'devices', 'resources', 'readings'].map(async (path) =>
+            (await fetch(`${url}api/${path}`)).text(),
+          ),
         );
-        return /"gateway".*"online".*rule\/fan-on/s.test(texts.join());
+        return /"gateway".*"online".*rule\/fan-on.*"temperature".*completeUntilMs/s.test(texts.join());
       },
       startMaxMs,
     );
