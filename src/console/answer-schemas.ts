@@ -49,6 +49,7 @@ export const answerSchemas: Readonly<Record<string, object>> = {
   "/api/publish": {"$ref":"#/components/schemas/Receipt"},
   "/api/readings": {"type":"object","properties":{"completeUntilMs":{"type":"number"},"items":{"type":"array","items":{"$ref":"#/components/schemas/HistoryPoint"}},"next":{"type":"string"},"notes":{"type":"array","items":{"type":"string"}}},"required":["completeUntilMs","items"]},
   "/api/readings/all": {"type":"object","properties":{"completeUntilMs":{"type":"number"},"items":{"type":"array","items":{"$ref":"#/components/schemas/HistoryPoint"}},"next":{"type":"string"},"notes":{"type":"array","items":{"type":"string"}}},"required":["completeUntilMs","items"]},
+  "/api/readings/compact": {"type":"array","items":{"type":"string"}},
   "/api/readings/histories": {"type":"array","items":{"$ref":"#/components/schemas/HistoryInfo"}},
   "/api/readings/query": {"$ref":"#/components/schemas/HistoryAnswer"},
   "/api/readings/remove": {"type":"null"},

@@ -36,6 +36,11 @@ export interface History {
   write(points: readonly HistoryWrittenPoint[]): Promise<void>;
   /** Deletes all that is stored of a device until now. */
   remove(device: DeviceName): Promise<void>;
+  /**
+   * Does now what the embedded histories would do within a day: compacts them, and erases removed devices from the disks.
+   * Resolves with their names. After 10 minutes it rejects with `deadline-exceeded`, and the work goes on.
+   */
+  compact(): Promise<readonly string[]>;
   /** The histories of the cluster, by name. */
   list(): Promise<readonly HistoryInfo[]>;
 }

@@ -6,7 +6,7 @@ import { ask, follow, nodesOf } from '../../host/operations/ask-nodes.js';
 import type { Wire, WireInput, WireOutput } from '../../host/operations/wire.js';
 import { checkRunning } from '../../host/running-node.js';
 import type { History } from './api.js';
-import { historyService, questionMs, wires } from './wires.js';
+import { compactMs, historyService, questionMs, wires } from './wires.js';
 
 /** `node.history`. It asks this node if that has the histories, and else another one. */
 export function createHistoryClient(node: HostNode): History {
@@ -34,6 +34,7 @@ export function createHistoryClient(node: HostNode): History {
     },
     write: async (points) => void (await call(wires.write, { points })),
     remove: (device) => call(wires.remove, { device }),
+    compact: async () => ask(node.rpc, wires.compact, undefined, { ...place(), timeoutMs: compactMs }),
   };
 }
 

@@ -66,6 +66,8 @@ export interface HistoryStore {
   /** Resolves when the points are as safe as an acknowledged report. */
   write(points: readonly HistoryPoint[], cancel: CancelToken): Promise<void>;
   remove(device: string, cancel: CancelToken): Promise<void>;
+  /** Does now the work that would come later. A database plans its own work, and lacks this method. */
+  compact?(cancel: CancelToken): Promise<void>;
 }
 
 /** A history, with the names that the cluster has. */

@@ -29,7 +29,7 @@ import {
   toOwnPoints,
   writeOfTenant,
 } from './tenant-calls.js';
-import { historyService, questionMs, wires } from './wires.js';
+import { compactMs, historyService, questionMs, wires } from './wires.js';
 
 const view = { right: ['view', 'devices'], hasStrictQuery: true } as const;
 const manage = { right: ['manage', 'devices'], hasStrictQuery: true } as const;
@@ -165,6 +165,27 @@ export const operations = [
     cli: {
       usage: 'readings rm <device>',
       show: ({ print }, _none, { device }) => print({ device, removed: true }, `deleted the history of ${device}`),
+    },
+  }),
+  defineOperation({
+    right: ['manage', 'streams'],
+    summary: 'compact the embedded histories now, and erase removed devices from the disks',
+    wire: wires.compact,
+    http: 'POST /api/readings/compact',
+    audit: [],
+    answer: (_input, request) => {
+      requireServed(request);
+      return request.ask(wires.compact, undefined, { timeoutMs: compactMs });
+    },
+    commands: ['readings compact'],
+  }),
+  defineCommand({
+    usage: 'readings compact',
+    summary: 'compact the embedded histories now, and erase removed devices from the disks',
+    run: async (work) => {
+      const histories = await work.ask(wires.compact, undefined, { timeoutMs: Math.max(work.timeoutMs, compactMs) });
+      const text = histories.length === 0 ? 'there is no embedded history' : `compacted ${histories.join(', ')}`;
+      work.print({ histories }, text);
     },
   }),
   defineOperation({

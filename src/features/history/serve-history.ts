@@ -3,6 +3,7 @@ import type { FeatureHost } from '../../host/feature.js';
 import { loadDevices } from '../devices/api/directory.js';
 import type { HistoryStores } from './history-store.js';
 import { HistoryAnswers } from './query/history-answers.js';
+import { findOlderNodes, olderNodesToText, watchOlderNodes } from './watch-older-nodes.js';
 import { historyContract } from './wires.js';
 
 /** Lets the cluster ask this node about its histories, until `stop` of the result. */
@@ -11,8 +12,13 @@ export function serveHistory(host: FeatureHost, stores: HistoryStores): { stop()
     clock: host.parts.clock,
     stores,
     listDirectory: async (query) => (await loadDevices(host)).list(query),
+    findClusterNotes: () => {
+      const older = findOlderNodes(host);
+      return older.length === 0 ? [] : [olderNodesToText(older)];
+    },
   });
-  return host.clusterParts.rpc.register(
+  const unwatch = watchOlderNodes(host);
+  const registration = host.clusterParts.rpc.register(
     historyContract,
     {
       list: (input) => answers.list(input?.tenant),
@@ -22,7 +28,14 @@ export function serveHistory(host: FeatureHost, stores: HistoryStores): { stop()
       entries: (input, context) => answers.entries(input, cancelOf(context)),
       write: (input, context) => answers.write(input, cancelOf(context)),
       remove: (input, context) => answers.remove(input, cancelOf(context)),
+      compact: (_input, context) => answers.compact(cancelOf(context)),
     },
     { id: 'node' },
   );
+  return {
+    stop: () => {
+      unwatch();
+      registration.stop();
+    },
+  };
 }

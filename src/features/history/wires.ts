@@ -52,6 +52,9 @@ export const historyService = {
 /** The time that a question may take unless its caller says otherwise. */
 export const questionMs = 60_000;
 
+/** The time that `compact` may take. */
+export const compactMs = 600_000;
+
 type Points = HistoryPage<HistoryPoint>;
 
 /** The methods of the service. A write may run twice, because a reading replaces itself. */
@@ -71,6 +74,7 @@ export const wires = {
   ),
   write: defineWire(historyService, 'write', call<Asked<WriteRequest>, WriteResult>(idempotent)),
   remove: defineWire(historyService, 'remove', call<Asked<{ readonly device: DeviceName }>>(idempotent)),
+  compact: defineWire(historyService, 'compact', call<undefined, readonly string[]>(idempotent)),
 };
 
 /** See `historyService`. */

@@ -14,6 +14,7 @@ export const auditedMethods = new Map<string, AuditRule>([
   ["scalebus.devices/kick", {"action":"devices/kick","subject":["device"]}],
   ["scalebus.devices/put", {"action":"devices/put","subject":["device"],"isFrequent":true}],
   ["scalebus.devices/remove", {"action":"devices/remove","subject":["device",["history","with its history",""]]}],
+  ["scalebus.history/compact", {"action":"readings/compact","subject":[]}],
   ["scalebus.history/remove", {"action":"readings/remove","subject":["device"]}],
   ["scalebus.history/write", {"action":"readings/write","subject":["source",["dryRun","checked","stored"]],"isFrequent":true}],
   ["scalebus.mqtt-deny/allow", {"action":"clients/allow","subject":["by","value"]}],

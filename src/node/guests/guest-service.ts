@@ -22,6 +22,7 @@ import {
   type GuestMethods,
 } from './guest-contract.js';
 import type { MemberView } from '../../host/commands/guest-node.js';
+import { historyTag } from '../../features/history/api/history-tag.js';
 import { TaggedMembers } from '../member-tags.js';
 import { readStats } from './node-stats.js';
 import { TopicMeter } from './topic-meter.js';
@@ -45,7 +46,10 @@ export function serveGuests(
     audit: ({ search, limit }: AuditQuery) => log.read(search, limit),
   };
   parts.rpc.register(servedContract, handlers, { id: 'node' });
-  parts.rpc.register(streamAccessContract, streamAccessHandlers(streams), { id: 'node' });
+  parts.rpc.register(streamAccessContract, streamAccessHandlers(streams), {
+    id: 'node',
+    tags: { [historyTag.name]: '' },
+  });
   return meter;
 }
 

@@ -56,7 +56,7 @@ export function checkSameDefinition(stream: string, known: StreamDefinition, giv
 }
 
 /** Size of the files of a stream that keeps only the newest records of each topic, or those that are not acknowledged. */
-const cleanedFileBytes = 0x40_0000;
+export const cleanedFileBytes = 0x40_0000;
 
 /** The options of the log that keeps a stream. `hasSwitch`: the node has the option `copies`. */
 export function toLogOptions(definition: StreamDefinition, hasSwitch: boolean): LogOptions {

@@ -41,6 +41,7 @@ export const addressesByRight: Readonly<Record<string, readonly string[]>> = {
     'POST /api/streams/{stream}/append',
     'POST /api/streams/{stream}/remove',
     'POST /api/streams/{stream}/reset',
+    'POST /api/readings/compact',
   ],
   'manage resources': [
     'POST /api/resources/apply',
@@ -113,7 +114,7 @@ export const methodsWithoutRelay: Readonly<Record<string, string>> = {
   resources: 'check get history report',
   objects: 'call info types',
   devices: 'products result',
-  history: 'list',
+  history: 'compact list',
   mqtt: 'clients endSession kick removeRetained',
   'mqtt-deny': 'allow deny list merge read',
   bridges: 'info list pause replay resume skip',

@@ -138,6 +138,7 @@ describe('the OpenAPI document', function document() {
     await check('readings/histories', undefined, /default/);
     await check('timeline', undefined, /online/);
     await check('readings/remove', { device });
+    await check('readings/compact', {}, /default/);
   }
 
   async function checkStreams(): Promise<void> {

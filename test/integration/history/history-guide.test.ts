@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import mqtt from 'mqtt';
 import { WebSocket } from 'ws';
@@ -22,6 +22,7 @@ describe('the guide to the history', function guide() {
   let node: ClusterNode;
   let client: Client;
   let folder: string;
+  let data: string;
   after(() => consoles.stop());
 
   /** Runs the lines that begin with `npx scalebus`, and gives all that they print. */
@@ -39,7 +40,8 @@ describe('the guide to the history', function guide() {
 
   before(async () => {
     folder = consoles.folder();
-    ({ node, client } = await consoles.start({ registry: true, history: true, data: consoles.folder() }));
+    data = consoles.folder();
+    ({ node, client } = await consoles.start({ registry: true, history: true, data }));
     const broker = createMqttBroker(node, { listen: '127.0.0.1:0', devices: true });
     await broker.start();
     await node.devices.put('boiler/b1', { labels: { site: 'north' } });
@@ -124,6 +126,19 @@ describe('the guide to the history', function guide() {
       await type(`npx scalebus readings import ${file}`);
       assert.equal(await type('npx scalebus readings ls --product boiler'), whole);
     }
+  });
+
+  it('erases a removed device from the files when it is asked to', async () => {
+    const findFiles = (): string[] =>
+      readdirSync(data, { recursive: true, encoding: 'utf8' })
+        .map((name) => join(data, name))
+        .filter((file) => statSync(file, { throwIfNoEntry: false })?.isFile() && readFileSync(file).includes('Anna'));
+    await node.history.write([{ device: 'watch/w1', timeMs: Date.now(), properties: { wearer: 'Anna' } }]);
+    assert.match(await type(findBlock('readings compact')), /^compacted default, meters$/);
+    assert.notDeepEqual(findFiles(), []);
+    await node.history.remove('watch/w1');
+    assert.deepEqual(await node.history.compact(), ['default', 'meters']);
+    await eventually('no file has the reading', () => findFiles().length === 0);
   });
 
   it('exports readings of a clock that is ahead, unless the range has an end', async () => {

@@ -9,7 +9,15 @@ import type { KeeperParts } from './keeper-parts.js';
 import type { Ledger, Work } from './ledger.js';
 import { DeviceList } from './machine/device-list.js';
 import { FreshData } from './fresh-data.js';
-import { dayOf, type HistoryGap, type InboxPlace, joinGaps, noDay, tablesToRuns } from './machine/manifest.js';
+import {
+  type ByShelf,
+  dayOf,
+  type HistoryGap,
+  type InboxPlace,
+  joinGaps,
+  noDay,
+  tablesToRuns,
+} from './machine/manifest.js';
 import { firstKeptDay, type Job, planJob } from './machine/plan-job.js';
 import { PageStore } from './page-store.js';
 import { RunCursor, wholeRun } from './run-cursor.js';
@@ -41,6 +49,8 @@ export class Compactor {
   readonly #jobFailures: Failures;
   /** Callers that wait until all is compacted. */
   urgency = 0;
+  /** The erasures that this keeper has ended. */
+  erasures = 0;
 
   constructor(parts: KeeperParts, ledger: Ledger, end: CancelToken, onReplaced: (error: unknown) => void) {
     this.#parts = parts;
@@ -151,6 +161,7 @@ export class Compactor {
       slackBytes: sizes.slackBytes,
       nowMs: clock.wallMs(),
       isUrgent: this.urgency > 0,
+      isFlushing: this.#isFlushing,
       hasFailed: this.#jobFailures.last !== undefined,
     };
     for (;;) {
@@ -210,22 +221,26 @@ export class Compactor {
     const hasNames = revision !== this.#storedDevices;
     const firstDay = firstKeptDay(parts.nowMs, this.#parts.keepSummariesMs);
     const names = hasNames ? await flushNames(this.devices, firstDay, parts) : [];
-    const removed = hasNames ? this.#ledger.manifest.tables.filter(({ space }) => space === 'names') : [];
-    const flush = { ...place, rank: parts.rank, removedDevices: [...data.removed] };
+    const flush = { ...place, rank: parts.rank, atMs: parts.nowMs, removedDevices: [...data.removed] };
+    const change = { added: [...tables, ...names], replacesNames: hasNames, gaps: data.gaps, flush };
     await this.#pause();
-    await this.#ledger.commit(work, { removed, added: [...tables, ...names], gaps: data.gaps, flush }, () => {
+    await this.#ledger.commit(work, change, () => {
       this.#frozen = undefined;
       this.#storedDevices = revision;
     });
   }
 
   async #runJob(job: Job, work: Work): Promise<void> {
-    const { keepMs, keepSummariesMs, metrics } = this.#parts;
+    const { keepMs, keepSummariesMs, metrics, logger, streams } = this.#parts;
     const view = new StoreView(this.#ledger.manifest, [], this.#pages);
     const onTooLate = (readings: number): void => metrics.tooLate.add(readings);
-    const change = await runJob(job, { ...this.#writerParts(), keepMs, keepSummariesMs, view, onTooLate });
+    const endFiles = (): Promise<ByShelf> => this.#ledger.endFiles();
+    const change = await runJob(job, { ...this.#writerParts(), keepMs, keepSummariesMs, view, onTooLate, endFiles });
     await this.#pause();
     await this.#ledger.commit(work, change);
+    if (job.kind !== 'end-erasure') return;
+    this.erasures += 1;
+    logger.info('a history has written its tables again without the removed devices', { history: streams.history });
   }
 
   #writerParts(): WriterParts & { readonly nowMs: number; readonly pause: () => Promise<void> } {

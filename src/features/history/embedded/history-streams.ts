@@ -1,6 +1,6 @@
 import { ClusterError } from '../../../core/errors.js';
 import type { EventStream, StreamSettings, StreamSource } from '../../../state/streams/api.js';
-import type { NodeStreams } from '../../../state/streams/api/engine.js';
+import { cleanedFileBytes, type NodeStreams } from '../../../state/streams/api/engine.js';
 import { shelves, type StreamEnds } from './machine/manifest.js';
 
 /** The streams of a history. */
@@ -15,7 +15,16 @@ export const ownTopics = {
   remove: '/$history/remove',
   commit: '/$history/commit',
   page: '/$history/page',
+  filler: '/$history/filler',
 } as const;
+
+/**
+ * A stream deletes only whole files, and never its last one. The record behind this value begins a new file on every node that has the stream,
+ * so no copy needs an order of its own.
+ */
+export function createFiller(): Uint8Array {
+  return new Uint8Array(cleanedFileBytes);
+}
 
 /** `failingSinceMs` is set while the stream misses events, and cannot store that. */
 export type PartState = StreamEnds & { readonly failingSinceMs?: number };
@@ -74,6 +83,13 @@ export class HistoryStreams {
 
   async append(part: HistoryPart, value: unknown, options: { topic: string; expect?: number }): Promise<number> {
     return (await (await this.open(part)).append(value, options)).sequence;
+  }
+
+  /** Resolves with the sequence of a record that shares no file with the present ones. */
+  async endFile(part: Exclude<HistoryPart, 'commits'>): Promise<number> {
+    const options = { topic: ownTopics.filler };
+    await this.append(part, createFiller(), options);
+    return this.append(part, new Uint8Array(0), options);
   }
 
   open(part: HistoryPart): Promise<EventStream> {

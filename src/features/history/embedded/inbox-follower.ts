@@ -135,6 +135,7 @@ export class InboxFollower {
   readonly #takeEvent = (event: StreamEvent): void => {
     const { active, devices } = this.#compactor;
     const { topic, value } = event;
+    if (topic === ownTopics.filler) return;
     if (topic === ownTopics.write && Array.isArray(value) && value.every(isPoint)) return this.#addPoints(value);
     if (topic === ownTopics.remove && typeof value === 'string') {
       active.remove(value);

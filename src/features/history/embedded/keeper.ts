@@ -6,6 +6,7 @@ import { finishWithPauses } from '../../../core/time/slices.js';
 import { createSharedYield } from '../../../core/time/turns.js';
 import { waitUntil } from '../../../core/time/waiting.js';
 import type { HistoryCompleteness } from '../api.js';
+import { compactMs } from '../wires.js';
 import { Compactor } from './compactor.js';
 import { InboxFollower } from './inbox-follower.js';
 import type { KeeperParts } from './keeper-parts.js';
@@ -19,7 +20,6 @@ import { StoreReader } from './store-reader.js';
 const tickMs = 5000;
 /** After it, a question gets an answer that says how far it is complete. */
 const catchUpMs = 5000;
-const compactMs = 600_000;
 /** An acknowledgement needs several turns, and waits for one slice in each. */
 const sliceMs = 0.5;
 const questionsMax = 64;
@@ -122,8 +122,15 @@ export class Keeper {
     }
   }
 
-  /** Does now all that would come later: flushes, settles the days that are over, and frees the disk. */
+  /** Does now all that would come later: flushes, settles the days that are over, erases removed devices, and frees the disk. */
   async compact(cancel: CancelToken): Promise<void> {
+    const { erasures } = this.#compactor;
+    await this.#compactOnce(cancel);
+    // The old file of the inbox goes with the flush after an erasure.
+    if (this.#compactor.erasures > erasures) await this.#compactOnce(cancel);
+  }
+
+  async #compactOnce(cancel: CancelToken): Promise<void> {
     const [compactor, follower] = [this.#compactor, this.#follower];
     const wait = async (isDone: () => boolean, changes: Listeners<void>): Promise<void> => {
       if (await this.#wait(compactMs, isDone, changes, cancel)) return;

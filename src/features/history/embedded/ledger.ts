@@ -2,9 +2,11 @@ import type { Clock } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
 import { createSerializer } from '../../../core/time/serializer.js';
 import type { StreamGap } from '../../../state/streams/api.js';
-import { type HistoryStreams, ownTopics } from './history-streams.js';
+import { createFiller, type HistoryStreams, ownTopics } from './history-streams.js';
 import {
   applyChange,
+  type ByShelf,
+  byShelf,
   emptyManifest,
   fitToStreams,
   gapOfDays,
@@ -15,8 +17,6 @@ import {
   shelves,
 } from './machine/manifest.js';
 import { endOffset } from './machine/plan-job.js';
-
-type ByShelf = Record<Shelf, number>;
 
 /** A flush or a job that writes pages. Nothing that it has written is deleted while it lasts. */
 export interface Work {
@@ -129,6 +129,16 @@ export class Ledger {
     return sequence;
   }
 
+  /** Lets the inbox and the shelves begin new files. Resolves with sequences behind which no record is in an earlier file. */
+  async endFiles(): Promise<ByShelf> {
+    await this.#streams.endFile('inbox');
+    for (const shelf of shelves) {
+      const sequence = await this.#streams.endFile(shelf);
+      this.#next[shelf] = Math.max(this.#next[shelf], sequence + 1);
+    }
+    return { ...this.#next };
+  }
+
   /** `onStored` runs in the step in which `manifest` changes. Rejects with `conflict` if another keeper was faster, or if a commit that seemed to fail was stored. */
   commit(work: Work, change: ManifestChange, onStored?: () => void): Promise<void> {
     return this.#inTurn(async () => {
@@ -139,10 +149,9 @@ export class Ledger {
       for (const other of this.#works) {
         if (other !== work) for (const shelf of shelves) before[shelf] = Math.min(before[shelf], other.from[shelf]);
       }
-      this.#sequence = await this.#streams.append('commits', manifest, {
-        topic: ownTopics.commit,
-        expect: this.#sequence,
-      });
+      // Earlier commits have the names of the removed devices.
+      if (change.erasure === 'over') await this.#appendCommit({ ...this.#manifest, filler: createFiller() });
+      await this.#appendCommit(manifest);
       this.#manifest = manifest;
       this.#isStored = true;
       this.#trims.push({ atMs: this.#clock.now() + trimDelayMs, before });
@@ -163,12 +172,12 @@ export class Ledger {
     this.#trims = this.#trims.slice(this.#trims.indexOf(due) + 1);
   }
 
+  async #appendCommit(value: Manifest & { readonly filler?: Uint8Array }): Promise<void> {
+    this.#sequence = await this.#streams.append('commits', value, { topic: ownTopics.commit, expect: this.#sequence });
+  }
+
   async #checkId(shelf: Shelf): Promise<void> {
     if ((await this.#streams.ends(shelf)).id === this.#manifest.ids[shelf]) return;
     throw new ClusterError('not-found', `stream ${this.#streams.nameOf(shelf)} was removed and defined again`);
   }
-}
-
-function byShelf(valueOf: (shelf: Shelf) => number): ByShelf {
-  return { young: valueOf('young'), days: valueOf('days'), hours: valueOf('hours') };
 }

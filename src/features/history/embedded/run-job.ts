@@ -3,6 +3,7 @@ import { evenPieces, findBlock, type Layer, mergeLayers } from './layers.js';
 import { HourBuilder } from './hour-builder.js';
 import {
   type BlockKey,
+  type ByShelf,
   compareKeys,
   dayMs,
   gapOfDays,
@@ -28,16 +29,21 @@ export interface JobParts extends WriterParts, Keeping {
   readonly nowMs: number;
   readonly pause: () => Promise<void>;
   readonly onTooLate: (readings: number) => void;
+  /** See `Ledger.endFiles`. */
+  readonly endFiles: () => Promise<ByShelf>;
 }
 
 /** Writes the tables that replace those of a job, and returns the change. It holds one page of each run. */
 export async function runJob({ kind, tables }: Job, parts: JobParts): Promise<ManifestChange> {
+  if (kind === 'begin-erasure') return { erasure: { before: await parts.endFiles(), rank: parts.view.manifest.rank } };
+  if (kind === 'end-erasure') return { erasure: 'over' };
+  if (kind === 'move') return { moved: await moveTables(tables, parts) };
   if (kind === 'expire') {
     const readings = tables.filter(({ space }) => space === 'readings');
     return { removed: tables, goneBeforeDay: readings.reduce((most, { last }) => Math.max(most, last.day + 1), noDay) };
   }
   const { space, shelf } = must(tables[0], 'a table of the job');
-  const level = tables.reduce((most, table) => Math.max(most, table.level), 0) + Number(tables.length > 1);
+  const level = tables.reduce((most, table) => Math.max(most, table.level), 0) + 1;
   const label: TableLabel = {
     space,
     ...(kind === 'settle' ? { shelf: 'days', level: 0 } : { shelf, level }),
@@ -50,6 +56,16 @@ export async function runJob({ kind, tables }: Job, parts: JobParts): Promise<Ma
   }
   const firstDay = kind === 'settle' ? firstKeptDay(parts.nowMs, parts.keepMs) : noDay;
   return { removed: tables, added: await mergeTables(tables, label, firstDay, parts) };
+}
+
+async function moveTables(tables: readonly Table[], parts: JobParts): Promise<ReadonlyMap<Table, readonly Table[]>> {
+  const moved = new Map<Table, readonly Table[]>();
+  for (const table of tables) {
+    const { space, shelf, rank, level, sinceMs } = table;
+    const label = { space, shelf, rank, level, sinceMs, purged: parts.view.manifest.rank };
+    moved.set(table, await mergeTables([table], label, noDay, parts));
+  }
+  return moved;
 }
 
 async function mergeTables(

@@ -36,6 +36,8 @@ import { type EntrySource, pageWeightMax, readEntries, readPoints, weighEntry } 
 export interface AnswerDeps extends Pick<Asking, 'listDirectory'> {
   readonly clock: Clock;
   readonly stores: HistoryStores;
+  /** What all histories lack now. */
+  readonly findClusterNotes?: () => readonly string[];
 }
 
 /** A question whose devices and range are known, and whose stores have caught up. */
@@ -204,12 +206,24 @@ export class HistoryAnswers {
     for (const store of stores) await store.open().remove(device, cancel);
   }
 
+  /** One history after the other, so that the disks need little spare room. Resolves with their names. */
+  async compact(cancel: CancelToken): Promise<readonly string[]> {
+    const names: string[] = [];
+    for (const named of this.#deps.stores.list(undefined)) {
+      const store = named.open();
+      if (store.compact === undefined) continue;
+      await store.compact(cancel);
+      names.push(named.name);
+    }
+    return names.toSorted();
+  }
+
   #open(cancel: CancelToken): Asking {
     const pause = async (): Promise<void> => {
       await this.#yield();
       if (cancel.cancelled) throw new ClusterError('cancelled', 'nobody waits for the answer');
     };
-    return { ...this.#deps, cancel, pause, notes: new Set() };
+    return { ...this.#deps, cancel, pause, notes: new Set(this.#deps.findClusterNotes?.()) };
   }
 
   async #begin(asked: AskedRange, cancel: CancelToken, how: Beginning): Promise<Begun> {

@@ -17,6 +17,14 @@ export const shelves = ['young', 'days', 'hours'] as const;
 /** See `shelves`. */
 export type Shelf = (typeof shelves)[number];
 
+/** A sequence or a size for each shelf. */
+export type ByShelf = Record<Shelf, number>;
+
+/** Asks for the number of each shelf. */
+export function byShelf(valueOf: (shelf: Shelf) => number): ByShelf {
+  return { young: valueOf('young'), days: valueOf('days'), hours: valueOf('hours') };
+}
+
 /** Blocks are sorted by this, and then by time. */
 export interface BlockKey {
   readonly day: number;
@@ -81,6 +89,10 @@ export interface Manifest {
   /** Readings before this day may be deleted, so only the hourly summaries say what there was. */
   readonly goneBeforeDay: number;
   readonly gaps: readonly HistoryGap[];
+  /** Set while removals wait for an erasure: the time of the first one's flush, and the rank of the last one's. */
+  readonly unerased?: { readonly sinceMs: number; readonly rank: number };
+  /** Set during an erasure. The records before these may have data of removed devices, so all tables among them move. */
+  readonly erasesBefore?: Readonly<ByShelf>;
 }
 
 /** How far the inbox is read. */
@@ -90,9 +102,19 @@ export type InboxPlace = Pick<Manifest, 'inboxNext' | 'recordedMs'>;
 export interface ManifestChange {
   readonly removed?: readonly Table[];
   readonly added?: readonly Table[];
+  /** The copies of a table take its place in the list, which orders the tables that begin with the same key. */
+  readonly moved?: ReadonlyMap<Table, readonly Table[]>;
+  /** `added` has the whole list of devices. */
+  readonly replacesNames?: boolean;
+  /** An erasure begins with these ends of the shelves, for the removals up to this rank. Or it is over. */
+  readonly erasure?: { readonly before: Readonly<ByShelf>; readonly rank: number } | 'over';
   readonly goneBeforeDay?: number;
   readonly gaps?: readonly HistoryGap[];
-  readonly flush?: InboxPlace & { readonly rank: number; readonly removedDevices: readonly string[] };
+  readonly flush?: InboxPlace & {
+    readonly rank: number;
+    readonly atMs: number;
+    readonly removedDevices: readonly string[];
+  };
 }
 
 /** Before every day that a time can have. */
@@ -116,20 +138,31 @@ const gapsMax = 64;
 
 /** The manifest after a change. */
 export function applyChange(manifest: Manifest, change: ManifestChange): Manifest {
-  const { added = [], gaps = [], goneBeforeDay = noDay, flush } = change;
+  const { added = [], moved, replacesNames = false, gaps = [], goneBeforeDay = noDay, flush } = change;
   const removed = new Set(change.removed);
-  const tables = [...manifest.tables.filter((table) => !removed.has(table)), ...added];
+  const kept = manifest.tables.filter((table) => !removed.has(table) && !(replacesNames && table.space === 'names'));
+  const tables = [...kept.flatMap((table) => moved?.get(table) ?? table), ...added];
   const removals = new Map(manifest.removals);
   for (const device of flush?.removedDevices ?? []) removals.set(device, flush?.rank ?? 0);
   const purged = tables.reduce((least, table) => Math.min(least, table.purged), Infinity);
   return {
-    ...manifest,
+    ...applyErasure(manifest, change),
     ...(flush && { rank: flush.rank, inboxNext: flush.inboxNext, recordedMs: flush.recordedMs }),
     tables,
     removals: [...removals].filter(([, rank]) => rank > purged),
     goneBeforeDay: Math.max(manifest.goneBeforeDay, goneBeforeDay),
     gaps: joinGaps([...manifest.gaps, ...gaps]),
   };
+}
+
+function applyErasure(manifest: Manifest, { erasure, flush }: ManifestChange): Manifest {
+  const { unerased, erasesBefore: _ended, ...rest } = manifest;
+  if (erasure === 'over') return { ...rest, ...(unerased && { unerased }) };
+  if (erasure !== undefined) {
+    return { ...rest, ...(unerased && unerased.rank > erasure.rank && { unerased }), erasesBefore: erasure.before };
+  }
+  if (flush === undefined || flush.removedDevices.length === 0) return manifest;
+  return { ...manifest, unerased: { sinceMs: unerased?.sinceMs ?? flush.atMs, rank: flush.rank } };
 }
 
 /** Sorts gaps, joins those of one reason that touch, and keeps their number small. No time leaves a gap by that. */
@@ -174,8 +207,10 @@ export function fitToStreams(manifest: Manifest, ends: Readonly<Record<Shelf | '
   });
   const { inbox, young, days, hours } = ends;
   const goesOn = isSame('inbox') && manifest.inboxNext <= inbox.next;
+  const { erasesBefore } = manifest;
   return {
     ...applyChange(manifest, { removed, gaps }),
+    ...(erasesBefore && { erasesBefore: byShelf((shelf) => Math.min(erasesBefore[shelf], ends[shelf].next)) }),
     ids: { inbox: inbox.id, young: young.id, days: days.id, hours: hours.id },
     inboxNext: goesOn ? manifest.inboxNext : inbox.first,
   };
@@ -183,12 +218,15 @@ export function fitToStreams(manifest: Manifest, ends: Readonly<Record<Shelf | '
 
 /** Checks the value of a commit. Throws `incompatible` for that of a later release. */
 export function readManifest(value: unknown): Manifest {
-  if (isManifest(value)) return value;
-  throw new ClusterError('incompatible', 'the history was written by a later release: update this node');
+  if (!isManifest(value)) {
+    throw new ClusterError('incompatible', 'the history was written by a later release: update this node');
+  }
+  const { filler: _filler, ...manifest } = value;
+  return manifest;
 }
 
 /** Only keepers write commits, and the log has checksums. */
-function isManifest(value: unknown): value is Manifest {
+function isManifest(value: unknown): value is Manifest & { readonly filler?: Uint8Array } {
   return readField(value, 'format') === 1 && Array.isArray(readField(value, 'tables'));
 }
 

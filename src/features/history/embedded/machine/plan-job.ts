@@ -8,12 +8,14 @@ export interface Keeping {
 }
 
 /**
- * - `merge`: runs of the same days become one, on the same shelf. With one table, it only moves to the end of its shelf.
+ * - `merge`: runs of the same days become one, on the same shelf.
+ * - `move`: each table is copied to the end of its shelf, without what was removed.
  * - `settle`: young runs of days that are over go to the shelf `days`, and readings get their hourly summaries.
  * - `expire`: tables that are too old leave.
+ * - `begin-erasure`, `end-erasure`: between these two all tables move, so that no file keeps anything of removed devices.
  */
 export interface Job {
-  readonly kind: 'merge' | 'settle' | 'expire';
+  readonly kind: 'merge' | 'move' | 'settle' | 'expire' | 'begin-erasure' | 'end-erasure';
   readonly tables: readonly Table[];
 }
 
@@ -22,8 +24,10 @@ export interface PlanState extends Keeping {
   readonly manifest: Manifest;
   readonly running: readonly Job[];
   readonly nowMs: number;
-  /** Settles all days that are over, however young their tables are. */
+  /** Settles all days that are over, however young their tables are, and erases without a wait. */
   readonly isUrgent: boolean;
+  /** A flush has written pages that no commit names yet. */
+  readonly isFlushing?: boolean;
   /** The last job has failed, perhaps for lack of room. */
   readonly hasFailed?: boolean;
   /** The dead bytes of a shelf that are not worth a move. */
@@ -41,6 +45,11 @@ const worthBytes = 256 * 1024;
 const waitMaxMs = 12 * 3_600_000;
 /** Every commit has all removals. */
 const removalsMax = 1000;
+/** An erasure writes the whole history, so one serves all removals of a day. */
+const erasureWaitMs = 24 * 3_600_000;
+/** Small tables move together, because each commit lists all tables. */
+const movedBytesMax = 32 * 1024 * 1024;
+const movedTablesMax = 64;
 
 /** The first day that must be kept. */
 export function firstKeptDay(nowMs: number, keepMs: number): number {
@@ -55,14 +64,15 @@ export function planJob(state: PlanState): Job | undefined {
   const young = manifest.tables.filter(({ shelf, space }) => shelf === 'young' && space !== 'names');
   const groups = groupBySpace(young).flatMap(groupByDays);
   // A settle reads the settled tables, so only one job at a time has to do with them.
-  const isFree = running.every(({ kind, tables }) => kind === 'merge' && tables[0]?.shelf === 'young');
+  const isFree = running.every(({ kind, tables }) => kind !== 'settle' && tables[0]?.shelf === 'young');
   if (!isFree) return findMerge(groups, busy);
   // Usually late readings are settled before their day expires. But a job that fails again and again must not keep the disk full.
   const expired = state.hasFailed === true ? findExpired(state) : undefined;
   if (expired !== undefined) return expired;
   const due = groups.find((group) => isDue(group, state) && !group.some((table) => busy.has(table)));
   if (due !== undefined) return { kind: 'settle', tables: due };
-  return findMerge(groups, busy) ?? findExpired(state) ?? findSettledMerge(manifest) ?? findMove(state, busy);
+  const usual = findMerge(groups, busy) ?? findExpired(state) ?? findSettledMerge(manifest);
+  return usual ?? findErasure(state, busy) ?? findMove(state, busy);
 }
 
 function groupBySpace(tables: readonly Table[]): readonly (readonly Table[])[] {
@@ -152,7 +162,29 @@ function findMove({ manifest, slackBytes }: PlanState, busy: ReadonlySet<Table>)
   });
   const stale = manifest.removals.length > removalsMax ? findLeast(manifest.tables, ({ purged }) => purged) : undefined;
   const table = [...candidates, stale].find((one) => one !== undefined && !busy.has(one));
-  return table && { kind: 'merge', tables: [table] };
+  return table && { kind: 'move', tables: [table] };
+}
+
+function findErasure(state: PlanState, busy: ReadonlySet<Table>): Job | undefined {
+  const { manifest, running, nowMs, isUrgent, isFlushing = false } = state;
+  const { unerased, erasesBefore } = manifest;
+  if (erasesBefore === undefined) {
+    const isTime = unerased !== undefined && (isUrgent || Math.abs(nowMs - unerased.sinceMs) >= erasureWaitMs);
+    // A job that began before the last removal still writes the data of that device.
+    return isTime && running.length === 0 ? { kind: 'begin-erasure', tables: [] } : undefined;
+  }
+  const left = manifest.tables.filter(({ shelf, start }) => start < erasesBefore[shelf]);
+  if (left.length === 0) return running.length === 0 && !isFlushing ? { kind: 'end-erasure', tables: [] } : undefined;
+  const free = left.filter((table) => !busy.has(table));
+  const tables: Table[] = [];
+  // The oldest go first, so that the stream frees their room while the others move.
+  for (const table of free
+    .filter(({ shelf }) => shelf === free[0]?.shelf)
+    .toSorted((one, other) => one.start - other.start)) {
+    tables.push(table);
+    if (tables.length === movedTablesMax || sumBytes(tables) >= movedBytesMax) break;
+  }
+  return tables.length === 0 ? undefined : { kind: 'move', tables };
 }
 
 /** The bytes that a shelf has got, as far as its tables say. */

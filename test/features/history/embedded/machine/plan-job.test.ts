@@ -115,6 +115,23 @@ describe('the next job of a keeper', () => {
     );
   });
 
+  it('begins an erasure a day after a removal, when no job runs that may not know it', () => {
+    const tables = [table(1, today), table(2, today)];
+    const kindOf = (ageMs: number, state: Partial<PlanState> = {}): string | undefined =>
+      plan(tables, state, { unerased: { sinceMs: nowMs - ageMs, rank: 2 } })?.kind;
+    assert.deepEqual([kindOf(dayMs - 1), kindOf(dayMs)], [undefined, 'begin-erasure']);
+    assert.equal(kindOf(0, { isUrgent: true }), 'begin-erasure');
+    assert.equal(kindOf(dayMs, { running: [{ kind: 'merge', tables }] }), undefined);
+  });
+
+  it('moves all earlier tables in an erasure, the oldest first, and ends it when nothing is written', () => {
+    const tables = [3, 1, 2].map((rank) => table(rank, today - rank, { shelf: 'days' }));
+    const before = (days: number): Partial<Manifest> => ({ erasesBefore: { young: 1, days, hours: 1 } });
+    assert.deepEqual(plan(tables, {}, before(3)), { kind: 'move', tables: tables.slice(1) });
+    assert.equal(plan(tables, {}, before(1))?.kind, 'end-erasure');
+    assert.equal(plan(tables, { isFlushing: true }, before(1)), undefined);
+  });
+
   it('moves the oldest table when most of its shelf is dead, or when many removals wait for it', () => {
     const oldest = table(1, today + 999, { shelf: 'days' });
     assert.equal(plan([oldest, table(2, today - 1, { shelf: 'days', offset: 4e6 })]), undefined);

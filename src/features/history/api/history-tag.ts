@@ -1,0 +1,2 @@
+/** A service that every node has. Its tag says that the release of the node knows the history, whether it keeps one or not. */
+export const historyTag = { service: 'scalebus.stream-access', name: 'knows-history' } as const;

@@ -1,0 +1,43 @@
+import type { Unlisten } from '../../core/listeners.js';
+import { concernsOf } from '../../host/concerns.js';
+import type { HostNode } from '../../host/host-node.js';
+import { historyTag } from './api/history-tag.js';
+
+/** The members whose release has no history. Their reports are recorded, but they tell it no command and no alarm. */
+export function findOlderNodes({ rpc }: Pick<HostNode, 'rpc'>): readonly string[] {
+  return rpc
+    .instances(historyTag.service)
+    .flatMap(({ node, tags }) => (historyTag.name in tags ? [] : node))
+    .toSorted();
+}
+
+/** What a history lacks because of these nodes. */
+export function olderNodesToText(nodes: readonly string[]): string {
+  const lack =
+    'the history gets no commands and alarms from nodes of an earlier release, and may miss reports that they acknowledge';
+  return `${lack}: ${nodes.join(', ')}`;
+}
+
+/** Raises a concern while the cluster has such nodes, until the returned function is called. */
+export function watchOlderNodes(node: HostNode): Unlisten {
+  let reported = '';
+  let clear: (() => void) | undefined;
+  const look = (): void => {
+    const older = findOlderNodes(node);
+    if (older.join() === reported) return;
+    reported = older.join();
+    clear?.();
+    if (older.length === 0) return;
+    const [message, remedy] = [olderNodesToText(older), 'upgrade these nodes'];
+    node.parts.logger.warn(`${message}; ${remedy}`);
+    clear = concernsOf(node).raise({ kind: 'at-risk', subject: 'history and earlier releases', message, remedy });
+  };
+  const unlisten = node.rpc.listen(({ instance }) =>
+    instance.service.name === historyTag.service ? look() : undefined,
+  );
+  look();
+  return () => {
+    unlisten();
+    clear?.();
+  };
+}
