@@ -130,6 +130,16 @@ describe('the time without a success', () => {
     assert.deepEqual([...calls.failures, ...events.failures], []);
   });
 
+  it('drops no gossip of members that were all blocked', async () => {
+    const metrics = new CountedMetrics();
+    const { cluster } = await startNodes(1, three, () => ({ metrics }));
+    cluster.network.machine('b').loop.pause(3200);
+    cluster.network.machine('c').loop.pause(3400);
+    await cluster.pass(6000);
+    assert.ok(metrics.sum('scalebus_swim_total') > 0);
+    assert.equal(metrics.values.get('scalebus_swim_total{"kind":"ignored-linkless"}'), undefined);
+  });
+
   it('relays no link and blames no disk while all nodes are blocked again and again @slow', async () => {
     const metrics = new CountedMetrics();
     const warnings: string[] = [];

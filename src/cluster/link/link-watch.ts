@@ -74,7 +74,7 @@ export class LinkWatch {
 
   constructor(deps: LinkWatchDeps) {
     this.#deps = deps;
-    this.#linkless = new LinklessWatch(deps);
+    this.#linkless = new LinklessWatch({ ...deps, hasNews: () => this.#hasNews() });
     this.#relay = new Relay(deps.dial, (name) => (this.#isSound(name) ? this.#findMember(name)?.address : undefined));
     if (this.#isOn) deps.dial.hub.serve('relay', (incoming) => this.#accept(incoming));
   }
@@ -147,9 +147,18 @@ export class LinkWatch {
     let quietLooks = Infinity;
     for (const way of this.#ways.values()) quietLooks = Math.min(quietLooks, way.quietLooks);
     // Of two nodes, neither can tell which one is at fault.
-    const isLinkless = this.#ways.size >= 2 && quietLooks >= silentLooks;
-    const silent = isLinkless ? [...this.#ways.keys()].flatMap((name) => this.#findMember(name) ?? []) : undefined;
-    this.#linkless.look(quietLooks === 0, silent);
+    const isUnanswered = this.#ways.size >= 2 && quietLooks > pingLooks;
+    const members = isUnanswered ? [...this.#ways.keys()].flatMap((name) => this.#findMember(name) ?? []) : undefined;
+    this.#linkless.look({ isHeard: quietLooks === 0, isSilent: quietLooks >= silentLooks, unanswering: members });
+  }
+
+  /** Says whether a link has brought a byte since the last look. */
+  #hasNews(): boolean {
+    for (const [name, way] of this.#ways) {
+      const link = this.#deps.dial.hub.findLink(name);
+      if (link !== undefined && (link !== way.link || link.receivedBytes !== way.receivedBytes)) return true;
+    }
+    return false;
   }
 
   #measure(name: string, way: Way): void {

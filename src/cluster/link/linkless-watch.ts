@@ -1,14 +1,14 @@
-import { after } from '../../core/clock.js';
+import type { MonotonicMs } from '../../core/clock.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
 import type { Member, Membership } from '../membership/api.js';
 import { Dial, type DialDeps } from './dial.js';
 
 /** If no datagram comes in this many looks, the node is cut off altogether, and gossip sees that by itself. */
-const quietLooksMax = 6;
+const quietLooksMax = 7;
 /** The dials that would end it may never work, for example behind a firewall that only lets connections in. */
 const looksMax = 120;
-/** Gossip counts for this long after the first datagram. A longer time would delay the removal. */
+/** A member that was only blocked speaks on its link at most this long after its first datagram. */
 const graceMs = 100;
 
 /** What a `LinklessWatch` needs. */
@@ -16,20 +16,36 @@ export interface LinklessWatchDeps {
   readonly dial: DialDeps;
   readonly membership: Membership;
   readonly logger: Logger;
+  /** Says whether a link has brought a byte since the last look. */
+  readonly hasNews: () => boolean;
 }
 
-/** A time in which this node ignores the gossip of the members. */
+/** What one look at all links has shown. */
+export interface LinksLook {
+  /** A link has answered since the last look. */
+  readonly isHeard: boolean;
+  /** All links have been quiet for so long that they count as silent. */
+  readonly isSilent: boolean;
+  /** All members, if none of them has answered its KEEPALIVE. */
+  readonly unanswering: readonly Member[] | undefined;
+}
+
+/** A time in which no link answers. */
 interface Absence {
-  readonly members: readonly Member[];
-  unignore: Unlisten | undefined;
+  readonly unignore: Unlisten;
   looks: number;
-  hasGossip: boolean;
+  isSilent: boolean;
+  firstGossipAt: MonotonicMs | undefined;
   dial: Dial | undefined;
+  isReported: boolean;
 }
 
 /**
  * A node that has lost all its links may still answer gossip. The others would then count on it, and no relay can help. So it ignores their
  * datagrams, and is removed like any node that is cut off. It listens again as soon as a connection works.
+ *
+ * Members that are all blocked have silent links too. So a datagram is dropped only with the proof that gossip works where links do not:
+ * an earlier datagram came, and still no link has spoken.
  */
 export class LinklessWatch {
   readonly #deps: LinklessWatchDeps;
@@ -46,56 +62,56 @@ export class LinklessWatch {
     return this.#absence !== undefined;
   }
 
-  /** `isHeard`: a link has answered since the last look. `silent`: all members, if none of them answers. */
-  look(isHeard: boolean, silent: readonly Member[] | undefined): void {
+  look({ isHeard, isSilent, unanswering }: LinksLook): void {
     const absence = this.#absence;
     this.#wasLinked ||= isHeard;
     if (absence === undefined) {
-      if (silent !== undefined && this.#wasLinked) this.#begin(silent);
+      if (unanswering !== undefined && this.#wasLinked) this.#begin(unanswering);
       return;
     }
     absence.looks += 1;
-    if (isHeard || absence.looks > (absence.hasGossip ? looksMax : quietLooksMax)) this.end();
+    absence.isSilent ||= isSilent;
+    if (isHeard || absence.looks > (absence.firstGossipAt === undefined ? quietLooksMax : looksMax)) this.end();
   }
 
   end(): void {
     const absence = this.#absence;
     this.#absence = undefined;
-    absence?.unignore?.();
+    absence?.unignore();
     absence?.dial?.cancel();
   }
 
   #begin(members: readonly Member[]): void {
     this.#wasLinked = false;
-    const unignore = this.#ignore(members);
+    const unignore = this.#deps.membership.ignore?.(members, (member) => this.#isIgnored(member));
     if (unignore === undefined) return;
-    this.#absence = { members, unignore, looks: 0, hasGossip: false, dial: undefined };
+    const nothingYet = { isSilent: false, firstGossipAt: undefined, dial: undefined, isReported: false };
+    this.#absence = { unignore, looks: 0, ...nothingYet };
   }
 
-  #ignore(members: readonly Member[]): Unlisten | undefined {
-    return this.#deps.membership.ignore?.(members, (member) => this.#onGossip(member));
+  #isIgnored(member: Member): boolean {
+    const absence = this.#absence;
+    if (absence === undefined || this.#deps.hasNews()) return false;
+    const { clock } = this.#deps.dial;
+    absence.firstGossipAt ??= clock.now();
+    if (!absence.isSilent || clock.now() - absence.firstGossipAt < graceMs) return false;
+    clock.afterTurn(() => this.#dial(absence, member));
+    return true;
   }
 
   /** A new connection works at once when the network is back, while an old one waits for its next repetition. */
-  #onGossip({ name, address }: Member): void {
-    const absence = this.#absence;
-    if (absence === undefined || absence.dial !== undefined) return;
+  #dial(absence: Absence, { name, address }: Member): void {
+    if (absence !== this.#absence || absence.dial !== undefined) return;
     const { dial: deps, logger } = this.#deps;
-    const isFirst = !absence.hasGossip;
-    absence.hasGossip = true;
-    if (isFirst) {
-      // The members may only have been blocked. Then the dial works soon, and their gossip must count until then.
-      absence.unignore?.();
-      deps.clock.setTimer(after(deps.clock.now(), graceMs), () => {
-        if (this.#absence === absence) absence.unignore = this.#ignore(absence.members);
-      });
-    }
     absence.dial = new Dial(deps, { purpose: 'exchange', insists: false, wanted: name }, (outcome) => {
       absence.dial = undefined;
       if (outcome.kind === 'welcome') {
         outcome.link.close('closed');
         this.end();
-      } else if (isFirst) logger.warn(linklessText, { node: name, address });
+      } else if (!absence.isReported) {
+        absence.isReported = true;
+        logger.warn(linklessText, { node: name, address });
+      }
     });
     absence.dial.start(address, 4 * deps.hello.options.watchMs);
   }

@@ -92,10 +92,10 @@ export interface Membership {
    */
   learnOwnEpoch?(epoch: number): void;
   /**
-   * Optional. Drops the datagrams of these lives until the returned function is called, so that they remove this node. `onDropped` hears of
-   * each one. A later call replaces an earlier one.
+   * Optional. Until the returned function is called, asks `isIgnored` about each datagram of these lives, and drops it for true, so that
+   * they remove this node. `isIgnored` must not call the membership. A later call replaces an earlier one.
    */
-  ignore?(members: readonly Member[], onDropped: (member: Member) => void): Unlisten;
+  ignore?(members: readonly Member[], isIgnored: (member: Member) => boolean): Unlisten;
   /** Changes this node's metadata, up to `memberMetadataBytesMax` bytes. Throws `too-large`. */
   updateMetadata(metadata: Uint8Array): void;
   /**

@@ -129,13 +129,11 @@ export class SwimMembership implements Membership {
     this.#loop.arm();
   }
 
-  ignore(members: readonly Member[], onDropped: (member: Member) => void): Unlisten {
+  ignore(members: readonly Member[], isIgnored: (member: Member) => boolean): Unlisten {
     const byName = new Map(members.map((member) => [member.name, member]));
     this.#swim.ignore(({ name, epoch }) => {
       const member = byName.get(name);
-      if (member?.epoch !== epoch) return false;
-      this.#deps.clock.afterTurn(() => onDropped(member));
-      return true;
+      return member?.epoch === epoch && isIgnored(member);
     });
     return () => this.#swim.ignore(undefined);
   }
