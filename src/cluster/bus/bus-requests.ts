@@ -166,10 +166,24 @@ export class BusRequests {
     options: RequestManyOptions & PackedPublishOptions,
   ): readonly RequestTarget[] {
     const evaluated: unknown = typeof value === 'function' ? value() : value;
+    const remote = this.#deps.outlet?.findResponders(topic) ?? [];
+    const sound = remote.filter(({ isSuspect }) => !isSuspect);
+    const targets = this.#targetsAmong(sound, topic, evaluated, options);
+    if (sound.length === remote.length || targets.some(({ question }) => question === undefined)) return targets;
+    // A suspect node is mostly just slow, so `no-responders` would be a guess.
+    return this.#targetsAmong(remote, topic, evaluated, options);
+  }
+
+  /** The responders of this node and of `remote` that get a request. */
+  #targetsAmong(
+    remote: readonly RemoteResponder[],
+    topic: string,
+    evaluated: unknown,
+    options: RequestManyOptions & PackedPublishOptions,
+  ): readonly RequestTarget[] {
     const { self, outlet } = this.#deps;
     const key = options.key ?? topic;
     const headers = options.headers ?? noHeaders;
-    const remote = outlet?.findResponders(topic) ?? [];
     const winners = this.#elect(topic, key, remote, options.exceptGroups ?? []);
     const here = this.#choose(topic, { foreign: false, plain: true, groups: winners.get(self.name) ?? [], key });
     const packed = options[packedOption];
@@ -231,9 +245,7 @@ export class BusRequests {
       for (const { name, strategy, nodes } of theirs) {
         const held = groups.get(name) ?? { strategy, candidates: [] };
         groups.set(name, held);
-        for (const member of nodes) {
-          if (member.usable) held.candidates.push(memberToCandidate(member));
-        }
+        for (const member of nodes) held.candidates.push(memberToCandidate(member));
       }
     }
     for (const name of except) groups.delete(name);

@@ -19,7 +19,7 @@ export interface Outlet {
    * accepted for. Throws `invalid-value`.
    */
   sendPlain(route: Route, topic: string, value: unknown): number;
-  /** Nodes that answer requests on a topic. */
+  /** Nodes with a link that answer requests on a topic. */
   findResponders(topic: string): readonly RemoteResponder[];
   /** Sends a request to one node. `sink` gets the answers and exactly one end. */
   ask(node: RemoteResponder, request: BusRequest, sink: AnswerSink): AnswerSource;
@@ -172,4 +172,6 @@ export interface RemoteResponder {
   readonly plain: number;
   /** Each of these has only some topics of its pattern. See `hasTopic`. */
   readonly isUnsure: boolean;
+  /** True while the membership suspects the node. */
+  readonly isSuspect: boolean;
 }

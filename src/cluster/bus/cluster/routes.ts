@@ -74,14 +74,14 @@ export class Routes {
     if (this.#requests.size === 0) return [];
     const responders = new Map<Peer, { plain: number; isUnsure: boolean; groups: RouteGroup[] }>();
     for (const want of this.#requests.find(topic).match) {
-      if (want.kind !== 'pattern' || !want.peer.isUsable) continue;
+      if (want.kind !== 'pattern' || want.peer.link === undefined) continue;
       const held = responders.get(want.peer) ?? { plain: 0, isUnsure: true, groups: [] };
       responders.set(want.peer, held);
       held.plain += want.interest.plain;
       if (want.interest.plain > 0 && want.interest.isUnsure !== true) held.isUnsure = false;
       for (const group of want.interest.groups) addResponderGroup(held.groups, want.peer, group);
     }
-    return Array.from(responders, ([peer, held]) => ({ node: peer.id.name, ...held }));
+    return Array.from(responders, ([peer, held]) => ({ node: peer.id.name, isSuspect: peer.isSuspect, ...held }));
   }
 
   /** Adds or replaces a row of a peer. Returns false if it is malformed; the earlier row is then removed. */

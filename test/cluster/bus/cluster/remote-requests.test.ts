@@ -18,6 +18,29 @@ describe('bus/remote-requests', function remoteRequests() {
     await assert.rejects(cluster.settle(asked, 3000), { code: 'no-responders', ran: false });
   });
 
+  for (const [kind, options] of Object.entries({
+    alone: {},
+    'in a group': { group: { name: 'g', strategy: 'oldest' as const } },
+  })) {
+    it(`go to a suspect node only if no other node can answer (${kind})`, async () => {
+      const cluster = new TestCluster();
+      await cluster.add('a', 'b', 'c');
+      const asked: string[] = [];
+      const respond = (name: string): Promise<void> => {
+        const responder = cluster.bus(name).respond('/q', () => asked.push(name), options);
+        return cluster.sim.settle(responder.ready({ scope: 'cluster' }), 1000);
+      };
+      await respond('b');
+      cluster.suspect('a', 'b');
+      await cluster.sim.runAsync(10);
+      await cluster.sim.settle(cluster.bus('a').request('/q', 1), 1000);
+      await respond('c');
+      await cluster.sim.settle(cluster.bus('a').request('/q', 1), 1000);
+      assert.deepEqual(asked, ['b', 'c']);
+      await cluster.stop();
+    });
+  }
+
   it('are refused where they are too large, in both directions, and the link stays', async () => {
     const cluster = new SimCluster(1, ['a', 'b']);
     await cluster.settle(Promise.all([cluster.start('a'), cluster.start('b')]), 20_000);
