@@ -8,7 +8,9 @@ export class Barrier {
   #invalid = 0;
   /** A hold failed because its event was dropped, so the same event may succeed later. */
   hasDropped = false;
-  #waiting: (() => void)[] | undefined;
+  /** Most barriers have one waiting function, and need no list. */
+  #first: (() => void) | undefined;
+  #others: (() => void)[] | undefined;
 
   get isOpen(): boolean {
     return this.#open === 0;
@@ -38,10 +40,12 @@ export class Barrier {
   settle(succeeded: boolean): void {
     if (!succeeded) this.#failed += 1;
     this.#open -= 1;
-    if (this.#open > 0 || this.#waiting === undefined) return;
-    const waiting = this.#waiting;
-    this.#waiting = undefined;
-    for (const run of waiting) run();
+    if (this.#open > 0 || this.#first === undefined) return;
+    const first = this.#first;
+    const others = this.#others;
+    this.#first = this.#others = undefined;
+    first();
+    if (others !== undefined) for (const run of others) run();
   }
 
   /** Ends one hold whose event reached no handler. */
@@ -53,6 +57,7 @@ export class Barrier {
   /** Calls `run` once when the barrier opens; at once if it is open. */
   whenOpen(run: () => void): void {
     if (this.isOpen) run();
-    else (this.#waiting ??= []).push(run);
+    else if (this.#first === undefined) this.#first = run;
+    else (this.#others ??= []).push(run);
   }
 }

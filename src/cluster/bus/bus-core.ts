@@ -1,5 +1,6 @@
 import type { Observable } from 'rxjs';
 import { filter as filterItems } from 'rxjs/internal/operators/filter';
+import { must } from '../../core/assert.js';
 import { ClusterError } from '../../core/errors.js';
 import { Listeners, type Unlisten } from '../../core/listeners.js';
 import { checkFunction, checkNumber, checkOptionNames } from '../../core/option-checks.js';
@@ -20,7 +21,7 @@ import type {
 } from './api.js';
 import { Admission } from './admission.js';
 import type { BusBypass } from './bypass.js';
-import { publishConfirmed } from './confirm.js';
+import { type ConfirmDeps, publishConfirmed } from './confirm.js';
 import { createBypass } from './create-bypass.js';
 import type {
   BusRequestManyOptions,
@@ -88,6 +89,7 @@ export class BusCore implements EventBus {
   readonly #capacity: SourceCapacity;
   /** Deadlines of confirmed publishes. */
   readonly #deadlines: TimerWheel;
+  readonly #confirmDeps: ConfirmDeps;
   readonly #host: SubscriberHost;
   readonly #subscriberOwner: SubscriptionOwner<Subscriber>;
   readonly #responderOwner: SubscriptionOwner<Responder>;
@@ -99,6 +101,7 @@ export class BusCore implements EventBus {
     this.#hooks = options.hooks ?? {};
     this.delivery = new LocalDelivery(deps.random);
     this.#deadlines = new TimerWheel(deps.clock);
+    this.#confirmDeps = { clock: deps.clock, deadlines: this.#deadlines, self: deps.self.name };
     this.#outlet = makeOutlet?.(this);
     this.#admission = new Admission({ self: deps.self.name, hooks: this.#hooks, outlet: this.#outlet });
     this.#capacity = new SourceCapacity(this.delivery, this.#outlet);
@@ -106,9 +109,7 @@ export class BusCore implements EventBus {
     this.#publisher = new Publisher({ ...shared, checkValues: options.checkValues ?? false });
     this.requests = new BusRequests(shared);
     this.bypass = createBypass({
-      clock: deps.clock,
-      deadlines: this.#deadlines,
-      self: deps.self.name,
+      ...this.#confirmDeps,
       core: this,
       publisher: this.#publisher,
       hooks: this.#hooks,
@@ -184,13 +185,16 @@ export class BusCore implements EventBus {
     return { local, nodes, groups, dropped };
   }
 
-  async publishConfirmed(topic: string, value: unknown, options: ConfirmOptions = {}): Promise<ConfirmReport> {
+  publishConfirmed(topic: string, value: unknown, options: ConfirmOptions = {}): Promise<ConfirmReport> {
+    // An async function would add two promises for each event.
+    if (this.#stopped || this.tracing !== undefined) return this.#confirmTraced(topic, value, options);
+    return publishConfirmed(this.#publisher, this.#confirmDeps, { topic, value }, options);
+  }
+
+  async #confirmTraced(topic: string, value: unknown, options: ConfirmOptions): Promise<ConfirmReport> {
     if (this.#stopped) this.#refuseStopped();
-    const { clock, self } = this.#deps;
-    const deps = { clock, deadlines: this.#deadlines, self: self.name };
-    if (this.tracing === undefined) return publishConfirmed(this.#publisher, deps, { topic, value }, options);
-    return traceSend(this.tracing, { operation: 'publish', topic, options }, (traced) =>
-      publishConfirmed(this.#publisher, deps, { topic, value }, traced),
+    return traceSend(must(this.tracing, 'tracing'), { operation: 'publish', topic, options }, (traced) =>
+      publishConfirmed(this.#publisher, this.#confirmDeps, { topic, value }, traced),
     );
   }
 

@@ -1,6 +1,6 @@
 import { after, type Clock } from '../../core/clock.js';
 import type { TimerWheel, WheelEntry } from '../../core/time/timer-wheel.js';
-import type { ConfirmLevel, ConfirmOptions, ConfirmReport } from './api.js';
+import type { ConfirmLevel, ConfirmOptions, ConfirmReport, Receipt } from './api.js';
 import { Barrier } from './barrier.js';
 import type { ChooseBypassed } from './bypass.js';
 import type { ConfirmOutcome, ConfirmListener, EventCopy } from './outlet.js';
@@ -15,23 +15,77 @@ export interface ConfirmDeps {
 }
 
 /** Publishes and waits until all nodes have confirmed, or until the deadline. Every error becomes a rejection. */
-export async function publishConfirmed(
+export function publishConfirmed(
   publisher: Publisher,
-  { clock, deadlines, self }: ConfirmDeps,
+  deps: ConfirmDeps,
   { topic, value, choose }: { readonly topic: string; readonly value: unknown; readonly choose?: ChooseBypassed },
   options: ConfirmOptions,
 ): Promise<ConfirmReport> {
-  checkConfirmOptions(options);
-  const confirmation = new Confirmation(self, options.level ?? 'delivered', choose);
-  const watched = publisher.publishWatched(topic, value, options, confirmation);
-  confirmation.begin(watched);
   return new Promise((resolve) => {
-    deadlines.set(confirmation, after(clock.now(), options.timeoutMs ?? 5000));
+    checkConfirmOptions(options);
+    const { clock, deadlines, self } = deps;
+    const { level = 'delivered', timeoutMs = 5000 } = options;
+    const done = level === 'handled' ? new Barrier() : undefined;
+    const receipt = choose === undefined ? publisher.publishHere(topic, value, options, done) : undefined;
+    if (receipt !== undefined) return new LocalConfirmation(deps, receipt, done, resolve).begin(timeoutMs);
+    const confirmation = new Confirmation(self, level, done, choose);
+    confirmation.begin(publisher.publishWatched(topic, value, options, confirmation));
+    deadlines.set(confirmation, after(clock.now(), timeoutMs));
     confirmation.whenDone((report) => {
       deadlines.cancel(confirmation);
       resolve(report);
     });
   });
+}
+
+/** A confirmed publish that only plain subscriptions of this node get. Thousands wait for one write of a stream, so it is small. */
+class LocalConfirmation implements WheelEntry {
+  wheelNext: WheelEntry | undefined;
+  wheelPrevious: WheelEntry | undefined;
+  wheelSlot = -1;
+  wheelTick = 0;
+  readonly #deps: ConfirmDeps;
+  readonly #receipt: Receipt;
+  readonly #done: Barrier | undefined;
+  readonly #resolve: (report: ConfirmReport) => void;
+
+  constructor(
+    deps: ConfirmDeps,
+    receipt: Receipt,
+    done: Barrier | undefined,
+    resolve: (report: ConfirmReport) => void,
+  ) {
+    this.#deps = deps;
+    this.#receipt = receipt;
+    this.#done = done;
+    this.#resolve = resolve;
+  }
+
+  begin(timeoutMs: number): void {
+    const done = this.#done;
+    if (done === undefined || this.#receipt.local === 0) return this.#report(noMissing);
+    done.settle(true);
+    if (!done.isOpen) this.#deps.deadlines.set(this, after(this.#deps.clock.now(), timeoutMs));
+    done.whenOpen(() => this.#end(done));
+  }
+
+  onDeadline(): void {
+    this.#report([{ node: this.#deps.self, why: 'deadline' }]);
+  }
+
+  /** After the deadline, the promise ignores this report. */
+  #end({ failed, isFinal, hasDropped }: Barrier): void {
+    const { deadlines, self } = this.#deps;
+    deadlines.cancel(this);
+    if (failed === 0) return this.#report(noMissing);
+    this.#report([{ node: self, why: 'handler-failed', ...(isFinal && !hasDropped && { isFinal }) }]);
+  }
+
+  #report(missing: ConfirmReport['missing']): void {
+    const { local, dropped } = this.#receipt;
+    const confirmed = local > 0 && missing.length === 0 ? [this.#deps.self] : [];
+    this.#resolve({ local, nodes: 0, groups: 0, dropped, confirmed, missing, resent: false });
+  }
 }
 
 /**
@@ -60,11 +114,11 @@ class Confirmation implements Watch, ConfirmListener, WheelEntry {
   #isOver = false;
   #onDone: ((report: ConfirmReport) => void) | undefined;
 
-  constructor(self: string, level: ConfirmLevel, choose: ChooseBypassed | undefined) {
+  constructor(self: string, level: ConfirmLevel, done: Barrier | undefined, choose: ChooseBypassed | undefined) {
     this.choose = choose;
     this.#self = self;
     this.level = level;
-    this.done = level === 'handled' ? new Barrier() : undefined;
+    this.done = done;
   }
 
   get confirming(): ConfirmListener {

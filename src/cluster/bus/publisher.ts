@@ -1,6 +1,4 @@
 import { after, type Clock } from '../../core/clock.js';
-import { findDataFault } from '../../core/data.js';
-import { ClusterError } from '../../core/errors.js';
 import type { NodeId } from '../../core/ids.js';
 import type { Random } from '../../core/random.js';
 import { normalizeTopic, parsePattern } from '../../core/topic.js';
@@ -25,7 +23,7 @@ import type {
   Winners,
 } from './outlet.js';
 import { emptyReceipt, type Recipients, type RecipientGroup } from './delivery-plan.js';
-import { checkHookedOptions, checkPublishOptions, findPackedOption } from './publish-options.js';
+import { assertData, checkHookedOptions, checkPublishOptions, findPackedOption } from './publish-options.js';
 import type { Subscriber } from './subscriber.js';
 
 /** Dependencies of `Publisher`. */
@@ -120,6 +118,19 @@ export class Publisher {
       refused: sent.refused,
       regroup: (groups, lost) => this.#sendAgain(event, evaluated, groups, lost),
     };
+  }
+
+  /** The fast path of a confirmed publish. It does nothing and returns `undefined` if the event has hooks, groups or other nodes. */
+  publishHere(topic: string, value: unknown, options: PublishOptions, done: Barrier | undefined): Receipt | undefined {
+    // A function may subscribe while it makes the value.
+    if (this.#hooked || typeof value === 'function') return undefined;
+    const found = this.#delivery.find(topic);
+    const recipients = found.match.own;
+    if (recipients.groups.length > 0 || this.#outlet?.find(found.topic).empty === false) return undefined;
+    const event = new SharedEvent(found.topic, this.#evaluate(value), this.#metadataOf(options));
+    const { receipt } = recipients;
+    const local = receipt.local === 0 ? 0 : this.#delivery.deliver(recipients, noMembers, event, done);
+    return local === receipt.local ? receipt : { ...emptyReceipt, local, dropped: receipt.local - local };
   }
 
   /** See `BusBypass.publish`. */
@@ -371,14 +382,6 @@ export class Publisher {
 
 /** The default options. The fast path compares by identity. */
 export const noOptions: PublishOptions = Object.freeze({});
-
-/** Throws `invalid-value` with the path of the part that cannot be sent. */
-export function assertData(value: unknown): void {
-  const fault = findDataFault(value);
-  if (fault === undefined) return;
-  const where = fault.path === '' ? 'the value' : fault.path;
-  throw new ClusterError('invalid-value', `${where}: ${fault.why}`, { details: [fault] });
-}
 
 /** Follows one confirmed publish. */
 export interface Watch {

@@ -29,10 +29,20 @@ export class SubscriberState {
   queue: BoundedQueue<Waiting> | undefined;
   /** Handlers in progress. */
   running = 0;
+  /** What the last handler has returned, until that settles. */
+  lastResult: unknown;
+  /** The events that wait for `lastResult` together. */
+  sharing: Sharing | undefined;
   /** Drops not yet reported to `onDropped`. */
   droppedUntold = 0;
   roomWaiters: (() => void)[] | undefined;
   idleWaiters: (() => void)[] | undefined;
+}
+
+/** Events whose handlers have returned the same promise, as those of a stream do for one write. */
+export interface Sharing {
+  readonly topics: string[];
+  readonly barriers: (Barrier | undefined)[];
 }
 
 /** An event in the queue of a subscription. */

@@ -16,7 +16,7 @@ import { traceHandler } from './bus-spans.js';
 import { OwnEvent, type SharedEvent } from './event.js';
 import type { Barrier } from './barrier.js';
 import type { HandlerMeter } from './handler-meter.js';
-import { SubscriberState, type Waiting } from './subscriber-state.js';
+import { type Sharing, SubscriberState, type Waiting } from './subscriber-state.js';
 import { hasOwnLane, type ResolvedSubscribeOptions } from './subscribe-options.js';
 import { isThenable } from '../../core/thenable.js';
 import type { SubscriptionFilter } from './subscription-filter.js';
@@ -217,7 +217,7 @@ export class Subscriber implements SubscriptionStats {
       else result = this.#runWatched(event, done !== undefined);
       isLater = isThenable(result);
     } catch (error) {
-      this.#fail(event, error, done);
+      this.#fail(event.topic, error, done);
       return;
     }
     if (!isLater) {
@@ -225,20 +225,61 @@ export class Subscriber implements SubscriptionStats {
       done?.settle(true);
       return;
     }
-    this.state.running += 1;
+    const { state } = this;
+    state.running += 1;
+    if (result === state.lastResult && result instanceof Promise) {
+      const sharing = (state.sharing ??= this.#share(result));
+      sharing.topics.push(event.topic);
+      sharing.barriers.push(done);
+    } else this.#await(result, event.topic, done);
+  }
+
+  #await(result: unknown, topic: string, barrier: Barrier | undefined): void {
+    const { state } = this;
+    state.lastResult = result;
+    state.sharing = undefined;
     // A promise of another library may throw in `then`, or settle twice.
     void Promise.resolve(result).then(
       () => {
-        this.handled += 1;
+        this.#forget(result);
+        return this.#succeed(barrier);
+      },
+      (error: unknown) => {
+        this.#forget(result);
         this.#finish();
-        done?.settle(true);
+        this.#fail(topic, error, barrier);
+      },
+    );
+  }
+
+  /** Further events with the same promise need no promise and no closures of their own. */
+  #share(result: Promise<unknown>): Sharing {
+    const sharing: Sharing = { topics: [], barriers: [] };
+    void result.then(
+      () => {
+        for (const barrier of sharing.barriers) this.#succeed(barrier);
         return undefined;
       },
       (error: unknown) => {
-        this.#finish();
-        this.#fail(event, error, done);
+        for (const [at, topic] of sharing.topics.entries()) {
+          this.#finish();
+          this.#fail(topic, error, sharing.barriers[at]);
+        }
       },
     );
+    return sharing;
+  }
+
+  /** The first event of a promise ends before the others, so none joins them while they end. */
+  #forget(result: unknown): void {
+    const { state } = this;
+    if (state.lastResult === result) state.lastResult = state.sharing = undefined;
+  }
+
+  #succeed(done: Barrier | undefined): void {
+    this.handled += 1;
+    this.#finish();
+    done?.settle(true);
   }
 
   #runWatched(event: BusEvent, isAwaited: boolean): unknown {
@@ -261,7 +302,7 @@ export class Subscriber implements SubscriptionStats {
     this.#state?.onProgress?.();
   }
 
-  #fail({ topic }: BusEvent, error: unknown, done: Barrier | undefined): void {
+  #fail(topic: string, error: unknown, done: Barrier | undefined): void {
     this.state.failed += 1;
     this.#fault('handler', error, topic);
     if (finalCodes.has(readField(error, 'code'))) done?.refuse();

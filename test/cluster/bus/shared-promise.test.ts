@@ -1,0 +1,28 @@
+import assert from 'node:assert/strict';
+import { SimCluster } from '../../../src/testing/sim-cluster.js';
+
+describe('events whose handlers return one promise', () => {
+  it('end each by itself, in order, and free their places', async () => {
+    const cluster = new SimCluster(1, ['a']);
+    const { bus } = await cluster.settle(cluster.start('a'));
+    const ends: ((isGood: boolean) => void)[] = [];
+    const writes = [0, 1].map(
+      () =>
+        new Promise<void>((resolve, reject) => ends.push((isGood) => (isGood ? resolve() : reject(new Error('full'))))),
+    );
+    const subscription = bus.subscribe('/a', ({ value }) => writes[Number(value)], { concurrencyMax: 4 });
+    const order: string[] = [];
+    const all = [0, 0, 1, 1, 1, 0, 0].map(async (write, at) => {
+      const { missing } = await bus.publishConfirmed('/a', write, { level: 'handled' });
+      order.push(`${at} ${missing[0]?.why ?? 'handled'}`);
+    });
+    ends[1]?.(false);
+    await cluster.pass(10);
+    assert.deepEqual(order, ['2 handler-failed', '3 handler-failed', '4 handler-failed']);
+    ends[0]?.(true);
+    await cluster.settle(Promise.all(all));
+    assert.deepEqual(order.slice(3), ['0 handled', '1 handled', '5 handled', '6 handled']);
+    const { handled, failed, queued } = subscription.stats;
+    assert.deepEqual({ handled, failed, queued }, { handled: 4, failed: 3, queued: 0 });
+  });
+});
