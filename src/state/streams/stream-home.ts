@@ -2,7 +2,7 @@ import { ByteWriter } from '../../core/bytes.js';
 import { begun, ClusterError } from '../../core/errors.js';
 import type { Logger } from '../../core/logger.js';
 import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
-import { readRecordHead, writeRecordHead } from './machine/record-head.js';
+import { readRecordHead, type RecordHead, writeRecordHead } from './machine/record-head.js';
 import type { BatchOrigin, Durability, Log, NewBatch, Pace } from '../../io/storage/log.js';
 import type { AppendReceipt, StreamDefinition } from './api.js';
 import { syncOf } from './keeping.js';
@@ -36,6 +36,7 @@ export class StreamHome {
   readonly newest: NewestPerTopic | undefined;
   readonly #cleaner: TopicCleaner | undefined;
   #refusal: ClusterError | undefined;
+  #measured: { readonly first: number; readonly end: number; readonly hasRoom: boolean } | undefined;
   #lastStored: Promise<void> | undefined;
   /** Set while an index is read: records wait for it, so that they keep their order. */
   #loading: Promise<void> | undefined;
@@ -123,9 +124,7 @@ export class StreamHome {
     if (this.#refusal !== undefined) throw this.#refusal;
     if (head.missed === undefined) this.checkRoom();
     this.#lives?.begin();
-    headWriter.reset();
-    writeRecordHead(headWriter, head);
-    const sequence = this.log.append({ topic, headers: headWriter.view(), value }, pace);
+    const sequence = this.log.append({ topic, headers: headToBytes(head), value }, pace);
     if (this.#hasIndex) this.#index({ topic, id: head.id, sequence });
     return sequence;
   }
@@ -157,15 +156,26 @@ export class StreamHome {
 
   /** Throws `disk-full` for a stream that refuses records at its limit. */
   checkRoom(): void {
-    const { whenFull, retention } = this.definition;
-    if (whenFull !== 'refuse' || retention === undefined) return;
-    const { events = Infinity, bytes = Infinity } = retention;
-    const { first, next } = this.log;
-    if (next - first < events && (bytes === Infinity || this.log.bytesFrom(first) < bytes)) return;
+    if (this.hasRoom()) return;
     throw new ClusterError(
       'disk-full',
       `stream ${this.name} has reached its limit: let its consumers catch up, or raise its retention`,
     );
+  }
+
+  hasRoom(): boolean {
+    const { whenFull, retention } = this.definition;
+    if (whenFull !== 'refuse' || retention === undefined) return true;
+    const { events = Infinity, bytes = Infinity } = retention;
+    const { first, next } = this.log;
+    if (next - first >= events) return false;
+    if (bytes === Infinity) return true;
+    // To measure a log reads the list of its files. It grows only with a write, and many records share one.
+    const { end } = this.#ownLog;
+    if (this.#measured?.end !== end || this.#measured.first !== first || !this.#measured.hasRoom) {
+      this.#measured = { first, end, hasRoom: this.log.bytes < bytes || this.log.bytesFrom(first) < bytes };
+    }
+    return this.#measured.hasRoom;
   }
 
   /** Indexes know unconfirmed records too. */
@@ -246,12 +256,22 @@ export class StreamHome {
   }
 }
 
+/** The result is valid until the next call. A head MUST NOT change once it was written. */
+function headToBytes(head: RecordHead): Uint8Array {
+  if (head === lastHead.head) return lastHead.bytes;
+  headWriter.reset();
+  writeRecordHead(headWriter, head);
+  lastHead.head = head;
+  return (lastHead.bytes = headWriter.view());
+}
+
 function toFailure(error: unknown): { readonly error: ClusterError } {
   return { error: ClusterError.from(error, 'disk-failed') };
 }
 
 /** All streams share these, so that an idle one stays small. */
 const headWriter = new ByteWriter();
+const lastHead: { head?: RecordHead; bytes: Uint8Array } = { bytes: headWriter.view() };
 const completeIndexes = new WeakSet<StreamIndex>();
 
 const durabilities: Readonly<Record<NonNullable<StreamDefinition['sync']>, Durability>> = {

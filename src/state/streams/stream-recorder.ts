@@ -1,12 +1,14 @@
-import { SharedEvent } from '../../cluster/bus/event.js';
+import { noHeaders, SharedEvent } from '../../cluster/bus/event.js';
 import { after, type CancelTimer, type Clock } from '../../core/clock.js';
 import { errorText } from '../../core/errors.js';
 import type { Logger } from '../../core/logger.js';
 import type { BusApi, BusEvent } from '../../cluster/bus/api.js';
 import type { Concerns } from '../../host/concerns.js';
 import type { Codec } from '../../io/codec/api.js';
+import { SmallValueWriter } from '../../io/codec/small-value-writer.js';
 import type { Pace } from '../../io/storage/log.js';
 import type { Claim, Takers } from '../takers/api.js';
+import type { RecordHead } from './machine/record-head.js';
 import { heldGapHeaders } from './reading/held-gaps.js';
 import { type EarlyFeed, type FeedSink, RecorderFeed } from './recorder-feed.js';
 import type { StreamCounts } from './stream-counts.js';
@@ -26,6 +28,8 @@ export interface RecorderParts {
 
 /** How soon a gap that could not be stored is tried again, if no event comes. */
 const retryMs = 1000;
+/** All recorders share it, because a log copies a value at once. */
+const smallValues = new SmallValueWriter();
 
 /**
  * Appends what the bus delivers to a stream. It never slows a publisher: what it cannot take becomes a record that names the time in which events
@@ -40,7 +44,10 @@ export class StreamRecorder {
   #missedSinceMs: number | undefined;
   #failingSinceMs: number | undefined;
   #cancelRetry: CancelTimer | undefined;
+  #plainHead: RecordHead | undefined;
   #isStopped = false;
+  /** A full stream takes one gap, so that readers learn of the loss. The next one waits for room. */
+  #hasGapAtLimit = false;
   #stored: Promise<void> | undefined;
   /** Set while the stream refuses events. */
   #clearConcern: (() => void) | undefined;
@@ -92,10 +99,13 @@ export class StreamRecorder {
   #record(event: BusEvent, pace: Pace): Promise<void> {
     const { topic, value, headers, source } = event;
     try {
-      if (this.#missedSinceMs !== undefined) this.#writeMissed();
-      const { edge } = this.#parts;
-      const head = { source, headers, id: undefined, key: undefined, edge, missed: undefined };
-      this.#home.write({ topic, head, value: SharedEvent.findPacked(event) ?? this.#parts.codec.encode(value) }, pace);
+      if (this.#missedSinceMs !== undefined) {
+        // A gap for each refused event would let a full stream grow.
+        this.#home.checkRoom();
+        this.#writeMissed();
+      }
+      const bytes = SharedEvent.findPacked(event) ?? smallValues.write(value) ?? this.#parts.codec.encode(value);
+      this.#home.write({ topic, head: this.#headOf(source, headers), value: bytes }, pace);
     } catch (error) {
       this.#fail(this.#parts.clock.wallMs());
       this.#clearConcern ??= this.#parts.concerns.raise({
@@ -109,6 +119,7 @@ export class StreamRecorder {
     }
     this.#clearConcern?.();
     this.#clearConcern = undefined;
+    this.#hasGapAtLimit = false;
     const stored = this.#home.stored(pace);
     // All events of one write share the promise.
     if (stored !== this.#stored) {
@@ -119,6 +130,13 @@ export class StreamRecorder {
     return stored;
   }
 
+  /** The home does not encode the same head again. Headers of a publisher may change, so only events without any share one. */
+  #headOf(source: string, headers: RecordHead['headers']): RecordHead {
+    if (headers === noHeaders && this.#plainHead?.source === source) return this.#plainHead;
+    const head = { source, headers, id: undefined, key: undefined, edge: this.#parts.edge, missed: undefined };
+    return headers === noHeaders ? (this.#plainHead = head) : head;
+  }
+
   #fail(sinceMs: number): void {
     const { clock } = this.#parts;
     if (this.#failingSinceMs === undefined) this.#miss(sinceMs);
@@ -127,6 +145,9 @@ export class StreamRecorder {
     if (this.#isStopped) return;
     this.#cancelRetry ??= clock.setTimer(after(clock.now(), retryMs), () => {
       this.#cancelRetry = undefined;
+      const isFull = !this.#home.hasRoom();
+      if (isFull && this.#hasGapAtLimit && this.#missedSinceMs !== undefined) return this.#fail(this.#missedSinceMs);
+      this.#hasGapAtLimit = isFull;
       this.#tryWriteMissed();
     });
   }

@@ -1,0 +1,114 @@
+import { FastPathGate } from './fast-path-gate.js';
+import { plainByte } from './msgpack-forms.js';
+
+const bytesMax = 2048;
+const depthMax = 8;
+const textLengthMax = 255;
+const failuresMax = 64;
+/** In place of a position: the value is none for this writer. */
+const refused = -1;
+
+/**
+ * Encodes what most events are: small plain objects with numbers, flags and short ASCII texts. The bytes are those of the MessagePack
+ * codec. That walks a value three times and makes a buffer for it; this checks and writes it in one walk, into memory that is used again.
+ */
+export class SmallValueWriter {
+  readonly #bytes = new Uint8Array(bytesMax);
+  readonly #view = new DataView(this.#bytes.buffer);
+  /** The start of `#bytes`, for each length that has occurred. */
+  readonly #results = new Map<number, Uint8Array>();
+  readonly #gate = new FastPathGate(failuresMax);
+  #isWriting = false;
+
+  /** The result is valid until the next call. `undefined` if the value needs the codec, which also explains what is wrong with it. */
+  write(value: unknown): Uint8Array | undefined {
+    // A getter of the value may publish another one.
+    if (this.#isWriting || !this.#gate.isWorthTrying()) return undefined;
+    const end = this.#tryValue(value);
+    if (end === refused) return undefined;
+    this.#gate.succeed();
+    let result = this.#results.get(end);
+    if (result === undefined) this.#results.set(end, (result = this.#bytes.subarray(0, end)));
+    return result;
+  }
+
+  #tryValue(value: unknown): number {
+    this.#isWriting = true;
+    this.#bytes[0] = plainByte;
+    try {
+      return this.#value(value, 1, 0);
+    } catch {
+      // A getter threw. The codec reads it again, and names it in its error.
+      return refused;
+    } finally {
+      this.#isWriting = false;
+    }
+  }
+
+  #value(value: unknown, at: number, depth: number): number {
+    if (at + 9 > bytesMax) return refused;
+    if (typeof value === 'number') return this.#number(value, at);
+    if (typeof value === 'string') return this.#text(value, at);
+    if (typeof value === 'boolean' || value === null) {
+      this.#bytes[at] = value === null ? 0xc0 : 0xc2 + Number(value);
+      return at + 1;
+    }
+    return depth < depthMax && isRecord(value) ? this.#fields(value, at, depth + 1) : refused;
+  }
+
+  #fields(fields: Readonly<Record<string, unknown>>, start: number, depth: number): number {
+    let at = start + 3;
+    let count = 0;
+    for (const key in fields) {
+      // The codec treats objects with these fields in ways of its own.
+      if (key === '__proto__' || key === 'constructor' || key === 'hasOwnProperty') return refused;
+      if (!Object.prototype.hasOwnProperty.call(fields, key)) return refused;
+      at = this.#text(key, at);
+      if (at !== refused) at = this.#value(fields[key], at, depth);
+      if (at === refused) return refused;
+      count += 1;
+    }
+    this.#bytes[start] = 0xde;
+    this.#view.setUint16(start + 1, count);
+    return at;
+  }
+
+  #text(text: string, start: number): number {
+    const { length } = text;
+    if (length > textLengthMax || start + 2 + length > bytesMax) return refused;
+    const bytes = this.#bytes;
+    let at = start;
+    if (length >= 0x20) bytes[at++] = 0xd9;
+    bytes[at++] = length < 0x20 ? 0xa0 + length : length;
+    let all = 0;
+    for (let index = 0; index < length; index += 1) {
+      const code = text.charCodeAt(index);
+      bytes[at + index] = code;
+      all |= code;
+    }
+    return all < 0x80 ? at + length : refused;
+  }
+
+  #number(number: number, at: number): number {
+    const view = this.#view;
+    const isUnsigned = number >>> 0 === number;
+    if (!isUnsigned && number >> 0 !== number) {
+      view.setUint8(at, 0xcb);
+      view.setFloat64(at + 1, number);
+      return at + 9;
+    }
+    if (number >= -0x20 && number < 0x80) {
+      view.setInt8(at, number);
+      return at + 1;
+    }
+    // 0, 1 or 2, for one, two or four bytes.
+    const size = Number(number >= 0x100 || number < -0x80) + Number(number >= 0x1_0000 || number < -0x8000);
+    view.setUint8(at, (isUnsigned ? 0xcc : 0xd0) + size);
+    view.setInt32(at + 1, number << (32 - (8 << size)));
+    return at + 1 + (1 << size);
+  }
+}
+
+function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype;
+}
