@@ -13,24 +13,24 @@ const widthMax = 53;
 
 /**
  * Writes at least one integer. It chooses between the integers, their differences, and the differences of those: steady
- * times and meters become zeros in the last form. It changes `integers`.
+ * times and meters become zeros in the last form. It takes the first `count` of `integers`, and changes them.
  */
-export function writeIntegers(writer: ByteWriter, integers: number[]): void {
-  const divisor = divide(integers);
-  const order = chooseOrder(integers);
+export function writeIntegers(writer: ByteWriter, integers: Float64Array, count: number): void {
+  const divisor = divide(integers, count);
+  const order = chooseOrder(integers, count);
   for (let round = 0; round < order; round += 1) {
-    for (let at = integers.length - 1; at > round; at -= 1) {
+    for (let at = count - 1; at > round; at -= 1) {
       integers[at] = (integers[at] ?? 0) - (integers[at - 1] ?? 0);
     }
   }
-  for (let at = 0; at < integers.length; at += 1) {
+  for (let at = 0; at < count; at += 1) {
     const integer = integers[at] ?? 0;
     integers[at] = integer < 0 ? -2 * integer - 1 : 2 * integer;
   }
   writer.varint(divisor * 4 + order);
   for (let at = 0; at < order; at += 1) writer.varint(integers[at] ?? 0);
-  for (let at = order; at < integers.length; at += groupLength) {
-    writeGroup(writer, integers, at, Math.min(at + groupLength, integers.length));
+  for (let at = order; at < count; at += groupLength) {
+    writeGroup(writer, integers, at, Math.min(at + groupLength, count));
   }
 }
 
@@ -58,9 +58,9 @@ export function readIntegers(reader: ByteReader, count: number, scale: number): 
 }
 
 /** Divides all by their greatest common divisor, and returns it. Many devices count time in seconds, or measure in steps of 0.25. */
-function divide(integers: number[]): number {
+function divide(integers: Float64Array, count: number): number {
   let divisor = 0;
-  for (let at = 0; at < integers.length && divisor !== 1; at += 1) {
+  for (let at = 0; at < count && divisor !== 1; at += 1) {
     let rest = Math.abs(integers[at] ?? 0);
     while (divisor !== 0) {
       const next = rest % divisor;
@@ -70,18 +70,18 @@ function divide(integers: number[]): number {
     divisor = rest;
   }
   if (divisor <= 1) return 1;
-  for (let at = 0; at < integers.length; at += 1) integers[at] = (integers[at] ?? 0) / divisor;
+  for (let at = 0; at < count; at += 1) integers[at] = (integers[at] ?? 0) / divisor;
   return divisor;
 }
 
 /** Counts the bits of each form in a sample. */
-function chooseOrder(integers: readonly number[]): number {
-  if (integers.length < 3) return 1;
+function chooseOrder(integers: Float64Array, count: number): number {
+  if (count < 3) return 1;
   let plain = 0;
   let once = 0;
   let twice = 0;
-  const stride = 1 + (integers.length >>> 5);
-  for (let at = 2; at < integers.length; at += stride) {
+  const stride = 1 + (count >>> 5);
+  for (let at = 2; at < count; at += stride) {
     const integer = integers[at] ?? 0;
     const before = integers[at - 1] ?? 0;
     plain += widthOf(Math.abs(integer));
@@ -96,7 +96,7 @@ function widthOf(integer: number): number {
   return integer < 2 ** 32 ? 32 - Math.clz32(integer) : 64 - Math.clz32(integer / 2 ** 32);
 }
 
-function writeGroup(writer: ByteWriter, integers: readonly number[], start: number, end: number): void {
+function writeGroup(writer: ByteWriter, integers: Float64Array, start: number, end: number): void {
   let largest = 0;
   for (let index = start; index < end; index += 1) largest = Math.max(largest, integers[index] ?? 0);
   const width = widthOf(largest);
@@ -110,7 +110,7 @@ function writeGroup(writer: ByteWriter, integers: readonly number[], start: numb
     for (let left = width; left > 0; left -= partBits) {
       bits |= (rest & (partSize - 1)) << filled;
       filled += Math.min(left, partBits);
-      rest = Math.floor(rest / partSize);
+      if (left > partBits) rest = Math.floor(rest / partSize);
       for (; filled >= 8; filled -= 8) {
         bytes[at++] = bits;
         bits >>>= 8;

@@ -15,35 +15,49 @@ const bitsOfSingle = 28;
 const bitsOfDouble = 56;
 const bitsOfException = 72;
 
+/** Used for one list at a time. */
+const sharedList = new Float64Array(4096);
+const sharedCounts = new Uint32Array(scales.length + 1);
+
 /** Writes any numbers exactly. Those with few decimals become integers; the others are exceptions, which are written as floats. */
 export function writeNumbers(writer: ByteWriter, numbers: readonly number[]): void {
-  if (numbers.length === 0) return;
-  const { decimals, isSingle } = chooseForm(numbers);
+  const count = numbers.length;
+  if (count === 0) return;
+  // The engine has several kinds of arrays. Loops that see only one kind are several times faster.
+  const list = count <= sharedList.length ? sharedList : new Float64Array(count);
+  list.set(numbers);
+  const { decimals, isSingle } = chooseForm(list, count);
   const scale = scales[decimals];
   if (scale === undefined) {
     writer.u8(floatsForm);
     writeFloats(writer, numbers);
     return;
   }
-  const integers: number[] = [];
-  const places: number[] = [];
-  let integer = 0;
-  for (let at = 0; at < numbers.length; at += 1) {
-    const number = numbers[at] ?? 0;
-    // An exception repeats the integer before it, which takes the fewest bits.
-    if (fits(number, scale, isSingle)) integer = Math.round(number * scale);
-    else places.push(at);
-    integers.push(integer);
-  }
+  const places = scaleNumbers(list, count, scale, isSingle);
   writer.u8(decimals + (isSingle ? singleFlag : 0) + (places.length === 0 ? 0 : exceptionsFlag));
-  writeIntegers(writer, integers);
+  writeIntegers(writer, list, count);
   if (places.length === 0) return;
   writer.varint(places.length);
   writeFloats(
     writer,
     places.map((at) => numbers[at] ?? 0),
   );
-  writeIntegers(writer, places);
+  list.set(places);
+  writeIntegers(writer, list, places.length);
+}
+
+/** Turns the numbers into integers, and returns the places of the exceptions. */
+function scaleNumbers(list: Float64Array, count: number, scale: number, isSingle: boolean): readonly number[] {
+  const places: number[] = [];
+  let integer = 0;
+  for (let at = 0; at < count; at += 1) {
+    const number = list[at] ?? 0;
+    // An exception repeats the integer before it, which takes the fewest bits.
+    if (fits(number, scale, isSingle)) integer = Math.round(number * scale);
+    else places.push(at);
+    list[at] = integer;
+  }
+  return places;
 }
 
 /** Reads `count` numbers. The reader says whether they were well-formed. */
@@ -94,26 +108,27 @@ interface Form {
 }
 
 /** Field buses carry floats of 32 bits, in which 21.3 is 21.299999237060547. Such a number has one decimal before that rounding. */
-function chooseForm(numbers: readonly number[]): Form {
-  const double = chooseDecimals(numbers, false);
-  if (double.bits === 0 || !numbers.every((number) => Object.is(Math.fround(number), number))) return double;
-  const single = chooseDecimals(numbers, true);
+function chooseForm(numbers: Float64Array, count: number): Form {
+  const double = chooseDecimals(numbers, count, false);
+  if (double.bits === 0) return double;
+  for (let at = 0; at < count; at += 1) if (!Object.is(Math.fround(numbers[at] ?? 0), numbers[at])) return double;
+  const single = chooseDecimals(numbers, count, true);
   return single.bits < double.bits ? single : double;
 }
 
 /** One more decimal costs bits for every number, so a few numbers with many decimals are cheaper as exceptions. */
-function chooseDecimals(numbers: readonly number[], isSingle: boolean): Form {
-  const counts = new Uint32Array(scales.length + 1);
-  for (let at = 0; at < numbers.length; at += 1) {
+function chooseDecimals(numbers: Float64Array, count: number, isSingle: boolean): Form {
+  const counts = sharedCounts.fill(0);
+  for (let at = 0; at < count; at += 1) {
     const decimals = countDecimals(numbers[at] ?? 0, 0, isSingle);
     counts[decimals] = (counts[decimals] ?? 0) + 1;
   }
   let best = scales.length;
-  let bestBits = numbers.length * (isSingle ? bitsOfSingle : bitsOfDouble);
-  let exceptions = numbers.length;
+  let bestBits = count * (isSingle ? bitsOfSingle : bitsOfDouble);
+  let exceptions = count;
   for (let decimals = 0; decimals < scales.length && exceptions > 0; decimals += 1) {
     exceptions -= counts[decimals] ?? 0;
-    const bits = numbers.length * decimals * bitsOfDecimal + exceptions * bitsOfException;
+    const bits = count * decimals * bitsOfDecimal + exceptions * bitsOfException;
     if (bits >= bestBits) continue;
     best = decimals;
     bestBits = bits;
