@@ -11,6 +11,7 @@ import { HistoryStreams } from '../embedded/history-streams.js';
 import type { HistoryDefinition } from '../history-definition.js';
 import { historyTopics } from '../intake/history-topics.js';
 import { openIntake } from '../intake/open-intake.js';
+import { OwnTimes } from '../intake/own-times.js';
 import type { RunningStore, StoreContext } from '../running-store.js';
 import type { Change } from './changes.js';
 import { collectEdges, stopCollectingEdges } from './collect-edges.js';
@@ -60,9 +61,13 @@ export async function runDatabaseStore(host: FeatureHost, context: StoreContext)
   const { name, settings } = context;
   const { clock } = host.parts;
   const intake = openIntake(host, context);
-  const toChange = ({ event: { topic, value }, timeMs }: BridgeMessage): Change =>
+  const times = new OwnTimes();
+  const toChange = ({ event: { topic, value }, timeMs, id }: BridgeMessage): Change =>
     findSentChange(topic, value) ??
-    intake.take(topic === collectedTopic ? readCollected(value) : { topic, value, timeMs });
+    intake.take(
+      { recordId: id, ...(topic === collectedTopic ? readCollected(value) : { topic, value, timeMs }) },
+      times,
+    );
   const open = await systems[settingsOf(context).type].load();
   let expiryError: unknown;
   const onExpiry = (error: unknown): void => void (expiryError = error);

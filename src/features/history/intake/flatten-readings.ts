@@ -24,6 +24,30 @@ export function flattenReadings(fields: Fields): Readings {
   return readings;
 }
 
+/** Says whether all fields are readings as they are, so that the report needs no copy. That is so for most reports. */
+export function isFlat(fields: Fields): fields is Readonly<Record<string, HistoryValue>> {
+  let count = 0;
+  for (const key in fields) {
+    const value = fields[key];
+    const isPlain =
+      typeof value === 'number' ? Number.isFinite(value) && !Object.is(value, -0) : typeof value === 'boolean';
+    if (!isPlain || !(plainKeys.has(key) || learnKey(key))) return false;
+    count += 1;
+  }
+  return count > 0 && count <= readingLimits.readingsMax;
+}
+
+/** Keys that are their own paths. */
+const plainKeys = new Set<string>();
+const plainKeysMax = 10_000;
+
+function learnKey(key: string): boolean {
+  if (key.includes('.') || key.includes('\\') || !isStorablePath(key)) return false;
+  if (plainKeys.size >= plainKeysMax) plainKeys.clear();
+  plainKeys.add(key);
+  return true;
+}
+
 /** Like `flattenReadings`, for one value whose path is known and storable. */
 export function flattenPath(path: string, value: object | null): Readings {
   const readings: Readings = { properties: {}, count: 0, dropped: 0, why: undefined };

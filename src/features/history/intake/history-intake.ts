@@ -5,7 +5,8 @@ import { hasFields } from '../../../core/value-paths.js';
 import { goodValues } from '../../devices/api/device-names.js';
 import type { HistoryEntry, HistoryEntryKind, HistoryPoint } from '../api.js';
 import { toEntryValue } from './entry-value.js';
-import { flattenReadings } from './flatten-readings.js';
+import { flattenReadings, isFlat } from './flatten-readings.js';
+import type { OwnTimes } from './own-times.js';
 import { isStorablePath, isStorableTime, readingLimits } from './reading-limits.js';
 import { findMeaning, type TopicMeaning } from './topic-meaning.js';
 import { findDevicePoints } from './written-points.js';
@@ -16,6 +17,8 @@ export interface RecordedEvent {
   readonly value: unknown;
   /** When it was recorded. It counts if the value has no time. */
   readonly timeMs: number;
+  /** Set by a reader that may take the same record again. */
+  readonly recordId?: string;
 }
 
 /** What a history stores of an event. */
@@ -36,8 +39,10 @@ export interface IntakeOptions {
 const none: readonly never[] = [];
 const nothing: Taken = { points: none, entries: none };
 const meaningsMax = 100_000;
+const beyondText =
+  'it replaces an earlier one: more than one in a millisecond have come for too long, so give each its own timeMs';
 
-/** Makes points and entries of events. The same event always gives the same result, so that a repetition changes nothing. */
+/** Makes points and entries of events. An event with a time always gives the same result, so that a repetition changes nothing. */
 export class HistoryIntake {
   readonly #options: IntakeOptions;
   readonly #meanings = new Map<string, TopicMeaning>();
@@ -46,18 +51,37 @@ export class HistoryIntake {
     this.#options = options;
   }
 
-  /** Takes any value that the bus can carry. */
-  take({ topic, value, timeMs: recordedMs }: RecordedEvent): Taken {
+  /** Takes any value that the bus can carry. `times` belongs to the reader of the records, and tells those without a time apart. */
+  take(event: RecordedEvent, times?: OwnTimes): Taken {
+    const { topic, value } = event;
     const meaning = this.#meanings.get(topic) ?? this.#learn(topic);
     if (meaning === undefined) return this.#drop(topic, 'its topic names no device of this history');
     if (meaning.product !== '' && this.#options.hasProduct?.(meaning.product) === false) return nothing;
     if (!hasFields(value)) return this.#drop(topic, 'its value is no object');
     const { kind, device } = meaning;
     if (kind === 'points') return this.#takePoints(topic, device, value['points']);
-    const timeMs = toTimeMs(value['timeMs'] ?? recordedMs);
+    const given = value['timeMs'] ?? undefined;
+    const timeMs = toTimeMs(given ?? event.timeMs);
     if (!isStorableTime(timeMs)) return this.#drop(topic, 'its timeMs is no time between 1970 and 2200');
-    if (kind === 'report') return this.#takeReport(topic, device, timeMs, value);
-    return this.#takeEntry(topic, { ...meaning, kind }, timeMs, value);
+    const taken =
+      kind === 'report'
+        ? this.#takeReport(topic, device, timeMs, value)
+        : this.#takeEntry(topic, { ...meaning, kind }, timeMs, value);
+    return given === undefined && times !== undefined ? this.#giveOwnTime(taken, event, times) : taken;
+  }
+
+  #giveOwnTime({ points, entries }: Taken, { topic, recordId }: RecordedEvent, times: OwnTimes): Taken {
+    const first = points[0] ?? entries[0];
+    if (first === undefined) return nothing;
+    // All entries of a kind are one series, so they keep their order.
+    const names = 'kind' in first ? [`!${first.kind}`] : Object.keys(first.properties).map((path) => `.${path}`);
+    const series = names.map((name) => `${first.device.length} ${first.device}${name}`);
+    const { timeMs, isFree } = times.take(series, first.timeMs, recordId);
+    if (!isFree) this.#options.onDrop(topic, series.length, beyondText);
+    return {
+      points: points.map(({ device, properties }) => ({ device, timeMs, properties })),
+      entries: entries.map((entry) => ({ ...entry, timeMs })),
+    };
   }
 
   #takeEntry(
@@ -79,7 +103,9 @@ export class HistoryIntake {
   #takeReport(topic: string, device: string, timeMs: number, report: Readonly<Record<string, unknown>>): Taken {
     const given = report['properties'];
     if (!hasFields(given)) return this.#drop(topic, 'its value has no object `properties`');
-    const { properties, count, dropped, why } = flattenReadings(goodValues(given, report['quality']));
+    const good = goodValues(given, report['quality']);
+    if (isFlat(good)) return { points: [{ device, timeMs, properties: good }], entries: none };
+    const { properties, count, dropped, why } = flattenReadings(good);
     if (why !== undefined) this.#options.onDrop(topic, dropped, why);
     return count === 0 ? nothing : { points: [{ device, timeMs, properties }], entries: none };
   }
