@@ -4,6 +4,7 @@ import * as fc from 'fast-check';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import { ClusterError } from '../../../src/core/errors.js';
 import { findReminderTime, ObjectWire } from '../../../src/features/objects/object-wire.js';
+import { anyCharacter } from '../../any-character.js';
 
 const wire = new ObjectWire(createMsgpackCodec());
 const stored = Buffer.from(readFileSync('test/fixtures/object-format-1/order.hex', 'utf8').trim(), 'hex');
@@ -30,7 +31,7 @@ describe('the bytes of keyed objects', () => {
       fc.nat(40_000).map((size) => 'é'.repeat(size)),
       fc.array(fc.boolean()),
     );
-    const calls = fc.array(fc.tuple(fc.string({ unit: 'binary', maxLength: 64 }), input));
+    const calls = fc.array(fc.tuple(fc.string({ unit: anyCharacter, maxLength: 64 }), input));
     fc.assert(
       fc.property(calls, (given) => {
         const read = given.map((call) => wire.writeCall(0, ...call)).map((bytes) => wire.readCall(bytes));

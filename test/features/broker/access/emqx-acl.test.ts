@@ -3,6 +3,7 @@ import * as fc from 'fast-check';
 import { aclFileToRights, readAclFile } from '../../../../src/features/broker/access/acl-file.js';
 import type { ClientNames } from '../../../../src/features/broker/access/topic-rules.js';
 import { matchesFilter } from '../../../../src/io/mqtt/machine/topic-filter.js';
+import { anyCharacter } from '../../../any-character.js';
 
 function rightsOf(text: string, names: Partial<ClientNames> = {}): ReturnType<typeof aclFileToRights> {
   const file = readAclFile(text);
@@ -100,7 +101,7 @@ describe('the file acl.conf of EMQX', () => {
 
   it('reads a damaged file or names a line, and never fails in another way', () => {
     const junk = fc.oneof(
-      fc.string({ unit: 'binary', maxLength: 4 }),
+      fc.string({ unit: anyCharacter, maxLength: 4 }),
       fc.constantFrom(...'{}[],."\'\\'.split(''), '<<', 'all', '{re,"("}'),
     );
     const property = fc.property(rules, fc.nat(), fc.nat(2), junk, (all, at, count, text) => {

@@ -8,8 +8,9 @@ import {
   onlineTopic,
 } from '../../../../src/features/devices/api/device-topic.js';
 import { parsePattern, readCaptures, segmentToText } from '../../../../src/core/topic.js';
+import { anyCharacter } from '../../../any-character.js';
 
-const name = fc.string({ minLength: 1, maxLength: 64, unit: 'binary' });
+const name = fc.string({ minLength: 1, maxLength: 64, unit: anyCharacter });
 
 describe('device topics', () => {
   it('lead each command to its device and to no other, whatever the names are', () => {

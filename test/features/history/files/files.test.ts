@@ -11,9 +11,10 @@ import { findStorable } from '../../../../src/features/history/intake/reading-li
 import { checkPoint } from '../../../../src/features/history/query/check-point.js';
 import { fuzzRuns, mutated } from '../../../fuzz-runs.js';
 import { pyarrowFile } from './pyarrow-file.js';
+import { anyCharacter } from '../../../any-character.js';
 
 const signs = ['😀', 'true', 'NaN', '\uFEFF'].concat('=+-@\'",;\t\r\n #01.eaä\\'.split(''));
-const texts = fc.oneof(fc.string({ unit: fc.constantFrom(...signs), maxLength: 8 }), fc.string({ unit: 'binary' }));
+const texts = fc.oneof(fc.string({ unit: fc.constantFrom(...signs), maxLength: 8 }), fc.string({ unit: anyCharacter }));
 const names = texts.filter((text) => text !== '' && text !== '__proto__');
 const values = fc
   .oneof(texts, fc.double(), fc.maxSafeInteger(), fc.boolean(), fc.bigInt(-(2n ** 63n), 2n ** 64n - 1n))

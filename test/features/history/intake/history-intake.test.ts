@@ -12,6 +12,7 @@ import { type HistoryScope, historyTopics } from '../../../../src/features/histo
 import { findStorable, isStorablePath } from '../../../../src/features/history/intake/reading-limits.js';
 import { toDeviceRecords } from '../../../../src/features/history/intake/written-points.js';
 import { fuzzRuns } from '../../../fuzz-runs.js';
+import { anyCharacter } from '../../../any-character.js';
 
 const report = '/device/a/1/message/property/report';
 
@@ -122,7 +123,7 @@ describe('HistoryIntake', () => {
   });
 
   it('names a device as the directory does, and gives only what stores can hold', () => {
-    const name = fc.oneof(fc.string({ unit: 'binary', minLength: 1 }), fc.constantFrom('device', 'history', 'a/%2F'));
+    const name = fc.oneof(fc.string({ unit: anyCharacter, minLength: 1 }), fc.constantFrom('device', 'history', 'a/%2F'));
     const anything = fc.anything({
       withBigInt: true,
       withDate: true,
