@@ -8,7 +8,7 @@ import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { type Gate, gates } from './gates/list.js';
-import { hasNamespaces, inNamespace, inSpareTime, runCommand } from './gates/run-command.js';
+import { hasNamespaces, inNamespace, runCommand, withNiceness } from './gates/run-command.js';
 import { runSideBySide } from './gates/schedule.js';
 
 interface Counts {
@@ -73,8 +73,10 @@ async function runGate(gate: Gate): Promise<Counts> {
 }
 
 function lineOf({ command, needs }: Gate): string {
-  if (needs === 'spare time') return inSpareTime(command);
-  return needs !== 'internet' && machine.hasNamespaces ? inNamespace(command) : command;
+  if (needs === 'spare time') return withNiceness(19, command);
+  const line = needs !== 'internet' && machine.hasNamespaces ? inNamespace(command) : command;
+  // This leaves it a quarter of a busy core, so that its tests end within their time limits.
+  return needs === 'background' ? withNiceness(5, line) : line;
 }
 
 function secondsSince(atMs: number): number {

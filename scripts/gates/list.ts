@@ -1,3 +1,4 @@
+import { availableParallelism } from 'node:os';
 import type { TestSet } from '../tests/sets.js';
 
 /**
@@ -7,9 +8,10 @@ import type { TestSet } from '../tests/sets.js';
  * - `internet`: a core, and the network of the machine, where it also listens on loopback.
  * - `loopback`: a core, and a loopback interface where no other node listens.
  * - `core`: only a core.
+ * - `background`: it mostly computes, so it runs with a lower priority beside gates that have a core and mostly wait.
  * - `spare time`: nothing in it depends on real time, so it runs with the lowest priority while the others wait.
  */
-export type Need = 'all cores' | 'internet' | 'loopback' | 'core' | 'spare time';
+export type Need = 'all cores' | 'internet' | 'loopback' | 'core' | 'background' | 'spare time';
 
 /** A command that must succeed. */
 export interface Gate {
@@ -28,20 +30,21 @@ const faultsInCi = 'FAULT_JOBS=1 FAULT_CLUSTERS=copies FAULT_NAMES=kill,cut-off,
 const plainFaultsInCi =
   'FAULT_JOBS=1 FAULT_CLUSTERS=plain FAULT_NAMES=pause,full-disk,flipped-bit,restore,short-files ';
 const seeds = 200;
-/** Small parts keep all cores busy until the end. */
-const seedsPerGate = 25;
+/** One part for each core, because each process spends much of its first minute on optimizing the code. */
+const seedsPerGate = [25, 50].find((size) => seeds / size <= availableParallelism()) ?? 100;
 
 /** Every gate. Among those that may start, the earlier one does, so the long ones come first. */
 export const gates: readonly Gate[] = [
   tests('fast', 'all cores', 600),
   // Four nodes under load that get half a core do not recover in time.
   tests('faults', 'all cores', 900, faultsInCi),
-  tests('servers', 'internet', 1800),
-  tests('processes', 'loopback', 1500),
-  { ...tests('faults', 'core', 900, plainFaultsInCi), name: 'plain-faults' },
+  tests('servers', 'loopback', 1500),
   tests('package', 'internet', 1200),
+  tests('processes', 'loopback', 1500),
+  tests('downloads', 'internet', 1200),
   { name: 'bench', command: 'npm run bench -- --smoke', needs: 'loopback', limitSeconds: 480 },
-  tests('slow', 'core', 1200),
+  { ...tests('faults', 'core', 900, plainFaultsInCi), name: 'plain-faults' },
+  tests('slow', 'background', 2100),
   { name: 'format', command: 'npm run format:check', needs: 'spare time' },
   { name: 'types', command: 'npm run types && npm run types:web', needs: 'spare time' },
   { name: 'pure', command: 'npm run pure', needs: 'spare time' },

@@ -3,7 +3,7 @@ import { closeSync, openSync } from 'node:fs';
 
 /** The line for the shell that runs a command in a network namespace of its own, with only a loopback interface. */
 export function inNamespace(command: string): string {
-  return `unshare --net sh -c 'ip link set lo up && ${command}'`;
+  return `unshare --net ${inShell(`ip link set lo up && ${command}`)}`;
 }
 
 /** Namespaces need Linux, the rights of root, and the programs `unshare` and `ip`. */
@@ -11,10 +11,14 @@ export function hasNamespaces(): boolean {
   return spawnSync(inNamespace('true'), { shell: true, stdio: 'ignore' }).status === 0;
 }
 
-/** The line for the shell that runs a command with the lowest priority. */
-export function inSpareTime(command: string): string {
+/** The line for the shell that runs a command with a lower priority. `niceness` is 1 to 19, the lowest priority. */
+export function withNiceness(niceness: number, command: string): string {
   // Linux may share the processor between sessions first. Then `nice` counts only inside of the command's own session.
-  return `{ echo 19 >/proc/self/autogroup; } 2>/dev/null; nice -n 19 sh -c '${command}'`;
+  return `{ echo ${niceness} >/proc/self/autogroup; } 2>/dev/null; nice -n ${niceness} ${inShell(command)}`;
+}
+
+function inShell(command: string): string {
+  return `sh -c '${command.replaceAll("'", String.raw`'\''`)}'`;
 }
 
 /** Limit and files of one command. */

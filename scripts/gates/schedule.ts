@@ -12,7 +12,9 @@ export function mayStart(gate: Gate, running: readonly Gate[], { cores, hasNames
   if (isSpare(gate)) return running.filter(isSpare).length < cores;
   const others = running.filter((other) => !isSpare(other));
   if (others.length === 0) return true;
-  if (others.length >= cores || [gate, ...others].some(({ needs }) => needs === 'all cores')) return false;
+  if ([gate, ...others].some(({ needs }) => needs === 'all cores')) return false;
+  if (isBackground(gate)) return !others.some(isBackground);
+  if (others.filter((other) => !isBackground(other)).length >= cores) return false;
   const listensOnMachine = ({ needs }: Gate): boolean =>
     needs === 'internet' || (needs === 'loopback' && !hasNamespaces);
   return !listensOnMachine(gate) || !others.some(listensOnMachine);
@@ -41,4 +43,8 @@ export async function runSideBySide(
 
 function isSpare({ needs }: Gate): boolean {
   return needs === 'spare time';
+}
+
+function isBackground({ needs }: Gate): boolean {
+  return needs === 'background';
 }

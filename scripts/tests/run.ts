@@ -1,11 +1,17 @@
-/** `npm run test:set -- SET [FLAGS OF MOCHA]` runs one set of tests. The fast ones run on all cores. */
+/** `npm run test:set -- SET [FLAGS OF MOCHA]` runs one set of tests, or several: `servers,downloads`. The fast ones run on all cores. */
 import { spawnSync } from 'node:child_process';
 import { mochaCommand } from './mocha-command.js';
 import { filesOfSet, testSets } from './sets.js';
 
-const [name, ...flags] = process.argv.slice(2);
-const set = testSets.find((one) => one === name);
-if (set === undefined) throw new Error(`give one of these sets: ${testSets.join(', ')}`);
+const [names = '', ...flags] = process.argv.slice(2);
+const sets = names.split(',').map((name) => {
+  const set = testSets.find((one) => one === name);
+  if (set === undefined) throw new Error(`give one of these sets: ${testSets.join(', ')}`);
+  return set;
+});
 
-const [program = '', ...words] = mochaCommand(set, filesOfSet(set), flags);
-process.exitCode = spawnSync(program, words, { stdio: 'inherit' }).status ?? 1;
+for (const set of sets) {
+  const [program = '', ...words] = mochaCommand(set, filesOfSet(set), flags);
+  const status = spawnSync(program, words, { stdio: 'inherit' }).status ?? 1;
+  if (status !== 0) process.exitCode = status;
+}

@@ -6,10 +6,11 @@ import { readdirSync, readFileSync } from 'node:fs';
  * - `slow`: single tests of the same files that have the marker.
  * - `processes`: whole files that start processes or take long. Their nodes may find each other on loopback.
  * - `package`: tests that install the packed package. They need the registry of npm.
- * - `servers`: tests with servers of other projects.
+ * - `servers`: tests with installed servers of other projects.
+ * - `downloads`: the same, with servers and images that Maven or npm must fetch first.
  * - `faults`: real nodes are killed, cut off and lose their disks. They need Linux and root.
  */
-export const testSets = ['fast', 'slow', 'processes', 'package', 'servers', 'faults'] as const;
+export const testSets = ['fast', 'slow', 'processes', 'package', 'servers', 'downloads', 'faults'] as const;
 
 /** The name of a set. */
 export type TestSet = (typeof testSets)[number];
@@ -17,9 +18,12 @@ export type TestSet = (typeof testSets)[number];
 /** In the title of a test or suite, this moves it from `fast` to `slow`. */
 export const slowMarker = '@slow';
 
+/** The imports with which a test of servers fetches something, and the variable that names a server outside. */
+const downloading = /\/(?:java|user-folder|rocketmq\/stand-in)\.js';|SCALEBUS_ROCKETMQ/;
+
 /** The set of a file's tests, apart from those with the marker. The path begins with `test/`. */
 export function setOfFile(path: string, text: string): TestSet {
-  if (path.startsWith('test/servers/')) return 'servers';
+  if (path.startsWith('test/servers/')) return downloading.test(text) ? 'downloads' : 'servers';
   if (path.startsWith('test/faults/')) return 'faults';
   if (path.startsWith('test/package/') || /\b(?:installedFolder|packInto)\(/.test(text)) return 'package';
   const isSlow = /^test\/(?:integration|bench)\/|\.slow\.test\.ts$/.test(path);

@@ -1,5 +1,5 @@
 import { parseArgs } from 'node:util';
-import { addCount, type SimOutcome, type SimScenario } from './sim-scenario.js';
+import { addCount, chooseSeeds, type SimOutcome, type SimScenario } from './sim-scenario.js';
 import { simScenarios } from './sim-scenarios.js';
 
 /**
@@ -74,8 +74,9 @@ async function runScenario(scenario: SimScenario): Promise<void> {
   const totals: Record<string, number> = {};
   const startedMs = performance.now();
   const { from } = flags;
-  const seeds = names.length === 0 ? Math.ceil(flags.seeds / (scenario.weight ?? 1)) : flags.seeds;
-  for (let seed = from; seed < from + seeds; seed += 1) {
+  const list = chooseSeeds(from, flags.seeds, names.length === 0 ? (scenario.weight ?? 1) : 1);
+  const seeds = list.length;
+  for (const seed of list) {
     const outcome = await runSeed(scenario, seed);
     for (const [name, count] of Object.entries(outcome.counts)) addCount(totals, name, count);
     if (outcome.ok) passed += 1;

@@ -32,3 +32,15 @@ export function toOutcome(
 export function addCount(counts: Record<string, number>, name: string, by = 1): void {
   counts[name] = (counts[name] ?? 0) + by;
 }
+
+const blockSeeds = 25;
+
+/** The seeds of a scenario with this weight: the first ones of each block of 25. So a search tries the same seeds whole and in blocks. */
+export function chooseSeeds(from: number, count: number, weight: number): number[] {
+  const seeds: number[] = [];
+  for (let start = 0; start < count; start += blockSeeds) {
+    const taken = Math.ceil(Math.min(blockSeeds, count - start) / weight);
+    for (let index = 0; index < taken; index += 1) seeds.push(from + start + index);
+  }
+  return seeds;
+}

@@ -23,6 +23,12 @@ describe('gates side by side', () => {
     );
   });
 
+  it('let one gate compute in the background, but not beside one that needs all cores', () => {
+    assert.deepEqual([may('background', ['core', 'core']), may('core', ['core', 'background'])], [true, true]);
+    assert.deepEqual([may('background', ['all cores']), may('all cores', ['background'])], [false, false]);
+    assert.deepEqual([may('background', ['background']), may('core', ['core', 'core', 'background'])], [false, false]);
+  });
+
   it('run once each, and a later one passes one that must wait', async () => {
     const started: string[] = [];
     const all = (['internet', 'internet', 'core', 'all cores'] as const).map(gate);

@@ -27,6 +27,14 @@ describe('the sets of tests', () => {
   it('keep a test that installs the package out of those that have no network', () => {
     assert.ok(filesOfSet('package').includes('test/integration/readme.test.ts'));
   });
+
+  it('give the network only to the tests of servers that download something', () => {
+    const names = ['bridge-kafka', 'bridge-rocketmq-classic', 'bridge-rocketmq', 'deployment-run', 'java'];
+    assert.deepEqual(
+      filesOfSet('downloads'),
+      names.map((name) => `test/servers/${name}.test.ts`),
+    );
+  });
 });
 
 describe('the tests of a change', () => {
