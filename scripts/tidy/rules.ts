@@ -81,6 +81,7 @@ export function cycleRule(sources: readonly Source[]): readonly string[] {
 
 /** A file has at most `codeLinesMax` lines of code; blank lines and comments are free. The list of public names has no code, and stays in one place. */
 export const lengthRule: FileRule = (source) => {
+  if (source.text.split('\n').length <= codeLinesMax) return [];
   const count = codeLineCount(source);
   return count > codeLinesMax && !isEntry(source.path)
     ? [`${source.path}: ${count} code lines, ${codeLinesMax} at most`]
@@ -104,8 +105,10 @@ export const wordRule: FileRule = (source) =>
   );
 
 /** The type `any` appears nowhere, neither as a declaration nor as a cast. */
-export const anyRule: FileRule = (source) =>
-  find(source, (node) => (node.kind === ts.SyntaxKind.AnyKeyword ? 'any: use unknown' : undefined));
+export const anyRule: FileRule = (source) => {
+  if (!/\bany\b/.test(source.text)) return [];
+  return find(source, (node) => (node.kind === ts.SyntaxKind.AnyKeyword ? 'any: use unknown' : undefined));
+};
 
 const clockNames = new Set(['setTimeout', 'setInterval', 'setImmediate', 'queueMicrotask', 'performance']);
 const clockMembers = new Set([
@@ -155,9 +158,11 @@ export const machineRule: FileRule = ({ path, uses }) => {
 export const asyncRule: FileRule = (source) => {
   if (!source.path.includes('/machine/')) return [];
   return find(source, (node) => {
+    if (ts.isAwaitExpression(node)) return 'await: a state machine does not wait';
     const waits =
       node.kind === ts.SyntaxKind.AsyncKeyword ||
       node.kind === ts.SyntaxKind.AwaitKeyword ||
+      (ts.isVariableDeclarationList(node) && node.getText().startsWith('await')) ||
       (ts.isIdentifier(node) && node.text === 'Promise');
     return waits ? `${node.getText()}: a state machine does not wait` : undefined;
   });

@@ -22,15 +22,32 @@ export interface Source {
   readonly uses: readonly ModuleUse[];
 }
 
-/** Parses a file; `path` is from the top of the checkout. */
+/** Parses a file when a rule first needs more than its text; `path` is from the top of the checkout. */
 export function parseSource(path: string, text: string): Source {
-  const ast = ts.createSourceFile(path, text, ts.ScriptTarget.ES2023, true);
+  let parsed: Parsed | undefined;
+  return {
+    path,
+    text,
+    get ast() {
+      return (parsed ??= parse(path, text)).ast;
+    },
+    get uses() {
+      return (parsed ??= parse(path, text)).uses;
+    },
+  };
+}
+
+type Parsed = Pick<Source, 'ast' | 'uses'>;
+
+function parse(path: string, text: string): Parsed {
+  const options = { languageVersion: ts.ScriptTarget.ES2023, jsDocParsingMode: ts.JSDocParsingMode.ParseNone };
+  const ast = ts.createSourceFile(path, text, options, true);
   const uses: ModuleUse[] = [];
   visit(ast, (node) => {
     const use = moduleUseOf(node);
     if (use !== undefined) uses.push({ ...use, line: lineOf(ast, node) });
   });
-  return { path, text, ast, uses };
+  return { ast, uses };
 }
 
 /** The files of the checkout that a file imports, in whatever form, as paths from its top. */
@@ -49,7 +66,7 @@ export function importedPath(from: string, name: string): string {
 /** Lines that hold code: neither blank nor only comment. */
 export function codeLineCount(source: Source): number {
   const lines = new Set<number>();
-  visit(source.ast, (node) => {
+  visitTokens(source.ast, (node) => {
     if (node.getChildCount(source.ast) > 0 || node.kind === ts.SyntaxKind.EndOfFileToken) return;
     const first = source.ast.getLineAndCharacterOfPosition(node.getStart(source.ast)).line;
     const last = source.ast.getLineAndCharacterOfPosition(node.end).line;
@@ -58,10 +75,16 @@ export function codeLineCount(source: Source): number {
   return lines.size;
 }
 
-/** Calls back for every node and token below `node`, `node` included, but not for doc comments. */
+/** Calls back for `node` and every node below it. Of the keywords, only types and modifiers are nodes. */
 export function visit(node: ts.Node, see: (node: ts.Node) => void): void {
   see(node);
-  for (const child of node.getChildren()) if (!ts.isJSDoc(child)) visit(child, see);
+  node.forEachChild((child) => visit(child, see));
+}
+
+/** Like `visit`, with every token. It is much slower, because it scans the text again. */
+function visitTokens(node: ts.Node, see: (node: ts.Node) => void): void {
+  see(node);
+  for (const child of node.getChildren()) visitTokens(child, see);
 }
 
 /** The line of a node, counted from 1. */
