@@ -31,7 +31,7 @@ describe('a file of devices', () => {
     ]);
   });
 
-  it('keeps every cell as text, with any delimiter, line end and encoding', async () => {
+  it('keeps every cell as text, with any delimiter, line end and encoding @slow', async () => {
     const cell = fc.string({ unit: fc.constantFrom('0', '7', ',', ';', '"', 'ä', '|'), minLength: 1 });
     const forms = [
       fc.constantFrom(',', ';', '\t', '|', '~'),
@@ -69,7 +69,7 @@ describe('a file of devices', () => {
     assert.match(JSON.stringify(rows), /rounded the secret password:.*rounded the parent.*over 2 lines.*product twice/);
   });
 
-  it('counts lines and finds repeated devices through a long file', async () => {
+  it('counts lines and finds repeated devices through a long file @slow', async () => {
     const lines = Array.from({ length: 4000 }, (_, index) => `p/${index},"ä\n温"`);
     const rows = await read(['id,note', ...lines, ...lines, 'p/3000,x'].join('\r\n'));
     assert.deepEqual(rows.slice(4000), [{ line: 16_002, fault: 'p/3000 is also in line 6002, with other values' }]);

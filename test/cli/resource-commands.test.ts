@@ -111,7 +111,7 @@ describe('the guide "Change a running cluster"', function () {
     await run(3, 'get', 'rule/hot');
   });
 
-  it('reports a port that is taken, and keeps the old listener', async () => {
+  it('reports a port that is taken, and keeps the old listener @slow', async () => {
     await run(0, 'apply', '-f', write('plant.yaml', plant), '--wait');
     const text = await run(1, 'apply', '-f', write('plant.yaml', plant.replace('127.0.0.1:0', core.address)), '--wait');
     assert.match(text, /core: ready at revision 2\ngate: failed at revision 2\n  mqtt-gateway\/boilers failed: /);
@@ -154,7 +154,7 @@ describe('the guide "Change a running cluster"', function () {
     assert.deepEqual(topics, ['/device/meter/m1/message/property/report']);
   });
 
-  it('runs a broker with accounts and attached files, and restores it after a wrong certificate', async () => {
+  it('runs a broker with accounts and attached files, and restores it after a wrong certificate @slow', async () => {
     const key = 'a very long secret text';
     const broker =
       'kind: mqtt-broker\nname: b\nnodes: [gate]\naclFile: !file acl\nlogins: [{ kind: accounts }, { kind: password-file, file: !file users }]\n';

@@ -40,7 +40,7 @@ describe('the limits of a YAML document', () => {
     );
   });
 
-  it('change nothing in a text within them', () => {
+  it('change nothing in a text within them @slow', () => {
     const outline = (text: string, options: YamlOptions): unknown =>
       Array.from(parseYaml(text, options), (one) => [one.tree.range, one.placeAt(one.tree.range[1]), one.findFault()]);
     const signs = fc.constantFrom(

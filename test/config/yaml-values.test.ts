@@ -86,7 +86,7 @@ describe('a long YAML list in brackets', function () {
   const parse = (parser: Parser, text: string): Generator<CST.Token | undefined> =>
     parseWithin(parser, text, undefined, () => assert.fail());
 
-  it('gets the tree that the library makes', () => {
+  it('gets the tree that the library makes @slow', () => {
     const item = fc.constantFrom(
       '1',
       '"a" ',

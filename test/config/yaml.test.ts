@@ -17,7 +17,7 @@ describe('the reader of YAML', () => {
     assert.equal(parseOne('a: { a: 1 }\nb: { a: 1 }').findFault(), undefined);
   });
 
-  it('reads what another program wrote, with any line end', () => {
+  it('reads what another program wrote, with any line end @slow', () => {
     const values = fc.dictionary(fc.stringMatching(/^[a-z]{1,5}$/), fc.jsonValue({ maxDepth: 2 }), { minKeys: 1 });
     fc.assert(
       fc.property(values, fc.constantFrom('\n', '\r\n', '\r'), (value, end) => {
@@ -39,7 +39,7 @@ describe('the reader of YAML', () => {
     );
   });
 
-  it('either reads a damaged file or names a line of it, without quoting it', () => {
+  it('either reads a damaged file or names a line of it, without quoting it @slow', () => {
     const pieces = fc.constantFrom(
       'a: ',
       'zzz',

@@ -59,7 +59,7 @@ describe('the console before a login', () => {
     );
   });
 
-  it('closes the oldest silent connection when it is full', async () => {
+  it('closes the oldest silent connection when it is full @slow', async () => {
     await open({ users, socketsMax: 0 });
     const closed = once(dial().resume(), 'close');
     for (let count = 1; count < 1000; count += 1) await once(dial(), 'connect');

@@ -26,7 +26,7 @@ function createSite(hasBudget = true) {
 
 describe('an expression with a budget', () => {
   for (const text of ['value.substring(0, 20)', 'value.trim()', 'value.split("x ")[0]']) {
-    it(`keeps no large text alive through the result of ${text}`, () => {
+    it(`keeps no large text alive through the result of ${text} @slow`, () => {
       setFlagsFromString('--expose-gc');
       const measure = (): number => {
         runInNewContext('gc()');

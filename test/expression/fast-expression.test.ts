@@ -45,7 +45,7 @@ function attempt(run: () => unknown): unknown {
 }
 
 describe('the short ways of rules', () => {
-  it('give the results of the expression library', () => {
+  it('give the results of the expression library @slow', () => {
     const values = [
       0,
       2,

@@ -17,7 +17,7 @@ describe('a rolling restart of three whole nodes under load', function rolling()
   this.timeout(60_000);
 
   for (let seed = 1; seed <= 8; seed += 1) {
-    it(`fails no call when they drain, idempotent or not (sim seed ${seed})`, async () => {
+    it(`fails no call when they drain, idempotent or not (sim seed ${seed})${seed === 1 ? '' : ' @slow'}`, async () => {
       const run = new Run(seed);
       for (const name of [...servers, 'caller']) await run.start(name);
       const load = run.beginLoad('caller');

@@ -184,7 +184,7 @@ describe('the import of a mosquitto.conf', () => {
     await assert.rejects(convert('listener 70000'), /mosquitto.conf:1: listener: expected a whole number/);
   });
 
-  it('gives a config that a node takes, or an error with a line, for any lines', async () => {
+  it('gives a config that a node takes, or an error with a line, for any lines @slow', async () => {
     const lines = fc.constantFrom(
       ...`listener 1883|listener 8883 localhost|listener 0 a.sock|port 1884|bind_address ::1|protocol websockets|certfile c|keyfile k|cafile a
         require_certificate true|use_identity_as_username true|per_listener_settings true|allow_anonymous true|allow_anonymous false

@@ -160,7 +160,7 @@ describe('the import of the bridges of NanoMQ', () => {
     );
   });
 
-  it('converts or refuses each damaged file', () =>
+  it('converts or refuses each damaged file @slow', () =>
     fc.assert(
       fc.asyncProperty(
         fc.nat(plant.length),

@@ -209,7 +209,7 @@ describe('the administrators of tenants', function suite() {
     assert.deepEqual(needs, ['tenant/acme']);
   });
 
-  it('keep no more in a stream than the operator allows, and have a share of the resources', async () => {
+  it('keep no more in a stream than the operator allows, and have a share of the resources @slow', async () => {
     assert.match(await site.read(acme, 'streams/reports'), /"bytes":268435456/);
     const roles = Array.from({ length: 200 }, (_, number) => `{ kind: role, name: r${number} }`);
     assert.equal((await site.apply(acme, ...roles)).status, 413);

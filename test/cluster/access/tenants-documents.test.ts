@@ -15,7 +15,7 @@ describe('the documents of a login', function suite() {
     assert.ok(reply.status >= 400 && reply.status < 500, `${route}: ${reply.status}`);
   }
 
-  it('are small for a tenant, at each operation and in each pass over the text', async () => {
+  it('are small for a tenant, at each operation and in each pass over the text @slow', async () => {
     for (const route of ['resources/diff', 'resources/apply', 'rules/diff', 'rules/apply']) {
       await assertRefused('admin@acme', route, `x: ${listOf(2600)}`, /more than 4000 tokens/);
     }
@@ -31,7 +31,7 @@ describe('the documents of a login', function suite() {
     }
   });
 
-  it('may be many for a tenant, and large for an operator', async () => {
+  it('may be many for a tenant, and large for an operator @slow', async () => {
     const roles = Array.from({ length: 30 }, (_, at) => `{ kind: role, name: r${at}, publish: ${listOf(100, '/a')} }`);
     await site.read('admin@acme', 'resources/diff', { text: roles.join('\n---\n') });
     await site.read('root', 'resources/diff', { text: `{ kind: config, name: c, value: ${listOf(2600)} }` });

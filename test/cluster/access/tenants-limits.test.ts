@@ -136,7 +136,7 @@ describe('the share of a tenant', function suite() {
 describe('tenants in a cluster', function suite() {
   this.timeout(60_000);
 
-  it('get an acknowledgement under the switch copies only when their rules have the report', async () => {
+  it('get an acknowledgement under the switch copies only when their rules have the report @slow', async () => {
     const site = await TenantSite.start({ copies: 3 }, ['b', 'c']);
     const { plant } = site;
     const from = "from: '/device/boiler/{device}/message/property/report'";

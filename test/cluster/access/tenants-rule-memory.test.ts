@@ -41,7 +41,7 @@ describe('the memory of the rule of a tenant', () => {
       return [device.take().length, reader.take().length];
     }
 
-    it('limits the ids that a rule without state remembers', async () => {
+    it('limits the ids that a rule without state remembers @slow', async () => {
       assert.deepEqual(
         await report(
           `select: '1'`,
@@ -55,7 +55,7 @@ describe('the memory of the rule of a tenant', () => {
       assert.match(metrics.toPrometheusText(), /^scalebus_tenant_rule_overflows_total\{.*"ids"\} 42$/m);
     });
 
-    it('takes a report that is larger than the room for events that wait', async () => {
+    it('takes a report that is larger than the room for events that wait @slow', async () => {
       const payloads = numbers(3).map((n) => JSON.stringify({ n, text: 'x'.repeat(10_000) }));
       const fields = `each: value.properties.n, window: 1s, aggregate: { n: { last: value.properties.n } }`;
       assert.deepEqual(await report(fields, payloads), [3, 3]);

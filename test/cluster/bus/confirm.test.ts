@@ -128,7 +128,7 @@ describe('bus/confirm', () => {
     });
   }
 
-  it('keeps no event past its deadline, though its handler never ends', async () => {
+  it('keeps no event past its deadline, though its handler never ends @slow', async () => {
     const cluster = new TestCluster();
     await cluster.add('a', 'b');
     const sub = cluster.bus('b').subscribe('/n', () => new Promise<void>(() => undefined));

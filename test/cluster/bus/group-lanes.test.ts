@@ -13,7 +13,7 @@ describe('bus/lossless groups', function losslessGroups() {
   this.timeout(20_000);
 
   for (const strategy of groupStrategies) {
-    it(`lose nothing of sources that wait, serve each event once and keep its order (${strategy})`, async () => {
+    it(`lose nothing of sources that wait, serve each event once and keep its order (${strategy})${strategy === 'oldest' ? '' : ' @slow'}`, async () => {
       const cluster = new TestCluster();
       await cluster.add('a', 'b', 'c');
       const got = new Map<string, string[]>();

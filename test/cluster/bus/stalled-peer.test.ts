@@ -8,7 +8,7 @@ const windowEventsMax = 500;
 describe('bus/stalled-peer', function stalledPeer() {
   this.timeout(60_000);
 
-  it('disturbs a healthy peer by less than half at the 99th percentile, on the simulated clock', async () => {
+  it('disturbs a healthy peer by less than half at the 99th percentile, on the simulated clock @slow', async () => {
     const calm = await publishBeside('nothing');
     const stalled = await publishBeside('stall');
     assert.deepEqual([calm.healthy.length, stalled.healthy.length], [events, events]);

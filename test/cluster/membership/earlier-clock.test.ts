@@ -37,7 +37,7 @@ describe('a node that restarts with an earlier clock', function earlierClock() {
     await assertKnown(cluster, 30_000);
   });
 
-  it('does so with gossip after the others have forgotten it', async () => {
+  it('does so with gossip after the others have forgotten it @slow', async () => {
     const cluster = new SimCluster(3, names);
     await cluster.settle(cluster.start('hub'), 20_000);
     await assertServes(cluster, {}, 5000);

@@ -6,7 +6,7 @@ describe('what users gossip', function suite() {
   // Simulated time is cheap; a busy computer takes longer for it.
   this.timeout(120_000);
 
-  it('reaches other members once at most, and nearly all of them, on a network that loses and repeats', async () => {
+  it('reaches other members once at most, and nearly all of them, on a network that loses and repeats @slow', async () => {
     const sim = new SimMembers({ seed: 90 });
     sim.network.faults.setEverywhere({ lossPercent: 10, duplicatePercent: 20 });
     const members = await sim.startMany(20);

@@ -26,7 +26,7 @@ describe('a cluster of swim memberships holds', () => {
     );
   });
 
-  it('beside a node that joins and fails repeatedly: removes no other, and keeps it once it stays', async function flapping() {
+  it('beside a node that joins and fails repeatedly: removes no other, and keeps it once it stays @slow', async function flapping() {
     this.timeout(120_000);
     const sim = new SimMembers({ seed: 81 });
     await sim.startMany(8);
@@ -63,7 +63,7 @@ describe('a cluster of swim memberships holds', () => {
     assert.equal(later.swim.phase, 'up');
   });
 
-  it('against a member that lies: loses no member, however many names it invents', async function lies() {
+  it('against a member that lies: loses no member, however many names it invents @slow', async function lies() {
     this.timeout(120_000);
     const sim = new SimMembers({ seed: 83 });
     await sim.startMany(8);

@@ -4,7 +4,7 @@ import { SimMembers } from '../../../src/cluster/membership/sim/sim-members.js';
 
 describe('a member that stands still', () => {
   for (const count of [2, 3, 5, 16]) {
-    it(`is not removed by any of ${count} nodes within five seconds, and back within half a second`, async function stall() {
+    it(`is not removed by any of ${count} nodes within five seconds, and back within half a second${count < 16 ? '' : ' @slow'}`, async function stall() {
       this.timeout(120_000);
       const figures: string[] = [];
       for (const seed of [1, 2, 3, 4]) {
@@ -30,7 +30,7 @@ describe('a member that stands still', () => {
     });
   }
 
-  it('for ten seconds makes only that node suspect, within four seconds, and ends within two seconds of waking', async () => {
+  it('for ten seconds makes only that node suspect, within four seconds, and ends within two seconds of waking @slow', async () => {
     for (const seed of [1, 2, 3, 4, 5, 6]) {
       const sim = new SimMembers({ seed: 60 + seed });
       await sim.startMany(5);

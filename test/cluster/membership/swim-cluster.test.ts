@@ -157,7 +157,7 @@ describe('a simulated cluster of swim memberships', function cluster() {
     assert.equal(sim.get('n1').findMember('n3')?.address, 'elsewhere:7400');
   });
 
-  it('heals a partition that outlasted every suspicion, with no restart', async () => {
+  it('heals a partition that outlasted every suspicion, with no restart @slow', async () => {
     const sim = new SimMembers({ seed: 9 });
     await sim.startMany(10);
     const left = ['n1', 'n2', 'n3', 'n4', 'n5'];
@@ -208,7 +208,7 @@ describe('a simulated cluster of swim memberships', function cluster() {
     await sim.until(() => membership.findMember('n2')?.metadata?.length === 65_536, 'its metadata');
   });
 
-  it('joins sixty-four nodes at once within two seconds', async () => {
+  it('joins sixty-four nodes at once within two seconds @slow', async () => {
     const sim = new SimMembers({ seed: 12 });
     const from = sim.simulator.now();
     await sim.startMany(64);

@@ -120,7 +120,7 @@ describe('rpc/link values', function linkValues() {
     assert.deepEqual(other.decode(sender.toSelfContained(bytes)), reading(7));
   });
 
-  it('let a value of an account be larger in a larger heap', () => {
+  it('let a value of an account be larger in a larger heap @slow', () => {
     cluster = new MemoryRpc(simulator, simulator.random);
     const codec = createMsgpackCodec();
     const bytes = codec.encode(Array.from({ length: 600_000 }, () => []));

@@ -58,7 +58,7 @@ describe('the calls of a node', function calls() {
     assert.ok(watching);
   });
 
-  it('restarts node after node under load without one failed call', async () => {
+  it('restarts node after node under load without one failed call @slow', async () => {
     const names = ['a', 'b', 'c'];
     for (const name of names) serve((await cluster.add(name)).rpc, name);
     const { rpc } = await cluster.add('caller');

@@ -42,7 +42,7 @@ describe('a bridge on a full disk', function () {
     await lab.cluster.until(() => lab.texts.length === 2);
   });
 
-  it('frees the space of what it has delivered, although it cannot store its position', async () => {
+  it('frees the space of what it has delivered, although it cannot store its position @slow', async () => {
     const lab = await new BridgeLab().open({ queue: { bytes: 0x80_0000, when_full: 'refuse' } });
     const { faults, names } = lab.cluster.disk('a');
     const { cluster, node, targets } = lab;

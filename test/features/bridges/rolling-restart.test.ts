@@ -41,7 +41,7 @@ describe('a bridge in a rolling restart of three nodes', function () {
 
   for (const intake of ['local-first', 'oldest']) {
     for (const copies of [1, 2]) {
-      it(`loses no event with intake: ${intake} and copies: ${copies}`, async () => {
+      it(`loses no event with intake: ${intake} and copies: ${copies}${intake === 'oldest' && copies === 1 ? '' : ' @slow'}`, async () => {
         const fields = { intake, queue: { copies } };
         const lab = await new BridgeLab(names).open(fields);
         await restartAll(lab, fields);

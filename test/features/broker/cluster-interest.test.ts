@@ -10,7 +10,7 @@ function leaving({ cluster }: SimBrokers, topics: readonly string[]): readonly s
 }
 
 describe('brokers with many filters', () => {
-  it('get only the messages that their clients want', async () => {
+  it('get only the messages that their clients want @slow', async () => {
     const brokers = await startBrokers();
     const filters = numbers(100).flatMap((id) => [`car/${id}/command`, `car/${id}/set/#`]);
     const client = await connect(brokers, 'a', { clientId: 'me', clean: true, filters });
@@ -24,7 +24,7 @@ describe('brokers with many filters', () => {
     assert.deepEqual(leaving(brokers, wanted), ['car/99/set']);
   });
 
-  it('get more while the filters are too different to be told', async () => {
+  it('get more while the filters are too different to be told @slow', async () => {
     const brokers = await startBrokers();
     await connect(brokers, 'a', { clientId: 'other', clean: true, filters: ['car/stays'] });
     const filters = numbers(300).map((id) => `car/${id}/${id}/#`);
@@ -38,7 +38,7 @@ describe('brokers with many filters', () => {
     assert.deepEqual(leaving(brokers, topics), ['car/stays']);
   });
 
-  it('take filters with any character', async () => {
+  it('take filters with any character @slow', async () => {
     const brokers = await startBrokers();
     const levels = ['\u2028', '\u2029', ' ', '', '{}', '{a}', 'a,b', '**', '%41', '..', '\u{1F697}', '\uFEFF'];
     const topics = levels.flatMap((level) => numbers(4).map((id) => `car/${id}/${level}/${level}`));

@@ -315,7 +315,7 @@ describe('a retained value in a cluster that changes while a client subscribes @
 describe('a will whose program hangs', function hangs() {
   this.timeout(120_000);
 
-  it('does not keep its client out for ever', async () => {
+  it('does not keep its client out for ever @slow', async () => {
     const brokers = await startBrokers({ confirm: 'handled' });
     const { cluster } = brokers;
     const device = await connect(brokers, 'a', deviceOf('plug', 'state/plug'));

@@ -147,7 +147,7 @@ describe('MQTT sessions in a cluster', function sessions() {
     );
   });
 
-  it('merge their queues after a partition', async () => {
+  it('merge their queues after a partition @slow', async () => {
     const brokers = await startBrokers();
     const client = await connect(brokers, 'a', me);
     client.drop();

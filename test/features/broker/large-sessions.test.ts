@@ -16,7 +16,7 @@ async function storeSession(): Promise<BrokerFixture> {
 }
 
 describe('a stored session with many filters', () => {
-  it('has all of them at its CONNACK, also after a takeover', async () => {
+  it('has all of them at its CONNACK, also after a takeover @slow', async () => {
     const fixture = await storeSession();
     const sender = await fixture.connect('sender');
     for (const round of ['resumed', 'taken']) {
@@ -50,7 +50,7 @@ describe('a stored session with many filters', () => {
     assert.ok(announced >= 2800);
   });
 
-  it('moves to another node with all of them', async function moves() {
+  it('moves to another node with all of them @slow', async function moves() {
     this.timeout(120_000);
     const brokers = await startBrokers();
     const client = await connect(brokers, 'a', { clientId: 'me', filters });
@@ -61,7 +61,7 @@ describe('a stored session with many filters', () => {
     assert.deepEqual((await connect(brokers, otherNode(owner), client)).payloads, ['meanwhile']);
   });
 
-  it('misses no message and keeps their order while its slot is read and while it is resumed', async function keeps() {
+  it('misses no message and keeps their order while its slot is read and while it is resumed @slow', async function keeps() {
     this.timeout(120_000);
     const brokers = await startBrokers();
     const client = await connect(brokers, 'a', { clientId: 'me', filters });

@@ -66,7 +66,7 @@ describe('a broker that lacks stored sessions', function missing() {
     assert.deepEqual(concernKinds(brokers), []);
   });
 
-  it('keeps messages from client to client, and for shared subscriptions', async () => {
+  it('keeps messages from client to client, and for shared subscriptions @slow', async () => {
     const { brokers, clients } = await afterPowerCut(['a'], { sessionCopies: 1 });
     for (const { clientId } of clients) await publish(brokers, 'a', `$p2p/${clientId}/note`, [clientId]);
     await startRest(brokers);
@@ -105,7 +105,7 @@ describe('a broker that lacks stored sessions', function missing() {
     });
   }
 
-  it('withholds the acknowledgement when it can keep no more', async () => {
+  it('withholds the acknowledgement when it can keep no more @slow', async () => {
     const { brokers, clients } = await afterPowerCut(['a'], { missingQueueMax: 3 });
     await publish(brokers, 'a', 't', numbers(3));
     const publisher = await connect(brokers, 'a', { clientId: 'p', clean: true });
@@ -147,7 +147,7 @@ describe('a broker that lacks stored sessions', function missing() {
     });
   }
 
-  it('keeps their messages if it begins with an empty folder, and its seeds do not answer', async () => {
+  it('keeps their messages if it begins with an empty folder, and its seeds do not answer @slow', async () => {
     const { brokers, clients } = await afterPowerCut([]);
     brokers.cluster.disk('a').erase();
     await brokers.start(['a']);
@@ -159,7 +159,7 @@ describe('a broker that lacks stored sessions', function missing() {
     assert.deepEqual(concernKinds(brokers), []);
   });
 
-  it('withholds the acknowledgement with an empty folder too, and admits new clients', async () => {
+  it('withholds the acknowledgement with an empty folder too, and admits new clients @slow', async () => {
     const { brokers, clients } = await afterPowerCut([], { missingQueueMax: 3 });
     brokers.cluster.disk('a').erase();
     await brokers.start(['a']);

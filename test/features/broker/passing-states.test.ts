@@ -21,7 +21,7 @@ describe('an MQTT client that comes at a bad moment', function moments() {
     });
   }
 
-  it('finds the port of a node that stops closed, while its other clients are still connected', async () => {
+  it('finds the port of a node that stops closed, while its other clients are still connected @slow', async () => {
     const { brokers, counters, stopped } = await beginStop();
     const { cluster } = brokers;
     const { connections } = cluster.network.machine('clients');

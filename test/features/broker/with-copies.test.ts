@@ -25,7 +25,7 @@ async function assertKept(brokers: SimBrokers, clients: SimMqttClient[], expecte
 describe('MQTT brokers with the switch copies', function copies() {
   this.timeout(120_000);
 
-  it('acknowledge nothing and refuse nobody on the smaller side of a partition', async () => {
+  it('acknowledge nothing and refuse nobody on the smaller side of a partition @slow', async () => {
     const brokers = await startBrokers({}, options);
     const clients = await leaveSessions(brokers);
     const publisher = await connect(brokers, 'a', { clientId: 'p', clean: true });

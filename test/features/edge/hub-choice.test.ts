@@ -22,7 +22,7 @@ async function start(): Promise<{ readonly cluster: SimCluster; readonly reading
 }
 
 describe('an edge with several addresses of its hub', () => {
-  it('moves on within 10 s when its node of the hub is cut off from the others', async () => {
+  it('moves on within 10 s when its node of the hub is cut off from the others @slow', async () => {
     const { cluster, readings } = await start();
     cluster.network.faults.partition(['a'], ['b', 'c']);
     await cluster.settle(readings.append(1));
@@ -31,7 +31,7 @@ describe('an edge with several addresses of its hub', () => {
     assert.equal(upstream?.[0]?.waiting, 0);
   });
 
-  it('stays with its node while no node has the registry, so that live events go on', async () => {
+  it('stays with its node while no node has the registry, so that live events go on @slow', async () => {
     const { cluster } = await start();
     const seen: unknown[] = [];
     cluster.node('edge').bus.subscribe('/news', ({ value }) => seen.push(value));

@@ -26,7 +26,7 @@ describe('a hub', () => {
     assert.deepEqual(limits, [18, 32, 64]);
   });
 
-  it('keeps the order of short events and of long ones, which it decodes in slices', async function order() {
+  it('keeps the order of short events and of long ones, which it decodes in slices @slow', async function order() {
     this.timeout(60_000);
     const pair = new EdgePair(1, { account: { publish: ['/data'] } });
     await pair.start();

@@ -205,7 +205,7 @@ describe('a hub of two nodes', () => {
     await pair.stop();
   });
 
-  it('delivers each record of a strict stream once, after a takeover and after a restore of both nodes', async () => {
+  it('delivers each record of a strict stream once, after a takeover and after a restore of both nodes @slow', async () => {
     const pair = new EdgePair(87, { others: ['other', 'registry'], edge: { hub: ['hub:7700', 'other:7700'] } });
     const { cluster } = pair;
     const registry = new MemoryRegistry(cluster.network.machine('registry').clock);

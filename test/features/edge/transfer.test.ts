@@ -87,7 +87,7 @@ describe('the transfer from an edge to its hub', () => {
     await pair.stop();
   });
 
-  it('leaves a gap at the hub for records that the full disk of the edge has lost', async () => {
+  it('leaves a gap at the hub for records that the full disk of the edge has lost @slow', async () => {
     const metrics = new ProcessMetrics();
     const pair = new EdgePair(64, { edgeNode: { metrics } });
     await pair.start();

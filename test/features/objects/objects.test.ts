@@ -95,7 +95,7 @@ describe('keyed objects', function () {
     assert.deepEqual(await nodes.settle(list.all()), [{ n: 1 }, { n: 2 }]);
   });
 
-  it('refuses state that cannot be stored, and keeps the earlier state', async () => {
+  it('refuses state that cannot be stored, and keeps the earlier state @slow', async () => {
     const { nodes, list } = await startLists(({ state }, input) =>
       state.push(input === 1 ? () => 1 : new Uint8Array(5_000_000)),
     );

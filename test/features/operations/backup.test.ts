@@ -11,7 +11,7 @@ const target = { node: 'a', timeoutMs: 9000 };
 
 describe('a backup', () => {
   for (let seed = 1; seed <= seeds; seed += 1) {
-    it(`of a busy cluster restores objects, streams, registry and sessions as of one moment (seed ${seed})`, async () => {
+    it(`of a busy cluster restores objects, streams, registry and sessions as of one moment (seed ${seed})${seed === 1 ? '' : ' @slow'}`, async () => {
       const busy = await new BusyCluster(seed).prepare();
       const { cluster, reader, writer } = busy;
       const copies: (readonly [node: string, path: string, pieces: Uint8Array[]])[] = [];

@@ -123,7 +123,7 @@ describe('shared data', () => {
     assert.deepEqual(await all(queue.push(3), queue.take(), queue.take({ waitMs: 200 })), [undefined, 3, undefined]);
   });
 
-  it('lists and clears more entries than fit into one call', async () => {
+  it('lists and clears more entries than fit into one call @slow', async () => {
     const set = on('a').set('large');
     const members = range(2100).map((index) => String(index).padEnd(500));
     await all(...members.map((member) => set.add(member)));

@@ -45,7 +45,7 @@ describe('decoding in slices', function () {
     .tuple(anything, fc.date({ noInvalidDate: true }))
     .map(([value, at]) => ({ kind: 'event', value, at }));
 
-  it('gives what one step gives, and refuses at the same limit of memory', () => {
+  it('gives what one step gives, and refuses at the same limit of memory @slow', () => {
     const forms = new Set<unknown>();
     const property = fc.property(values, fc.integer({ min: 300, max: 3000 }), (value, heapBytesMax) => {
       for (const { bytes, inSlices, atOnce } of send(value)) {
@@ -63,7 +63,7 @@ describe('decoding in slices', function () {
     assert.deepEqual(forms, new Set([0, 1, 2, 3]));
   });
 
-  it('takes no damaged bytes that one step refuses', () => {
+  it('takes no damaged bytes that one step refuses @slow', () => {
     const property = fc.property(values, fc.nat(), fc.nat(255), (value, place, byte) => {
       for (const { bytes, inSlices, atOnce } of send(value)) {
         for (const damaged of [bytes.with(place % bytes.length, byte), bytes.subarray(0, place % bytes.length)]) {

@@ -75,7 +75,7 @@ describe('a state log that is damaged while its node runs', () => {
     await assertWholeAfterPowerFailure();
   });
 
-  it('loses no value when cleaning deletes the damaged file', async () => {
+  it('loses no value when cleaning deletes the damaged file @slow', async () => {
     await spoil('kept', textToBytes('2'));
     await write('deleted', undefined);
     while (firstFile() !== undefined) await write('large', new Uint8Array(0x10_0000));

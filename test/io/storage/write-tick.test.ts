@@ -103,7 +103,7 @@ describe('records for which nobody waits', () => {
     assert.ok((await timeOf(log.stored('synced', 'tick'))) < atOnceMs);
   });
 
-  it('hardly slow a program that sends each one when it has read the one before', async () => {
+  it('hardly slow a program that sends each one when it has read the one before @slow', async () => {
     const durations: number[] = [];
     for (const pace of ['turn', 'tick'] as const) {
       const { log, timeOf } = await start();

@@ -127,7 +127,7 @@ for (const strict of [false, true]) {
 }
 
 describe('keys on a disk that fills up again and again', () => {
-  it('stay away for longer, but return at once if no other node is left', async () => {
+  it('stay away for longer, but return at once if no other node is left @slow', async () => {
     const { owner, copy, third } = await begin(false);
     const { faults } = nodes.cluster.disk(owner);
     const { totalBytes } = faults;

@@ -257,7 +257,7 @@ describe('a change of `strict` @slow', function change() {
 });
 
 describe('strict keys whose holders are declared lost', () => {
-  it('are named before, and begin empty afterwards', async () => {
+  it('are named before, and begin empty afterwards @slow', async () => {
     await begin(['a', 'b', 'c', 'd'], { strict: true, slots: 1 });
     const [owner, second, third] = ranked();
     const { cluster } = nodes;

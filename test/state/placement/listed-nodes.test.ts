@@ -32,7 +32,7 @@ describe('stored data in a cluster by a list of nodes', function () {
     assert.equal(await writeWithin(3000, 'two'), 'one two');
   });
 
-  it('goes on within 10 s after a node is cut off, also the second time, and takes it back', async () => {
+  it('goes on within 10 s after a node is cut off, also the second time, and takes it back @slow', async () => {
     const { cluster } = nodes;
     for (const word of ['two', 'three']) {
       for (const other of names.filter((name) => name !== victim)) {

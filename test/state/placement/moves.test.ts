@@ -8,7 +8,7 @@ describe('placement while nodes come and go', function moves() {
   this.timeout(60_000);
 
   for (const group of [['a', 'b'], names]) {
-    it(`fails no call during a rolling restart of ${group.length} nodes under load`, async () => {
+    it(`fails no call during a rolling restart of ${group.length} nodes under load${group.length === 2 ? '' : ' @slow'}`, async () => {
       const nodes = await startPlaced(group, { slots: 256 }, { data: 'data' });
       await nodes.start('d', { joins: false });
       const { simulator } = nodes.cluster;

@@ -10,7 +10,7 @@ const data = { data: 'data' };
 describe('placement with data folders', function stored() {
   this.timeout(60_000);
 
-  it('sends only what changed to a node that returns', async () => {
+  it('sends only what changed to a node that returns @slow', async () => {
     const nodes = await startPlaced(['a', 'b'], {}, data);
     await nodes.fill(1000, 1000);
     await nodes.stop('b');

@@ -270,7 +270,7 @@ describe('the holders of a stream with copies', () => {
       assert.equal((await append('b', 'new')).sequence, 1);
     });
 
-    it('keep the records of a strict stream that an empty node has begun anew', async () => {
+    it('keep the records of a strict stream that an empty node has begun anew @slow', async () => {
       await restartWithout([]);
       await start('c');
       await define('c', { strict: true });
@@ -346,7 +346,7 @@ describe('the holders of a stream with copies', () => {
     }
   }
 
-  it('use the disk of the old home again when it has room', async () => {
+  it('use the disk of the old home again when it has room @slow', async () => {
     await begin({ strict: true });
     cluster.disk('a').faults.totalBytes = 1;
     await assert.rejects(append('b', 'refused'), { code: 'disk-full' });

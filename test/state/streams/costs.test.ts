@@ -55,7 +55,7 @@ describe('a stream that records 500 reports a second', function () {
     assert.equal(await cluster.settle(countReports()), count);
   });
 
-  it('lets no append and no confirmed publish wait for the tick', async () => {
+  it('lets no append and no confirmed publish wait for the tick @slow', async () => {
     const { cluster, stream, measure, timeOf } = await start(['a']);
     const { bus } = cluster.node('a');
     const waits: number[] = [];

@@ -200,7 +200,7 @@ describe('bus/cluster', () => {
     await cluster.stop();
   });
 
-  it('never loses an event of a block subscription that is fed by publishFrom', async () => {
+  it('never loses an event of a block subscription that is fed by publishFrom @slow', async () => {
     const cluster = new TestCluster();
     await cluster.add('a', 'b', 'c');
     const got: number[] = [];
@@ -445,7 +445,7 @@ describe('bus/cluster lives', () => {
     await cluster.stop();
   });
 
-  it('announces 20,000 device topics as a thousand rows', async function announces() {
+  it('announces 20,000 device topics as a thousand rows @slow', async function announces() {
     this.timeout(20_000);
     const cluster = new TestCluster();
     await cluster.add('a', 'b');
@@ -464,7 +464,7 @@ describe('bus/cluster lives', () => {
     await cluster.stop();
   });
 
-  it('announces 50,000 devices of one subscription as one entry, and what is taken from its set', async function one() {
+  it('announces 50,000 devices of one subscription as one entry, and what is taken from its set @slow', async function one() {
     this.timeout(20_000);
     const cluster = new TestCluster();
     await cluster.add('a', 'b');

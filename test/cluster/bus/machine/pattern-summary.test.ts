@@ -31,7 +31,7 @@ function matches(pattern: string, topic: string): boolean {
 }
 
 describe('a summary of patterns', () => {
-  it('matches the same topics as its patterns, while they come and go', () => {
+  it('matches the same topics as its patterns, while they come and go @slow', () => {
     for (let seed = 1; seed <= 20; seed += 1) {
       const random = new SeededRandom(seed);
       const draw = (...choices: string[]): string => findRandom(random, choices) ?? '';
@@ -55,7 +55,7 @@ describe('a summary of patterns', () => {
     }
   });
 
-  it('needs about 1,024 rows for each kind of pattern, however many devices there are', () => {
+  it('needs about 1,024 rows for each kind of pattern, however many devices there are @slow', () => {
     const { summary, told } = new Reader();
     for (let id = 0; id < 20_000; id += 1) {
       for (const rest of ['command', 'set/*', 'files/**']) summary.add(`/car/${id}/${rest}`);

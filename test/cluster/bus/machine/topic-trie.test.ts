@@ -32,7 +32,7 @@ describe('protocol/bus/topic-trie', () => {
     }
   });
 
-  it('stays exact while patterns come and go', function () {
+  it('stays exact while patterns come and go @slow', function () {
     this.timeout(20_000);
     const random = new SeededRandom(5);
     const trie = createTrie();

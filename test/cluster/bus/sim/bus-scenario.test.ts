@@ -11,11 +11,11 @@ describe('testing/bus', function busRuns() {
     }
   });
 
-  it('waits for a slow lossless subscription before it judges', async () => {
+  it('waits for a slow lossless subscription before it judges @slow', async () => {
     assert.deepEqual((await busScenario.run(7229)).faults, []);
   });
 
-  it('runs one seed the same way twice', async () => {
+  it('runs one seed the same way twice @slow', async () => {
     const [first, second] = [await busScenario.run(3), await busScenario.run(3)];
     assert.equal(first.fingerprint, second.fingerprint);
     assert.deepEqual(first.counts, second.counts);

@@ -46,7 +46,7 @@ describe('mutated frames', () => {
     assert.ok(feeder.accepted > 1000 && feeder.ended > 100);
   }).timeout(300_000);
 
-  it('do no harm when the bytes are split anywhere', () => {
+  it('do no harm when the bytes are split anywhere @slow', () => {
     const random = new SeededRandom(seed + 1);
     for (const { isForServer, list } of loadSeeds()) {
       for (let round = 0; round < 200; round += 1) {

@@ -41,7 +41,7 @@ describe('known failures of other engines', () => {
     }
   });
 
-  it('keeps the cost of a request flat from 64 to 8,192 in flight', () => {
+  it('keeps the cost of a request flat from 64 to 8,192 in flight @slow', () => {
     const perRequest = (inFlight: number): number => {
       const pair = new EnginePair();
       const waiting: Stream[] = [];
@@ -95,7 +95,7 @@ describe('known failures of other engines', () => {
     assert.equal(answers[7], 'next 1 complete');
   });
 
-  it('carries a response over 16 MiB', () => {
+  it('carries a response over 16 MiB @slow', () => {
     const pair = new EnginePair();
     const long = pattern(20 * 1024 * 1024);
     pair.server.accept = (incoming) => {

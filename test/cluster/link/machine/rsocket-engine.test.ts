@@ -224,7 +224,7 @@ describe('rsocket engine', () => {
     assert.ok(sameBytes(sink.items[1] ?? new Uint8Array(0), long));
   });
 
-  it('lets a short call wait behind a few fragments only, while others send 60 MiB', () => {
+  it('lets a short call wait behind a few fragments only, while others send 60 MiB @slow', () => {
     const pair = new EnginePair();
     const { client } = pair;
     for (let index = 0; index < 4; index += 1) pair.open({ interaction: 'response', data: pattern(15 * 1024 * 1024) });

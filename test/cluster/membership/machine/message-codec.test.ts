@@ -94,7 +94,7 @@ describe('the swim wire', () => {
     assert.ok(bytes <= 90, `${bytes} bytes`);
   });
 
-  it(`takes ${mutationsMax} mutated datagrams without throwing`, function () {
+  it(`takes ${mutationsMax} mutated datagrams without throwing @slow`, function () {
     this.timeout(600_000);
     const seed = Number(process.env['FUZZ_SEED'] ?? process.env['SIM_SEED'] ?? 1);
     const random = new SeededRandom(seed);
@@ -112,7 +112,7 @@ describe('the swim wire', () => {
     assert.ok(bench.machine.view.goneCount + bench.machine.view.liveCount <= 20_000);
   });
 
-  it(`with a key, is not moved by ${sealedMax} mutated datagrams, and answers none`, function () {
+  it(`with a key, is not moved by ${sealedMax} mutated datagrams, and answers none @slow`, function () {
     this.timeout(600_000);
     const seed = Number(process.env['FUZZ_SEED'] ?? process.env['SIM_SEED'] ?? 1);
     const random = new SeededRandom(seed);

@@ -379,7 +379,7 @@ describe('the SWIM state machine', function machine() {
       return `${seen.join(', ')} ${bench.machine.view.tableHash}`;
     };
 
-    it('comes to the same in any order, and when everything comes twice', () => {
+    it('comes to the same in any order, and when everything comes twice @slow', () => {
       fc.assert(
         fc.property(fc.array(step, { maxLength: 12 }), fc.infiniteStream(fc.nat()), (steps, keys) => {
           const keyed = steps.map((message) => ({ message, key: keys.next().value }));

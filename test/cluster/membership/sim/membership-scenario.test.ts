@@ -46,7 +46,7 @@ describe('the membership scenario', () => {
     );
   }).timeout(120_000);
 
-  it('gives the same run for the same seed', async () => {
+  it('gives the same run for the same seed @slow', async () => {
     const [one, two] = [await membershipScenario.run(3), await membershipScenario.run(3)];
     assert.equal(one.fingerprint, two.fingerprint);
     assert.deepEqual(one.counts, two.counts);

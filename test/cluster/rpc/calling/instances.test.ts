@@ -110,7 +110,7 @@ describe('instances that calls can reach', () => {
     assert.equal(nodes.size, 3);
   });
 
-  it('are not kept for clients that a program has dropped', async () => {
+  it('are not kept for clients that a program has dropped @slow', async () => {
     setFlagsFromString('--expose-gc');
     const collect = runInNewContext('gc') as () => void;
     const { rpc } = await cluster.add('caller');

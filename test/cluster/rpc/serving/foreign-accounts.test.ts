@@ -133,7 +133,7 @@ describe('an RSocket client of another library', () => {
     );
   });
 
-  it('sends no value that is too long or has too many parts', () => {
+  it('sends no value that is too long or has too many parts @slow', () => {
     const counted = new LinkAccounts(node.parts.access, usageOf(node)).openCall('java', 1);
     const take = (codec: Codec, data: Uint8Array): void => counted.check(PayloadView.of(emptyBytes, data), codec);
     const msgpack = createPlainMsgpackCodec();

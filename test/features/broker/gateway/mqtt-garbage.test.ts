@@ -48,7 +48,7 @@ describe('garbage at an MQTT listener', () => {
     assert.ok(read > 10_000 && refused > 10_000, `read ${read}, refused ${refused}`);
   });
 
-  it('closes its own connection only, in 3,000 connections of mutated sessions', async function sessions() {
+  it('closes its own connection only, in 3,000 connections of mutated sessions @slow', async function sessions() {
     this.timeout(60_000);
     const random = new SeededRandom(11);
     const fixture = await new MqttFixture({ packetBytesMax: 4096 }).start();

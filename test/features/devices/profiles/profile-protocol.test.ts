@@ -113,7 +113,7 @@ describe('a profile', () => {
     deepEqual(command('p/d', 'go')[0], 'north/two');
   });
 
-  it('answers any payload with messages or a fault', async () => {
+  it('answers any payload with messages or a fault @slow', async () => {
     const { hear } = await speak(['tasmota', 'zigbee2mqtt', 'shelly', 'things-stack', 'jetlinks', 'homeassistant']);
     const topics = [
       'stat/t/RESULT',

@@ -123,7 +123,10 @@ describe('HistoryIntake', () => {
   });
 
   it('names a device as the directory does, and gives only what stores can hold', () => {
-    const name = fc.oneof(fc.string({ unit: anyCharacter, minLength: 1 }), fc.constantFrom('device', 'history', 'a/%2F'));
+    const name = fc.oneof(
+      fc.string({ unit: anyCharacter, minLength: 1 }),
+      fc.constantFrom('device', 'history', 'a/%2F'),
+    );
     const anything = fc.anything({
       withBigInt: true,
       withDate: true,

@@ -182,7 +182,7 @@ describe('rules with state in a cluster', function () {
     );
   });
 
-  it('as resources keep their state, say when they do not, and leave nothing behind', async () => {
+  it('as resources keep their state, say when they do not, and leave nothing behind @slow', async () => {
     const cluster = new SimCluster(1, names);
     const nodes = await cluster.settle(Promise.all(names.map((name) => cluster.start(name, voters))));
     const { resources, bus } = cluster.node('a');

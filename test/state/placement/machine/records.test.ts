@@ -36,7 +36,7 @@ describe('the records of a slot', () => {
     assert.deepEqual(show(join(50, contents, old)), { k: [49], old: [1] });
   });
 
-  it('give back the memory of old values, and never change bytes that were read', () => {
+  it('give back the memory of old values, and never change bytes that were read @slow', () => {
     const own = new RecordMemory();
     const contents = new SlotContents(new Map(), noHistory.with(term(1), 0));
     for (let index = 0; index < 10_000; index += 1) {

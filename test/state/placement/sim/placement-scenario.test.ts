@@ -15,7 +15,7 @@ describe('the scenario placement', function scenario() {
     assert.deepEqual((await placementScenario.run(4588)).faults, []);
   });
 
-  it('merges the records of a node that follows an owner which has given in', async () => {
+  it('merges the records of a node that follows an owner which has given in @slow', async () => {
     assert.deepEqual((await placementScenario.run(8555)).faults, []);
   });
 

@@ -10,7 +10,7 @@ describe('testing/registry/registry-scenario', function scenario() {
     }
   });
 
-  it('runs one seed the same way twice', async () => {
+  it('runs one seed the same way twice @slow', async () => {
     assert.deepEqual(await registryScenario.run(2), await registryScenario.run(2));
   });
 });

@@ -130,7 +130,7 @@ describe('the classic RocketMQ end, as a producer', () => {
     assert.deepEqual([droppedOf(info), info.counters.waiting > 2], [0, true]);
   });
 
-  it('leaves the rate to the other broker, however many keys wait', async () => {
+  it('leaves the rate to the other broker, however many keys wait @slow', async () => {
     const lab = await new Lab().open();
     await lab.start({ rate: 100, forwards: [{ from: '/plant/**', remoteTopic: 'readings' }] });
     lab.b.server.set('killed');

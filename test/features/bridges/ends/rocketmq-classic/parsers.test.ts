@@ -101,7 +101,7 @@ describe('the frames of RocketMQ', () => {
 });
 
 describe('the stored messages of RocketMQ', () => {
-  it('keep offset, body and properties, with IPv4 and IPv6 and with zlib', () => {
+  it('keep offset, body and properties, with IPv4 and IPv6 and with zlib @slow', () => {
     const one = fc.record({
       offset: fc.maxSafeNat(),
       body: fc.uint8Array(),

@@ -152,7 +152,7 @@ describe('retained messages of another broker', function suite() {
 
   for (const [names, example] of Object.entries(examples)) {
     const product = names.replace(/:.*/, '');
-    it(`give the same state in each order, and no event: ${product}`, async () => {
+    it(`give the same state in each order, and no event: ${product}${product === 'tasmota' ? '' : ' @slow'}`, async () => {
       const { site, events, listen, look } = await open();
       const orders = fc.shuffledSubarray([...example.retained], { minLength: example.retained.length });
       for (const [round, order] of fc.sample(orders, runs).entries()) {

@@ -53,7 +53,7 @@ describe('devices on TCP', function suite() {
     }
   });
 
-  it('lose nothing when they send everything behind their login and hang up', async () => {
+  it('lose nothing when they send everything behind their login and hang up @slow', async () => {
     const [site] = await openMeters();
     const { connection } = await site.dial();
     connection.write(Buffer.concat([login, ...Array.from({ length: 500 }, () => report)]));
