@@ -56,6 +56,7 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
       secrets,
       rpc,
       keeper: keeperOf(node),
+      store: node.storage?.state,
       findRegisteredMax: (tenant) => parts.access.findTenant(tenant)?.registeredDevicesMax,
       wire: new DirectoryWire(createMsgpackCodec({ codeGeneration: false }), createViewingCodec()),
       holders: new Holders(node),
@@ -117,7 +118,7 @@ function followEndedLogins(node: FeatureHost, { host: { held } }: NodeDevices): 
     onMissed: ({ name, reason }) => {
       // The device may have come back with its new secret long ago, so its session stays.
       deviceRevocationsOf(node).revoke(name, { why: `its device ${reason}`, keepsSessions: true, endsWills: true });
-      if (reason === 'was removed') held.outbox.forget(name);
+      if (reason === 'was removed') held.outbox.onRemoved(name);
     },
   });
 }
@@ -140,7 +141,7 @@ function serveHolder(
         if (atMs !== undefined) ended.add({ name, reason, atMs });
         revocations.revoke(name, { why: `its device ${reason}`, keepsSessions: false });
         // The news that it is offline would bring its record back.
-        if (reason === 'was removed') held.outbox.forget(name);
+        if (reason === 'was removed') held.outbox.onRemoved(name);
       },
       removals: (names) => host.findRemovals(names),
       activity: (name) => held.outbox.activityOf(name),

@@ -178,6 +178,79 @@ describe('the last values of acknowledged reports, in more slots than have their
     assert.deepEqual(await readLevels(), [2]);
   });
 
+  for (const order of ['acb', 'cab']) {
+    it(`are kept when reports go on while the nodes stop in the order ${order} @slow`, async () => {
+      const brokers = await startPlant(128);
+      const { cluster } = brokers;
+      const { clients } = await connectMeters(cluster);
+      const meters = clients.slice(0, 20);
+      let hasStopped = false;
+      const stopOthers = async (): Promise<void> => {
+        for (const name of order.slice(0, 2)) await cluster.stop(name);
+        hasStopped = true;
+      };
+      const stopping = stopOthers();
+      for (let level = 2; !hasStopped; level += 1) {
+        for (const meter of meters) meter.publish(`meter/${meter.clientId}/report`, JSON.stringify({ level }), 1);
+        await cluster.pass(30);
+      }
+      await cluster.settle(stopping.then(() => cluster.stop('b')));
+      await brokers.startAll();
+      const findLost = async (): Promise<readonly string[]> => {
+        const { devices } = cluster.node('a');
+        const read = await cluster.settle(Promise.all(meters.map(({ clientId }) => devices.read(`meter/${clientId}`))));
+        return meters.flatMap(({ acknowledged }, at) => {
+          const newest = Math.max(...[...acknowledged].map((payload) => Number(/\d+/.exec(payload)?.[0])));
+          const level = Number(read[at]?.properties['level']);
+          return level >= newest ? [] : `${level} in place of ${newest}`;
+        });
+      };
+      assert.deepEqual(await findLost(), []);
+      await cluster.pass(3000);
+      cluster.kill('b', 'reset');
+      assert.deepEqual(await findLost(), []);
+    });
+  }
+
+  for (const how of ['reset', 'silent'] as const) {
+    for (const moves of [false, true]) {
+      it(`are read at each moment after their node has died (${how})${moves ? ', and they have moved' : ''} @slow`, async () => {
+        const { cluster } = await startPlant(256);
+        const { clients, report } = await connectMeters(cluster);
+        await report([2]);
+        cluster.kill('b', how);
+        const names = clients.slice(-30).map(({ clientId }) => clientId);
+        if (moves) for (const clientId of names) new SimMqttClient(cluster, { clientId, clean: true }).connect('c');
+        const reads: Promise<unknown>[] = [];
+        for (let step = 0; step < 100; step += 1) {
+          const { devices } = cluster.node(step % 2 === 0 ? 'a' : 'c');
+          for (const name of names.filter((_, at) => at % 3 === step % 3)) {
+            reads.push(devices.read(`meter/${name}`).then(({ properties }) => properties['level']));
+          }
+          await cluster.pass(100);
+        }
+        const results = await cluster.settle(Promise.allSettled(reads));
+        const levels = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
+        assert.ok(levels.length > reads.length / 2, `${levels.length} answers`);
+        assert.deepEqual([...new Set(levels)], [2]);
+      });
+    }
+  }
+
+  it('are not read of a device that was removed after its node has died @slow', async () => {
+    const { cluster } = await startPlant(256);
+    const { clients, report } = await connectMeters(cluster);
+    await report([2]);
+    cluster.kill('b', 'reset');
+    const { devices } = cluster.node('a');
+    const removeAndRead = async ({ clientId }: SimMqttClient): Promise<unknown> => {
+      await devices.remove(`meter/${clientId}`);
+      return (await devices.read(`meter/${clientId}`)).properties['level'];
+    };
+    const levels = await cluster.settle(Promise.all(clients.slice(-30).map(removeAndRead)));
+    assert.deepEqual([...new Set(levels)], [undefined]);
+  });
+
   it('do not hold back later values at QoS 0, which have no backup @slow', async () => {
     const { cluster } = await startPlant(128);
     const { report, readLevels } = await connectMeters(cluster);

@@ -23,7 +23,7 @@ import { DelayedNames } from './delayed-names.js';
 import type { DeviceNews, Eviction, Owners } from './directory-calls.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
 import { devicesPerTurn } from './pacer.js';
-import type { ValueBackups } from './value-backups.js';
+import type { ValueBackups } from './backups/value-backups.js';
 
 /** What the owner of a device's record has not confirmed yet. */
 interface Unsent {
@@ -122,7 +122,7 @@ export class NewsOutbox {
 
   /**
    * Gives the values of a device to a backup, see `ValueBackups.cover`. Its record can then wait for them. That is only for a device of this node,
-   * because readers ask no other node for newer values.
+   * because readers ask the other nodes only for a while after a move.
    */
   backUp(name: string, slot: number): Promise<boolean> | undefined {
     const { backups } = this;
@@ -147,6 +147,12 @@ export class NewsOutbox {
     this.#markChanged(name, unsent);
   }
 
+  /** Nothing may bring the record of the device back, and readers must not get its values. */
+  onRemoved(name: string): void {
+    this.forget(name);
+    this.backups?.held.forget(name);
+  }
+
   forget(name: string): void {
     this.#unsent.delete(name);
     this.backups?.release(name);
@@ -156,6 +162,17 @@ export class NewsOutbox {
   findUnstored(name: string): DeviceNews | undefined {
     const unsent = this.#unsent.get(name);
     return unsent && { name, claim: unsent.claim, activity: { values: valuesOf(unsent), log: noActivity.log } };
+  }
+
+  /** All values that wait. A claim comes with them only if the device may have no record yet. */
+  async listUnstored(): Promise<readonly DeviceNews[]> {
+    const news: DeviceNews[] = [];
+    for (const name of this.#unsent.keys()) {
+      await this.#context.pacer.take(0.1);
+      const found = this.findUnstored(name);
+      if (found !== undefined) news.push({ ...found, claim: this.#unsent.get(name)?.earlier });
+    }
+    return news;
   }
 
   activityOf(name: string): Activity {

@@ -1,6 +1,7 @@
 import { emptyBytes } from '../../../core/bytes.js';
 import { ClusterError } from '../../../core/errors.js';
 import { bytesToText, textToBytes } from '../../../core/text.js';
+import type { StateStore } from '../../../io/storage/state-store.js';
 import type { RpcManager } from '../../../cluster/rpc/rpc-manager.js';
 import type { BusSubscription } from '../../../cluster/bus/api.js';
 import type { Takers } from '../../../state/takers/api.js';
@@ -21,6 +22,9 @@ import type {
   DeviceVerdict,
 } from '../api.js';
 import { type Activity, mergeActivity, noActivity } from './activity.js';
+import { HeldValues } from './backups/held-values.js';
+import { SavedValues } from './backups/saved-values.js';
+import { ValueBackups } from './backups/value-backups.js';
 import { checkNotAborted, ClusterCommands, type NamedOutcome, planCommand } from './cluster-commands.js';
 import { outcomeToResult } from './command-outcome.js';
 import { checkEntry } from './device-entry.js';
@@ -38,7 +42,6 @@ import { followOldNodes } from './follow-old-nodes.js';
 import { GatewayHost } from './gateway-host.js';
 import { type RecordIndex, tokenSecret } from './record-index.js';
 import { fullText, Registrations } from './registrations.js';
-import { ValueBackups } from './value-backups.js';
 import type { SlotQueries } from './slot-queries.js';
 
 /** What `node.devices` needs. */
@@ -47,9 +50,14 @@ export interface NodeDevicesDeps extends OwnerDeps {
   readonly rpc: RpcManager;
   /** Only under the switch `copies`. */
   readonly keeper: Takers | undefined;
+  /** Only with a data folder. */
+  readonly store: StateStore | undefined;
   /** The `registeredDevicesMax` of a tenant. */
   readonly findRegisteredMax: (tenant: string) => number | undefined;
 }
+
+/** For this time after a device has come online, a backup may still have values from its earlier node. */
+const recentMs = 60_000;
 
 /** The devices of the cluster, seen from one node. */
 export class NodeDevices implements Devices {
@@ -84,8 +92,11 @@ export class NodeDevices implements Devices {
     this.#commands = new ClusterCommands(context, this.#owner, deps.holders, this.host.held);
     this.#owner.onDrop = (name, why) => this.host.held.reportDrop(name, why);
     const { outbox } = this.host.held;
-    const { rpc, keeper } = deps;
-    if (keeper !== undefined) outbox.backups = new ValueBackups(context, { rpc, keeper }, this.#owner, outbox);
+    const { rpc, keeper, store, wire } = deps;
+    if (keeper !== undefined) {
+      const held = new HeldValues(context, this.#owner, store && new SavedValues(context, store, wire));
+      outbox.backups = new ValueBackups(context, { rpc, keeper }, held, outbox);
+    }
     this.index = this.#owner.index;
     this.#search = new DeviceSearch(context, deps);
     this.#oldNodes = followOldNodes(context, this.host.held);
@@ -232,8 +243,10 @@ export class NodeDevices implements Devices {
   async stop(): Promise<void> {
     this.#oldNodes.stop();
     const { held } = this.host;
-    await Promise.all([held.stop(), held.outbox.backups?.storeHeld()]);
-    held.outbox.backups?.stop();
+    const { backups } = held.outbox;
+    await Promise.all([held.stop(), backups?.held.storeAll()]);
+    backups?.stop();
+    await backups?.held.stop(await held.outbox.listUnstored());
     for (const watch of this.#watches) watch.stop();
     this.#owner.stop();
   }
@@ -273,19 +286,32 @@ export class NodeDevices implements Devices {
     return (await this.#owner.call(name, 'get', undefined)).record;
   }
 
-  /** The device's node has the newest values. The record is read again after it, because the node forgets what it has stored there. */
+  /**
+   * The device's node has the newest values, and a backup has them if that node is gone. The record is read again after them, because both forget
+   * what is stored there.
+   */
   async #activity(name: string): Promise<Activity> {
     const { holders, wire } = this.#deps;
+    const { outbox } = this.host.held;
     const { claim } = await this.#record(name);
+    const ofBackups = this.#isSettled(claim) ? undefined : outbox.backups?.findActivity(name);
     const node = claim?.session === undefined ? await holders.find(name) : claim.node;
-    let unsent = this.host.held.outbox.activityOf(name);
+    let unsent = outbox.activityOf(name);
     if (node !== undefined && claim?.isOld !== true) {
       const newest = await holders.activity(node, name).catch((error: unknown) => {
         reportRetry(this.#context, error);
-        return noActivity;
+        return ofBackups ?? outbox.backups?.findActivity(name, node) ?? noActivity;
       });
       unsent = mergeActivity(unsent, newest);
     }
+    if (ofBackups !== undefined) unsent = mergeActivity(await ofBackups, unsent);
     return mergeActivity(wire.activityOf(await this.#record(name)), unsent);
+  }
+
+  /** True if the node of the claim has all values that the record lacks. Then a reader asks no backup while that node answers. */
+  #isSettled(claim: DeviceRecord['claim']): boolean {
+    const { members, clock } = this.#context;
+    if (claim?.session === undefined || members.get(claim.node) !== claim.epoch) return false;
+    return clock.wallMs() - claim.sinceMs >= recentMs;
   }
 }

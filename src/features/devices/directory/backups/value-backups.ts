@@ -1,31 +1,12 @@
-import { call, defineService } from '../../../cluster/rpc/contract.js';
-import type { RpcManager } from '../../../cluster/rpc/rpc-manager.js';
-import { Pending } from '../../../core/pending.js';
-import { endsInTime, sleep } from '../../../core/time/waiting.js';
-import type { Takers } from '../../../state/takers/api.js';
-import type { DeviceNews, Owners } from './directory-calls.js';
-import { type DirectoryContext, reportRetry } from './directory-context.js';
-import { devicesPerTurn } from './pacer.js';
-
-/** What a node gives to its backup. */
-interface BackupNews {
-  readonly node: string;
-  readonly epoch: number;
-  /** Each replaces the earlier one of its device. */
-  readonly news: readonly DeviceNews[];
-  /** The records of these devices have everything. */
-  readonly stored: readonly string[];
-  /** Rises with each try of the sender. */
-  readonly round: number;
-  /** Nothing of earlier rounds is needed any more. */
-  readonly endsEarlier: boolean;
-}
-
-/** What a node holds for another one. */
-interface Held {
-  readonly epoch: number;
-  readonly news: Map<string, { readonly round: number; readonly one: DeviceNews }>;
-}
+import { call, defineService } from '../../../../cluster/rpc/contract.js';
+import type { RpcManager } from '../../../../cluster/rpc/rpc-manager.js';
+import { Pending } from '../../../../core/pending.js';
+import { sleep } from '../../../../core/time/waiting.js';
+import type { Takers } from '../../../../state/takers/api.js';
+import { type Activity, mergeActivity, noActivity } from '../activity.js';
+import type { DeviceNews } from '../directory-calls.js';
+import { type DirectoryContext, reportRetry } from '../directory-context.js';
+import type { BackupNews, HeldValues } from './held-values.js';
 
 /** What the records lack of the devices of this node. */
 export interface UnstoredNews {
@@ -40,7 +21,7 @@ export interface BackupWays {
 
 const backupContract = defineService('scalebus.device-values', {
   version: '1.0.0',
-  methods: { hold: call<BackupNews>() },
+  methods: { hold: call<BackupNews>(), activity: call<string, Activity>() },
 });
 
 const answerMs = 1000;
@@ -48,26 +29,21 @@ const answerMs = 1000;
 const avoidMs = 10_000;
 /** With the largest values, this is 4 MiB. */
 const devicesPerCall = 256;
-/** Slots that get the values of a lost node at a time. */
-const storesAtOnce = 32;
-const stopMsMax = 3000;
 
 /**
- * Keeps the newest values of devices in the memory of another node until their records have them. That node stores them if this one is lost. So an
+ * Keeps the newest values of devices in the memory of another node until their records have them. That node stands in if this one is lost. So an
  * acknowledged report costs a share of one message, and no write. See docs/decisions/0057-acknowledged-means-kept.md.
  */
 export class ValueBackups {
   /** Another node has answered the last round. */
   hasBackup = false;
+  /** What this node has as the backup of others. */
+  readonly held: HeldValues;
   readonly #context: DirectoryContext;
   readonly #rpc: RpcManager;
   readonly #keeper: BackupWays['keeper'];
   readonly #client;
-  readonly #owners: Owners;
   readonly #unstored: UnstoredNews;
-  /** What this node holds for others, by their names. A node has no more than its outbox takes. */
-  readonly #held = new Map<string, Held>();
-  readonly #storing = new Set<Promise<unknown>>();
   readonly #avoidedUntil = new Map<string, number>();
   /** The nodes, with their epochs, that have everything except for `#changed`. */
   #backups: readonly string[] = [];
@@ -84,14 +60,18 @@ export class ValueBackups {
   #isSending = false;
   #isStopped = false;
 
-  constructor(context: DirectoryContext, { rpc, keeper }: BackupWays, owners: Owners, unstored: UnstoredNews) {
+  constructor(context: DirectoryContext, { rpc, keeper }: BackupWays, held: HeldValues, unstored: UnstoredNews) {
     this.#context = context;
     this.#rpc = rpc;
     this.#keeper = keeper;
     this.#client = rpc.client(backupContract);
-    this.#owners = owners;
+    this.held = held;
     this.#unstored = unstored;
-    rpc.register(backupContract, { hold: (given) => this.#hold(given) }, { id: 'node' });
+    rpc.register(
+      backupContract,
+      { hold: (given) => held.hold(given), activity: (name) => held.activityOf(name) },
+      { id: 'node' },
+    );
   }
 
   /** Resolves with true when the present values of a device survive this node, and with false if no other node has answered. */
@@ -106,18 +86,25 @@ export class ValueBackups {
   }
 
   onMembersChanged(): void {
-    for (const [node, held] of this.#held) {
-      if (this.#context.members.get(node) === held.epoch) continue;
-      this.#held.delete(node);
-      void this.#store(held);
-    }
+    this.held.onMembersChanged();
     if (this.#sent.size > 0) void this.#plan();
   }
 
-  /** Stores what this node holds for others, for a limited time. When it has left, they may be too few to store anything. */
-  async storeHeld(): Promise<void> {
-    for (const held of this.#held.values()) if (held.news.size > 0) void this.#store(held);
-    if (this.#storing.size > 0) await endsInTime(this.#context.clock, stopMsMax, Promise.all(this.#storing));
+  /** The values of a device that any backup has, also this node. `silent` is not asked. Never rejects. */
+  async findActivity(name: string, silent?: string): Promise<Activity> {
+    const own = this.held.activityOf(name);
+    const asked = this.#rpc
+      .instances(backupContract)
+      .filter(
+        ({ node, service }) => node !== this.#context.self.name && node !== silent && 'activity' in service.methods,
+      )
+      .map(({ node }) =>
+        this.#client.activity(name, { node, timeoutMs: answerMs }).catch((error: unknown) => {
+          reportRetry(this.#context, error);
+          return noActivity;
+        }),
+      );
+    return (await Promise.all(asked)).reduce((sum, one) => mergeActivity(sum, one), own);
   }
 
   stop(): void {
@@ -259,51 +246,5 @@ export class ValueBackups {
       .filter((node) => !failed.has(node))
       .toSorted((one, other) => rank(one) - rank(other) || (one < other ? -1 : 1))
       .slice(0, others.length >= 3 ? 2 : 1);
-  }
-
-  #hold({ node, epoch, news, stored, round, endsEarlier }: BackupNews): void {
-    const earlier = this.#held.get(node);
-    if (earlier !== undefined && earlier.epoch !== epoch) void this.#store(earlier);
-    const held: Held = earlier?.epoch === epoch ? earlier : { epoch, news: new Map() };
-    this.#held.set(node, held);
-    for (const name of stored) held.news.delete(name);
-    for (const one of news) held.news.set(one.name, { round, one });
-    if (endsEarlier) for (const [name, kept] of held.news) if (kept.round < round) held.news.delete(name);
-    // No later change of the members would tell of a node that has gone already.
-    if (this.#context.members.get(node) !== epoch) this.onMembersChanged();
-  }
-
-  /** Values merge by their times, so it does no harm if their node has stored them too. */
-  async #store(held: Held): Promise<void> {
-    const bySlot = new Map<number, string[]>();
-    for (const name of held.news.keys()) {
-      const slot = this.#owners.slotOf(name);
-      if (bySlot.get(slot)?.push(name) === undefined) bySlot.set(slot, [name]);
-    }
-    const queue = [...bySlot];
-    const storing = Promise.all(Array.from({ length: storesAtOnce }, () => this.#storeFrom(held, queue)));
-    this.#storing.add(storing);
-    await storing;
-    this.#storing.delete(storing);
-  }
-
-  /** A slot that fails goes to the end, so that it holds back no other. */
-  async #storeFrom(held: Held, queue: [slot: number, names: string[]][]): Promise<void> {
-    const { pacer, clock } = this.#context;
-    for (let next = queue.shift(); next !== undefined && !this.#isStopped; next = queue.shift()) {
-      const [slot, names] = next;
-      const part = names.slice(0, devicesPerTurn);
-      await pacer.take(part.length);
-      // A node that still runs may have stored or removed some of them meanwhile.
-      const news = part.flatMap((name) => held.news.get(name)?.one ?? []);
-      try {
-        if (news.length > 0) await this.#owners.call(slot, 'tell', news);
-        if (names.length > part.length) queue.push([slot, names.slice(part.length)]);
-      } catch (error) {
-        reportRetry(this.#context, error);
-        queue.push(next);
-        await sleep(clock, 100);
-      }
-    }
   }
 }

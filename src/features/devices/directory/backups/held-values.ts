@@ -1,0 +1,171 @@
+import { endsInTime, sleep } from '../../../../core/time/waiting.js';
+import { type Activity, mergeActivity, noActivity } from '../activity.js';
+import type { DeviceNews, Owners } from '../directory-calls.js';
+import { type DirectoryContext, reportRetry } from '../directory-context.js';
+import { devicesPerTurn } from '../pacer.js';
+import type { SavedValues } from './saved-values.js';
+
+/** What a node gives to its backup. */
+export interface BackupNews {
+  readonly node: string;
+  readonly epoch: number;
+  /** Each replaces the earlier one of its device. */
+  readonly news: readonly DeviceNews[];
+  /** The records of these devices have everything. */
+  readonly stored: readonly string[];
+  /** Rises with each try of the sender. */
+  readonly round: number;
+  /** Nothing of earlier rounds is needed any more. */
+  readonly endsEarlier: boolean;
+}
+
+/** News that their records may lack, by the names of the devices. */
+interface Waiting {
+  keys(): Iterable<string>;
+  get(name: string): DeviceNews | undefined;
+  delete(name: string): void;
+}
+
+/** What a node holds for another one. */
+interface Held {
+  readonly epoch: number;
+  readonly news: Map<string, DeviceNews>;
+  readonly rounds: Map<string, number>;
+}
+
+/** Slots that get the values of a lost node at a time. */
+const storesAtOnce = 32;
+const stopMsMax = 3000;
+
+/** The values that this node has as a backup, or from before its start. It shows them to readers, and stores them if their node is gone. */
+export class HeldValues {
+  readonly #context: DirectoryContext;
+  readonly #owners: Owners;
+  readonly #saved: SavedValues | undefined;
+  /** By the names of the nodes. A node has no more than its outbox takes. */
+  readonly #held = new Map<string, Held>();
+  /** Of nodes that are gone, until the records have it. */
+  readonly #orphans = new Set<Map<string, DeviceNews>>();
+  readonly #storing = new Set<Promise<unknown>>();
+  #isStopped = false;
+
+  constructor(context: DirectoryContext, owners: Owners, saved: SavedValues | undefined) {
+    this.#context = context;
+    this.#owners = owners;
+    this.#saved = saved;
+    if (saved !== undefined) void this.#store(saved);
+  }
+
+  hold({ node, epoch, news, stored, round, endsEarlier }: BackupNews): void {
+    const earlier = this.#held.get(node);
+    if (earlier !== undefined && earlier.epoch !== epoch) void this.#adopt(earlier);
+    const held: Held = earlier?.epoch === epoch ? earlier : { epoch, news: new Map(), rounds: new Map() };
+    this.#held.set(node, held);
+    for (const name of stored) drop(held, name);
+    for (const one of news) {
+      held.news.set(one.name, one);
+      held.rounds.set(one.name, round);
+    }
+    if (endsEarlier) for (const [name, kept] of held.rounds) if (kept < round) drop(held, name);
+    // No later change of the members would tell of a node that has gone already.
+    if (this.#context.members.get(node) !== epoch) this.onMembersChanged();
+  }
+
+  activityOf(name: string): Activity {
+    return this.#all.reduce((sum, one) => mergeActivity(sum, one.get(name)?.activity ?? noActivity), noActivity);
+  }
+
+  /** The device was removed. */
+  forget(name: string): void {
+    for (const waiting of this.#all) waiting.delete(name);
+  }
+
+  onMembersChanged(): void {
+    for (const [node, held] of this.#held) {
+      if (this.#context.members.get(node) === held.epoch) continue;
+      this.#held.delete(node);
+      void this.#adopt(held);
+    }
+  }
+
+  /** Stores all that this node holds, for a limited time. When it has left, the others may be too few to store anything. */
+  async storeAll(): Promise<void> {
+    for (const { news } of this.#held.values()) if (news.size > 0) void this.#store(news);
+    if (this.#storing.size > 0) await endsInTime(this.#context.clock, stopMsMax, Promise.all(this.#storing));
+  }
+
+  /** Saves `own`, and what no other node may have, in the data folder. Never rejects. */
+  async stop(own: readonly DeviceNews[]): Promise<void> {
+    this.#isStopped = true;
+    const { logger, count } = this.#context;
+    const orphans = [...this.#orphans].flatMap((news) => [...news.values()]);
+    const left = [...orphans, ...own].filter(({ activity }) => (activity?.values.length ?? 0) > 0);
+    if (left.length === 0) return;
+    const fields = { devices: left.length };
+    let error: unknown;
+    try {
+      await this.#saved?.add(left);
+    } catch (thrown) {
+      error = thrown;
+    }
+    if (this.#saved !== undefined && error === undefined) {
+      return logger.info('last values of devices wait in the data folder for the next start of this node', fields);
+    }
+    count('dropped');
+    logger.warn('this node stops with last values of devices that it could store nowhere', { ...fields, error });
+  }
+
+  /** The oldest first, because the later of two values with the same time stays. */
+  get #all(): readonly Waiting[] {
+    const saved = this.#saved === undefined ? [] : [this.#saved];
+    return [...saved, ...this.#orphans, ...Array.from(this.#held.values(), ({ news }) => news)];
+  }
+
+  async #adopt({ news }: Held): Promise<void> {
+    this.#orphans.add(news);
+    await this.#store(news);
+    if (!this.#isStopped) this.#orphans.delete(news);
+  }
+
+  /** Values merge by their times, so it does no harm if their node has stored them too. */
+  async #store(waiting: Waiting): Promise<void> {
+    const bySlot = new Map<number, string[]>();
+    for (const name of waiting.keys()) {
+      const slot = this.#owners.slotOf(name);
+      if (bySlot.get(slot)?.push(name) === undefined) bySlot.set(slot, [name]);
+    }
+    const queue = [...bySlot];
+    const storing = Promise.all(Array.from({ length: storesAtOnce }, () => this.#storeFrom(waiting, queue)));
+    this.#storing.add(storing);
+    await storing;
+    this.#storing.delete(storing);
+  }
+
+  /** A slot that fails goes to the end, so that it holds back no other. */
+  async #storeFrom(waiting: Waiting, queue: [slot: number, names: string[]][]): Promise<void> {
+    const { pacer, clock } = this.#context;
+    for (let next = queue.shift(); next !== undefined && !this.#isStopped; next = queue.shift()) {
+      const [slot, names] = next;
+      const part = names.slice(0, devicesPerTurn);
+      await pacer.take(part.length);
+      try {
+        // A node that still runs may have stored or removed some of them meanwhile.
+        const news = part.flatMap((name) => waiting.get(name) ?? []);
+        if (news.length > 0) await this.#owners.call(slot, 'tell', news);
+        if (this.#isStopped) return;
+        // Such a node may also have sent newer ones.
+        for (const one of news) if (waiting === this.#saved || waiting.get(one.name) === one) waiting.delete(one.name);
+        if (names.length > part.length) queue.push([slot, names.slice(part.length)]);
+      } catch (error) {
+        reportRetry(this.#context, error);
+        queue.push(next);
+        await sleep(clock, 100);
+      }
+    }
+  }
+}
+
+function drop({ news, rounds }: Held, name: string): void {
+  news.delete(name);
+  rounds.delete(name);
+}
