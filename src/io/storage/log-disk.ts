@@ -85,7 +85,7 @@ export class LogDisk implements WriterEffects {
     this.#log.shared.metrics.writtenBytes.add(bytes - at);
     if (at === 0) {
       this.#unnamed.add(segment);
-      this.#log.segments.add({ name: segment.name, first: segment.first, life: segment.life, bytes });
+      this.#log.segments.add({ name: segment.name, first: segment.first, life: segment.life, bytes }, segment.seed);
     }
     this.#log.segments.grow(segment.name, bytes);
     if (this.#events.hasReaders()) this.#log.segments.keepRecent(segment.name, at, parts);
@@ -123,7 +123,7 @@ export class LogDisk implements WriterEffects {
     const { name } = segment;
     await this.#events.checkFiles();
     if (this.#log.segments.all.some((one) => one.name === name && one.isMissing)) {
-      throw new ClusterError('disk-failed', `the file ${name} was deleted`);
+      throw new ClusterError('disk-failed', `the file ${name} was deleted or replaced`);
     }
     this.#misjudged = segment;
   }

@@ -30,7 +30,7 @@ export async function cutLog(log: RestingLog, next: number, { segments, shared }
     await segments.syncNames();
   });
   if (log.segment !== undefined) await segments.close(log.segment.name);
-  segments.add({ name: segment.name, first: next, life, bytes: header.length });
+  segments.add({ name: segment.name, first: next, life, bytes: header.length }, segment.seed);
   segments.removeReplaced();
   return segment;
 }
@@ -46,7 +46,7 @@ export async function markEnd(log: RestingLog, { segments, shared }: LogContext)
   try {
     const file = await segments.writable(segment.name);
     await file.write([encodeClosing(log, segment.seed, shared.checksum)], at);
-    segments.grow(segment.name, segment.at);
+    segments.grow(segment.name, at + closingBytes);
   } catch (cause) {
     shared.logger.info('the mark at the end of a log could not be written; the next opening reads its last file', {
       log: log.id,

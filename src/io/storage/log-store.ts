@@ -34,8 +34,11 @@ export class LogStore implements Logs {
       const found = await openLog({ name, folder, files, logger, checksum }, options.damage);
       if (found.loss !== undefined) this.#reportLoss(name, found.loss);
       const opened = isAtRest(found) ? found : await this.#makeSafe(name, found, options);
+      // Other logs know from their snapshots where they must begin.
+      if (options.damage === 'skip') opened.files.useNote(opened.note, opened.lostFrom);
       const parts = { name, shared: this.#context, segments: opened.files, options };
       const log = new SegmentLog(parts, opened, () => this.#logs.delete(name));
+      if (opened.lostFrom !== undefined) await log.checkFiles();
       this.#logs.set(name, log);
       log.listenMissing(() => (this.#hasFoundMissing = true));
       return log;

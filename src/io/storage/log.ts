@@ -93,7 +93,7 @@ export interface Log {
   readonly bytes: number;
   /** What was wrong with the end of the log when it was opened; `undefined` when nothing was. */
   readonly loss: LogLoss | undefined;
-  /** Optional. Set when files were deleted under the open log: where the oldest of them began. Readers get their records as damaged. */
+  /** Optional. Set when files were deleted or replaced under the open log, or the oldest ones were deleted before its opening: where the oldest of them began. Readers get their records as damaged. */
   readonly missingFrom?: number | undefined;
 
   /**
@@ -144,7 +144,7 @@ export interface Log {
   cutEnd(from: number): Promise<void>;
   /** Optional. Looks for deleted files now; see `missingFrom`. Never rejects. */
   checkFiles?(): Promise<void>;
-  /** Optional. Calls the listener each time when deleted files were found. */
+  /** Optional. Calls the listener each time when deleted files were found, and at once if the opening has found some. */
   listenMissing?(listener: () => void): void;
   /** Stores what was appended, and ends readers. */
   close(): Promise<void>;

@@ -11,7 +11,10 @@ export interface MissingFilesLog {
   abandon(segment: Segment): void;
 }
 
-/** Finds the files of an open log that somebody else has deleted. The system reports no error for writes to such a file. */
+/** One check reads the headers of the last file and of this many others, so that its work does not grow with the log. */
+const headersPerCheck = 4;
+
+/** Finds the files of a log that somebody else has deleted or replaced. The system reports no error for writes to such a file. */
 export class MissingFiles {
   /** Is told after each find. */
   readonly listeners: Listeners<undefined> = new Listeners();
@@ -19,6 +22,8 @@ export class MissingFiles {
   readonly #log: MissingFilesLog;
   readonly #inTurn = createSerializer();
   #from: number | undefined;
+  /** Counts the headers that were read. */
+  #turn = 0;
 
   constructor(context: LogContext, log: MissingFilesLog) {
     this.#context = context;
@@ -47,7 +52,11 @@ export class MissingFiles {
     const { name, segments, shared } = this.#context;
     const counted = segments.all.filter((segment) => this.#log.counts(segment));
     // A listing can miss a file that gets its name at that moment, so a second one confirms it.
-    const missing = await segments.findAbsent(await segments.findAbsent(counted));
+    const found = new Set(await segments.findAbsent(await segments.findAbsent(counted)));
+    for (const segment of this.#chooseDue(counted)) {
+      if (!found.has(segment) && (await this.#isSwapped(segment))) found.add(segment);
+    }
+    const missing = counted.filter((segment) => found.has(segment) && segments.has(segment));
     const [oldest] = missing;
     if (oldest === undefined) return;
     this.#from = Math.min(this.#from ?? Infinity, oldest.first);
@@ -57,11 +66,27 @@ export class MissingFiles {
     }
     shared.metrics.faults.add();
     const fields = { log: name, files: missing.length, from: oldest.first };
-    shared.logger.error('files of a log were deleted while this node runs: find out what deletes them', fields);
+    shared.logger.error('files of a log were deleted or replaced: find out what does that', fields);
     try {
-      for (const segment of missing) await segments.putStandIn(segment);
+      await segments.putStandIns(missing);
     } finally {
       this.listeners.tell(undefined);
     }
+  }
+
+  /** A file that cannot be read must not hide the finds of the same check. */
+  #isSwapped(segment: Segment): Promise<boolean> {
+    const { name, segments, shared } = this.#context;
+    return segments.isSwapped(segment).catch((cause: unknown) => {
+      shared.logger.error('a file of a log could not be checked: check the disk', { log: name, cause });
+      return false;
+    });
+  }
+
+  #chooseDue(segments: readonly Segment[]): readonly Segment[] {
+    const older = segments.slice(0, -1);
+    const from = this.#turn < older.length ? this.#turn : 0;
+    this.#turn = from + headersPerCheck;
+    return [...older.slice(from, this.#turn), ...segments.slice(-1)];
   }
 }

@@ -5,9 +5,10 @@ import { confirmsOlder, findLogEnd, type SegmentEnd, SegmentSearch } from './mac
 import { SegmentWalk } from './machine/segment-walk.js';
 import { arrangeSegments, readSegmentName, type SegmentFile } from './machine/segments.js';
 import { WriterSegment } from './machine/writer-segment.js';
+import { FirstNote } from './first-note.js';
 import type { LogLoss, LogOptions } from './log.js';
 import { readWindow } from './read-window.js';
-import { draftEnding, type FoundSegments, type LogFolder, type Segment, SegmentFiles } from './segment-files.js';
+import { draftEnding, type LogFolder, type Segment, SegmentFiles } from './segment-files.js';
 
 /** What an opening found: where the log goes on. */
 export interface OpenedLog {
@@ -24,6 +25,9 @@ export interface OpenedLog {
   readonly loss: LogLoss | undefined;
   /** Everything before this sequence is surely on the disk. What follows was written by a process that ended before it could sync it. */
   readonly synced: number;
+  readonly note: FirstNote;
+  /** Set if somebody else has deleted the oldest files: the first record that they had. */
+  readonly lostFrom: number | undefined;
 }
 
 /** Where and how to open a log. */
@@ -35,7 +39,25 @@ type DamagePolicy = NonNullable<LogOptions['damage']>;
 
 /** Finds the end of a log. Reads only the last segment, and of a log that was at rest only its last bytes. */
 export async function openLog(place: OpeningPlace, damage: DamagePolicy): Promise<OpenedLog> {
-  const files = new SegmentFiles(place, await findSegments(place));
+  const entries = await place.files.list(place.folder);
+  const segments: SegmentFile[] = [];
+  for (const { name, bytes } of entries) {
+    const segment = readSegmentName(name, bytes);
+    if (segment !== undefined) segments.push(segment);
+    else if (name.endsWith(draftEnding)) await place.files.remove(`${place.folder}/${name}`);
+  }
+  const found = await findEnds(place, new SegmentFiles(place, arrangeSegments(segments)), damage);
+  const note = new FirstNote(place, entries);
+  const oldest = found.files.all[0]?.first ?? 0;
+  const noted = damage === 'skip' ? Math.max(note.first ?? Infinity, found.first) : Infinity;
+  const lostFrom = noted < oldest ? noted : undefined;
+  return { ...found, note, lostFrom, first: lostFrom ?? Math.max(found.first, oldest) };
+}
+
+/** Its `first` is that of the closing mark, or 1. */
+type FoundLog = Omit<OpenedLog, 'note' | 'lostFrom'>;
+
+async function findEnds(place: OpeningPlace, files: SegmentFiles, damage: DamagePolicy): Promise<FoundLog> {
   const last = files.all.at(-1);
   if (last === undefined) return newLog(files);
   const head = await files.head(last);
@@ -57,26 +79,16 @@ export async function openLog(place: OpeningPlace, damage: DamagePolicy): Promis
   return { ...end, files, segment, id, first, life: isWhole ? life : life + 1000, loss };
 }
 
-function newLog(files: SegmentFiles): OpenedLog {
+function newLog(files: SegmentFiles): FoundLog {
   const start = { id: undefined, first: 1, next: 1, life: 1, term: 0, timeMs: 0, synced: 1 };
   return { ...start, files, segment: undefined, loss: undefined };
-}
-
-async function findSegments({ files, folder }: OpeningPlace): Promise<FoundSegments> {
-  const segments: SegmentFile[] = [];
-  for (const { name, bytes } of await files.list(folder)) {
-    const segment = readSegmentName(name, bytes);
-    if (segment !== undefined) segments.push(segment);
-    else if (name.endsWith(draftEnding)) await files.remove(`${folder}/${name}`);
-  }
-  return arrangeSegments(segments);
 }
 
 async function identify(
   files: SegmentFiles,
   end: { readonly life: number; readonly first?: number },
 ): Promise<Pick<OpenedLog, 'id' | 'first' | 'life'>> {
-  const first = Math.max(end.first ?? 1, files.all[0]?.first ?? 1);
+  const first = end.first ?? 1;
   const life = Math.max(end.life, ...files.all.map((segment) => segment.life)) + 1;
   // Any segment knows the log's id.
   for (const segment of files.all.toReversed()) {

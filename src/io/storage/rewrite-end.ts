@@ -37,7 +37,7 @@ export async function rewriteEnd(opened: OpenedLog, parts: RewriteParts): Promis
     await files.publish(segment.name);
     await files.syncNames();
   });
-  files.add({ name: segment.name, first: from, life, bytes: segment.at });
+  files.add({ name: segment.name, first: from, life, bytes: segment.at }, segment.seed);
   files.removeReplaced();
   return { ...opened, segment, synced: next, life: life + 1 };
 }

@@ -4,8 +4,9 @@ import type { Logger } from '../../core/logger.js';
 import { type Checksum, readSegmentHeader, type SegmentHeaderRead, segmentStart } from './machine/layout.js';
 import { RecentBytes } from './machine/recent-bytes.js';
 import { SeekIndex } from './machine/seek-index.js';
-import type { SegmentFile } from './machine/segments.js';
+import { type SegmentFile, segmentName } from './machine/segments.js';
 import type { Files, OpenFile } from './files.js';
+import type { FirstNote } from './first-note.js';
 import { readWindow } from './read-window.js';
 
 /** A segment of an open log. */
@@ -19,7 +20,9 @@ export interface Segment extends SegmentFile {
   endedAt: number | undefined;
   /** True while its file has the name of a draft. */
   isDraft: boolean;
-  /** Somebody else has deleted its file. */
+  /** The seed of the header that this process has written or read. A file with another one is not this segment. */
+  seed: number | undefined;
+  /** Somebody else has deleted or replaced its file. */
   isMissing: boolean;
 }
 
@@ -50,6 +53,7 @@ export class SegmentFiles {
   #removing: Promise<void> = Promise.resolve();
   /** Whether the name of the log's folder survives a power failure: the process that made it may not have come to that. */
   #isFolderSafe = false;
+  #note: FirstNote | undefined;
 
   constructor({ folder, files, logger, checksum }: LogFolder, found: FoundSegments) {
     this.folder = folder;
@@ -91,17 +95,36 @@ export class SegmentFiles {
   }
 
   /** A new file takes over from its first sequence on. */
-  add(file: SegmentFile): void {
+  add(file: SegmentFile, seed: number): void {
     const replaced = this.#segments.filter(({ first }) => first >= file.first);
     this.#replaced = [...this.#replaced, ...replaced];
     this.#segments = this.#segments.filter(({ first }) => first < file.first);
-    this.#segments.push(toSegment(file));
+    this.#segments.push({ ...toSegment(file), seed });
+  }
+
+  /** Keeps the note from now on. `lostFrom`: the files before the oldest one are missing, and began there. */
+  useNote(note: FirstNote, lostFrom: number | undefined): void {
+    if (lostFrom !== undefined) {
+      // Every real file has a later life.
+      this.#segments.unshift(toSegment({ name: segmentName(lostFrom, 0), first: lostFrom, life: 0, bytes: 0 }));
+    }
+    this.#note = note;
+    this.#moveNote();
+  }
+
+  /** The loss of the only file shows without a note, so most logs need none. */
+  #moveNote(): void {
+    const note = this.#note;
+    if (note === undefined) return;
+    const first = this.#segments[0]?.first;
+    const hasMany = this.#segments.length > 1;
+    this.#removing = this.#removing.then(() => (hasMany || note.first !== undefined ? note.move(first) : undefined));
   }
 
   /** A file grew. */
   grow(name: string, bytes: number): void {
     const segment = this.#segments.findLast((one) => one.name === name);
-    if (segment !== undefined) segment.bytes = bytes;
+    if (segment !== undefined) segment.bytes = Math.max(segment.bytes, bytes);
   }
 
   /** Keeps what was just written to a file in memory, for `findRecent`. */
@@ -141,11 +164,40 @@ export class SegmentFiles {
     }
   }
 
-  /** Those of these segments that still belong to the log, and whose files are not in the folder. */
+  /** Those of these segments that still belong to the log, and whose files are not in the folder or have become shorter. */
   async findAbsent(segments: readonly Segment[]): Promise<readonly Segment[]> {
     if (segments.length === 0) return segments;
-    const names = new Set((await this.#files.list(this.folder)).map(({ name }) => name));
-    return segments.filter((one) => !names.has(one.name) && !names.has(`${one.name}${draftEnding}`) && this.has(one));
+    const least = segments.map(({ bytes, isMissing, isDraft }) => (isMissing || isDraft ? 0 : bytes));
+    const sizes = new Map((await this.#files.list(this.folder)).map(({ name, bytes }) => [name, bytes]));
+    const sizeOf = (name: string): number => Math.max(sizes.get(name) ?? -1, sizes.get(name + draftEnding) ?? -1);
+    return segments.filter((one, at) => sizeOf(one.name) < (least[at] ?? 0) && this.has(one));
+  }
+
+  /** True if another file has got the name of a segment: it has another header, or it is not the one that is open for writing. */
+  async isSwapped(segment: Segment): Promise<boolean> {
+    if (segment.isMissing || segment.isDraft) return false;
+    // A draft has no name yet, and `findAbsent` finds a deleted file.
+    const file = await this.#files.open(`${this.folder}/${segment.name}`, 'read').catch((error: unknown) => {
+      if (!isAbsent(error)) throw error;
+    });
+    if (file === undefined) return false;
+    try {
+      const head = readSegmentHeader(await readWindow(file, 0, segmentStart), this.#checksum);
+      const seed = head.kind === 'good' ? head.seed : undefined;
+      segment.seed ??= seed;
+      if (segment.seed !== seed) return this.has(segment);
+      // Some file systems call every file removed, or cannot say it. Those say the same of both.
+      const [written, named] = await Promise.allSettled([this.#isBeingLost(segment.name), file.isRemoved()]);
+      const isLost = written.status === 'fulfilled' && written.value;
+      return isLost && named.status === 'fulfilled' && !named.value && this.has(segment);
+    } finally {
+      await file.close();
+    }
+  }
+
+  /** True if the file is open for writing, and seems to have no name. */
+  async #isBeingLost(name: string): Promise<boolean> {
+    return (await (await this.#writable?.get(name))?.isRemoved()) === true;
   }
 
   /** The folder may be gone too. */
@@ -155,10 +207,15 @@ export class SegmentFiles {
   }
 
   /**
-   * Gives the name of a missing file to one that cannot be read. So its records count as damaged, also after a restart. Without it, the oldest
+   * Gives the name of each deleted file to one that cannot be read. So its records count as damaged, also after a restart. Without it, the oldest
    * records would seem to be deleted by retention.
    */
-  async putStandIn(segment: Segment): Promise<void> {
+  async putStandIns(segments: readonly Segment[]): Promise<void> {
+    const present = new Set((await this.#files.list(this.folder)).map(({ name }) => name));
+    for (const segment of segments) if (!present.has(segment.name)) await this.#putStandIn(segment);
+  }
+
+  async #putStandIn(segment: Segment): Promise<void> {
     if (!this.has(segment)) return;
     const file = await this.#create(segment.name);
     try {
@@ -174,9 +231,8 @@ export class SegmentFiles {
   /** True if a file that is open for writing seems to be deleted. */
   async hasRemovedFile(): Promise<boolean> {
     // A file that cannot be opened or is being closed is not written to.
-    const results = await Promise.allSettled(
-      [...(this.#writable?.values() ?? [])].map(async (file) => (await file).isRemoved()),
-    );
+    const names = [...(this.#writable?.keys() ?? [])];
+    const results = await Promise.allSettled(names.map((name) => this.#isBeingLost(name)));
     return results.some((result) => result.status === 'fulfilled' && result.value);
   }
 
@@ -230,6 +286,7 @@ export class SegmentFiles {
     const replaced = this.#replaced;
     this.#replaced = [];
     for (const { name } of replaced) this.#remove(name);
+    this.#moveNote();
   }
 
   /** Deletes a draft that will never get its name, as soon as it is closed. */
@@ -239,9 +296,12 @@ export class SegmentFiles {
 
   /** Deletes the oldest files as long as all their records come before `first`. */
   removeBefore(first: number): void {
+    const names: string[] = [];
     while ((this.#segments[1]?.first ?? Number.POSITIVE_INFINITY) <= first) {
-      this.#remove(must(this.#segments.shift(), 'a segment').name);
+      names.push(must(this.#segments.shift(), 'a segment').name);
     }
+    if (names.length > 0) this.#moveNote();
+    for (const name of names) this.#remove(name);
   }
 
   /** Reads the header of a segment, once. */
@@ -249,7 +309,9 @@ export class SegmentFiles {
     if (segment.head !== undefined) return segment.head;
     const file = await this.openForReading(segment);
     try {
-      segment.head = readSegmentHeader(await readWindow(file, 0, segmentStart), this.#checksum);
+      const head = readSegmentHeader(await readWindow(file, 0, segmentStart), this.#checksum);
+      const isOther = head.kind === 'good' && head.seed !== (segment.seed ??= head.seed);
+      segment.head = isOther ? { kind: 'damaged' } : head;
       return segment.head;
     } finally {
       await file.close();
@@ -353,7 +415,7 @@ export interface FoundSegments {
 
 function toSegment(file: SegmentFile): Segment {
   const { name, first, life, bytes } = file;
-  const unknown = { head: undefined, index: undefined, endedAt: undefined };
+  const unknown = { head: undefined, index: undefined, endedAt: undefined, seed: undefined };
   return { name, first, life, bytes, ...unknown, isDraft: false, isMissing: false };
 }
 

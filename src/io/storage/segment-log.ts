@@ -78,6 +78,7 @@ export class SegmentLog implements Log, ReadableLog {
 
   listenMissing(listener: () => void): void {
     this.#missing.listeners.add(listener);
+    if (this.missingFrom !== undefined) listener();
   }
 
   get #disk(): LogDisk {

@@ -49,6 +49,32 @@ describe('a log that looks for deleted files', () => {
     });
   }
 
+  for (const isDeleted of [false, true]) {
+    it(`tells retention from ${isDeleted ? 'a deleted' : 'no deleted'} oldest file after a power failure`, async () => {
+      const sim = new SimFolder();
+      const options = { durability: 'synced', fileBytes: 0x4000 } as const;
+      const fill = async (): Promise<void> => {
+        const log = await (await sim.open()).logs.open('a', options);
+        for (let count = 0; count < 8; count += 1) {
+          log.append({ topic: 't', value: new Uint8Array(0x4000) });
+          await log.stored();
+        }
+        log.trim(4);
+        for (let count = 0; count < 10; count += 1) await store(log);
+      };
+      await sim.simulator.settle(fill(), 100_000);
+      sim.disk.failPower();
+      if (isDeleted) sim.disk.remove(/^logs\/a\/0+4-/);
+      const check = async (): Promise<void> => {
+        const log = await (await sim.open()).logs.open('a', options);
+        assert.deepEqual([log.first, log.missingFrom], [4, isDeleted ? 4 : undefined]);
+        const [batch] = await log.read(4).next(1000);
+        assert.equal(batch?.kind === 'gap' ? batch.reason : batch?.kind, isDeleted ? 'damaged' : 'records');
+      };
+      await sim.simulator.settle(check(), 100_000);
+    });
+  }
+
   it('knows its end after an opening, although its last file was deleted', async () => {
     const sim = new SimFolder();
     const run = async (): Promise<void> => {

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { concernsOf } from '../../../src/host/concerns.js';
+import { SimFile } from '../../../src/io/storage/sim/sim-file.js';
 import type { StreamSettings } from '../../../src/state/streams/api.js';
 import { HolderCluster } from './holder-cluster.js';
 
@@ -107,4 +108,113 @@ describe('a stream whose files are deleted under a running node', () => {
     await nodes.start('a');
     assert.deepEqual(await nodes.read('a'), ['gap', 'the last']);
   });
+});
+
+const filler = 'x'.repeat(200_000);
+
+function segmentsOf(node: string): readonly string[] {
+  return nodes.cluster
+    .disk(node)
+    .names.filePaths.filter((path) => /stream.*jobs.*\.segment$/.test(path))
+    .toSorted();
+}
+
+function hasLoss(node: string): boolean {
+  return concernsOf(nodes.cluster.node(node))
+    .list()
+    .some(({ kind }) => kind === 'lost');
+}
+
+async function beginWithFiles(settings: StreamSettings): Promise<void> {
+  await begin({ ...settings, retention: { bytes: 1_000_000 } });
+  await nodes.use('a', (stream) => stream.append(filler));
+  await nodes.append('a', 'the second');
+  await nodes.cluster.pass(500);
+}
+
+function removeOldest(node: string): void {
+  const [oldest = '', ...others] = segmentsOf(node);
+  assert.ok(others.length > 0);
+  nodes.cluster.disk(node).remove(new RegExp(oldest));
+  assert.ok(!hasRecord(node, 'the first'));
+}
+
+describe('a stream whose oldest file is deleted while its node does not run', () => {
+  afterEach(() => nodes.killAll());
+
+  for (const [hit, how] of [
+    [['b'], 'stop'],
+    [['a'], 'kill'],
+    [['a', 'b'], 'stop of all'],
+  ] as const) {
+    it(`is filled again on ${hit.join(' and ')} after a ${how} @slow`, async () => {
+      await beginWithFiles({ strict: true });
+      const away = how === 'stop of all' ? names : hit;
+      if (how === 'kill') nodes.cluster.kill('a', 'reset');
+      else await nodes.stop(...away);
+      for (const node of hit) removeOldest(node);
+      await nodes.start(...away);
+      assert.deepEqual(await nodes.read('c'), ['the first', filler, 'the second']);
+      await nodes.cluster.pass(15_000);
+      assert.deepEqual(
+        names.filter((node) => hasRecord(node, 'the first')),
+        names,
+      );
+      assert.equal((await nodes.append('c', 'the last')).copies, 3);
+    });
+  }
+
+  for (const copies of [1, 3] as const) {
+    it(`shows a gap and goes on if no holder has it, with ${copies} of them @slow`, async () => {
+      await beginWithFiles({ copies, strict: copies > 1 });
+      await nodes.stop(...names);
+      for (const node of names.slice(0, copies)) removeOldest(node);
+      await nodes.start(...names);
+      await nodes.cluster.pass(15_000);
+      assert.equal((await nodes.append('b', 'the last')).sequence, 4);
+      const seen = await nodes.read('b');
+      assert.deepEqual([seen[0], ...seen.slice(-2)], ['gap', 'the second', 'the last']);
+      assert.ok(names.some(hasLoss));
+    });
+  }
+});
+
+describe('a stream whose file is replaced under a running node', () => {
+  afterEach(() => nodes.killAll());
+
+  function replace(node: string, path: string, bytes: Uint8Array): void {
+    const file = new SimFile();
+    file.write(bytes, 0);
+    file.makeSafe(file.takeDirty());
+    nodes.cluster.disk(node).names.set(path, file);
+  }
+
+  const bytesOf = (node: string, path: string): Uint8Array =>
+    nodes.cluster.disk(node).backUp().get(path) ?? new Uint8Array();
+
+  for (const node of ['a', 'b']) {
+    it(`confirms no record on ${node} that only the old file has @slow`, async () => {
+      await begin({ strict: true });
+      const path = segmentsOf(node).at(-1) ?? '';
+      replace(node, path, bytesOf(node, path));
+      const { copies } = await nodes.append('c', 'the second');
+      assert.ok(names.filter((one) => hasRecord(one, 'the second')).length >= (copies ?? 3));
+      await nodes.cluster.pass(8000);
+      assert.ok(hasRecord(node, 'the first') && hasRecord(node, 'the second'));
+    });
+  }
+
+  const changes = {
+    'a shorter one': (bytes: Uint8Array) => bytes.slice(0, 128),
+    'one of the same size': (bytes: Uint8Array) => new Uint8Array(bytes.length),
+  };
+  for (const [what, change] of Object.entries(changes)) {
+    it(`is filled again if an old file has become ${what} @slow`, async () => {
+      await beginWithFiles({ strict: true });
+      const [path = ''] = segmentsOf('b');
+      replace('b', path, change(bytesOf('b', path)));
+      await nodes.cluster.pass(20_000);
+      assert.ok(hasRecord('b', 'the first'));
+    });
+  }
 });
