@@ -44,7 +44,8 @@ function readKeeping(node: FeatureHost): Keeping {
     voters,
     streams: [...(directory?.names() ?? [])].toSorted().flatMap((name) => {
       const place = directory?.find(name);
-      return place?.home === node.name ? { name, definition: place.definition } : [];
+      if (place?.home !== node.name) return [];
+      return { name, definition: place.definition, hasCopy: (place.copies?.length ?? 0) > 0 };
     }),
     roles: node.find(placement)?.placement.info() ?? [],
     unlisted: nodeTakersOf(node).unlisted,

@@ -13,6 +13,13 @@ export interface DataNode {
   readonly copies: Copies | undefined;
 }
 
+interface KeptStream {
+  readonly name: string;
+  readonly definition: StreamDefinition;
+  /** Another node has every confirmed record. */
+  readonly hasCopy: boolean;
+}
+
 type KeptRole = Pick<RoleInfo, 'role' | 'kept'>;
 
 /** How one node keeps its data. */
@@ -25,7 +32,7 @@ export interface Keeping {
   /** All voters, if this node is one. */
   readonly voters: readonly string[];
   /** The streams whose home this node is. */
-  readonly streams: readonly { readonly name: string; readonly definition: StreamDefinition }[];
+  readonly streams: readonly KeptStream[];
   readonly roles: readonly KeptRole[];
   /** The rules and bridges of this node for which no acknowledgement waits, such as `rule cool`. */
   readonly unlisted: readonly string[];
@@ -41,7 +48,7 @@ export function findWeakPoints(keeping: Keeping): readonly WeakPoint[] {
     ...judgeSwitch(keeping),
     ...judgeMachines(keeping),
     ...judgeRegistry(keeping),
-    ...keeping.streams.flatMap(({ name, definition }) => judgeStream(name, definition, keeping.copies)),
+    ...keeping.streams.flatMap((stream) => judgeStream(stream, keeping.copies)),
     ...keeping.roles.flatMap((role) => judgeRole(role)),
     ...judgeReports(keeping),
     ...judgeUnlisted(keeping),
@@ -92,7 +99,7 @@ function judgeRegistry({ voters, self }: Keeping): readonly WeakPoint[] {
   return [{ subject: 'registry', message, remedy: 'add two voters with `scalebus registry voters add`' }];
 }
 
-function judgeStream(name: string, definition: StreamDefinition, copies: Copies | undefined): readonly WeakPoint[] {
+function judgeStream({ name, definition, hasCopy }: KeptStream, copies: Copies | undefined): readonly WeakPoint[] {
   const subject = `stream ${name}`;
   if (definition.strict !== true && (definition.copies ?? 1) === 1) {
     const message = 'it has one copy, so its records are lost with the disk of its home';
@@ -102,6 +109,12 @@ function judgeStream(name: string, definition: StreamDefinition, copies: Copies 
   if (awaitsStrict(definition)) {
     const message = 'its first copy is not complete, so only the disk of its home has its records, also the new ones';
     return [{ subject, message, remedy: 'stop no node until this line has gone; the copy is filled by itself' }];
+  }
+  if (copies !== undefined && definition.strict !== true && !hasCopy) {
+    const message = 'it has no complete copy and is not strict, so a receipt or an acknowledgement can mean one disk';
+    const remedy =
+      'start the other nodes, and stop none until this line has gone; or make it strict, so that writers wait';
+    return [{ subject, message, remedy }];
   }
   if (copies !== undefined || (definition.topics ?? []).length === 0) return [];
   return [

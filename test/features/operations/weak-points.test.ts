@@ -81,6 +81,31 @@ describe('what one failure can lose', () => {
     assert.equal((await cluster.settle(cluster.node('a').streams.list()))[0]?.definition.strict, true);
   });
 
+  it('has a stream with its own copies as long as its receipts mean one disk @slow', async () => {
+    const cluster = await startAll(() => ({ copies: 3 }));
+    const node = cluster.node('a');
+    const stream = await cluster.settle(node.streams.define('own', { copies: 1 }));
+    for (let count = 0; count < 20; count += 1) await cluster.settle(stream.append(new Uint8Array(500_000)));
+    const isNamed = (): boolean =>
+      concernsOf(node)
+        .weakPoints()
+        .some(({ subject }) => subject === 'stream own');
+    const changed = node.streams.update('own', { copies: 3 });
+    const seen = new Set<string>();
+    for (let copies = 1; copies === 1;) {
+      const receipt = stream.append(1).then((one) => ({ ...one, isNamed: isNamed() }));
+      const last = await cluster.settle(receipt);
+      copies = last.copies ?? 1;
+      if (copies === 1) seen.add(`one disk, named: ${last.isNamed}`);
+    }
+    await cluster.settle(changed);
+    assert.deepEqual([...seen], ['one disk, named: true']);
+    assert.ok(!isNamed());
+    await cluster.settle(Promise.all(['b', 'c'].map((name) => cluster.stop(name))));
+    assert.equal((await cluster.settle(stream.append(2))).copies, 1);
+    assert.ok(isNamed());
+  });
+
   it('has nodes that disagree about the switch, in the status and in the log', async () => {
     const warnings: string[] = [];
     const logger = { error() {}, info() {}, debug() {}, warn: (text: string) => void warnings.push(text) };
