@@ -184,13 +184,13 @@ describe('the last values of acknowledged reports, in more slots than have their
       const { cluster } = brokers;
       const { clients } = await connectMeters(cluster);
       const meters = clients.slice(0, 20);
-      let hasStopped = false;
+      const stopped = new AbortController();
       const stopOthers = async (): Promise<void> => {
         for (const name of order.slice(0, 2)) await cluster.stop(name);
-        hasStopped = true;
+        stopped.abort();
       };
       const stopping = stopOthers();
-      for (let level = 2; !hasStopped; level += 1) {
+      for (let level = 2; !stopped.signal.aborted; level += 1) {
         for (const meter of meters) meter.publish(`meter/${meter.clientId}/report`, JSON.stringify({ level }), 1);
         await cluster.pass(30);
       }

@@ -98,7 +98,7 @@ export class HeldValues {
   async stop(own: readonly DeviceNews[]): Promise<void> {
     this.#isStopped = true;
     const { logger, count } = this.#context;
-    const orphans = [...this.#orphans].flatMap((news) => [...news.values()]);
+    const orphans = [...this.#orphans].flatMap((news) => Array.from(news.values()));
     const left = [...orphans, ...own].filter(({ activity }) => (activity?.values.length ?? 0) > 0);
     if (left.length === 0) return;
     const fields = { devices: left.length };
@@ -141,6 +141,12 @@ export class HeldValues {
     this.#storing.delete(storing);
   }
 
+  #onStored(waiting: Waiting, news: readonly DeviceNews[]): void {
+    // A stop may have saved newer values meanwhile, and a node that still runs may have sent some.
+    if (this.#isStopped) return;
+    for (const one of news) if (waiting === this.#saved || waiting.get(one.name) === one) waiting.delete(one.name);
+  }
+
   /** A slot that fails goes to the end, so that it holds back no other. */
   async #storeFrom(waiting: Waiting, queue: [slot: number, names: string[]][]): Promise<void> {
     const { pacer, clock } = this.#context;
@@ -152,9 +158,7 @@ export class HeldValues {
         // A node that still runs may have stored or removed some of them meanwhile.
         const news = part.flatMap((name) => waiting.get(name) ?? []);
         if (news.length > 0) await this.#owners.call(slot, 'tell', news);
-        if (this.#isStopped) return;
-        // Such a node may also have sent newer ones.
-        for (const one of news) if (waiting === this.#saved || waiting.get(one.name) === one) waiting.delete(one.name);
+        this.#onStored(waiting, news);
         if (names.length > part.length) queue.push([slot, names.slice(part.length)]);
       } catch (error) {
         reportRetry(this.#context, error);
