@@ -1,16 +1,23 @@
-import type { FileEntry } from './files.js';
-import type { LogFolder } from './segment-files.js';
+import type { Logger } from '../../core/logger.js';
+import type { FileEntry, Files } from './files.js';
+
+/** The folder of the log. */
+export interface NotePlace {
+  readonly folder: string;
+  readonly files: Files;
+  readonly logger: Logger;
+}
 
 /**
  * An empty file whose name says where the oldest file of a log begins. It moves before the log deletes a file. So an opening can tell retention from
  * a file that somebody else has deleted.
  */
 export class FirstNote {
-  readonly #place: LogFolder;
+  readonly #place: NotePlace;
   /** The highest is the last. A power failure can leave more than one. */
   #noted: readonly number[];
 
-  constructor(place: LogFolder, entries: readonly FileEntry[]) {
+  constructor(place: NotePlace, entries: readonly FileEntry[]) {
     this.#place = place;
     this.#noted = entries
       .filter(({ name }) => /^\d{16}\.first$/.test(name))
