@@ -18,7 +18,7 @@ import { type GuardParts, RequestGuard } from './access/request-guard.js';
 import { sessionAnswers } from './access/session-answers.js';
 import { describeServices } from './clients/service-paths.js';
 import type { ConsoleNode } from './console-node.js';
-import { errorToAnswer, jsonAnswer, refusal, textAnswer } from './error-answer.js';
+import { errorToAnswer, jsonAnswer, longJsonAnswer, refusal, textAnswer } from './error-answer.js';
 import {
   type Answer,
   bodyBytesMax,
@@ -188,7 +188,7 @@ export class ConsoleApp {
     try {
       operation.admit(input, caller);
       answer = await operation.answer(input, this.#createRequest(request, caller));
-      return answer instanceof Live ? answer : jsonAnswer(answer);
+      return answer instanceof Live ? answer : await longJsonAnswer(this.#parts.clock, answer);
     } catch (error) {
       result = ClusterError.from(error, 'internal').code;
       throw error;

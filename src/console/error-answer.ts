@@ -1,7 +1,9 @@
+import type { Clock } from '../core/clock.js';
 import type { ErrorCode } from '../core/errors.js';
 import { toJson } from '../core/plain-json.js';
 import { errorToBody } from '../host/operations/live.js';
 import { findPageJson } from '../host/operations/paging.js';
+import { writeAnswerJson } from '../io/codec/json-writer.js';
 import type { PlainAnswer } from './http-message.js';
 
 /** The HTTP status of an error. Codes that are not named here are faults of the server. */
@@ -35,7 +37,16 @@ export function errorToAnswer(error: unknown): PlainAnswer {
 
 /** An answer with a value as JSON. */
 export function jsonAnswer(value: unknown, status = 200): PlainAnswer {
-  return { status, type: 'application/json; charset=utf-8', body: `${findPageJson(value) ?? toJson(value)}\n` };
+  return textToAnswer(toJson(value), status);
+}
+
+/** The same for the answer of an operation, which can have any size. */
+export async function longJsonAnswer(clock: Clock, value: unknown): Promise<PlainAnswer> {
+  return textToAnswer(findPageJson(value) ?? (await writeAnswerJson(clock, value)), 200);
+}
+
+function textToAnswer(json: string, status: number): PlainAnswer {
+  return { status, type: 'application/json; charset=utf-8', body: `${json}\n` };
 }
 
 /** An answer for people and probes. */

@@ -2,11 +2,12 @@ import { formOf, type ResolvedShape, type Shape, unitNameOf } from '../config/fi
 import { fields } from '../config/kinds.js';
 import { read } from '../config/read.js';
 import { bothCases, suggestName } from '../config/similar-names.js';
-import { findDataFault, isData } from '../core/data.js';
+import { isData } from '../core/data.js';
 import { ClusterError, errorText, withoutCode } from '../core/errors.js';
-import { parseExactJsonInSlices } from '../core/sliced-json.js';
+import { findFaultInSlices, parseExactJsonInSlices } from '../core/sliced-json.js';
 import { bytesToText } from '../core/text.js';
 import { finishNow, type Sliced } from '../core/time/slices.js';
+import { prepareLongValue } from './clients/long-values.js';
 import type { ConsoleRequest } from './http-message.js';
 import { isJsonTooDense, tooDenseText } from '../core/json-size.js';
 
@@ -107,10 +108,13 @@ function* readInSlices(body: Uint8Array): Sliced<unknown> {
   } catch (error) {
     throw new ClusterError('invalid-value', 'the body is not valid JSON', { cause: error });
   }
-  if (pieces.areData) return value;
+  if (pieces.areData) {
+    yield* prepareLongValue(value, text);
+    return value;
+  }
   yield;
   // A later field with the same name may have replaced the wrong one.
-  const fault = findDataFault(value);
+  const fault = yield* findFaultInSlices(value);
   if (fault === undefined) return value;
   throw new ClusterError('invalid-value', 'the body is nested too deeply, or has a field that cannot be sent', {
     details: fault,

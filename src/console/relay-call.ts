@@ -12,6 +12,7 @@ import { type AuditRule, findAction, findSubject } from '../host/operations/audi
 import { type Live, liveItems } from '../host/operations/live.js';
 import { needsKey, type Operation } from '../host/operations/operation.js';
 import { createMsgpackCodec } from '../io/codec/msgpack-codec.js';
+import { encodeLater } from '../io/codec/codec-queue.js';
 import { isIterable } from './clients/operation-calls.js';
 import { allowCall } from './clients/service-calls.js';
 import type { OwnRequest } from './own-request.js';
@@ -62,7 +63,7 @@ export async function relayCall(call: RelayedCall, request: OwnRequest): Promise
     // A change is not cancelled with its request, so that the audit log gets the result.
     const answer = await run({ ...(audit === undefined && request.options()), ...place });
     record('done', answer);
-    return codec.encode(answer);
+    return await (encodeLater(request.clock, codec, answer) ?? codec.encode(answer));
   } catch (error) {
     record(ClusterError.from(error, 'internal').code);
     throw error;
@@ -132,7 +133,7 @@ function checkKind({ method, isStream = false }: RelayedCall, isDeclared: boolea
 /** Ends when the rights of the caller change, because its scope went into the input. */
 async function* readItems(
   open: () => unknown,
-  { caller }: OwnRequest,
+  { caller, clock }: OwnRequest,
   record: (result: string) => void,
 ): AsyncIterable<Uint8Array> {
   const { principal } = caller;
@@ -144,7 +145,7 @@ async function* readItems(
       if (caller.principal !== principal || principal.revoked.cancelled || caller.token?.hasExpired() === true) {
         throw new ClusterError('unauthorized', 'the login or its rights have changed: ask again');
       }
-      yield codec.encode(item);
+      yield await (encodeLater(clock, codec, item) ?? codec.encode(item));
     }
     result = 'done';
   } catch (error) {

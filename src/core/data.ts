@@ -51,38 +51,48 @@ export function hasMap(value: unknown): boolean {
   return false;
 }
 
+/** Gets the name and the number of a field, if one of them is above 1,024. It throws if its codec cannot carry the field. */
+export type CheckWide = (name: string, count: number) => void;
+
+const wideCount = 1024;
+
 /**
  * Says whether a value is data of this realm, with `depth` objects around it. This is the fast check: it builds no paths and
  * allocates nothing.
  */
-export function isData(value: unknown, depth: number): boolean {
+export function isData(value: unknown, depth: number, checkWide?: CheckWide): boolean {
   const type = typeof value;
   if (type !== 'object') return type !== 'function' && type !== 'symbol';
-  return value === null || (depth < dataDepthMax && isDataObject(value as object, depth + 1));
+  return value === null || (depth < dataDepthMax && isDataObject(value as object, depth + 1, checkWide));
 }
 
-function isDataObject(value: object, depth: number): boolean {
+function isDataObject(value: object, depth: number, checkWide: CheckWide | undefined): boolean {
   if (Array.isArray(value)) {
-    for (let index = 0; index < value.length; index += 1) if (!isData(value[index], depth)) return false;
+    for (let index = 0; index < value.length; index += 1) if (!isData(value[index], depth, checkWide)) return false;
     return true;
   }
   const prototype: unknown = Object.getPrototypeOf(value);
-  if (prototype !== Object.prototype && prototype !== null) return isBuiltIn(value, depth);
+  if (prototype !== Object.prototype && prototype !== null) return isBuiltIn(value, depth, checkWide);
   const record = value as Readonly<Record<string, unknown>>;
+  let count = 0;
   for (const key in record) {
+    count += 1;
+    if (count > wideCount || key.length > wideCount) checkWide?.(key, count);
     // An own key `__proto__` would change the prototype of the object that a receiver builds.
-    if (key === '__proto__' || !isData(record[key], depth)) return false;
+    if (key === '__proto__' || !isData(record[key], depth, checkWide)) return false;
   }
   return true;
 }
 
-function isBuiltIn(value: object, depth: number): boolean {
+function isBuiltIn(value: object, depth: number, checkWide: CheckWide | undefined): boolean {
   if (value instanceof Map) {
-    for (const [key, item] of value) if (!isData(key, depth) || !isData(item, depth)) return false;
+    for (const [key, item] of value) {
+      if (!isData(key, depth, checkWide) || !isData(item, depth, checkWide)) return false;
+    }
     return true;
   }
   if (value instanceof Set) {
-    for (const item of value) if (!isData(item, depth)) return false;
+    for (const item of value) if (!isData(item, depth, checkWide)) return false;
     return true;
   }
   return (

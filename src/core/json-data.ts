@@ -5,46 +5,45 @@ import { dataDepthMax, type DataFault, isDate, isPlainObject } from './data.js';
  * out. `isText` accepts objects that JSON writes as texts, such as dates.
  */
 export function findJsonFault(value: unknown, isText: (value: object) => boolean = () => false): DataFault | undefined {
-  return findFault(value, { path: '', depth: 0, isText });
+  const fault = findFault(value, 0, isText);
+  return fault && { path: fault.path.replace(/^\./, ''), why: fault.why };
 }
 
-interface Place {
-  readonly path: string;
-  readonly depth: number;
-  readonly isText: (value: object) => boolean;
-}
+type IsText = (value: object) => boolean;
 
-function findFault(value: unknown, place: Place): DataFault | undefined {
-  const { path, depth, isText } = place;
+/** The path is made on the way back, so that the parts without a fault cost no text. */
+function findFault(value: unknown, depth: number, isText: IsText): DataFault | undefined {
   if (value === null || typeof value === 'string' || typeof value === 'boolean') return undefined;
-  if (typeof value === 'number') return Number.isFinite(value) ? undefined : { path, why: `JSON has no ${value}` };
-  if (typeof value !== 'object') return { path, why: `JSON has no ${typeof value}` };
-  if (depth >= dataDepthMax) return { path, why: `it is nested deeper than ${dataDepthMax}, or contains itself` };
-  if (Array.isArray(value)) {
-    for (let index = 0; index < value.length; index += 1) {
-      const fault = findFault(value[index], { path: `${path}[${index}]`, depth: depth + 1, isText });
-      if (fault !== undefined) return fault;
-    }
-    return undefined;
-  }
+  if (typeof value === 'number') return Number.isFinite(value) ? undefined : here(`JSON has no ${value}`);
+  if (typeof value !== 'object') return here(`JSON has no ${typeof value}`);
+  if (depth >= dataDepthMax) return here(`it is nested deeper than ${dataDepthMax}, or contains itself`);
+  if (Array.isArray(value)) return findItemFault(value, depth, isText);
   // First, because `isDate` throws and catches an error for every other object, which takes microseconds.
-  if (isPlainObject(value)) return isText(value) ? undefined : findFieldFault(value, place);
-  return findInstanceFault(value, place);
+  if (isPlainObject(value)) return isText(value) ? undefined : findFieldFault(value, depth, isText);
+  if (isDate(value) && Number.isNaN(value.valueOf())) return here('JSON has no invalid date');
+  return isText(value) ? undefined : here(`JSON has no ${nameOf(value)}`);
 }
 
-function findInstanceFault(value: object, { path, isText }: Place): DataFault | undefined {
-  if (isDate(value) && Number.isNaN(value.valueOf())) return { path, why: 'JSON has no invalid date' };
-  return isText(value) ? undefined : { path, why: `JSON has no ${nameOf(value)}` };
-}
-
-function findFieldFault(value: object, { path, depth, isText }: Place): DataFault | undefined {
-  for (const [key, item] of Object.entries(value)) {
-    const itemPath = path === '' ? key : `${path}.${key}`;
-    if (key === '__proto__') return { path: itemPath, why: 'this key is refused' };
-    const fault = item === undefined ? undefined : findFault(item, { path: itemPath, depth: depth + 1, isText });
-    if (fault !== undefined) return fault;
+function findItemFault(items: readonly unknown[], depth: number, isText: IsText): DataFault | undefined {
+  for (let index = 0; index < items.length; index += 1) {
+    const fault = findFault(items[index], depth + 1, isText);
+    if (fault !== undefined) return { path: `[${index}]${fault.path}`, why: fault.why };
   }
   return undefined;
+}
+
+function findFieldFault(value: object, depth: number, isText: IsText): DataFault | undefined {
+  for (const key of Object.keys(value)) {
+    if (key === '__proto__') return { path: `.${key}`, why: 'this key is refused' };
+    const item: unknown = Reflect.get(value, key);
+    const fault = item === undefined ? undefined : findFault(item, depth + 1, isText);
+    if (fault !== undefined) return { path: `.${key}${fault.path}`, why: fault.why };
+  }
+  return undefined;
+}
+
+function here(why: string): DataFault {
+  return { path: '', why };
 }
 
 /** The built-in class of a value. */

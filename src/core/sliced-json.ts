@@ -1,5 +1,6 @@
+import { dataDepthMax, type DataFault } from './data.js';
 import { hasLargeNumber, isLongInteger } from './parse-json.js';
-import { countSteps, type Sliced } from './time/slices.js';
+import { countSteps, type IsFull, type Sliced } from './time/slices.js';
 
 /** A list or an object whose end is not read yet. */
 interface Open {
@@ -69,6 +70,25 @@ export function* parseExactJsonInSlices(text: string, pieceLength = 65_536, see?
   yield;
   // The first reading has shown that the text is JSON, so each of these words is a value.
   return yield* parseJsonInSlices(yield* quoteLongIntegers(text, pieceLength), pieceLength);
+}
+
+/** `findDataFault` with pauses, for parsed JSON. */
+export function* findFaultInSlices(value: unknown): Sliced<DataFault | undefined> {
+  if (typeof value !== 'object' || value === null) return undefined;
+  const fault = yield* locate(value, 0, countSteps(16_384));
+  return fault && { path: fault.path.replace(/^\./, ''), why: fault.why };
+}
+
+function* locate(value: object, depth: number, isFull: IsFull): Sliced<DataFault | undefined> {
+  if (depth >= dataDepthMax) return { path: '', why: `it is nested deeper than ${dataDepthMax}` };
+  for (const key of Array.isArray(value) ? value.keys() : Object.keys(value)) {
+    if (isFull()) yield;
+    if (key === '__proto__') return { path: `.${key}`, why: 'this key is refused' };
+    const part: unknown = Reflect.get(value, key);
+    const fault = typeof part === 'object' && part !== null ? yield* locate(part, depth + 1, isFull) : undefined;
+    if (fault !== undefined) return { ...fault, path: (typeof key === 'number' ? `[${key}]` : `.${key}`) + fault.path };
+  }
+  return undefined;
 }
 
 function* quoteLongIntegers(json: string, pieceLength: number): Sliced<string> {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import { defineService, stream } from '../../src/cluster/rpc/contract.js';
+import { call, defineService, stream } from '../../src/cluster/rpc/contract.js';
 import { openConsole } from '../../src/console/open-console.js';
-import { bytesToBase64 } from '../../src/core/base64.js';
+import { base64ToBytes, bytesToBase64 } from '../../src/core/base64.js';
 import { CancelSource } from '../../src/core/cancel.js';
 import { readField } from '../../src/core/errors.js';
 import { textToBytes } from '../../src/core/text.js';
@@ -108,6 +108,26 @@ describe('heavy items for the readers of a login @slow', function suite() {
       await cluster.pass(500);
     }
     assert.deepEqual(outcomes, ['item', 'item', 'overloaded', 'item']);
+  });
+
+  it('and very long answers are encoded with other work between', async () => {
+    const { cluster, ask } = await start();
+    const value = Array.from({ length: 40_000 }, (_, at) => ({ at }));
+    cluster
+      .node('a')
+      .rpc.register(defineService('long', { version: '1.0.0', methods: { get: call<unknown, unknown>() } }), {
+        get: async () => value,
+      });
+    const codec = createMsgpackCodec();
+    const packer: { pack(value: unknown): Uint8Array } = Object.getPrototypeOf(codec);
+    const [pack, stringify] = [mock.method(packer, 'pack'), mock.method(JSON, 'stringify')];
+    const read = async (path: string, body: object): Promise<unknown> =>
+      JSON.parse(String(readField(await cluster.settle(ask(path, body)), 'body')));
+    assert.deepEqual(await read('services/long/get', {}), value);
+    assert.ok(stringify.mock.calls.every(({ result = '' }) => result.length < 100_000));
+    const relayed = await read('relay', { service: 'long', method: 'get', input: bytesToBase64(codec.encode(1)) });
+    assert.deepEqual(codec.decode(base64ToBytes(String(readField(relayed, 'base64')))), value);
+    assert.ok(pack.mock.calls.every((made) => made.arguments[0] !== value));
   });
 
   it('are decoded one by one while many readers hold pieces of small records', async () => {

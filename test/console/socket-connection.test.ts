@@ -1,4 +1,5 @@
 import { deepEqual, equal, fail, ok, throws } from 'node:assert/strict';
+import { mock } from 'node:test';
 import * as fc from 'fast-check';
 import { Caller } from '../../src/console/access/caller.js';
 import { LongMessages } from '../../src/console/clients/long-messages.js';
@@ -110,7 +111,6 @@ describe('the connection of a WebSocket client', () => {
       noteDecodedSize(value, 70_000);
       return value;
     };
-    // The third long one finds no room, and is written at once.
     const values = [long(), 1, long(), long(), 2];
     for (const value of values) bus.publish('/a', value);
     deepEqual(sent, []);
@@ -125,6 +125,57 @@ describe('the connection of a WebSocket client', () => {
       sent.map(({ type }) => type),
       ['gap', 'closed'],
     );
+  });
+
+  it('reports a gap for a third heavy event, and writes none of them in one step', async () => {
+    const { bus, sent, clock } = await subscribed();
+    for (let count = 0; count < 3; count += 1) {
+      const value = Array.from({ length: 5 }, () => 'x'.repeat(900_000));
+      noteDecodedSize(value, 4_500_000);
+      bus.publish('/a', value);
+    }
+    equal(sent.length, 0);
+    await clock.runAsync(1);
+    deepEqual(
+      sent.map(({ type, count }) => count ?? type),
+      ['event', 'event', 1],
+    );
+  });
+
+  it('writes a long event of this process once for all subscriptions, and again after a change', async () => {
+    const { bus, sent, say } = await subscribed();
+    await say({ type: 'subscribe', id: 2, topic: '/{name}' }, { type: 'subscribe', id: 3, topic: '/a' });
+    sent.length = 0;
+    let writings = 0;
+    const value = { text: 'x'.repeat(70_000), toJSON: () => [value.text, (writings += 1)] };
+    bus.publish('/a', value);
+    bus.publish('/a', value);
+    const values = sent.map((message) => readField(readField(message, 'value'), 'value'));
+    deepEqual(
+      values,
+      [1, 1, 1, 2, 2, 2].map((count) => [value.text, count]),
+    );
+    const captured = sent.find((message) => readField(message, 'id') === 2);
+    deepEqual(readField(readField(captured, 'value'), 'captures'), { name: 'a' });
+  });
+
+  it('writes a long event of a client later too', async () => {
+    const { bus, sent, clock } = await subscribed();
+    const value = Array.from({ length: 50_000 }, (_, at) => at);
+    bus.publish('/a', finishNow(SocketFrame.read(JSON.stringify({ type: 'publish', id: 2, value }))).data('value'));
+    equal(sent.length, 0);
+    await clock.runAsync(1);
+    deepEqual(readField(readField(sent[0], 'value'), 'value'), value);
+  });
+
+  it('writes a very long answer in slices', async () => {
+    const { bus, sent, say } = await subscribed();
+    const value = Array.from({ length: 70_000 }, (_, at) => at);
+    bus.respond('/long', () => ({ value }));
+    const stringify = mock.method(JSON, 'stringify');
+    await say({ type: 'request', id: 2, topic: '/long' }).finally(() => stringify.mock.restore());
+    deepEqual(readField(readField(sent[0], 'value'), 'value'), { value });
+    ok(stringify.mock.calls.every(({ result = '' }) => result.length < 100_000));
   });
 
   it('checks a long message while it is parsed, and takes values of the greatest depth', () => {

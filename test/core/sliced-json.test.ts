@@ -1,7 +1,8 @@
 import { deepEqual, equal, ok, throws } from 'node:assert/strict';
 import * as fc from 'fast-check';
+import { findDataFault } from '../../src/core/data.js';
 import { parseExactJson } from '../../src/core/parse-json.js';
-import { parseExactJsonInSlices, parseJsonInSlices } from '../../src/core/sliced-json.js';
+import { findFaultInSlices, parseExactJsonInSlices, parseJsonInSlices } from '../../src/core/sliced-json.js';
 import { finishNow } from '../../src/core/time/slices.js';
 import { fuzzRuns } from '../fuzz-runs.js';
 
@@ -103,5 +104,20 @@ describe('JSON with long integers that is read in slices', () => {
   it('pauses in the second reading too', () => {
     const count = (last: string): number => [...parseExactJsonInSlices(`[${'1,'.repeat(5000)}${last}]`, 500)].length;
     ok(count('12345678901234567890') > 1.9 * count('1'));
+  });
+});
+
+describe('the search for what is not data in parsed JSON', () => {
+  it('finds what the search in one step finds', () => {
+    const deep = (levels: number): string => `{"a":[1,${'['.repeat(levels - 2)}${']'.repeat(levels - 2)}]}`;
+    for (const text of ['1', 'null', '[{"a":[null,{"__proto__":1}]}]', '{"a":{"b":2}}', deep(64), deep(65)]) {
+      const value: unknown = JSON.parse(text);
+      deepEqual(finishNow(findFaultInSlices(value)), findDataFault(value));
+    }
+  });
+
+  it('pauses between many fields', () => {
+    const wide = Object.fromEntries(Array.from({ length: 33_000 }, (_, at) => [at, 1]));
+    equal([...findFaultInSlices(wide)].length, 2);
   });
 });

@@ -31,9 +31,9 @@ export class SharedEvent implements BusEvent {
     this.#packed = metadata.packed;
   }
 
-  /** The value of an event as `packInSlices` has encoded it, if it was published with `packedOption`. */
+  /** The value of an event as `packInSlices` has encoded it, if it was published with `packedOption` or has arrived so. */
   static findPacked(event: BusEvent): Uint8Array | undefined {
-    return #packed in event ? event.#packed : undefined;
+    return #packed in event ? event.#packed : OwnEvent.findPacked(event);
   }
 
   /** True for a subscription that gets this event in another way; see `BusBypass`. */
@@ -62,6 +62,7 @@ export class OwnEvent implements BusEvent {
   readonly headers: Readonly<Record<string, string>>;
   readonly source: string;
   readonly #patterns: readonly TopicPattern[];
+  readonly #packed: Uint8Array | undefined;
   #captures: Readonly<Record<string, string>> | undefined;
 
   constructor(event: SharedEvent, value: unknown, patterns: readonly TopicPattern[]) {
@@ -70,6 +71,12 @@ export class OwnEvent implements BusEvent {
     this.headers = event.headers;
     this.source = event.source;
     this.#patterns = patterns;
+    this.#packed = value === event.value ? SharedEvent.findPacked(event) : undefined;
+  }
+
+  /** See `SharedEvent.findPacked`. */
+  static findPacked(event: BusEvent): Uint8Array | undefined {
+    return #packed in event ? event.#packed : undefined;
   }
 
   get captures(): Readonly<Record<string, string>> {

@@ -2,6 +2,7 @@ import { ByteReader, ByteWriter } from '../../core/bytes.js';
 import type { PayloadView } from '../../core/payload-view.js';
 import type { Sliced } from '../../core/time/slices.js';
 import type { Codec, LaneCodec, LaneDecoder, LaneEncoder } from '../../io/codec/api.js';
+import { isSelfContained } from '../../io/codec/msgpack-forms.js';
 import { packAroundPart } from '../../io/codec/packed-parts.js';
 import { type Link, streamErrorCodes, type StreamFault, type StreamSink } from '../link/api.js';
 import { flagDefinitions } from './call-metadata.js';
@@ -107,6 +108,7 @@ export class LinkCodec implements Codec, StreamSink {
 
   /** Converts the result of `encode` so that every link can carry it. The program may have changed the value itself since then. */
   toSelfContained(bytes: Uint8Array): Uint8Array {
+    if (isSelfContained(bytes)) return bytes;
     const decoder = this.#lane.createDecoder();
     for (let index = 0; index < this.#encoder.definitionCount; index += 1) {
       decoder.define(this.#encoder.definition(index));

@@ -1,10 +1,15 @@
-import { findDataFault, isData } from '../../core/data.js';
+import { type DataFault, isData } from '../../core/data.js';
 import { ClusterError, readField } from '../../core/errors.js';
 import { checkInteger, findTextsFault, secretOptionError } from '../../core/option-checks.js';
 import { findJsonHeapBytes, isJsonTooDense, tooDenseText } from '../../core/json-size.js';
-import { parseJsonInSlices, type SeePiece } from '../../core/sliced-json.js';
+import { findFaultInSlices, parseJsonInSlices, type SeePiece } from '../../core/sliced-json.js';
 import { textToBytes } from '../../core/text.js';
 import type { Sliced } from '../../core/time/slices.js';
+import { prepareLongValue } from './long-values.js';
+
+/** The fields of a message that may be any value. */
+type DataName = 'value' | 'input';
+type Faults = Readonly<Partial<Record<DataName, DataFault | undefined>>>;
 
 const why = 'send a JSON object with a text "type" and a whole number "id"';
 
@@ -14,8 +19,7 @@ export class SocketFrame {
   readonly id: number;
   readonly #fields: unknown;
   readonly #text: string;
-  /** All of it was found to be data while it was parsed. */
-  readonly #isData: boolean;
+  readonly #faults: Faults;
 
   /** Throws `protocol` or `too-large`: without an id there is nobody to answer. */
   static *read(text: string): Sliced<SocketFrame> {
@@ -28,11 +32,16 @@ export class SocketFrame {
     } catch (cause) {
       throw new ClusterError('protocol', why, { cause });
     }
-    return new SocketFrame(text, fields, pieces.areData);
+    if (pieces.areData) {
+      yield* prepareLongValue(fields, text);
+      return new SocketFrame(text, fields, {});
+    }
+    const value = yield* findFaultInSlices(readField(fields, 'value'));
+    return new SocketFrame(text, fields, { value, input: yield* findFaultInSlices(readField(fields, 'input')) });
   }
 
-  private constructor(text: string, fields: unknown, areData: boolean) {
-    this.#isData = areData;
+  private constructor(text: string, fields: unknown, faults: Faults) {
+    this.#faults = faults;
     this.#text = text;
     this.#fields = fields;
     const [type, id] = [this.value('type'), this.value('id')];
@@ -56,9 +65,9 @@ export class SocketFrame {
   }
 
   /** A value that no other node could get must not reach the handlers of this one. Throws `invalid-value`. */
-  data(name: string): unknown {
+  data(name: DataName): unknown {
     const value = this.value(name);
-    const fault = this.#isData ? undefined : findDataFault(value);
+    const fault = this.#faults[name];
     if (fault !== undefined) throw new ClusterError('invalid-value', fault.why, { ran: false });
     return value;
   }

@@ -1,6 +1,6 @@
 import { CancelSource } from '../../core/cancel.js';
 import { ClusterError } from '../../core/errors.js';
-import { writeJson } from '../../io/codec/json-writer.js';
+import { writeAnswerJson, writeJson } from '../../io/codec/json-writer.js';
 import { optionError, withoutUndefined } from '../../core/option-checks.js';
 import { toJson } from '../../core/plain-json.js';
 import { normalizeTopic, parsePattern } from '../../core/topic.js';
@@ -9,7 +9,7 @@ import type { Counter } from '../../io/metrics/api.js';
 import type { AuditLog } from '../../host/audit-log.js';
 import type { Caller } from '../access/caller.js';
 import { errorToBody } from '../../host/operations/live.js';
-import type { LongValues } from './long-values.js';
+import { type LongValues, noRoom } from './long-values.js';
 import { findOperationCall, type OperationCallParts } from './operation-calls.js';
 import { allowCall, type AllowedCall } from './service-calls.js';
 import type { SocketFrame } from './socket-frame.js';
@@ -47,6 +47,8 @@ interface Operation {
 const operationsMax = 1000;
 const patternsMax = 1000;
 const firstCredit = 64;
+/** More than an event without a value can have. The value of a longer one is written once for all clients. */
+const sharedTextLength = 65_536;
 
 /** What one WebSocket client does after its login. It knows no socket. */
 export class SocketSession {
@@ -95,7 +97,9 @@ export class SocketSession {
     let result = 'done';
     try {
       const value = await this.#run(frame, operation);
-      if (!end.cancelled) send({ type: 'result', id, value });
+      const written = end.cancelled ? '' : writeAnswerJson(this.#parts.clock, { type: 'result', id, value });
+      const json = typeof written === 'string' ? written : await written;
+      if (!end.cancelled) send(json);
       if (type === 'subscribe') return;
     } catch (cause) {
       const error = errorToBody(cause);
@@ -193,7 +197,7 @@ export class SocketSession {
       caller.principal.requirePattern(pattern);
     }
     throwRefusal(holding.usage.findRefusal(caller.principal, 'filters', count));
-    const subscription = this.#bus.subscribe(patterns, (event) => this.#deliver(id, event), {
+    const subscription = this.#bus.subscribe(patterns, (event) => this.#deliver(id, event, end), {
       onGap: () => this.#miss(id, undefined),
       onDropped: (dropped) => this.#miss(id, dropped),
     });
@@ -208,14 +212,14 @@ export class SocketSession {
     await subscription.ready({ scope: 'cluster', timeoutMs: 3000 }).catch(() => this.#miss(id, undefined));
   }
 
-  #deliver(id: number, event: BusEvent): void {
+  #deliver(id: number, event: BusEvent, reader: object): void {
     const { caller, isFull } = this.#parts;
     if (!caller().principal.allows('receive', event)) return;
     if (isFull()) this.#miss(id, 1);
     else {
       this.#sendGaps();
       try {
-        this.#sendEvent(id, event);
+        this.#sendEvent(id, event, reader);
       } catch (error) {
         // An event of this process may have no JSON. The bus reports why.
         this.#miss(id, 1);
@@ -224,13 +228,20 @@ export class SocketSession {
     }
   }
 
-  #sendEvent(id: number, event: BusEvent): void {
+  #sendEvent(id: number, event: BusEvent, reader: object): void {
     const { send, sendLater, longValues } = this.#parts;
-    const json = longValues.write(event.value);
-    if (json === undefined) return send({ type: 'event', id, value: toPlain(event) });
-    const { topic, headers, source, captures } = event;
-    const before = `{"type":"event","id":${id},"value":{"topic":${toJson(topic)},"value":`;
-    const after = `,${toJson({ headers, source, captures }).slice(1)}}`;
+    const json = longValues.findWritten(event, reader) ?? longValues.write(event.value);
+    if (json === noRoom) return this.#miss(id, 1);
+    if (json === undefined) {
+      const text = toJson({ type: 'event', id, value: toPlain(event) });
+      if (text.length > sharedTextLength) {
+        const [before, after] = toEventEnds(id, event);
+        longValues.keepWritten(event, reader, text.slice(before.length, -after.length));
+      }
+      return send(text);
+    }
+    const [before, after] = toEventEnds(id, event);
+    if (typeof json === 'string') return send(before + json + after);
     sendLater(
       json.then((value) => before + value + after),
       { type: 'gap', id, count: 1 },
@@ -250,6 +261,12 @@ export class SocketSession {
     for (const [id, count] of this.#gaps) this.#parts.send({ type: 'gap', id, count });
     this.#gaps.clear();
   }
+}
+
+/** The JSON of an event before and after its value. */
+function toEventEnds(id: number, { topic, headers, source, captures }: BusEvent): readonly [string, string] {
+  const before = `{"type":"event","id":${id},"value":{"topic":${toJson(topic)},"value":`;
+  return [before, `,${toJson({ headers, source, captures }).slice(1)}}`];
 }
 
 function toPlain({ topic, value, headers, source, captures }: BusEvent): BusEvent {

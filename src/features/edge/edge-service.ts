@@ -59,10 +59,9 @@ export function edgeHandlers(
   const running = new Map<string, () => void>();
   const takeStates = takeEdgeStates(host);
   const store = createRecordIntake(host, streams, codec);
-  // Readers of the packed form generate code, which a node may forbid.
-  const takesPacked = codec.createEncoder(new Set()).takesPacked === true;
-  const packLive: Preparation = (message) => packMessage(message, 'live', takesPacked);
-  const packCall: Preparation = (message) => packMessage(message, 'calls', takesPacked);
+  // Readers of records generate code, which a node may forbid.
+  const hasRecords = codec.createEncoder(new Set()).takesPacked === true;
+  const pack: Preparation = (message) => packMessage(message, hasRecords);
   // A change of an account makes a new principal, and ends the lines of the old one.
   const rooms = new WeakMap<Principal, Pick<StorePartsDeps, 'room' | 'pace'>>();
   return {
@@ -74,14 +73,14 @@ export function edgeHandlers(
       admit(context);
       return watchCutOff(host.api(registry), context.signal);
     },
-    live: withPreparation<ServiceHandlers<EdgeMethods>['live']>(packLive, (messages, context) =>
+    live: withPreparation<ServiceHandlers<EdgeMethods>['live']>(pack, (messages, context) =>
       serveLive(
         messages,
         { bus, logger, metrics, groupsOf, edge: admit(context).name, quotas: quotasOf(context) },
         access,
       ),
     ),
-    calls: withPreparation<ServiceHandlers<EdgeMethods>['calls']>(packCall, (messages, context) => {
+    calls: withPreparation<ServiceHandlers<EdgeMethods>['calls']>(pack, (messages, context) => {
       const { caller: edge } = context;
       return carryCalls(messages, {
         rpc,

@@ -15,6 +15,8 @@ export interface Codec {
    * it copies what it keeps.
    */
   decode(bytes: Uint8Array): unknown;
+  /** Optional: `encode` with pauses, for a long value. The value MUST NOT change until it has ended. */
+  encodeInSlices?(value: unknown): Sliced<Uint8Array>;
 }
 
 /**

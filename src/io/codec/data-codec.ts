@@ -1,5 +1,9 @@
-import { type DataFault, findDataFault, notData, toOwnData } from '../../core/data.js';
+import { type CheckWide, type DataFault, findDataFault, isData, notData, toOwnData } from '../../core/data.js';
 import { ClusterError } from '../../core/errors.js';
+import { textToBytes } from '../../core/text.js';
+
+/** The most fields of an object, and bytes of the name of a field, that the MessagePack of every release reads. */
+export const fieldsMax = 65_535;
 
 /** Returns the value in a form that codecs can carry. Throws `invalid-value` with the path of the part that is not data. */
 export function toEncodable(value: unknown): unknown {
@@ -10,6 +14,29 @@ export function toEncodable(value: unknown): unknown {
     // A getter of the value threw: the search below says so.
   }
   throw dataError(findDataFault(value) ?? { path: '', why: 'it is not data' });
+}
+
+/** `toEncodable` for the MessagePack of nodes and streams, which also has `fieldsMax`. `check` MUST call `checkWidth`. */
+export function toPackable(value: unknown, check: CheckWide = checkWidth): unknown {
+  try {
+    if (isData(value, 0, check)) return value;
+  } catch (error) {
+    // Other errors come from a getter, and `toEncodable` says so.
+    if (error instanceof ClusterError && error.code === 'invalid-value') throw error;
+  }
+  const own = toEncodable(value);
+  isData(own, 0, check);
+  return own;
+}
+
+/** A `CheckWide`. Throws `invalid-value`. */
+export function checkWidth(name: string, count: number): void {
+  const isLong = name.length > fieldsMax || (name.length > fieldsMax / 3 && textToBytes(name).length > fieldsMax);
+  if (!isLong && count <= fieldsMax) return;
+  const why = isLong
+    ? `the name of a field may have at most ${fieldsMax} bytes; use a Map`
+    : `an object may have at most ${fieldsMax} fields; use a Map or a list`;
+  throw dataError({ path: `the object with the field ${JSON.stringify(name.slice(0, 40))}`, why });
 }
 
 /** The error for a value that a codec cannot carry. */

@@ -1,8 +1,10 @@
 import { ClusterError } from '../../core/errors.js';
 import { findJsonFault } from '../../core/json-data.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
+import type { Sliced } from '../../core/time/slices.js';
 import type { Codec } from './api.js';
 import { dataError, malformed } from './data-codec.js';
+import { toJsonInSlices } from './json-writer.js';
 
 /** JSON, for people and other programs. It carries texts, finite numbers, booleans, null, arrays and plain objects. */
 export const jsonCodec: Codec = {
@@ -14,6 +16,18 @@ export const jsonCodec: Codec = {
       return textToBytes(JSON.stringify(value));
     } catch (error) {
       // A getter of the value threw.
+      throw ClusterError.from(error, 'invalid-value');
+    }
+  },
+  *encodeInSlices(value: unknown): Sliced<Uint8Array> {
+    try {
+      const fault = findJsonFault(value);
+      if (fault !== undefined) throw dataError(fault);
+      yield;
+      const text = yield* toJsonInSlices(value);
+      yield;
+      return textToBytes(text);
+    } catch (error) {
       throw ClusterError.from(error, 'invalid-value');
     }
   },

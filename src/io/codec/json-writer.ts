@@ -2,28 +2,29 @@ import { bytesToBase64 } from '../../core/base64.js';
 import type { Clock } from '../../core/clock.js';
 import { isPlainObject } from '../../core/data.js';
 import { toJson } from '../../core/plain-json.js';
-import { type Sliced, SliceQueue } from '../../core/time/slices.js';
+import type { Sliced } from '../../core/time/slices.js';
+import { findCodecQueue } from './codec-queue.js';
 
 /** A step is about one number. A piece takes a few milliseconds. */
 const stepsPerPiece = 16_384;
+const answerSteps = 4 * stepsPerPiece;
 const [nestedSteps, charactersPerStep, bytesPerStep] = [2, 16, 3];
 /** Deeper than any data. What lies below is left to `toJson`, which finds a cycle. */
 const depthMax = 100;
 
-const queues = new WeakMap<Clock, SliceQueue>();
-
 /** `toJson` for a value of any size. Long values of one node are written one at a time and in slices, and MUST NOT change meanwhile. */
 export function writeJson(clock: Clock, value: unknown): string | Promise<string> {
-  const short = findShortJson(value);
-  if (short !== undefined) return short;
-  const queue = queues.get(clock) ?? new SliceQueue(clock);
-  queues.set(clock, queue);
-  return queue.run(toJsonInSlices(value));
+  return findShortJson(value) ?? findCodecQueue(clock).run(toJsonInSlices(value));
+}
+
+/** The same for an answer. A program may answer with an object that it goes on changing, so only a very long one is written later. */
+export function writeAnswerJson(clock: Clock, value: unknown): string | Promise<string> {
+  return findShortJson(value, answerSteps) ?? findCodecQueue(clock).run(toJsonInSlices(value));
 }
 
 /** The result of `toJson`, or `undefined` if that would take long. */
-export function findShortJson(value: unknown): string | undefined {
-  const piece = new Piece(stepsPerPiece);
+export function findShortJson(value: unknown, steps = stepsPerPiece): string | undefined {
+  const piece = new Piece(steps);
   return piece.add(value, 0) ? piece.write(value) : undefined;
 }
 

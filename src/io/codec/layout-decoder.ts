@@ -2,7 +2,7 @@ import type { Sliced } from '../../core/time/slices.js';
 import type { Codec, LaneCodec } from './api.js';
 import { generate } from './generate.js';
 import { LeafReader } from './leaf-reader.js';
-import { inlineByte, plainByte } from './msgpack-forms.js';
+import { isSelfContained, plainByte } from './msgpack-forms.js';
 
 /** Returns the value if the bytes have one certain layout; else `undefined`. */
 type LayoutReader = (reader: LeafReader) => unknown;
@@ -50,8 +50,7 @@ export class LayoutDecoder {
 
   /** `decode` with pauses, if the codec can make them. */
   *decodeInSlices(bytes: Uint8Array): Sliced<unknown> {
-    const isAlone = bytes[0] === plainByte || bytes[0] === inlineByte;
-    const work = isAlone ? this.#codec.createDecoder?.().decodeInSlices?.(bytes) : undefined;
+    const work = isSelfContained(bytes) ? this.#codec.createDecoder?.().decodeInSlices?.(bytes) : undefined;
     return work === undefined ? this.#codec.decode(bytes) : yield* work;
   }
 

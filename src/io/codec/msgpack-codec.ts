@@ -1,11 +1,14 @@
 import { Packr } from 'msgpackr';
 import { hasMap } from '../../core/data.js';
+import type { Sliced } from '../../core/time/slices.js';
 import type { Codec, LaneCodec, LaneDecoder, LaneEncoder } from './api.js';
-import { malformed, toEncodable } from './data-codec.js';
+import { malformed, toPackable } from './data-codec.js';
 import { canGenerate } from './generate.js';
+import { packKnown } from './known-bytes.js';
 import { type ByteRange, common, inlineByte, type MsgpackForms, pack, plainByte, unpack } from './msgpack-forms.js';
 import { SelfContainedEncoder, SharedDecoder, SharedEncoder } from './msgpack-lane.js';
 import { inlineMode, MsgpackScanner, plainMode, type ScanMode } from './msgpack-scan.js';
+import { packPlainInSlices } from './sliced-writer.js';
 
 /** How MessagePack is used. */
 export interface MsgpackOptions {
@@ -53,7 +56,15 @@ class MsgpackCodec implements LaneCodec, MsgpackForms {
   }
 
   encode(value: unknown): Uint8Array {
-    return this.pack(toEncodable(value));
+    return packKnown(value) ?? this.pack(toPackable(value));
+  }
+
+  *encodeInSlices(value: unknown): Sliced<Uint8Array> {
+    const known = packKnown(value);
+    if (known !== undefined) return known;
+    const own = toPackable(value);
+    yield;
+    return (yield* packPlainInSlices(own))?.bytes ?? this.pack(own);
   }
 
   pack(value: unknown): Uint8Array {

@@ -60,6 +60,17 @@ export function packBare(packr: Packr, value: unknown, writer: ByteWriter): void
   writeLent(packLent(packr, value), writer);
 }
 
+/** Writes a long value that is encoded already. The end of its block needs some more bytes; without room for them, the writer would grow and copy it again. */
+export function writePacked(packed: Uint8Array, writer: ByteWriter): void {
+  writer.open(packed.length + 16);
+  writer.bytes(packed);
+}
+
+/** Says whether a value can be read without the definitions of a lane. */
+export function isSelfContained(bytes: Uint8Array): boolean {
+  return bytes[0] === plainByte || bytes[0] === inlineByte;
+}
+
 function writeLent(packed: Lent, writer: ByteWriter): void {
   // For a value with a new record msgpackr returns exactly its bytes, without `start` and `end`.
   writer.range(packed, packed.start ?? 0, packed.end ?? packed.length);

@@ -1,10 +1,12 @@
 import { Packr } from 'msgpackr';
 import { ByteReader, ByteWriter } from '../../core/bytes.js';
+import type { CheckWide } from '../../core/data.js';
 import { ClusterError } from '../../core/errors.js';
 import { isWellFormed } from '../../core/text.js';
 import type { Sliced } from '../../core/time/slices.js';
 import type { LaneDecoder, LaneEncoder } from './api.js';
-import { malformed, toEncodable } from './data-codec.js';
+import { checkWidth, malformed, toPackable } from './data-codec.js';
+import { packKnown } from './known-bytes.js';
 import {
   type ByteRange,
   common,
@@ -15,6 +17,7 @@ import {
   plainByte,
   sharedByte,
   unpack,
+  writePacked,
 } from './msgpack-forms.js';
 import {
   heapPerByteMax,
@@ -40,21 +43,25 @@ import { SlicedReader, tooManyParts } from './sliced-reader.js';
 export class SharedEncoder implements LaneEncoder {
   readonly #definitions: Uint8Array[] = [];
   readonly #sightings = new Map<string, number>();
+  readonly #codec: MsgpackForms;
   readonly #packr: Packr;
   readonly #shapes: ShapeCache | undefined;
   readonly #records = new RecordWriter();
   #block: ByteWriter | undefined;
   /** True while a value is written: one of its getters may call this encoder again. */
   #isWriting = false;
+  /** The value that was checked last has an object with very many fields. */
+  #isWide = false;
   #recordsLearnt = 0;
   needed = 0;
   readonly takesPacked = true;
 
   constructor(codec: MsgpackForms, hasShapes: boolean) {
+    this.#codec = codec;
     this.#shapes = hasShapes
       ? new ShapeCache({
           define: (bytes) => this.#definitions.push(bytes),
-          check: toEncodable,
+          check: toPackable,
           pack: (value) => codec.pack(value),
         })
       : undefined;
@@ -83,6 +90,8 @@ export class SharedEncoder implements LaneEncoder {
   }
 
   encode(value: unknown): Uint8Array {
+    const known = this.#packKnown(value);
+    if (known !== undefined) return known;
     // Short values share a block, because an array for each value takes ten times as long.
     const block = this.#block ?? new ByteWriter(blockBytes);
     // A getter of the value may call this encoder again; it must not write to the same block.
@@ -94,12 +103,16 @@ export class SharedEncoder implements LaneEncoder {
   }
 
   encodeInto(value: unknown, writer: ByteWriter): void {
+    const known = this.#packKnown(value);
+    if (known !== undefined) return writePacked(known, writer);
     if (this.#write(value, writer)) return;
     if (isRaw(value)) {
       writeRaw(value, writer);
       this.needed = 0;
     } else {
-      packInto(this.#packr, toEncodable(value), sharedByte, writer);
+      const own = this.#check(value);
+      if (this.#isWide) return writer.bytes(this.#packAlone(own));
+      packInto(this.#packr, own, sharedByte, writer);
       this.needed = this.#definitions.length;
     }
   }
@@ -127,9 +140,34 @@ export class SharedEncoder implements LaneEncoder {
     }
   }
 
+  #packKnown(value: unknown): Uint8Array | undefined {
+    const known = packKnown(value);
+    if (known !== undefined) this.needed = 0;
+    return known;
+  }
+
   #pack(value: unknown): Uint8Array {
-    const bytes = pack(this.#packr, toEncodable(value), sharedByte);
+    const own = this.#check(value);
+    if (this.#isWide) return this.#packAlone(own);
+    const bytes = pack(this.#packr, own, sharedByte);
     this.needed = this.#definitions.length;
+    return bytes;
+  }
+
+  #check(value: unknown): unknown {
+    this.#isWide = false;
+    return toPackable(value, this.#checkWide);
+  }
+
+  readonly #checkWide: CheckWide = (name, count) => {
+    checkWidth(name, count);
+    this.#isWide = true;
+  };
+
+  /** msgpackr makes an object for each field of a new record, which takes far longer than to write a map. */
+  #packAlone(value: unknown): Uint8Array {
+    const bytes = this.#codec.pack(value);
+    this.needed = 0;
     return bytes;
   }
 

@@ -1,9 +1,12 @@
 import { Packr } from 'msgpackr';
 import { isMap, isSet } from '../../core/data.js';
 import { ClusterError } from '../../core/errors.js';
+import type { Sliced } from '../../core/time/slices.js';
 import type { Codec } from './api.js';
 import { malformed, toEncodable } from './data-codec.js';
+import { packBare } from './msgpack-forms.js';
 import { MsgpackScanner, plainMode } from './msgpack-scan.js';
+import { packForeignInSlices } from './sliced-writer.js';
 
 /**
  * MessagePack as other programs read and write it: no form byte, and maps for objects and `Map`s alike, which come back as objects.
@@ -25,6 +28,14 @@ class PlainMsgpackCodec implements Codec {
     } catch (error) {
       throw ClusterError.from(error, 'invalid-value');
     }
+  }
+
+  *encodeInSlices(value: unknown): Sliced<Uint8Array> {
+    const own = toEncodable(value);
+    yield;
+    const leaves = new Packr(options);
+    const bytes = yield* packForeignInSlices(own, (leaf, writer) => packBare(leaves, toIntegers(leaf), writer));
+    return bytes ?? this.encode(own);
   }
 
   decode(bytes: Uint8Array): unknown {

@@ -1,5 +1,6 @@
 import { ByteWriter } from '../../core/bytes.js';
 import { isData } from '../../core/data.js';
+import { checkWidth } from './data-codec.js';
 import { generate } from './generate.js';
 import { layoutOf, type LeafKind, type ObjectShape, runTextMax, tailText } from './shape.js';
 
@@ -116,7 +117,7 @@ export class TailWriter {
   }
 
   #value(value: unknown, depth: number): boolean {
-    if (!isData(value, depth)) return false;
+    if (!isData(value, depth, checkWidth)) return false;
     this.#bytes.u8(anyTag.value);
     this.#bytes.block(this.#pack(value));
     return true;

@@ -1,7 +1,7 @@
 import { dataDepthMax } from '../../core/data.js';
 import { ClusterError } from '../../core/errors.js';
 import type { Sliced } from '../../core/time/slices.js';
-import { malformed } from './data-codec.js';
+import { fieldsMax, malformed } from './data-codec.js';
 import { type ByteRange, inlineByte, plainByte, sharedByte } from './msgpack-forms.js';
 import { fastFieldsMax, heapCosts, sharedRecordsMax } from './msgpack-scan.js';
 
@@ -166,6 +166,8 @@ export class SlicedReader {
 
   *#object(count: number, depth: number): Sliced<unknown> {
     const from = this.#plainAt;
+    // No node writes such an object, and each walk through it would list all its names in one step.
+    if (count > fieldsMax && this.#deps.heapBytesMax !== Infinity) throw refuse(`an object has ${count} fields`);
     this.#charge(objectCost + count * (count > fastFieldsMax ? builtInCost : fieldCost));
     if (count > 0 && depth >= dataDepthMax) throw refuse(tooDeep);
     const object: Record<string, unknown> = {};

@@ -3,17 +3,18 @@ import { ByteWriter } from '../../core/bytes.js';
 import { isPlainObject } from '../../core/data.js';
 import { textInto } from '../../core/text.js';
 import { countSteps, type Sliced } from '../../core/time/slices.js';
-import { common, inlineByte, packBare } from './msgpack-forms.js';
+import { fieldsMax } from './data-codec.js';
+import { common, inlineByte, packBare, plainByte } from './msgpack-forms.js';
 
 /** A value that was encoded before it is sent. */
 export interface PackedValue {
-  /** The self-contained form with records, which every release reads. */
+  /** A self-contained form, which every release reads. */
   readonly bytes: Uint8Array;
   /** About its bytes as MessagePack without records. */
   readonly plainBytes: number;
 }
 
-/** A part of a value, and the result of `packInSlices` for it. */
+/** A part of a value, and its bytes in a self-contained form. */
 export interface PackedPart {
   readonly value: unknown;
   readonly bytes: Uint8Array;
@@ -25,14 +26,31 @@ const [nestedSteps, fieldSteps, charactersPerStep] = [2, 2, 16];
 const textPieceLength = stepsPerSlice * charactersPerStep;
 /** One byte names a record. Half of the numbers are enough, because a number can be defined again. */
 const [firstRecordId, recordsMax] = [0x60, 32];
-const recordKeysMax = 65_535;
 
 /**
  * Encodes with pauses, which msgpackr cannot make. The value MUST come from a decoder, so that it is data, and MUST NOT change meanwhile.
- * Returns `undefined` if an object has more fields than a record can have.
+ * The result has the form of the part, or else records. Returns `undefined` if the value does not fit that form.
  */
-export function* packInSlices(value: unknown, part?: PackedPart): Sliced<PackedValue | undefined> {
-  return yield* new SlicedWriter(part).pack(value);
+export function packInSlices(value: unknown, part?: PackedPart): Sliced<PackedValue | undefined> {
+  return new SlicedWriter({ form: part?.bytes[0] ?? inlineByte, part }).pack(value);
+}
+
+/** The same without records, unless the value has a `Map`. A reader of records generates code, which a node may forbid. */
+export function* packPlainInSlices(value: unknown): Sliced<PackedValue | undefined> {
+  return (yield* new SlicedWriter({ form: plainByte }).pack(value)) ?? (yield* packInSlices(value));
+}
+
+/** The same as MessagePack of other programs: no form byte, and maps for objects and `Map`s alike. `packLeaf` encodes what has no parts. */
+export function* packForeignInSlices(value: unknown, packLeaf: PackLeaf): Sliced<Uint8Array | undefined> {
+  return (yield* new SlicedWriter({ form: undefined, packLeaf }).pack(value))?.bytes;
+}
+
+type PackLeaf = (value: unknown, writer: ByteWriter) => void;
+
+interface Way {
+  readonly form: number | undefined;
+  readonly part?: PackedPart | undefined;
+  readonly packLeaf?: PackLeaf;
 }
 
 interface Definition {
@@ -43,28 +61,34 @@ interface Definition {
 
 class SlicedWriter {
   readonly #writer = new ByteWriter(65_536);
-  readonly #leaves = new Packr({ ...common, useRecords: true, mapsAsObjects: false });
+  readonly #packLeaf: PackLeaf;
+  readonly #form: number | undefined;
   readonly #isFull = countSteps(stepsPerSlice);
   readonly #definitions: Definition[] = [];
   #defined = 0;
   #savedBytes = 0;
-  #isTooWide = false;
+  #fits = true;
   readonly #part: PackedPart | undefined;
 
-  constructor(part: PackedPart | undefined) {
+  constructor({ form, part, packLeaf }: Way) {
+    const leaves = new Packr({ ...common, useRecords: true, mapsAsObjects: false });
+    this.#packLeaf = packLeaf ?? ((value, writer) => packBare(leaves, value, writer));
+    this.#form = form;
     this.#part = part;
   }
 
   *pack(value: unknown): Sliced<PackedValue | undefined> {
-    this.#writer.u8(inlineByte);
+    if (this.#form !== undefined) this.#writer.u8(this.#form);
     yield* this.#items([value]);
     const bytes = this.#writer.view();
-    return this.#isTooWide ? undefined : { bytes, plainBytes: bytes.length + this.#savedBytes };
+    return this.#fits ? { bytes, plainBytes: bytes.length + this.#savedBytes } : undefined;
   }
 
   /** Writes a value without parts at once, and returns the work for another one. */
   #begin(value: unknown): Sliced<void> | undefined {
     if (this.#part !== undefined && value === this.#part.value) {
+      // With room for the rest of the message, so that the writer does not copy the part again.
+      this.#writer.open(this.#part.bytes.length + 65_536);
       this.#writer.bytes(this.#part.bytes.subarray(1));
       // The part has given the numbers of records to its own.
       this.#definitions.length = 0;
@@ -76,14 +100,15 @@ class SlicedWriter {
       if (Array.isArray(value)) return this.#list(value, value.length);
       if (value instanceof Map) return this.#map(value);
       if (value instanceof Set) return this.#set(value);
-      if (isPlainObject(value)) return this.#record(value);
+      if (isPlainObject(value)) return this.#form === inlineByte ? this.#record(value) : this.#object(value);
     }
-    packBare(this.#leaves, value, this.#writer);
+    this.#packLeaf(value, this.#writer);
     return undefined;
   }
 
   *#items(items: Iterable<unknown>): Sliced<void> {
     for (const item of items) {
+      if (!this.#fits) return;
       const start = this.#writer.length;
       const work = this.#begin(item);
       if (work !== undefined) yield* work;
@@ -103,14 +128,26 @@ class SlicedWriter {
   }
 
   *#map(map: ReadonlyMap<unknown, unknown>): Sliced<void> {
+    if (this.#form === plainByte) {
+      this.#fits = false;
+      return;
+    }
     this.#head(0x80, 0xde, map.size);
     for (const entry of map) yield* this.#items(entry);
   }
 
+  *#object(object: object): Sliced<void> {
+    const keys = Object.keys(object);
+    if (keys.length > fieldsMax && this.#form === plainByte) this.#fits = false;
+    if (this.#isFull(keys.length * fieldSteps)) yield;
+    this.#head(0x80, 0xde, keys.length);
+    yield* this.#items(readFields(object, keys, true));
+  }
+
   *#record(object: object): Sliced<void> {
     const keys = Object.keys(object);
-    if (keys.length > recordKeysMax) {
-      this.#isTooWide = true;
+    if (keys.length > fieldsMax) {
+      this.#fits = false;
       return;
     }
     if (this.#isFull(keys.length * fieldSteps)) yield;
@@ -120,7 +157,7 @@ class SlicedWriter {
       this.#writer.u8(known.id);
       this.#savedBytes += 2 + known.keyBytes;
     }
-    yield* this.#items(readFields(object, keys));
+    yield* this.#items(readFields(object, keys, false));
   }
 
   *#define(keys: readonly string[]): Sliced<void> {
@@ -166,6 +203,9 @@ function isSameList(one: readonly string[], other: readonly string[]): boolean {
   return one.length === other.length && one.every((key, index) => key === other[index]);
 }
 
-function* readFields(object: object, keys: readonly string[]): Iterable<unknown> {
-  for (const key of keys) yield Reflect.get(object, key);
+function* readFields(object: object, keys: readonly string[], withKeys: boolean): Iterable<unknown> {
+  for (const key of keys) {
+    if (withKeys) yield key;
+    yield Reflect.get(object, key);
+  }
 }

@@ -117,7 +117,9 @@ describe('rpc/link values', function linkValues() {
     assert.deepEqual(receiver.decodeRange(bytes, 0, bytes.length), reading(7));
     const other = linkCodec(fakeLink().link);
     assert.throws(() => other.decode(bytes), /no such shape/);
-    assert.deepEqual(other.decode(sender.toSelfContained(bytes)), reading(7));
+    const alone = sender.toSelfContained(bytes);
+    assert.deepEqual(other.decode(alone), reading(7));
+    assert.equal(sender.toSelfContained(alone), alone, 'a further attempt encodes nothing');
   });
 
   it('let a value of an account be larger in a larger heap @slow', () => {

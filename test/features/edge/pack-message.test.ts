@@ -3,6 +3,7 @@ import { finishNow } from '../../../src/core/time/slices.js';
 import { packMessage } from '../../../src/features/edge/pack-message.js';
 import { takePackedPart } from '../../../src/io/codec/packed-parts.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
+import { inlineByte, plainByte } from '../../../src/io/codec/msgpack-forms.js';
 import { findDecodedSize } from '../../../src/io/codec/sliced-reader.js';
 
 describe('a long message of an edge', () => {
@@ -10,16 +11,20 @@ describe('a long message of an edge', () => {
 
   it('that is an event has its bytes once, and a size for the quota', () => {
     const [codec, message] = [createMsgpackCodec(), { kind: 'event', value }];
-    finishNow(packMessage(message, 'live', true));
+    finishNow(packMessage(message, true));
     assert.ok(Math.abs((findDecodedSize(value) ?? 0) - codec.encode(value).length) < 20);
     assert.deepEqual(codec.decode(takePackedPart(message) ?? new Uint8Array()), value);
     assert.equal(takePackedPart(message), undefined);
   });
 
-  it('that answers a call is not encoded, and no bytes are kept where they cannot be used', () => {
-    const message = { kind: 'answer', value };
-    finishNow(packMessage(message, 'calls', true));
-    finishNow(packMessage(message, 'live', false));
-    assert.equal(takePackedPart(message), undefined);
+  it('has no records on a hub that may not generate code, unless it has a Map', () => {
+    const forms = [value, [value, new Map()]].map((given) => {
+      const message = { kind: 'item', value: given };
+      finishNow(packMessage(message, false));
+      const bytes = takePackedPart(message) ?? new Uint8Array();
+      assert.deepEqual(createMsgpackCodec().decode(bytes), given);
+      return bytes[0];
+    });
+    assert.deepEqual(forms, [plainByte, inlineByte]);
   });
 });

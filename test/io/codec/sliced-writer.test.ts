@@ -2,7 +2,10 @@ import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
 import { must } from '../../../src/core/assert.js';
 import { finishNow } from '../../../src/core/time/slices.js';
+import type { Codec } from '../../../src/io/codec/api.js';
+import { jsonCodec } from '../../../src/io/codec/json-codec.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
+import { createPlainMsgpackCodec } from '../../../src/io/codec/plain-msgpack-codec.js';
 import { packInSlices } from '../../../src/io/codec/sliced-writer.js';
 import { fuzzRuns } from '../../fuzz-runs.js';
 
@@ -18,6 +21,16 @@ function assertSame(given: unknown): void {
   const wanted = Buffer.from(codec.encode(value));
   assert.ok(wanted.equals(codec.encode(decoder.decode(bytes, 0, bytes.length))));
   assert.ok(wanted.equals(codec.encode(finishNow(must(decoder.decodeInSlices?.(bytes), 'slices')))));
+  assertSameBy(codec, value);
+}
+
+/** Returns the number of pauses. */
+function assertSameBy(by: Codec, value: unknown): number {
+  const work = must(by.encodeInSlices?.(value), 'slices');
+  let [step, pauses] = [work.next(), 0];
+  for (; step.done !== true; step = work.next()) pauses += 1;
+  assert.deepEqual(by.decode(Buffer.from(step.value)), by.decode(Buffer.from(by.encode(value))));
+  return pauses;
 }
 
 describe('encoding in slices', function () {
@@ -58,6 +71,17 @@ describe('encoding in slices', function () {
       assertSame(value);
     });
   }
+
+  it('gives RSocket clients what their codecs give in one step, and the same errors', () => {
+    const [plain, items] = [createPlainMsgpackCodec(), many(9000, (at) => ({ at: 2 ** 40 + at, id: 'b1' }))];
+    for (const by of [plain, jsonCodec]) {
+      assert.ok(assertSameBy(by, { items, no: undefined }) >= 3);
+      const wrong = must(by.encodeInSlices?.([{ a: [1, () => 1] }]), 'slices');
+      assert.throws(() => finishNow(wrong), /\[0\]\.a\[1\]: /);
+    }
+    const rare = [new Map([['a', new Set([2 ** 33, 100])]]), new Date(5), 7n, Buffer.from('ab'), undefined];
+    assert.equal(Buffer.compare(finishNow(must(plain.encodeInSlices?.(rare), 'slices')), plain.encode(rare)), 0);
+  });
 
   it('says how long the value is without records', () => {
     const value = { readings: many(1000, (at) => ({ at: 200 + at, sensor: 'b1' })) };

@@ -7,6 +7,7 @@ import { hasRecords, RecordCursor } from '../../../src/io/storage/machine/record
 import { RecordWriter } from '../../../src/io/storage/machine/record-writer.js';
 import { cutBatch } from '../../../src/state/streams/reading/cut-batches.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { startSmallHeaps } from '../../small-heaps.js';
 
 /** A number is the size of a value. A negative one stands for removed records. */
 function toBatch(sizes: readonly number[]): RecordBatch {
@@ -66,6 +67,18 @@ describe('records whose values take far more memory than their bytes', () => {
     await cluster.settle(events.next());
     assert.equal(decode.mock.callCount(), 1);
     await events.return?.();
+  });
+
+  it('are decoded in slices for a consumer, and keep their place among small ones', async () => {
+    const { cluster } = await startSmallHeaps(2 ** 28, ['a'], { data: 'data' });
+    const stream = await cluster.settle(cluster.node('a').streams.define('mixed', {}));
+    const values = [1, Array.from({ length: 9000 }, (_, at) => at + 0.5), 2];
+    await cluster.settle(Promise.all(values.map((value) => stream.append(value))));
+    const decode = mock.method(LayoutDecoder.prototype, 'decode');
+    const got: unknown[] = [];
+    stream.consumer('all', { from: 'start' }).handle(({ value }) => void got.push(value));
+    await cluster.pass(1000);
+    assert.deepEqual([got, decode.mock.calls.map(({ result }) => result)], [values, [1, 2]]);
   });
 
   it('wait as bytes while those of the running handlers take an eighth of the heap @slow', async () => {

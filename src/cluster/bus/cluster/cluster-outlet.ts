@@ -232,7 +232,7 @@ export class ClusterOutlet implements Outlet {
 
   ask(responder: RemoteResponder, request: BusRequest, sink: AnswerSink): AnswerSource {
     const link = this.#peers.find(responder.node)?.link;
-    if (link !== undefined) return askLink(link, this.#deps.codec, request, sink);
+    if (link !== undefined) return askLink(link, this.#deps, request, sink);
     sink.onEnd(new ClusterError('not-executed', `there is no link to ${responder.node} any more`));
     return noAnswers;
   }

@@ -2,6 +2,7 @@ import { after, type Clock } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { Sliced } from '../../../core/time/slices.js';
 import { parsePattern } from '../../../core/topic.js';
+import { findKnownBytes, rememberBytes } from '../../../io/codec/known-bytes.js';
 import { handledCode } from '../machine/bus-frame.js';
 import type { BusCore } from '../bus-core.js';
 import type { BusMetrics } from '../bus-metrics.js';
@@ -56,9 +57,13 @@ export class Deliverer {
         ? arrived.won.length > 0 || this.#findRecipients(arrived).receipt.local > 0
         : wantsIt(lossless, arrived).length > 0;
     if (!isWanted) return undefined;
-    const work = peer.vocabulary.decoder.decodeInSlices?.(arrived.bytes.subarray(arrived.valueStart, arrived.valueEnd));
+    const bytes = arrived.bytes.subarray(arrived.valueStart, arrived.valueEnd);
+    const work = peer.vocabulary.decoder.decodeInSlices?.(bytes);
+    if (work === undefined) return undefined;
     try {
-      return work && { value: yield* work };
+      const value = yield* work;
+      yield* rememberBytes(value, bytes, true);
+      return { value };
     } catch (error) {
       return { error };
     }
@@ -117,17 +122,18 @@ export class Deliverer {
     try {
       if (decoded !== undefined && 'error' in decoded) throw decoded.error;
       const value = decoded === undefined ? peer.vocabulary.decoder.decode(bytes, valueStart, valueEnd) : decoded.value;
-      if (head.ttlMs === undefined && head.headers === undefined && !isPromised) {
+      const packed = decoded && findKnownBytes(value);
+      if (head.ttlMs === undefined && head.headers === undefined && !isPromised && packed === undefined) {
         return new SharedEvent(topic, value, peer.plainMetadata);
       }
       const expiresAt = head.ttlMs === undefined ? undefined : after(this.#clock.now(), head.ttlMs);
       const { headers = noHeaders } = head;
       const source = peer.id.name;
       if (headers[bypassHeader] === undefined) {
-        return new SharedEvent(topic, value, { headers, source, expiresAt, isPromised });
+        return new SharedEvent(topic, value, { headers, source, expiresAt, isPromised, packed });
       }
       const { [bypassHeader]: mark, ...others } = headers;
-      return new SharedEvent(topic, value, { headers: others, source, expiresAt, isPromised, mark });
+      return new SharedEvent(topic, value, { headers: others, source, expiresAt, isPromised, mark, packed });
     } catch (error) {
       this.#meter.undecodable.add();
       const fault = ClusterError.from(error, 'invalid-value');

@@ -12,8 +12,10 @@ import {
   topicLengthMax,
   wireVersionMin,
 } from '../../../core/limits.js';
+import type { PayloadView } from '../../../core/payload-view.js';
 import { findTopicFault } from '../../../core/topic.js';
-import type { Codec } from '../../../io/codec/api.js';
+import type { LaneCodec } from '../../../io/codec/api.js';
+import { isLongInput, isLongValue, LongValueLine, toLineDecoder } from '../../../io/codec/long-value-line.js';
 import { takePackedPart } from '../../../io/codec/packed-parts.js';
 import { streamErrorCodes, type IncomingStream, type Link, type StreamFault, type StreamSink } from '../../link/api.js';
 import { noHeaders } from '../event.js';
@@ -23,7 +25,8 @@ import { answerCredit, noAnswers, type AnswerSink, type AnswerSource, type BusRe
  * Sends a request to another node as one RSocket request-stream. The metadata contains topic and options, the data
  * contains the value; each item is an answer.
  */
-export function askLink(link: Link, codec: Codec, request: BusRequest, sink: AnswerSink): AnswerSource {
+export function askLink(link: Link, host: CodecHost, request: BusRequest, sink: AnswerSink): AnswerSource {
+  const { clock, codec } = host;
   const metadata = writeRequest(request, link.peer.wireVersion);
   let data: Uint8Array;
   try {
@@ -34,6 +37,15 @@ export function askLink(link: Link, codec: Codec, request: BusRequest, sink: Ans
     sink.onEnd(ClusterError.from(error, 'invalid-value'));
     return noAnswers;
   }
+  /** From the first long answer on. */
+  let line: LongValueLine | undefined;
+  const take = (value: unknown): void => sink.onAnswer(value, noHeaders);
+  const fail = (error: unknown): void => {
+    sink.onEnd(ClusterError.from(error, 'protocol'));
+    cancel();
+  };
+  const end = (error?: ClusterError): void =>
+    line === undefined ? sink.onEnd(error) : line.after(() => sink.onEnd(error));
   const stream = link.open(
     {
       kind: 'bus',
@@ -44,15 +56,16 @@ export function askLink(link: Link, codec: Codec, request: BusRequest, sink: Ans
     },
     {
       onNext: (payload) => {
+        if (isLongValue(payload)) line ??= new LongValueLine(clock, toLineDecoder(codec), { take, fail });
         try {
-          sink.onAnswer(codec.decode(payload.data()), noHeaders);
+          if (line === undefined) take(codec.decode(payload.data()));
+          else line.add(payload);
         } catch (error) {
-          sink.onEnd(ClusterError.from(error, 'protocol'));
-          cancel();
+          fail(error);
         }
       },
-      onComplete: () => sink.onEnd(undefined),
-      onFail: (fault) => sink.onEnd(toError(fault, link.peer.name)),
+      onComplete: () => end(),
+      onFail: (fault) => end(toError(fault, link.peer.name)),
       onCredit: () => undefined,
       onCancel: () => undefined,
     },
@@ -62,14 +75,21 @@ export function askLink(link: Link, codec: Codec, request: BusRequest, sink: Ans
     sink.onEnd(new ClusterError('not-executed', `${link.peer.name} was not asked: ${why}`));
     return noAnswers;
   }
-  const cancel = (): void => stream.cancel();
+  const cancel = (): void => {
+    line?.close();
+    stream.cancel();
+  };
   return { request: (count) => stream.request(count), cancel };
 }
 
-/** What answering needs. */
-export interface AnswerHost {
+/** What encodes and decodes requests and answers. */
+export interface CodecHost {
   readonly clock: Clock;
-  readonly codec: Codec;
+  readonly codec: LaneCodec;
+}
+
+/** What answering needs. */
+export interface AnswerHost extends CodecHost {
   /** The node name and options for error messages. */
   readonly origin: ErrorOrigin;
   /** Lets the responders of this node answer. */
@@ -80,19 +100,52 @@ export interface AnswerHost {
 export function answerStream(host: AnswerHost, incoming: IncomingStream): StreamSink {
   const { stream, payload } = incoming;
   const source = stream.link.peer.name;
-  let request: BusRequest | undefined;
-  try {
-    request = readRequest(payload.metadata(), () => host.codec.decode(payload.data()));
-  } catch {
-    // A value that cannot be decoded is answered like any other malformed request.
-    request = undefined;
-  }
-  if (request === undefined) {
+  const refuse = (): StreamSink => {
     const malformed = new ClusterError('protocol', 'the request is malformed');
     stream.fail(streamErrorCodes.invalid, writeErrorBody(malformed, host.origin));
     return ignoringSink;
+  };
+  const head = readRequest(payload.metadata());
+  if (head === undefined) return refuse();
+  const begin = (value: unknown): StreamSink =>
+    new AnsweringStream(host, incoming, { request: { ...head, value }, source });
+  if (isLongInput(payload, head.headers)) return beginLater(host, payload, begin, refuse);
+  let value: unknown;
+  try {
+    value = host.codec.decode(payload.data());
+  } catch {
+    // A value that cannot be decoded is answered like any other malformed request.
+    return refuse();
   }
-  return new AnsweringStream(host, incoming, { request, source });
+  return begin(value);
+}
+
+/** Decodes a long request in slices. The sink that `begin` makes gets all that follows. */
+function beginLater(
+  host: CodecHost,
+  payload: PayloadView,
+  begin: (value: unknown) => StreamSink,
+  fail: () => void,
+): StreamSink {
+  let sink = ignoringSink;
+  const line = new LongValueLine(host.clock, toLineDecoder(host.codec), {
+    take: (value) => (sink = begin(value)),
+    fail,
+  });
+  line.add(payload);
+  return {
+    onNext: () => undefined,
+    onComplete: () => undefined,
+    onCredit: () => sink.onCredit(),
+    onFail: (fault) => {
+      line.close();
+      sink.onFail(fault);
+    },
+    onCancel: () => {
+      line.close();
+      sink.onCancel();
+    },
+  };
 }
 
 /** Sends answers as credit allows. A few answers of each responder may wait for credit. */
@@ -225,7 +278,7 @@ function writeRequest(request: BusRequest, wireVersion: number): Uint8Array {
   return writer.take();
 }
 
-function readRequest(metadata: Uint8Array, readValue: () => unknown): BusRequest | undefined {
+function readRequest(metadata: Uint8Array): Omit<BusRequest, 'value'> | undefined {
   const reader = new ByteReader(metadata);
   const version = reader.u8();
   const flags = reader.u8();
@@ -244,7 +297,7 @@ function readRequest(metadata: Uint8Array, readValue: () => unknown): BusRequest
   }
   if (!reader.ok || version < wireVersionMin || findTopicFault(topic) !== undefined) return undefined;
   const plain = (flags & flagPlain) !== 0;
-  const request = { topic, value: readValue(), headers: Object.fromEntries(headers), timeoutMs, groups, plain, key };
+  const request = { topic, headers: Object.fromEntries(headers), timeoutMs, groups, plain, key };
   return (flags & flagQuestion) === 0 ? request : { ...request, isQuestion: true };
 }
 

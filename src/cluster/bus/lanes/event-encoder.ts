@@ -4,6 +4,7 @@ import { eventBytesMax } from '../../../core/limits.js';
 import { recordKind, writeEventHead, writePlainHead } from '../machine/bus-frame.js';
 import { TopicNumbers } from '../machine/topic-numbers.js';
 import type { LaneCodec, LaneEncoder } from '../../../io/codec/api.js';
+import { writePacked } from '../../../io/codec/msgpack-forms.js';
 import { BodySlab } from './body-slab.js';
 import { noHeaders } from '../event.js';
 import type { OutEvent } from './out-event.js';
@@ -97,12 +98,6 @@ export class EventEncoder {
 
 interface Begun extends Pick<OutEvent, 'start' | 'bodyStart' | 'topic' | 'topicId' | 'confirm' | 'later'> {
   readonly values: LaneEncoder;
-}
-
-/** The end of the block needs some more bytes. Without room for them, the writer would grow and copy the value again. */
-function writePacked(packed: Uint8Array, writer: ByteWriter): void {
-  writer.open(packed.length + 16);
-  writer.bytes(packed);
 }
 
 function write(values: LaneEncoder, value: unknown, writer: ByteWriter): void {

@@ -1,6 +1,7 @@
 import { ByteReader, ByteWriter, emptyBytes } from '../../../core/bytes.js';
 import { after, type CancelTimer, type Clock, type MonotonicMs } from '../../../core/clock.js';
 import { groupsWonMax, topicLengthMax } from '../../../core/limits.js';
+import { HeldWorks } from '../../../core/time/held-works.js';
 import type { Sliced, SliceQueue } from '../../../core/time/slices.js';
 import { findTopicFault } from '../../../core/topic.js';
 import {
@@ -20,7 +21,6 @@ import type { LaneDecoder } from '../../../io/codec/api.js';
 import type { Stream, StreamSink } from '../../link/api.js';
 import { Barrier } from '../barrier.js';
 import type { HandledReports } from './handled-reports.js';
-import { HeldFrames } from './held-frames.js';
 
 /** What all lanes of a peer have in common on the receiving side: the codec's definitions and the numbered topics. */
 export interface PeerVocabulary {
@@ -77,7 +77,7 @@ export class InLane {
   readonly #vocabulary: PeerVocabulary;
   readonly #reports: HandledReports;
   readonly #records: RecordEffects;
-  readonly #held: HeldFrames;
+  readonly #held: HeldWorks;
   #cancelAck: CancelTimer | undefined;
   #ackDueAt: MonotonicMs | undefined;
   #ackNow = false;
@@ -93,7 +93,7 @@ export class InLane {
 
   constructor(host: InLaneHost, setup: InLaneSetup) {
     this.#host = host;
-    this.#held = new HeldFrames(host.slices);
+    this.#held = new HeldWorks(host.slices);
     this.key = setup.key;
     this.window = setup.window;
     this.#stream = setup.stream;

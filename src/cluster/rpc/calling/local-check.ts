@@ -1,6 +1,7 @@
 import { errorText, withoutCode } from '../../../core/errors.js';
 import type { Logger } from '../../../core/logger.js';
 import type { Codec } from '../../../io/codec/api.js';
+import { isHeavy } from '../../../io/codec/known-bytes.js';
 
 /**
  * Warns of values that work only inside this node. They are passed on as they are, instances of classes included, so a program could call its
@@ -34,7 +35,8 @@ export class LocalCheck {
   }
 
   #check(part: string, value: unknown): void {
-    if (value === undefined) return;
+    // A warning is not worth a long turn.
+    if (value === undefined || isHeavy(value)) return;
     try {
       this.#codec.encode(value);
     } catch (error) {

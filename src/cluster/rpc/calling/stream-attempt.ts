@@ -1,9 +1,12 @@
 import { emptyBytes } from '../../../core/bytes.js';
+import type { Clock } from '../../../core/clock.js';
 import type { ErrorOrigin } from '../../../core/error-body.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { PayloadView } from '../../../core/payload-view.js';
 import type { Codec } from '../../../io/codec/api.js';
+import { isLongValue, LongValueLine } from '../../../io/codec/long-value-line.js';
 import type { Stream, StreamFault, StreamSink } from '../../link/api.js';
+import { LinkCodec } from '../link-values.js';
 import { checkItemSize } from '../payload-size.js';
 import { decodeData } from '../raw-codec.js';
 import { type FailedAttempt, readFault, writeError } from '../remote-error.js';
@@ -35,20 +38,27 @@ export interface AttemptListener {
   stopped(): void;
 }
 
+interface AttemptContext {
+  readonly clock: Clock;
+  readonly origin: ErrorOrigin;
+}
+
 /** An attempt over a link. */
 export class LinkAttempt implements StreamAttempt, StreamSink {
   readonly #listener: AttemptListener;
   readonly #codec: Codec;
   readonly #node: string;
-  readonly #origin: ErrorOrigin;
+  readonly #shared: AttemptContext;
+  /** From the first long item on. */
+  #line: LongValueLine | undefined;
   /** Set once, right after the stream was opened. */
   stream: Stream | undefined;
 
-  constructor(listener: AttemptListener, codec: Codec, node: string, origin: ErrorOrigin) {
+  constructor(listener: AttemptListener, codec: Codec, node: string, shared: AttemptContext) {
     this.#listener = listener;
     this.#codec = codec;
     this.#node = node;
-    this.#origin = origin;
+    this.#shared = shared;
   }
 
   get credit(): number {
@@ -71,33 +81,37 @@ export class LinkAttempt implements StreamAttempt, StreamSink {
   }
 
   fail(error: ClusterError): void {
-    const { code, data } = writeError(error, true, this.#origin);
+    this.#line?.close();
+    const { code, data } = writeError(error, true, this.#shared.origin);
     this.stream?.fail(code, data);
   }
 
   cancel(): void {
+    this.#line?.close();
     this.stream?.cancel();
     this.stream?.complete();
   }
 
   onNext(payload: PayloadView): void {
+    const codec = this.#codec;
+    if (isLongValue(payload) && codec instanceof LinkCodec) this.#line ??= this.#openLine(codec);
+    if (this.#line !== undefined) return this.#line.add(payload);
     try {
-      this.#listener.value(decodeData(this.#codec, payload));
+      this.#listener.value(decodeData(codec, payload));
     } catch (cause) {
-      this.cancel();
-      const error = ClusterError.from(cause, 'protocol');
-      this.#listener.failed({ error, notExecuted: false, peerFailed: false });
+      this.#refuse(cause);
     }
   }
 
   onComplete(): void {
-    this.#listener.ended();
-    // The answer is complete, so the handler needs no more items of the caller.
-    this.stream?.complete();
+    if (this.#line === undefined) this.#end();
+    else this.#line.after(() => this.#end());
   }
 
   onFail(fault: StreamFault): void {
-    this.#listener.failed(readFault(fault, this.#node));
+    const failure = readFault(fault, this.#node);
+    if (this.#line === undefined) this.#listener.failed(failure);
+    else this.#line.after(() => this.#listener.failed(failure));
   }
 
   onCredit(): void {
@@ -106,5 +120,27 @@ export class LinkAttempt implements StreamAttempt, StreamSink {
 
   onCancel(): void {
     this.#listener.stopped();
+  }
+
+  #openLine(codec: LinkCodec): LongValueLine {
+    const take = (value: unknown): void => {
+      try {
+        this.#listener.value(value);
+      } catch (cause) {
+        this.#refuse(cause);
+      }
+    };
+    return new LongValueLine(this.#shared.clock, codec, { take, fail: (cause) => this.#refuse(cause) });
+  }
+
+  #end(): void {
+    this.#listener.ended();
+    // The answer is complete, so the handler needs no more items of the caller.
+    this.stream?.complete();
+  }
+
+  #refuse(cause: unknown): void {
+    this.cancel();
+    this.#listener.failed({ error: ClusterError.from(cause, 'protocol'), notExecuted: false, peerFailed: false });
   }
 }

@@ -202,7 +202,7 @@ export class StreamCall implements AttemptListener, WheelEntry, PumpTarget, Acti
       this.#attemptFailed({ error, notExecuted: true, peerFailed: false });
       return;
     }
-    const attempt = new LinkAttempt(this, codec, target.node, shared.origin);
+    const attempt = new LinkAttempt(this, codec, target.node, shared);
     const metadata = shared.routes.write(target, link, method, this.#head());
     const error = findSizeFault(link, metadata, data);
     if (error !== undefined) return this.#attemptFailed({ error, notExecuted: true, peerFailed: false });

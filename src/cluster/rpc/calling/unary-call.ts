@@ -3,6 +3,7 @@ import { after, type MonotonicMs } from '../../../core/clock.js';
 import { ClusterError, notRun } from '../../../core/errors.js';
 import type { PayloadView } from '../../../core/payload-view.js';
 import type { Codec } from '../../../io/codec/api.js';
+import { isLongValue, LongValueLine, type ValueTaker } from '../../../io/codec/long-value-line.js';
 import {
   type Link,
   type Stream,
@@ -43,6 +44,7 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, LinedCa
   #target: Target | undefined;
   /** The current attempt: a stream to another node, or a call of this node. */
   #current: Stream | ServedCall | undefined;
+  #isDecoding = false;
   /** The attempts that failed; `undefined` for most calls. */
   #past: PastAttempts | undefined;
 
@@ -95,15 +97,17 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, LinedCa
   onNext(payload: PayloadView): void {
     if (this.line === undefined) return;
     this.#markKnown();
+    const codec = this.#codec ?? this.#method.codec;
+    if (isLongValue(payload) && codec instanceof LinkCodec) return this.#readLong(payload, codec);
     try {
-      this.#succeed(decodeData(this.#codec ?? this.#method.codec, payload));
+      this.#succeed(decodeData(codec, payload));
     } catch (error) {
       this.#failed(ClusterError.from(error, 'protocol'), false, false);
     }
   }
 
   onComplete(): void {
-    if (this.line !== undefined && this.#current !== undefined) this.#succeed(undefined);
+    if (this.line !== undefined && this.#current !== undefined && !this.#isDecoding) this.#succeed(undefined);
   }
 
   onFail(fault: StreamFault): void {
@@ -256,6 +260,19 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, LinedCa
       this.#failed(ClusterError.from(error, 'invalid-value'), true, false);
       return false;
     }
+  }
+
+  /** The call may end meanwhile, by its deadline or its signal. */
+  #readLong(payload: PayloadView, codec: LinkCodec): void {
+    this.#isDecoding = true;
+    const taker: ValueTaker = {
+      take: (value) => this.line !== undefined && this.#succeed(value),
+      fail: (error) => {
+        this.#isDecoding = false;
+        if (this.line !== undefined) this.#failed(error, false, false);
+      },
+    };
+    new LongValueLine(this.#method.shared.clock, codec, taker).add(payload);
   }
 
   #succeed(value: unknown): void {

@@ -1,8 +1,8 @@
 import { ClusterError } from '../../../core/errors.js';
 import type { PayloadView } from '../../../core/payload-view.js';
+import type { ValueLine, ValueTaker } from '../../../io/codec/long-value-line.js';
 import type { StreamFault, StreamSink } from '../../link/api.js';
 import type { AccountCall } from './link-accounts.js';
-import type { InputLine, InputTaker } from './long-inputs.js';
 import type { ServedCall } from './served-call.js';
 
 /** The error of a channel whose caller ignores its credit. */
@@ -10,19 +10,19 @@ export function beyondCredit(): ClusterError {
   return new ClusterError('protocol', 'the caller sent more items than it had credit for');
 }
 
-/** Stands before the sink of a call from an account. Its values may be decoded later, so the call begins and its input ends only after them. */
-export class AccountSink implements StreamSink, InputTaker {
+/** Stands before the sink of a call from an account, or with a long input that another node has passed on. Its values may be decoded later, so the call begins and its input ends only after them. */
+export class AccountSink implements StreamSink, ValueTaker {
   readonly #port: StreamSink;
   readonly #call: ServedCall;
   readonly #counted: AccountCall | undefined;
-  readonly #line: InputLine;
+  readonly #line: ValueLine;
   #state: 'new' | 'started' | 'refused' = 'new';
 
   constructor(
     port: StreamSink,
     call: ServedCall,
     counted: AccountCall | undefined,
-    openLine: (taker: InputTaker) => InputLine,
+    openLine: (taker: ValueTaker) => ValueLine,
   ) {
     this.#counted = counted;
     this.#port = port;

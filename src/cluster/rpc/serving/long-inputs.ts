@@ -3,6 +3,7 @@ import type { Clock } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { PayloadView } from '../../../core/payload-view.js';
 import { type Sliced, SliceQueue } from '../../../core/time/slices.js';
+import type { ValueLine, ValueTaker } from '../../../io/codec/long-value-line.js';
 import type { LinkCodec } from '../link-values.js';
 
 /** A shorter value is decoded in one step, by the fastest way. */
@@ -11,22 +12,6 @@ const longInputBytes = 65_536;
 const waitingBytesMax = 268_435_456;
 /** What a waiting value costs besides its bytes. */
 const entryBytes = 4096;
-
-/** The call that gets the values of one stream. The methods MUST NOT throw. */
-export interface InputTaker {
-  take(value: unknown): void;
-  fail(error: ClusterError): void;
-}
-
-/** The values of one stream from an account, in their order. */
-export interface InputLine {
-  /** Decodes a value now if one slice is enough and none waits before it, and else later. */
-  add(payload: PayloadView): void;
-  /** Runs after the values that wait. */
-  after(run: () => void): void;
-  /** Drops the values that wait. */
-  close(): void;
-}
 
 /** Work on a long input before its handler gets it. No other long value is decoded meanwhile, so decoded values do not pile up. */
 export type Preparation = (input: unknown) => Sliced<void>;
@@ -53,7 +38,7 @@ export class LongInputs {
     this.#queue = new SliceQueue(clock);
   }
 
-  open(account: string, codec: LinkCodec, taker: InputTaker, prepare?: Preparation): InputLine {
+  open(account: string, codec: LinkCodec, taker: ValueTaker, prepare?: Preparation): ValueLine {
     /** Each takes one value out of the queue. */
     const waiting = new Set<() => void>();
     let last: (() => void) | undefined;

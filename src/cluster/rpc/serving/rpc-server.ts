@@ -4,6 +4,7 @@ import { ClusterError } from '../../../core/errors.js';
 import type { Unlisten } from '../../../core/listeners.js';
 import type { PayloadView } from '../../../core/payload-view.js';
 import type { Codec } from '../../../io/codec/api.js';
+import { isLongInput, LongValueLine } from '../../../io/codec/long-value-line.js';
 import {
   type IncomingStream,
   type Interaction,
@@ -190,6 +191,20 @@ export class RpcServer {
         this.#longInputs.open(account, codec, taker, method.prepare),
       );
       sink.start(hasInput ? payload : undefined);
+      return sink;
+    }
+    // A one-way call is lost if its link ends before it has begun.
+    if (codec instanceof LinkCodec && method.kind !== 'one-way' && isLongInput(payload, request.headers)) {
+      const { shared, origin } = this.#deps;
+      const port = new StreamPort(stream, codec, origin);
+      port.call = new ServedCall(shared, method, request, port);
+      const sink = new AccountSink(
+        port,
+        port.call,
+        undefined,
+        (taker) => new LongValueLine(shared.clock, codec, taker),
+      );
+      sink.start(payload);
       return sink;
     }
     let input: unknown;

@@ -29,6 +29,8 @@ export interface AnswerPort {
   readonly link?: Link;
   /** Items that may be sent now. */
   readonly credit: number;
+  /** Optional: resolves with what `item` or `answer` sends faster than the value itself. Returns `undefined` if they are fast enough. */
+  encodeAhead?(value: unknown, clock: Clock): Promise<unknown> | undefined;
   /** Sends one of many items. Throws `invalid-value` when the codec refuses it. */
   item(value: unknown): void;
   /** Sends the only answer. Throws `invalid-value` when the codec refuses it. */
@@ -261,8 +263,16 @@ export class ServedCall implements ScopedCall, WheelEntry, PumpTarget, Live<Serv
     // An item can wait for credit, and its source keeps it until the next one.
     this.#items?.add(value);
     this.#items?.finish();
-    if (output === undefined) return value;
-    return mayWait ? checkValue(output, value, 'output') : checkValueNow(output, value, 'output');
+    if (!mayWait) return output === undefined ? value : checkValueNow(output, value, 'output');
+    if (output === undefined) return this.#encodeAhead(value);
+    const checked = checkValue(output, value, 'output');
+    return isThenable(checked)
+      ? Promise.resolve(checked).then((one) => this.#encodeAhead(one))
+      : this.#encodeAhead(checked);
+  }
+
+  #encodeAhead(value: unknown): unknown {
+    return this.#port.encodeAhead?.(value, this.#shared.clock) ?? value;
   }
 
   /** Answers at once if the handler does: without a promise or a timer. */

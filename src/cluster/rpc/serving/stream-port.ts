@@ -1,8 +1,10 @@
 import { emptyBytes } from '../../../core/bytes.js';
+import type { Clock } from '../../../core/clock.js';
 import type { ErrorOrigin } from '../../../core/error-body.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { PayloadView } from '../../../core/payload-view.js';
 import type { Codec } from '../../../io/codec/api.js';
+import { encodeLater } from '../../../io/codec/codec-queue.js';
 import type { Link, Stream, StreamFault, StreamSink } from '../../link/api.js';
 import { checkItemSize } from '../payload-size.js';
 import { decodeData, encodeToSend } from '../raw-codec.js';
@@ -10,6 +12,15 @@ import { readError, writeError } from '../remote-error.js';
 import { beyondCredit } from './account-sink.js';
 import type { AccountCall } from './link-accounts.js';
 import type { AnswerPort, ServedCall } from './served-call.js';
+
+/** The result of `encodeAhead`. */
+class Encoded {
+  readonly data: Uint8Array;
+
+  constructor(data: Uint8Array) {
+    this.data = data;
+  }
+}
 
 /** Connects a served call with its stream. */
 export class StreamPort implements AnswerPort, StreamSink {
@@ -45,14 +56,20 @@ export class StreamPort implements AnswerPort, StreamSink {
     return decodeData(this.#codec, payload);
   }
 
+  /** Only the codecs of RSocket clients can pause. That of nodes and edges knows the bytes of a heavy value that has come from outside. */
+  encodeAhead(value: unknown, clock: Clock): Promise<unknown> | undefined {
+    if (this.#counted === undefined || this.#codec.encodeInSlices === undefined) return undefined;
+    return encodeLater(clock, this.#codec, value)?.then((data) => new Encoded(data));
+  }
+
   item(value: unknown): void {
-    const data = this.#codec.encode(value);
+    const data = value instanceof Encoded ? value.data : this.#codec.encode(value);
     checkItemSize(this.#stream, 'an item of the answer', data);
     this.#stream.next(emptyBytes, data);
   }
 
   answer(value: unknown): void {
-    const data = encodeToSend(this.#codec, value);
+    const data = value instanceof Encoded ? value.data : encodeToSend(this.#codec, value);
     checkItemSize(this.#stream, 'the answer', data);
     this.#stream.nextAndComplete(emptyBytes, data);
     this.#counted?.end();

@@ -3,8 +3,9 @@ import { ClusterError, type ErrorCode } from '../../../core/errors.js';
 import type { StreamEvent } from '../api.js';
 import { consumerSubject } from './consumer-options.js';
 import type { LogBatch } from '../../../io/storage/log.js';
-import { batchesToPieces } from '../reading/cut-batches.js';
+import { batchesToPieces, countBytes } from '../reading/cut-batches.js';
 import { EventReader } from '../reading/event-reader.js';
+import { type ReadingRoom, turnBytes } from '../reading/reading-room.js';
 import type { NodeStreamParts } from '../stream-context.js';
 import type { ConsumerRequest, Deliveries, MemberPort, Settlement } from '../stream-host.js';
 
@@ -68,6 +69,8 @@ export class MemberSession {
   #credit = 0;
   /** The credit limits them. */
   #waiting: WaitingDeliveries[] = [];
+  /** A large record is being decoded, and later events wait for it. */
+  #isDecoding = false;
   #settlements: Settlement[] = [];
   #stored: Promise<void> | undefined;
   #cancelTimer: CancelTimer = () => undefined;
@@ -100,10 +103,13 @@ export class MemberSession {
 
   /** Decodes the events that wait and passes them on, as far as the user has room. */
   resume(): void {
-    for (let [first] = this.#waiting; first !== undefined && this.#user.isFull !== true; [first] = this.#waiting) {
+    const { readingRoom } = this.#parts;
+    for (let [first] = this.#waiting; first !== undefined; [first] = this.#waiting) {
+      if (this.#isDecoding || this.#user.isFull === true) return;
       const piece = first.pieces.next().value;
       if (piece === undefined) this.#waiting.shift();
-      else this.#pass(piece, first.attempts);
+      else if (readingRoom === undefined || countBytes(piece) <= turnBytes) this.#pass(piece, first.attempts);
+      else void this.#passLarge(piece, first, readingRoom);
     }
   }
 
@@ -189,6 +195,20 @@ export class MemberSession {
 
   #deliver({ chunk, attempts }: Deliveries): void {
     this.#waiting.push({ pieces: batchesToPieces(chunk.batches), attempts: attempts.values() });
+    this.resume();
+  }
+
+  /** The piece is dropped if the session ends or joins again meanwhile, because the home then delivers it again. */
+  async #passLarge(piece: readonly LogBatch[], from: WaitingDeliveries, room: ReadingRoom): Promise<void> {
+    const isWanted = (): boolean => this.#waiting[0] === from;
+    this.#isDecoding = true;
+    try {
+      await room.decodeLarge(this.#reader.prepare(piece, isWanted));
+      if (isWanted()) this.#pass(piece, from.attempts);
+    } catch (error) {
+      if (isWanted()) this.#lose(ClusterError.from(error, 'internal'));
+    }
+    this.#isDecoding = false;
     this.resume();
   }
 

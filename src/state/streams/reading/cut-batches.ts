@@ -24,6 +24,11 @@ export function* batchesToPieces(batches: readonly LogBatch[]): Generator<readon
   return undefined;
 }
 
+/** The stored bytes of a piece. */
+export function countBytes(piece: readonly LogBatch[]): number {
+  return piece.reduce((sum, batch) => sum + (batch.kind === 'gap' ? 0 : batch.body.length), 0);
+}
+
 /** Cuts a batch without a copy, into parts of at most `countMax` records. Only a part with a single record has more than `bytesMax`, if marks of removed records are not counted. */
 export function cutBatch(batch: RecordBatch, bytesMax: number, countMax = Infinity): readonly RecordBatch[] {
   return batch.body.length <= bytesMax && batch.count <= countMax ? [batch] : [...eachPart(batch, bytesMax, countMax)];

@@ -3,6 +3,7 @@ import type { Sliced } from '../../../core/time/slices.js';
 import { RecordCursor } from '../../../io/storage/machine/record-cursor.js';
 import { type RecordHead, RecordHeadReader } from '../machine/record-head.js';
 import type { LaneDecoder } from '../../../io/codec/api.js';
+import { rememberBytes } from '../../../io/codec/known-bytes.js';
 import type { LogBatch } from '../../../io/storage/log.js';
 import type { StreamEvent, StreamGap } from '../api.js';
 
@@ -31,8 +32,14 @@ export class EventReader {
     return this.#cursor.valueEnd - this.#cursor.valueStart;
   }
 
-  /** Decodes the first record of a batch with pauses. The next `read` MUST get the same batch. */
-  *prepare(batch: LogBatch): Sliced<void> {
+  /** Decodes the one record of a large piece with pauses. `read` MUST get the same piece next. It ends early without `isWanted`, so that others do not wait. */
+  *prepare(piece: readonly LogBatch[], isWanted: () => boolean): Sliced<void> {
+    const batch = piece.find(({ kind }) => kind === 'records');
+    const work = batch === undefined ? undefined : this.#prepare(batch);
+    while (isWanted() && work?.next().done === false) yield;
+  }
+
+  *#prepare(batch: LogBatch): Sliced<void> {
     if (batch.kind === 'gap') return;
     const cursor = this.#cursor;
     cursor.open(batch);
@@ -41,8 +48,12 @@ export class EventReader {
     const head = this.#heads.read(bytes, headersStart, valueStart);
     if (head === undefined || head.missed !== undefined) return;
     try {
-      const work = this.#decoder.decodeInSlices?.(bytes.subarray(valueStart, valueEnd));
-      if (work !== undefined) this.#prepared = { sequence, value: yield* work };
+      const encoded = bytes.subarray(valueStart, valueEnd);
+      const work = this.#decoder.decodeInSlices?.(encoded);
+      if (work === undefined) return;
+      const value = yield* work;
+      yield* rememberBytes(value, encoded, true);
+      this.#prepared = { sequence, value };
     } catch (cause) {
       this.#prepared = { sequence, value: this.#refuse(sequence, cause) };
     }

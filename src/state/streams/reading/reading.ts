@@ -1,8 +1,7 @@
 import { Observable } from 'rxjs/internal/Observable';
-import type { Sliced } from '../../../core/time/slices.js';
 import type { StreamEvent, StreamGap, StreamReading } from '../api.js';
 import type { LogBatch } from '../../../io/storage/log.js';
-import { batchesToPieces, toSmallerPieces } from './cut-batches.js';
+import { batchesToPieces, countBytes, toSmallerPieces } from './cut-batches.js';
 import { type ReadingRoom, turnBytes } from './reading-room.js';
 import type { EventReader } from './event-reader.js';
 import type { ChunkSource } from '../stream-host.js';
@@ -113,9 +112,10 @@ class EventIterator implements AsyncIterator<StreamEvent, undefined> {
         if (await this.#loadChunk()) continue;
         return false;
       }
-      const bytes = piece.reduce((sum, batch) => sum + (batch.kind === 'gap' ? 0 : batch.body.length), 0);
+      const bytes = countBytes(piece);
       const { room } = this.#parts;
-      const turn = bytes > turnBytes ? room?.decodeLarge(this.#prepare(piece)) : room?.findTurn(bytes);
+      const isOpen = (): boolean => !this.#isClosed;
+      const turn = bytes > turnBytes ? room?.decodeLarge(this.#reader.prepare(piece, isOpen)) : room?.findTurn(bytes);
       if (turn !== undefined) await turn;
       if (this.#isClosed) return false;
       const events: StreamEvent[] = [];
@@ -124,13 +124,6 @@ class EventIterator implements AsyncIterator<StreamEvent, undefined> {
       this.#hold(events, bytes);
       if (events.length > 0) return true;
     }
-  }
-
-  /** A large piece has one record. A closed reading must not keep the others waiting. */
-  *#prepare(piece: readonly LogBatch[]): Sliced<void> {
-    const batch = piece.find(({ kind }) => kind === 'records');
-    const work = batch === undefined ? undefined : this.#reader.prepare(batch);
-    while (!this.#isClosed && work?.next().done === false) yield;
   }
 
   #hold(events: StreamEvent[], bytes: number): void {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { writeCompositeMetadata } from '../../../../src/cluster/rpc/composite-metadata.js';
-import { call, channel, defineService } from '../../../../src/cluster/rpc/contract.js';
+import { call, channel, defineService, stream as streamMethod } from '../../../../src/cluster/rpc/contract.js';
 import type { Link, Stream, StreamRequest } from '../../../../src/cluster/link/api.js';
 import { GuestLinks } from '../../../../src/cluster/link/guest-links.js';
 import { resolveLinkOptions } from '../../../../src/cluster/link/link-options.js';
@@ -97,6 +97,25 @@ describe('an RSocket client of another library', () => {
     for (const tag of ['scalebus.stream-access/list', 'scalebus.edge/position', 'scalebus.absent/x']) {
       assert.match(await ask(link, tag), /"unauthorized"/);
     }
+  });
+
+  it('gets a heavy item that was encoded in slices, in its place', async () => {
+    const items = [1, Array.from({ length: 30_000 }, () => ({})), 2];
+    node.rpc.register(defineService('feed', { version: '1.0.0', methods: { all: streamMethod() } }), {
+      all: () => items,
+    });
+    const link = await connect({ account: 'java' });
+    const encode = mock.method(jsonCodec, 'encode');
+    const [texts] = open(link, 'feed/all', { interaction: 'stream' });
+    await cluster.until(() => texts.length === items.length).finally(() => encode.mock.restore());
+    assert.deepEqual(
+      texts,
+      items.map((item) => JSON.stringify(item)),
+    );
+    assert.deepEqual(
+      encode.mock.calls.map((made) => made.arguments[0]),
+      [1, 2],
+    );
   });
 
   it('is refused for an account that is unknown or may call nothing, and above its connections', async () => {

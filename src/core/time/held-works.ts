@@ -1,21 +1,21 @@
-import { payloadBytesMax } from '../../../core/limits.js';
-import { finishNow, type Sliced, type SliceQueue } from '../../../core/time/slices.js';
+import { payloadBytesMax } from '../limits.js';
+import { finishNow, type Sliced, type SliceQueue } from './slices.js';
 
 interface Held {
   readonly work: Sliced<void>;
   readonly bytes: number;
 }
 
-/** The frames of a lane, in their order, from one with a long value until none waits. */
-export class HeldFrames {
+/** The work for what one sender has sent, such as the frames of a lane. It stays in order, from a long one until none waits. */
+export class HeldWorks {
   readonly #queue: SliceQueue;
   readonly #held = new Set<Held>();
   #bytes = 0;
   #isRunning = false;
-  /** Takes the lane out of the queue. */
+  /** Takes the sender out of the queue. */
   #leave: (() => void) | undefined;
 
-  /** The lanes of a node share the queue, so that only one of them has most of a value in memory. */
+  /** The senders of a node share the queue, so that only one of them has most of a value in memory. */
   constructor(queue: SliceQueue) {
     this.#queue = queue;
   }
@@ -33,7 +33,7 @@ export class HeldFrames {
     else if (this.#bytes > payloadBytesMax) this.finish();
   }
 
-  /** Does all that waits now. It does nothing when a held frame has led to this call. */
+  /** Does all that waits now. It does nothing when a held work has led to this call. */
   finish(): void {
     if (this.#isRunning) return;
     this.#leave?.();

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import { HeldFrames } from '../../../../src/cluster/bus/lanes/held-frames.js';
-import { payloadBytesMax } from '../../../../src/core/limits.js';
-import { type Sliced, SliceQueue } from '../../../../src/core/time/slices.js';
-import { Simulator } from '../../../../src/testing/simulator.js';
+import { HeldWorks } from '../../../src/core/time/held-works.js';
+import { payloadBytesMax } from '../../../src/core/limits.js';
+import { type Sliced, SliceQueue } from '../../../src/core/time/slices.js';
+import { Simulator } from '../../../src/testing/simulator.js';
 
 function open(): {
   sim: Simulator;
-  held: HeldFrames;
+  held: HeldWorks;
   done: string[];
   work: (name: string, pauses: number) => Sliced<void>;
 } {
@@ -16,7 +16,7 @@ function open(): {
     for (let left = pauses; left > 0; left -= 1) yield;
     done.push(name);
   }
-  return { sim, held: new HeldFrames(new SliceQueue(sim)), done, work };
+  return { sim, held: new HeldWorks(new SliceQueue(sim)), done, work };
 }
 
 describe('the held frames of a lane', () => {

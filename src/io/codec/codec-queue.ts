@@ -1,0 +1,19 @@
+import type { Clock } from '../../core/clock.js';
+import { SliceQueue } from '../../core/time/slices.js';
+import type { Codec } from './api.js';
+import { isHeavy } from './known-bytes.js';
+
+const queues = new WeakMap<Clock, SliceQueue>();
+
+/** The long values of one node are written and read one after the other, so only one has an unfinished result in memory. */
+export function findCodecQueue(clock: Clock): SliceQueue {
+  const queue = queues.get(clock) ?? new SliceQueue(clock);
+  queues.set(clock, queue);
+  return queue;
+}
+
+/** Encodes a heavy value in slices; it MUST NOT change meanwhile. Returns `undefined` if the value is light, or if the codec cannot pause. */
+export function encodeLater(clock: Clock, codec: Codec, value: unknown): Promise<Uint8Array> | undefined {
+  const work = isHeavy(value) ? codec.encodeInSlices?.(value) : undefined;
+  return work && findCodecQueue(clock).run(work);
+}

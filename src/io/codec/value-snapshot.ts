@@ -1,0 +1,146 @@
+import { isDate } from '../../core/data.js';
+import { countSteps, type Sliced } from '../../core/time/slices.js';
+
+/** A step is one part. A slice takes two to five milliseconds. */
+const stepsPerSlice = 32_768;
+const [nestedSteps, copySteps, bytesPerStep] = [3, 16, 256];
+
+/**
+ * Says later whether a value is still the same, several times faster than it can be encoded. It lists the parts in the order of a walk. Texts and objects
+ * are compared by identity, so it holds no copy of them.
+ */
+export class ValueSnapshot {
+  /** One entry for each part, outside the heap: the number itself, or NaN for the next one of `#others`. The size of a collection stands before its parts. */
+  #numbers = new Float64Array(4096);
+  #count = 0;
+  readonly #others: unknown[] = [];
+  #copiedBytes = 0;
+  #depth = 0;
+  readonly #isFull = countSteps(stepsPerSlice);
+  #numberAt = 0;
+  #otherAt = 0;
+
+  /** The value MUST come from a decoder, and MUST NOT change meanwhile. */
+  static *take(value: object): Sliced<ValueSnapshot> {
+    const snapshot = new ValueSnapshot();
+    yield* snapshot.#addAll([value], 0);
+    return snapshot;
+  }
+
+  /** The levels of the value. */
+  get depth(): number {
+    return this.#depth;
+  }
+
+  /** About its own memory. */
+  get bytes(): number {
+    return this.#numbers.byteLength + 8 * this.#others.length + this.#copiedBytes;
+  }
+
+  /** A part that was replaced by an equal one counts as a change. Throws what a getter throws. */
+  matches(value: object): boolean {
+    [this.#numberAt, this.#otherAt] = [1, 0];
+    return this.#matches(value);
+  }
+
+  *#addAll(parts: Iterable<unknown>, depth: number): Sliced<void> {
+    this.#depth = Math.max(this.#depth, depth);
+    const countAt = this.#count;
+    this.#addNumber(0);
+    let count = 0;
+    for (const part of parts) {
+      count += 1;
+      let steps = 1;
+      if (typeof part === 'number' && !Number.isNaN(part)) this.#addNumber(part);
+      else {
+        this.#addNumber(NaN);
+        this.#others.push(part);
+        if (typeof part === 'object' && part !== null) {
+          const inner = findParts(part);
+          if (inner !== undefined) yield* this.#addAll(inner, depth + 1);
+          steps = inner === undefined ? this.#addContent(part, depth + 1) : nestedSteps;
+        }
+      }
+      if (this.#isFull(steps)) yield;
+    }
+    this.#numbers[countAt] = count;
+  }
+
+  /** Returns the steps that it took. */
+  #addContent(part: object, depth: number): number {
+    this.#depth = Math.max(this.#depth, depth);
+    const bytes = findBytes(part);
+    this.#addNumber(bytes?.length ?? Number(part));
+    if (bytes === undefined) return 1;
+    this.#others.push(new Uint8Array(bytes));
+    this.#copiedBytes += 200 + bytes.length;
+    return copySteps + bytes.length / bytesPerStep;
+  }
+
+  #addNumber(number: number): void {
+    if (this.#count === this.#numbers.length) {
+      const grown = new Float64Array(this.#count * 2);
+      grown.set(this.#numbers);
+      this.#numbers = grown;
+    }
+    this.#numbers[this.#count++] = number;
+  }
+
+  #matches(part: unknown): boolean {
+    const number = this.#numbers[this.#numberAt++];
+    if (typeof part === 'number' && !Number.isNaN(part)) return Object.is(part, number);
+    if (!Number.isNaN(number) || !Object.is(part, this.#others[this.#otherAt++])) return false;
+    return typeof part !== 'object' || part === null || this.#matchesInside(part);
+  }
+
+  /** The same walk as `findParts`, without its iterators. */
+  #matchesInside(part: object): boolean {
+    const first = this.#numbers[this.#numberAt++];
+    let count = 0;
+    if (Array.isArray(part)) {
+      for (; count < part.length; count += 1) if (!this.#matches(part[count])) return false;
+    } else if (Object.getPrototypeOf(part) === Object.prototype) {
+      for (const key in part) {
+        if (!this.#matches(key) || !this.#matches(Reflect.get(part, key))) return false;
+        count += 2;
+      }
+    } else if (part instanceof Map) {
+      for (const [key, item] of part) if (!this.#matches(key) || !this.#matches(item)) return false;
+      count = 2 * part.size;
+    } else if (part instanceof Set) {
+      for (const item of part) if (!this.#matches(item)) return false;
+      count = part.size;
+    } else return this.#matchesContent(part, first);
+    return count === first;
+  }
+
+  #matchesContent(part: object, first: number | undefined): boolean {
+    const bytes = findBytes(part);
+    if (bytes === undefined) return isDate(part) && Object.is(Number(part), first);
+    const copy = this.#others[this.#otherAt++];
+    return copy instanceof Uint8Array && Buffer.compare(bytes, copy) === 0;
+  }
+}
+
+function findParts(value: object): Iterable<unknown> | undefined {
+  if (Array.isArray(value) || value instanceof Set) return value;
+  if (value instanceof Map) return eachOfMap(value);
+  return Object.getPrototypeOf(value) === Object.prototype ? eachOfObject(value) : undefined;
+}
+
+function* eachOfMap(map: ReadonlyMap<unknown, unknown>): Iterable<unknown> {
+  for (const entry of map) yield* entry;
+}
+
+function* eachOfObject(object: object): Iterable<unknown> {
+  for (const key of Object.keys(object)) {
+    yield key;
+    yield Reflect.get(object, key);
+  }
+}
+
+function findBytes(value: object): Uint8Array | undefined {
+  if (value instanceof Uint8Array) return value;
+  if (value instanceof ArrayBuffer) return new Uint8Array(value);
+  return ArrayBuffer.isView(value) ? new Uint8Array(value.buffer, value.byteOffset, value.byteLength) : undefined;
+}

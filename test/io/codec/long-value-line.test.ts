@@ -1,0 +1,59 @@
+import assert from 'node:assert/strict';
+import { emptyBytes } from '../../../src/core/bytes.js';
+import { PayloadView } from '../../../src/core/payload-view.js';
+import { isLongInput, LongValueLine, toLineDecoder } from '../../../src/io/codec/long-value-line.js';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
+import { Simulator } from '../../../src/testing/simulator.js';
+
+const codec = createMsgpackCodec();
+const long = Array.from({ length: 40_000 }, (_, at) => at + 0.5);
+const toPayload = (value: unknown): PayloadView => PayloadView.of(emptyBytes, codec.encode(value));
+
+function open() {
+  const clock = new Simulator({ seed: 1 });
+  const got: unknown[] = [];
+  const line = new LongValueLine(clock, toLineDecoder(codec), {
+    take: (value) => got.push(value),
+    fail: ({ code }) => got.push(code),
+  });
+  /** A link uses its bytes again. */
+  const add = (payload: PayloadView): void => {
+    line.add(payload);
+    payload.bytes.fill(0xc1);
+  };
+  return { clock, got, line, add };
+}
+
+describe('the values of a stream from another node', () => {
+  it('wait behind a long one, and so does the end', async () => {
+    const { clock, got, line, add } = open();
+    for (const value of [1, long, 2]) add(toPayload(value));
+    line.after(() => got.push('end'));
+    assert.deepEqual(got, [1]);
+    await clock.runAsync(1);
+    assert.deepEqual(got, [1, long, 2, 'end']);
+  });
+
+  it('do not wait for long bytes', () => {
+    const { got, add } = open();
+    const value = { chunk: new Uint8Array(300_000) };
+    add(toPayload(value));
+    assert.deepEqual(got, [value]);
+  });
+
+  it('are dropped after a malformed one, and when the line is closed', async () => {
+    const [broken, closed] = [open(), open()];
+    broken.add(PayloadView.of(emptyBytes, codec.encode(long).subarray(0, -1)));
+    closed.add(toPayload(long));
+    for (const { add } of [broken, closed]) add(toPayload(1));
+    closed.line.close();
+    await Promise.all([broken.clock.runAsync(1), closed.clock.runAsync(1)]);
+    assert.deepEqual([broken.got, closed.got], [['invalid-value'], []]);
+  });
+
+  it('can be overtaken only if they seem to come from a login', () => {
+    const [plain, raw] = [toPayload(long), toPayload(Buffer.alloc(300_000))];
+    const via = { via: 'hall' };
+    assert.deepEqual([isLongInput(plain, {}), isLongInput(plain, via), isLongInput(raw, via)], [false, true, false]);
+  });
+});
