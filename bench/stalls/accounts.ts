@@ -3,6 +3,8 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { WebSocket } from 'ws';
 import { countParts } from './count-parts.js';
+import { openSocket } from './heap.js';
+import { watch } from './passed.js';
 import { askApi, awaitTopic, key, type MeasuredNode, postByCoap, type Rig, startBroker } from './rig.js';
 
 /** Values that stay on the hub. */
@@ -52,8 +54,12 @@ export async function yaml(rig: Rig, node: MeasuredNode): Promise<void> {
   await rig.measure('diff with 12,000 objects', () => askApi(node, 'resources/diff', config('list', ` ${objects}`)));
   const aliases = `\n  a: &a []\n  b: &b [${rig.list(9000, () => '*a').join(',')}]\n  c: *b`;
   await rig.measure('apply 9,000 aliases', apply('aliases', aliases));
-  const merged = `\n  a: &a {x: 1}\n  b: *a\n  c: !!set {d}${fields.slice(0, fields.lastIndexOf('\n', fields.length * 0.99))}`;
+  const some = fields.slice(0, fields.lastIndexOf('\n', fields.length * 0.99));
+  const merged = `\n  a: &a {x: 1}\n  b: *a\n  c: !!set {d}${some}`;
   await rig.measure('apply the map with an alias and a set', apply('merged', merged));
+  await rig.measure('refuse the map with a wrong merge at its end', apply('keyed', `${some}\n  !!merge <<: 1`, 400));
+  const list = `[${rig.list(60_000, (at) => at).join(',')}]`;
+  await rig.measure('refuse a key that is a list of 60,000 numbers', apply('key', `\n  ? ${list}\n  : 1`, 400));
   await rig.measure('apply a text of 1 MB', apply('text', ` "${rig.list(1000, () => 'a'.repeat(1000)).join('')}"`));
   await rig.measure('refuse 100,000 mistakes', apply('wrong', ` [a${rig.list(100_000, () => ',').join('')}]`, 400));
   await rig.measure('list the resources', () => askApi(node, 'resources'));
@@ -143,4 +149,32 @@ export async function api(rig: Rig, node: MeasuredNode): Promise<void> {
   });
   const paths = rig.list(20, (at) => `meter/c${at}/report`);
   await rig.measure('the same by CoAP', () => postByCoap(node, paths, Buffer.from(JSON.stringify(wide(6000)))));
+}
+
+/** The widest JSON that a browser or a script can send. */
+export async function browsers(rig: Rig, node: MeasuredNode): Promise<void> {
+  const toWide = (length: number): object => Object.fromEntries(rig.list(length, (at) => [at.toString(36), 1]));
+  const value = toWide(115_000);
+  await rig.measure('115,000 fields for ten browsers', () =>
+    watch(rig, node, () => askApi(node, 'publish', { topic: '/hall/seen', value })),
+  );
+  const wrong = { topic: '/in', value: { ...value, last: JSON.parse('{"__proto__":1}') } };
+  await rig.measure('refuse its last field in a body', () => askApi(node, 'publish', wrong, 400));
+  await rig.measure('refuse it in a message of a browser', async () => {
+    const socket = await openSocket(node);
+    socket.send(JSON.stringify({ id: 1, type: 'publish', ...wrong }));
+    assert.match(String((await once(socket, 'message'))[0]), /invalid-value/);
+    socket.close();
+  });
+  const second = await rig.startNode(node.find('address'));
+  await awaitTopic(second, '/hall/first', () => askApi(node, 'publish', { topic: '/hall/first', value: 1 }));
+  await rig.measure('65,535 fields for another node', async () => {
+    const widest = toWide(65_535);
+    await askApi(node, 'publish', { topic: '/hall/wide', value: widest });
+    await awaitTopic(second, `/hall/wide ${countParts(widest)}"`);
+  });
+  await rig.measure('drop 115,000 fields for it', async () => {
+    const { dropped } = JSON.parse(await askApi(node, 'publish', { topic: '/hall/wide', value }));
+    assert.equal(dropped, countParts(value) > 65_535 ? 1 : 0);
+  });
 }

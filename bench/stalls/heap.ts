@@ -12,7 +12,7 @@ import { askApi, key, type MeasuredNode, type Rig } from './rig.js';
 const headers = { authorization: `Basic ${btoa(`admin:${key}`)}`, 'content-type': 'application/json' };
 
 /** Resolves when the answer begins. Its body is not read. */
-function send(node: MeasuredNode, path: string, body?: unknown, signal?: AbortSignal): Promise<Response> {
+export function send(node: MeasuredNode, path: string, body?: unknown, signal?: AbortSignal): Promise<Response> {
   const request = body === undefined ? {} : { method: 'POST', body: JSON.stringify(body) };
   return fetch(`${node.find('console')}api/${path}`, { ...request, headers, signal: signal ?? null });
 }

@@ -2,16 +2,17 @@
  * The longest turn of the event loop, in CPU time, while one stranger or account sends the largest things that a node with a heap of 256 MB takes.
  * Names of groups choose some of them. It exits with an error if a node ends, a case does not end, or an answer is wrong.
  */
-import { api, edge, forwarded, templates, yaml } from './accounts.js';
+import { api, browsers, edge, forwarded, templates, yaml } from './accounts.js';
 import { applies, cancels, readers } from './heap.js';
 import { passed } from './passed.js';
 import { products, rules } from './resources.js';
+import { returned } from './returned.js';
 import { Rig, type Row } from './rig.js';
-import { retained, sessions, slots } from './sessions.js';
+import { fullSlot, retained, sessions, slots } from './sessions.js';
 import { logins, ports } from './strangers.js';
 
 const goalMs = 100;
-const withProgram = { readers, passed, cancels, applies };
+const withProgram = { readers, passed, returned, cancels, applies };
 const groups = {
   ports,
   logins,
@@ -25,6 +26,8 @@ const groups = {
   slots,
   templates,
   api,
+  browsers,
+  filters: fullSlot,
   ...withProgram,
 };
 const words = process.argv.slice(2);

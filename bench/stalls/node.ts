@@ -11,7 +11,7 @@ const accounts = {
     key,
     publish: ['/hall/**'],
     quotas: { messageBytesMax: 60_000_000 },
-    ...(mode === 'program' && { request: ['/count'], answer: ['/hall/give'], call: ['counter'] }),
+    ...(mode === 'program' && { request: ['/count', '/echo'], answer: ['/hall/give'], call: ['counter'] }),
   },
   ...(mode === 'program' && { yard: { key, subscribe: ['/hall/yard'] } }),
   fleet: { key, publish: everything, subscribe: everything },

@@ -44,7 +44,8 @@ export async function passed(rig: Rig, hub: MeasuredNode): Promise<void> {
   }
 }
 
-async function watch(rig: Rig, hub: MeasuredNode, publish: () => void): Promise<void> {
+/** Resolves when ten browsers have the event. */
+export async function watch(rig: Rig, hub: MeasuredNode, publish: () => unknown): Promise<void> {
   const sockets = await Promise.all(rig.list(10, () => openSocket(hub)));
   const received = [];
   for (const socket of sockets) {
@@ -56,7 +57,7 @@ async function watch(rig: Rig, hub: MeasuredNode, publish: () => void): Promise<
       }),
     );
   }
-  publish();
+  await publish();
   await Promise.all(received);
   for (const socket of sockets) socket.close();
 }

@@ -10,6 +10,7 @@ export const programService = defineService('program', {
     tell: oneWay<unknown>(),
     fill: call<{ readonly stream: string; readonly records: number; readonly objects: number }>(),
     read: stream<string>(),
+    consume: call<{ readonly stream: string }, number>(),
   },
 });
 
@@ -25,17 +26,32 @@ async function work(input: unknown): Promise<number> {
 /** Only a second node serves it, so the first one must pass values on. */
 const counterService = defineService('counter', {
   version: '1.0.0',
-  methods: { count: call<unknown, number>(), fetch: call<void, number>() },
+  methods: {
+    count: call<unknown, number>(),
+    fetch: call<void, number>(),
+    echo: call<unknown, unknown>(),
+    list: stream<unknown>(),
+    relay: call<unknown, unknown>(),
+  },
 });
 
 export function startProgram(node: ClusterNode, isSecond: boolean): void {
   const lengthOf = (value: unknown): number => (Array.isArray(value) ? value.length : 0);
   if (isSecond) {
     node.bus.respond('/count', ({ value }) => lengthOf(value));
+    node.bus.respond('/echo', ({ value }) => value);
+    const fetch = async (): Promise<unknown> => (await node.bus.request('/hall/give', 0, { timeoutMs: slowMs })).value;
     node.rpc.register(counterService, {
       count: lengthOf,
-      fetch: async () => lengthOf((await node.bus.request('/hall/give', 0, { timeoutMs: slowMs })).value),
+      fetch: async () => lengthOf(await fetch()),
+      echo: (input) => input,
+      list: (input) => [countParts(input)],
+      relay: fetch,
     });
+  } else {
+    node.bus.subscribe('/hall/repeat/{name}', ({ captures, value }) =>
+      node.bus.publish(`/hall/repeated/${captures['name']}`, value),
+    );
   }
   node.bus.respond('/slow', ({ value }) => work(value));
   node.rpc.register(programService, {
@@ -45,6 +61,10 @@ export function startProgram(node: ClusterNode, isSecond: boolean): void {
       const kept = await node.streams.define(name, {});
       const value = Array.from({ length: objects }, () => ({}));
       for (let count = 0; count < records; count += 1) await kept.append(value);
+    },
+    consume: async ({ stream: name }) => {
+      for await (const delivery of (await node.streams.open(name)).consumer('bench')) return delivery.attempt;
+      return 0;
     },
     async *read(name, { signal }) {
       yield* (await node.streams.open(name)).read({ signal });

@@ -86,6 +86,26 @@ export async function slots(rig: Rig, node: MeasuredNode): Promise<void> {
   });
 }
 
+/** Sessions with the most filters, all in one slot. */
+export async function fullSlot(rig: Rig, node: MeasuredNode): Promise<void> {
+  const connect = await startBroker(node, 'start broker with one slot');
+  const store = async (clientId: string): Promise<void> => {
+    const client = await connect({ ...stored, clientId, keepalive: 0 });
+    await subscribe(
+      client,
+      rig.list(20_000, (at) => `${clientId}/${at}/+`),
+    );
+    await client.endAsync();
+  };
+  for (const id of ['a', 'b', 'c', 'd'])
+    await rig.measure(`store session ${id} with 20,000 filters`, () => store(id));
+  await rig.measure('delete one of them', async () => (await connect({ clientId: 'd' })).endAsync());
+  const other = await rig.startNode(node.find('address'));
+  await (await (await startBroker(other, 'start broker with one slot'))()).endAsync();
+  await rig.awaitQuiet();
+  await rig.measure('give the slot up', () => node.ask('stop broker'));
+}
+
 async function retain(client: MqttClient, topics: readonly string[]): Promise<void> {
   for (const topic of topics) client.publish(topic, 'on', { retain: true });
   await client.publishAsync('last', 'on', { retain: true, qos: 1 });

@@ -9,6 +9,6 @@ describe('the bench of stalls', () => {
     const args = ['--import', './scripts/typescript.js', 'bench/stalls/main.ts', '--smoke', '--json'];
     const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: rootDir, timeout: 230_000 });
     const { rows, failed }: { rows: { group: string }[]; failed: string[] } = JSON.parse(stdout);
-    assert.deepEqual([new Set(rows.map(({ group }) => group)).size, failed], [16, []]);
+    assert.deepEqual([new Set(rows.map(({ group }) => group)).size, failed], [19, []]);
   });
 });
