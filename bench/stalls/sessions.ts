@@ -97,9 +97,8 @@ export async function fullSlot(rig: Rig, node: MeasuredNode): Promise<void> {
     );
     await client.endAsync();
   };
-  for (const id of ['a', 'b', 'c', 'd'])
-    await rig.measure(`store session ${id} with 20,000 filters`, () => store(id));
-  await rig.measure('delete one of them', async () => (await connect({ clientId: 'd' })).endAsync());
+  for (const id of ['a', 'b', 'c']) await rig.measure(`store session ${id} with 20,000 filters`, () => store(id));
+  await rig.measure('delete one of them', async () => (await connect({ clientId: 'c' })).endAsync());
   const other = await rig.startNode(node.find('address'));
   await (await (await startBroker(other, 'start broker with one slot'))()).endAsync();
   await rig.awaitQuiet();

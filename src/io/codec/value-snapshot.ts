@@ -2,7 +2,7 @@ import { isDate } from '../../core/data.js';
 import { countSteps, type Sliced } from '../../core/time/slices.js';
 
 /** A step is one part. A slice takes two to five milliseconds. */
-const stepsPerSlice = 32_768;
+const stepsPerSlice = 16_384;
 const [nestedSteps, copySteps, bytesPerStep] = [3, 16, 256];
 
 /**
@@ -50,20 +50,22 @@ export class ValueSnapshot {
     let count = 0;
     for (const part of parts) {
       count += 1;
-      let steps = 1;
       if (typeof part === 'number' && !Number.isNaN(part)) this.#addNumber(part);
       else {
         this.#addNumber(NaN);
         this.#others.push(part);
-        if (typeof part === 'object' && part !== null) {
-          const inner = findParts(part);
-          if (inner !== undefined) yield* this.#addAll(inner, depth + 1);
-          steps = inner === undefined ? this.#addContent(part, depth + 1) : nestedSteps;
-        }
+        if (typeof part === 'object' && part !== null) yield* this.#addInside(part, depth + 1);
       }
-      if (this.#isFull(steps)) yield;
+      if (this.#isFull()) yield;
     }
     this.#numbers[countAt] = count;
+  }
+
+  *#addInside(part: object, depth: number): Sliced<void> {
+    const keys = Object.getPrototypeOf(part) === Object.prototype ? Object.keys(part) : undefined;
+    const inner = keys === undefined ? findItems(part) : eachOfObject(part, keys);
+    if (this.#isFull(inner === undefined ? this.#addContent(part, depth) : nestedSteps + (keys?.length ?? 0))) yield;
+    if (inner !== undefined) yield* this.#addAll(inner, depth);
   }
 
   /** Returns the steps that it took. */
@@ -93,7 +95,7 @@ export class ValueSnapshot {
     return typeof part !== 'object' || part === null || this.#matchesInside(part);
   }
 
-  /** The same walk as `findParts`, without its iterators. */
+  /** The same walk as `#addAll`, without its iterators. */
   #matchesInside(part: object): boolean {
     const first = this.#numbers[this.#numberAt++];
     let count = 0;
@@ -122,18 +124,17 @@ export class ValueSnapshot {
   }
 }
 
-function findParts(value: object): Iterable<unknown> | undefined {
+function findItems(value: object): Iterable<unknown> | undefined {
   if (Array.isArray(value) || value instanceof Set) return value;
-  if (value instanceof Map) return eachOfMap(value);
-  return Object.getPrototypeOf(value) === Object.prototype ? eachOfObject(value) : undefined;
+  return value instanceof Map ? eachOfMap(value) : undefined;
 }
 
 function* eachOfMap(map: ReadonlyMap<unknown, unknown>): Iterable<unknown> {
   for (const entry of map) yield* entry;
 }
 
-function* eachOfObject(object: object): Iterable<unknown> {
-  for (const key of Object.keys(object)) {
+function* eachOfObject(object: object, keys: readonly string[]): Iterable<unknown> {
+  for (const key of keys) {
     yield key;
     yield Reflect.get(object, key);
   }
