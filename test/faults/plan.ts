@@ -48,7 +48,7 @@ export function readPlan(variables: Variables): Plan {
     }
   }
   if (trials.length === 0) {
-    throw new Error('the variables choose no trial: reports and five nodes need the cluster copies');
+    throw new Error('the variables choose no trial: reports, the history and five nodes need the cluster copies');
   }
   return { trials, jobs: findCount(variables, 'FAULT_JOBS') ?? 2 };
 }

@@ -1,4 +1,5 @@
 import type { Held } from './history.js';
+import { readPoints } from './readings-workloads.js';
 import { createMqttSender, ports, sendByCoap, sendByHttp, type SendReport } from './report-senders.js';
 import type { Workload, WorkloadContext } from './workloads.js';
 
@@ -33,7 +34,7 @@ name: coap
 listen: coap://127.0.0.1:${ports.coap}
 `;
 
-/** Each report comes from a device of its own and is too hot. So it must leave a record, a message at the target of the bridge, and an alarm. */
+/** Each report comes from a device of its own and is too hot. So it must leave a record, a reading, a message at the target of the bridge, and an alarm. */
 export async function openReports(context: WorkloadContext, way: ReportWay): Promise<Workload> {
   const { node, isFirstStart } = context;
   // After a restart, devices report as soon as a port is open.
@@ -46,13 +47,16 @@ export async function openReports(context: WorkloadContext, way: ReportWay): Pro
     },
     async read() {
       const alarms = await listAlarms(context);
+      const recorded = new Set((await readPoints(context, way)).map(({ device }) => device));
       const stream = await node.streams.open('reports');
       const held: Held[] = [];
       // The checker finds what a gap hides.
       for await (const { topic } of stream.read({ untilNow: true, onGap: () => undefined })) {
         const [product, device] = topic.split('/').slice(2);
         const id = Number(device);
-        if (product === way) held.push(alarms.has(`${way}-${id}`) ? { id } : { id, lacks: 'alarm' });
+        if (product !== way) continue;
+        if (!recorded.has(`${way}/${id}`)) held.push({ id, lacks: 'reading in the history' });
+        else held.push(alarms.has(`${way}-${id}`) ? { id } : { id, lacks: 'alarm' });
       }
       return held;
     },

@@ -28,7 +28,8 @@ function toTable(title: string, measured: readonly Measured[], time: 'waitMs' | 
     const goal = time === 'waitMs' ? goalSeconds : recoveryGoalSeconds;
     const cells = names.map((workload) => {
       const times = own.flatMap((one) => (one.workload === workload ? (one[time] ?? []) : []));
-      const isExempt = time === 'waitMs' && workloads[workload]?.waitsForSession;
+      const kind = workloads[workload];
+      const isExempt = kind?.isBackground ?? (time === 'waitMs' && kind?.waitsForSession);
       return toCell(times, isExempt ? undefined : goal);
     });
     return [name, String(own.length / names.length), String(goal ?? '-'), ...cells];

@@ -198,5 +198,5 @@ function optionsOf({ name, host, data }: Machine, members: readonly Machine[], {
   const own = { name, host, data, insecure: true };
   if (name === edgeName) return { ...own, label: name, seeds: [], edge: { hub: addresses, key: edgeKey } };
   const member = { ...own, seeds: addresses, registry: { voters: addresses }, accounts: { [edgeName]: edgeKey } };
-  return cluster === 'copies' ? { ...member, copies: 3 } : member;
+  return cluster === 'copies' ? { ...member, copies: 3, history: true } : member;
 }

@@ -3,6 +3,7 @@ import type * as Package from '../../src/index.js';
 import { openEdge } from './edge-workload.js';
 import type { Held, Promises } from './history.js';
 import { openMqtt } from './mqtt-workload.js';
+import { openCompaction, openReadings } from './readings-workloads.js';
 import { openJobs, openLocks, openRegistry } from './registry-workloads.js';
 import { openReports, type ReportWay } from './report-workload.js';
 
@@ -44,6 +45,8 @@ export interface WorkloadKind extends Promises {
   readonly isHeavy?: true;
   /** What a dead node holds is free only when its session has ended, so no goal limits the wait. */
   readonly waitsForSession?: true;
+  /** A write waits for work that is usually in the background, so its times have no goal. */
+  readonly isBackground?: true;
 }
 
 const keys = Array.from({ length: 16 }, (_, index) => `key${index}`);
@@ -60,6 +63,8 @@ export const workloads: Readonly<Record<string, WorkloadKind>> = {
   lock: { open: openLocks, isStrictIn: 'all', isHeavy: true, waitsForSession: true },
   job: { open: openJobs, end: 'handler', isHeavy: true },
   edge: { open: openEdge, isStrictIn: 'all', writesAtEdge: true },
+  history: { open: openReadings, needsCopies: true, isStrictIn: 'copies' },
+  compaction: { open: openCompaction, needsCopies: true, isStrictIn: 'copies', isHeavy: true, isBackground: true },
   'mqtt3-report': reports('mqtt3'),
   'mqtt5-report': reports('mqtt5'),
   'http-report': reports('http'),
