@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../../src/core/assert.js';
 import { TenantSite } from '../../../cluster/access/tenant-site.js';
+import { Plant } from '../../../state/resources/plant.js';
 
 const nodes = ['a', 'b', 'c'];
 const rounds = 60;
@@ -42,5 +43,17 @@ describe('an embedded history under the switch copies', () => {
     }
     assert.match(notes.join(), /but no acknowledged report/);
     assert.doesNotMatch(notes.join(), /was lost|reports may be missing/);
+  });
+
+  it('says what is missing when no node is left for a second copy @slow', async () => {
+    const plant = new Plant(1, ['a', 'b']);
+    for (const name of ['a', 'b']) await plant.add(name, { data: 'data', copies: 2 });
+    await plant.apply('{ kind: history, name: all }');
+    await plant.pass(8000);
+    await plant.settle(plant.stop('a'));
+    await plant.pass(5000);
+    await assert.rejects(plant.settle(plant.node('b').history.points({}), 30_000), {
+      message: /stream history\.all\.inbox has no complete copy on a second node/,
+    });
   });
 });
