@@ -5,7 +5,9 @@ import type { Workload, WorkloadContext } from './workloads.js';
 
 const dayMs = 86_400_000;
 /** An erasure writes about 20 MiB on each node, so it is seldom. The first one comes early, so that short trials have one too. */
-const [removesEvery, firstRemoval] = [60, 20];
+const [removesEvery, firstRemoval] = [60, 8];
+/** Eight runs of a day are merged, and each trial adds at least two. */
+const firstRuns = 6;
 
 /** Writes readings of today, and late ones of the two days before. */
 export async function openReadings(context: WorkloadContext): Promise<Workload> {
@@ -23,7 +25,13 @@ export async function openReadings(context: WorkloadContext): Promise<Workload> 
  * an erasure. The number is written after that removal, so a history that has the number must not have the device.
  */
 export async function openCompaction(context: WorkloadContext): Promise<Workload> {
-  const { history } = context.node;
+  const { node, names, isFirstStart } = context;
+  const { history } = node;
+  const addRun = (): Promise<void> => history.write([{ device: 'run/1', timeMs: Date.now(), properties: { id: 0 } }]);
+  for (let run = 0; isFirstStart && node.name === names[0] && run < firstRuns; run += 1) {
+    await addRun();
+    await history.compact();
+  }
   return {
     async write(id) {
       if (id % removesEvery === firstRemoval) {
@@ -31,6 +39,7 @@ export async function openCompaction(context: WorkloadContext): Promise<Workload
         await history.compact();
         await history.remove(`removed/${id}`);
       }
+      await addRun();
       await history.write([toPoint('compacted/1', id)]);
       // A compaction that was refused does not take the reading back.
       await history.compact().catch((cause: unknown) => {

@@ -11,6 +11,7 @@ import type { WorkloadKind } from './workloads.js';
 const paces = {
   light: { pauseMs: 100, insists: [true, false], writesInARow: 16 },
   heavy: { pauseMs: 250, insists: [true], writesInARow: 6 },
+  background: { pauseMs: 500, insists: [true], writesInARow: 1 },
 };
 const readMs = 45_000;
 const clock = new NodeClock();
@@ -34,7 +35,7 @@ export class Traffic {
   readonly history: History;
   /** A line for each write, to trace a failure. */
   readonly journal: string[] = [];
-  readonly #pace: (typeof paces)['light' | 'heavy'];
+  readonly #pace: (typeof paces)[keyof typeof paces];
   #writers: readonly Writer[] = [];
   #loops: readonly Promise<void>[] = [];
   #isWriting = false;
@@ -42,7 +43,7 @@ export class Traffic {
   constructor(name: string, kind: WorkloadKind) {
     this.name = name;
     this.kind = kind;
-    this.#pace = paces[kind.isHeavy ? 'heavy' : 'light'];
+    this.#pace = kind.isBackground ? paces.background : paces[kind.isHeavy ? 'heavy' : 'light'];
     this.history = new History(kind);
   }
 

@@ -45,7 +45,7 @@ export interface WorkloadKind extends Promises {
   readonly isHeavy?: true;
   /** What a dead node holds is free only when its session has ended, so no goal limits the wait. */
   readonly waitsForSession?: true;
-  /** A write waits for work that is usually in the background, so its times have no goal. */
+  /** A write waits for work that is usually in the background. So one success on each node is enough, and its times have no goal. */
   readonly isBackground?: true;
 }
 
@@ -64,7 +64,7 @@ export const workloads: Readonly<Record<string, WorkloadKind>> = {
   job: { open: openJobs, end: 'handler', isHeavy: true },
   edge: { open: openEdge, isStrictIn: 'all', writesAtEdge: true },
   history: { open: openReadings, needsCopies: true, isStrictIn: 'copies' },
-  compaction: { open: openCompaction, needsCopies: true, isStrictIn: 'copies', isHeavy: true, isBackground: true },
+  compaction: { open: openCompaction, needsCopies: true, isStrictIn: 'copies', isBackground: true },
   'mqtt3-report': reports('mqtt3'),
   'mqtt5-report': reports('mqtt5'),
   'http-report': reports('http'),
