@@ -145,6 +145,20 @@ const cases: Readonly<Record<string, (pair: Pair) => Promise<void>>> = {
     assert.deepEqual(point?.properties, { t: 21.5, 'motor.on': true, power: 7 });
   },
 
+  'has each derived reading of a burst that brings no times': async ({ fixture }) => {
+    const numbers = Array.from({ length: 50 }, (_, n) => n);
+    await Promise.all(numbers.map((n) => fixture.publish('/history/a/1', { properties: { n } })));
+    const range = { fromMs: Math.floor(fixture.nowMs()) - hourMs, toMs: Math.floor(fixture.nowMs()) + hourMs };
+    await fixture.store.catchUp(range, cancel);
+    const points = await collect(
+      fixture.store.readPoints({ devices: ['a/1'], properties: undefined, ...range }, cancel),
+    );
+    assert.deepEqual(
+      points.map(({ properties }) => properties['n']),
+      numbers,
+    );
+  },
+
   'counts a repetition once, and takes the last value also if its type is another': async (pair) => {
     await pair.write(at('a/1', 1, { x: 1, y: 1, z: 'a' }), at('a/1', 1, { x: 2 }), at('a/1', 2, { x: 3 }));
     await pair.compare();

@@ -8,6 +8,7 @@ import type { StreamEvent, StreamGap } from '../../../state/streams/api.js';
 import { EventReader, findHeldGaps } from '../../../state/streams/api/engine.js';
 import type { HistoryPoint } from '../api.js';
 import type { Taken } from '../intake/history-intake.js';
+import { OwnTimes } from '../intake/own-times.js';
 import { isPoint } from '../intake/written-points.js';
 import type { Compactor } from './compactor.js';
 import { ownTopics } from './history-streams.js';
@@ -18,7 +19,7 @@ import { dayOf } from './machine/manifest.js';
 const retryMs = 250;
 const fullWaitMs = 10_000;
 
-/** Reads the inbox into memory. It waits while the memory is full, and the inbox grows meanwhile. */
+/** Reads the inbox into memory. It waits while the memory is full, and the inbox grows to its limit meanwhile. */
 export class InboxFollower {
   /** Told when `position` has grown. */
   readonly moves: Listeners<void> = new Listeners();
@@ -28,6 +29,7 @@ export class InboxFollower {
   readonly #end: CancelToken;
   readonly #reader: EventReader;
   readonly #pause: () => Promise<void>;
+  readonly #times: OwnTimes;
   #position: number;
   #recordedMs: number;
 
@@ -38,6 +40,7 @@ export class InboxFollower {
     this.#end = end;
     this.#reader = new EventReader(parts.streams.streams.parts.decoder, 'gap');
     this.#pause = createYield(parts.clock);
+    this.#times = new OwnTimes(ledger.manifest.lastTimes);
     this.#position = ledger.manifest.inboxNext;
     this.#recordedMs = ledger.manifest.recordedMs;
   }
@@ -60,7 +63,8 @@ export class InboxFollower {
 
   /** Flushes what was read, unless a flush runs. */
   freeze(): void {
-    if (this.#compactor.canFreeze) this.#compactor.freeze({ inboxNext: this.#position, recordedMs: this.#recordedMs });
+    if (!this.#compactor.canFreeze) return;
+    this.#compactor.freeze({ inboxNext: this.#position, recordedMs: this.#recordedMs, lastTimes: this.#times.save() });
   }
 
   /** Reads until the keeper ends. Rejects if the inbox is another one now, or if another keeper has deleted records of it. */
@@ -152,7 +156,7 @@ export class InboxFollower {
   /** The next keeper would read the same record, so an error must not end this one. */
   #takeOrReport(event: StreamEvent): Taken {
     try {
-      return this.#parts.take(event);
+      return this.#parts.take(event, this.#times);
     } catch (error) {
       const why = `record ${event.sequence} of its inbox cannot be stored: ${errorText(error)}`;
       this.#compactor.reportLoss({ fromMs: event.timeMs, toMs: event.timeMs + 1, reason: 'lost' }, why);

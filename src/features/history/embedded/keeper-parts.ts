@@ -2,6 +2,7 @@ import type { Clock } from '../../../core/clock.js';
 import type { Logger } from '../../../core/logger.js';
 import type { Concerns } from '../../../host/concerns.js';
 import type { RecordedEvent, Taken } from '../intake/history-intake.js';
+import type { OwnTimes } from '../intake/own-times.js';
 import type { HistoryStreams } from './history-streams.js';
 import type { Keeping } from './machine/plan-job.js';
 import type { StoreMetrics } from './store-metrics.js';
@@ -10,7 +11,7 @@ import type { StoreSizes } from './store-sizes.js';
 /** What a keeper is built on. */
 export interface KeeperParts extends Keeping {
   readonly streams: HistoryStreams;
-  readonly take: (event: RecordedEvent) => Taken;
+  readonly take: (event: RecordedEvent, times: OwnTimes) => Taken;
   readonly sizes: StoreSizes;
   readonly clock: Clock;
   readonly logger: Logger;

@@ -1,7 +1,8 @@
 import { BoundedMap } from '../../../core/collections/bounded-map.js';
+import { hashText } from '../../../core/hash.js';
 
-/** The last time that each series has got. */
-export type LastTimes = readonly (readonly [series: string, timeMs: number])[];
+/** The last time of each series, by its hash: a commit must not keep the name of a removed device. A collision only makes a time later. */
+export type LastTimes = readonly (readonly [hash: number, timeMs: number])[];
 
 /** The times of a burst run ahead of those of its records by this much at most, as in a gateway. */
 const aheadMaxMs = 10_000;
@@ -23,12 +24,12 @@ export interface OwnTime {
  * The times follow from the order of the records alone: a reader that begins with the result of `save` finds the same ones again.
  */
 export class OwnTimes {
-  readonly #last = new BoundedMap<string, number>(seriesMax);
+  readonly #last = new BoundedMap<number, number>(seriesMax);
   readonly #ofId = new BoundedMap<string, number>(idsMax);
   #recordedMs = -Infinity;
 
   constructor(saved: LastTimes = []) {
-    for (const [series, timeMs] of saved) this.#last.set(series, timeMs);
+    for (const [hash, timeMs] of saved) this.#last.set(hash, timeMs);
   }
 
   /** A `series` is what a later event would replace, such as a property of a device. An event with a known `id` gets its time again. */
@@ -36,14 +37,15 @@ export class OwnTimes {
     const knownMs = id === undefined ? undefined : this.#ofId.get(id);
     if (knownMs !== undefined) return { timeMs: knownMs, isFree: true };
     const endMs = recordedMs + aheadMaxMs;
+    const hashes = series.map((one) => hashText(one));
     let freeMs = recordedMs;
-    for (const one of series) {
-      const lastMs = this.#last.get(one) ?? -Infinity;
+    for (const hash of hashes) {
+      const lastMs = this.#last.get(hash) ?? -Infinity;
       // Only a clock that was set back, or the late record of an edge, finds a time beyond the limit.
       if (lastMs <= endMs) freeMs = Math.max(freeMs, lastMs + 1);
     }
     const timeMs = Math.min(freeMs, endMs);
-    for (const one of series) this.#last.set(one, timeMs);
+    for (const hash of hashes) this.#last.set(hash, timeMs);
     if (id !== undefined) this.#ofId.set(id, timeMs);
     this.#recordedMs = recordedMs;
     return { timeMs, isFree: timeMs === freeMs };

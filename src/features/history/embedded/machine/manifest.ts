@@ -1,4 +1,5 @@
 import { ClusterError, readField } from '../../../../core/errors.js';
+import type { LastTimes } from '../../intake/own-times.js';
 
 /** Blocks are sorted by days of UTC, which count from 1970. */
 export const dayMs = 86_400_000;
@@ -81,6 +82,8 @@ export interface Manifest {
   readonly inboxNext: number;
   /** The latest time of one of these records. */
   readonly recordedMs: number;
+  /** Of the records without a time whose burst may go on behind `inboxNext`. */
+  readonly lastTimes?: LastTimes;
   /** The number of the last flush. */
   readonly rank: number;
   readonly tables: readonly Table[];
@@ -96,7 +99,7 @@ export interface Manifest {
 }
 
 /** How far the inbox is read. */
-export type InboxPlace = Pick<Manifest, 'inboxNext' | 'recordedMs'>;
+export type InboxPlace = Pick<Manifest, 'inboxNext' | 'recordedMs' | 'lastTimes'>;
 
 /** What a flush or a job changes. */
 export interface ManifestChange {
@@ -148,6 +151,7 @@ export function applyChange(manifest: Manifest, change: ManifestChange): Manifes
   return {
     ...applyErasure(manifest, change),
     ...(flush && { rank: flush.rank, inboxNext: flush.inboxNext, recordedMs: flush.recordedMs }),
+    ...(flush?.lastTimes && { lastTimes: flush.lastTimes }),
     tables,
     removals: [...removals].filter(([, rank]) => rank > purged),
     goneBeforeDay: Math.max(manifest.goneBeforeDay, goneBeforeDay),
