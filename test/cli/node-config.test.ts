@@ -21,6 +21,16 @@ describe('node configuration', () => {
   });
   after(() => rmSync(folder, { recursive: true }));
 
+  it('reads the limit of the inbox of the history', () => {
+    const config = join(folder, 'inbox.yaml');
+    writeFileSync(config, 'history: { inboxMax: 128MiB }');
+    const limits = [{ history: true }, { config }].map((flags) => {
+      const { history } = read(nodeFields, resolveNodeConfig(flags, {}).node);
+      return findNodeDefinition(history)?.settings.inboxBytesMax;
+    });
+    assert.deepEqual(limits, [2 ** 32, 2 ** 27]);
+  });
+
   it('gives a node each spelling of the history in a form that it accepts', () => {
     const config = join(folder, 'history.yaml');
     writeFileSync(config, 'history: { keep: 90d, keepSummaries: 100d }');

@@ -14,6 +14,7 @@ import {
   type HistorySettings,
   nodeHistoryName,
   type NodeHistoryOption,
+  usualInboxBytes,
 } from './options.js';
 
 /** One history. Its names are those of the cluster. */
@@ -46,6 +47,9 @@ export function documentToDefinition(document: ResourceDocument): HistoryDefinit
   if (database !== undefined && given.keepSummariesMs !== undefined) {
     throw new ClusterError('invalid-options', 'keepSummaries: a database has no summaries, so remove this field');
   }
+  if (database !== undefined && given.inboxBytesMax !== undefined) {
+    throw new ClusterError('invalid-options', 'inboxBytesMax: a database has no inbox, so give database.queue.bytes');
+  }
   const foreign = products?.find((product) => findTenant(product) !== undefined);
   if (foreign !== undefined) throw optionError('products', 'give names that do not begin with tenant--', foreign);
   return {
@@ -67,8 +71,8 @@ export function findNodeDefinition(option: NodeHistoryOption): HistoryDefinition
 }
 
 function toSettings(given: Resolved<typeof historyFields>): HistorySettings {
-  const { keepMs, keepSummariesMs = Math.max(keepMs, usualSummariesMs) } = given;
-  if (keepSummariesMs >= keepMs) return { ...given, keepSummariesMs };
+  const { keepMs, keepSummariesMs = Math.max(keepMs, usualSummariesMs), inboxBytesMax = usualInboxBytes } = given;
+  if (keepSummariesMs >= keepMs) return { keepMs, keepSummariesMs, inboxBytesMax };
   const remedy = `give at least the ${durationToText(keepMs)} of keep`;
   throw optionError('keepSummaries', remedy, durationToText(keepSummariesMs));
 }

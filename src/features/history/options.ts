@@ -1,5 +1,5 @@
 import type { Given, Resolved } from '../../config/field.js';
-import { boolean, duration, either, fields, list, text } from '../../config/kinds.js';
+import { boolean, duration, either, fields, list, size, text } from '../../config/kinds.js';
 import { databaseFields } from './databases/options.js';
 
 /** The names of histories. They are short, because the names of their streams begin with them. */
@@ -10,12 +10,17 @@ export const nodeHistoryName = 'default';
 
 const keepLimits = { least: '1h', most: '36500d' } as const;
 
+/** About 25 million reports with three readings. */
+export const usualInboxBytes: number = 4 * 1024 ** 3;
+
 /** What a history keeps, and where. */
 export const historyFields = fields({
   /** How long readings, events, commands, connects and alarms are kept. */
   keepMs: duration({ usual: '30d', ...keepLimits }),
   /** How long the hourly summaries of readings are kept. It is at least `keep`. @defaultValue `730d`, or `keep` if that is longer */
   keepSummariesMs: duration(keepLimits),
+  /** The size of the reports that may wait for compaction, or at an edge for the hub. More are refused. @defaultValue `4GiB` */
+  inboxBytesMax: size({ least: '64MiB' }),
 });
 
 /** The fields of the kind `history`. */
@@ -48,4 +53,5 @@ export type NodeHistoryOption = Resolved<typeof historyField> | undefined;
 /** The same with all defaults. */
 export interface HistorySettings extends Resolved<typeof historyFields> {
   readonly keepSummariesMs: number;
+  readonly inboxBytesMax: number;
 }

@@ -28,7 +28,7 @@ export function watchLeftInbox(host: FeatureHost): void {
       kind: 'stopped',
       subject: `stream ${inbox}`,
       message:
-        'It records the reports of devices, but no node has the option history. So it grows until the disk is full.',
+        'It records the reports of devices, but no node has the option history. So it grows to its limit, and then refuses them.',
       remedy: 'Give the nodes the option history again, or remove the stream.',
     });
   };

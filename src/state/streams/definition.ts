@@ -80,7 +80,8 @@ export function toLogOptions(definition: StreamDefinition, hasSwitch: boolean): 
 
 /** The file that is being written is neither deleted nor cleaned, so it must be a small part of the stream. */
 function findFileBytes({ bytes, eventsPerTopic, untilAcknowledged }: Partial<StreamRetention>): number | undefined {
-  if (bytes !== undefined) return Math.min(0x400_0000, Math.max(0x4000, Math.floor(bytes / 8)));
+  const fileBytesMax = untilAcknowledged === true ? cleanedFileBytes : 0x400_0000;
+  if (bytes !== undefined) return Math.min(fileBytesMax, Math.max(0x4000, Math.floor(bytes / 8)));
   return eventsPerTopic === undefined && untilAcknowledged !== true ? undefined : cleanedFileBytes;
 }
 

@@ -170,9 +170,9 @@ export class StreamHome {
     const { first, next } = this.log;
     if (next - first >= events) return false;
     if (bytes === Infinity) return true;
-    // To measure a log reads the list of its files. It grows only with a write, and many records share one.
+    // To measure a log reads the list of its files. Unless it is cleaned, its size changes only with its ends.
     const { end } = this.#ownLog;
-    if (this.#measured?.end !== end || this.#measured.first !== first || !this.#measured.hasRoom) {
+    if (this.#measured?.end !== end || this.#measured.first !== first || this.#cleaner !== undefined) {
       this.#measured = { first, end, hasRoom: this.log.bytes < bytes || this.log.bytesFrom(first) < bytes };
     }
     return this.#measured.hasRoom;

@@ -11,6 +11,8 @@ export interface EmbeddedSettings extends Pick<KeeperParts, 'keepMs' | 'keepSumm
   readonly name: string;
   /** The patterns that the inbox records. */
   readonly topics: readonly string[];
+  /** The inbox refuses records while it has this size. */
+  readonly inboxBytesMax: number;
   /** Streams of edges that the inbox collects. */
   readonly sources?: readonly StreamSource[];
   /** @defaultValue those for the heap of this process */
@@ -23,12 +25,13 @@ export function toEmbeddedSettings(
   { name, tenant, products, settings, owns }: HistoryDefinition & { readonly owns: (product: string) => boolean },
 ): EmbeddedSettings {
   const intake = openIntake(host, { name, tenant, owns });
-  const { keepMs, keepSummariesMs } = settings;
+  const { keepMs, keepSummariesMs, inboxBytesMax } = settings;
   return {
     name,
     topics: historyTopics({ tenant, products }),
     keepMs,
     keepSummariesMs,
-    take: (event) => intake.take(event),
+    inboxBytesMax,
+    take: (event, times) => intake.take(event, times),
   };
 }

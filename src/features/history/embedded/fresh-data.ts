@@ -2,6 +2,7 @@ import { ColumnsBuilder } from '../blocks/columns.js';
 import type { HistoryEntry, HistoryPoint } from '../api.js';
 import { dayOf, type HistoryGap, joinGaps } from './machine/manifest.js';
 import { weighEntry } from './shapes.js';
+import { inboxPerFreshByte } from './store-sizes.js';
 
 /** What is known of one day. */
 export interface FreshDay {
@@ -93,7 +94,8 @@ export class FreshData {
 
   /** True if it must take no more. */
   isFull(heapBytesMax: number): boolean {
-    if (this.#heapBytes >= heapBytesMax || this.#inboxBytes >= 4 * heapBytesMax || this.#hasLargeBlock) return true;
+    if (this.#heapBytes >= heapBytesMax || this.#hasLargeBlock) return true;
+    if (this.#inboxBytes >= inboxPerFreshByte * heapBytesMax) return true;
     if (this.#entries >= entriesMax || this.removed.size >= removalsMax) return true;
     return this.#readings >= Math.max(readingsLeast, readingsPerBlock * this.#blocks);
   }

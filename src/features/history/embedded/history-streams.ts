@@ -49,11 +49,11 @@ export class HistoryStreams {
   }
 
   /** Makes the inbox, or gives it these topics. `sources` are streams of edges; an edge with a history of the same name sends its inbox. */
-  async defineInbox(topics: readonly string[], sources: readonly StreamSource[]): Promise<void> {
+  async defineInbox(topics: readonly string[], sources: readonly StreamSource[], bytesMax?: number): Promise<void> {
     const name = this.nameOf('inbox');
     const all = [{ edge: '*', stream: name, topics }, ...sources];
-
-    this.#inbox = topics.length === 0 ? usual : { ...usual, topics, sources: all };
+    const retention = { untilAcknowledged: true, ...(bytesMax !== undefined && { bytes: bytesMax }) };
+    this.#inbox = topics.length === 0 ? usual : { ...usual, retention, topics, sources: all };
     await this.#define(name, this.#inbox);
   }
 

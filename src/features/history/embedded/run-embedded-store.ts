@@ -8,7 +8,8 @@ import { HistoryStreams } from './history-streams.js';
 import { keeperContract, keeperHandlers } from './keeper-contract.js';
 import { KeeperSeat } from './keeper-seat.js';
 import { createStoreMetrics } from './store-metrics.js';
-import { findStoreSizes } from './store-sizes.js';
+import { findStoreSizes, fitToInbox } from './store-sizes.js';
+import { watchInbox } from './watch-inbox.js';
 
 /** An embedded history on this node. */
 export interface RunningEmbeddedStore {
@@ -24,18 +25,19 @@ export function runEmbeddedStore(host: FeatureHost, settings: EmbeddedSettings):
 }
 
 async function start(host: FeatureHost, settings: EmbeddedSettings): Promise<RunningEmbeddedStore> {
-  const { name, topics, sources = [], keepMs, keepSummariesMs, take } = settings;
+  const { name, topics, sources = [], keepMs, keepSummariesMs, inboxBytesMax, take } = settings;
   const { clock, logger, metrics, readHeap } = host.environment;
   const { rpc } = host.clusterParts;
   const running = await host.use(streamsFeature);
   const streams = new HistoryStreams(running.streams, name);
-  await streams.defineInbox(topics, sources);
+  await streams.defineInbox(topics, sources, inboxBytesMax);
+  const sizes = settings.sizes ?? findStoreSizes(readHeap?.().limitBytes);
   const seat = new KeeperSeat({
     streams,
     keepMs,
     keepSummariesMs,
     take,
-    sizes: settings.sizes ?? findStoreSizes(readHeap?.().limitBytes),
+    sizes: fitToInbox(sizes, inboxBytesMax),
     clock,
     logger,
     concerns: concernsOf(host),
@@ -54,6 +56,7 @@ async function start(host: FeatureHost, settings: EmbeddedSettings): Promise<Run
   const unlisten = running.streams.listen(chooseOutside);
   const watching = rpc.instances$(keeperContract).subscribe(chooseOutside);
   choose();
+  const unwatch = watchInbox(streams, inboxBytesMax, clock, concernsOf(host));
   const client = rpc.client(keeperContract);
   return {
     store: new EmbeddedStore({ self: host.name, streams, seat, client, findKeeper, clock }),
@@ -61,6 +64,7 @@ async function start(host: FeatureHost, settings: EmbeddedSettings): Promise<Run
     stop: async (reason) => {
       isStopped = true;
       unlisten();
+      unwatch();
       watching.unsubscribe();
       registration.stop();
       choose();

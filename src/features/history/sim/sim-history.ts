@@ -9,6 +9,7 @@ import { runEmbeddedStore, type RunningEmbeddedStore } from '../embedded/run-emb
 import type { StoreSizes } from '../embedded/store-sizes.js';
 import { HistoryIntake } from '../intake/history-intake.js';
 import { historyTopics } from '../intake/history-topics.js';
+import { usualInboxBytes } from '../options.js';
 
 /** With these, some hundred reports cause flushes, merges and moves. */
 export const smallSizes: StoreSizes = {
@@ -38,7 +39,8 @@ export function runSimHistory(
     topics: historyTopics({}),
     keepMs: 30 * dayMs,
     keepSummariesMs: 730 * dayMs,
-    take: (event) => intake.take(event),
+    inboxBytesMax: usualInboxBytes,
+    take: (event, times) => intake.take(event, times),
     sizes: smallSizes,
     ...settings,
   });

@@ -2,6 +2,7 @@ import type { HistoryEntry, HistoryPoint } from '../../../../src/features/histor
 import type { EmbeddedSettings } from '../../../../src/features/history/embedded/embedded-settings.js';
 import type { EmbeddedStore } from '../../../../src/features/history/embedded/embedded-store.js';
 import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.js';
+import type { RunningEmbeddedStore } from '../../../../src/features/history/embedded/run-embedded-store.js';
 import type { DeviceSummaries } from '../../../../src/features/history/history-store.js';
 import { neverCancelled, runSimHistory, SimHistoryCounts } from '../../../../src/features/history/sim/sim-history.js';
 import { must } from '../../../../src/core/assert.js';
@@ -21,7 +22,7 @@ export class LoneHistory {
   readonly todayMs: number;
   readonly counts = new SimHistoryCounts();
   readonly #settings: Partial<EmbeddedSettings>;
-  #store: EmbeddedStore | undefined;
+  #running: RunningEmbeddedStore | undefined;
 
   constructor(settings: Partial<EmbeddedSettings> = {}, seed = 1) {
     this.cluster = new SimCluster(seed, ['a']);
@@ -31,7 +32,11 @@ export class LoneHistory {
   }
 
   get store(): EmbeddedStore {
-    return must(this.#store, 'a started history');
+    return this.running.store;
+  }
+
+  get running(): RunningEmbeddedStore {
+    return must(this.#running, 'a started history');
   }
 
   get node(): ClusterNode {
@@ -40,9 +45,14 @@ export class LoneHistory {
 
   async start(options: NodeOptions = {}): Promise<this> {
     const { cluster } = this;
-    const node = await cluster.settle(cluster.start('a', { data: '/data', metrics: this.counts, ...options }));
-    this.#store = (await cluster.settle(runSimHistory(node, this.#settings))).store;
+    await cluster.settle(cluster.start('a', { data: '/data', metrics: this.counts, ...options }));
+    await this.run();
     return this;
+  }
+
+  /** Starts the history on the running node. */
+  async run(): Promise<void> {
+    this.#running = await this.cluster.settle(runSimHistory(this.node, this.#settings));
   }
 
   async restart(): Promise<void> {

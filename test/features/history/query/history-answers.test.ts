@@ -42,7 +42,7 @@ async function open(names: readonly string[] = ['all', 'pumps']) {
 }
 
 function define(name: string, products: readonly string[] | undefined): HistoryDefinition {
-  const settings = { keepMs: 30 * dayMs, keepSummariesMs: 60 * dayMs };
+  const settings = { keepMs: 30 * dayMs, keepSummariesMs: 60 * dayMs, inboxBytesMax: 2 ** 32 };
   return { name, tenant: undefined, products, settings, document: undefined };
 }
 

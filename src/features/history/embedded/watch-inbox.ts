@@ -1,0 +1,30 @@
+import type { CancelTimer, Clock } from '../../../core/clock.js';
+import { onGrid } from '../../../core/time/grid.js';
+import type { Concerns } from '../../../host/concerns.js';
+import type { HistoryStreams } from './history-streams.js';
+
+const periodMs = 5000;
+/** A keeper that keeps pace has at most two quarters of the inbox in its memory. */
+const warnShare = 0.75;
+
+/** Raises a concern at the home of an inbox before it is full. The result ends the watch. */
+export function watchInbox(streams: HistoryStreams, bytesMax: number, clock: Clock, concerns: Concerns): CancelTimer {
+  let clear: (() => void) | undefined;
+  const stop = onGrid(clock, periodMs, () => {
+    const log = streams.streams.local?.findLog(streams.nameOf('inbox'));
+    const share = log === undefined ? 0 : log.bytesFrom(log.first) / bytesMax;
+    if (share < warnShare) return clear?.();
+    clear = concerns.raise({
+      kind: 'at-risk',
+      subject: `the inbox of history ${streams.history}`,
+      message: `It has ${Math.min(100, Math.floor(share * 100))} % of its ${bytesMax} bytes. A full inbox refuses reports and writes.`,
+      remedy: streams.isAtEdge
+        ? 'Connect the edge to its hub, or raise inboxMax of the history.'
+        : 'If the history cannot compact, end the cause. Otherwise write more slowly, or give some products a history of their own.',
+    });
+  });
+  return () => {
+    stop();
+    clear?.();
+  };
+}
