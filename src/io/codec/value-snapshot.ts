@@ -99,9 +99,8 @@ export class ValueSnapshot {
   #matchesInside(part: object): boolean {
     const first = this.#numbers[this.#numberAt++];
     let count = 0;
-    if (Array.isArray(part)) {
-      for (; count < part.length; count += 1) if (!this.#matches(part[count])) return false;
-    } else if (Object.getPrototypeOf(part) === Object.prototype) {
+    if (Array.isArray(part)) return part.length === first && this.#matchesItems(part);
+    if (Object.getPrototypeOf(part) === Object.prototype) {
       for (const key in part) {
         if (!this.#matches(key) || !this.#matches(Reflect.get(part, key))) return false;
         count += 2;
@@ -114,6 +113,17 @@ export class ValueSnapshot {
       count = part.size;
     } else return this.#matchesContent(part, first);
     return count === first;
+  }
+
+  #matchesItems(items: readonly unknown[]): boolean {
+    const numbers = this.#numbers;
+    for (let at = 0; at < items.length; at += 1) {
+      const item = items[at];
+      // A call would put each number on the heap. Zero has a sign.
+      if (typeof item === 'number' && item !== 0 && item === numbers[this.#numberAt]) this.#numberAt += 1;
+      else if (!this.#matches(item)) return false;
+    }
+    return true;
   }
 
   #matchesContent(part: object, first: number | undefined): boolean {
