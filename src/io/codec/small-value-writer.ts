@@ -1,10 +1,8 @@
-import { FastPathGate } from './fast-path-gate.js';
 import { plainByte } from './msgpack-forms.js';
 
 const bytesMax = 2048;
 const depthMax = 8;
 const textLengthMax = 255;
-const failuresMax = 64;
 /** In place of a position: the value is none for this writer. */
 const refused = -1;
 
@@ -17,16 +15,14 @@ export class SmallValueWriter {
   readonly #view = new DataView(this.#bytes.buffer);
   /** The start of `#bytes`, for each length that has occurred. */
   readonly #results = new Map<number, Uint8Array>();
-  readonly #gate = new FastPathGate(failuresMax);
   #isWriting = false;
 
   /** The result is valid until the next call. `undefined` if the value needs the codec, which also explains what is wrong with it. */
   write(value: unknown): Uint8Array | undefined {
     // A getter of the value may publish another one.
-    if (this.#isWriting || !this.#gate.isWorthTrying()) return undefined;
+    if (this.#isWriting) return undefined;
     const end = this.#tryValue(value);
     if (end === refused) return undefined;
-    this.#gate.succeed();
     let result = this.#results.get(end);
     if (result === undefined) this.#results.set(end, (result = this.#bytes.subarray(0, end)));
     return result;

@@ -5,6 +5,7 @@ import type { Logger } from '../../core/logger.js';
 import type { BusApi, BusEvent } from '../../cluster/bus/api.js';
 import type { Concerns } from '../../host/concerns.js';
 import type { Codec } from '../../io/codec/api.js';
+import { FastPathGate } from '../../io/codec/fast-path-gate.js';
 import { SmallValueWriter } from '../../io/codec/small-value-writer.js';
 import type { Pace } from '../../io/storage/log.js';
 import type { Claim, Takers } from '../takers/api.js';
@@ -30,6 +31,7 @@ export interface RecorderParts {
 const retryMs = 1000;
 /** All recorders share it, because a log copies a value at once. */
 const smallValues = new SmallValueWriter();
+const largeInRowMax = 64;
 
 /**
  * Appends what the bus delivers to a stream. It never slows a publisher: what it cannot take becomes a record that names the time in which events
@@ -44,6 +46,8 @@ export class StreamRecorder {
   #missedSinceMs: number | undefined;
   #failingSinceMs: number | undefined;
   #cancelRetry: CancelTimer | undefined;
+  /** Its own, so that a stream of large values does not slow the others. */
+  readonly #smallGate = new FastPathGate(largeInRowMax);
   #plainHead: RecordHead | undefined;
   #isStopped = false;
   /** A full stream takes one gap, so that readers learn of the loss. The next one waits for room. */
@@ -104,7 +108,7 @@ export class StreamRecorder {
         this.#home.checkRoom();
         this.#writeMissed();
       }
-      const bytes = SharedEvent.findPacked(event) ?? smallValues.write(value) ?? this.#parts.codec.encode(value);
+      const bytes = SharedEvent.findPacked(event) ?? this.#encode(value);
       this.#home.write({ topic, head: this.#headOf(source, headers), value: bytes }, pace);
     } catch (error) {
       this.#fail(this.#parts.clock.wallMs());
@@ -128,6 +132,13 @@ export class StreamRecorder {
       stored.catch(() => this.#fail(sinceMs));
     }
     return stored;
+  }
+
+  #encode(value: unknown): Uint8Array {
+    const bytes = this.#smallGate.isWorthTrying() ? smallValues.write(value) : undefined;
+    if (bytes === undefined) return this.#parts.codec.encode(value);
+    this.#smallGate.succeed();
+    return bytes;
   }
 
   /** The home does not encode the same head again. Headers of a publisher may change, so only events without any share one. */
