@@ -43,7 +43,7 @@ for (const [kind, profile] of Object.entries(profiles)) {
 
   describe(`the time without a success, with ${kind}()`, () => {
     for (const directions of [1, 2]) {
-      it(`is under 5 s when one link is cut in ${directions} directions, and none on the way back${slow}`, async () => {
+      it(`is under 5 s when one link is cut in ${directions} directions, and none on the way back${directions === 1 ? slow : ' @slow'}`, async () => {
         const { cluster, byRole } = await startNodes(seed, three, () => ({ profile }));
         const [leader = '', other = ''] = byRole();
         const checks = [await sendNumbers(cluster, leader, other), await sendNumbers(cluster, other, leader)];

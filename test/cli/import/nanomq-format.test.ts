@@ -79,7 +79,7 @@ describe('the import of the bridges of NanoMQ', () => {
     assert.deepEqual((await convert(plant.replaceAll('\n', '\r\n'))).bridges, bridges);
   });
 
-  it('gives a bridge that goes to the backup server', async () => {
+  it('gives a bridge that goes to the backup server @slow', async () => {
     const [{ kind: _kind, name: _name, ...fields } = {}] = (await convert(plant)).bridges;
     const lab = await new BridgeLab().open();
     lab.targets[0].set('killed');

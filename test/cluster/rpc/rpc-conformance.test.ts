@@ -9,9 +9,16 @@ import { NodeCipher } from '../../../src/io/nodejs/node-cipher.js';
 import { NodeSecrets } from '../../../src/io/nodejs/node-secrets.js';
 import { lan } from '../../../src/cluster/membership/node-profiles.js';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
+import type { TestRunner } from '../../../src/testing/conformance/suite.js';
 import { startWholePair, type WholeNode } from './whole-pair.js';
 
-checkRpc({ describe, it }, 'links in memory', async (): Promise<RpcFixture> => {
+/** One case of the suite makes values that are larger than any link carries. */
+const runner: TestRunner = {
+  describe,
+  it: (title, body) => void it(title.startsWith('refuses what no link carries') ? `${title} @slow` : title, body),
+};
+
+checkRpc(runner, 'links in memory', async (): Promise<RpcFixture> => {
   const simulator = new Simulator({ seed: 7 });
   const cluster = new MemoryRpc(simulator, simulator.random);
   const [one, two] = [await cluster.add('one'), await cluster.add('two')];
@@ -29,7 +36,7 @@ checkRpc({ describe, it }, 'links in memory', async (): Promise<RpcFixture> => {
   };
 });
 
-checkRpc({ describe, it }, 'whole nodes on a network in memory', async (): Promise<RpcFixture> => {
+checkRpc(runner, 'whole nodes on a network in memory', async (): Promise<RpcFixture> => {
   const simulator = new Simulator({ seed: 8 });
   const network = new SimNetwork(simulator);
   const waiter = simulatedWaiter(simulator);

@@ -160,7 +160,7 @@ describe('MQTT sessions in a cluster', function sessions() {
     assert.deepEqual((await connect(brokers, 'a', client)).payloads, ['both', 'left', 'right']);
   });
 
-  it('get the messages of a half that has neither of their copies, when the halves meet', async () => {
+  it('get the messages of a half that has neither of their copies, when the halves meet @slow', async () => {
     const brokers = await startBrokers();
     const client = await connect(brokers, 'a', me);
     client.drop();

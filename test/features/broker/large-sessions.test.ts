@@ -80,7 +80,7 @@ describe('a stored session with many filters', () => {
     await brokers.cluster.settle(stopped);
   });
 
-  it('ends also if its records are so many that the next turn deletes them', async () => {
+  it('ends also if its records are so many that the next turn deletes them @slow', async () => {
     const fixture = await new BrokerFixture().start();
     const subscriptions = Array.from({ length: 5100 }, (_, at) => ({ topic: `a/${at}`, qos: 1 as const }));
     (await fixture.connect('large', stored)).send({ cmd: 'subscribe', messageId: 1, subscriptions });

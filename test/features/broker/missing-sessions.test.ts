@@ -82,7 +82,7 @@ describe('a broker that lacks stored sessions', function missing() {
     assert.deepEqual((await connect(brokers, 'a', member)).payloads, ['item']);
   });
 
-  it('does not give the kept messages to a later subscription', async () => {
+  it('does not give the kept messages to a later subscription @slow', async () => {
     const { brokers } = await afterPowerCut(['a'], { restoreWaitMs: 0 });
     await publish(brokers, 'a', 't', ['early']);
     const late = numbers(8).map((id) => new SimMqttClient(brokers.cluster, { clientId: `new ${id}`, filters: ['t'] }));
@@ -239,7 +239,7 @@ describe('a broker that lacks stored sessions', function missing() {
     assert.deepEqual(concernKinds(brokers), []);
   });
 
-  it('admits clients at once in a partition, and ends its extra work after it', async () => {
+  it('admits clients at once in a partition, and ends its extra work after it @slow', async () => {
     const brokers = await startBrokers();
     const client = await connect(brokers, 'a', { clientId: 'me', filters: ['t'] });
     client.drop();

@@ -40,7 +40,7 @@ describe('a hub', () => {
     assert.deepEqual(got, sent);
   });
 
-  it('does not encode a long event in one step for its other nodes, and counts its size', async function forward() {
+  it('does not encode a long event in one step for its other nodes, and counts its size @slow', async function forward() {
     this.timeout(60_000);
     const pair = new EdgePair(1, {
       account: { publish: ['/data'], quotas: { messageBytesMax: 400_000 } },

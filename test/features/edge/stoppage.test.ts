@@ -66,7 +66,7 @@ describe('a transfer that needs a person', () => {
     await pair.stop();
   });
 
-  it('is shown when the hub has records that a clone of the running edge has sent', async () => {
+  it('is shown when the hub has records that a clone of the running edge has sent @slow', async () => {
     const pair = new EdgePair(95);
     await pair.start();
     await pair.define('hub', 'all', collectAll);

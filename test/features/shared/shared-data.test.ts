@@ -179,7 +179,7 @@ describe('shared data when an owner goes', () => {
     });
   }
 
-  it('survives a power failure of all nodes', async () => {
+  it('survives a power failure of all nodes @slow', async () => {
     await startNodes('ab', { data: 'data' });
     await all(on('a').counter('n').add(7), on('b').set('a/b').add('x/y'), on('b').set('a/b').add('z', { ttlMs: 1500 }));
     sim.failPower();

@@ -77,7 +77,7 @@ describe('a state store with a damaged log', () => {
     assert.ok(![known, undefined].includes(await readId()));
   });
 
-  it('stays damaged when cleaning has deleted the damaged file', async () => {
+  it('stays damaged when cleaning has deleted the damaged file @slow', async () => {
     spoil('second', overwrite);
     const [damaged] = readdirSync(join(path, 'logs', '%24state'));
     await use(async ({ state }) => {

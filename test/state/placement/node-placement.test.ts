@@ -50,7 +50,7 @@ describe('placement on whole nodes', function whole() {
     for (let key = 0; key < 100; key += 1) assert.equal(await nodes.call('c', `k${key}`, ''), 'one two');
   });
 
-  it('counts a repeated change once, whenever the owner fails', async () => {
+  it('counts a repeated change once, whenever the owner fails @slow', async () => {
     for (let seed = 10; seed < 16; seed += 1) {
       const nodes = new PlacedNodes(seed, names);
       for (const name of names) await nodes.start(name);

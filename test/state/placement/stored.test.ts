@@ -72,7 +72,7 @@ describe('placement with data folders', function stored() {
     assert.equal(nodes.role(copy).read('k')?.length, bytes);
   });
 
-  it('confirms nothing while the disk is full, and goes on afterwards', async () => {
+  it('confirms nothing while the disk is full, and goes on afterwards @slow', async () => {
     const nodes = await startPlaced(['a'], {}, data);
     const { faults } = nodes.cluster.disk('a');
     const { totalBytes } = faults;

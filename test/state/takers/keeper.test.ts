@@ -110,7 +110,7 @@ describe('state/takers', () => {
     assert.deepEqual([await keep('b', 1), await keep('b', 2, { timeoutMs: 1000 })], ['kept', 'retry']);
   });
 
-  it('acknowledges nothing on a node that is cut off while a stream is defined, or that starts alone', async () => {
+  it('acknowledges nothing on a node that is cut off while a stream is defined, or that starts alone @slow', async () => {
     cluster.network.faults.isolate('c');
     await cluster.settle(cluster.node('a').streams.define('s', { topics: ['/in/**'] }));
     assert.equal(await keep('c', 1), 'retry');

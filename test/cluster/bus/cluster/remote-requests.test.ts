@@ -41,7 +41,7 @@ describe('bus/remote-requests', function remoteRequests() {
     });
   }
 
-  it('are refused where they are too large, in both directions, and the link stays', async () => {
+  it('are refused where they are too large, in both directions, and the link stays @slow', async () => {
     const cluster = new SimCluster(1, ['a', 'b']);
     await cluster.settle(Promise.all([cluster.start('a'), cluster.start('b')]), 20_000);
     const { bus } = cluster.node('a');

@@ -108,7 +108,7 @@ describe('the service for rules', () => {
     assert.equal(actionServicesOf(cluster.node('a')).onStep, undefined);
   });
 
-  it('checks and tries a text without any effect, and ends a long trial', async () => {
+  it('checks and tries a text without any effect, and ends a long trial @slow', async () => {
     const local = cluster.node('b').rpc.client(ruleContract);
     const tried = (text: string, waitMs = 0): ReturnType<typeof local.try> =>
       local.try({ text, waitMs, events: [{ topic: '/in/1', value: { t: 31 } }] }, { node: 'b' });

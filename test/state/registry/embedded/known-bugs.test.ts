@@ -171,7 +171,7 @@ describe('registry/embedded: known bugs', function knownBugs() {
     }
   });
 
-  it('never takes damage for a torn end: the only voter has everything, or refuses to start', async () => {
+  it('never takes damage for a torn end: the only voter has everything, or refuses to start @slow', async () => {
     let refusals = 0;
     for (let at = 0; ; at += 29) {
       const { lab, fill } = await startLab(1);

@@ -115,7 +115,7 @@ describe('the classic RocketMQ end, as a producer', () => {
     });
   }
 
-  it('uses no attempt for the requests that come behind one that hangs', async () => {
+  it('uses no attempt for the requests that come behind one that hangs @slow', async () => {
     const lab = await new Lab().open();
     await lab.start({
       sendTimeout: '2s',

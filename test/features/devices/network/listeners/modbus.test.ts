@@ -105,7 +105,7 @@ describe('devices on Modbus', function suite() {
     assert.equal(await site.state('meter/m2'), 'online');
   });
 
-  it('are polled by one node of a resource, and by another one when that node dies', async () => {
+  it('are polled by one node of a resource, and by another one when that node dies @slow', async () => {
     const site = await Site.open('b', 'c');
     await serveUnits(site, new Set([1, 2]));
     await site.deploy(JSON.stringify({ kind: 'listener', name: 'meters', nodes: ['b', 'c'], ...options }));
