@@ -98,14 +98,20 @@ async function scan(node: ClusterNode, { fromMs, toMs }: Range): Promise<void> {
 async function measureLiveBytes(work: () => Promise<void>): Promise<number> {
   let most = 0;
   const sample = (): void => {
+    const startMs = performance.now();
     globalThis.gc?.();
     const { heapUsed, external } = process.memoryUsage();
     most = Math.max(most, heapUsed + external);
-    timer.refresh();
+    clearTimeout(timer);
+    // A question has a deadline, so the collections may take half of the time at most.
+    timer = setTimeout(sample, Math.max(20, performance.now() - startMs));
   };
-  const timer = setTimeout(sample, 20);
-  await work();
-  sample();
-  clearTimeout(timer);
+  let timer = setTimeout(sample, 20);
+  try {
+    await work();
+    sample();
+  } finally {
+    clearTimeout(timer);
+  }
   return most;
 }
