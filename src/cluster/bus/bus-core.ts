@@ -34,7 +34,7 @@ import type {
   Undelivered,
 } from './event-bus.js';
 import { explainSubscriptions, type Explanation } from './explain.js';
-import { type AccessRequest, assertAtOnce, type BusHooks, isAllowedBy } from './hooks.js';
+import { type AccessRequest, type BusHooks, hookHandler, isAllowedBy } from './hooks.js';
 import { HandlerMeter } from './handler-meter.js';
 import type { BusLinkInfo } from './link-info.js';
 import { LocalDelivery } from './local-delivery.js';
@@ -400,7 +400,7 @@ export class BusCore implements EventBus {
     const { resolved, filter, order } = this.#admission.admit('subscribe', patterns, options);
     const { measureEvery } = resolved;
     const meter = measureEvery === 0 ? undefined : new HandlerMeter(this.#deps.clock, measureEvery);
-    const hooked = this.#hookHandler(handler, resolved.id ?? String(order));
+    const hooked = hookHandler(this.#hooks, handler, resolved.id ?? String(order));
     const setup = { options: resolved, order, filter, onEnd, meter };
     const subscriber = new Subscriber(this.#host, meter?.wrap(hooked) ?? hooked, setup);
     this.#subscribers.add(subscriber);
@@ -440,15 +440,6 @@ export class BusCore implements EventBus {
     this.requests.remove(responder);
     if (responder.options.broker) this.#outlet?.respondingEnded(responder);
     this.#admission.leave('respond', responder.options);
-  }
-
-  #hookHandler(handler: EventHandler, id: string): EventHandler {
-    const { onDeliver } = this.#hooks;
-    if (onDeliver === undefined) return handler;
-    return (event) => {
-      const changed = assertAtOnce('onDeliver', onDeliver(event, id));
-      return changed === undefined ? undefined : handler(changed);
-    };
   }
 
   #whenKnown(done: () => void): () => void {

@@ -18,7 +18,7 @@ export class SharedEvent implements BusEvent {
   /** A lossless subscription has reserved a place for it. */
   readonly isPromised: boolean;
   readonly #mark: string | undefined;
-  readonly #packed: Uint8Array | undefined;
+  #packed: Uint8Array | undefined;
 
   constructor(topic: string, value: unknown, metadata: EventMetadata) {
     this.topic = topic;
@@ -34,6 +34,12 @@ export class SharedEvent implements BusEvent {
   /** The value of an event as `packInSlices` has encoded it, if it was published with `packedOption` or has arrived so. */
   static findPacked(event: BusEvent): Uint8Array | undefined {
     return #packed in event ? event.#packed : OwnEvent.findPacked(event);
+  }
+
+  /** For an event whose value may have changed. */
+  static forgetPacked(event: BusEvent): void {
+    if (#packed in event) event.#packed = undefined;
+    else OwnEvent.forgetPacked(event);
   }
 
   /** True for a subscription that gets this event in another way; see `BusBypass`. */
@@ -62,7 +68,7 @@ export class OwnEvent implements BusEvent {
   readonly headers: Readonly<Record<string, string>>;
   readonly source: string;
   readonly #patterns: readonly TopicPattern[];
-  readonly #packed: Uint8Array | undefined;
+  #packed: Uint8Array | undefined;
   #captures: Readonly<Record<string, string>> | undefined;
 
   constructor(event: SharedEvent, value: unknown, patterns: readonly TopicPattern[]) {
@@ -77,6 +83,11 @@ export class OwnEvent implements BusEvent {
   /** See `SharedEvent.findPacked`. */
   static findPacked(event: BusEvent): Uint8Array | undefined {
     return #packed in event ? event.#packed : undefined;
+  }
+
+  /** See `SharedEvent.forgetPacked`. */
+  static forgetPacked(event: BusEvent): void {
+    if (#packed in event) event.#packed = undefined;
   }
 
   get captures(): Readonly<Record<string, string>> {

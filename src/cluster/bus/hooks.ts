@@ -1,5 +1,6 @@
 import { ClusterError } from '../../core/errors.js';
-import type { BusEvent, PublishOptions } from './api.js';
+import type { BusEvent, EventHandler, PublishOptions } from './api.js';
+import { SharedEvent } from './event.js';
 import { isThenable } from '../../core/thenable.js';
 
 /** An event before it is routed. */
@@ -42,6 +43,17 @@ export function isAllowedBy(hooks: BusHooks, request: AccessRequest): boolean {
 export function assertAllowed(hooks: BusHooks, request: AccessRequest): void {
   if (isAllowedBy(hooks, request)) return;
   throw new ClusterError('unauthorized', `${request.node} may not ${request.action} ${request.topic}`);
+}
+
+/** Puts the hook `onDeliver` before the handler of a subscription. */
+export function hookHandler({ onDeliver }: BusHooks, handler: EventHandler, id: string): EventHandler {
+  if (onDeliver === undefined) return handler;
+  return (event) => {
+    // The hook may change the value in place.
+    SharedEvent.forgetPacked(event);
+    const changed = assertAtOnce('onDeliver', onDeliver(event, id));
+    return changed === undefined ? undefined : handler(changed);
+  };
 }
 
 /** Returns the result of a hook. Throws if it is a promise, because events do not wait for hooks. */

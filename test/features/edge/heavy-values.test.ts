@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
+import type { BusEvent } from '../../../src/cluster/bus/api.js';
 import { call, defineService, stream } from '../../../src/cluster/rpc/contract.js';
 import { readField } from '../../../src/core/errors.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
@@ -53,6 +54,22 @@ function watchCodecs(): { readonly countEncoded: () => number; readonly countDec
 describe('a heavy value of an edge @slow', function suite() {
   this.timeout(240_000);
   afterEach(() => mock.restoreAll());
+
+  it('is recorded as the hook onDeliver has changed it', async () => {
+    const onDeliver = (event: BusEvent): BusEvent => {
+      if (event.topic === '/data') Object.assign(event.value ?? {}, { secret: 'hidden' });
+      return event;
+    };
+    const pair = new EdgePair(1, { account: { publish: ['/data'] }, hubNode: { bus: { hooks: { onDeliver } } } });
+    await pair.start();
+    await pair.define('hub', 'kept', { topics: ['/data'] });
+    await pair.cluster.pass(3000);
+    const readings = Array.from({ length: 40_000 }, (_, at) => at + 0.5);
+    pair.cluster.node('edge').bus.publish('/data', { secret: 'the pin', readings });
+    await pair.cluster.pass(3000);
+    const secrets = (await pair.values('hub', 'kept')).map((value) => readField(value, 'secret'));
+    assert.deepEqual(secrets, ['hidden']);
+  });
 
   const kinds: Record<string, NodeOptions> = {
     'usual nodes': {},
