@@ -10,7 +10,7 @@ import type { ConsoleRequest } from '../../src/console/http-message.js';
 import { readField } from '../../src/core/errors.js';
 import { silentLogger } from '../../src/core/logger.js';
 import { textToBytes } from '../../src/core/text.js';
-import { finishNow, type Sliced } from '../../src/core/time/slices.js';
+import { finishNow, type Sliced, SliceQueue } from '../../src/core/time/slices.js';
 import { TurnBudget } from '../../src/core/time/turn-budget.js';
 import { ClusterError, createLocalBus } from '../../src/index.js';
 import type { Access } from '../../src/cluster/access/api.js';
@@ -126,6 +126,26 @@ describe('the connection of a WebSocket client', () => {
       ['gap', 'closed'],
     );
   });
+
+  for (const topic of ['/a', '/b']) {
+    it(`writes a long value anew that is changed and published on ${topic} while it is being written`, async () => {
+      const { bus, sent, clock, say } = await subscribed();
+      await say({ type: 'subscribe', id: 2, topic: '/b' });
+      const value = { secret: 'the pin', readings: Array.from({ length: 100_000 }, () => 1) };
+      noteDecodedSize(value, 100_000);
+      bus.publish('/a', value);
+      const turns = new SliceQueue(clock);
+      const again = Promise.all([turns.awaitTurn(), turns.awaitTurn(), turns.awaitTurn(), turns.awaitTurn()]).then(() =>
+        bus.publish(topic, Object.assign(value, { secret: 'hidden' })),
+      );
+      await Promise.all([again, clock.runAsync(1)]);
+      const values = sent.slice(1).map((message) => readField(readField(message, 'value'), 'value'));
+      deepEqual(
+        values.map((one) => readField(one, 'secret')),
+        ['the pin', 'hidden'],
+      );
+    });
+  }
 
   it('reports a gap for a third heavy event, and writes none of them in one step', async () => {
     const { bus, sent, clock } = await subscribed();

@@ -28,10 +28,14 @@ export function* prepareLongValue(message: unknown, text: string): Sliced<void> 
 }
 
 interface Writing {
+  readonly event: BusEvent;
   readonly json: Promise<string>;
   /** What it takes of `furtherBytesMax`. */
   readonly bytes: number;
-  readers: number;
+  /** The subscriptions that have asked for it. */
+  readonly readers: Set<object>;
+  waitingCount: number;
+  hasBegun: boolean;
 }
 
 interface Written {
@@ -43,7 +47,7 @@ interface Written {
 /** Writes the long values of events as JSON in slices, once for all WebSocket clients. */
 export class LongValues {
   readonly #queue: SliceQueue;
-  readonly #writings = new Map<unknown, Writing>();
+  readonly #writings: Writing[] = [];
   #furtherBytes = 0;
   #written: Written | undefined;
   /** The values for which there was no room, so that each is weighed only once. */
@@ -57,10 +61,11 @@ export class LongValues {
    * Resolves for one client in each turn, in which it sends the text. Returns `undefined` if the caller must write the value now: it is short, or a program
    * in this process has made it and may change it.
    */
-  write(value: unknown): Promise<string> | typeof noRoom | undefined {
+  write(event: BusEvent, reader: object): Promise<string> | typeof noRoom | undefined {
+    const { value } = event;
     const isLong = typeof value === 'string' ? value.length > longTextLength : findDecodedSize(value) !== undefined;
-    const writing = isLong ? (this.#writings.get(value) ?? this.#begin(value)) : undefined;
-    return writing === undefined || writing === noRoom ? writing : this.#read(value, writing);
+    const writing = isLong ? (this.#findWriting(event, reader) ?? this.#begin(event)) : undefined;
+    return writing === undefined || writing === noRoom ? writing : this.#read(writing, reader);
   }
 
   /** Keeps the JSON of a value that a subscription has written itself, for the other subscriptions that get the event now. */
@@ -81,32 +86,46 @@ export class LongValues {
     return written.json;
   }
 
-  #begin(value: unknown): Writing | typeof noRoom | undefined {
+  /** A value that is published again may have changed, so only its first event can use a text that has been begun. */
+  #findWriting({ topic, value }: BusEvent, reader: object): Writing | undefined {
+    const writing = this.#writings.findLast(({ event }) => event.value === value);
+    if (writing?.hasBegun !== true || typeof value === 'string') return writing;
+    return writing.event.topic === topic && !writing.readers.has(reader) ? writing : undefined;
+  }
+
+  #begin(event: BusEvent): Writing | typeof noRoom | undefined {
+    const { value } = event;
     const isObject = typeof value === 'object' && value !== null;
-    if (isObject && this.#writings.size >= valuesMax && this.#refused.has(value)) return noRoom;
+    if (isObject && this.#writings.length >= valuesMax && this.#refused.has(value)) return noRoom;
     if (findShortJson(value) !== undefined) return undefined;
     const room = furtherBytesMax - this.#furtherBytes;
-    const bytes = this.#writings.size < valuesMax ? 0 : toLiveBytes(value, room, true);
+    const bytes = this.#writings.length < valuesMax ? 0 : toLiveBytes(value, room, true);
     if (bytes > room) {
       if (isObject) this.#refused.add(value);
       return noRoom;
     }
-    const writing = { json: this.#queue.run(toJsonInSlices(value)), bytes, readers: 0 };
+    function* write(): Sliced<string> {
+      writing.hasBegun = true;
+      return yield* toJsonInSlices(value);
+    }
+    const json = this.#queue.run(write());
+    const writing: Writing = { event, json, bytes, readers: new Set(), waitingCount: 0, hasBegun: false };
     this.#furtherBytes += bytes;
-    this.#writings.set(value, writing);
+    this.#writings.push(writing);
     return writing;
   }
 
-  async #read(value: unknown, writing: Writing): Promise<string> {
-    writing.readers += 1;
+  async #read(writing: Writing, reader: object): Promise<string> {
+    writing.readers.add(reader);
+    writing.waitingCount += 1;
     try {
       const json = await writing.json;
       await this.#queue.awaitTurn();
       return json;
     } finally {
-      writing.readers -= 1;
-      if (writing.readers === 0) {
-        this.#writings.delete(value);
+      writing.waitingCount -= 1;
+      if (writing.waitingCount === 0) {
+        this.#writings.splice(this.#writings.indexOf(writing), 1);
         this.#furtherBytes -= writing.bytes;
       }
     }

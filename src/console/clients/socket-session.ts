@@ -230,7 +230,7 @@ export class SocketSession {
 
   #sendEvent(id: number, event: BusEvent, reader: object): void {
     const { send, sendLater, longValues } = this.#parts;
-    const json = longValues.findWritten(event, reader) ?? longValues.write(event.value);
+    const json = longValues.findWritten(event, reader) ?? longValues.write(event, reader);
     if (json === noRoom) return this.#miss(id, 1);
     if (json === undefined) {
       const text = toJson({ type: 'event', id, value: toPlain(event) });
