@@ -29,9 +29,14 @@ export function toPackable(value: unknown, check: CheckWide = checkWidth): unkno
   return own;
 }
 
+/** Says whether the name of a field has more bytes than `fieldsMax`. */
+export function isNameTooLong(name: string): boolean {
+  return name.length > fieldsMax || (name.length > fieldsMax / 3 && textToBytes(name).length > fieldsMax);
+}
+
 /** A `CheckWide`. Throws `invalid-value`. */
 export function checkWidth(name: string, count: number): void {
-  const isLong = name.length > fieldsMax || (name.length > fieldsMax / 3 && textToBytes(name).length > fieldsMax);
+  const isLong = isNameTooLong(name);
   if (!isLong && count <= fieldsMax) return;
   const why = isLong
     ? `the name of a field may have at most ${fieldsMax} bytes; use a Map`

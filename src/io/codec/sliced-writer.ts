@@ -3,7 +3,7 @@ import { ByteWriter } from '../../core/bytes.js';
 import { isPlainObject } from '../../core/data.js';
 import { textInto } from '../../core/text.js';
 import { countSteps, type Sliced } from '../../core/time/slices.js';
-import { fieldsMax } from './data-codec.js';
+import { fieldsMax, isNameTooLong } from './data-codec.js';
 import { common, inlineByte, packBare, plainByte } from './msgpack-forms.js';
 
 /** A value that was encoded before it is sent. */
@@ -29,7 +29,7 @@ const [firstRecordId, recordsMax] = [0x60, 32];
 
 /**
  * Encodes with pauses, which msgpackr cannot make. The value MUST come from a decoder, so that it is data, and MUST NOT change meanwhile.
- * The result has the form of the part, or else records. Returns `undefined` if the value does not fit that form.
+ * The result has the form of the part, or else records. Returns `undefined` if the value does not fit that form, or if the size of a collection has changed.
  */
 export function packInSlices(value: unknown, part?: PackedPart): Sliced<PackedValue | undefined> {
   return new SlicedWriter({ form: part?.bytes[0] ?? inlineByte, part }).pack(value);
@@ -79,7 +79,7 @@ class SlicedWriter {
 
   *pack(value: unknown): Sliced<PackedValue | undefined> {
     if (this.#form !== undefined) this.#writer.u8(this.#form);
-    yield* this.#items([value]);
+    yield* this.#items([value], 1);
     const bytes = this.#writer.view();
     return this.#fits ? { bytes, plainBytes: bytes.length + this.#savedBytes } : undefined;
   }
@@ -106,20 +106,24 @@ class SlicedWriter {
     return undefined;
   }
 
-  *#items(items: Iterable<unknown>): Sliced<void> {
+  /** `count` is in the head already. If a program has added or removed items since, the bytes would be malformed. */
+  *#items(items: Iterable<unknown>, count: number): Sliced<void> {
+    let left = count;
     for (const item of items) {
-      if (!this.#fits) return;
+      left -= 1;
+      if (!this.#fits || left < 0) break;
       const start = this.#writer.length;
       const work = this.#begin(item);
       if (work !== undefined) yield* work;
       const steps = work === undefined ? 1 + (this.#writer.length - start) / charactersPerStep : nestedSteps;
       if (this.#isFull(steps)) yield;
     }
+    if (left !== 0) this.#fits = false;
   }
 
   #list(items: Iterable<unknown>, count: number): Sliced<void> {
     this.#head(0x90, 0xdc, count);
-    return this.#items(items);
+    return this.#items(items, count);
   }
 
   #set(set: ReadonlySet<unknown>): Sliced<void> {
@@ -133,20 +137,20 @@ class SlicedWriter {
       return;
     }
     this.#head(0x80, 0xde, map.size);
-    for (const entry of map) yield* this.#items(entry);
+    yield* this.#items(readEntries(map), 2 * map.size);
   }
 
   *#object(object: object): Sliced<void> {
     const keys = Object.keys(object);
-    if (keys.length > fieldsMax && this.#form === plainByte) this.#fits = false;
+    if (this.#form === plainByte && !areReadable(keys)) this.#fits = false;
     if (this.#isFull(keys.length * fieldSteps)) yield;
     this.#head(0x80, 0xde, keys.length);
-    yield* this.#items(readFields(object, keys, true));
+    yield* this.#items(readFields(object, keys, true), 2 * keys.length);
   }
 
   *#record(object: object): Sliced<void> {
     const keys = Object.keys(object);
-    if (keys.length > fieldsMax) {
+    if (!areReadable(keys)) {
       this.#fits = false;
       return;
     }
@@ -157,7 +161,7 @@ class SlicedWriter {
       this.#writer.u8(known.id);
       this.#savedBytes += 2 + known.keyBytes;
     }
-    yield* this.#items(readFields(object, keys, false));
+    yield* this.#items(readFields(object, keys, false), keys.length);
   }
 
   *#define(keys: readonly string[]): Sliced<void> {
@@ -167,7 +171,7 @@ class SlicedWriter {
     this.#writer.u24(0xd4_72_00 + id);
     this.#head(0x90, 0xdc, keys.length);
     const start = this.#writer.length;
-    yield* this.#items(keys);
+    yield* this.#items(keys, keys.length);
     this.#definitions[place] = { id, keys, keyBytes: this.#writer.length - start };
   }
 
@@ -199,8 +203,16 @@ class SlicedWriter {
   }
 }
 
+function areReadable(keys: readonly string[]): boolean {
+  return keys.length <= fieldsMax && !keys.some(isNameTooLong);
+}
+
 function isSameList(one: readonly string[], other: readonly string[]): boolean {
   return one.length === other.length && one.every((key, index) => key === other[index]);
+}
+
+function* readEntries(map: ReadonlyMap<unknown, unknown>): Iterable<unknown> {
+  for (const entry of map) yield* entry;
 }
 
 function* readFields(object: object, keys: readonly string[], withKeys: boolean): Iterable<unknown> {

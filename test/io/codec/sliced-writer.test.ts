@@ -6,7 +6,7 @@ import type { Codec } from '../../../src/io/codec/api.js';
 import { jsonCodec } from '../../../src/io/codec/json-codec.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import { createPlainMsgpackCodec } from '../../../src/io/codec/plain-msgpack-codec.js';
-import { packInSlices } from '../../../src/io/codec/sliced-writer.js';
+import { packInSlices, packPlainInSlices } from '../../../src/io/codec/sliced-writer.js';
 import { fuzzRuns } from '../../fuzz-runs.js';
 
 const codec = createMsgpackCodec();
@@ -81,6 +81,29 @@ describe('encoding in slices', function () {
     }
     const rare = [new Map([['a', new Set([2 ** 33, 100])]]), new Date(5), 7n, Buffer.from('ab'), undefined];
     assert.equal(Buffer.compare(finishNow(must(plain.encodeInSlices?.(rare), 'slices')), plain.encode(rare)), 0);
+  });
+
+  it('gives whole MessagePack if a program adds or removes parts meanwhile', () => {
+    const make = () => ({ list: many(17_000, (at) => at), map: new Map(many(9000, (at) => [`k${at}`, at])) });
+    for (const by of [codec, createPlainMsgpackCodec()]) {
+      const [grown, shrunk, wider] = [make().list, make().list, make().map];
+      const changes = [
+        [grown, () => grown.push(1)],
+        [shrunk, () => shrunk.pop()],
+        [wider, () => wider.set('new', 1)],
+      ] as const;
+      for (const [value, change] of changes) {
+        const work = must(by.encodeInSlices?.(value), 'slices');
+        assert.deepEqual([work.next().done, work.next().done], [false, false]);
+        change();
+        assert.deepEqual(by.decode(finishNow(work)), by.decode(by.encode(value)));
+      }
+    }
+  });
+
+  it('gives nothing for a name of a field that no node can read', () => {
+    const value = [{ ['ä'.repeat(40_000)]: 1 }];
+    assert.deepEqual([finishNow(packInSlices(value)), finishNow(packPlainInSlices(value))], [undefined, undefined]);
   });
 
   it('says how long the value is without records', () => {
