@@ -11,6 +11,8 @@ const heavyBytes = 2_097_152;
 const generationBytes = 33_554_432;
 /** The most parts of a message around a known value. */
 const aroundPartsMax = 256;
+/** A search takes longer than encoding a small value, and a program may keep a known value for ever. So the notes end after this many searches without a use. */
+const searchesMax = 2_000_000;
 
 interface Note {
   readonly bytes: Uint8Array;
@@ -27,6 +29,7 @@ let [newer, older] = [new WeakMap<object, Note>(), new WeakMap<object, Note>()];
 let newerBytes = 0;
 /** Known values that may still exist. While there is none, encoders look for none. */
 let liveCount = 0;
+let searchesLeft = 0;
 const collected = new FinalizationRegistry<undefined>(() => void (liveCount -= 1));
 
 /** Says whether encoding a value takes long. It reads only the first parts. */
@@ -47,6 +50,7 @@ export function* rememberBytes(value: unknown, bytes: Uint8Array, isLent: boolea
   newer.set(value, { bytes: isLent ? new Uint8Array(bytes) : bytes, snapshot });
   newerBytes += bytes.length + snapshot.bytes;
   liveCount += 1;
+  searchesLeft = searchesMax;
   collected.register(value, undefined);
   yield;
 }
@@ -58,12 +62,15 @@ export function findKnownBytes(value: unknown): Uint8Array | undefined {
 
 /** Encodes a known value, or a small message that has one in it. Returns `undefined` for all others, also if a program has changed the value. */
 export function packKnown(message: unknown): Uint8Array | undefined {
-  if (liveCount === 0 || typeof message !== 'object' || message === null) return undefined;
+  if (searchesLeft === 0 || liveCount === 0 || typeof message !== 'object' || message === null) return undefined;
+  searchesLeft -= 1;
+  if (searchesLeft === 0) [older, newer, newerBytes] = [new WeakMap(), new WeakMap(), 0];
   try {
     const found = new Search().run(message);
     if (found === undefined) return undefined;
     const { value, note, depth } = found;
     if (depth + note.snapshot.depth > dataDepthMax || !note.snapshot.matches(value)) return undefined;
+    searchesLeft = searchesMax;
     if (value === message) return note.bytes;
     return finishNow(packInSlices(message, { value, bytes: note.bytes }))?.bytes;
   } catch {

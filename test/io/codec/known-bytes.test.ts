@@ -73,6 +73,19 @@ describe('the known bytes of a heavy value', () => {
     assert.deepEqual(codec.decode(must(packKnown(heavy), 'bytes')), heavy);
   });
 
+  it('are not searched for ever while a program keeps the value, but as long as they are used @slow', () => {
+    const { value, bytes } = remember();
+    const packOthers = (count: number): void => {
+      for (let left = count; left > 0; left -= 1) packKnown([]);
+    };
+    for (let round = 0; round < 2; round += 1) {
+      packOthers(1_100_000);
+      assert.ok(packKnown(value) === bytes);
+    }
+    packOthers(2_000_000);
+    assert.ok(packKnown(value) === undefined);
+  });
+
   it('are forgotten when many newer ones have come', () => {
     const { value } = remember();
     const bytes = new Uint8Array(34_000_000);
