@@ -279,12 +279,12 @@ export function isBytes(value: unknown): value is Uint8Array {
 
 /** Says whether an object is a Map, whichever realm made it. */
 export function isMap(value: object): value is ReadonlyMap<unknown, unknown> {
-  return value instanceof Map || succeeds(() => Reflect.get(Map.prototype, 'size', value));
+  return value instanceof Map || hasSizeOf(Map.prototype, value);
 }
 
 /** Says whether an object is a Set, whichever realm made it. */
 export function isSet(value: object): value is ReadonlySet<unknown> {
-  return value instanceof Set || succeeds(() => Reflect.get(Set.prototype, 'size', value));
+  return value instanceof Set || hasSizeOf(Set.prototype, value);
 }
 
 /** Says whether an object is a Date, whichever realm made it. */
@@ -294,6 +294,11 @@ export function isDate(value: object): value is Date {
 
 function isArrayBuffer(value: object): value is ArrayBuffer {
   return value instanceof ArrayBuffer || succeeds(() => Reflect.get(ArrayBuffer.prototype, 'byteLength', value));
+}
+
+function hasSizeOf(prototype: object, value: object): boolean {
+  // A refusal makes an error with a stack, which is too costly for each plain object.
+  return Symbol.iterator in value && succeeds(() => Reflect.get(prototype, 'size', value));
 }
 
 /** What a built-in class defines works on its objects from every realm, and throws for all others. */
