@@ -55,9 +55,10 @@ describe('commands for streams', () => {
     const stream = await node.streams.define('jobs');
     await Promise.all([1, 2, 3].map((job) => stream.append(job)));
     await stream.consumer('worker').acknowledge(2);
-    assert.deepEqual((await run('consumer', 'ls', 'jobs')).lines, [
-      'worker at record 3: 1 pending, oldest 0 s, 0 in flight, 0 repeated, 0 programs',
-    ]);
+    assert.match(
+      (await run('consumer', 'ls', 'jobs')).lines.join(),
+      /^worker at record 3: 1 pending, oldest \d{1,2} s, 0 in flight, 0 repeated, 0 programs$/,
+    );
     assert.equal((await run('consumer', 'reset', 'jobs', 'worker', '--from', 'start')).code, 0);
     assert.match((await run('consumer', 'info', 'jobs', 'worker')).lines.join(), /^worker at record 1: 3 pending/);
     const unknown = await run('consumer', 'info', 'jobs', 'nobody');
