@@ -8,6 +8,11 @@ export interface NotePlace {
   readonly logger: Logger;
 }
 
+/** It ends like a draft, so a release that would not move it deletes it. Otherwise the retention of that release would later look like a loss. */
+export function isFirstNote(name: string): boolean {
+  return /^\d{16}\.first\.new$/.test(name);
+}
+
 /**
  * An empty file whose name says where the oldest file of a log begins. It moves before the log deletes a file. So an opening can tell retention from
  * a file that somebody else has deleted.
@@ -20,7 +25,7 @@ export class FirstNote {
   constructor(place: NotePlace, entries: readonly FileEntry[]) {
     this.#place = place;
     this.#noted = entries
-      .filter(({ name }) => /^\d{16}\.first$/.test(name))
+      .filter(({ name }) => isFirstNote(name))
       .map(({ name }) => Number.parseInt(name, 10))
       .toSorted((one, other) => one - other);
   }
@@ -63,6 +68,6 @@ export class FirstNote {
   }
 
   #pathOf(first: number): string {
-    return `${this.#place.folder}/${String(first).padStart(16, '0')}.first`;
+    return `${this.#place.folder}/${String(first).padStart(16, '0')}.first.new`;
   }
 }

@@ -95,7 +95,8 @@ export class LogStore implements Logs {
     const isPromised = durability === 'synced';
     if (!isPromised) await syncEnd(opened, sync);
     // A new file even without records. After a failed sync the last life may be in memory only, and it must never be used again.
-    const from = isPromised ? opened.synced : opened.next;
+    // The batches that are left may know only of a sync in a file that is gone.
+    const from = isPromised ? Math.max(opened.synced, opened.files.all[0]?.first ?? 1) : opened.next;
     try {
       return await rewriteEnd(opened, { id: opened.id ?? newId(), from, checksum, sync });
     } catch (cause) {

@@ -5,7 +5,7 @@ import { confirmsOlder, findLogEnd, type SegmentEnd, SegmentSearch } from './mac
 import { SegmentWalk } from './machine/segment-walk.js';
 import { arrangeSegments, readSegmentName, type SegmentFile } from './machine/segments.js';
 import { WriterSegment } from './machine/writer-segment.js';
-import { FirstNote } from './first-note.js';
+import { FirstNote, isFirstNote } from './first-note.js';
 import type { LogLoss, LogOptions } from './log.js';
 import { readWindow } from './read-window.js';
 import { draftEnding, type LogFolder, type Segment, SegmentFiles } from './segment-files.js';
@@ -44,7 +44,7 @@ export async function openLog(place: OpeningPlace, damage: DamagePolicy): Promis
   for (const { name, bytes } of entries) {
     const segment = readSegmentName(name, bytes);
     if (segment !== undefined) segments.push(segment);
-    else if (name.endsWith(draftEnding)) await place.files.remove(`${place.folder}/${name}`);
+    else if (name.endsWith(draftEnding) && !isFirstNote(name)) await place.files.remove(`${place.folder}/${name}`);
   }
   const found = await findEnds(place, new SegmentFiles(place, arrangeSegments(segments)), damage);
   const note = new FirstNote(place, entries);

@@ -2,8 +2,9 @@ import assert from 'node:assert/strict';
 import { crc32 } from 'node:zlib';
 import { ClusterError } from '../../../src/core/errors.js';
 import { silentLogger } from '../../../src/core/logger.js';
+import { sleep } from '../../../src/core/time/waiting.js';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
-import { openDataFolder } from '../../../src/io/storage/data-folder.js';
+import { type DataFolder, openDataFolder } from '../../../src/io/storage/data-folder.js';
 import type { OpenFile } from '../../../src/io/storage/files.js';
 import type { Log } from '../../../src/io/storage/log.js';
 import { SimFiles } from '../../../src/io/storage/sim/sim-files.js';
@@ -13,6 +14,22 @@ async function store(log: Log): Promise<number> {
   const sequence = log.append({ topic: 't', value: new Uint8Array(10) });
   await log.stored();
   return sequence;
+}
+
+function openLog({ logs }: DataFolder): Promise<Log> {
+  return logs.open('a', { durability: 'synced', fileBytes: 0x4000 });
+}
+
+/** Leaves a file for each of the records from 4 to 8, and one for some later ones. */
+async function fill(folder: DataFolder): Promise<Log> {
+  const log = await openLog(folder);
+  for (let count = 0; count < 8; count += 1) {
+    log.append({ topic: 't', value: new Uint8Array(0x4000) });
+    await log.stored();
+  }
+  log.trim(4);
+  for (let count = 0; count < 10; count += 1) await store(log);
+  return log;
 }
 
 const wrongHints = {
@@ -52,26 +69,74 @@ describe('a log that looks for deleted files', () => {
   for (const isDeleted of [false, true]) {
     it(`tells retention from ${isDeleted ? 'a deleted' : 'no deleted'} oldest file after a power failure`, async () => {
       const sim = new SimFolder();
-      const options = { durability: 'synced', fileBytes: 0x4000 } as const;
-      const fill = async (): Promise<void> => {
-        const log = await (await sim.open()).logs.open('a', options);
-        for (let count = 0; count < 8; count += 1) {
-          log.append({ topic: 't', value: new Uint8Array(0x4000) });
-          await log.stored();
-        }
-        log.trim(4);
-        for (let count = 0; count < 10; count += 1) await store(log);
-      };
-      await sim.simulator.settle(fill(), 100_000);
+      await sim.simulator.settle(sim.open().then(fill), 100_000);
       sim.disk.failPower();
       if (isDeleted) sim.disk.remove(/^logs\/a\/0+4-/);
       const check = async (): Promise<void> => {
-        const log = await (await sim.open()).logs.open('a', options);
+        const log = await openLog(await sim.open());
         assert.deepEqual([log.first, log.missingFrom], [4, isDeleted ? 4 : undefined]);
         const [batch] = await log.read(4).next(1000);
         assert.equal(batch?.kind === 'gap' ? batch.reason : batch?.kind, isDeleted ? 'damaged' : 'records');
       };
       await sim.simulator.settle(check(), 100_000);
+    });
+  }
+
+  it('misses no file that the retention of an earlier release has deleted', async () => {
+    const sim = new SimFolder();
+    await sim.simulator.settle(sim.open().then(fill), 100_000);
+    sim.disk.kill();
+    // Release 23bcc59 deletes all drafts when it opens a log.
+    sim.disk.remove(/^logs\/a\/.*\.new$/);
+    sim.disk.remove(/^logs\/a\/0+[45]-/);
+    const log = await sim.simulator.settle(sim.open().then(openLog), 100_000);
+    assert.deepEqual([log.first, log.missingFrom], [6, undefined]);
+  });
+
+  it('misses no file after a power failure at any moment of a trim or a cut @slow', async () => {
+    const change = async (log: Log): Promise<void> => {
+      log.trim(6);
+      await log.cutEnd(2);
+      await store(log);
+      await log.cutEnd(50);
+      await log.close();
+    };
+    for (let waitMs = 0; waitMs < 90; waitMs += 1) {
+      const sim = new SimFolder();
+      const { simulator } = sim;
+      void change(await simulator.settle(sim.open().then(fill), 100_000));
+      await simulator.settle(sleep(simulator, waitMs), 100_000);
+      sim.disk.failPower();
+      const log = await simulator.settle(sim.open().then(openLog), 100_000);
+      assert.equal(log.missingFrom, undefined, `after ${waitMs} ms`);
+    }
+  });
+
+  for (const isDeleted of [false, true]) {
+    it(`goes on after a crash that leaves only an empty file, ${isDeleted ? 'because the others were deleted' : 'as a cut does'}`, async () => {
+      const sim = new SimFolder();
+      const run = async (): Promise<void> => {
+        const first = await fill(await sim.open());
+        await first.cutEnd(isDeleted ? 19 : 50);
+        await sleep(sim.simulator, 100);
+        sim.disk.kill();
+        if (isDeleted) sim.disk.remove(/^logs\/a\/0+[4-9]-/);
+        const empty = sim.disk.names.filePaths.filter((path) => /^logs\/a\/0+(19|50)-/.test(path));
+        const folder = await sim.open();
+        const second = await openLog(folder);
+        await sleep(sim.simulator, 100);
+        // A sync of that file may have failed, so a new one takes its place.
+        assert.deepEqual(
+          empty.map((path) => sim.disk.names.has(path)),
+          [false],
+        );
+        assert.equal(second.missingFrom, isDeleted ? 4 : undefined);
+        const sequence = await store(second);
+        await second.close();
+        const third = await openLog(folder);
+        assert.deepEqual([third.first, third.next, sequence], isDeleted ? [4, 20, 19] : [50, 51, 50]);
+      };
+      await sim.simulator.settle(run(), 100_000);
     });
   }
 
