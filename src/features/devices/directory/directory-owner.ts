@@ -180,6 +180,7 @@ export class DirectoryOwner implements Owners {
     const updates: RecordUpdate[] = [];
     for (const { name, claim, activity } of news) {
       const before = this.#records.read(name);
+      if (claim !== undefined && this.#isFromBeforeRemoval(claim, before)) continue;
       let after = claim === undefined ? before : this.#claim(name, before, claim, evictions);
       // A stranger must not fill the directory with refused names.
       if (activity !== undefined && !isEmpty(after)) {
@@ -191,6 +192,11 @@ export class DirectoryOwner implements Owners {
     await this.#records.write(updates);
     for (const { name, after } of updates) if ((after.kept?.length ?? 0) > 0) this.#kept.wake(name);
     return evictions;
+  }
+
+  /** A node that was away can bring a connection of its earlier life, and has not heard that the device was removed since. */
+  #isFromBeforeRemoval(claim: Claim, record: DeviceRecord): boolean {
+    return isEmpty(record) && claim.session !== undefined && claim.version < record.revision && !this.#isLive(claim);
   }
 
   #claim(name: string, record: DeviceRecord, claim: Claim, evictions: Eviction[]): DeviceRecord {

@@ -56,7 +56,7 @@ export interface NodeDevicesDeps extends OwnerDeps {
   readonly findRegisteredMax: (tenant: string) => number | undefined;
 }
 
-/** For this time after a device has come online, a backup may still have values from its earlier node. */
+/** For this time after a device has connected, a backup may still have values from its earlier node. */
 const recentMs = 60_000;
 
 /** The devices of the cluster, seen from one node. */
@@ -312,6 +312,7 @@ export class NodeDevices implements Devices {
   #isSettled(claim: DeviceRecord['claim']): boolean {
     const { members, clock } = this.#context;
     if (claim?.session === undefined || members.get(claim.node) !== claim.epoch) return false;
-    return clock.wallMs() - claim.sinceMs >= recentMs;
+    // A device that moves keeps its `sinceMs`. The session is the time of its connection, in microseconds.
+    return clock.wallMs() - claim.session / 1000 >= recentMs;
   }
 }

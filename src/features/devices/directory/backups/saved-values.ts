@@ -46,7 +46,7 @@ export class SavedValues {
       await this.#store.ready();
       const earlier = this.get(name);
       const body = this.#wire.encode({
-        // A claim makes a record. The device may have been removed when this node returns, so only a new device has one.
+        // A claim makes the record of a new device. Only for that of a connection does the owner check that no removal came later.
         claim: claim?.session === undefined ? earlier?.claim : claim,
         activity: mergeActivity(earlier?.activity ?? noActivity, activity),
       });
