@@ -3,6 +3,7 @@ import { pickRandom, SeededRandom } from '../../../../src/core/random.js';
 import type { HistoryEntry, HistoryPoint } from '../../../../src/features/history/api.js';
 import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.js';
 import { fanIn } from '../../../../src/features/history/embedded/machine/plan-job.js';
+import { listPeriods } from '../../../../src/features/history/machine/periods.js';
 import { smallSizes } from '../../../../src/features/history/sim/sim-history.js';
 import { NaiveStore, entryToKey } from '../naive-store.js';
 import { collect } from '../store-contract.js';
@@ -11,6 +12,13 @@ import { allAggregates, allKinds, allTimes, LoneHistory } from './lone-history.j
 const seeds = Number(process.env['SCALEBUS_TEST_SEEDS'] ?? 2);
 const hourMs = 3_600_000;
 const devices = Array.from({ length: 20 }, (_, at) => `pump/${at}`).toSorted();
+
+/** Days of 23, 25 and 23.5 hours. */
+const clockChanges = [
+  ['Europe/Berlin', '2026-03-29'],
+  ['America/New_York', '2026-11-01'],
+  ['Australia/Lord_Howe', '2026-10-04'],
+] as const;
 
 /** Does random things to an embedded history and to the naive store. */
 class RandomLife {
@@ -78,6 +86,7 @@ class RandomLife {
     assert.deepEqual(await history.points(some, range), await collect(this.#naive.readPoints(selection)));
     const summaries = await collect(this.#naive.summarize({ ...selection, startsMs, aggregates: allAggregates }));
     assert.deepEqual(await history.summaries(some, range, startsMs), summaries.toSorted(bySeries));
+    await this.#compareLocalDays(some);
     assert.deepEqual(await history.devices(), await collect(this.#naive.listDevices(undefined)));
     for (const wanted of [undefined, some.slice(0, 5), devices.slice(1)]) {
       const expected = await collect(
@@ -88,6 +97,20 @@ class RandomLife {
       );
       assert.deepEqual((await history.entries(wanted, range)).map(entryToKey), ordered.map(entryToKey));
     }
+  }
+
+  /** The days around a real change of the clocks are moved by whole days, to where the readings are. */
+  async #compareLocalDays(some: readonly string[]): Promise<void> {
+    const [zone, date] = pickRandom(this.#random, clockChanges);
+    const changeMs = Date.parse(date);
+    const shiftMs = this.history.todayMs + (this.#day - this.#random.below(4)) * dayMs - changeMs;
+    const days = listPeriods({ fromMs: changeMs - 6 * dayMs, toMs: changeMs + 4 * dayMs, every: 'day', zone });
+    assert.ok(days.some((atMs) => (atMs - (days[0] ?? 0)) % dayMs !== 0));
+    const startsMs = days.map((atMs) => atMs + shiftMs);
+    const range = { fromMs: Math.min(...startsMs), toMs: Math.max(...startsMs) + hourMs };
+    const question = { devices: some, ...range, properties: undefined, startsMs, aggregates: allAggregates };
+    const expected = await collect(this.#naive.summarize(question));
+    assert.deepEqual(await this.history.summaries(some, range, startsMs), expected.toSorted(bySeries));
   }
 
   /** Mostly today, else late, and seldom from a wild clock. Times are coarse, so that readings replace each other. */
@@ -140,7 +163,7 @@ function bySeries(one: { device: string; property: string }, other: { device: st
 
 describe('the compaction of an embedded history', () => {
   for (let seed = 1; seed <= seeds; seed += 1) {
-    it(`answers like the naive store across late data, wild clocks, removals and kills (seed ${seed}) @slow`, async () => {
+    it(`answers like the naive store across late data, changed and wild clocks, removals and kills (seed ${seed}) @slow`, async () => {
       const life = new RandomLife(seed);
       await life.history.start();
       await life.round();
