@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict';
 import type { HistoryPoint } from '../../../../src/features/history/api.js';
 import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.js';
+import { neverCancelled, runSimHistory } from '../../../../src/features/history/sim/sim-history.js';
 import type { SimDisk } from '../../../../src/io/storage/sim/sim-disk.js';
 import { TenantSite } from '../../../cluster/access/tenant-site.js';
-import { LoneHistory } from './lone-history.js';
+import { collect } from '../store-contract.js';
+import { allTimes, LoneHistory } from './lone-history.js';
 
 const hourMs = 3_600_000;
 const [gone, kept] = ['watch/private', 'boiler/b1'];
@@ -66,4 +68,36 @@ describe('the erasure of a removed device', () => {
     await plant.pass(60_000);
     assert.deepEqual(findTraces(plant.disk(away)), []);
   }).timeout(120_000);
+
+  for (const [side, other] of [
+    ['edge', 'hub'],
+    ['hub', 'edge'],
+  ] as const) {
+    it(`at the ${side} leaves the history of the ${other} as it is, until it is removed there too @slow`, async () => {
+      const key = 'the secret key of the hall';
+      const hub = await new LoneHistory().start({ accounts: { hall: { key } } });
+      const { cluster } = hub;
+      const edge = await cluster.settle(
+        cluster.start('hall', { data: '/data', seeds: [], edge: { hub: ['a:7700'], key } }),
+      );
+      const sides = {
+        hub: { store: hub.store, disk: cluster.disk('a') },
+        edge: { store: (await cluster.settle(runSimHistory(edge))).store, disk: cluster.disk('hall') },
+      };
+      const erase = async ({ store, disk }: typeof sides.hub): Promise<void> => {
+        await cluster.settle(store.remove(gone));
+        await cluster.settle(store.compact(neverCancelled), 120_000);
+        await cluster.pass(10_000);
+        assert.deepEqual(findTraces(disk), []);
+      };
+      const points = createPoints(hub.todayMs);
+      await cluster.settle(sides.edge.store.write(points, neverCancelled));
+      await cluster.pass(10_000);
+      await erase(sides[side]);
+      const selection = { devices: [gone], ...allTimes, properties: undefined };
+      const left = await cluster.settle(collect(sides[other].store.readPoints(selection, neverCancelled)));
+      assert.deepEqual(left, points.slice(0, 3));
+      await erase(sides[other]);
+    }).timeout(120_000);
+  }
 });
