@@ -1,7 +1,7 @@
 import type { ServiceClient, CallOptions } from '../../../cluster/rpc/service-types.js';
 import type { CancelToken } from '../../../core/cancel.js';
 import type { Clock } from '../../../core/clock.js';
-import { ClusterError, readField } from '../../../core/errors.js';
+import { ClusterError, errorText, readField, withoutCode } from '../../../core/errors.js';
 import { waitFor } from '../../../core/time/waiting.js';
 import type { HistoryCompleteness, HistoryEntry, HistoryPoint } from '../api.js';
 import type {
@@ -35,7 +35,7 @@ interface Question<Item> {
   readonly there: (options: CallOptions) => AsyncIterable<Item>;
 }
 
-/** How long a question waits for a new keeper. */
+/** How long a question waits for a new keeper, from its first failure on. */
 const takeOverMs = 15_000;
 const retryMs = 100;
 /** Batches that the keeper may send ahead. */
@@ -145,7 +145,7 @@ export class EmbeddedStore implements HistoryStore {
   /** Asks again while the keeper moves, unless a part of the answer has come. */
   async *#ask<Item>(cancel: CancelToken, { here, there }: Question<Item>): AsyncGenerator<Item, void> {
     const { self, seat, findKeeper, clock, streams } = this.#parts;
-    const untilMs = clock.now() + takeOverMs;
+    let untilMs: number | undefined;
     const abort = new AbortController();
     const unlisten = cancel.listen((reason) => abort.abort(reason));
     try {
@@ -159,8 +159,11 @@ export class EmbeddedStore implements HistoryStore {
           }
           return;
         } catch (error) {
-          if (hasBegun || cancel.cancelled || clock.now() >= untilMs || !passingCodes.has(readField(error, 'code'))) {
-            throw error;
+          if (hasBegun || cancel.cancelled || !passingCodes.has(readField(error, 'code'))) throw error;
+          untilMs ??= clock.now() + takeOverMs;
+          // With a passing code, the caller's node would repeat the whole wait, and its deadline would hide the reason.
+          if (clock.now() >= untilMs) {
+            throw new ClusterError('deadline-exceeded', withoutCode(errorText(error)), { cause: error });
           }
         }
         await waitFor(clock, retryMs, (wake) => cancel.listen(wake));

@@ -196,7 +196,8 @@ class HistoryRun {
         }
       }
     } catch (error) {
-      if (isQuiet || readField(error, 'code') !== 'unavailable') throw error;
+      const reason = readField(error, 'code') === 'deadline-exceeded' ? readField(error, 'cause') : error;
+      if (isQuiet || readField(reason, 'code') !== 'unavailable') throw error;
       return undefined;
     }
     return seen;

@@ -1,0 +1,19 @@
+import assert from 'node:assert/strict';
+import { Plant } from '../../../state/resources/plant.js';
+
+describe('an embedded history whose keeper cannot start', () => {
+  it('gives the reason within 20 seconds @slow', async () => {
+    const plant = new Plant(1, ['a']);
+    for (const name of ['a', 'b']) await plant.add(name, { data: 'data' });
+    await plant.apply('{ kind: history, name: all }');
+    await plant.pass(8000);
+    const inbox = await plant.settle(plant.node('a').streams.open('history.all.inbox'));
+    const { home } = await plant.settle(inbox.info());
+    plant.kill(home, 'reset');
+    await plant.pass(30_000);
+    await assert.rejects(plant.settle(plant.node(home === 'a' ? 'b' : 'a').history.points({}), 20_000), {
+      code: 'deadline-exceeded',
+      message: /history all has no keeper now: .*the home of stream history\.all\.\w+, is away/,
+    });
+  });
+});
