@@ -228,6 +228,8 @@ export class Compactor {
       this.#frozen = undefined;
       this.#storedDevices = revision;
     });
+    // A fast writer fills a small inbox before the next tick.
+    void this.trim(false);
   }
 
   async #runJob(job: Job, work: Work): Promise<void> {

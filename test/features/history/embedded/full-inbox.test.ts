@@ -63,6 +63,15 @@ describe('the inbox of a history', () => {
     assert.equal((await listStored(history)).length, 100);
   });
 
+  it('takes several times its size within seconds if the keeper keeps pace', async () => {
+    const history = await new LoneHistory(settings).start();
+    for (let n = 0; n < 100; n += 1) {
+      await history.write({ device: 'pump/1', timeMs: history.todayMs + n, properties: { n, text } });
+      await history.cluster.pass(20);
+    }
+    assert.equal((await listStored(history)).length, 100);
+  });
+
   it('is a concern before it is full', async () => {
     const history = await new LoneHistory(settings).start();
     // Without this stream no flush succeeds.
