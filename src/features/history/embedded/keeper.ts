@@ -176,7 +176,7 @@ export class Keeper {
   ): Promise<boolean> {
     const isOver = (): boolean => isDone() || cancel.cancelled || this.#end.cancelled;
     const { clock } = this.#parts;
-    await waitUntil(
+    const hasHeld = await waitUntil(
       clock,
       timeoutMs,
       isOver,
@@ -185,7 +185,8 @@ export class Keeper {
       (wake) => this.#end.listen(wake),
     );
     this.#check(cancel);
-    return isDone();
+    // Another waiter may have begun new work since the condition held.
+    return hasHeld || isDone();
   }
 
   #pause(cancel: CancelToken): Promise<void> {

@@ -37,6 +37,22 @@ describe('the keeper of an embedded history', () => {
     assert.deepEqual([await totalOf(history), await history.recordsOf('hours'), await history.devices()], [[], 0, []]);
   });
 
+  it('compacts for several callers while a writer keeps its memory full', async () => {
+    const history = await new LoneHistory().start();
+    const { store, cluster, todayMs } = history;
+    const properties = { text: 'x'.repeat(2 * smallSizes.freshBytes) };
+    const compactions: Promise<unknown>[] = [];
+    const write = async (): Promise<void> => {
+      for (let n = 0; n < 40; n += 1) {
+        await store.write([{ device: 'pump/1', timeMs: todayMs + n, properties }], neverCancelled);
+        compactions.push(store.compact(neverCancelled).catch(String));
+      }
+    };
+    await cluster.settle(write());
+    assert.deepEqual(new Set(await cluster.settle(Promise.all(compactions))), new Set([undefined]));
+    assert.deepEqual([(await history.points(['pump/1'])).length, await history.recordsOf('inbox')], [40, 0]);
+  });
+
   it('adds a late report to a summary without readings, but no repetition, and says so', async () => {
     const history = await new LoneHistory({ keepMs: dayMs }).start();
     const startMs = history.todayMs - 5 * dayMs;
