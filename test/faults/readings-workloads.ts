@@ -28,7 +28,8 @@ export async function openCompaction(context: WorkloadContext): Promise<Workload
   const { node, names, isFirstStart } = context;
   const { history } = node;
   const addRun = (): Promise<void> => history.write([{ device: 'run/1', timeMs: Date.now(), properties: { id: 0 } }]);
-  for (let run = 0; isFirstStart && node.name === names[0] && run < firstRuns; run += 1) {
+  const runs = isFirstStart && node.name === names[0] ? firstRuns : 0;
+  for (let run = 0; run < runs; run += 1) {
     await addRun();
     await history.compact();
   }
