@@ -41,7 +41,10 @@ export class Compactor {
   readonly #yield: () => Promise<void>;
   readonly #jobs = new Set<Job>();
   #active = new FreshData();
-  #frozen: { readonly data: FreshData; readonly place: InboxPlace } | undefined;
+  /** `keptDay` is the first day to keep when it was frozen, if the inbox had been read by then. */
+  #frozen: { readonly data: FreshData; readonly place: InboxPlace; readonly keptDay: number | undefined } | undefined;
+  /** All readings that came while their day was kept are in tables, as long as this is the first day to keep. */
+  #flushedForDay: number | undefined;
   #isFlushing = false;
   #isTrimming = false;
   #storedDevices = 0;
@@ -49,6 +52,8 @@ export class Compactor {
   readonly #jobFailures: Failures;
   /** Callers that wait until all is compacted. */
   urgency = 0;
+  /** What the inbox had when this keeper began has been read. */
+  hasReadInbox = false;
   /** The erasures that this keeper has ended. */
   erasures = 0;
 
@@ -87,6 +92,24 @@ export class Compactor {
 
   get canFreeze(): boolean {
     return this.#frozen === undefined;
+  }
+
+  /** True while days that are too old wait for a flush of their late readings. */
+  get holdsExpiry(): boolean {
+    const keptDay = this.#keptDay;
+    if (keptDay === undefined || keptDay === this.#flushedForDay) return false;
+    const { manifest, fresh } = this.view();
+    return fresh.some((data) => data.hasReadings(manifest.goneBeforeDay, keptDay));
+  }
+
+  get #keptDay(): number | undefined {
+    return this.hasReadInbox ? firstKeptDay(this.#parts.clock.wallMs(), this.#parts.keepMs) : undefined;
+  }
+
+  /** For jobs, no readings expire until late ones are in tables. A flush that fails may need their room, though. */
+  get #keepMs(): number {
+    const mustWait = !this.hasReadInbox || this.holdsExpiry;
+    return mustWait && this.trouble === undefined ? Infinity : this.#parts.keepMs;
   }
 
   get isIdle(): boolean {
@@ -134,7 +157,7 @@ export class Compactor {
 
   /** Begins to flush what was read of the inbox up to this place. Only if `canFreeze`. */
   freeze(place: InboxPlace): void {
-    this.#frozen = { data: this.#active, place };
+    this.#frozen = { data: this.#active, place, keptDay: this.#keptDay };
     this.#active = new FreshData();
     this.proceed();
   }
@@ -154,9 +177,9 @@ export class Compactor {
   }
 
   #beginJobs(): void {
-    const { clock, sizes, keepMs, keepSummariesMs } = this.#parts;
+    const { clock, sizes, keepSummariesMs } = this.#parts;
     const state = {
-      keepMs,
+      keepMs: this.#keepMs,
       keepSummariesMs,
       slackBytes: sizes.slackBytes,
       nowMs: clock.wallMs(),
@@ -214,7 +237,7 @@ export class Compactor {
 
   async #flush(work: Work): Promise<void> {
     if (this.#frozen === undefined) return;
-    const { data, place } = this.#frozen;
+    const { data, place, keptDay } = this.#frozen;
     const parts = { ...this.#writerParts(), rank: this.#ledger.manifest.rank + 1 };
     const tables = await flushData(data, parts);
     const { revision } = this.devices;
@@ -227,13 +250,15 @@ export class Compactor {
     await this.#ledger.commit(work, change, () => {
       this.#frozen = undefined;
       this.#storedDevices = revision;
+      this.#flushedForDay = keptDay;
     });
     // A fast writer fills a small inbox before the next tick.
     void this.trim(false);
   }
 
   async #runJob(job: Job, work: Work): Promise<void> {
-    const { keepMs, keepSummariesMs, metrics, logger, streams } = this.#parts;
+    const { keepSummariesMs, metrics, logger, streams } = this.#parts;
+    const keepMs = this.#keepMs;
     const view = new StoreView(this.#ledger.manifest, [], this.#pages);
     const onTooLate = (readings: number): void => metrics.tooLate.add(readings);
     const endFiles = (): Promise<ByShelf> => this.#ledger.endFiles();

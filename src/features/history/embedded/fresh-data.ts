@@ -92,6 +92,12 @@ export class FreshData {
     }
   }
 
+  /** Says whether it has readings of a day from `firstDay` to before `endDay`. */
+  hasReadings(firstDay: number, endDay: number): boolean {
+    for (const [day, { readings }] of this.days) if (day >= firstDay && day < endDay && readings.size > 0) return true;
+    return false;
+  }
+
   /** True if it must take no more. */
   isFull(heapBytesMax: number): boolean {
     if (this.#heapBytes >= heapBytesMax || this.#hasLargeBlock) return true;

@@ -11,8 +11,8 @@ import { Compactor } from './compactor.js';
 import { InboxFollower } from './inbox-follower.js';
 import type { KeeperParts } from './keeper-parts.js';
 import { Ledger } from './ledger.js';
-import { gapsToNotes } from './machine/gap-notes.js';
-import { joinGaps } from './machine/manifest.js';
+import { gapsToNotes, unsettledNote } from './machine/gap-notes.js';
+import { dayOf, joinGaps } from './machine/manifest.js';
 import { findFirst } from './machine/pages.js';
 import { firstKeptDay, sumBytes } from './machine/plan-job.js';
 import { StoreReader } from './store-reader.js';
@@ -80,7 +80,10 @@ export class Keeper {
     const recordedUntilMs = failingSinceMs === undefined ? nowMs : this.#follower.findGapStart(failingSinceMs);
     const open = { fromMs: recordedUntilMs, toMs: nowMs + 1, reason: 'not-recorded' } as const;
     const gaps = failingSinceMs === undefined ? this.#compactor.gaps : joinGaps([...this.#compactor.gaps, open]);
-    const notes = [...gapsToNotes(gaps, range), ...(isComplete ? [] : [behind])];
+    const notes = gapsToNotes(gaps, range).concat(
+      this.#hasUnsettled(range) ? unsettledNote : [],
+      isComplete ? [] : behind,
+    );
     const completeUntilMs = Math.min(nowMs, recordedUntilMs, isComplete ? nowMs : this.#follower.recordedMs);
     return { completeUntilMs, ...(notes.length > 0 && { notes }) };
   }
@@ -139,6 +142,7 @@ export class Keeper {
     };
     const { next } = await this.#parts.streams.checkedEnds('inbox');
     await wait(() => follower.position >= next, follower.moves);
+    compactor.hasReadInbox = true;
     await wait(() => compactor.canFreeze, compactor.changes);
     compactor.urgency += 1;
     try {
@@ -151,6 +155,11 @@ export class Keeper {
     }
   }
 
+  #hasUnsettled({ fromMs, toMs }: { readonly fromMs: number; readonly toMs: number }): boolean {
+    const firstDay = firstKeptDay(this.#parts.clock.wallMs(), this.#parts.keepSummariesMs);
+    return this.#compactor.view().hasUnsettledAmongGone(Math.max(firstDay, dayOf(fromMs)), dayOf(toMs - 1));
+  }
+
   #tick(): void {
     const { clock, metrics, streams } = this.#parts;
     const compactor = this.#compactor;
@@ -158,7 +167,8 @@ export class Keeper {
     if (missing !== undefined) {
       return this.#end.cancel(new ClusterError('not-found', `stream ${streams.nameOf(missing)} was removed`));
     }
-    if (compactor.active.isRipe(clock.now())) this.#follower.freeze();
+    compactor.hasReadInbox ||= this.#follower.position >= this.#firstEnd;
+    if (compactor.active.isRipe(clock.now()) || compactor.holdsExpiry) this.#follower.freeze();
     compactor.proceed();
     void compactor.trim(false);
     const { manifest, fresh } = compactor.view();

@@ -48,6 +48,15 @@ export class StoreView {
     );
   }
 
+  /** Says whether these days may have readings that are in no hourly summary yet, although the other readings of their day are gone. */
+  hasUnsettledAmongGone(firstDay: number, lastDay: number): boolean {
+    const endDay = Math.min(lastDay + 1, this.manifest.goneBeforeDay);
+    const isAmong = ({ space, shelf, first, last }: Table): boolean =>
+      space === 'readings' && shelf === 'young' && first.day < endDay && last.day >= firstDay;
+    if (firstDay >= endDay) return false;
+    return this.fresh.some((data) => data.hasReadings(firstDay, endDay)) || this.manifest.tables.some(isAmong);
+  }
+
   /** A cursor for each run that may have a day from `firstDay` to the end of the range. The oldest comes first. */
   cursors(space: Space, shelf: Shelf, firstDay: number, range: RunRange): readonly RunCursor[] {
     const key = `${space} ${shelf}`;

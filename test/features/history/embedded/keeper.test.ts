@@ -37,6 +37,36 @@ describe('the keeper of an embedded history', () => {
     assert.deepEqual([await totalOf(history), await history.recordsOf('hours'), await history.devices()], [[], 0, []]);
   });
 
+  const places: Record<string, (history: LoneHistory) => Promise<unknown>> = {
+    memory: (history) => history.notes(),
+    'the inbox': (history) => history.cluster.settle(history.cluster.stop('a')),
+    async 'a young table'(history) {
+      // So many readings fill the memory.
+      const properties = { text: 'x'.repeat(2 * smallSizes.freshBytes) };
+      for (const timeMs of [1, 2])
+        await history.write({ device: 'pump/2', timeMs: history.todayMs + timeMs, properties });
+      await history.cluster.pass(6000);
+    },
+  };
+  for (const [place, leaveThere] of Object.entries(places)) {
+    it(`sums up a late report that is in ${place} when the readings of its day expire`, async () => {
+      const history = await new LoneHistory({ keepMs: 3.6 * dayMs }).start();
+      const startMs = history.todayMs - 4 * dayMs;
+      await history.write(at(startMs + 1000, 1), at(startMs + 5000, 2));
+      await history.compact();
+      await history.write(at(startMs + 3000, 100));
+      await leaveThere(history);
+      history.cluster.network.machine('a').loop.setWallClock(0.7 * dayMs);
+      if (!history.cluster.running.includes('a')) await history.start();
+      await history.cluster.pass(20_000);
+      assert.deepEqual(
+        [(await totalOf(history)).slice(0, 2), await history.notes({ fromMs: startMs, toMs: startMs + dayMs })],
+        [[3, 103], []],
+      );
+      assert.deepEqual(await history.points(['pump/1']), []);
+    });
+  }
+
   it('compacts for several callers while a writer keeps its memory full', async () => {
     const history = await new LoneHistory().start();
     const { store, cluster, todayMs } = history;
@@ -63,7 +93,9 @@ describe('the keeper of an embedded history', () => {
     for (let round = 0; round < 2; round += 1) {
       await history.write(...first, at(startMs + 1000, 1), at(startMs + 5000, 5), at(startMs + hourMs, 9));
       assert.deepEqual(await totalOf(history), [5, 21, 8]);
+      assert.match((await history.notes()).join(), /some late reports may be left out/);
       await history.compact();
+      assert.doesNotMatch((await history.notes()).join(), /may be left out/);
       assert.deepEqual(await totalOf(history), [5, 21, 8]);
     }
     assert.equal(history.counts.of('too_late_total'), 7);

@@ -10,6 +10,9 @@ const texts: Readonly<Record<HistoryGap['reason'], string>> = {
   'too-late': 'late reports were left out, because only the summaries of their hours were left',
 };
 
+/** Until the reports are settled, it is not known whether a gap comes of them. */
+export const unsettledNote = 'some late reports may be left out, because only the summaries of their hours are left';
+
 /** What an answer for this range says about gaps. */
 export function gapsToNotes(gaps: readonly HistoryGap[], range: { fromMs: number; toMs: number }): readonly string[] {
   const found = gaps.filter(({ fromMs, toMs }) => fromMs < range.toMs && toMs > range.fromMs);

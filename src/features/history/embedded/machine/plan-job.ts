@@ -66,10 +66,14 @@ export function planJob(state: PlanState): Job | undefined {
   // A settle reads the settled tables, so only one job at a time has to do with them.
   const isFree = running.every(({ kind, tables }) => kind !== 'settle' && tables[0]?.shelf === 'young');
   if (!isFree) return findMerge(groups, busy);
-  // Usually late readings are settled before their day expires. But a job that fails again and again must not keep the disk full.
+  // A job that fails again and again must not keep the disk full.
   const expired = state.hasFailed === true ? findExpired(state) : undefined;
   if (expired !== undefined) return expired;
-  const due = groups.find((group) => isDue(group, state) && !group.some((table) => busy.has(table)));
+  const isIdle = (group: readonly Table[]): boolean => !group.some((table) => busy.has(table));
+  // Late readings need the older ones of their day. Both an expiry and the settling of a later day that is too old end those.
+  const oldest = groups.find((group) => hasExpiringReadings(group, state));
+  if (oldest !== undefined) return isIdle(oldest) ? { kind: 'settle', tables: oldest } : findMerge(groups, busy);
+  const due = groups.find((group) => isDue(group, state) && isIdle(group));
   if (due !== undefined) return { kind: 'settle', tables: due };
   const usual = findMerge(groups, busy) ?? findExpired(state) ?? findSettledMerge(manifest);
   return usual ?? findErasure(state, busy) ?? findMove(state, busy);
@@ -90,6 +94,10 @@ function groupByDays(tables: readonly Table[]): readonly (readonly Table[])[] {
     lastDay = Math.max(lastDay, table.last.day);
   }
   return groups;
+}
+
+function hasExpiringReadings([table]: readonly Table[], { nowMs, keepMs }: PlanState): boolean {
+  return table?.space === 'readings' && table.first.day < firstKeptDay(nowMs, keepMs);
 }
 
 function isDue(group: readonly Table[], { nowMs, isUrgent }: PlanState): boolean {
