@@ -43,8 +43,9 @@ describe('the keeper of an embedded history', () => {
     async 'a young table'(history) {
       // So many readings fill the memory.
       const properties = { text: 'x'.repeat(2 * smallSizes.freshBytes) };
-      for (const timeMs of [1, 2])
+      for (const timeMs of [1, 2]) {
         await history.write({ device: 'pump/2', timeMs: history.todayMs + timeMs, properties });
+      }
       await history.cluster.pass(6000);
     },
   };
