@@ -42,7 +42,7 @@ describe('a listener', function suite() {
     const rival = await site.listen({ listen: 'tcp://b:7001' }, 'b');
     await site.deploy(document(7000));
     await site.commit(document(7001));
-    await site.untilStates(/"a".*"ready".*"b".*"failed".*7001/);
+    await site.untilStates(/"a","state":"ready","revision":2.*"b","state":"failed".*7001/);
     await site.dial('a:7001');
     await site.dial('b:7000');
     await site.settle(rival.stop());
