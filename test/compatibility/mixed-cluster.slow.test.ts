@@ -101,7 +101,12 @@ describe(`${recordedRelease} and today`, function mixedCluster() {
             assert.equal(await node.devices.put(`boiler/${key}`), round === 0 ? 'added' : 'unchanged');
           }
         }
-        const owners = await Promise.all(keys.map(async (key) => (await plant.a.objects.explain('order', key)).owner));
+        let owners: readonly (string | undefined)[] = [];
+        // A slot has no owner while it moves.
+        await eventually('each key has an owner', async () => {
+          owners = await Promise.all(keys.map(async (key) => (await plant.a.objects.explain('order', key)).owner));
+          return !owners.includes(undefined);
+        });
         assert.deepEqual(new Set(owners), new Set(['a', 'b']));
       });
 
