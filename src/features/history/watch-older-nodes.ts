@@ -1,11 +1,12 @@
 import type { Unlisten } from '../../core/listeners.js';
 import { concernsOf } from '../../host/concerns.js';
-import type { HostNode } from '../../host/host-node.js';
+import type { FeatureHost } from '../../host/feature.js';
 import { historyTag } from './api/history-tag.js';
 
 /** The members whose release has no history. Their reports are recorded, but they tell it no command and no alarm. */
-export function findOlderNodes({ rpc }: Pick<HostNode, 'rpc'>): readonly string[] {
-  return rpc
+export function findOlderNodes({ clusterParts }: FeatureHost): readonly string[] {
+  // A history starts before its node runs, and `node.rpc` throws until then.
+  return clusterParts.rpc
     .instances(historyTag.service)
     .flatMap(({ node, tags }) => (historyTag.name in tags ? [] : node))
     .toSorted();
@@ -19,7 +20,7 @@ export function olderNodesToText(nodes: readonly string[]): string {
 }
 
 /** Raises a concern while the cluster has such nodes, until the returned function is called. */
-export function watchOlderNodes(node: HostNode): Unlisten {
+export function watchOlderNodes(node: FeatureHost): Unlisten {
   let reported = '';
   let clear: (() => void) | undefined;
   const look = (): void => {
@@ -32,7 +33,7 @@ export function watchOlderNodes(node: HostNode): Unlisten {
     node.parts.logger.warn(`${message}; ${remedy}`);
     clear = concernsOf(node).raise({ kind: 'at-risk', subject: 'history and earlier releases', message, remedy });
   };
-  const unlisten = node.rpc.listen(({ instance }) =>
+  const unlisten = node.clusterParts.rpc.listen(({ instance }) =>
     instance.service.name === historyTag.service ? look() : undefined,
   );
   look();
