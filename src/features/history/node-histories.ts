@@ -132,7 +132,7 @@ function isDeleted({ running, isWanted }: Held): boolean {
 function toNamed({ definition: { name, tenant, products, settings }, running }: Held): NamedStore {
   const open = (): HistoryStore => {
     if (running !== undefined) return running.store;
-    throw new ClusterError('unavailable', `history ${toOwnName(name)} does not run yet: see scalebus doctor`);
+    throw new ClusterError('unavailable', `history ${toOwnName(name)} does not run yet: see scalebus status`);
   };
   return { name, tenant, products, keepMs: settings.keepMs, keepSummariesMs: settings.keepSummariesMs, open };
 }

@@ -1,5 +1,5 @@
 import { boolean, fields } from '../../config/kinds.js';
-import { defineCommand, defineGroup } from '../../host/commands/command.js';
+import { defineCommand, defineGroup, type NodeWork } from '../../host/commands/command.js';
 import { ClusterError } from '../../core/errors.js';
 import { follow, nodesOf } from '../../host/operations/ask-nodes.js';
 import { flag, optional, required, toggle, unchecked } from '../../host/operations/inputs.js';
@@ -68,7 +68,7 @@ export const operations = [
     summary: 'show aggregates of readings for each period',
     flags: fields(queryInputs),
     run: async (work, input) => {
-      const timeoutMs = Math.max(work.timeoutMs, questionMs);
+      const timeoutMs = timeoutOf(work, questionMs);
       printAnswer(work, await work.ask(wires.query, toQuestion(input), { timeoutMs }), input.zone);
     },
   }),
@@ -148,7 +148,7 @@ export const operations = [
     run: async (work, { file, ...flags }) => {
       await work.require(historyService);
       const { importReadings } = await import('./commands/import-readings.js');
-      const timeoutMs = Math.max(work.timeoutMs, questionMs);
+      const timeoutMs = timeoutOf(work, questionMs);
       await importReadings(work, file, flags, (request) => work.ask(wires.write, request, { timeoutMs }));
     },
   }),
@@ -183,7 +183,7 @@ export const operations = [
     usage: 'readings compact',
     summary: 'compact the embedded histories now, and erase removed devices from the disks',
     run: async (work) => {
-      const histories = await work.ask(wires.compact, undefined, { timeoutMs: Math.max(work.timeoutMs, compactMs) });
+      const histories = await work.ask(wires.compact, undefined, { timeoutMs: timeoutOf(work, compactMs) });
       const text = histories.length === 0 ? 'there is no embedded history' : `compacted ${histories.join(', ')}`;
       work.print({ histories }, text);
     },
@@ -214,7 +214,7 @@ export const operations = [
     summary: 'list earlier events, commands, connects and alarms',
     flags: fields(entryInputs),
     run: (work, input) => {
-      const options = { timeoutMs: Math.max(work.timeoutMs, questionMs) };
+      const options = { timeoutMs: timeoutOf(work, questionMs) };
       const question = toQuestion(input);
       return printEntries(work, (after) => work.ask(wires.entries, { ...question, after }, options), input.zone);
     },
@@ -254,4 +254,9 @@ function readInScope(request: OperationRequest, selection: HistorySelection): Li
       yield batch;
     }
   });
+}
+
+/** These commands wait longer than others, unless `--timeout` is typed. */
+function timeoutOf({ typed, timeoutMs }: NodeWork, usualMs: number): number {
+  return typed.some((one) => one.flag === 'timeout') ? timeoutMs : usualMs;
 }

@@ -3,6 +3,7 @@ import type { MethodInput, MethodOutput } from '../../cluster/rpc/rpc-manager.js
 import type { FamilyLines, ProcessShare } from '../../io/metrics/metrics-page.js';
 import type { Finding } from './finding.js';
 import type { VoterRow } from './node-voters.js';
+import { concernsWire } from '../../host/concerns-wire.js';
 import type { WeakPoint } from '../../host/concerns.js';
 
 /** What an operator needs to know about a node before a change. */
@@ -93,6 +94,7 @@ export const operationsContract = defineService('scalebus.operations', {
     /** Takes the name of a node that is away, and answers what waits for it here. */
     waitsFor: call<string, readonly string[]>({ idempotent: true }),
     weakPoints: call<void, readonly WeakPoint[]>({ idempotent: true }),
+    concerns: concernsWire.method,
     beginBackup: call<string, readonly BackupFile[]>(),
     resumeWrites: call<string>(),
     readBackup: call<BackupRead, Uint8Array>({ idempotent: true }),

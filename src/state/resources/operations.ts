@@ -9,6 +9,7 @@ import { limit, page, takeRows } from '../../host/operations/paging.js';
 import { contractOf, defineWire, idempotent } from '../../host/operations/wire.js';
 import type { NodeReport, ResourceCommit, ResourceInfo, ResourceRevision, ResourceSource } from './api.js';
 import { apply, commit, diff, resourceService as service, toSources } from './api/resource-changes.js';
+import { hintAtConcerns } from './commands/hint-at-concerns.js';
 import {
   commitToLines,
   differenceToLines,
@@ -170,7 +171,14 @@ export const operations = [
       return request.call(withoutUndefined({ revision, waitMs: mayWait ? waitMs : 0 }));
     },
     http: 'GET /api/resources/status',
-    cli: { usage: 'status', show: (work, reports) => showReports(work, reports, 'not all nodes are ready') },
+    cli: {
+      usage: 'status',
+      send: async (input, work) => {
+        await hintAtConcerns(work);
+        return input;
+      },
+      show: (work, reports) => showReports(work, reports, 'not all nodes are ready'),
+    },
   }),
   defineOperation({
     summary: 'tell another node what this one has applied',

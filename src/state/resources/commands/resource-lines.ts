@@ -9,7 +9,7 @@ import type {
   ResourceInfo,
   ResourceRevision,
 } from '../api.js';
-import { mergeWeakPoints } from '../../../host/concerns.js';
+import { type Concern, mergeWeakPoints } from '../../../host/concerns.js';
 
 /** What a command has changed. */
 export function commitToLines({ revision, changes }: ResourceCommit): readonly string[] {
@@ -55,11 +55,15 @@ export function reportToLines(report: NodeReport): readonly string[] {
       const reason = 'running' in one ? escapeControls(one.reason ?? '') : one.reason;
       return `  ${'id' in one ? one.id : one.name} ${word}${reason === undefined ? '' : `: ${reason}`}`;
     });
-  const advice = concerns.flatMap(({ kind, subject, message, remedy }) => [
+  return [`${node}: ${head}`, ...details, ...concernsToLines(concerns)];
+}
+
+/** Each concern with its remedy, indented. */
+export function concernsToLines(concerns: readonly Concern[]): readonly string[] {
+  return concerns.flatMap(({ kind, subject, message, remedy }) => [
     `  ${subject} ${(kind === 'at-risk' ? pc.yellow : pc.red)(kind)}: ${message}`,
     `    ${remedy}`,
   ]);
-  return [`${node}: ${head}`, ...details, ...advice];
 }
 
 /** What one failure can lose, each thing once. */

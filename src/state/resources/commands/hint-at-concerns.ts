@@ -1,0 +1,15 @@
+import type { GuestWork } from '../../../host/commands/command.js';
+import { concernsWire } from '../../../host/concerns-wire.js';
+import { resourceService } from '../api/resource-changes.js';
+import { concernsToLines } from './resource-lines.js';
+
+/** Without a registry no node reports. The one that was asked can still name its concerns, but not through a console. */
+export async function hintAtConcerns(work: GuestWork): Promise<void> {
+  if (work.usesLogin() || (await work.nodesOf(resourceService)).length > 0) return;
+  const { name } = work.guest.host;
+  const instances = await work.guest.instances(concernsWire.service.name);
+  if (!instances.some(({ node, service }) => node === name && concernsWire.name in service.methods)) return;
+  const concerns = await work.ask(concernsWire, undefined);
+  if (concerns.length === 0) return;
+  for (const line of [`${name}:`, ...concernsToLines(concerns)]) work.hint(line);
+}
