@@ -156,11 +156,7 @@ export class StreamHome {
 
   /** Throws `disk-full` for a stream that refuses records at its limit. */
   checkRoom(): void {
-    if (this.hasRoom()) return;
-    throw new ClusterError(
-      'disk-full',
-      `stream ${this.name} has reached its limit: let its consumers catch up, or raise its retention`,
-    );
+    if (!this.hasRoom()) throw new ClusterError('disk-full', limitText(this.name));
   }
 
   hasRoom(): boolean {
@@ -254,6 +250,15 @@ export class StreamHome {
     const text = `stream ${this.name} has record ${newest} on ${topic}, newer than the expected ${expect}`;
     throw new ClusterError('conflict', text, { details: { newest } });
   }
+}
+
+function limitText(stream: string): string {
+  return `stream ${stream} has reached its limit: let its consumers catch up, or raise its retention`;
+}
+
+/** Tells a full stream from a full disk. Both have one code, and only the code and the text of a refusal travel between nodes. */
+export function isAtLimit(error: unknown, stream: string): boolean {
+  return error instanceof ClusterError && error.code === 'disk-full' && error.message.includes(limitText(stream));
 }
 
 /** The result is valid until the next call. A head MUST NOT change once it was written. */

@@ -50,8 +50,8 @@ export class StreamRecorder {
   readonly #smallGate = new FastPathGate(largeInRowMax);
   #plainHead: RecordHead | undefined;
   #isStopped = false;
-  /** A full stream takes one gap, so that readers learn of the loss. The next one waits for room. */
-  #hasGapAtLimit = false;
+  /** A full stream takes one gap, so that readers learn of the loss. The next one waits for room. `first` is that of the log then. */
+  #gapAtLimit: { readonly sinceMs: number | undefined; readonly first: number } | undefined;
   #stored: Promise<void> | undefined;
   /** Set while the stream refuses events. */
   #clearConcern: (() => void) | undefined;
@@ -68,9 +68,11 @@ export class StreamRecorder {
     this.#tryWriteMissed();
   }
 
-  /** Set from a write that failed until a stored record names the gap. On a full disk, only this tells of it. */
+  /** Set from a write that failed until a stored record names the gap, and the stream has had room again. On a full disk, only this tells of it. */
   get failingSinceMs(): number | undefined {
-    return this.#failingSinceMs;
+    const gap = this.#gapAtLimit;
+    const isStillFull = gap?.first === this.#home.log.first && !this.#home.hasRoom();
+    return (isStillFull ? gap.sinceMs : undefined) ?? this.#failingSinceMs;
   }
 
   /** Says that events before now may be missing, for example because this node was away. */
@@ -123,7 +125,7 @@ export class StreamRecorder {
     }
     this.#clearConcern?.();
     this.#clearConcern = undefined;
-    this.#hasGapAtLimit = false;
+    this.#gapAtLimit = undefined;
     const stored = this.#home.stored(pace);
     // All events of one write share the promise.
     if (stored !== this.#stored) {
@@ -157,8 +159,9 @@ export class StreamRecorder {
     this.#cancelRetry ??= clock.setTimer(after(clock.now(), retryMs), () => {
       this.#cancelRetry = undefined;
       const isFull = !this.#home.hasRoom();
-      if (isFull && this.#hasGapAtLimit && this.#missedSinceMs !== undefined) return this.#fail(this.#missedSinceMs);
-      this.#hasGapAtLimit = isFull;
+      const sinceMs = this.#missedSinceMs;
+      if (isFull && this.#gapAtLimit !== undefined && sinceMs !== undefined) return this.#fail(sinceMs);
+      this.#gapAtLimit = isFull ? { sinceMs, first: this.#home.log.first } : undefined;
       this.#tryWriteMissed();
     });
   }

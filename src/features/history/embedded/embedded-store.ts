@@ -3,6 +3,7 @@ import type { CancelToken } from '../../../core/cancel.js';
 import type { Clock } from '../../../core/clock.js';
 import { ClusterError, errorText, readField, withoutCode } from '../../../core/errors.js';
 import { waitFor } from '../../../core/time/waiting.js';
+import { isAtLimit } from '../../../state/streams/api/engine.js';
 import type { HistoryCompleteness, HistoryEntry, HistoryPoint } from '../api.js';
 import type {
   DeviceSummaries,
@@ -108,7 +109,24 @@ export class EmbeddedStore implements HistoryStore {
     });
   }
 
-  async write(points: readonly HistoryPoint[], cancel: CancelToken): Promise<void> {
+  write(points: readonly HistoryPoint[], cancel: CancelToken): Promise<void> {
+    return this.#write(points, cancel).catch(this.#throwRefusal);
+  }
+
+  async remove(device: string): Promise<void> {
+    await this.#parts.streams.append('inbox', device, { topic: ownTopics.remove }).catch(this.#throwRefusal);
+  }
+
+  /** The remedies of a full stream are not those of an inbox. */
+  readonly #throwRefusal = (cause: unknown): never => {
+    const { streams } = this.#parts;
+    if (!isAtLimit(cause, streams.nameOf('inbox'))) throw cause;
+    const first = streams.isAtEdge ? 'connect the edge to its hub' : 'wait until it is compacted';
+    const text = `the inbox of history ${streams.history} is full: ${first}, or raise inboxMax of the history`;
+    throw new ClusterError('disk-full', text, { cause });
+  };
+
+  async #write(points: readonly HistoryPoint[], cancel: CancelToken): Promise<void> {
     const { streams } = this.#parts;
     const stream = await streams.open('inbox');
     let appends: Promise<unknown>[] = [];
@@ -123,10 +141,6 @@ export class EmbeddedStore implements HistoryStore {
     }
     await Promise.all(appends);
     if (cancel.cancelled) throw ClusterError.from(cancel.reason, 'cancelled');
-  }
-
-  async remove(device: string): Promise<void> {
-    await this.#parts.streams.append('inbox', device, { topic: ownTopics.remove });
   }
 
   async #call<Answer>(

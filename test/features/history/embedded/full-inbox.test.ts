@@ -1,13 +1,14 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../../src/core/assert.js';
 import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.js';
-import { runSimHistory } from '../../../../src/features/history/sim/sim-history.js';
+import { neverCancelled, runSimHistory } from '../../../../src/features/history/sim/sim-history.js';
 import { concernsOf } from '../../../../src/host/concerns.js';
 import { TenantSite } from '../../../cluster/access/tenant-site.js';
-import { LoneHistory } from './lone-history.js';
+import { allTimes, LoneHistory } from './lone-history.js';
 
 const topic = '/device/pump/1/message/property/report';
 const settings = { inboxBytesMax: 40_000, sizes: findStoreSizes() };
+const refusal = { code: 'disk-full', message: /the inbox of history test is full: .* raise inboxMax/ };
 const text = 'x'.repeat(1000);
 
 /** Resolves with the numbers that were confirmed. */
@@ -38,7 +39,8 @@ describe('the inbox of a history', () => {
     const confirmed = await report(history, 0, 60);
     assert.ok(confirmed.length > 25 && confirmed.length < 40, `${confirmed.length} were confirmed`);
     assert.deepEqual(listConcerns(history), ['the recording of stream history.test.inbox']);
-    await assert.rejects(history.write({ device: 'pump/1', timeMs: 1, properties: { n: 0 } }), { code: 'disk-full' });
+    await assert.rejects(history.write({ device: 'pump/1', timeMs: 1, properties: { n: 0 } }), refusal);
+    await assert.rejects(history.cluster.settle(history.store.remove('pump/1')), refusal);
     for (let n = 60; n < 70; n += 1) {
       assert.deepEqual(await report(history, n, n + 1), []);
       await history.cluster.pass(2000);
@@ -70,6 +72,18 @@ describe('the inbox of a history', () => {
       await history.cluster.pass(20);
     }
     assert.equal((await listStored(history)).length, 100);
+  });
+
+  it('keeps completeUntilMs at the first missed report while it is full', async () => {
+    const key = 'the secret key of the hall';
+    // An edge keeps its inbox until the hub has it, although the keeper has read all.
+    const history = await new LoneHistory(settings).start({ seeds: [], edge: { hub: ['hub:7700'], key } });
+    const { cluster, store } = history;
+    assert.ok((await report(history, 0, 50)).length < 50);
+    const fullMs = history.node.parts.clock.wallMs();
+    await cluster.pass(3000);
+    const { completeUntilMs } = await cluster.settle(store.catchUp(allTimes, neverCancelled));
+    assert.ok(completeUntilMs <= fullMs, `${completeUntilMs - fullMs} ms later`);
   });
 
   it('is a concern before it is full', async () => {

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
+import { createMqttGateway } from '../../../../src/features/broker/mqtt-gateway.js';
 import { neverCancelled } from '../../../../src/features/history/sim/sim-history.js';
 import { soundDisk } from '../../../../src/io/storage/sim/sim-disk.js';
+import { TenantSite } from '../../../cluster/access/tenant-site.js';
 import { allTimes, LoneHistory } from './lone-history.js';
 
 /** A history that got a report at 12:01, and has missed one at 12:02, when its disk became full. It is 12:03 now. */
@@ -52,6 +54,28 @@ describe('an embedded history on a full disk', () => {
       assert.deepEqual(await gapsOf(history), ['12:01-12:03']);
     });
   }
+
+  it('gets no report acknowledged by a gateway with acknowledge: handled @slow', async () => {
+    const site = await TenantSite.start();
+    const { plant } = site;
+    await plant.apply('{ kind: history, name: all }');
+    await site.loading(
+      createMqttGateway(site.node, { listen: '0.0.0.0:1885', acknowledge: 'handled', insecure: true }).start(),
+    );
+    await plant.pass(2000);
+    const client = await site.connect('root', 'b1', {}, 'a:1885');
+    const disk = plant.disk('a');
+    for (const n of [1, 2]) {
+      const packet = { cmd: 'publish', topic: 'boiler/b1/report', qos: 1, dup: false, retain: false } as const;
+      client.send({ ...packet, payload: JSON.stringify({ n }), messageId: n });
+      await plant.pass(10_000);
+      disk.faults.totalBytes = disk.names.usedBytes;
+    }
+    const acknowledged = client.packets.flatMap((packet) =>
+      packet.cmd === 'puback' && (packet.reasonCode ?? 0) < 0x80 ? [packet.messageId] : [],
+    );
+    assert.deepEqual(acknowledged, [1]);
+  });
 
   it('says so after a stop that comes as soon as there is room', async () => {
     const history = await missReport();

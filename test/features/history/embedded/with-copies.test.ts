@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../../src/core/assert.js';
+import { soundDisk } from '../../../../src/io/storage/sim/sim-disk.js';
 import { TenantSite } from '../../../cluster/access/tenant-site.js';
 import { Plant } from '../../../state/resources/plant.js';
 
@@ -41,8 +42,53 @@ describe('an embedded history under the switch copies', () => {
         acknowledged,
       );
     }
-    assert.match(notes.join(), /but no acknowledged report/);
+    assert.match(notes.join(), /but no acknowledged report, unless the nodes were restored from a backup/);
     assert.doesNotMatch(notes.join(), /was lost|reports may be missing/);
+  });
+
+  it('withholds the acknowledgement while all disks are full, and loses and doubles nothing @slow', async () => {
+    const site = await TenantSite.start({ copies: 3 }, nodes.slice(1));
+    const { plant } = site;
+    assert.equal((await site.apply('root', '{ kind: history, name: all }')).status, 200);
+    await plant.pass(8000);
+    const startMs = plant.simulator.wallMs();
+    let client = await site.connect('root', 'b1', {}, 'b:1883');
+    const report = async (n: number, waitMs = 1000): Promise<boolean> => {
+      const payload = JSON.stringify({ n });
+      client.send({
+        cmd: 'publish',
+        topic: 'boiler/b1/report',
+        payload,
+        qos: 1,
+        messageId: n,
+        dup: false,
+        retain: false,
+      });
+      await plant.pass(waitMs);
+      return client.packets.some(
+        (packet) => packet.cmd === 'puback' && packet.messageId === n && (packet.reasonCode ?? 0) < 0x80,
+      );
+    };
+    const { history } = site.node;
+    const listStored = async (): Promise<unknown[]> => {
+      const { items } = await site.loading(history.points({ from: startMs, to: startMs + 3_600_000 }));
+      return items.map(({ properties }) => properties['n']);
+    };
+    assert.ok(await report(1));
+    await site.loading(history.compact());
+    assert.ok(await report(2));
+    const disks = plant.running.map((name) => plant.disk(name));
+    for (const disk of disks) disk.faults.totalBytes = disk.names.usedBytes;
+    const compacting = assert.rejects(history.compact());
+    assert.equal(await report(3, 25_000), false);
+    for (const disk of disks) disk.faults.totalBytes = soundDisk().totalBytes;
+    await plant.settle(compacting);
+    await plant.pass(15_000);
+    client = await site.connect('root', 'b1', {}, 'b:1883');
+    assert.ok(await report(4));
+    assert.deepEqual(await listStored(), [1, 2, 4]);
+    await site.loading(history.compact());
+    assert.deepEqual(await listStored(), [1, 2, 4]);
   });
 
   it('says what is missing when no node is left for a second copy @slow', async () => {

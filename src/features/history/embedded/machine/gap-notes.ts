@@ -5,7 +5,7 @@ const notesMax = 10;
 const texts: Readonly<Record<HistoryGap['reason'], string>> = {
   'not-recorded': 'reports may be missing, because the history did not record',
   unacknowledged:
-    'the history did not record: connects, messages at QoS 0 and plain publishes may be missing, but no acknowledged report',
+    'the history did not record: connects, messages at QoS 0 and plain publishes may be missing, but no acknowledged report, unless the nodes were restored from a backup',
   lost: 'stored data was lost',
   'too-late': 'late reports were left out, because only the summaries of their hours were left',
 };
