@@ -10,6 +10,7 @@ import type { ProcessUsage } from '../io/metrics/process-usage.js';
 import type { Metrics } from '../io/metrics/api.js';
 import type { ProcessFacts } from '../core/process-facts.js';
 import type { Cipher, Scrypt, Secrets } from '../core/secrets.js';
+import type { DiskRoom } from '../io/storage/disk-watch.js';
 import type { FolderPause } from '../io/storage/snapshot-files.js';
 import type { NodeStorage } from '../io/storage/api.js';
 import type { HeapReading } from '../cluster/access/heap-guard.js';
@@ -58,6 +59,8 @@ export interface NodeEnvironment {
 export interface OpenStorage extends NodeStorage {
   /** Only a data folder has it. */
   readonly pause?: () => FolderPause;
+  /** Only a data folder has it. */
+  readonly readRoom?: () => Promise<DiskRoom>;
   /** What the opening has found to be missing in the state. */
   readonly loss?: string | undefined;
   close(): Promise<void>;

@@ -38,7 +38,8 @@ export interface History {
   remove(device: DeviceName): Promise<void>;
   /**
    * Does now what the embedded histories would do within a day: compacts them, and erases removed devices from the disks.
-   * Resolves with their names. After 10 minutes it rejects with `deadline-exceeded`, and the work goes on.
+   * Resolves with their names. It rejects with `disk-full` within seconds if a disk lacks the room, and with `deadline-exceeded` after 10 minutes.
+   * The work goes on by itself.
    */
   compact(): Promise<readonly string[]>;
   /** The histories of the cluster, by name. */

@@ -9,7 +9,7 @@ import type { Files } from './files.js';
 import type { Metrics } from '../metrics/api.js';
 import type { Secrets } from '../../core/secrets.js';
 import { checkFolderSign } from './check-folder-sign.js';
-import { DiskWatch } from './disk-watch.js';
+import { type DiskRoom, DiskWatch } from './disk-watch.js';
 import { LogStore } from './log-store.js';
 import { LengthMark, readLengthMark } from './state/length-mark.js';
 import { LogStateStore, stateFileBytes } from './state/log-state-store.js';
@@ -38,6 +38,7 @@ export interface DataFolder {
   readonly loss: string | undefined;
   /** Holds all writes back, for a backup. */
   readonly pause: () => FolderPause;
+  readonly readRoom: () => Promise<DiskRoom>;
   /** Stores everything and lets another process have the folder. */
   close(): Promise<void>;
 }
@@ -65,7 +66,7 @@ export async function openDataFolder(parts: DataFolderParts): Promise<DataFolder
       check.stop();
       return mark.stop().then(() => closeFolder(logs, state, unlock));
     };
-    return { logs, state, loss: state.loss, pause: () => files.pause(), close };
+    return { logs, state, loss: state.loss, pause: () => files.pause(), readRoom: () => disk.readRoom(), close };
   } catch (error) {
     await unlock();
     throw error;

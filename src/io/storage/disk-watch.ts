@@ -12,6 +12,12 @@ import type { StorageMetrics } from './storage-metrics.js';
  */
 export type DiskLevel = 'free' | 'low' | 'short' | 'full';
 
+/** What can still be written before the disk has a level. It is negative from then on. */
+export interface DiskRoom {
+  readonly untilShortBytes: number;
+  readonly untilFullBytes: number;
+}
+
 /** Watches the free space of the disk, so that a full one is a stated behaviour and not a surprise in the middle of a write. */
 export class DiskWatch {
   readonly #files: Files;
@@ -52,13 +58,27 @@ export class DiskWatch {
     this.#logger[write]('disk space', { level, was: this.#level, ...this.#space });
     this.#level = level;
   }
+
+  /** Looks at the disk now. */
+  async readRoom(): Promise<DiskRoom> {
+    await this.look();
+    return roomOf(this.#space);
+  }
 }
 
 /** Shares suit small disks, and fixed amounts large ones: 2 % of 4 TB are no shortage. */
-function levelOf({ freeBytes, totalBytes }: DiskSpace): DiskLevel {
-  if (freeBytes < Math.min(totalBytes * 0.02, 256 * mebibyte)) return 'full';
-  if (freeBytes < Math.min(totalBytes * 0.05, 1024 * mebibyte)) return 'short';
-  return freeBytes < Math.min(totalBytes * 0.1, 4096 * mebibyte) ? 'low' : 'free';
+function roomOf({ freeBytes, totalBytes }: DiskSpace): DiskRoom {
+  return {
+    untilShortBytes: freeBytes - Math.min(totalBytes * 0.05, 1024 * mebibyte),
+    untilFullBytes: freeBytes - Math.min(totalBytes * 0.02, 256 * mebibyte),
+  };
+}
+
+function levelOf(space: DiskSpace): DiskLevel {
+  const { untilShortBytes, untilFullBytes } = roomOf(space);
+  if (untilFullBytes < 0) return 'full';
+  if (untilShortBytes < 0) return 'short';
+  return space.freeBytes < Math.min(space.totalBytes * 0.1, 4096 * mebibyte) ? 'low' : 'free';
 }
 
 const mebibyte = 0x10_0000;

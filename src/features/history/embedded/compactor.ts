@@ -3,8 +3,9 @@ import { ClusterError, readField } from '../../../core/errors.js';
 import { Listeners } from '../../../core/listeners.js';
 
 import { createSharedYield } from '../../../core/time/turns.js';
+import { cleanedFileBytes } from '../../../state/streams/api/engine.js';
 import { Failures } from './failures.js';
-import { flushData, flushNames } from './flush.js';
+import { flushData, flushNames, type FlushParts, measureFlush } from './flush.js';
 import type { KeeperParts } from './keeper-parts.js';
 import type { Ledger, Work } from './ledger.js';
 import { DeviceList } from './machine/device-list.js';
@@ -16,12 +17,14 @@ import {
   type InboxPlace,
   joinGaps,
   noDay,
+  type Table,
   tablesToRuns,
 } from './machine/manifest.js';
-import { firstKeptDay, type Job, planJob } from './machine/plan-job.js';
+import { findNeededBytes, firstKeptDay, type Job, planJob } from './machine/plan-job.js';
 import { PageStore } from './page-store.js';
+import { Room } from './room.js';
 import { RunCursor, wholeRun } from './run-cursor.js';
-import { runJob } from './run-job.js';
+import { type JobParts, runJob } from './run-job.js';
 import { StoreView } from './store-view.js';
 import type { WriterParts } from './table-writer.js';
 
@@ -36,6 +39,9 @@ export class Compactor {
   readonly #parts: KeeperParts;
   readonly #ledger: Ledger;
   readonly #pages: PageStore;
+  readonly #room: Room;
+  /** For the first table of a job that ran out of room halfway: what it asks for next time. */
+  readonly #largerNeeds = new WeakMap<Table, number>();
   readonly #end: CancelToken;
   readonly #onReplaced: (error: unknown) => void;
   readonly #yield: () => Promise<void>;
@@ -45,6 +51,8 @@ export class Compactor {
   #frozen: { readonly data: FreshData; readonly place: InboxPlace; readonly keptDay: number | undefined } | undefined;
   /** All readings that came while their day was kept are in tables, as long as this is the first day to keep. */
   #flushedForDay: number | undefined;
+  /** The size of the tables of `#frozen`, once it is measured. */
+  #frozenBytes: number | undefined;
   #isFlushing = false;
   #isTrimming = false;
   #storedDevices = 0;
@@ -64,7 +72,12 @@ export class Compactor {
     this.#onReplaced = onReplaced;
     this.#yield = createSharedYield(parts.clock, sliceMs);
     this.#flushFailures = new Failures(parts, 'compaction');
-    this.#jobFailures = new Failures(parts, 'merging');
+    this.#jobFailures = new Failures(parts, 'merging and erasure');
+    this.#room = new Room(parts, async () => {
+      const { hasReplacedPages } = ledger;
+      await ledger.trim(true);
+      return hasReplacedPages;
+    });
     this.#pages = new PageStore({
       streams: parts.streams,
       ids: ledger.manifest.ids,
@@ -90,6 +103,16 @@ export class Compactor {
     return this.#flushFailures.last ?? this.#jobFailures.last;
   }
 
+  /** True while a flush or a job waits for room on a disk. */
+  get lacksRoom(): boolean {
+    return this.#flushFailures.lacksRoom || this.#jobFailures.lacksRoom;
+  }
+
+  /** How often a work has failed for lack of room. */
+  get shortages(): number {
+    return this.#flushFailures.shortages + this.#jobFailures.shortages;
+  }
+
   get canFreeze(): boolean {
     return this.#frozen === undefined;
   }
@@ -106,10 +129,10 @@ export class Compactor {
     return this.hasReadInbox ? firstKeptDay(this.#parts.clock.wallMs(), this.#parts.keepMs) : undefined;
   }
 
-  /** For jobs, no readings expire until late ones are in tables. A flush that fails may need their room, though. */
+  /** For jobs, no readings expire until late ones are in tables. A flush may need their room, though. */
   get #keepMs(): number {
     const mustWait = !this.hasReadInbox || this.holdsExpiry;
-    return mustWait && this.trouble === undefined ? Infinity : this.#parts.keepMs;
+    return mustWait && !this.lacksRoom ? Infinity : this.#parts.keepMs;
   }
 
   get isIdle(): boolean {
@@ -158,7 +181,15 @@ export class Compactor {
   /** Begins to flush what was read of the inbox up to this place. Only if `canFreeze`. */
   freeze(place: InboxPlace): void {
     this.#frozen = { data: this.#active, place, keptDay: this.#keptDay };
+    this.#frozenBytes = undefined;
     this.#active = new FreshData();
+    this.proceed();
+  }
+
+  /** Like `proceed`, and a work that lacks room looks for it now. */
+  hurry(): void {
+    this.#flushFailures.hurry();
+    this.#jobFailures.hurry();
     this.proceed();
   }
 
@@ -185,14 +216,14 @@ export class Compactor {
       nowMs: clock.wallMs(),
       isUrgent: this.urgency > 0,
       isFlushing: this.#isFlushing,
-      hasFailed: this.#jobFailures.last !== undefined,
+      spareBytes: this.lacksRoom ? this.#room.spareBytes : undefined,
     };
     for (;;) {
       const job = planJob({ ...state, manifest: this.#ledger.manifest, running: [...this.#jobs] });
       if (job === undefined) break;
       this.#jobs.add(job);
       void this.#run(
-        (work) => this.#runJob(job, work),
+        (work) => this.#runInRoom(job, work),
         this.#jobFailures,
         () => this.#jobs.delete(job),
       );
@@ -239,6 +270,7 @@ export class Compactor {
     if (this.#frozen === undefined) return;
     const { data, place, keptDay } = this.#frozen;
     const parts = { ...this.#writerParts(), rank: this.#ledger.manifest.rank + 1 };
+    await this.#checkRoom(data, parts);
     const tables = await flushData(data, parts);
     const { revision } = this.devices;
     const hasNames = revision !== this.#storedDevices;
@@ -256,13 +288,34 @@ export class Compactor {
     void this.trim(false);
   }
 
-  async #runJob(job: Job, work: Work): Promise<void> {
-    const { keepSummariesMs, metrics, logger, streams } = this.#parts;
-    const keepMs = this.#keepMs;
+  #checkRoom(data: FreshData, parts: FlushParts): Promise<void> {
+    return this.#room.checkFlush(data.heapBytes, async () => (this.#frozenBytes ??= await measureFlush(data, parts)));
+  }
+
+  async #runInRoom(job: Job, work: Work): Promise<void> {
+    // The job works with the state for which it was planned. Late readings and removals may come while it waits.
     const view = new StoreView(this.#ledger.manifest, [], this.#pages);
+    const planned = { view, keepMs: this.#keepMs, nowMs: this.#parts.clock.wallMs() };
+    const [first] = job.tables;
+    const usualBytes = findNeededBytes(job, this.#ledger.manifest, cleanedFileBytes);
+    if (usualBytes === 0) return this.#runJob(job, work, planned);
+    const claim = await this.#room.claim(Math.max(usualBytes, (first && this.#largerNeeds.get(first)) ?? 0));
+    try {
+      await this.#runJob(job, work, { ...planned, takeRoom: claim.take });
+    } catch (error) {
+      const wasTooLow = readField(error, 'code') === 'disk-full' && claim.takenBytes > usualBytes;
+      if (wasTooLow && first !== undefined) this.#largerNeeds.set(first, 2 * claim.takenBytes);
+      throw error;
+    } finally {
+      claim.release();
+    }
+  }
+
+  async #runJob(job: Job, work: Work, own: Pick<JobParts, 'view' | 'keepMs' | 'nowMs' | 'takeRoom'>): Promise<void> {
+    const { keepSummariesMs, metrics, logger, streams } = this.#parts;
     const onTooLate = (readings: number): void => metrics.tooLate.add(readings);
     const endFiles = (): Promise<ByShelf> => this.#ledger.endFiles();
-    const change = await runJob(job, { ...this.#writerParts(), keepMs, keepSummariesMs, view, onTooLate, endFiles });
+    const change = await runJob(job, { ...this.#writerParts(), ...own, keepSummariesMs, onTooLate, endFiles });
     await this.#pause();
     await this.#ledger.commit(work, change);
     if (job.kind !== 'end-erasure') return;

@@ -1,8 +1,10 @@
-import { errorText } from '../../../core/errors.js';
+import { errorText, readField } from '../../../core/errors.js';
 import { retryDelayMs } from '../../../core/time/backoff.js';
 import type { KeeperParts } from './keeper-parts.js';
 
 const backoff = { backoffMs: 500, backoffMaxMs: 60_000 };
+/** A work that lacks room is refused before it writes, so a try costs little. */
+const roomBackoff = { ...backoff, backoffMaxMs: 4000 };
 /** The first failures usually come from a stream that changes its home. */
 const quietFailures = 3;
 
@@ -10,12 +12,14 @@ const quietFailures = 3;
 export class Failures {
   readonly #parts: KeeperParts;
   readonly #work: string;
+  /** All failures for lack of room so far. */
+  shortages = 0;
   #count = 0;
   #retryAtMs = -Infinity;
   #last: unknown;
   #clearConcern: (() => void) | undefined;
 
-  constructor(parts: KeeperParts, work: 'compaction' | 'merging') {
+  constructor(parts: KeeperParts, work: 'compaction' | 'merging and erasure') {
     this.#parts = parts;
     this.#work = work;
   }
@@ -23,6 +27,15 @@ export class Failures {
   /** `undefined` after a success. */
   get last(): unknown {
     return this.#last;
+  }
+
+  get lacksRoom(): boolean {
+    return readField(this.#last, 'code') === 'disk-full';
+  }
+
+  /** Ends the pause of a work that lacks room. */
+  hurry(): void {
+    if (this.lacksRoom) this.#retryAtMs = -Infinity;
   }
 
   get mayTry(): boolean {
@@ -33,7 +46,8 @@ export class Failures {
     const { clock, logger, concerns, metrics, streams } = this.#parts;
     metrics.failures.add(1);
     this.#last = error;
-    this.#retryAtMs = clock.now() + retryDelayMs(backoff, this.#count);
+    this.#retryAtMs = clock.now() + retryDelayMs(this.lacksRoom ? roomBackoff : backoff, this.#count);
+    if (this.lacksRoom) this.shortages += 1;
     this.#count += 1;
     if (this.#count < quietFailures) return;
     if (this.#count === quietFailures) logger.warn('a history cannot compact', { history: streams.history, error });
@@ -41,7 +55,7 @@ export class Failures {
       kind: 'stopped',
       subject: `the ${this.#work} of history ${streams.history}`,
       message: errorText(error),
-      remedy: 'Make room on the disk, or start the missing nodes. Nothing is lost, and the work goes on by itself.',
+      remedy: `${this.lacksRoom ? 'Make room on the disk' : 'Start the missing nodes, or see the log'}. Nothing is lost, and the work goes on by itself.`,
     });
   }
 

@@ -62,6 +62,12 @@ export class HistoryStreams {
     return historyParts.filter((part) => this.streams.definitionOf(this.nameOf(part)) === undefined);
   }
 
+  /** The nodes that have one of the streams. */
+  findHolders(): readonly string[] {
+    const places = historyParts.flatMap((part) => this.streams.parts.directory.find(this.nameOf(part)) ?? []);
+    return [...new Set(places.flatMap(({ home, copies = [] }) => copies.concat(home)))];
+  }
+
   /** The keeper does that, so the streams live where they are read. */
   async defineMissing(): Promise<void> {
     for (const part of this.findMissing()) {

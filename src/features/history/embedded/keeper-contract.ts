@@ -2,6 +2,7 @@ import { call, defineService, stream } from '../../../cluster/rpc/contract.js';
 import type { CallContext, ServiceHandlers } from '../../../cluster/rpc/service-types.js';
 import { onAbort } from '../../../core/abort-listener.js';
 import { CancelSource, type CancelToken } from '../../../core/cancel.js';
+import type { DiskRoom } from '../../../io/storage/disk-watch.js';
 import type { HistoryCompleteness, HistoryEntry, HistoryPoint } from '../api.js';
 import type { DeviceSummaries, StoreEntryQuery, StoreQuery, StoreSelection } from '../history-store.js';
 import type { KeeperSeat } from './keeper-seat.js';
@@ -12,6 +13,8 @@ export const keeperContract = defineService('scalebus.history-keeper', {
   methods: {
     catchUp: call<{ readonly fromMs: number; readonly toMs: number }, HistoryCompleteness>({ idempotent: true }),
     compact: call({ idempotent: true }),
+    /** Every node answers for its own disk, unless its storage is no data folder. */
+    readRoom: call<undefined, DiskRoom | undefined>({ idempotent: true }),
     listDevices: stream<{ readonly product: string | undefined }, readonly string[]>(),
     summarize: stream<StoreQuery, readonly DeviceSummaries[]>(),
     readPoints: stream<StoreSelection, readonly HistoryPoint[]>(),
@@ -20,10 +23,14 @@ export const keeperContract = defineService('scalebus.history-keeper', {
 });
 
 /** Serves the keeper of this node to others. */
-export function keeperHandlers(seat: KeeperSeat): ServiceHandlers<typeof keeperContract.methods> {
+export function keeperHandlers(
+  seat: KeeperSeat,
+  readRoom: () => Promise<DiskRoom | undefined>,
+): ServiceHandlers<typeof keeperContract.methods> {
   return {
     catchUp: async (range, context) => (await seat.find()).catchUp(range, cancelOf(context)),
     compact: async (_input, context) => (await seat.find()).compact(cancelOf(context)),
+    readRoom,
     listDevices: async ({ product }, context) => (await seat.find()).listDevices(product, cancelOf(context)),
     summarize: async (query, context) =>
       (await seat.find()).ask(cancelOf(context), (reader) => reader.summarize(query)),

@@ -4,6 +4,7 @@ import type { Concerns } from '../../../host/concerns.js';
 import type { RecordedEvent, Taken } from '../intake/history-intake.js';
 import type { OwnTimes } from '../intake/own-times.js';
 import type { HistoryStreams } from './history-streams.js';
+import type { NodeRoom } from './machine/disk-rooms.js';
 import type { Keeping } from './machine/plan-job.js';
 import type { StoreMetrics } from './store-metrics.js';
 import type { StoreSizes } from './store-sizes.js';
@@ -12,6 +13,8 @@ import type { StoreSizes } from './store-sizes.js';
 export interface KeeperParts extends Keeping {
   readonly streams: HistoryStreams;
   readonly take: (event: RecordedEvent, times: OwnTimes) => Taken;
+  /** The disks of the nodes that hold the streams, as far as they answer. */
+  readonly readRooms: () => Promise<readonly NodeRoom[]>;
   readonly sizes: StoreSizes;
   readonly clock: Clock;
   readonly logger: Logger;

@@ -1,5 +1,5 @@
 import { CancelSource, type CancelToken } from '../../../core/cancel.js';
-import { ClusterError, errorText } from '../../../core/errors.js';
+import { ClusterError, errorText, withoutCode } from '../../../core/errors.js';
 import type { Listeners } from '../../../core/listeners.js';
 import { onGrid } from '../../../core/time/grid.js';
 import { finishWithPauses } from '../../../core/time/slices.js';
@@ -22,6 +22,9 @@ const tickMs = 5000;
 const catchUpMs = 5000;
 /** An acknowledgement needs several turns, and waits for one slice in each. */
 const sliceMs = 0.5;
+/** `compact` tries this often for room. Streams with copies leave a full node one after the other, which takes some tries each. */
+const roomTries = { alone: 4, withCopies: 16 };
+const roomPauseMs = 500;
 const questionsMax = 64;
 const namesPerBatch = 5000;
 
@@ -125,7 +128,7 @@ export class Keeper {
     }
   }
 
-  /** Does now all that would come later: flushes, settles the days that are over, erases removed devices, and frees the disk. */
+  /** Does now all that would come later: flushes, settles the days that are over, erases removed devices, and frees the disk. Rejects with `disk-full` if it lacks room. */
   async compact(cancel: CancelToken): Promise<void> {
     const { erasures } = this.#compactor;
     await this.#compactOnce(cancel);
@@ -135,10 +138,21 @@ export class Keeper {
 
   async #compactOnce(cancel: CancelToken): Promise<void> {
     const [compactor, follower] = [this.#compactor, this.#follower];
+    const { clock, streams } = this.#parts;
+    const tries = streams.findHolders().length > 1 ? roomTries.withCopies : roomTries.alone;
     const wait = async (isDone: () => boolean, changes: Listeners<void>): Promise<void> => {
-      if (await this.#wait(compactMs, isDone, changes, cancel)) return;
-      const why = compactor.trouble === undefined ? 'it is still at work' : errorText(compactor.trouble);
-      throw new ClusterError('deadline-exceeded', `the history was not compacted in time: ${why}`);
+      const [untilMs, shortagesMax] = [clock.now() + compactMs, compactor.shortages + tries];
+      while (!(await this.#wait(roomPauseMs, isDone, changes, cancel))) {
+        const why = compactor.trouble === undefined ? 'it is still at work' : withoutCode(errorText(compactor.trouble));
+        if (compactor.lacksRoom && compactor.shortages >= shortagesMax) {
+          const text = `history ${streams.history} is not compacted: ${why}. It goes on by itself when there is room`;
+          throw new ClusterError('disk-full', text);
+        }
+        if (clock.now() >= untilMs) {
+          throw new ClusterError('deadline-exceeded', `the history was not compacted in time: ${why}`);
+        }
+        compactor.hurry();
+      }
     };
     const { next } = await this.#parts.streams.checkedEnds('inbox');
     await wait(() => follower.position >= next, follower.moves);

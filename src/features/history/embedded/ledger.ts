@@ -102,6 +102,11 @@ export class Ledger {
     return this.#isStored;
   }
 
+  /** True if a trim may delete pages. */
+  get hasReplacedPages(): boolean {
+    return this.#trims.length > 0;
+  }
+
   /** True if another keeper has committed since. */
   async isReplaced(): Promise<boolean> {
     return this.#inTurn(async () => (await this.#streams.ends('commits')).next > this.#sequence + 1);

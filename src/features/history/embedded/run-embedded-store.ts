@@ -7,6 +7,7 @@ import { EmbeddedStore } from './embedded-store.js';
 import { HistoryStreams } from './history-streams.js';
 import { keeperContract, keeperHandlers } from './keeper-contract.js';
 import { KeeperSeat } from './keeper-seat.js';
+import { readRooms } from './read-rooms.js';
 import { createStoreMetrics } from './store-metrics.js';
 import { findStoreSizes, fitToInbox } from './store-sizes.js';
 import { watchInbox } from './watch-inbox.js';
@@ -32,18 +33,24 @@ async function start(host: FeatureHost, settings: EmbeddedSettings): Promise<Run
   const streams = new HistoryStreams(running.streams, name);
   await streams.defineInbox(topics, sources, inboxBytesMax);
   const sizes = settings.sizes ?? findStoreSizes(readHeap?.().limitBytes);
+  const client = rpc.client(keeperContract);
   const seat = new KeeperSeat({
     streams,
     keepMs,
     keepSummariesMs,
     take,
+    readRooms: () => readRooms(host, streams, client),
     sizes: fitToInbox(sizes, inboxBytesMax),
     clock,
     logger,
     concerns: concernsOf(host),
     metrics: createStoreMetrics(metrics, name),
   });
-  const registration = rpc.register(keeperContract, keeperHandlers(seat), { id: name });
+  const registration = rpc.register(
+    keeperContract,
+    keeperHandlers(seat, async () => host.storage?.readRoom?.()),
+    { id: name },
+  );
   // The home may have an earlier release, or lack the option. Then all nodes choose the same other one.
   const findKeeper = (): string => {
     const nodes = rpc.instances(keeperContract).flatMap(({ node, id }) => (id === name ? [node] : []));
@@ -57,7 +64,6 @@ async function start(host: FeatureHost, settings: EmbeddedSettings): Promise<Run
   const watching = rpc.instances$(keeperContract).subscribe(chooseOutside);
   choose();
   const unwatch = watchInbox(streams, inboxBytesMax, clock, concernsOf(host));
-  const client = rpc.client(keeperContract);
   return {
     store: new EmbeddedStore({ self: host.name, streams, seat, client, findKeeper, clock }),
     trouble: () => seat.trouble,

@@ -1,12 +1,16 @@
 import assert from 'node:assert/strict';
+import { must } from '../../../../src/core/assert.js';
 import { CancelSource } from '../../../../src/core/cancel.js';
+import { ClusterError } from '../../../../src/core/errors.js';
 import { SeededRandom } from '../../../../src/core/random.js';
 import type { HistoryPoint } from '../../../../src/features/history/api.js';
 import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.js';
 import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.js';
 import { neverCancelled, runSimHistory, smallSizes } from '../../../../src/features/history/sim/sim-history.js';
 import { concernsOf } from '../../../../src/host/concerns.js';
+import { hostOf } from '../../../../src/host/host-of.js';
 import { soundDisk } from '../../../../src/io/storage/sim/sim-disk.js';
+import { streams } from '../../../../src/state/streams/feature.js';
 import { collect } from '../store-contract.js';
 import { allTimes, LoneHistory } from './lone-history.js';
 
@@ -67,6 +71,23 @@ describe('the keeper of an embedded history', () => {
       assert.deepEqual(await history.points(['pump/1']), []);
     });
   }
+
+  it('lets no day expire before its late report because a flush has failed for another reason than room', async () => {
+    const history = await new LoneHistory({ keepMs: 3.6 * dayMs }).start();
+    const { cluster } = history;
+    const startMs = history.todayMs - 4 * dayMs;
+    await history.write(at(startMs + 1000, 1), at(startMs + 5000, 2));
+    await history.compact();
+    await history.write(at(startMs + 3000, 100));
+    const young = must(hostOf(history.node).find(streams)?.streams.local?.findHosted('history.test.young'), 'a shelf');
+    young.home.refuse(new ClusterError('unavailable', 'the stream moves'));
+    cluster.network.machine('a').loop.setWallClock(0.7 * dayMs);
+    await cluster.pass(20_000);
+    assert.ok(history.counts.of('failures_total') > 0);
+    await history.restart();
+    await cluster.pass(20_000);
+    assert.deepEqual((await totalOf(history)).slice(0, 2), [3, 103]);
+  });
 
   it('compacts for several callers while a writer keeps its memory full', async () => {
     const history = await new LoneHistory().start();
@@ -131,7 +152,7 @@ describe('the keeper of an embedded history', () => {
     await history.notes();
     const disk = history.cluster.disk('a');
     disk.faults.totalBytes = disk.names.usedBytes;
-    const compacting = history.store.compact(neverCancelled);
+    await assert.rejects(history.compact(), { code: 'disk-full' });
     await history.cluster.pass(20_000);
     const concerns = (): readonly string[] =>
       concernsOf(history.node)
@@ -140,7 +161,8 @@ describe('the keeper of an embedded history', () => {
     assert.ok(concerns().includes('the compaction of history test'), concerns().join());
     assert.deepEqual(await totalOf(history), [1, 1, 0]);
     disk.faults.totalBytes = soundDisk().totalBytes;
-    await history.cluster.settle(compacting, 120_000);
+    await history.cluster.pass(10_000);
+    assert.equal(await history.recordsOf('inbox'), 0);
     assert.ok(!concerns().includes('the compaction of history test'));
     await history.cluster.settle(history.cluster.stop('a'));
     disk.faults.totalBytes = disk.names.usedBytes + 1000;

@@ -28,8 +28,8 @@ export interface PlanState extends Keeping {
   readonly isUrgent: boolean;
   /** A flush has written pages that no commit names yet. */
   readonly isFlushing?: boolean;
-  /** The last job has failed, perhaps for lack of room. */
-  readonly hasFailed?: boolean;
+  /** Set while jobs lack room: the bytes that one may still write. */
+  readonly spareBytes?: number | undefined;
   /** The dead bytes of a shelf that are not worth a move. */
   readonly slackBytes: number;
 }
@@ -47,8 +47,8 @@ const waitMaxMs = 12 * 3_600_000;
 const removalsMax = 1000;
 /** An erasure writes the whole history, so one serves all removals of a day. */
 const erasureWaitMs = 24 * 3_600_000;
-/** Small tables move together, because each commit lists all tables. */
-const movedBytesMax = 32 * 1024 * 1024;
+/** Small tables move together, because each commit lists all tables. But they are on the disk twice meanwhile. */
+const movedBytesMax = 4 * 1024 * 1024;
 const movedTablesMax = 64;
 
 /** The first day that must be kept. */
@@ -66,9 +66,8 @@ export function planJob(state: PlanState): Job | undefined {
   // A settle reads the settled tables, so only one job at a time has to do with them.
   const isFree = running.every(({ kind, tables }) => kind !== 'settle' && tables[0]?.shelf === 'young');
   if (!isFree) return findMerge(groups, busy);
-  // A job that fails again and again must not keep the disk full.
-  const expired = state.hasFailed === true ? findExpired(state) : undefined;
-  if (expired !== undefined) return expired;
+  const freeing = findFreeing(state, busy);
+  if (freeing !== undefined) return freeing;
   const isIdle = (group: readonly Table[]): boolean => !group.some((table) => busy.has(table));
   // Late readings need the older ones of their day. Both an expiry and the settling of a later day that is too old end those.
   const oldest = groups.find((group) => hasExpiringReadings(group, state));
@@ -77,6 +76,25 @@ export function planJob(state: PlanState): Job | undefined {
   if (due !== undefined) return { kind: 'settle', tables: due };
   const usual = findMerge(groups, busy) ?? findExpired(state) ?? findSettledMerge(manifest);
   return usual ?? findErasure(state, busy) ?? findMove(state, busy);
+}
+
+/** A job that waits for room must not hold up those that make some. */
+function findFreeing(state: PlanState, busy: ReadonlySet<Table>): Job | undefined {
+  if (state.spareBytes === undefined) return undefined;
+  const move = findMove(state, busy);
+  return findExpired(state) ?? (move && sumBytes(move.tables) <= state.spareBytes ? move : undefined);
+}
+
+/** About the room that a job needs. `fileBytes` is the size of a file of the streams. */
+export function findNeededBytes({ kind, tables }: Job, manifest: Manifest, fileBytes: number): number {
+  if (kind === 'expire') return 0;
+  if (kind === 'end-erasure') return fileBytes;
+  // Readings get their summaries.
+  if (kind === 'settle' && tables[0]?.space === 'readings') return 1.5 * sumBytes(tables);
+  if (kind !== 'begin-erasure') return sumBytes(tables);
+  // The inbox and each shelf get a filler. A moved table leaves only with the last of its files.
+  const movedBytes = manifest.tables.reduce((most, { bytes }) => Math.max(most, bytes), movedBytesMax);
+  return (shelves.length + 2) * fileBytes + movedBytes;
 }
 
 function groupBySpace(tables: readonly Table[]): readonly (readonly Table[])[] {
@@ -189,8 +207,9 @@ function findErasure(state: PlanState, busy: ReadonlySet<Table>): Job | undefine
   for (const table of free
     .filter(({ shelf }) => shelf === free[0]?.shelf)
     .toSorted((one, other) => one.start - other.start)) {
+    const isTooLarge = tables.length > 0 && sumBytes(tables) + table.bytes > movedBytesMax;
+    if (isTooLarge || tables.length === movedTablesMax) break;
     tables.push(table);
-    if (tables.length === movedTablesMax || sumBytes(tables) >= movedBytesMax) break;
   }
   return tables.length === 0 ? undefined : { kind: 'move', tables };
 }

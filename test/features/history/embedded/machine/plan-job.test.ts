@@ -78,10 +78,17 @@ describe('the next job of a keeper', () => {
     assert.equal(plan([table(1, today, { sinceMs: 0 })], { isUrgent: true }), undefined);
   });
 
-  it('deletes old days first when a job has failed, because that makes room', () => {
+  it('deletes old days first when a job lacks room, because that makes some', () => {
     const tables = [table(2, today - 1), table(1, today - 40, { shelf: 'days' })];
     assert.equal(plan(tables, { isUrgent: true })?.kind, 'settle');
-    assert.equal(plan(tables, { isUrgent: true, hasFailed: true })?.kind, 'expire');
+    assert.equal(plan(tables, { isUrgent: true, spareBytes: 0 })?.kind, 'expire');
+  });
+
+  it('moves a table that keeps dead room before a job that lacks room, if it fits', () => {
+    const oldest = table(1, today + 999, { shelf: 'days' });
+    const tables = [oldest, table(2, today - 2, { shelf: 'days', offset: 5e6 }), table(3, today - 1)];
+    const kinds = [undefined, 999_999, 1e6].map((spareBytes) => plan(tables, { isUrgent: true, spareBytes })?.kind);
+    assert.deepEqual(kinds, ['settle', 'settle', 'move']);
   });
 
   it('settles all young runs of a day together, and deletes nothing meanwhile', () => {

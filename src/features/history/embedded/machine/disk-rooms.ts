@@ -1,0 +1,33 @@
+import type { DiskRoom } from '../../../../io/storage/disk-watch.js';
+
+/** The disk of a node that holds a stream of a history. */
+export interface NodeRoom extends DiskRoom {
+  readonly node: string;
+}
+
+/** The level of the disk that a work must not reach. At `short` other streams drop records, and at `full` recording stops. */
+export type Reserve = 'short' | 'full';
+
+/** The disk with the least room above its reserve. */
+export interface Tightest {
+  readonly node: string;
+  readonly spareBytes: number;
+}
+
+const mebibyte = 1024 * 1024;
+
+/** A disk that is full already does not count. It refuses each write itself, and only that moves its streams to nodes with room. */
+export function findTightest(rooms: readonly NodeRoom[], reserve: Reserve): Tightest {
+  let tightest = { node: '', spareBytes: Infinity };
+  for (const { node, untilShortBytes, untilFullBytes } of rooms) {
+    const spareBytes = reserve === 'short' ? untilShortBytes : untilFullBytes;
+    if (untilFullBytes >= 0 && spareBytes < tightest.spareBytes) tightest = { node, spareBytes };
+  }
+  return tightest;
+}
+
+/** Says how much an operator must free. */
+export function describeShortage({ node, spareBytes }: Tightest, bytes: number): string {
+  const lackingMebibytes = Math.ceil((bytes - spareBytes) / mebibyte);
+  return `the work waits for ${lackingMebibytes} MiB more on the disk of node ${node}, because it leaves room for recording`;
+}

@@ -1,0 +1,35 @@
+import { outsideCalls } from '../../../cluster/rpc/call-scope.js';
+import type { ServiceClient } from '../../../cluster/rpc/service-types.js';
+import { within } from '../../../core/time/waiting.js';
+import type { FeatureHost } from '../../../host/feature.js';
+import type { DiskRoom } from '../../../io/storage/disk-watch.js';
+import type { HistoryStreams } from './history-streams.js';
+import type { keeperContract } from './keeper-contract.js';
+import type { NodeRoom } from './machine/disk-rooms.js';
+
+const answerMs = 2000;
+
+/** Asks the nodes that hold the streams of a history for their room. A node that is away must not stop the work, so it is left out. */
+export async function readRooms(
+  host: FeatureHost,
+  streams: HistoryStreams,
+  client: ServiceClient<typeof keeperContract.methods>,
+): Promise<readonly NodeRoom[]> {
+  const { clock, logger } = host.environment;
+  const { history } = streams;
+  const ask = async (node: string): Promise<DiskRoom | undefined> => {
+    if (node === host.name) return host.storage?.readRoom?.();
+    // The work does not end with the call of `compact` that has begun it.
+    return outsideCalls(() => client.readRoom(undefined, { node, instanceId: history, timeoutMs: answerMs }));
+  };
+  const rooms = streams.findHolders().map(async (node) => {
+    try {
+      const room = await within(clock, answerMs, ask(node), `the disk of node ${node} does not answer`);
+      return room === undefined ? [] : [{ ...room, node }];
+    } catch (error) {
+      logger.debug('a history does not know the room of a node', { history, node, error });
+      return [];
+    }
+  });
+  return (await Promise.all(rooms)).flat();
+}

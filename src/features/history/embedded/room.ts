@@ -1,0 +1,95 @@
+import { ClusterError } from '../../../core/errors.js';
+import { Pending } from '../../../core/pending.js';
+import { createSerializer } from '../../../core/time/serializer.js';
+import { sleep } from '../../../core/time/waiting.js';
+import type { KeeperParts } from './keeper-parts.js';
+import { describeShortage, findTightest, type Reserve, type Tightest } from './machine/disk-rooms.js';
+
+/** The room of one job. */
+export interface RoomClaim {
+  /** Comes before each write. Rejects with `disk-full` if others have taken the room since the job began. */
+  readonly take: (bytes: number) => Promise<void>;
+  readonly takenBytes: number;
+  release(): void;
+}
+
+/** A job looks at the disks again when it has written an eighth of their room, or this much. */
+const betweenLooksBytes = 8 * 1024 * 1024;
+/** Files are deleted a moment after a trim, and later still on the copies. */
+const deletionWaitsMs = [50, 250, 700];
+
+/**
+ * Keeps the work of a keeper out of the room that recording needs. A stream cannot delete its newest records, so the pages of a work that
+ * fails halfway stay for long. That is why each one asks before it begins.
+ */
+export class Room {
+  readonly #parts: Pick<KeeperParts, 'clock' | 'readRooms'>;
+  readonly #trim: () => Promise<boolean>;
+  readonly #inTurn = createSerializer();
+  /** What running jobs will still write, and their ends. */
+  readonly #claims = new Set<{ leftBytes: number; readonly ended: Pending }>();
+  /** What a job could have taken at the last look. */
+  spareBytes = 0;
+
+  /** `trim` deletes all replaced pages now, and says whether there may have been some. */
+  constructor(parts: Pick<KeeperParts, 'clock' | 'readRooms'>, trim: () => Promise<boolean>) {
+    this.#parts = parts;
+    this.#trim = trim;
+  }
+
+  /** Waits for other jobs if their room is needed. Rejects with `disk-full` if that is not enough. */
+  claim(bytes: number): Promise<RoomClaim> {
+    return this.#inTurn(async () => {
+      const claimedBytes = [...this.#claims].reduce((sum, { leftBytes }) => sum + leftBytes, 0);
+      const { spareBytes } = await this.#look('short');
+      if (spareBytes >= claimedBytes + bytes) return this.#open(bytes, spareBytes);
+      await Promise.all(Array.from(this.#claims, ({ ended }) => ended.promise));
+      return this.#open(bytes, await this.#require(bytes, 'short'));
+    });
+  }
+
+  /** A flush frees more of the inbox than it writes, so it may take all that recording could. It is measured only if `bytesMax` does not fit. */
+  async checkFlush(bytesMax: number, measure: () => Promise<number>): Promise<void> {
+    if ((await this.#look('full')).spareBytes < bytesMax) await this.#require(await measure(), 'full');
+  }
+
+  #open(bytes: number, spareBytes: number): RoomClaim {
+    const own = { leftBytes: bytes, ended: new Pending() };
+    this.#claims.add(own);
+    let uncheckedBytes = Math.min(betweenLooksBytes, spareBytes / 8);
+    const claim = {
+      takenBytes: 0,
+      take: async (more: number): Promise<void> => {
+        claim.takenBytes += more;
+        own.leftBytes = Math.max(0, own.leftBytes - more);
+        uncheckedBytes -= more;
+        if (uncheckedBytes >= 0) return;
+        uncheckedBytes = Math.min(betweenLooksBytes, ((await this.#require(more, 'short')) - more) / 8);
+      },
+      release: (): void => {
+        this.#claims.delete(own);
+        own.ended.resolve();
+      },
+    };
+    return claim;
+  }
+
+  /** Resolves with the spare bytes. */
+  async #require(bytes: number, reserve: Reserve): Promise<number> {
+    let tightest = await this.#look(reserve);
+    const waitsMs = tightest.spareBytes < bytes && (await this.#trim()) ? deletionWaitsMs : [];
+    for (const waitMs of waitsMs) {
+      if (tightest.spareBytes >= bytes) break;
+      await sleep(this.#parts.clock, waitMs);
+      tightest = await this.#look(reserve);
+    }
+    if (tightest.spareBytes >= bytes) return tightest.spareBytes;
+    throw new ClusterError('disk-full', describeShortage(tightest, bytes), { details: { neededBytes: bytes } });
+  }
+
+  async #look(reserve: Reserve): Promise<Tightest> {
+    const rooms = await this.#parts.readRooms();
+    this.spareBytes = findTightest(rooms, 'short').spareBytes;
+    return findTightest(rooms, reserve);
+  }
+}

@@ -1,0 +1,151 @@
+import assert from 'node:assert/strict';
+import { must } from '../../../../src/core/assert.js';
+import { silentLogger } from '../../../../src/core/logger.js';
+import type { HistoryPoint } from '../../../../src/features/history/api.js';
+import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.js';
+import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.js';
+import { neverCancelled } from '../../../../src/features/history/sim/sim-history.js';
+import { concernsOf } from '../../../../src/host/concerns.js';
+import type { SimDisk } from '../../../../src/io/storage/sim/sim-disk.js';
+import { Plant } from '../../../state/resources/plant.js';
+import { LoneHistory } from './lone-history.js';
+
+const mebibyte = 1024 * 1024;
+const [gone, kept] = ['watch/private', 'boiler/b1'];
+const sizes = findStoreSizes();
+
+/** Blocks store a repeated text once, so each is another one. */
+function createPoints(fromMs: number, count: number, bytes: number): HistoryPoint[] {
+  return Array.from({ length: count }, (_, n) => {
+    return { device: kept, timeMs: fromMs + n, properties: { text: `${n}`.padEnd(bytes, 'x') } };
+  });
+}
+
+function leaveFree(disk: SimDisk, bytes: number): void {
+  disk.faults.totalBytes = disk.names.usedBytes + bytes;
+}
+
+function hasTraces(disk: SimDisk): boolean {
+  const shelves = [...disk.backUp()].filter(([path]) => /young|days|hours/.test(path));
+  return shelves.some(([, bytes]) => bytes !== undefined && Buffer.from(bytes).includes('private'));
+}
+
+function listConcerns({ node }: LoneHistory): string {
+  const concerns = concernsOf(node).list();
+  return concerns.map(({ subject, message }) => `${subject}: ${message}`).join();
+}
+
+/** Sends a report each second, and checks that all are recorded. */
+async function checkRecording(history: LoneHistory, seconds: number): Promise<void> {
+  const { length } = await history.points(['pump/1']);
+  for (let n = 0; n < seconds; n += 1) {
+    void history.node.bus.publish('/device/pump/1/message/property/report', { properties: { n } });
+    await history.cluster.pass(1000);
+  }
+  assert.equal((await history.points(['pump/1'])).length, length + seconds);
+  assert.deepEqual([await history.notes(), history.cluster.disk('a').counts.full], [[], 0]);
+}
+
+/** Compacts a device, and removes it. Its erasure is due when this returns, but has not begun. */
+async function removeYesterday(history: LoneHistory): Promise<void> {
+  await history.write({ device: gone, timeMs: history.todayMs - dayMs, properties: { n: 1 } });
+  await history.compact();
+  await history.cluster.settle(history.store.remove(gone));
+  // So many readings are flushed at once.
+  const many = Object.fromEntries(Array.from({ length: 500 }, (_, n) => [`p${n}`, 1]));
+  const points = createPoints(history.todayMs, 100, 0);
+  await history.write(...points.map(({ timeMs }) => ({ device: 'fast/1', timeMs, properties: many })));
+  await history.cluster.pass(40_000);
+  history.setDay(1.1);
+}
+
+describe('an embedded history on a tight disk', () => {
+  it('lets an erasure wait with a report, records meanwhile, and erases when there is room @slow', async () => {
+    const warnings: string[] = [];
+    const logger = { ...silentLogger, warn: (text: string) => void warnings.push(text) };
+    const history = await new LoneHistory({ sizes }).start({ logger });
+    const disk = history.cluster.disk('a');
+    await removeYesterday(history);
+    leaveFree(disk, 10 * mebibyte);
+    await checkRecording(history, 20);
+    assert.match(listConcerns(history), /^the merging and erasure of .* waits for 15 MiB more on the disk of node a/);
+    assert.deepEqual([warnings, hasTraces(disk)], [['a history cannot compact'], true]);
+    leaveFree(disk, 26 * mebibyte);
+    await history.cluster.pass(75_000);
+    assert.deepEqual([listConcerns(history), hasTraces(disk)], ['', false]);
+  });
+
+  it('erases in steps if a copy of the whole history does not fit @slow', async () => {
+    const history = await new LoneHistory({ sizes }).start();
+    const disk = history.cluster.disk('a');
+    for (let age = 2; age < 6; age += 1) {
+      await history.write(...createPoints(history.todayMs - age * dayMs, 200, 15_000));
+    }
+    await removeYesterday(history);
+    leaveFree(disk, 26.5 * mebibyte);
+    await checkRecording(history, 75);
+    assert.deepEqual([listConcerns(history), hasTraces(disk)], ['', false]);
+    assert.equal((await history.points([kept])).length, 800);
+  }).timeout(120_000);
+
+  it('lets the settling of a day wait, but not the expiry that makes room for it', async () => {
+    const history = await new LoneHistory({ sizes, keepMs: 3 * dayMs }).start();
+    const { todayMs } = history;
+    await history.write(...createPoints(todayMs - 2 * dayMs, 1, 10), ...createPoints(todayMs, 30, 10_000));
+    await history.compact();
+    leaveFree(history.cluster.disk('a'), 200_000);
+    history.setDay(2);
+    await checkRecording(history, 20);
+    assert.match(listConcerns(history), /waits for 1 MiB more/);
+    assert.equal(await history.recordsOf('days'), 0);
+    leaveFree(history.cluster.disk('a'), mebibyte);
+    await history.cluster.pass(10_000);
+    assert.deepEqual([listConcerns(history), (await history.points([kept])).length], ['', 30]);
+    assert.ok((await history.recordsOf('days')) > 0);
+  });
+
+  it('flushes what fits, although it takes more room in memory, and begins no flush that does not', async () => {
+    const history = await new LoneHistory({ sizes }).start();
+    const disk = history.cluster.disk('a');
+    await history.write(...createPoints(history.todayMs, 30, 10_000));
+    leaveFree(disk, 200_000);
+    await assert.rejects(history.compact(), { code: 'disk-full' });
+    await checkRecording(history, 3);
+    leaveFree(disk, 380_000);
+    await history.compact();
+    assert.deepEqual([await history.recordsOf('inbox'), (await history.points([kept])).length], [0, 30]);
+  });
+
+  it('refuses compact within seconds if the disk is full, and says why', async () => {
+    const history = await new LoneHistory().start();
+    await history.write(...createPoints(history.todayMs, 1, 10));
+    await history.notes();
+    leaveFree(history.cluster.disk('a'), 0);
+    for (let call = 0; call < 2; call += 1) {
+      await assert.rejects(history.cluster.settle(history.store.compact(neverCancelled), 4000), {
+        code: 'disk-full',
+        message: /history test is not compacted: only 0 of \d+ bytes of the disk.* goes on by itself/,
+      });
+    }
+  });
+
+  it('does not fill the disk of a copy @slow', async () => {
+    const plant = new Plant(1, ['a', 'b', 'c']);
+    for (const name of ['a', 'b', 'c']) await plant.add(name, { data: 'data', copies: 3 });
+    await plant.apply('{ kind: history, name: all }');
+    await plant.pass(8000);
+    const { history, streams } = plant.node('a');
+    await plant.settle(history.compact());
+    await plant.settle(history.write(createPoints(plant.simulator.wallMs(), 20, 10_000)));
+    const inbox = await plant.settle(streams.open('history.all.inbox'));
+    const disk = plant.disk(must((await plant.settle(inbox.info())).copy, 'a copy'));
+    await plant.pass(1000);
+    leaveFree(disk, 100_000);
+    const refusal = { code: 'disk-full', message: /1 MiB more on the disk of node [bc]/ };
+    await assert.rejects(plant.settle(history.compact()), refusal);
+    assert.ok(disk.freeBytes > 90_000);
+    // The streams leave a full node, and compact waits for that.
+    leaveFree(disk, 0);
+    await plant.settle(history.compact(), 60_000);
+  });
+});
