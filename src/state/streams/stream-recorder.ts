@@ -159,9 +159,9 @@ export class StreamRecorder {
     this.#cancelRetry ??= clock.setTimer(after(clock.now(), retryMs), () => {
       this.#cancelRetry = undefined;
       const isFull = !this.#home.hasRoom();
-      const sinceMs = this.#missedSinceMs;
-      if (isFull && this.#gapAtLimit !== undefined && sinceMs !== undefined) return this.#fail(sinceMs);
-      this.#gapAtLimit = isFull ? { sinceMs, first: this.#home.log.first } : undefined;
+      const missedMs = this.#missedSinceMs;
+      if (isFull && this.#gapAtLimit !== undefined && missedMs !== undefined) return this.#fail(missedMs);
+      this.#gapAtLimit = isFull ? { sinceMs: missedMs, first: this.#home.log.first } : undefined;
       this.#tryWriteMissed();
     });
   }
