@@ -1,17 +1,31 @@
 import { ClusterError, readField } from '../../../core/errors.js';
+import { type Backoff, retryDelayMs } from '../../../core/time/backoff.js';
+import { sleep } from '../../../core/time/waiting.js';
 import { findText, readAlarmRequest } from '../state/alarm-requests.js';
 import type { OwnAlarms } from '../state/keyed-rule.js';
 import type { Alarm, AlarmPage, AlarmQuery, Alarms } from '../api/rule-state.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { type AlarmWish, peersContract } from './peers-contract.js';
 
-type AlarmsNode = Pick<HostNode, 'rpc' | 'cluster'>;
+type AlarmsNode = Parameters<typeof clusterAlarms>[0];
+
+/** What the nodes have answered to one list. */
+interface Answers {
+  /** The oldest first. */
+  readonly parts: readonly OwnAlarms[];
+  /** Each slot of each rule is in one of them. */
+  readonly isComplete: boolean;
+  readonly hasErrors: boolean;
+}
 
 const answerMs = 2000;
 const pageMax = 1000;
+/** Longer than a handover. After a failure the caller gets the alarms of the other slots, and need not wait for the takeover. */
+const movingMs = 1000;
+const movingPauses: Backoff = { backoffMs: 20, backoffMaxMs: 200 };
 
-/** The alarms of the cluster, for any running node. It needs no rule of its own. */
-export function clusterAlarms(node: Pick<HostNode, 'rpc' | 'cluster'>): Alarms {
+/** The alarms of the cluster, for any running node. It needs no rule of its own. Without `parts`, a list does not wait for keys that move. */
+export function clusterAlarms(node: Pick<HostNode, 'rpc' | 'cluster'> & Partial<Pick<HostNode, 'parts'>>): Alarms {
   return {
     list: async (query) => list(node, readQuery(query)),
     acknowledge: async (request) => change(node, readWish('acknowledge', request)),
@@ -37,42 +51,61 @@ export function readWish(wish: unknown, given: unknown): AlarmWish {
   return { ...readAlarmRequest(rule, key, given), wish: wish === 'clear' ? wish : 'acknowledge' };
 }
 
-async function list({ rpc, cluster }: AlarmsNode, query: ReturnType<typeof readQuery>): Promise<AlarmPage> {
-  const answers = await rpc.callAll(peersContract, 'alarms', query, { timeoutMs: answerMs });
-  const parts = answers.flatMap((answer) => (answer.kind === 'value' ? answer.value : []));
+async function list(node: AlarmsNode, query: ReturnType<typeof readQuery>): Promise<AlarmPage> {
+  const { parts, isComplete, hasErrors } = await askOwners(node, query);
   // A slot that moves can be in two answers. A space sorts before all characters of a rule's name.
   const newestLast = parts.flatMap(({ alarms }) => alarms).toSorted((left, right) => left.atMs - right.atMs);
   const found = new Map(newestLast.map((alarm) => [`${alarm.rule} ${alarm.key}`, alarm]));
   const places = [...found.keys()].toSorted().slice(0, query.limit);
-  const { total, isComplete } = countAlarms(parts);
   // Nobody can tell a dead node from one that raises alarms on the other side of a partition.
   const partial =
-    !isComplete ||
-    parts.some((part) => part.partial) ||
-    cluster.partition.lostCount > 0 ||
-    answers.some(({ kind }) => kind === 'error');
+    !isComplete || hasErrors || parts.some((part) => part.partial) || node.cluster.partition.lostCount > 0;
   const next = found.size > query.limit ? { next: places.at(-1) ?? '' } : {};
   return {
     alarms: places.flatMap((place) => found.get(place) ?? []),
-    total,
+    total: countAlarms(parts),
     partial,
     ...next,
     ...(isComplete ? {} : { moving: true }),
   };
 }
 
-function countAlarms(parts: readonly OwnAlarms[]): { total: number; isComplete: boolean } {
-  const rules = new Map<string, Map<number, number>>();
+/**
+ * During its handover a slot is in no answer, so the nodes are asked again. The answers of all rounds count, because some slot may be moving in
+ * each of them.
+ */
+async function askOwners({ rpc, parts: own }: AlarmsNode, query: ReturnType<typeof readQuery>): Promise<Answers> {
+  const clock = own?.clock;
+  const untilMs = (clock?.now() ?? 0) + movingMs;
+  const parts: OwnAlarms[] = [];
+  for (let round = 0; ; round += 1) {
+    const answers = await rpc.callAll(peersContract, 'alarms', query, { timeoutMs: answerMs });
+    for (const answer of answers) if (answer.kind === 'value') for (const part of answer.value) parts.push(part);
+    const counts = countBySlot(parts);
+    const isComplete = parts.every(({ rule, slots }) => counts.get(rule)?.size === slots);
+    const pauseMs = retryDelayMs(movingPauses, round);
+    if (isComplete || clock === undefined || clock.now() + pauseMs > untilMs) {
+      return { parts, isComplete, hasErrors: answers.some(({ kind }) => kind === 'error') };
+    }
+    await sleep(clock, pauseMs);
+  }
+}
+
+function countAlarms(parts: readonly OwnAlarms[]): number {
   let total = 0;
+  for (const counts of countBySlot(parts).values()) for (const count of counts.values()) total += count;
+  return total;
+}
+
+/** The last count of each slot, by the name of its rule. */
+function countBySlot(parts: readonly OwnAlarms[]): ReadonlyMap<string, ReadonlyMap<number, number>> {
+  const rules = new Map<string, Map<number, number>>();
   for (const { rule, served } of parts) {
     const counts = rules.get(rule) ?? new Map<number, number>();
     rules.set(rule, counts);
-    for (const [slot, count] of served) {
-      total += count - (counts.get(slot) ?? 0);
-      counts.set(slot, count);
-    }
+    for (const [slot, count] of served) counts.set(slot, count);
   }
-  return { total, isComplete: parts.every(({ rule, slots }) => rules.get(rule)?.size === slots) };
+  return rules;
 }
 
 async function change({ rpc }: AlarmsNode, wish: AlarmWish): Promise<Alarm> {

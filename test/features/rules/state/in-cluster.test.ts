@@ -39,6 +39,38 @@ describe('rules with state in a cluster', function () {
     assert.deepEqual([(await acknowledge({})).seen, (await acknowledge({ by: 'bob' })).by], [true, 'ann']);
   });
 
+  it('list every alarm at each moment while a node stops and gets its slots back @slow', async () => {
+    const rules = await start(alarm);
+    const { cluster } = rules;
+    await send(cluster, 'a', devices, true);
+    const lists: Promise<AlarmPage>[] = [];
+    const listUntil = async (isDone: () => boolean): Promise<void> => {
+      while (!isDone()) {
+        const isMoving = devices.some((key) => rules.ownerOf(key) === undefined);
+        if (isMoving) lists.push(clusterAlarms(cluster.node('a')).list());
+        await cluster.pass(5);
+      }
+    };
+    cluster.network.faults.setEverywhere({ delayMinMs: 15, delayMaxMs: 30 });
+    const stop = cluster.stop('c');
+    await listUntil(() => !cluster.running.includes('c'));
+    await stop;
+    await rules.start('c');
+    await listUntil(() => devices.some((key) => rules.ownerOf(key) === 'c'));
+    const pages = await cluster.settle(Promise.all(lists));
+    const shown = pages.map(({ alarms, total, partial }) => `${alarms.length} of ${total}, partial: ${partial}`);
+    assert.deepEqual([...new Set(shown)], ['30 of 30, partial: false']);
+  });
+
+  it('end a list after a second if keys get no owner, and mark it @slow', async () => {
+    const { cluster } = await start(`${alarm}strict: true`, voters);
+    await send(cluster, 'a', devices, true);
+    for (const name of ['b', 'c']) cluster.kill(name, 'reset');
+    await cluster.pass(10_000);
+    const { partial, moving } = await cluster.settle(clusterAlarms(cluster.node('a')).list(), 1100);
+    assert.deepEqual([partial, moving], [true, true]);
+  });
+
   it('mark the list of each half as partial, and merge what people did in them', async () => {
     const rules = await start(alarm, {}, ['a', 'b']);
     const { cluster } = rules;
