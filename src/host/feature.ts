@@ -75,6 +75,8 @@ export interface Extension<Options> {
 export type RunningFeature = object & {
   /** Runs while bus and calls still work. The node waits up to 15 s for it. */
   stop?(): void | Promise<void>;
+  /** Runs when only the features of the stage `first` have stopped. The feature MUST go on working afterwards. */
+  prepareStop?(): Promise<void>;
   /** Runs when the node has left the cluster. */
   close?(): void;
 };

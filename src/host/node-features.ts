@@ -100,6 +100,11 @@ export class NodeFeatures<Options> {
     }
   }
 
+  /** See `RunningFeature.prepareStop`. */
+  async prepareStop(): Promise<void> {
+    for (const running of this.#running.values()) await running.prepareStop?.();
+  }
+
   /** See `RunningFeature.close`. */
   close(): void {
     for (const running of [...this.#running.values()].toReversed()) running.close?.();

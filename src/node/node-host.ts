@@ -240,6 +240,7 @@ export class NodeHost implements FeatureHost<ResolvedNodeOptions> {
       this.#meter?.stop();
       // Jobs have `drainMs` as their own limit, which may be longer than that of a module.
       await this.#features.stop(['first'], (name, stop) => steps.step(name, stop));
+      await steps.step('features', () => this.#features.prepareStop());
       // Rules and bridges end their subscriptions when they stop. No event may be on its way to them then.
       if (!this.#modules.isEmpty || this.#features.hasStarted('work', 'storage')) {
         await steps.step('bus', async () => parts?.bus.leaveGroups(Math.min(2000, drainMs)));

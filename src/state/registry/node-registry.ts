@@ -36,6 +36,7 @@ export interface RunningRegistry {
   readonly voters: () => readonly string[];
   /** A node with another back end has none. */
   readonly admin: Voters | undefined;
+  prepareStop(): Promise<void>;
   stop(): Promise<void>;
 }
 

@@ -22,6 +22,8 @@ export interface RunningEmbedded extends RegistryProvider {
   readonly accept: StreamAcceptor;
   /** See `RunningRegistry.voters`. */
   readonly voters: () => readonly string[];
+  /** If this node leads the voters, another one does afterwards. */
+  handOver(): Promise<void>;
   stop(): Promise<void>;
 }
 
@@ -80,6 +82,7 @@ export async function startEmbedded(host: FeatureHost<RegistryHostOptions>): Pro
       const status = server.voter?.status;
       return status === undefined || status.role === 'standby' ? [] : status.voters;
     },
+    handOver: () => server.handOver(),
     stop: () => server.stop().finally(() => metrics.stop()),
   };
 }

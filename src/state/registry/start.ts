@@ -45,7 +45,9 @@ export async function start(host: RegistryHost): Promise<RunningRegistry> {
     }
   };
   const voters = (): readonly string[] => embedded?.voters() ?? [];
-  return { registry, lent: registry.lent, accept: embedded?.accept, voters, admin: embedded?.admin, stop };
+  // The successors of this node's streams and slots need the registry. A change of its leader in that moment would add to their pause.
+  const prepareStop = async (): Promise<void> => embedded?.handOver();
+  return { registry, lent: registry.lent, accept: embedded?.accept, voters, admin: embedded?.admin, prepareStop, stop };
 }
 
 function raiseOutage(host: RegistryHost, error: Error): () => void {

@@ -100,6 +100,11 @@ export class RegistryServer {
     }
   }
 
+  /** See `VoterDriver.handOver`. */
+  async handOver(): Promise<void> {
+    await this.#voter?.handOver();
+  }
+
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#cancelFounding?.();

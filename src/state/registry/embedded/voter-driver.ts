@@ -132,8 +132,8 @@ export class VoterDriver {
     return this.#service !== undefined;
   }
 
-  /** Hands the leadership over first, so that a planned stop costs no election timeout. */
-  async stop(): Promise<void> {
+  /** Gives the leadership to another voter, so that a planned stop costs no election timeout. It waits no longer than that timeout. */
+  async handOver(): Promise<void> {
     const { clock } = this.#deps;
     const { machine } = this;
     const deadline = clock.now() + electionMs;
@@ -144,6 +144,10 @@ export class VoterDriver {
         await sleep(clock, 5);
       }
     }
+  }
+
+  async stop(): Promise<void> {
+    await this.handOver();
     const marking = this.#isStopped ? undefined : this.#mark();
     this.#halt();
     await marking;
