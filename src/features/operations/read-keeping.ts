@@ -29,7 +29,8 @@ export function watchKeeping(node: FeatureHost): void {
 }
 
 function readKeeping(node: FeatureHost): Keeping {
-  const directory = node.find(streams)?.directory;
+  const running = node.find(streams);
+  const directory = running?.directory;
   const { voters, isPresent } = node.api(registry);
   const own = node.storage === undefined ? [] : [{ name: node.name, copies: copiesOf(node) }];
   return {
@@ -45,7 +46,8 @@ function readKeeping(node: FeatureHost): Keeping {
     streams: [...(directory?.names() ?? [])].toSorted().flatMap((name) => {
       const place = directory?.find(name);
       if (place?.home !== node.name) return [];
-      return { name, definition: place.definition, hasCopy: (place.copies?.length ?? 0) > 0 };
+      const isGrowing = running?.streams.local?.findHosted(name)?.home.copied?.isGrowing() === true;
+      return { name, definition: place.definition, hasCopy: (place.copies?.length ?? 0) > 0, isGrowing };
     }),
     roles: node.find(placement)?.placement.info() ?? [],
     unlisted: nodeTakersOf(node).unlisted,

@@ -84,6 +84,8 @@ export interface CopiedStorage {
   readonly copies: () => number;
   /** The nodes with a complete copy. */
   readonly copyNodes: () => readonly string[];
+  /** See `HeldRow.isGrowing`. */
+  readonly isGrowing: () => boolean;
   /** Rejects if the stream is strict, and another node may have given receipts. */
   readonly checkHome: () => Promise<void>;
   /** This node has just defined the stream, so it has missed no events. */
@@ -99,6 +101,8 @@ export interface AdoptedStream {
   readonly id: string;
   readonly definition: StreamDefinition;
   readonly createdMs: number;
+  /** See `HeldRow.oldEnd`. */
+  readonly oldEnd?: number | undefined;
 }
 
 /** Keeps the files of streams with copies, and decides when this node is their home. */

@@ -152,7 +152,14 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     const { clock, directory } = this.#parts;
     const isKnown = (): boolean => directory.find(stream)?.home === home;
     await waitUntil(clock, claimWaitMs, isKnown, (done) => directory.listen(done));
-    return (this.#holders.get(stream) ?? this.#addNew({ stream, id, definition, createdMs }, format)).follow(request);
+    const follow = (): Promise<CopyStart> =>
+      (this.#holders.get(stream) ?? this.#addNew({ stream, id, definition, createdMs }, format)).follow(request);
+    if (this.#holders.get(stream)?.row.isStandIn !== true) return follow();
+    // A stand-in deletes its files before it gets a whole copy, which is no failure.
+    return follow().catch((error: unknown) => {
+      if (this.#holders.has(stream) || this.#removed.has(id)) throw error;
+      return follow();
+    });
   }
 
   async update(update: CopyUpdate): Promise<void> {

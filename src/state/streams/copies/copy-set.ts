@@ -14,6 +14,8 @@ import type { StrictEntry } from './strict-entry.js';
 interface Copy {
   readonly name: string;
   readonly sender: CopySender;
+  /** It has only the new records. So receipts mean two disks, but it does not take over, and the registry does not list it. */
+  readonly isStandIn: boolean;
   stage: 'filling' | 'joining' | 'complete';
   holder: string;
   isSending: boolean;
@@ -33,7 +35,8 @@ export interface CopySetHome {
 
 /**
  * The copies of a stream, as its home sees them. A receipt needs each copy that the term names, and for a strict stream each that the registry may
- * list. A copy that fails is taken out of both, and a new one is filled while the others go on.
+ * list. A copy that fails is taken out of both, and a new one is filled while the others go on. Before the first copy of a large strict
+ * stream is complete, a stand-in lets it go on.
  */
 export class CopySet {
   /** The registry names another home, or it is a new one. */
@@ -61,7 +64,7 @@ export class CopySet {
 
   /** The nodes that have every confirmed record too, in the order in which they would take over. */
   get names(): readonly string[] {
-    return namesOf(this.#agreed ?? []);
+    return namesOf(wholeOf(this.#agreed ?? []));
   }
 
   /** True if the stream has all its copies, and no other node is on its way to become one. */
@@ -145,7 +148,8 @@ export class CopySet {
 
   /** The complete copies that the stream keeps. One that leaves counts only while there is no other. */
   #findKept(): readonly Copy[] {
-    const complete = this.#complete;
+    const complete = wholeOf(this.#complete);
+    if (complete.length === 0) return this.#complete;
     const staying = complete.filter((copy) => this.#findNode(copy)?.isLeaving === false);
     return this.#choice.spread(staying.length > 0 ? staying : complete).slice(0, this.#wanted);
   }
@@ -162,15 +166,24 @@ export class CopySet {
   }
 
   #addCopies(): void {
-    const { held, state } = this.#home;
+    const standIn = this.#hasStandIn ? undefined : this.#choice.findStandIn([...this.#copies.keys()]);
+    if (standIn !== undefined) this.#add(standIn, true);
     for (;;) {
-      const node = this.#choice.findNext([...this.#copies.keys()], this.#wanted);
+      const node = this.#choice.findNext([...this.#copies.keys()], this.#wanted + Number(this.#hasStandIn));
       if (node === undefined) return;
-      const sender = new CopySender(node, held, state, this.#parts);
-      const copy: Copy = { name: node.name, sender, stage: 'filling', holder: '', isSending: false };
-      this.#copies.set(node.name, copy);
-      void this.#run(copy);
+      this.#add(node, false);
     }
+  }
+
+  #add(node: DataNode, isStandIn: boolean): void {
+    const sender = new CopySender(node, this.#home.held, this.#home.state, this.#parts);
+    const copy: Copy = { name: node.name, sender, isStandIn, stage: 'filling', holder: '', isSending: false };
+    this.#copies.set(node.name, copy);
+    void this.#run(copy);
+  }
+
+  get #hasStandIn(): boolean {
+    return [...this.#copies.values()].some(({ isStandIn }) => isStandIn);
   }
 
   #mayGoOnAlone(): boolean {
@@ -199,7 +212,7 @@ export class CopySet {
     const { held, confirmations } = this.#home;
     const { sender } = copy;
     const { log } = held;
-    copy.holder = await sender.open();
+    copy.holder = await sender.open(copy.isStandIn);
     // A copy that lost its disk is no witness of the current term any more.
     if (sender.next < confirmations.next && copiesOfTerm(held.row.terms.at(-1)).includes(copy.name)) {
       await this.#beginTerm(this.#findKept());
@@ -289,8 +302,9 @@ export class CopySet {
     const { self, logger } = this.#parts;
     // From now on the registry may list each of them, whatever it answers.
     this.#isInDoubt = true;
-    if (held.row.isGrowing === true) await held.save({ isGrowing: undefined });
-    const holders = [{ name: self, holder: held.row.holder }, ...kept];
+    const whole = wholeOf(kept);
+    if (held.row.isGrowing === true && whole.length > 0) await held.save({ isGrowing: undefined, oldEnd: undefined });
+    const holders = [{ name: self, holder: held.row.holder }, ...whole];
     if ((await strict?.list(firstTerm.id, holders)) === false) this.isReplaced = true;
     if (!kept.every((copy) => this.#has(copy))) return;
     // Only now: without a majority, each try would add a term.
@@ -301,7 +315,8 @@ export class CopySet {
     this.#dismissOthers(kept);
     this.#hasWarned &&= !this.isFull;
     onChange();
-    logger.info('the copy of a stream is complete', { stream: held.row.stream, copy: this.names.join(', ') });
+    const text = whole.length > 0 ? 'the copy of a stream is complete' : 'a second node keeps the new records of a stream';
+    logger.info(text, { stream: held.row.stream, copy: namesOf(kept).join(', ') });
   }
 
   /** Ends the complete copies that the stream does not need any more. */
@@ -376,6 +391,10 @@ export class CopySet {
     if (!this.#isOver && copies.every((copy) => this.#has(copy))) return;
     throw new ClusterError('unavailable', `stream ${this.#home.held.row.stream} has changed its home or its copies`);
   }
+}
+
+function wholeOf(copies: readonly Copy[]): readonly Copy[] {
+  return copies.filter(({ isStandIn }) => !isStandIn);
 }
 
 function namesOf(copies: readonly Copy[]): readonly string[] {

@@ -25,7 +25,8 @@ export class BackgroundCheck {
   }
 
   get isDue(): boolean {
-    return this.#parts.clock.now() >= this.#dueMs;
+    // A stand-in would fetch all old records as repairs.
+    return this.#parts.clock.now() >= this.#dueMs && this.#held.row.isStandIn !== true;
   }
 
   /** Checks the next part. Never rejects. */
