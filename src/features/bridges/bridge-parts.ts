@@ -104,6 +104,8 @@ export interface BridgeDeps {
   readonly self: string;
   readonly bus: BusApi;
   readonly queues: Queues;
+  /** Until the result is called, a home that does not run the bridge hands this queue to a node that does. */
+  readonly wishForHome: (queue: string) => () => void;
   /** Only under the switch `copies`. */
   readonly takers?: Takers | undefined;
   /** Also without the switch, because other nodes may have it. */

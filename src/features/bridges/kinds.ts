@@ -2,16 +2,13 @@ import type { RuleFunctions } from '../../expression/api.js';
 import type { BridgeFile, BridgeSource } from './file/read-bridge.js';
 import { ClusterError } from '../../core/errors.js';
 import { selectsNodes } from '../../state/resources/api/open-document.js';
-import { copiesOf } from '../../host/copies.js';
+import { streams } from '../../state/streams/feature.js';
 import type { DocumentKind, ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
 import type { FeatureHost, KindContext } from '../../host/feature.js';
 import { loadBridges } from './load-bridges.js';
 import { findSpelling } from '../../config/similar-names.js';
 import { NodeClock } from '../../io/nodejs/node-clock.js';
 import { bridgeResource } from './options.js';
-
-const oneCopyText =
-  'nodes: its queue has one copy, so reports wait while that node is away, and are lost with its disk; replace this field by queue: { copies: 3 } and whenSplit: one';
 
 /** The kind `bridge`. Deleting the document keeps the queue. */
 export function createKinds(host: FeatureHost, { exists }: KindContext): Record<string, ResourceKind> {
@@ -24,18 +21,13 @@ export function createKinds(host: FeatureHost, { exists }: KindContext): Record<
   const bridge: ResourceKind = {
     // Before the rules that send to it.
     stage: 'storage',
-    check: async (document) => void (await read(document)),
+    check: async (document) => checkCopies(host, document, await read(document)),
     start: async (document) => {
-      let newest = document;
       await run(document);
       const bridges = await load();
       // The node stops its bridges itself, after all that may publish.
       return {
-        update: async (next) => {
-          await run(next);
-          newest = next;
-        },
-        note: () => (copiesOf(host) !== undefined && selectsNodes(newest) ? oneCopyText : undefined),
+        update: run,
         trouble: () => {
           const words = bridges.findTrouble(document.name);
           return words === undefined ? undefined : `it cannot write, and its queue goes on filling: ${words}`;
@@ -58,13 +50,19 @@ async function readDocument(
   if (!selectsNodes(document)) return read(document);
   // Other nodes would choose one of the selected nodes for each event, which breaks the order.
   const intake = findSpelling('intake', Object.keys(document.fields)) ?? 'intake';
-  const file = await read({ ...document, fields: { [intake]: 'oldest', ...document.fields } });
-  const { copies = 1, strict = false } = file.queue;
-  // The switch `copies` must not add any.
-  if (copies === 1 && !strict) return { ...file, queue: { ...file.queue, copies, strict } };
+  return read({ ...document, fields: { [intake]: 'oldest', ...document.fields } });
+}
+
+/** A node of an earlier release could take the queue over, and would not hand it to a selected node. */
+function checkCopies(host: FeatureHost, document: ResourceDocument, { queue }: BridgeFile): void {
+  const { copies = 1, strict = false } = queue;
+  if ((copies === 1 && !strict) || !selectsNodes(document)) return;
+  const dataNodes = host.find(streams)?.directory.dataNodes() ?? [];
+  const earlier = dataNodes.find(({ isCurrent }) => !isCurrent);
+  if (earlier === undefined) return;
   throw new ClusterError(
     'invalid-options',
-    'nodes: a queue with two copies or more can move to any node with a data folder, so remove this field',
+    `nodes: a queue with two copies or more can move to node ${earlier.name}, which has an earlier release; update it, or remove this field`,
   );
 }
 

@@ -40,8 +40,8 @@ export interface Keeping {
 }
 
 const setSwitch = 'set `copies: 3` on three nodes';
-/** A queue keeps its one copy when `nodes` is only removed. */
-const queueRemedy = 'in its bridge, remove `nodes`, and give `queue: { copies: 3 }` and `whenSplit: one`';
+/** A queue keeps its one copy when `copies: 1` is only removed. */
+const queueRemedy = 'in its bridge, give `queue: { copies: 3 }` and `whenSplit: one`';
 
 /** What one failure can lose. Nodes that see the same thing give the same words, so that a reader can list it once. */
 export function findWeakPoints(keeping: Keeping): readonly WeakPoint[] {

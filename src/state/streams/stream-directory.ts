@@ -1,3 +1,4 @@
+import { emptyBytes } from '../../core/bytes.js';
 import { readField } from '../../core/errors.js';
 import type { NodeId } from '../../core/ids.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
@@ -51,6 +52,8 @@ export interface StreamPlace extends CopyNames {
 
 /** The row of a node that can keep copies. */
 const dataRow = '$data';
+/** With the name of a stream, the row of a node that wishes to be its home. */
+const wishRow = '$wish ';
 
 /**
  * Knows the home of each stream. Homes write their streams into a table that all nodes share. A node with a data folder also remembers what it saw,
@@ -65,6 +68,7 @@ export class StreamDirectory {
   readonly #own = new Map<string, StreamPlace>();
   /** The place that the memory was last compared with. */
   readonly #compared = new Map<string, StreamPlace>();
+  readonly #ownWishes = new Set<string>();
   readonly #ownChanges = new Listeners<string>();
 
   constructor(self: string, table: SharedTable, memory: PlaceMemory | undefined) {
@@ -125,6 +129,28 @@ export class StreamDirectory {
       const row = node.name === this.#self ? undefined : this.#table.rowsOf(node).get(dataRow);
       return row === undefined ? [] : [{ name: node.name, epoch: node.epoch, ...readOffer(row) }];
     });
+  }
+
+  /** Says that this node has work that only the home of a stream can do, until the result is called. A home without such work hands over. */
+  wishForHome(name: string): () => void {
+    this.#table.set(wishRow + name, emptyBytes);
+    this.#ownWishes.add(name);
+    return () => {
+      this.#ownWishes.delete(name);
+      this.#table.remove(wishRow + name);
+    };
+  }
+
+  /** True if this node wishes to be the home of a stream. */
+  hasWish(name: string): boolean {
+    return this.#ownWishes.has(name);
+  }
+
+  /** The other nodes that wish to be the home of a stream. */
+  findWishes(name: string): readonly string[] {
+    const key = wishRow + name;
+    const nodes = this.#table.nodes().filter((node) => node.name !== this.#self && this.#table.rowsOf(node).has(key));
+    return nodes.map((node) => node.name);
   }
 
   /** Calls `see` when a node that can keep copies comes, goes or says something new. */

@@ -77,10 +77,6 @@ describe('a bridge file', function () {
     const { resources } = lab.node;
     const text =
       'kind: bridge\nname: cloud\nnodes: [b]\nserver: tcp://t1\nusername: me\npassword: 0123\nbackup_server: [mqtt-tcp://me:0123@t2]\nforwards: [{ from: /plant/*, key: topic }]\n';
-    await assert.rejects(
-      cluster.settle(resources.apply([{ file: 'f', text: `${text}queue: { copies: 2 }` }])),
-      /f:3:1.*two copies/,
-    );
     await cluster.settle(resources.apply([{ file: 'f', text }]));
     await cluster.pass(3000);
     lab.publish(1);

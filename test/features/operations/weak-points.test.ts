@@ -49,17 +49,18 @@ describe('what one failure can lose', () => {
     assert.deepEqual(await subjectsOf(cluster, cluster.node('b')), []);
   });
 
-  it('has the queue of a bridge with nodes, until its remedy is followed @slow', async () => {
+  it('has the queue of a bridge with one copy, until its remedy is followed @slow', async () => {
     const cluster = await startAll(() => ({ copies: 3 }));
     const { resources } = cluster.node('b');
     const apply = async (fields: string): Promise<string> => {
-      const text = `kind: bridge\nname: up\nserver: tcp://cloud\nforwards: [/up]\n${fields}\n`;
+      const text = `kind: bridge\nname: up\nserver: tcp://cloud\nnodes: [a]\nforwards: [/up]\n${fields}\n`;
       await cluster.settle(resources.apply([{ file: 'f', text }]));
       await cluster.pass(5000);
       return weakPointsToLines(await cluster.settle(resources.status())).join();
     };
-    const named = /stream bridge\.up.*one copy.*remove `nodes`.*`queue: \{ copies: 3 \}` and `whenSplit: one`/;
-    assert.match(await apply('nodes: [a]'), named);
+    const named = /stream bridge\.up.*one copy.*`queue: \{ copies: 3 \}` and `whenSplit: one`/;
+    assert.equal(await apply(''), '');
+    assert.match(await apply('queue: { copies: 1 }'), named);
     assert.match(await apply(''), named);
     assert.equal(await apply('queue: { copies: 3 }\nwhenSplit: one'), '');
   });

@@ -216,10 +216,9 @@ describe('takers that change or fail', function () {
     assert.equal(takersOf('b').isNeeded('/in/x'), false);
   });
 
-  it('refuses a report for which the condition of a bridge fails, and warns of a queue with one copy', async () => {
-    const notes = await apply(bridgeOn('a').replace('[/in/**]', "[{ from: /in/**, where: 'value.level > 1' }]"));
+  it('refuses a report for which the condition of a bridge fails', async () => {
+    await apply(bridgeOn('a').replace('[/in/**]', "[{ from: /in/**, where: 'value.level > 1' }]"));
     assert.deepEqual([(await keep('b', { level: 2 })).kind, (await keep('b', 'text')).kind], ['kept', 'refused']);
-    assert.match(notes, /its queue has one copy/);
   });
 
   it('repeats the step bridge while the node of the bridge is dead, and sends once @slow', async () => {
@@ -287,12 +286,10 @@ describe('takers that change or fail', function () {
     await cluster.pass(3000);
   }
 
-  /** Returns the notes of the nodes. */
-  async function apply(text: string): Promise<string> {
+  async function apply(text: string): Promise<void> {
     const { resources } = cluster.node('b');
     const { revision } = await cluster.settle(resources.apply([{ file: 'f', text }]));
-    const reports = await cluster.settle(resources.wait(revision));
-    return reports.flatMap((report) => report.resources.map(({ reason }) => reason)).join();
+    await cluster.settle(resources.wait(revision));
   }
 
   async function startRule(name: string, text: string): Promise<void> {

@@ -70,6 +70,11 @@ export class CopiedHome {
     return this.copies.names.some((name) => hasFailed || name === this.#betterCopy);
   }
 
+  /** Another node is the home, or should be. */
+  get mustLeave(): boolean {
+    return this.copies.isReplaced || this.mustHandOver || this.copies.successor !== undefined;
+  }
+
   /** Serves the stream at once. Receipts and readers wait for the first confirmation. */
   async start(standby: Standby | undefined): Promise<void> {
     const { row } = this.#held;
@@ -124,6 +129,18 @@ export class CopiedHome {
     await Promise.allSettled([this.#hosted?.home.stored(), this.#state.stored()]);
   }
 
+  /** Drains the stream if it should go to a certain copy, and resolves with that one. */
+  async yieldToSuccessor(): Promise<string | undefined> {
+    const { successor, isReplaced } = this.copies;
+    const { self, directory } = this.#parts;
+    const { stream } = this.#held.row;
+    if (successor === undefined || isReplaced || this.mustHandOver || directory.find(stream)?.home !== self) {
+      return undefined;
+    }
+    await this.drain(this.#movedError());
+    return successor;
+  }
+
   stop(error: ClusterError): void {
     this.#markConfirmed();
     this.confirmations.end();
@@ -161,7 +178,7 @@ export class CopiedHome {
   async #tryCopy(): Promise<void> {
     const { stream, id } = this.#held.row;
     this.#isTryingCopy = true;
-    for (const name of this.copies.names) {
+    for (const name of this.#findRefuges()) {
       try {
         await this.#parts.peer(name).tryDisk({ stream, id });
         // After a pause of this process, the disk only seemed to hang.
@@ -173,6 +190,17 @@ export class CopiedHome {
     }
     this.#trouble.forget();
     this.#isTryingCopy = false;
+  }
+
+  /** The work of a home, such as sending a queue, makes room on its disk. It could never go on if the stream left it for a node without that work. */
+  #findRefuges(): readonly string[] {
+    const { directory, dataNodes } = this.#parts;
+    const { stream } = this.#held.row;
+    if (this.#trouble.isHanging || !directory.hasWish(stream)) return this.copies.names;
+    // A node of an earlier release does not say what work it has.
+    const earlier = dataNodes().flatMap(({ name, isCurrent }) => (isCurrent ? [] : name));
+    const able = new Set([...directory.findWishes(stream), ...earlier]);
+    return this.copies.names.filter((name) => able.has(name));
   }
 
   /** A new registry must learn of the stream while its holders are there. After a failure, the others could not enter it. */

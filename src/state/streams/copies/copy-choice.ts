@@ -58,11 +58,13 @@ export class CopyChoice {
     const free = all.filter(({ name }) => !active.includes(name));
     const distant = free.filter(({ name }) => !hosts.has(hostOf(name)));
     const usable = staying.length < wanted ? free : distant;
-    const untried = (nodes: readonly DataNode[]): DataNode | undefined => {
-      return this.#findBest(nodes.filter(({ name }) => !this.#failed.has(name)));
-    };
-    const oldest = [...this.#failed.keys()].find((name) => usable.some((node) => node.name === name));
-    return untried(distant) ?? untried(usable) ?? usable.find(({ name }) => name === oldest);
+    return this.#findUntried(distant) ?? this.#findAny(usable);
+  }
+
+  /** One of these nodes, unless one of them is active already. */
+  findAmong(names: readonly string[], active: readonly string[]): DataNode | undefined {
+    if (names.length === 0 || names.some((name) => active.includes(name))) return undefined;
+    return this.#findAny(this.candidates().filter(({ name }) => names.includes(name)));
   }
 
   /**
@@ -76,6 +78,15 @@ export class CopyChoice {
     const all = this.candidates();
     if (named !== undefined) return all.find(({ name }) => name === named && !active.includes(name));
     return all.length < 2 ? undefined : this.findNext(active, Infinity);
+  }
+
+  #findAny(nodes: readonly DataNode[]): DataNode | undefined {
+    const oldest = [...this.#failed.keys()].find((name) => nodes.some((node) => node.name === name));
+    return this.#findUntried(nodes) ?? nodes.find(({ name }) => name === oldest);
+  }
+
+  #findUntried(nodes: readonly DataNode[]): DataNode | undefined {
+    return this.#findBest(nodes.filter(({ name }) => !this.#failed.has(name)));
   }
 
   /** One of the last partners, which need the fewest records; else the first by rendezvous order. */

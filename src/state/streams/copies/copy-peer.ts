@@ -40,6 +40,8 @@ export interface WaitingStatus extends TermHistory {
   readonly holder?: string;
   /** See `Candidate.isDamaged`. */
   readonly isDamaged?: boolean;
+  /** See `Candidate.successor`. */
+  readonly successor?: string | undefined;
 }
 
 /** What a node has of a stream. With `isFailing`, it has records but cannot be the home, and `lastTerm` is the number of its newest term. */

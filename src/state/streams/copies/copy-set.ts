@@ -8,6 +8,7 @@ import { CopyChoice } from './copy-choice.js';
 import { type CopyParts, updateBytes } from './copy-context.js';
 import { CopySender } from './copy-sender.js';
 import type { HeldStream } from './held-stream.js';
+import { HomeWishes } from './home-wishes.js';
 import type { StrictEntry } from './strict-entry.js';
 
 /** A node that gets the records. Receipts wait for it from `joining` on, and a `complete` one has every confirmed record. */
@@ -44,6 +45,7 @@ export class CopySet {
   readonly #home: CopySetHome;
   readonly #parts: CopyParts;
   readonly #choice: CopyChoice;
+  readonly #wishes: HomeWishes;
   readonly #copies = new Map<string, Copy>();
   /** What the term and the registry got last. Not set while they may name a copy that is gone. */
   #agreed: readonly Copy[] | undefined;
@@ -60,6 +62,7 @@ export class CopySet {
     this.#home = home;
     this.#parts = parts;
     this.#choice = new CopyChoice(home.held, parts);
+    this.#wishes = new HomeWishes(home.held.row.stream, parts);
   }
 
   /** The nodes that have every confirmed record too, in the order in which they would take over. */
@@ -71,6 +74,11 @@ export class CopySet {
   get isFull(): boolean {
     if (this.#wanted === 0) return this.#isAlone;
     return this.names.length >= this.#wanted && this.#copies.size === this.names.length;
+  }
+
+  /** The complete copy to which this home should hand over; see `HomeWishes`. */
+  get successor(): string | undefined {
+    return this.#isInDoubt ? undefined : this.#wishes.nodes.find((name) => this.names.includes(name));
   }
 
   get canConfirm(): boolean {
@@ -98,6 +106,7 @@ export class CopySet {
 
   tick(): void {
     this.#resting.clear();
+    this.#wishes.look(this.#isLeaving);
     for (const copy of this.#copies.values()) {
       const node = this.#findNode(copy);
       if (node === undefined || (node.isLeaving && copy.stage !== 'complete')) this.#lose(copy, undefined);
@@ -151,7 +160,9 @@ export class CopySet {
     const complete = wholeOf(this.#complete);
     if (complete.length === 0) return this.#complete;
     const staying = complete.filter((copy) => this.#findNode(copy)?.isLeaving === false);
-    return this.#choice.spread(staying.length > 0 ? staying : complete).slice(0, this.#wanted);
+    const rank = ({ name }: Copy): number => (this.#wishes.nodes.includes(name) ? 0 : 1);
+    const spread = this.#choice.spread(staying.length > 0 ? staying : complete);
+    return spread.toSorted((one, other) => rank(one) - rank(other)).slice(0, this.#wanted);
   }
 
   #review(): void {
@@ -170,9 +181,12 @@ export class CopySet {
     if (standIn !== undefined) this.#add(standIn, true);
     for (;;) {
       const node = this.#choice.findNext([...this.#copies.keys()], this.#wanted + Number(this.#hasStandIn));
-      if (node === undefined) return;
+      if (node === undefined) break;
       this.#add(node, false);
     }
+    // Last, so that a successor that cannot keep a copy holds back no other node.
+    const next = this.#wanted > 0 ? this.#choice.findAmong(this.#wishes.nodes, [...this.#copies.keys()]) : undefined;
+    if (next !== undefined) this.#add(next, false);
   }
 
   #add(node: DataNode, isStandIn: boolean): void {

@@ -17,8 +17,12 @@ export class DiskTrouble {
 
   /** True if the disk hangs, or if it was full since the last `forget`. */
   get isBlocked(): boolean {
+    return this.#wasFull || this.isHanging;
+  }
+
+  get isHanging(): boolean {
     const [oldest] = this.#waits;
-    return this.#wasFull || (oldest !== undefined && this.#clock.now() - oldest.sinceMs >= hangMs);
+    return oldest !== undefined && this.#clock.now() - oldest.sinceMs >= hangMs;
   }
 
   forget(): void {

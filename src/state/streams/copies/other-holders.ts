@@ -60,7 +60,8 @@ export class OtherHolders {
     this.ids = holders.map(({ holder }) => holder);
     // A node of an earlier release ignores damage, and all must come to the same order.
     const knowsDamage = holders.every(({ isDamaged }) => isDamaged !== undefined);
-    this.better = holders.filter((holder) => isBetterHome(holder, own, knowsDamage));
+    const [successor] = knowsDamage ? [own, ...holders].flatMap((one) => one.successor ?? []).toSorted() : [];
+    this.better = holders.filter((holder) => isBetterHome(holder, own, knowsDamage, successor));
     this.ahead = this.better.filter((one) => findFork(own, one) < one.next).map(({ holder }) => holder);
     const lastWithCopy = row.terms.findLastIndex(({ copy }) => copy !== undefined);
     const nodes = new Set(row.terms.slice(Math.max(0, lastWithCopy)).flatMap(holdersOfTerm));

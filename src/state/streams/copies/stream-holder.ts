@@ -60,6 +60,8 @@ export class StreamHolder {
   #hasDiskFailed = false;
   /** The disk has not closed the log since then, and no step runs before it does. */
   #isHanging = false;
+  /** See `Candidate.successor`. Set until the stream has a home again. */
+  #successor: string | undefined;
   #isLooking = false;
   #isEnded = false;
   #lastFault = '';
@@ -99,7 +101,7 @@ export class StreamHolder {
     if (this.#isEnded || this.#hasDiskFailed) return { kind: 'none', isFailing: true, lastTerm: terms.at(-1)?.number };
     const { history, isDamaged } = this.#held;
     return this.#home === undefined
-      ? { kind: 'holder', id, holder, isDamaged, ...history }
+      ? { kind: 'holder', id, holder, isDamaged, successor: this.#successor, ...history }
       : { kind: 'home', id, isStrict: this.#strict !== undefined, ...this.#home.copyNames, ...history };
   }
 
@@ -149,7 +151,7 @@ export class StreamHolder {
   async look(): Promise<void> {
     this.#home?.tick();
     const isSettled = this.#isSettled();
-    if (isSettled) this.#vacantSinceMs = undefined;
+    if (isSettled) this.#endVacancy();
     if (isSettled || this.#isLooking) return;
     this.#isLooking = true;
     try {
@@ -185,7 +187,7 @@ export class StreamHolder {
       }
       if (isStandIn !== this.row.isStandIn) await this.#held.save({ isStandIn });
       this.#standby?.stop();
-      this.#vacantSinceMs = undefined;
+      this.#endVacancy();
       this.#session = { id: session, home, isNew: true };
       return { next: this.#held.log.next, holder: this.row.holder };
     });
@@ -299,12 +301,13 @@ export class StreamHolder {
     const place = directory.find(this.row.stream);
     if (place?.present !== true) return false;
     const home = this.#home;
-    if (home !== undefined) return place.home === self && !home.copies.isReplaced && !home.mustHandOver;
+    if (home !== undefined) return place.home === self && !home.mustLeave;
     return place.home === this.#session?.home && !isSpare(self, place) && !this.#held.lacksFiles;
   }
 
   async #settle(): Promise<void> {
     if (this.#isSettled()) return;
+    if (this.#home !== undefined) this.#successor = await this.#home.yieldToSuccessor();
     await this.#stepDown();
     const place = this.#parts.directory.find(this.row.stream);
     const isOlder = place?.present === true && this.#held.isOlderThan(place);
@@ -312,7 +315,7 @@ export class StreamHolder {
       await this.#succeed(isOlder);
       return;
     }
-    this.#vacantSinceMs = undefined;
+    this.#endVacancy();
     const status = await this.#align(place.home);
     if (status !== undefined) await this.#giveUpFiles(place.home, status);
   }
@@ -352,13 +355,17 @@ export class StreamHolder {
     return definition.strict !== true && (await this.#strict?.isListed(this.row)) === true;
   }
 
+  #endVacancy(): void {
+    this.#vacantSinceMs = this.#successor = undefined;
+  }
+
   #giveUp(): void {
     this.#hasDiskFailed = true;
     this.#waitsUntilMs = this.#parts.clock.now() + partnerWaitMs;
   }
 
   get #candidate(): Candidate {
-    return { node: this.#parts.self, isDamaged: this.#held.isDamaged, ...this.#held.history };
+    return { node: this.#parts.self, isDamaged: this.#held.isDamaged, successor: this.#successor, ...this.#held.history };
   }
 
   #isNextHome(others: OtherHolders, isPatient: boolean): boolean {
@@ -398,7 +405,7 @@ export class StreamHolder {
     held.hasLostEnd = false;
     this.#hasDiskFailed = false;
     this.#held.isProven = true;
-    this.#vacantSinceMs = undefined;
+    this.#endVacancy();
     this.#home = new CopiedHome(held, term, this.#strict, this.#parts);
     await this.#home.start(this.#standby);
     logger.info('this node is the home of a stream now', { stream: this.row.stream, term: number });

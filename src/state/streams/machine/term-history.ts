@@ -109,15 +109,18 @@ export interface Candidate extends TermHistory {
   readonly node: string;
   /** Its consumers and positions may be incomplete. Nodes of earlier releases do not say. */
   readonly isDamaged?: boolean;
+  /** It has just left the stream to this node. */
+  readonly successor?: string | undefined;
 }
 
-/** True if `left` should take over rather than `right`: the newer term, then more records, then no damage, then the last home, then the smaller name. */
-export function isBetterHome(left: Candidate, right: Candidate, knowsDamage: boolean): boolean {
+/** True if `left` should take over rather than `right`: the newer term, then more records, then no damage, then the `successor` that the last home has named, then the last home, then the smaller name. */
+export function isBetterHome(left: Candidate, right: Candidate, knowsDamage: boolean, successor?: string): boolean {
   const [ofLeft, ofRight] = [reachedTerms(left).at(-1), reachedTerms(right).at(-1)];
   const lead =
     (ofLeft?.number ?? 0) - (ofRight?.number ?? 0) ||
     left.next - right.next ||
     (knowsDamage ? Number(right.isDamaged) - Number(left.isDamaged) : 0) ||
+    Number(left.node === successor) - Number(right.node === successor) ||
     Number(ofLeft?.home === left.node) - Number(ofRight?.home === right.node);
   return lead === 0 ? left.node < right.node : lead > 0;
 }

@@ -1,0 +1,26 @@
+import type { CopyParts } from './copy-context.js';
+
+/** Nodes that start together do not begin their work at the same moment. */
+const patienceMs = 2000;
+
+/** Says to which nodes a home should hand its stream, because they have work that only a home can do; see `StreamDirectory.wishForHome`. */
+export class HomeWishes {
+  /** Empty while this node has such work itself. */
+  nodes: readonly string[] = [];
+  readonly #stream: string;
+  readonly #parts: Pick<CopyParts, 'directory' | 'clock'>;
+  #sinceMs: number | undefined;
+
+  constructor(stream: string, parts: Pick<CopyParts, 'directory' | 'clock'>) {
+    this.#stream = stream;
+    this.#parts = parts;
+  }
+
+  /** Sets `nodes`. A node that stops hands over in its own way. */
+  look(isLeaving: boolean): void {
+    const { directory, clock } = this.#parts;
+    const nodes = isLeaving || directory.hasWish(this.#stream) ? [] : directory.findWishes(this.#stream);
+    this.#sinceMs = nodes.length === 0 ? undefined : (this.#sinceMs ?? clock.now());
+    this.nodes = this.#sinceMs !== undefined && clock.now() - this.#sinceMs >= patienceMs ? nodes : [];
+  }
+}
