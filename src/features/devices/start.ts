@@ -115,10 +115,10 @@ function followEndedLogins(node: FeatureHost, { host: { held } }: NodeDevices): 
     logger,
     links: node.parts.links(),
     holders: new Holders(node),
-    onMissed: ({ name, reason }) => {
+    onMissed: ({ name, reason, atMs }) => {
       // The device may have come back with its new secret long ago, so its session stays.
       deviceRevocationsOf(node).revoke(name, { why: `its device ${reason}`, keepsSessions: true, endsWills: true });
-      if (reason === 'was removed') held.outbox.onRemoved(name);
+      if (reason === 'was removed') held.onRemoved(name, atMs);
     },
   });
 }
@@ -141,7 +141,7 @@ function serveHolder(
         if (atMs !== undefined) ended.add({ name, reason, atMs });
         revocations.revoke(name, { why: `its device ${reason}`, keepsSessions: false });
         // The news that it is offline would bring its record back.
-        if (reason === 'was removed') held.outbox.onRemoved(name);
+        if (reason === 'was removed') held.onRemoved(name, atMs);
       },
       removals: (names) => host.findRemovals(names),
       activity: (name) => held.outbox.activityOf(name),

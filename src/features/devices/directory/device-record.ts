@@ -34,6 +34,8 @@ export interface DeviceRecord {
   readonly entry?: DeviceEntry | undefined;
   /** The revision at which the entry was last changed or removed. */
   readonly entryRevision?: number | undefined;
+  /** When a device of this name was last removed, in the unit of versions. It stays when the name is used again. */
+  readonly removed?: number | undefined;
   readonly claim?: Claim | undefined;
   readonly kept?: readonly KeptCommand[] | undefined;
   /** How the last kept commands ended. */
@@ -169,8 +171,10 @@ export class DirectoryWire {
   }
 
   #join(one: DeviceRecord, other: DeviceRecord): DeviceRecord {
+    const removed = Math.max(one.removed ?? 0, other.removed ?? 0);
     return {
       revision: Math.max(one.revision, other.revision) + 1,
+      ...(removed > 0 && { removed }),
       claim: mergeClaims(one.claim, other.claim),
       ...mergeCommands(one, other),
       activity: this.encode(mergeActivity(this.activityOf(other), this.activityOf(one))),

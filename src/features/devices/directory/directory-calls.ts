@@ -10,6 +10,13 @@ export interface DeviceNews {
   readonly name: string;
   readonly claim: Claim | undefined;
   readonly activity: Activity | undefined;
+  /**
+   * Only in news that a backup or a data folder keeps, and in the unit of versions: the values are from the device that had this name then. A removal
+   * after it ends them.
+   */
+  readonly since?: number | undefined;
+  /** When a node saved them in its data folder. */
+  readonly savedMs?: number | undefined;
 }
 
 /** Ends the session of a device at a node, unless it has a newer one. `version` is the newest that the owner knows. */

@@ -3,6 +3,7 @@ import type { Secrets } from '../../../core/secrets.js';
 import { applyClaim, type Claim, ruleOn } from '../machine/presence.js';
 import type { CallResult, OwnedCall, Placement } from '../../../state/placement/api.js';
 import { mergeActivity } from './activity.js';
+import { judgeOrigin, unknownOriginText } from './backups/news-origin.js';
 import { CommandSender } from './command-sender.js';
 import { changeEntry, endsLogins } from './device-entry.js';
 import { type DeviceRecord, type DirectoryWire, noRecord } from './device-record.js';
@@ -167,7 +168,8 @@ export class DirectoryOwner implements Owners {
   async #remove(name: string): Promise<boolean> {
     const before = this.#records.read(name);
     if (isEmpty(before)) return false;
-    await this.#records.write([{ name, before, after: noRecord }]);
+    const removed = Math.floor(this.#context.clock.wallMs()) * 1000;
+    await this.#records.write([{ name, before, after: { ...noRecord, removed } }]);
     await this.#revoke(name, before, 'removed');
     this.#records.announce(name, 'unregistered', {});
     return true;
@@ -177,18 +179,24 @@ export class DirectoryOwner implements Owners {
     const { wire } = this.#deps;
     await this.#context.pacer.take(news.length);
     const evictions: Eviction[] = [];
-    const updates: RecordUpdate[] = [];
-    for (const { name, claim, activity } of news) {
-      const before = this.#records.read(name);
+    // Saved values can have several parts for one name.
+    const byName = new Map<string, RecordUpdate>();
+    for (const one of news) {
+      const { name, claim, activity } = one;
+      const earlier = byName.get(name);
+      const before = earlier?.before ?? this.#records.read(name);
+      const present = earlier?.after ?? before;
       if (claim !== undefined && this.#isFromBeforeRemoval(claim, before)) continue;
-      let after = claim === undefined ? before : this.#claim(name, before, claim, evictions);
+      if (this.#isOutdated(one, before)) continue;
+      let after = claim === undefined ? present : this.#claim(name, present, claim, evictions);
       // A stranger must not fill the directory with refused names.
       if (activity !== undefined && !isEmpty(after)) {
-        const merged = mergeActivity(wire.activityOf(before), activity, (why) => this.onDrop(name, why));
+        const merged = mergeActivity(wire.activityOf(present), activity, (why) => this.onDrop(name, why));
         after = { ...after, activity: wire.encode(merged) };
       }
-      if (after !== before) updates.push({ name, before, after });
+      if (after !== before) byName.set(name, { name, before, after });
     }
+    const updates = [...byName.values()];
     await this.#records.write(updates);
     for (const { name, after } of updates) if ((after.kept?.length ?? 0) > 0) this.#kept.wake(name);
     return evictions;
@@ -197,6 +205,12 @@ export class DirectoryOwner implements Owners {
   /** A node that was away can bring a connection of its earlier life, and has not heard that the device was removed since. */
   #isFromBeforeRemoval(claim: Claim, record: DeviceRecord): boolean {
     return isEmpty(record) && claim.session !== undefined && claim.version < record.revision && !this.#isLive(claim);
+  }
+
+  #isOutdated(news: DeviceNews, record: DeviceRecord): boolean {
+    const origin = judgeOrigin(news, record, this.#context.clock.wallMs());
+    if (origin === 'unknown') this.onDrop(news.name, unknownOriginText);
+    return origin !== 'present';
   }
 
   #claim(name: string, record: DeviceRecord, claim: Claim, evictions: Eviction[]): DeviceRecord {

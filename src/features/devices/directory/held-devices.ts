@@ -111,6 +111,19 @@ export class HeldDevices {
     this.log(name, 'dropped', why);
   }
 
+  /** The time of the connection, because one that has missed a removal still belongs to the removed device. */
+  findSince(name: string): number {
+    const held = this.find(name);
+    if (held === undefined || held.session === 0) return this.versions.peek(this.#context.clock.wallMs());
+    return held.session + (held.port.givesWay === true ? givesWayUs : 0);
+  }
+
+  /** `atMs` is by the clock of the record's owner. A later connection must not look older, also if the clock here is slow. */
+  onRemoved(name: string, atMs = 0): void {
+    this.versions.see(Math.floor(atMs) * 1000);
+    this.outbox.onRemoved(name);
+  }
+
   /** Keeps values of a device that need not be online. */
   keepValues(name: string, timeMs: number, properties: Readonly<Record<string, unknown>>, isPartial: boolean): void {
     // Values need a record. This claim makes one, and loses against every other claim.

@@ -27,6 +27,8 @@ import type { ValueBackups } from './backups/value-backups.js';
 
 /** What the owner of a device's record has not confirmed yet. */
 interface Unsent {
+  /** See `DeviceNews.since`. */
+  readonly since: number;
   claim: Claim | undefined;
   /** Is sent while `claim` waits for the device to return. */
   earlier: Claim | undefined;
@@ -49,6 +51,8 @@ const stopMsMax = 3000;
 /** What the outbox tells the devices of its node. */
 export interface OutboxHandlers {
   evict(eviction: Eviction): void;
+  /** See `DeviceNews.since`. */
+  findSince(name: string): number;
   reportDrop(name: string, why: string): void;
 }
 
@@ -161,7 +165,9 @@ export class NewsOutbox {
   /** The values that wait. The claim comes with them, because values need a record. */
   findUnstored(name: string): DeviceNews | undefined {
     const unsent = this.#unsent.get(name);
-    return unsent && { name, claim: unsent.claim, activity: { values: valuesOf(unsent), log: noActivity.log } };
+    if (unsent === undefined) return undefined;
+    const { claim, since } = unsent;
+    return { name, claim, since, activity: { values: valuesOf(unsent), log: noActivity.log } };
   }
 
   /** All values that wait. A claim comes with them only if the device may have no record yet. */
@@ -203,6 +209,7 @@ export class NewsOutbox {
     else if (this.#unsent.size >= sizeMax) this.#handlers.reportDrop(name, 'too much waits for the records of devices');
     else {
       unsent = {
+        since: this.#handlers.findSince(name),
         claim: undefined,
         earlier: undefined,
         values: undefined,

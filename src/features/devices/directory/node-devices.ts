@@ -293,14 +293,15 @@ export class NodeDevices implements Devices {
   async #activity(name: string): Promise<Activity> {
     const { holders, wire } = this.#deps;
     const { outbox } = this.host.held;
-    const { claim } = await this.#record(name);
-    const ofBackups = this.#isSettled(claim) ? undefined : outbox.backups?.findActivity(name);
+    const record = await this.#record(name);
+    const { claim } = record;
+    const ofBackups = this.#isSettled(claim) ? undefined : outbox.backups?.findActivity(name, record);
     const node = claim?.session === undefined ? await holders.find(name) : claim.node;
     let unsent = outbox.activityOf(name);
     if (node !== undefined && claim?.isOld !== true) {
       const newest = await holders.activity(node, name).catch((error: unknown) => {
         reportRetry(this.#context, error);
-        return ofBackups ?? outbox.backups?.findActivity(name, node) ?? noActivity;
+        return ofBackups ?? outbox.backups?.findActivity(name, record, node) ?? noActivity;
       });
       unsent = mergeActivity(unsent, newest);
     }

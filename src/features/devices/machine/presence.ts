@@ -78,8 +78,13 @@ export class Versions {
   #last = 0;
 
   next(wallMs: number): number {
-    this.#last = Math.max(toOdd(this.#last) + 1, Math.floor(wallMs) * 1000);
+    this.#last = this.peek(wallMs);
     return this.#last;
+  }
+
+  /** What `next` would give. */
+  peek(wallMs: number): number {
+    return Math.max(toOdd(this.#last) + 1, Math.floor(wallMs) * 1000);
   }
 
   /** Anybody can publish a version. One that leaves no room to count is ignored. */

@@ -8,30 +8,81 @@ const names = ['a', 'b', 'c'];
 describe('the last values that the last node of a cluster has saved at its stop', function () {
   this.timeout(180_000);
 
-  it('make the record of a new device, and do not bring a removed one back @slow', async () => {
-    const cluster = new SimCluster(1, names);
-    const fleet = new SimFleet(cluster);
-    const start = async (...some: string[]): Promise<void> => {
-      await cluster.settle(Promise.all(some.map((name) => fleet.start(name, withCopies(names)))));
-      await cluster.pass(7000);
-    };
-    await start(...names);
-    await cluster.settle(cluster.node('a').devices.put('p/removed'));
-    for (const name of ['a', 'c']) await cluster.settle(cluster.stop(name));
-    for (const id of ['new', 'removed']) fleet.connect('b', `p/${id}`).say('report', { level: 2 });
+  let cluster: SimCluster;
+  let fleet: SimFleet;
+
+  async function start(...some: string[]): Promise<void> {
+    await cluster.settle(Promise.all(some.map((name) => fleet.start(name, withCopies(names)))));
+    await cluster.pass(7000);
+  }
+
+  /** Node b gets the reports when it is alone, and stops. */
+  async function save(ids: readonly string[], report: object): Promise<void> {
+    for (const id of ids) fleet.connect('b', `p/${id}`).say('report', report);
     await cluster.pass(100);
     await cluster.settle(cluster.stop('b'));
+  }
+
+  async function stop(...some: string[]): Promise<void> {
+    for (const name of some) await cluster.settle(cluster.stop(name));
+  }
+
+  async function read(...ids: string[]): Promise<readonly unknown[]> {
+    const all = await cluster.settle(Promise.all(ids.map((id) => cluster.node('a').devices.read(`p/${id}`))));
+    return all.map(({ properties }) => properties);
+  }
+
+  beforeEach(() => {
+    cluster = new SimCluster(1, names);
+    fleet = new SimFleet(cluster);
+  });
+
+  for (const days of [0, 8]) {
+    it(`do not reach a device that was removed and registered again ${days} days later @slow`, async () => {
+      await start(...names);
+      for (const id of ['again', 'same']) await cluster.settle(cluster.node('a').devices.put(`p/${id}`));
+      await stop('a', 'c');
+      await save(['again', 'same'], { level: 2 });
+      await start('a', 'c');
+      await cluster.settle(cluster.node('a').devices.remove('p/again'));
+      // A node that starts learns the removals that the others have heard of.
+      await stop('a', 'c');
+      await cluster.pass(days * 86_400_000);
+      await start('a', 'c');
+      await cluster.settle(cluster.node('a').devices.put('p/again'));
+      await start('b');
+      assert.deepEqual(await read('again', 'same'), [{}, { level: 2 }]);
+      assert.equal((await cluster.settle(cluster.node('a').devices.get('p/again'))).state, 'unknown');
+    });
+  }
+
+  it('of two stops stay apart, so that a removal between them ends only the earlier ones @slow', async () => {
+    await start(...names);
+    for (const id of ['again', 'same']) await cluster.settle(cluster.node('a').devices.put(`p/${id}`));
+    await stop('a', 'c');
+    await save(['again', 'same'], { first: 1 });
+    await start('a', 'c');
+    await cluster.settle(cluster.node('a').devices.remove('p/again'));
+    await cluster.settle(cluster.node('a').devices.put('p/again'));
+    await stop('a', 'c');
+    await start('b');
+    await save(['again', 'same'], { second: 2 });
+    await start(...names);
+    assert.deepEqual(await read('again', 'same'), [{ second: 2 }, { first: 1, second: 2 }]);
+  });
+
+  it('make the record of a new device, and do not bring a removed one back @slow', async () => {
+    await start(...names);
+    await cluster.settle(cluster.node('a').devices.put('p/removed'));
+    await stop('a', 'c');
+    await save(['new', 'removed'], { level: 2 });
     await start('a', 'c');
     const { devices } = cluster.node('a');
     assert.equal(await cluster.settle(devices.remove('p/removed')), true);
     // A node that starts learns the removals of the last minute.
     await cluster.pass(61_000);
     await start('b');
-    const read = await cluster.settle(Promise.all([devices.read('p/new'), devices.read('p/removed')]));
-    assert.deepEqual(
-      read.map(({ properties }) => properties),
-      [{ level: 2 }, {}],
-    );
+    assert.deepEqual(await read('new', 'removed'), [{ level: 2 }, {}]);
     assert.equal(await cluster.settle(devices.remove('p/removed')), false);
   });
 });

@@ -3,6 +3,7 @@ import { type Activity, mergeActivity, noActivity } from '../activity.js';
 import type { DeviceNews, Owners } from '../directory-calls.js';
 import { type DirectoryContext, reportRetry } from '../directory-context.js';
 import { devicesPerTurn } from '../pacer.js';
+import { type DeviceMarks, judgeOrigin } from './news-origin.js';
 import type { SavedValues } from './saved-values.js';
 
 /** What a node gives to its backup. */
@@ -22,7 +23,7 @@ export interface BackupNews {
 /** News that their records may lack, by the names of the devices. */
 interface Waiting {
   keys(): Iterable<string>;
-  get(name: string): DeviceNews | undefined;
+  get(name: string): DeviceNews | readonly DeviceNews[] | undefined;
   delete(name: string): void;
 }
 
@@ -71,8 +72,12 @@ export class HeldValues {
     if (this.#context.members.get(node) !== epoch) this.onMembersChanged();
   }
 
-  activityOf(name: string): Activity {
-    return this.#all.reduce((sum, one) => mergeActivity(sum, one.get(name)?.activity ?? noActivity), noActivity);
+  activityOf(name: string, marks: DeviceMarks): Activity {
+    const wallMs = this.#context.clock.wallMs();
+    return this.#all
+      .flatMap((waiting) => waiting.get(name) ?? [])
+      .filter((news) => judgeOrigin(news, marks, wallMs) === 'present')
+      .reduce((sum, { activity = noActivity }) => mergeActivity(sum, activity), noActivity);
   }
 
   /** The device was removed. */

@@ -6,6 +6,15 @@ import type { DirectoryContext } from '../directory-context.js';
 
 /** The first byte of a row; see docs/reference/formats.md. */
 const format = 1;
+/** Each stop can add parts. Beyond this number, the oldest ones become one. */
+const partsMax = 8;
+
+type Part = Omit<DeviceNews, 'name'>;
+
+/** The parts stay apart, because a removal between two stops ends only the earlier one. */
+interface Row extends Part {
+  readonly earlier?: readonly Part[];
+}
 
 /** The last values that this node could not bring to their records before it stopped. They wait in its data folder for its next start. */
 export class SavedValues {
@@ -25,10 +34,9 @@ export class SavedValues {
     return Array.from(this.#table.entries(), ([name]) => name);
   }
 
-  /** The row of a newer release is left alone. */
-  get(name: string): DeviceNews | undefined {
-    const row = this.#table.get(name);
-    return row?.[0] === format ? { ...this.#wire.decode<Omit<DeviceNews, 'name'>>(row.subarray(1)), name } : undefined;
+  /** The oldest first. The row of a newer release is left alone. */
+  get(name: string): readonly DeviceNews[] {
+    return this.#partsOf(name).map((part) => Object.assign(part, { name }));
   }
 
   delete(name: string): void {
@@ -41,15 +49,17 @@ export class SavedValues {
 
   /** Resolves when the values are on the disk. Rejects like `StateStore.stored`. */
   async add(news: readonly DeviceNews[]): Promise<void> {
-    for (const { name, claim, activity = noActivity } of news) {
+    for (const { name, claim, activity = noActivity, since } of news) {
       await this.#context.pacer.take(0.1);
       await this.#store.ready();
-      const earlier = this.get(name);
       const body = this.#wire.encode({
         // A claim makes the record of a new device. Only for that of a connection does the owner check that no removal came later.
-        claim: claim?.session === undefined ? earlier?.claim : claim,
-        activity: mergeActivity(earlier?.activity ?? noActivity, activity),
-      });
+        claim: claim?.session === undefined ? undefined : claim,
+        activity,
+        since,
+        savedMs: this.#context.clock.wallMs(),
+        earlier: makeRoom(this.#partsOf(name)),
+      } satisfies Row);
       const row = new Uint8Array(1 + body.length);
       row[0] = format;
       row.set(body, 1);
@@ -57,4 +67,18 @@ export class SavedValues {
     }
     await this.#store.stored();
   }
+
+  #partsOf(name: string): readonly Part[] {
+    const row = this.#table.get(name);
+    if (row?.[0] !== format) return [];
+    const { earlier = [], ...last } = this.#wire.decode<Row>(row.subarray(1));
+    return [...earlier, last];
+  }
+}
+
+function makeRoom(parts: readonly Part[]): readonly Part[] {
+  const [first, second, ...rest] = parts;
+  if (first === undefined || second === undefined || parts.length < partsMax) return parts;
+  const activity = mergeActivity(first.activity ?? noActivity, second.activity ?? noActivity);
+  return [{ ...first, claim: second.claim ?? first.claim, activity }, ...rest];
 }

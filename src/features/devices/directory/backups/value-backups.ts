@@ -7,6 +7,7 @@ import { type Activity, mergeActivity, noActivity } from '../activity.js';
 import type { DeviceNews } from '../directory-calls.js';
 import { type DirectoryContext, reportRetry } from '../directory-context.js';
 import type { BackupNews, HeldValues } from './held-values.js';
+import type { DeviceMarks } from './news-origin.js';
 
 /** What the records lack of the devices of this node. */
 export interface UnstoredNews {
@@ -21,7 +22,7 @@ export interface BackupWays {
 
 const backupContract = defineService('scalebus.device-values', {
   version: '1.0.0',
-  methods: { hold: call<BackupNews>(), activity: call<string, Activity>() },
+  methods: { hold: call<BackupNews>(), activity: call<DeviceMarks & { readonly name: string }, Activity>() },
 });
 
 const answerMs = 1000;
@@ -69,7 +70,7 @@ export class ValueBackups {
     this.#unstored = unstored;
     rpc.register(
       backupContract,
-      { hold: (given) => held.hold(given), activity: (name) => held.activityOf(name) },
+      { hold: (given) => held.hold(given), activity: (asked) => held.activityOf(asked.name, asked) },
       { id: 'node' },
     );
   }
@@ -91,15 +92,16 @@ export class ValueBackups {
   }
 
   /** The values of a device that any backup has, also this node. `silent` is not asked. Never rejects. */
-  async findActivity(name: string, silent?: string): Promise<Activity> {
-    const own = this.held.activityOf(name);
+  async findActivity(name: string, { removed, entryRevision }: DeviceMarks, silent?: string): Promise<Activity> {
+    const question = { name, removed, entryRevision };
+    const own = this.held.activityOf(name, question);
     const asked = this.#rpc
       .instances(backupContract)
       .filter(
         ({ node, service }) => node !== this.#context.self.name && node !== silent && 'activity' in service.methods,
       )
       .map(({ node }) =>
-        this.#client.activity(name, { node, timeoutMs: answerMs }).catch((error: unknown) => {
+        this.#client.activity(question, { node, timeoutMs: answerMs }).catch((error: unknown) => {
           reportRetry(this.#context, error);
           return noActivity;
         }),
