@@ -88,4 +88,26 @@ describe(`the queue of a bridge and ${recordedRelease}`, function bridgeQueues()
     assert.deepEqual(arrived(), everything);
     for (const { headers } of sent) assert.deepEqual(Object.keys(headers), ['scalebus-via']);
   });
+
+  it('gets no copies with nodes while the old release could take it over, which sees only the queue', async () => {
+    const common = { port: 0, label, logger: quiet };
+    const first = today.createNode({ ...common, name: 'today', data: join(data, 'a'), seeds: [], registry: true });
+    await first.start();
+    const second = old.createNode({ ...common, name: 'old', data: join(data, 'b'), seeds: [first.address] });
+    try {
+      await second.start();
+      const text = 'kind: bridge\nname: up\nnodes: [today]\nserver: tcp://127.0.0.1:1\nforwards: [/a]\n';
+      await first.resources.apply([{ file: 'f', text }]);
+      await eventually('the old node sees the queue', async () => (await second.streams.list()).length > 0);
+      assert.deepEqual(
+        (await second.streams.list()).map(({ name }) => name),
+        ['bridge.up'],
+      );
+      const copied = first.resources.apply([{ file: 'f', text: `${text}queue: { copies: 2 }` }]);
+      await assert.rejects(copied, /f:3:1.*two copies.*node old, which has an earlier release/);
+    } finally {
+      await second.stop();
+      await first.stop();
+    }
+  });
 });

@@ -22,6 +22,7 @@ import { isDiskError } from './disk-trouble.js';
 import { describeChange, type HeldRow, HeldStream } from './held-stream.js';
 import { askOthers, type OtherHolders } from './other-holders.js';
 import { Standby } from './recording-handover.js';
+import { isBest, mayLackRecords, type Standing } from './standing.js';
 import { StrictEntry, type Succession } from './strict-entry.js';
 import { handIn, judgeTail, tailTexts } from './tail.js';
 
@@ -369,23 +370,15 @@ export class StreamHolder {
   }
 
   #isNextHome(others: OtherHolders, isPatient: boolean): boolean {
-    const mayWait = this.#parts.clock.now() < this.#waitsUntilMs;
-    if (others.hasHome || (this.#hasDiskFailed && mayWait)) return false;
+    const standing = this.#standing;
+    if (others.hasHome || (this.#hasDiskFailed && standing.mayWait)) return false;
     // A node that does not answer may have more, or be taking over. But one whose disk hangs stays a member and never answers.
     if (isPatient && !others.hasAllAnswers) return false;
-    return this.#strict !== undefined || this.#isBest(others, mayWait);
+    return this.#strict !== undefined || isBest(standing, others, this.#parts.logger);
   }
 
-  /** For a stream that is not strict. False while this node waits for the other nodes of its last term. */
-  #isBest({ ids, away, better }: OtherHolders, mayWait: boolean): boolean {
-    // The terms that name the partner may be lost.
-    if (mayWait && this.#held.isDamaged && ids.length === 0) return false;
-    if (better.length > 0) return false;
-    if (this.#waitsUntilMs === 0 || away.length === 0) return true;
-    if (mayWait) return false;
-    const text = 'a stream goes on without a node that may have more records; they are added when it is back';
-    this.#parts.logger.warn(text, { stream: this.row.stream, node: away.join(', ') });
-    return true;
+  get #standing(): Standing {
+    return { held: this.#held, hasAll: this.#waitsUntilMs === 0, mayWait: this.#parts.clock.now() < this.#waitsUntilMs };
   }
 
   async #takeOver(succession?: Succession): Promise<void> {
@@ -398,7 +391,7 @@ export class StreamHolder {
     if (strict !== undefined && entered === undefined) return;
     const number = entered?.number ?? (this.row.terms.at(-1)?.number ?? 0) + 1;
     await this.#held.reopenWhole();
-    const isDoubtful = entered?.isDoubtful ?? (succession !== undefined && this.#mayLackRecords(succession.others));
+    const isDoubtful = entered?.isDoubtful ?? (succession !== undefined && mayLackRecords(this.#standing, succession.others));
     const term = { id, number, first: held.log.next, home: self, ...(isDoubtful && { isDoubtful }) };
     const terms = addTerm(this.row.terms, term, held.log.first);
     await held.save({ terms, mended: this.#parts.store.damageId, isStandIn: undefined });
@@ -409,11 +402,6 @@ export class StreamHolder {
     this.#home = new CopiedHome(held, term, this.#strict, this.#parts);
     await this.#home.start(this.#standby);
     logger.info('this node is the home of a stream now', { stream: this.row.stream, term: number });
-  }
-
-  #mayLackRecords({ ids, missing }: OtherHolders): boolean {
-    const isAlone = ids.length === 0 || missing.length > 0;
-    return isAlone && (this.#held.hasLostEnd || (this.#held.isDamaged && this.#waitsUntilMs !== 0));
   }
 
   async #stepDown(): Promise<void> {
