@@ -169,7 +169,8 @@ function createShared({ node, streams, secrets }: NodeBridgesDeps, peers: Bridge
     self: node.name,
     bus: node.bus,
     queues: createQueues(streams),
-    wishForHome: (queue) => (streams.local === undefined ? () => undefined : streams.parts.directory.wishForHome(queue)),
+    wishForHome: (queue) =>
+      streams.local === undefined ? () => undefined : streams.parts.directory.wishForHome(queue),
     takers: keeperOf(node),
     claims: nodeTakersOf(node),
     clock,

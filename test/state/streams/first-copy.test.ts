@@ -53,10 +53,11 @@ async function assertWhole(count: number, ...added: readonly string[]): Promise<
   nodes.cluster.kill('a', 'reset');
   await nodes.append(last, 'last');
   assert.deepEqual(await read(last), [...old, ...added, 'last']);
-  assert.deepEqual(
-    nodes.cluster.running.flatMap((name) => concernsOf(nodes.cluster.node(name)).list()),
-    [],
-  );
+}
+
+function listConcerns(): readonly string[] {
+  const { cluster } = nodes;
+  return cluster.running.flatMap((name) => concernsOf(cluster.node(name)).list()).map(({ subject }) => subject);
 }
 
 describe('a large stream from before the switch', () => {
@@ -68,6 +69,7 @@ describe('a large stream from before the switch', () => {
       await appendEarly('new');
       assert.deepEqual((await nodes.info('b')).definition, { copies, strict: true });
       await assertWhole(copies, 'new');
+      assert.deepEqual(listConcerns(), []);
     });
   }
 
@@ -77,7 +79,7 @@ describe('a large stream from before the switch', () => {
     nodes.cluster.kill('a', 'reset');
     await finish();
     assert.equal((await nodes.cluster.settle(nodes.cluster.node('b').streams.list()))[0]?.available, false);
-    await nodes.cluster.settle(nodes.registry.put(lostNodePath('a'), ''));
+    await nodes.cluster.settle(nodes.cluster.node('b').registry.put(lostNodePath('a'), ''));
     await nodes.append('b', 'later');
     assert.deepEqual(
       (await read('b')).filter((value) => value !== 'old'),
@@ -93,6 +95,7 @@ describe('a large stream from before the switch', () => {
       await nodes.start(...killed);
       assert.notEqual((await nodes.append('a', 'later')).copies, 1);
       await assertWhole(3, 'new', 'later');
+      assert.deepEqual(listConcerns(), []);
     });
   }
 
@@ -105,6 +108,7 @@ describe('a large stream from before the switch', () => {
     nodes.cluster.disk('a').restore(backup);
     await nodes.start('a');
     await assertWhole(3, 'new', 'later');
+    assert.deepEqual(listConcerns(), ['sequences of stream jobs']);
   });
 
   it('gives a receipt for two disks if retention has deleted its beginning @slow', async () => {

@@ -329,7 +329,8 @@ export class CopySet {
     this.#dismissOthers(kept);
     this.#hasWarned &&= !this.isFull;
     onChange();
-    const text = whole.length > 0 ? 'the copy of a stream is complete' : 'a second node keeps the new records of a stream';
+    const text =
+      whole.length > 0 ? 'the copy of a stream is complete' : 'a second node keeps the new records of a stream';
     logger.info(text, { stream: held.row.stream, copy: namesOf(kept).join(', ') });
   }
 

@@ -366,7 +366,12 @@ export class StreamHolder {
   }
 
   get #candidate(): Candidate {
-    return { node: this.#parts.self, isDamaged: this.#held.isDamaged, successor: this.#successor, ...this.#held.history };
+    return {
+      node: this.#parts.self,
+      isDamaged: this.#held.isDamaged,
+      successor: this.#successor,
+      ...this.#held.history,
+    };
   }
 
   #isNextHome(others: OtherHolders, isPatient: boolean): boolean {
@@ -378,7 +383,11 @@ export class StreamHolder {
   }
 
   get #standing(): Standing {
-    return { held: this.#held, hasAll: this.#waitsUntilMs === 0, mayWait: this.#parts.clock.now() < this.#waitsUntilMs };
+    return {
+      held: this.#held,
+      hasAll: this.#waitsUntilMs === 0,
+      mayWait: this.#parts.clock.now() < this.#waitsUntilMs,
+    };
   }
 
   async #takeOver(succession?: Succession): Promise<void> {
@@ -391,7 +400,8 @@ export class StreamHolder {
     if (strict !== undefined && entered === undefined) return;
     const number = entered?.number ?? (this.row.terms.at(-1)?.number ?? 0) + 1;
     await this.#held.reopenWhole();
-    const isDoubtful = entered?.isDoubtful ?? (succession !== undefined && mayLackRecords(this.#standing, succession.others));
+    const isDoubtful =
+      entered?.isDoubtful ?? (succession !== undefined && mayLackRecords(this.#standing, succession.others));
     const term = { id, number, first: held.log.next, home: self, ...(isDoubtful && { isDoubtful }) };
     const terms = addTerm(this.row.terms, term, held.log.first);
     await held.save({ terms, mended: this.#parts.store.damageId, isStandIn: undefined });
