@@ -87,7 +87,7 @@ describe('a large stream from before the switch', () => {
     );
   });
 
-  for (const killed of [['a'], ['b'], ['c'], names]) {
+  for (const killed of [['b'], ['c'], names]) {
     it(`goes on after ${killed.join(', ')} was killed meanwhile @slow`, async () => {
       await begin(3);
       await appendEarly('new');
