@@ -46,7 +46,7 @@ function readKeeping(node: FeatureHost): Keeping {
     streams: [...(directory?.names() ?? [])].toSorted().flatMap((name) => {
       const place = directory?.find(name);
       if (place?.home !== node.name) return [];
-      const isGrowing = running?.streams.local?.findHosted(name)?.home.copied?.isGrowing() === true;
+      const isGrowing = running?.streams.local?.isGrowing(name) === true;
       return { name, definition: place.definition, hasCopy: (place.copies?.length ?? 0) > 0, isGrowing };
     }),
     roles: node.find(placement)?.placement.info() ?? [],

@@ -146,6 +146,11 @@ export class LocalStreams implements StreamHost {
     return this.#copies?.has(name) === true;
   }
 
+  /** True for a stream that had only this holder, until its first copy is complete. */
+  isGrowing(name: string): boolean {
+    return this.#copies?.isGrowing(name) === true;
+  }
+
   /** True while a stream without copies has its files here. */
   usesLog(name: string): boolean {
     return this.#rows.has(name) || this.#removing.has(name);

@@ -84,8 +84,6 @@ export interface CopiedStorage {
   readonly copies: () => number;
   /** The nodes with a complete copy. */
   readonly copyNodes: () => readonly string[];
-  /** See `HeldRow.isGrowing`. */
-  readonly isGrowing: () => boolean;
   /** Rejects if the stream is strict, and another node may have given receipts. */
   readonly checkHome: () => Promise<void>;
   /** This node has just defined the stream, so it has missed no events. */
@@ -108,6 +106,8 @@ export interface AdoptedStream {
 /** Keeps the files of streams with copies, and decides when this node is their home. */
 export interface StreamsWithCopies {
   has(stream: string): boolean;
+  /** See `HeldRow.isGrowing`. */
+  isGrowing(stream: string): boolean;
   create(stream: string, definition: StreamDefinition): Promise<void>;
   /** Makes a stream with copies of one without. `release` closes that one, and returns what must be stored together with the new row. */
   adopt(facts: AdoptedStream, release: () => Promise<readonly StateChange[]>): Promise<void>;

@@ -49,7 +49,7 @@ async function assertWhole(count: number, ...added: readonly string[]): Promise<
   for (const name of nodes.holders()) {
     assert.ok(!nodes.cluster.disk(name).names.filePaths.some((path) => path.includes('repair')), name);
   }
-  const [last = ''] = nodes.holders().filter((name) => name !== 'a');
+  const last = nodes.holders().find((name) => name !== 'a') ?? 'no copy';
   nodes.cluster.kill('a', 'reset');
   await nodes.append(last, 'last');
   assert.deepEqual(await read(last), [...old, ...added, 'last']);

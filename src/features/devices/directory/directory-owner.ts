@@ -176,30 +176,32 @@ export class DirectoryOwner implements Owners {
   }
 
   async #tell(news: readonly DeviceNews[]): Promise<readonly Eviction[]> {
-    const { wire } = this.#deps;
     await this.#context.pacer.take(news.length);
     const evictions: Eviction[] = [];
     // Saved values can have several parts for one name.
     const byName = new Map<string, RecordUpdate>();
     for (const one of news) {
-      const { name, claim, activity } = one;
+      const { name, claim } = one;
       const earlier = byName.get(name);
       const before = earlier?.before ?? this.#records.read(name);
-      const present = earlier?.after ?? before;
       if (claim !== undefined && this.#isFromBeforeRemoval(claim, before)) continue;
       if (this.#isOutdated(one, before)) continue;
-      let after = claim === undefined ? present : this.#claim(name, present, claim, evictions);
-      // A stranger must not fill the directory with refused names.
-      if (activity !== undefined && !isEmpty(after)) {
-        const merged = mergeActivity(wire.activityOf(present), activity, (why) => this.onDrop(name, why));
-        after = { ...after, activity: wire.encode(merged) };
-      }
+      const after = this.#addNews(earlier?.after ?? before, one, evictions);
       if (after !== before) byName.set(name, { name, before, after });
     }
     const updates = [...byName.values()];
     await this.#records.write(updates);
     for (const { name, after } of updates) if ((after.kept?.length ?? 0) > 0) this.#kept.wake(name);
     return evictions;
+  }
+
+  #addNews(record: DeviceRecord, { name, claim, activity }: DeviceNews, evictions: Eviction[]): DeviceRecord {
+    const { wire } = this.#deps;
+    const claimed = claim === undefined ? record : this.#claim(name, record, claim, evictions);
+    // A stranger must not fill the directory with refused names.
+    if (activity === undefined || isEmpty(claimed)) return claimed;
+    const merged = mergeActivity(wire.activityOf(record), activity, (why) => this.onDrop(name, why));
+    return { ...claimed, activity: wire.encode(merged) };
   }
 
   /** A node that was away can bring a connection of its earlier life, and has not heard that the device was removed since. */

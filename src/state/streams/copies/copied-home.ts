@@ -88,7 +88,6 @@ export class CopiedHome {
       state: this.#state,
       copies: () => confirmations.copies,
       copyNodes: () => this.copies.names,
-      isGrowing: () => this.#held.row.isGrowing === true,
       checkHome: () => this.copies.checkHome(),
       isNew: row.terms.length === 1,
       findEarlyFeed: () => (standby?.isEnded === false ? standby : undefined),

@@ -87,6 +87,10 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     return this.#holders.has(stream);
   }
 
+  isGrowing(stream: string): boolean {
+    return this.#holders.get(stream)?.row.isGrowing === true;
+  }
+
   /** Makes this node the home of a new stream. If the stream exists, resolves when it has a home. */
   async create(stream: string, definition: StreamDefinition): Promise<void> {
     const known = this.#holders.get(stream);

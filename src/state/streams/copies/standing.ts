@@ -1,4 +1,4 @@
-/** How the holder of a stream that is not strict judges itself when the stream needs a home. `StrictEntry` does that for the others. */
+/** How a holder judges itself when its stream needs a home. For a strict stream, `StrictEntry` has the last word. */
 import type { Logger } from '../../../core/logger.js';
 import type { HeldStream } from './held-stream.js';
 import type { OtherHolders } from './other-holders.js';
@@ -8,12 +8,22 @@ export interface Standing {
   readonly held: HeldStream;
   /** It was a complete copy at its last update. */
   readonly hasAll: boolean;
+  /** It gave up being the home, and has stored nothing since. */
+  readonly hasDiskFailed: boolean;
   /** Its time to wait for the other nodes of its last term is not over. */
   readonly mayWait: boolean;
 }
 
-/** False while another node should take over, and while this one waits for the other nodes of its last term. */
-export function isBest({ held, hasAll, mayWait }: Standing, others: OtherHolders, logger: Logger): boolean {
+/** True if this node should try to take over. With `isPatient`, it needs the answers of all nodes. */
+export function isNextHome(standing: Standing, others: OtherHolders, isPatient: boolean, logger: Logger): boolean {
+  if (others.hasHome || (standing.hasDiskFailed && standing.mayWait)) return false;
+  // A node that does not answer may have more, or be taking over. But one whose disk hangs stays a member and never answers.
+  if (isPatient && !others.hasAllAnswers) return false;
+  return standing.held.row.definition.strict === true || isBest(standing, others, logger);
+}
+
+/** For a stream that is not strict. False while this node waits for the other nodes of its last term. */
+function isBest({ held, hasAll, mayWait }: Standing, others: OtherHolders, logger: Logger): boolean {
   const { ids, away, better } = others;
   // The terms that name the partner may be lost.
   if (mayWait && held.isDamaged && ids.length === 0) return false;

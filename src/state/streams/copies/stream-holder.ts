@@ -20,9 +20,9 @@ import type { SequenceRange } from './damage.js';
 import { BackgroundCheck, SuccessorCheck } from './damage-checks.js';
 import { isDiskError } from './disk-trouble.js';
 import { describeChange, type HeldRow, HeldStream } from './held-stream.js';
-import { askOthers, type OtherHolders } from './other-holders.js';
+import { askOthers } from './other-holders.js';
 import { Standby } from './recording-handover.js';
-import { isBest, mayLackRecords, type Standing } from './standing.js';
+import { isNextHome, mayLackRecords, type Standing } from './standing.js';
 import { StrictEntry, type Succession } from './strict-entry.js';
 import { handIn, judgeTail, tailTexts } from './tail.js';
 
@@ -341,7 +341,7 @@ export class StreamHolder {
     if (others.isRemoved) return this.#delete(true);
     const { isProven, history } = this.#held;
     const isPatient = clock.now() < sinceMs + (isProven && this.#strict !== undefined ? patienceMs : partnerWaitMs);
-    if (!this.#isNextHome(others, isPatient)) return;
+    if (!isNextHome(this.#standing, others, isPatient, this.#parts.logger)) return;
     try {
       await this.#takeOver({ others, isOlder, isPatient, isProven, history });
     } catch (error) {
@@ -374,20 +374,9 @@ export class StreamHolder {
     };
   }
 
-  #isNextHome(others: OtherHolders, isPatient: boolean): boolean {
-    const standing = this.#standing;
-    if (others.hasHome || (this.#hasDiskFailed && standing.mayWait)) return false;
-    // A node that does not answer may have more, or be taking over. But one whose disk hangs stays a member and never answers.
-    if (isPatient && !others.hasAllAnswers) return false;
-    return this.#strict !== undefined || isBest(standing, others, this.#parts.logger);
-  }
-
   get #standing(): Standing {
-    return {
-      held: this.#held,
-      hasAll: this.#waitsUntilMs === 0,
-      mayWait: this.#parts.clock.now() < this.#waitsUntilMs,
-    };
+    const mayWait = this.#parts.clock.now() < this.#waitsUntilMs;
+    return { held: this.#held, hasAll: this.#waitsUntilMs === 0, hasDiskFailed: this.#hasDiskFailed, mayWait };
   }
 
   async #takeOver(succession?: Succession): Promise<void> {
