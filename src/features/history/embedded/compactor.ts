@@ -60,6 +60,8 @@ export class Compactor {
   readonly #jobFailures: Failures;
   /** Callers that wait until all is compacted. */
   urgency = 0;
+  /** Such a caller was refused for lack of room. Its work stays due until it is done. */
+  isOwed = false;
   /** What the inbox had when this keeper began has been read. */
   hasReadInbox = false;
   /** The erasures that this keeper has ended. */
@@ -214,7 +216,7 @@ export class Compactor {
       keepSummariesMs,
       slackBytes: sizes.slackBytes,
       nowMs: clock.wallMs(),
-      isUrgent: this.urgency > 0,
+      isUrgent: this.urgency > 0 || this.isOwed,
       isFlushing: this.#isFlushing,
       spareBytes: this.lacksRoom ? this.#room.spareBytes : undefined,
     };
@@ -230,6 +232,7 @@ export class Compactor {
     }
     // The job that has failed may not be due any more.
     if (this.#jobs.size === 0) this.#jobFailures.clear();
+    if (this.#jobs.size === 0 && this.#frozen === undefined) this.isOwed = false;
   }
 
   /** A failure costs only room on the disk, until the next call. */

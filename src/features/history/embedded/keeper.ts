@@ -145,6 +145,7 @@ export class Keeper {
       while (!(await this.#wait(roomPauseMs, isDone, changes, cancel))) {
         const why = compactor.trouble === undefined ? 'it is still at work' : withoutCode(errorText(compactor.trouble));
         if (compactor.lacksRoom && compactor.shortages >= shortagesMax) {
+          compactor.isOwed = true;
           const text = `history ${streams.history} is not compacted: ${why}. It goes on by itself when there is room`;
           throw new ClusterError('disk-full', text);
         }

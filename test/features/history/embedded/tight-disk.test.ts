@@ -116,6 +116,18 @@ describe('an embedded history on a tight disk', () => {
     assert.deepEqual([await history.recordsOf('inbox'), (await history.points([kept])).length], [0, 30]);
   });
 
+  it('does what a refused compact has asked for as soon as there is room', async () => {
+    const history = await new LoneHistory({ sizes }).start();
+    const disk = history.cluster.disk('a');
+    await history.write(...createPoints(history.todayMs - dayMs, 3, 10));
+    await history.notes();
+    leaveFree(disk, 0);
+    await assert.rejects(history.compact(), { code: 'disk-full' });
+    leaveFree(disk, mebibyte);
+    await history.cluster.pass(10_000);
+    assert.ok((await history.recordsOf('days')) > 0);
+  });
+
   it('refuses compact within seconds if the disk is full, and says why', async () => {
     const history = await new LoneHistory().start();
     await history.write(...createPoints(history.todayMs, 1, 10));
