@@ -8,7 +8,7 @@ import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { type Gate, gates } from './gates/list.js';
-import { hasNamespaces, inNamespace, runCommand, withNiceness } from './gates/run-command.js';
+import { hasNamespaces, inNamespace, runCommand, sumTimes, withNiceness, withTimes } from './gates/run-command.js';
 import { runSideBySide } from './gates/schedule.js';
 
 interface Counts {
@@ -53,9 +53,11 @@ async function runGate(gate: Gate): Promise<Counts> {
   console.log(`== ${gate.name}: ${gate.command}`);
   const before = performance.now();
   const path = join(folder, `${gates.indexOf(gate)}-${gate.name}`);
-  const [logPath, countsPath] = [`${path}.log`, `${path}.json`];
-  const code = await runCommand(lineOf(gate), { limitSeconds, logPath, countsPath });
-  const took = `${secondsSince(before).toFixed(1)} s`;
+  const [logPath, countsPath, timesPath] = [`${path}.log`, `${path}.json`, `${path}.times`];
+  const code = await runCommand(withTimes(timesPath, lineOf(gate)), { limitSeconds, logPath, countsPath });
+  // The sum of processor time decides whether all gates fit into their budget. A command that was ended has written none.
+  const used = existsSync(timesPath) ? `, ${sumTimes(readFileSync(timesPath, 'utf8')).toFixed(0)} s of processor` : '';
+  const took = `${secondsSince(before).toFixed(1)} s${used}`;
   // A run of tests that did not finish has written no counts.
   const counts = existsSync(countsPath) ? (JSON.parse(readFileSync(countsPath, 'utf8')) as Counts) : undefined;
   if (code === 0 && (gate.counts !== true || (counts !== undefined && counts.passed + counts.skipped > 0))) {

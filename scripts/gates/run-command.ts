@@ -17,8 +17,25 @@ export function withNiceness(niceness: number, command: string): string {
   return `{ echo ${niceness} >/proc/self/autogroup; } 2>/dev/null; nice -n ${niceness} ${inShell(command)}`;
 }
 
+/** The line for the shell that runs a command, and then writes to a file how much processor time it took. */
+export function withTimes(path: string, command: string): string {
+  return `${command}; code=$?; times >${quote(path)}; exit $code`;
+}
+
+/** The seconds of processor time in what `withTimes` wrote: those of the shell and of all that it waited for. */
+export function sumTimes(text: string): number {
+  return [...text.matchAll(/(\d+)m([\d.]+)s/g)].reduce(
+    (sum, [, minutes, seconds]) => sum + Number(minutes) * 60 + Number(seconds),
+    0,
+  );
+}
+
 function inShell(command: string): string {
-  return `sh -c '${command.replaceAll("'", String.raw`'\''`)}'`;
+  return `sh -c ${quote(command)}`;
+}
+
+function quote(word: string): string {
+  return `'${word.replaceAll("'", String.raw`'\''`)}'`;
 }
 
 /** Limit and files of one command. */
