@@ -315,7 +315,13 @@ function stores(): Entry[] {
     },
     { ...base, name: 'zookeeper', family: 'zookeeper', store: 'zookeeper', settings: `three servers, ${batched}` },
     { ...base, name: 'mariadb', family: 'mariadb', store: 'mysql', settings: `one server, ${batched}` },
-    { ...base, name: 'postgresql', family: 'postgresql', store: 'postgresql', settings: `one server, ${batched}` },
+    {
+      ...base,
+      name: 'postgresql',
+      family: 'postgresql',
+      store: 'postgresql',
+      settings: `one server; as a registry, ${batched}`,
+    },
   ];
 }
 
