@@ -1,3 +1,4 @@
+import { must } from '../../../core/assert.js';
 import type { CancelToken } from '../../../core/cancel.js';
 import { ClusterError, readField } from '../../../core/errors.js';
 import { Listeners } from '../../../core/listeners.js';
@@ -5,7 +6,7 @@ import { Listeners } from '../../../core/listeners.js';
 import { createSharedYield } from '../../../core/time/turns.js';
 import { cleanedFileBytes } from '../../../state/streams/api/engine.js';
 import { Failures } from './failures.js';
-import { flushData, flushNames, type FlushParts, measureFlush } from './flush.js';
+import { flushData, flushNames, type FlushParts } from './flush.js';
 import type { KeeperParts } from './keeper-parts.js';
 import type { Ledger, Work } from './ledger.js';
 import { DeviceList } from './machine/device-list.js';
@@ -20,16 +21,19 @@ import {
   type Table,
   tablesToRuns,
 } from './machine/manifest.js';
-import { findNeededBytes, firstKeptDay, type Job, planJob } from './machine/plan-job.js';
+import { findNeededBytes, firstKeptDay, isOutdated, type Job, planJob } from './machine/plan-job.js';
 import { PageStore } from './page-store.js';
 import { Room } from './room.js';
 import { RunCursor, wholeRun } from './run-cursor.js';
 import { type JobParts, runJob } from './run-job.js';
 import { StoreView } from './store-view.js';
-import type { WriterParts } from './table-writer.js';
+import { measureWrites, type WriterParts } from './table-writer.js';
 
 /** Compaction must keep pace on a busy node, so it gets longer slices than questions. */
 const sliceMs = 4;
+
+/** The state for which a job was planned. */
+type Planned = Pick<JobParts, 'view' | 'keepMs' | 'nowMs'>;
 
 /** Has the data of a keeper, and moves it from memory into tables and from small tables into large ones. */
 export class Compactor {
@@ -42,6 +46,8 @@ export class Compactor {
   readonly #room: Room;
   /** For the first table of a job that ran out of room halfway: what it asks for next time. */
   readonly #largerNeeds = new WeakMap<Table, number>();
+  /** For the first table of an outdated day: what its settling writes, and for how many tables that was measured. */
+  readonly #measured = new WeakMap<Table, { readonly tables: number; readonly bytes: number }>();
   readonly #end: CancelToken;
   readonly #onReplaced: (error: unknown) => void;
   readonly #yield: () => Promise<void>;
@@ -292,7 +298,8 @@ export class Compactor {
   }
 
   #checkRoom(data: FreshData, parts: FlushParts): Promise<void> {
-    return this.#room.checkFlush(data.heapBytes, async () => (this.#frozenBytes ??= await measureFlush(data, parts)));
+    const measure = (): Promise<number> => measureWrites((dry) => flushData(data, { ...parts, ...dry }));
+    return this.#room.checkFreeing(data.heapBytes, async () => (this.#frozenBytes ??= await measure()));
   }
 
   async #runInRoom(job: Job, work: Work): Promise<void> {
@@ -302,6 +309,11 @@ export class Compactor {
     const [first] = job.tables;
     const usualBytes = findNeededBytes(job, this.#ledger.manifest, cleanedFileBytes);
     if (usualBytes === 0) return this.#runJob(job, work, planned);
+    if (job.kind === 'settle' && isOutdated(job.tables, planned)) {
+      // Young tables leave in no other way, so this job must not wait for the room that it frees.
+      await this.#room.checkFreeing(usualBytes, () => this.#measureJob(job, planned));
+      return this.#runJob(job, work, planned);
+    }
     const claim = await this.#room.claim(Math.max(usualBytes, (first && this.#largerNeeds.get(first)) ?? 0));
     try {
       await this.#runJob(job, work, { ...planned, takeRoom: claim.take });
@@ -314,11 +326,26 @@ export class Compactor {
     }
   }
 
-  async #runJob(job: Job, work: Work, own: Pick<JobParts, 'view' | 'keepMs' | 'nowMs' | 'takeRoom'>): Promise<void> {
-    const { keepSummariesMs, metrics, logger, streams } = this.#parts;
+  async #measureJob(job: Job, planned: Planned): Promise<number> {
+    const first = must(job.tables[0], 'a table of the job');
+    const known = this.#measured.get(first);
+    if (known?.tables === job.tables.length) return known.bytes;
+    const parts = { ...this.#jobParts(planned), onTooLate: () => undefined };
+    const bytes = await measureWrites((dry) => runJob(job, { ...parts, ...dry }));
+    this.#measured.set(first, { tables: job.tables.length, bytes });
+    return bytes;
+  }
+
+  #jobParts(planned: Planned): JobParts {
+    const { keepSummariesMs, metrics } = this.#parts;
     const onTooLate = (readings: number): void => metrics.tooLate.add(readings);
     const endFiles = (): Promise<ByShelf> => this.#ledger.endFiles();
-    const change = await runJob(job, { ...this.#writerParts(), ...own, keepSummariesMs, onTooLate, endFiles });
+    return { ...this.#writerParts(), ...planned, keepSummariesMs, onTooLate, endFiles };
+  }
+
+  async #runJob(job: Job, work: Work, own: Planned & Pick<JobParts, 'takeRoom'>): Promise<void> {
+    const { logger, streams } = this.#parts;
+    const change = await runJob(job, this.#jobParts(own));
     await this.#pause();
     await this.#ledger.commit(work, change);
     if (job.kind !== 'end-erasure') return;

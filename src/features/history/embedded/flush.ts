@@ -1,7 +1,7 @@
 import { finishWithPauses } from '../../../core/time/slices.js';
 import { type DeviceList, sortNames } from './machine/device-list.js';
 import type { FreshData } from './fresh-data.js';
-import type { BlockKey, Shelf, Space, Table } from './machine/manifest.js';
+import type { BlockKey, Space, Table } from './machine/manifest.js';
 import { cutRows, entriesShape, readingsShape, type Shape } from './shapes.js';
 import { TableWriter, type WriterParts } from './table-writer.js';
 
@@ -39,18 +39,6 @@ export async function flushData(fresh: FreshData, parts: FlushParts): Promise<re
     await write(timeline, { day, device: '' }, entriesShape, entriesShape.merge([...data.entries.values()]));
   }
   return [...(await readings.finish()), ...(await entries.finish()), ...(await timeline.finish())];
-}
-
-/** The bytes that `flushData` would write. */
-export async function measureFlush(fresh: FreshData, parts: FlushParts): Promise<number> {
-  let [records, totalBytes] = [0, 0];
-  const append = (_shelf: Shelf, bytes: Uint8Array): Promise<number> => {
-    totalBytes += bytes.length;
-    return Promise.resolve((records += 1));
-  };
-  // The flush itself reports what it cannot store.
-  await flushData(fresh, { ...parts, append, onLost: () => undefined });
-  return totalBytes;
 }
 
 /** Writes the whole list of devices. */

@@ -48,8 +48,8 @@ export class Room {
     });
   }
 
-  /** A flush frees more of the inbox than it writes, so it may take all that recording could. It is measured only if `bytesMax` does not fit. */
-  async checkFlush(bytesMax: number, measure: () => Promise<number>): Promise<void> {
+  /** A flush and the end of an outdated day free more than they write, so they may take all that recording could. They are measured only if `bytesMax` does not fit. */
+  async checkFreeing(bytesMax: number, measure: () => Promise<number>): Promise<void> {
     if ((await this.#look('full')).spareBytes < bytesMax) await this.#require(await measure(), 'full');
   }
 

@@ -17,6 +17,20 @@ export interface WriterParts {
   readonly onLost: (gap: HistoryGap, why: string) => void;
 }
 
+/** The bytes that a work would write. It runs with parts that store nothing. */
+export async function measureWrites(
+  write: (parts: Pick<WriterParts, 'append' | 'onLost'>) => Promise<unknown>,
+): Promise<number> {
+  let [records, totalBytes] = [0, 0];
+  const append = (_shelf: Shelf, bytes: Uint8Array): Promise<number> => {
+    totalBytes += bytes.length;
+    return Promise.resolve((records += 1));
+  };
+  // The work itself reports what it cannot store.
+  await write({ append, onLost: () => undefined });
+  return totalBytes;
+}
+
 /** Bytes that are stored together. One wait for the disk and the copies serves all of them. */
 const groupBytes = 512 * 1024;
 

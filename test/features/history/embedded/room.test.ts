@@ -28,12 +28,12 @@ describe('the room of a keeper', () => {
     await assert.rejects(claim.take(200), { code: 'disk-full' });
   });
 
-  it('lets only a flush use the reserve', async () => {
+  it('lets only work that frees room use the reserve', async () => {
     const room = createRoom({ spareBytes: 0 });
     await assert.rejects(room.claim(1), { code: 'disk-full' });
-    await room.checkFlush(1000, async () => 50);
+    await room.checkFreeing(1000, async () => 50);
     await assert.rejects(
-      room.checkFlush(1000, async () => 51),
+      room.checkFreeing(1000, async () => 51),
       { code: 'disk-full' },
     );
   });

@@ -6,6 +6,7 @@ import { dayMs } from '../../../../src/features/history/embedded/machine/manifes
 import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.js';
 import { neverCancelled } from '../../../../src/features/history/sim/sim-history.js';
 import { concernsOf } from '../../../../src/host/concerns.js';
+import { hostOf } from '../../../../src/host/host-of.js';
 import type { SimDisk } from '../../../../src/io/storage/sim/sim-disk.js';
 import { Plant } from '../../../state/resources/plant.js';
 import { LoneHistory } from './lone-history.js';
@@ -103,6 +104,31 @@ describe('an embedded history on a tight disk', () => {
     assert.deepEqual([listConcerns(history), (await history.points([kept])).length], ['', 30]);
     assert.ok((await history.recordsOf('days')) > 0);
   });
+
+  for (const [place, freeBytes] of [
+    ['above the reserve', 200_000],
+    ['within the reserve', 25_000],
+  ] as const) {
+    it(`lets a day expire that never had the room to be settled, ${place}`, async () => {
+      const history = await new LoneHistory({ sizes, keepMs: 3 * dayMs }).start();
+      const disk = history.cluster.disk('a');
+      await history.write(...createPoints(history.todayMs, 300, 1000));
+      await history.compact();
+      leaveFree(disk, freeBytes);
+      const room = await history.cluster.settle(must(hostOf(history.node).storage?.readRoom, 'a data folder')());
+      assert.equal(room.untilShortBytes < 0, place === 'within the reserve');
+      history.setDay(1);
+      await history.cluster.pass(20_000);
+      assert.match(listConcerns(history), /waits for 1 MiB more/);
+      const records = await history.recordsOf('young');
+      history.setDay(5);
+      await history.cluster.pass(75_000);
+      assert.deepEqual([listConcerns(history), disk.counts.full], ['', 0]);
+      assert.ok((await history.recordsOf('young')) < records / 2);
+      const [item] = await history.summaries([kept]);
+      assert.equal(item?.summaries[0]?.count, 300);
+    });
+  }
 
   it('flushes what fits, although it takes more room in memory, and begins no flush that does not', async () => {
     const history = await new LoneHistory({ sizes }).start();

@@ -66,7 +66,7 @@ export function planJob(state: PlanState): Job | undefined {
   // A settle reads the settled tables, so only one job at a time has to do with them.
   const isFree = running.every(({ kind, tables }) => kind !== 'settle' && tables[0]?.shelf === 'young');
   if (!isFree) return findMerge(groups, busy);
-  const freeing = findFreeing(state, busy);
+  const freeing = findFreeing(state, groups, busy);
   if (freeing !== undefined) return freeing;
   const isIdle = (group: readonly Table[]): boolean => !group.some((table) => busy.has(table));
   // Late readings need the older ones of their day. Both an expiry and the settling of a later day that is too old end those.
@@ -79,10 +79,26 @@ export function planJob(state: PlanState): Job | undefined {
 }
 
 /** A job that waits for room must not hold up those that make some. */
-function findFreeing(state: PlanState, busy: ReadonlySet<Table>): Job | undefined {
+function findFreeing(
+  state: PlanState,
+  groups: readonly (readonly Table[])[],
+  busy: ReadonlySet<Table>,
+): Job | undefined {
   if (state.spareBytes === undefined) return undefined;
+  const expired = findExpired(state);
+  if (expired !== undefined) return expired;
+  // Readings have their own order, and need room for their summaries.
+  const entries = groups.find(
+    (group) => group[0]?.space !== 'readings' && isOutdated(group, state) && !group.some((table) => busy.has(table)),
+  );
+  if (entries !== undefined) return { kind: 'settle', tables: entries };
   const move = findMove(state, busy);
-  return findExpired(state) ?? (move && sumBytes(move.tables) <= state.spareBytes ? move : undefined);
+  return move && sumBytes(move.tables) <= state.spareBytes ? move : undefined;
+}
+
+/** True if no day of the tables is kept any more. To settle them writes at most summaries. */
+export function isOutdated(tables: readonly Table[], { nowMs, keepMs }: Pick<PlanState, 'nowMs' | 'keepMs'>): boolean {
+  return tables.every(({ last }) => last.day < firstKeptDay(nowMs, keepMs));
 }
 
 /** About the room that a job needs. `fileBytes` is the size of a file of the streams. */

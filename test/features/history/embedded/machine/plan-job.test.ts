@@ -84,6 +84,13 @@ describe('the next job of a keeper', () => {
     assert.equal(plan(tables, { isUrgent: true, spareBytes: 0 })?.kind, 'expire');
   });
 
+  it('ends outdated entries that were never settled before a job that lacks room', () => {
+    const entries = table(1, today - 40, { space: 'entries' });
+    const tables = [table(2, today - 1), entries];
+    assert.notDeepEqual(plan(tables, { isUrgent: true })?.tables, [entries]);
+    assert.deepEqual(plan(tables, { isUrgent: true, spareBytes: 0 }), { kind: 'settle', tables: [entries] });
+  });
+
   it('moves a table that keeps dead room before a job that lacks room, if it fits', () => {
     const oldest = table(1, today + 999, { shelf: 'days' });
     const tables = [oldest, table(2, today - 2, { shelf: 'days', offset: 5e6 }), table(3, today - 1)];
