@@ -66,8 +66,8 @@ export class Compactor {
   readonly #jobFailures: Failures;
   /** Callers that wait until all is compacted. */
   urgency = 0;
-  /** Such a caller was refused for lack of room. Its work stays due until it is done. */
-  isOwed = false;
+  /** Such a caller was refused for lack of room. Its work stays due until it is done for the inbox before this sequence. */
+  owedUntil: number | undefined;
   /** What the inbox had when this keeper began has been read. */
   hasReadInbox = false;
   /** The erasures that this keeper has ended. */
@@ -109,6 +109,16 @@ export class Compactor {
   /** The last failure, until that work succeeds. */
   get trouble(): unknown {
     return this.#flushFailures.last ?? this.#jobFailures.last;
+  }
+
+  /** True while flushes fail. Then the inbox may not be read to its end. */
+  get cannotFlush(): boolean {
+    return this.#flushFailures.last !== undefined;
+  }
+
+  /** True while records before `owedUntil` are in no table. */
+  get owesFlush(): boolean {
+    return this.#ledger.manifest.inboxNext < (this.owedUntil ?? 0);
   }
 
   /** True while a flush or a job waits for room on a disk. */
@@ -222,7 +232,7 @@ export class Compactor {
       keepSummariesMs,
       slackBytes: sizes.slackBytes,
       nowMs: clock.wallMs(),
-      isUrgent: this.urgency > 0 || this.isOwed,
+      isUrgent: this.urgency > 0 || this.owedUntil !== undefined,
       isFlushing: this.#isFlushing,
       spareBytes: this.lacksRoom ? this.#room.spareBytes : undefined,
     };
@@ -238,7 +248,7 @@ export class Compactor {
     }
     // The job that has failed may not be due any more.
     if (this.#jobs.size === 0) this.#jobFailures.clear();
-    if (this.#jobs.size === 0 && this.#frozen === undefined) this.isOwed = false;
+    if (this.#jobs.size === 0 && this.#frozen === undefined && !this.owesFlush) this.owedUntil = undefined;
   }
 
   /** A failure costs only room on the disk, until the next call. */

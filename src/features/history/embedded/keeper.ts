@@ -115,7 +115,7 @@ export class Keeper {
     }
     this.#questions += 1;
     try {
-      const isReady = (): boolean => this.#follower.position >= this.#firstEnd || this.#compactor.trouble !== undefined;
+      const isReady = (): boolean => this.#follower.position >= this.#firstEnd || this.#compactor.cannotFlush;
       if (!(await this.#wait(catchUpMs, isReady, this.#follower.moves, cancel))) {
         throw new ClusterError('unavailable', `history ${streams.history} still reads its inbox after a start`);
       }
@@ -139,13 +139,14 @@ export class Keeper {
   async #compactOnce(cancel: CancelToken): Promise<void> {
     const [compactor, follower] = [this.#compactor, this.#follower];
     const { clock, streams } = this.#parts;
+    const { next } = await streams.checkedEnds('inbox');
     const tries = streams.findHolders().length > 1 ? roomTries.withCopies : roomTries.alone;
     const wait = async (isDone: () => boolean, changes: Listeners<void>): Promise<void> => {
       const [untilMs, shortagesMax] = [clock.now() + compactMs, compactor.shortages + tries];
       while (!(await this.#wait(roomPauseMs, isDone, changes, cancel))) {
         const why = compactor.trouble === undefined ? 'it is still at work' : withoutCode(errorText(compactor.trouble));
         if (compactor.lacksRoom && compactor.shortages >= shortagesMax) {
-          compactor.isOwed = true;
+          compactor.owedUntil = next;
           const text = `history ${streams.history} is not compacted: ${why}. It goes on by itself when there is room`;
           throw new ClusterError('disk-full', text);
         }
@@ -155,7 +156,6 @@ export class Keeper {
         compactor.hurry();
       }
     };
-    const { next } = await this.#parts.streams.checkedEnds('inbox');
     await wait(() => follower.position >= next, follower.moves);
     compactor.hasReadInbox = true;
     await wait(() => compactor.canFreeze, compactor.changes);
@@ -183,7 +183,8 @@ export class Keeper {
       return this.#end.cancel(new ClusterError('not-found', `stream ${streams.nameOf(missing)} was removed`));
     }
     compactor.hasReadInbox ||= this.#follower.position >= this.#firstEnd;
-    if (compactor.active.isRipe(clock.now()) || compactor.holdsExpiry) this.#follower.freeze();
+    const isOwed = compactor.owesFlush && this.#follower.position >= (compactor.owedUntil ?? 0);
+    if (isOwed || compactor.active.isRipe(clock.now()) || compactor.holdsExpiry) this.#follower.freeze();
     compactor.proceed();
     void compactor.trim(false);
     const { manifest, fresh } = compactor.view();

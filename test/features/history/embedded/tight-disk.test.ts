@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../../src/core/assert.js';
 import { silentLogger } from '../../../../src/core/logger.js';
+import { Pending } from '../../../../src/core/pending.js';
 import type { HistoryPoint } from '../../../../src/features/history/api.js';
 import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.js';
 import { findStoreSizes } from '../../../../src/features/history/embedded/store-sizes.js';
@@ -8,8 +9,10 @@ import { neverCancelled } from '../../../../src/features/history/sim/sim-history
 import { concernsOf } from '../../../../src/host/concerns.js';
 import { hostOf } from '../../../../src/host/host-of.js';
 import type { SimDisk } from '../../../../src/io/storage/sim/sim-disk.js';
+import { streams as streamsFeature } from '../../../../src/state/streams/feature.js';
 import { Plant } from '../../../state/resources/plant.js';
-import { LoneHistory } from './lone-history.js';
+import { collect } from '../store-contract.js';
+import { allTimes, LoneHistory } from './lone-history.js';
 
 const mebibyte = 1024 * 1024;
 const [gone, kept] = ['watch/private', 'boiler/b1'];
@@ -129,6 +132,48 @@ describe('an embedded history on a tight disk', () => {
       assert.equal(item?.summaries[0]?.count, 300);
     });
   }
+
+  it('erases for a compact that was refused behind an earlier flush @slow', async () => {
+    const history = await new LoneHistory({ sizes }).start();
+    const disk = history.cluster.disk('a');
+    await history.write({ device: gone, timeMs: history.todayMs - dayMs, properties: { n: 1 } });
+    await history.compact();
+    await history.write(...createPoints(history.todayMs, 30, 10_000));
+    leaveFree(disk, 200_000);
+    await assert.rejects(history.compact(), { code: 'disk-full' });
+    await history.cluster.settle(history.store.remove(gone));
+    await assert.rejects(history.compact(), { code: 'disk-full' });
+    leaveFree(disk, 100 * mebibyte);
+    await history.cluster.pass(90_000);
+    assert.equal(hasTraces(disk), false);
+  });
+
+  it('answers after a start only when it has read its inbox, also if a job lacks room', async () => {
+    const history = await new LoneHistory({ sizes }).start();
+    const { cluster, todayMs } = history;
+    await history.write(...createPoints(todayMs, 30, 10_000));
+    await history.compact();
+    await history.write({ device: 'pump/1', timeMs: todayMs, properties: { n: 1 } });
+    cluster.kill('a', 'reset');
+    await cluster.settle(cluster.start('a', { data: '/data', metrics: history.counts }));
+    leaveFree(cluster.disk('a'), 200_000);
+    history.setDay(1);
+    const host = must(hostOf(history.node).find(streamsFeature), 'the streams').streams.hostOf('history.test.inbox');
+    const [read, slow] = [host.read.bind(host), new Pending()];
+    host.read = async (request) => {
+      if (request.stream === 'history.test.inbox') await slow.promise;
+      return read(request);
+    };
+    await history.run();
+    await cluster.pass(1000);
+    assert.ok(history.counts.of('failures_total') > 0);
+    // The keeper before the start has called this answer complete.
+    const selection = { devices: ['pump/1'], ...allTimes, properties: undefined };
+    const answer = collect(history.store.readPoints(selection, neverCancelled));
+    await cluster.pass(1000);
+    slow.resolve();
+    assert.equal((await cluster.settle(answer)).length, 1);
+  });
 
   it('flushes what fits, although it takes more room in memory, and begins no flush that does not', async () => {
     const history = await new LoneHistory({ sizes }).start();
