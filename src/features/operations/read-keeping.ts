@@ -29,8 +29,7 @@ export function watchKeeping(node: FeatureHost): void {
 }
 
 function readKeeping(node: FeatureHost): Keeping {
-  const running = node.find(streams);
-  const directory = running?.directory;
+  const directory = node.find(streams)?.directory;
   const { voters, isPresent } = node.api(registry);
   const own = node.storage === undefined ? [] : [{ name: node.name, copies: copiesOf(node) }];
   return {
@@ -46,8 +45,7 @@ function readKeeping(node: FeatureHost): Keeping {
     streams: [...(directory?.names() ?? [])].toSorted().flatMap((name) => {
       const place = directory?.find(name);
       if (place?.home !== node.name) return [];
-      const isGrowing = running?.streams.local?.isGrowing(name) === true;
-      return { name, definition: place.definition, hasCopy: (place.copies?.length ?? 0) > 0, isGrowing };
+      return { name, definition: place.definition, hasCopy: (place.copies?.length ?? 0) > 0 };
     }),
     roles: node.find(placement)?.placement.info() ?? [],
     unlisted: nodeTakersOf(node).unlisted,

@@ -1,6 +1,7 @@
 import type { WeakPoint } from '../../host/concerns.js';
 import type { Copies } from '../../host/copies.js';
 import type { StreamDefinition } from '../../state/streams/api.js';
+import { awaitsStrict } from '../../state/streams/api/first-copy.js';
 import type { RoleInfo } from '../../state/placement/api.js';
 
 /** A member with a data folder. */
@@ -17,8 +18,6 @@ interface KeptStream {
   readonly definition: StreamDefinition;
   /** Another node has every confirmed record. */
   readonly hasCopy: boolean;
-  /** It had one holder, and its first copy is not complete. */
-  readonly isGrowing: boolean;
 }
 
 type KeptRole = Pick<RoleInfo, 'role' | 'kept'>;
@@ -100,18 +99,16 @@ function judgeRegistry({ voters, self }: Keeping): readonly WeakPoint[] {
   return [{ subject: 'registry', message, remedy: 'add two voters with `scalebus registry voters add`' }];
 }
 
-function judgeStream(stream: KeptStream, copies: Copies | undefined): readonly WeakPoint[] {
-  const { name, definition, hasCopy, isGrowing } = stream;
+function judgeStream({ name, definition, hasCopy }: KeptStream, copies: Copies | undefined): readonly WeakPoint[] {
   const subject = `stream ${name}`;
   if (definition.strict !== true && (definition.copies ?? 1) === 1) {
     const message = 'it has one copy, so its records are lost with the disk of its home';
     const isQueue = copies !== undefined && name.startsWith('bridge.') && !name.endsWith('.dead');
     return [{ subject, message, remedy: isQueue ? queueRemedy : remedyOf('give it `copies: 3`', copies) }];
   }
-  if (definition.strict === true && isGrowing) {
-    const message = 'its first copy is not complete, so only the disk of its home has the records from before';
-    const remedy = 'run all nodes, and stop none until this line has gone; the copy is filled by itself';
-    return [{ subject, message, remedy }];
+  if (awaitsStrict(definition)) {
+    const message = 'its first copy is not complete, so only the disk of its home has its records, also the new ones';
+    return [{ subject, message, remedy: 'stop no node until this line has gone; the copy is filled by itself' }];
   }
   if (copies !== undefined && definition.strict !== true && !hasCopy) {
     const message = 'it has no complete copy and is not strict, so a receipt or an acknowledgement can mean one disk';

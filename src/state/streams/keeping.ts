@@ -64,10 +64,20 @@ export function inherit(definition: StreamDefinition, copies: Copies): KeptDefin
   return { ...withoutKeeping(definition), copies, strict: true, inherited: true };
 }
 
+/** Like `inherit`, for the time in which the first copy is filled: a strict stream would give no receipts until then. */
+export function inheritCopiesOnly(definition: StreamDefinition, copies: Copies): KeptDefinition {
+  return { ...withoutKeeping(definition), copies, inherited: true };
+}
+
+/** True for the result of `inheritCopiesOnly`. */
+export function awaitsStrict(definition: KeptDefinition): boolean {
+  return isInherited(definition) && definition.strict !== true;
+}
+
 /** True if a stream has no value of its own, and less than the option of the nodes gives. */
 export function isBelow(definition: KeptDefinition, usual: Copies): boolean {
-  const { copies, strict } = definition;
-  return copies === undefined || (isInherited(definition) && (copies < usual || strict !== true));
+  if (awaitsStrict(definition)) return true;
+  return definition.copies === undefined || (isInherited(definition) && definition.copies < usual);
 }
 
 /** True if both have as many copies and are equally strict. */

@@ -9,8 +9,10 @@ import { checkSameDefinition, logName, textOf, toLogOptions } from './definition
 import type { CopiedStorage, LocalStreamsParts, StreamsWithCopies } from './stream-context.js';
 import { type BuryIn, HostedStream } from './hosted-stream.js';
 import {
+  awaitsStrict,
   checkChangeable,
   inherit,
+  inheritCopiesOnly,
   isBelow,
   isInherited,
   isKeptAlike,
@@ -146,11 +148,6 @@ export class LocalStreams implements StreamHost {
     return this.#copies?.has(name) === true;
   }
 
-  /** True for a stream that had only this holder, until its first copy is complete. */
-  isGrowing(name: string): boolean {
-    return this.#copies?.isGrowing(name) === true;
-  }
-
   /** True while a stream without copies has its files here. */
   usesLog(name: string): boolean {
     return this.#rows.has(name) || this.#removing.has(name);
@@ -218,12 +215,15 @@ export class LocalStreams implements StreamHost {
     });
   }
 
-  /** Gives a stream of this home the copies of the nodes' option. Resolves with false if nothing has changed. */
+  /** Gives a stream of this home the copies of the nodes' option. A large one becomes strict by a later call. Resolves with false if nothing has changed. */
   raiseCopies(name: string, usual: Copies): Promise<boolean> {
     return this.#inTurn(async () => {
-      const known = this.definitionOf(name);
-      if (known === undefined || !isBelow(known, usual)) return false;
-      await this.#change(name, inherit(known, known.copies === 3 ? 3 : usual));
+      const home = this.#streams.get(name)?.home;
+      if (home === undefined || !isBelow(home.definition, usual)) return false;
+      const { definition: known, log, copied } = home;
+      if (awaitsStrict(known) && copied?.copyNodes().length === 0) return false;
+      const isSlow = known.copies === undefined && log.bytes > quickCopyBytes;
+      await this.#change(name, (isSlow ? inheritCopiesOnly : inherit)(known, known.copies === 3 ? 3 : usual));
       return true;
     });
   }
@@ -249,10 +249,8 @@ export class LocalStreams implements StreamHost {
   async #addCopies(name: string, stream: HostedStream, definition: StreamDefinition): Promise<void> {
     const stored = this.#stored(name);
     const { log } = stream.home;
-    const oldEnd = log.bytes > quickCopyBytes ? log.end : undefined;
-    const facts = { stream: name, id: log.id, definition, createdMs: stored.createdMs, oldEnd };
     try {
-      await this.#copies?.adopt(facts, async () => {
+      await this.#copies?.adopt({ stream: name, id: log.id, definition, createdMs: stored.createdMs }, async () => {
         const error = new ClusterError('unavailable', `stream ${name} gets its copies`);
         if (this.#streams.get(name) !== stream) throw error;
         this.#parts.directory.claim(name, { definition, createdMs: stored.createdMs, term: 0 });

@@ -99,15 +99,11 @@ export interface AdoptedStream {
   readonly id: string;
   readonly definition: StreamDefinition;
   readonly createdMs: number;
-  /** See `HeldRow.oldEnd`. */
-  readonly oldEnd?: number | undefined;
 }
 
 /** Keeps the files of streams with copies, and decides when this node is their home. */
 export interface StreamsWithCopies {
   has(stream: string): boolean;
-  /** See `HeldRow.isGrowing`. */
-  isGrowing(stream: string): boolean;
   create(stream: string, definition: StreamDefinition): Promise<void>;
   /** Makes a stream with copies of one without. `release` closes that one, and returns what must be stored together with the new row. */
   adopt(facts: AdoptedStream, release: () => Promise<readonly StateChange[]>): Promise<void>;

@@ -150,6 +150,22 @@ describe('the copies of a stream', () => {
       assert.deepEqual(nodes.holders(), ['a']);
     });
 
+    it('come to a large stream while it gives receipts, and it becomes strict afterwards @slow', async () => {
+      await begin();
+      await nodes.define('a', {});
+      for (let count = 0; count < 4; count += 1) await nodes.use('a', (one) => one.append(new Uint8Array(900_000)));
+      nodes.options = { copies: 3 };
+      for (const name of names) {
+        await nodes.stop(name);
+        await nodes.start(name);
+      }
+      for (const name of ['b', 'c']) nodes.cluster.disk(name).faults.delayMaxMs = 200;
+      while ((await nodes.info('a')).definition.copies === undefined) await nodes.cluster.pass(200);
+      assert.equal((await nodes.append('a', 'meanwhile')).copies, 1);
+      await nodes.cluster.pass(15_000);
+      assert.deepEqual((await nodes.info('b')).definition, { copies: 3, strict: true });
+    });
+
     it('come when the last node has been restarted with it @slow', async () => {
       await begin();
       await nodes.define('a', {});

@@ -87,10 +87,6 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     return this.#holders.has(stream);
   }
 
-  isGrowing(stream: string): boolean {
-    return this.#holders.get(stream)?.row.isGrowing === true;
-  }
-
   /** Makes this node the home of a new stream. If the stream exists, resolves when it has a home. */
   async create(stream: string, definition: StreamDefinition): Promise<void> {
     const known = this.#holders.get(stream);
@@ -156,14 +152,7 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     const { clock, directory } = this.#parts;
     const isKnown = (): boolean => directory.find(stream)?.home === home;
     await waitUntil(clock, claimWaitMs, isKnown, (done) => directory.listen(done));
-    const follow = (): Promise<CopyStart> =>
-      (this.#holders.get(stream) ?? this.#addNew({ stream, id, definition, createdMs }, format)).follow(request);
-    if (this.#holders.get(stream)?.row.isStandIn !== true) return follow();
-    // A stand-in deletes its files before it gets a whole copy, which is no failure.
-    return follow().catch((error: unknown) => {
-      if (this.#holders.has(stream) || this.#removed.has(id)) throw error;
-      return follow();
-    });
+    return (this.#holders.get(stream) ?? this.#addNew({ stream, id, definition, createdMs }, format)).follow(request);
   }
 
   async update(update: CopyUpdate): Promise<void> {

@@ -67,19 +67,6 @@ export class CopyChoice {
     return this.#findAny(this.candidates().filter(({ name }) => names.includes(name)));
   }
 
-  /**
-   * The node that keeps the new records until the first copy is complete. One that a term names has confirmed records, and would lose them if it
-   * were filled from the beginning. So it is never replaced. Another node must be left for the whole copy.
-   */
-  findStandIn(active: readonly string[]): DataNode | undefined {
-    const { oldEnd, terms, definition } = this.#held.row;
-    if (oldEnd === undefined || definition.strict !== true) return undefined;
-    const named = terms.findLast(({ copy }) => copy !== undefined)?.copy;
-    const all = this.candidates();
-    if (named !== undefined) return all.find(({ name }) => name === named && !active.includes(name));
-    return all.length < 2 ? undefined : this.findNext(active, Infinity);
-  }
-
   #findAny(nodes: readonly DataNode[]): DataNode | undefined {
     const oldest = [...this.#failed.keys()].find((name) => nodes.some((node) => node.name === name));
     return this.#findUntried(nodes) ?? nodes.find(({ name }) => name === oldest);

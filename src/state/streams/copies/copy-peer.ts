@@ -70,8 +70,6 @@ export interface CopyRequest extends StreamFacts {
   readonly home: string;
   /** See `HeldRow.format`. */
   readonly format?: 2;
-  /** See `HeldRow.isStandIn`. Only with `format` 2. */
-  readonly isStandIn?: true | undefined;
   /** Random. Updates of earlier sessions are refused. */
   readonly session: string;
 }

@@ -1,14 +1,10 @@
 import type { NodeId } from '../../../core/ids.js';
 import type { ConfirmedMark, Term } from '../machine/term-history.js';
-import type { LogBatch, LogReader } from '../../../io/storage/log.js';
+import type { LogReader } from '../../../io/storage/log.js';
 import type { StateChange } from '../../../io/storage/state-store.js';
 import { type ConfirmedState, readStreamState } from './confirmed-state.js';
 import { type CopyParts, updateBytes } from './copy-context.js';
-import { damageAt } from './damage.js';
 import type { HeldStream } from './held-stream.js';
-
-/** A placeholder counts its records in 32 bits. */
-const placeholderRecordsMax = 2 ** 31;
 
 /** One session in which a home sends its stream to another node. After an error it is not used again. */
 export class CopySender {
@@ -25,8 +21,6 @@ export class CopySender {
   #terms: readonly Term[] | undefined;
   #confirmed: ConfirmedMark | undefined;
   #first = 0;
-  /** The node gets no records before this sequence. */
-  #from = 0;
 
   constructor(node: NodeId, held: HeldStream, state: ConfirmedState, parts: CopyParts) {
     this.node = node;
@@ -48,14 +42,13 @@ export class CopySender {
     return this.#terms === terms && this.next >= (terms.at(-1)?.first ?? 0);
   }
 
-  /** Resolves with the id of the other holder. See `HeldRow.isStandIn`. */
-  async open(isStandIn: boolean): Promise<string> {
-    const { stream, id, definition, createdMs, format, oldEnd = 0 } = this.#held.row;
+  /** Resolves with the id of the other holder. */
+  async open(): Promise<string> {
+    const { stream, id, definition, createdMs, format } = this.#held.row;
     const request = { stream, id, definition, createdMs, home: this.#parts.self, session: this.#session };
-    if (isStandIn) this.#from = oldEnd;
     const { next, holder } = await this.#parts
       .peer(this.node.name)
-      .open(format === 1 ? request : { ...request, format, ...(isStandIn && { isStandIn }) });
+      .open(format === 1 ? request : { ...request, format });
     this.next = next;
     return holder;
   }
@@ -63,10 +56,7 @@ export class CopySender {
   /** Sends one update. What comes meanwhile goes together in the next one. */
   async send(): Promise<void> {
     const { log, repairs } = this.#held;
-    let batches = this.#findSkipped();
-    if (batches.length === 0 && this.next < log.end) {
-      batches = await (this.#reader ??= repairs.read(this.next)).next(updateBytes);
-    }
+    const batches = this.next < log.end ? await (this.#reader ??= repairs.read(this.next)).next(updateBytes) : [];
     // A term that only a copy has would give two identities to the same records.
     for (let stored = this.#terms; stored !== this.#held.row.terms;) {
       stored = this.#held.row.terms;
@@ -97,13 +87,5 @@ export class CopySender {
   close(): void {
     this.#state.collectors.delete(this.#changes);
     this.#reader?.close();
-  }
-
-  /** The gaps that a stand-in gets in place of the old records. If it ever becomes the home, it looks for them as for damaged ones. */
-  #findSkipped(): readonly LogBatch[] {
-    const first = Math.max(this.next, this.#held.log.first);
-    if (first >= this.#from) return [];
-    const old = damageAt({ first, next: Math.min(this.#from, first + placeholderRecordsMax) });
-    return this.next < first ? [{ kind: 'gap', first: this.next, next: first, reason: 'removed' }, old] : [old];
   }
 }

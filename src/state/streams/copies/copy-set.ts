@@ -15,8 +15,6 @@ import type { StrictEntry } from './strict-entry.js';
 interface Copy {
   readonly name: string;
   readonly sender: CopySender;
-  /** It has only the new records. So receipts mean two disks, but it does not take over, and the registry does not list it. */
-  readonly isStandIn: boolean;
   stage: 'filling' | 'joining' | 'complete';
   holder: string;
   isSending: boolean;
@@ -36,8 +34,7 @@ export interface CopySetHome {
 
 /**
  * The copies of a stream, as its home sees them. A receipt needs each copy that the term names, and for a strict stream each that the registry may
- * list. A copy that fails is taken out of both, and a new one is filled while the others go on. Before the first copy of a large strict
- * stream is complete, a stand-in lets it go on.
+ * list. A copy that fails is taken out of both, and a new one is filled while the others go on.
  */
 export class CopySet {
   /** The registry names another home, or it is a new one. */
@@ -67,7 +64,7 @@ export class CopySet {
 
   /** The nodes that have every confirmed record too, in the order in which they would take over. */
   get names(): readonly string[] {
-    return namesOf(wholeOf(this.#agreed ?? []));
+    return namesOf(this.#agreed ?? []);
   }
 
   /** True if the stream has all its copies, and no other node is on its way to become one. */
@@ -157,8 +154,7 @@ export class CopySet {
 
   /** The complete copies that the stream keeps. One that leaves counts only while there is no other. */
   #findKept(): readonly Copy[] {
-    const complete = wholeOf(this.#complete);
-    if (complete.length === 0) return this.#complete;
+    const complete = this.#complete;
     const staying = complete.filter((copy) => this.#findNode(copy)?.isLeaving === false);
     const rank = ({ name }: Copy): number => (this.#wishes.nodes.includes(name) ? 0 : 1);
     const spread = this.#choice.spread(staying.length > 0 ? staying : complete);
@@ -177,27 +173,21 @@ export class CopySet {
   }
 
   #addCopies(): void {
-    const standIn = this.#hasStandIn ? undefined : this.#choice.findStandIn([...this.#copies.keys()]);
-    if (standIn !== undefined) this.#add(standIn, true);
     for (;;) {
-      const node = this.#choice.findNext([...this.#copies.keys()], this.#wanted + Number(this.#hasStandIn));
+      const node = this.#choice.findNext([...this.#copies.keys()], this.#wanted);
       if (node === undefined) break;
-      this.#add(node, false);
+      this.#add(node);
     }
     // Last, so that a successor that cannot keep a copy holds back no other node.
     const next = this.#wanted > 0 ? this.#choice.findAmong(this.#wishes.nodes, [...this.#copies.keys()]) : undefined;
-    if (next !== undefined) this.#add(next, false);
+    if (next !== undefined) this.#add(next);
   }
 
-  #add(node: DataNode, isStandIn: boolean): void {
+  #add(node: DataNode): void {
     const sender = new CopySender(node, this.#home.held, this.#home.state, this.#parts);
-    const copy: Copy = { name: node.name, sender, isStandIn, stage: 'filling', holder: '', isSending: false };
+    const copy: Copy = { name: node.name, sender, stage: 'filling', holder: '', isSending: false };
     this.#copies.set(node.name, copy);
     void this.#run(copy);
-  }
-
-  get #hasStandIn(): boolean {
-    return [...this.#copies.values()].some(({ isStandIn }) => isStandIn);
   }
 
   #mayGoOnAlone(): boolean {
@@ -226,7 +216,7 @@ export class CopySet {
     const { held, confirmations } = this.#home;
     const { sender } = copy;
     const { log } = held;
-    copy.holder = await sender.open(copy.isStandIn);
+    copy.holder = await sender.open();
     // A copy that lost its disk is no witness of the current term any more.
     if (sender.next < confirmations.next && copiesOfTerm(held.row.terms.at(-1)).includes(copy.name)) {
       await this.#beginTerm(this.#findKept());
@@ -316,9 +306,8 @@ export class CopySet {
     const { self, logger } = this.#parts;
     // From now on the registry may list each of them, whatever it answers.
     this.#isInDoubt = true;
-    const whole = wholeOf(kept);
-    if (held.row.isGrowing === true && whole.length > 0) await held.save({ isGrowing: undefined, oldEnd: undefined });
-    const holders = [{ name: self, holder: held.row.holder }, ...whole];
+    if (held.row.isGrowing === true) await held.save({ isGrowing: undefined });
+    const holders = [{ name: self, holder: held.row.holder }, ...kept];
     if ((await strict?.list(firstTerm.id, holders)) === false) this.isReplaced = true;
     if (!kept.every((copy) => this.#has(copy))) return;
     // Only now: without a majority, each try would add a term.
@@ -329,9 +318,7 @@ export class CopySet {
     this.#dismissOthers(kept);
     this.#hasWarned &&= !this.isFull;
     onChange();
-    const text =
-      whole.length > 0 ? 'the copy of a stream is complete' : 'a second node keeps the new records of a stream';
-    logger.info(text, { stream: held.row.stream, copy: namesOf(kept).join(', ') });
+    logger.info('the copy of a stream is complete', { stream: held.row.stream, copy: this.names.join(', ') });
   }
 
   /** Ends the complete copies that the stream does not need any more. */
@@ -406,10 +393,6 @@ export class CopySet {
     if (!this.#isOver && copies.every((copy) => this.#has(copy))) return;
     throw new ClusterError('unavailable', `stream ${this.#home.held.row.stream} has changed its home or its copies`);
   }
-}
-
-function wholeOf(copies: readonly Copy[]): readonly Copy[] {
-  return copies.filter(({ isStandIn }) => !isStandIn);
 }
 
 function namesOf(copies: readonly Copy[]): readonly string[] {

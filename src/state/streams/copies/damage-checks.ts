@@ -25,8 +25,7 @@ export class BackgroundCheck {
   }
 
   get isDue(): boolean {
-    // A stand-in would fetch all old records as repairs.
-    return this.#parts.clock.now() >= this.#dueMs && this.#held.row.isStandIn !== true;
+    return this.#parts.clock.now() >= this.#dueMs;
   }
 
   /** Checks the next part. Never rejects. */

@@ -30,10 +30,6 @@ export interface HeldRow extends StreamFacts {
   readonly confirmed?: ConfirmedMark;
   /** The stream had one holder, and its first copy is not complete yet. */
   readonly isGrowing?: true | undefined;
-  /** Set like `isGrowing`, for a large stream. The records before this sequence are from the time with one holder. */
-  readonly oldEnd?: number | undefined;
-  /** This node keeps only the records from the home's `oldEnd` on. It has a placeholder for the older ones. */
-  readonly isStandIn?: true | undefined;
   /** The `damageId` of the state store when the consumers and positions here were last known to be whole. */
   readonly mended?: number | undefined;
 }
@@ -235,8 +231,7 @@ export class HeldStream {
     const { stream, definition } = this.#row;
     // Terms are safe before their records come, or these would count as records of the term before.
     if (terms !== undefined && isFirst) {
-      const row = { terms, mended: store.damageId, isGrowing: undefined, oldEnd: undefined };
-      await this.save(row, [...this.#stateDeletions(), ...changes]);
+      await this.save({ terms, mended: store.damageId, isGrowing: undefined }, [...this.#stateDeletions(), ...changes]);
     } else if (terms !== undefined) await this.save({ terms }, changes);
     else if (changes.length > 0) store.write(changes);
     for (const batch of batches) {

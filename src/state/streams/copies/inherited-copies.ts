@@ -1,6 +1,6 @@
 import { after, type CancelTimer } from '../../../core/clock.js';
 import type { Unlisten } from '../../../core/listeners.js';
-import { findCommonCopies } from '../keeping.js';
+import { awaitsStrict, findCommonCopies } from '../keeping.js';
 import type { CopyParts } from './copy-context.js';
 
 /** The pause lets a program on a node that has just started give its own value first. It is also the pause after a failure. */
@@ -37,8 +37,10 @@ export class InheritedCopies {
   async #look(streams: readonly string[]): Promise<void> {
     for (const stream of new Set([...streams, ...this.#concerns.keys()])) await this.#raise(stream);
     this.#cancelTimer = undefined;
-    const hasNew = this.#parts.local.names().some((stream) => !streams.includes(stream));
-    if (hasNew || this.#concerns.size > 0) this.#lookLater();
+    const { local } = this.#parts;
+    const isOpen = (stream: string): boolean =>
+      !streams.includes(stream) || awaitsStrict(local.definitionOf(stream) ?? {});
+    if (local.names().some(isOpen) || this.#concerns.size > 0) this.#lookLater();
   }
 
   /** A failure stays a concern until a later try finds nothing to do. */

@@ -168,7 +168,7 @@ export class StreamHolder {
   }
 
   /** See `CopyPeer.open`. */
-  follow({ home, session, format, isStandIn, ...facts }: CopyRequest): Promise<CopyStart> {
+  follow({ home, session, format, ...facts }: CopyRequest): Promise<CopyStart> {
     if (this.#isHanging) {
       return Promise.reject(new ClusterError('disk-failed', `the disk of node ${this.#parts.self} hangs`));
     }
@@ -177,8 +177,8 @@ export class StreamHolder {
       if (place?.home !== home || this.#held.isOlderThan(place)) throw this.#refusal();
       await this.#stepDown();
       if (this.#held.lacksFiles || (await this.#align(home)) === undefined) throw this.#refusal();
-      if (facts.id !== this.row.id || (this.row.isStandIn === true && isStandIn !== true)) {
-        // Both halves of a partition defined the stream, or a stand-in gets a whole copy. The home has all records of this node now.
+      if (facts.id !== this.row.id) {
+        // Both halves of a partition defined the stream. The home has all records of this one now.
         await this.#delete(false);
         throw this.#refusal();
       }
@@ -186,7 +186,6 @@ export class StreamHolder {
         await this.#held.save({ definition: facts.definition, format: format ?? this.row.format });
         await this.#held.reopenWhole();
       }
-      if (isStandIn !== this.row.isStandIn) await this.#held.save({ isStandIn });
       this.#standby?.stop();
       this.#endVacancy();
       this.#session = { id: session, home, isNew: true };
@@ -393,7 +392,7 @@ export class StreamHolder {
       entered?.isDoubtful ?? (succession !== undefined && mayLackRecords(this.#standing, succession.others));
     const term = { id, number, first: held.log.next, home: self, ...(isDoubtful && { isDoubtful }) };
     const terms = addTerm(this.row.terms, term, held.log.first);
-    await held.save({ terms, mended: this.#parts.store.damageId, isStandIn: undefined });
+    await held.save({ terms, mended: this.#parts.store.damageId });
     held.hasLostEnd = false;
     this.#hasDiskFailed = false;
     this.#held.isProven = true;
