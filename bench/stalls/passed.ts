@@ -4,13 +4,13 @@ import { once } from 'node:events';
 import { setTimeout as pause } from 'node:timers/promises';
 import { readField } from '../../src/core/errors.js';
 import { openSocket } from './heap.js';
-import { askApi, awaitTopic, type MeasuredNode, type Rig } from './rig.js';
+import { askApi, awaitTopic, defineStream, type MeasuredNode, type Rig } from './rig.js';
 
 const patient = { timeoutMs: 60_000 };
 
 export async function passed(rig: Rig, hub: MeasuredNode): Promise<void> {
   const value = rig.list(100_000, (at) => ({ at, id: 'b1', value: 1.5 }));
-  await askApi(hub, 'resources/apply', { text: 'kind: stream\nname: kept\ntopics: [/hall/kept]\n' });
+  await defineStream(hub, 'kept', '/hall/kept');
   await rig.startNode(hub.find('address'));
   const [hall, yard] = [await rig.startEdge(hub), await rig.startEdge(hub, 'yard')];
   const seen: unknown[] = [];

@@ -9,7 +9,7 @@ import { createMsgpackCodec } from '../../src/io/codec/msgpack-codec.js';
 import { countParts } from './count-parts.js';
 import { openSocket, send } from './heap.js';
 import { programService } from './program.js';
-import { askApi, awaitTopic, type MeasuredNode, type Rig } from './rig.js';
+import { askApi, awaitTopic, defineStream, type MeasuredNode, type Rig } from './rig.js';
 
 const patient = { timeoutMs: 60_000 };
 
@@ -117,7 +117,7 @@ async function giveAsJson({ rig, hub, hall }: Site, name: string, value: unknown
 }
 
 async function giveRecord({ rig, hub, hall }: Site, name: string, value: unknown): Promise<void> {
-  await askApi(hub, 'resources/apply', { text: `kind: stream\nname: ${name}\ntopics: [/hall/kept/${name}]\n` });
+  await defineStream(hub, name, `/hall/kept/${name}`);
   await rig.measure(`${name} for a consumer`, async () => {
     const consumed = askApi(hub, 'services/program/consume?timeoutMs=60000', { stream: name });
     await rig.awaitQuiet();

@@ -174,6 +174,16 @@ export async function startBroker(node: MeasuredNode, order: BrokerStart = 'star
   };
 }
 
+/** Defines a stream of one topic. The answer to an apply can come before the stream exists, so it waits for that. */
+export async function defineStream(node: MeasuredNode, name: string, topic: string): Promise<void> {
+  await askApi(node, 'resources/apply', { text: `kind: stream\nname: ${name}\ntopics: [${topic}]\n` });
+  const end = performance.now() + 60_000;
+  while (!(await askApi(node, 'streams')).includes(`"name":"${name}"`)) {
+    assert.ok(performance.now() < end, `stream ${name} was not defined`);
+    await pause(30);
+  }
+}
+
 /** Sends a request to the API, and checks the status of the answer. */
 export async function askApi(node: MeasuredNode, path: string, body?: object, status = 200): Promise<string> {
   const headers = { authorization: `Basic ${btoa(`admin:${key}`)}`, 'content-type': 'application/json' };
