@@ -59,6 +59,10 @@ describe(`data folders of ${recordedRelease}`, function dataFolders() {
 
       it('have the same streams, which programs define again without a conflict', async () => {
         for (const [name, definition] of Object.entries(definitions)) await plant.b.streams.define(name, definition);
+        // A stream shows no id until its home serves it again.
+        await eventually('each stream has a home', async () =>
+          (await plant.a.streams.list()).every(({ available }) => available),
+        );
         assert.deepEqual(await describeStreams(plant.a), written.streams);
         for (const name of ['plain', 'orders', 'payments']) {
           assert.deepEqual(await readValues(plant.b, name), ['first', order, 'third']);
