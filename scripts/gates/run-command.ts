@@ -22,7 +22,7 @@ export function withTimes(path: string, command: string): string {
   return `${command}; code=$?; times >${quote(path)}; exit $code`;
 }
 
-/** The seconds of processor time in what `withTimes` wrote: those of the shell and of all that it waited for. */
+/** The seconds of processor time in what `withTimes` wrote: that of the shell and of its children. */
 export function sumTimes(text: string): number {
   return [...text.matchAll(/(\d+)m([\d.]+)s/g)].reduce(
     (sum, [, minutes, seconds]) => sum + Number(minutes) * 60 + Number(seconds),

@@ -12,7 +12,7 @@ import type { StorageMetrics } from './storage-metrics.js';
  */
 export type DiskLevel = 'free' | 'low' | 'short' | 'full';
 
-/** What can still be written before the disk has a level. It is negative from then on. */
+/** The bytes that can still be written until the disk is `short`, and until it is `full`. Beyond a level its number is negative. */
 export interface DiskRoom {
   readonly untilShortBytes: number;
   readonly untilFullBytes: number;

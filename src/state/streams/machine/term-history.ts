@@ -113,7 +113,10 @@ export interface Candidate extends TermHistory {
   readonly successor?: string | undefined;
 }
 
-/** True if `left` should take over rather than `right`: the newer term, then more records, then no damage, then the `successor` that the last home has named, then the last home, then the smaller name. */
+/**
+ * True if `left` should take over rather than `right`. The first difference decides: the newer term, more records, no damage, the `successor` that
+ * the last home has named, the last home, the smaller name.
+ */
 export function isBetterHome(left: Candidate, right: Candidate, knowsDamage: boolean, successor?: string): boolean {
   const [ofLeft, ofRight] = [reachedTerms(left).at(-1), reachedTerms(right).at(-1)];
   const lead =

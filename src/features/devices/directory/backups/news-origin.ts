@@ -8,7 +8,10 @@ export type DeviceMarks = Pick<DeviceRecord, 'removed' | 'entryRevision'>;
 /** Why values of an `unknown` origin are given up. */
 export const unknownOriginText = `saved values are more than ${forgetS / 86_400} days old, and may be from a removed device of this name`;
 
-/** Says from which device of their name news are. The record of a removed device is forgotten in the end, and then only an unchanged entry proves it. */
+/**
+ * Says whether news come from the present device, or from a removed one that had the same name. A removal is forgotten after some days. Older news
+ * count only if the entry of the device has not changed since.
+ */
 export function judgeOrigin(
   { since, savedMs }: DeviceNews,
   { removed, entryRevision }: DeviceMarks,
