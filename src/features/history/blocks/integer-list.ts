@@ -11,6 +11,9 @@ const partBits = 23;
 const partSize = 2 ** partBits;
 const widthMax = 53;
 
+/** Fractions, so that the engine keeps it as an array of doubles. */
+const doubles: readonly number[] = Array.from({ length: 16_384 }, () => 0.5);
+
 /**
  * Writes at least one integer. It chooses between the integers, their differences, and the differences of those: steady
  * times and meters become zeros in the last form. It takes the first `count` of `integers`, and changes them.
@@ -40,21 +43,28 @@ export function readIntegers(reader: ByteReader, count: number, scale: number): 
   const order = head % 4;
   const divisor = (head - order) / 4;
   if (order > Math.min(2, count) || divisor === 0 || count > reader.remaining * groupLength) reader.fail();
-  const integers: number[] = [];
-  for (let at = 0; at < order; at += 1) integers.push(reader.varint());
-  while (integers.length < count && reader.ok) {
-    readGroup(reader, integers, Math.min(groupLength, count - integers.length));
-  }
+  if (!reader.ok) return [];
+  const integers = createDoubles(count);
+  for (let at = 0; at < order; at += 1) integers[at] = reader.varint();
+  for (let at = order; at < count; at += groupLength)
+    readGroup(reader, integers, at, Math.min(at + groupLength, count));
   let step = 0;
   let integer = 0;
-  for (let at = 0; at < integers.length; at += 1) {
+  for (let at = 0; at < count; at += 1) {
     const zigzag = integers[at] ?? 0;
-    const rest = (zigzag & 1) === 0 ? zigzag / 2 : -(zigzag + 1) / 2;
+    // The signs of noise are random, so a branch on them would be predicted wrongly half of the time.
+    const odd = zigzag & 1;
+    const rest = (zigzag + odd) * (0.5 - odd);
     step = order === 2 && at > 1 ? step + rest : rest;
     integer = order === 0 ? step : integer + step;
     integers[at] = (integer * divisor) / scale;
   }
   return integers;
+}
+
+/** A copy has its length at once. An array that grows leaves twice its size as garbage. */
+function createDoubles(count: number): number[] {
+  return count <= doubles.length ? doubles.slice(0, count) : Array.from({ length: count }, () => 0.5);
 }
 
 /** Divides all by their greatest common divisor, and returns it. Many devices count time in seconds, or measure in steps of 0.25. */
@@ -121,12 +131,21 @@ function writeGroup(writer: ByteWriter, integers: Float64Array, start: number, e
   writer.close(at);
 }
 
-function readGroup(reader: ByteReader, integers: number[], count: number): void {
+function readGroup(reader: ByteReader, integers: number[], start: number, end: number): void {
   const width = reader.u8();
-  if (width > widthMax) reader.fail();
+  if (width > widthMax) return reader.fail();
   let bits = 0;
   let filled = 0;
-  for (let index = 0; index < count; index += 1) {
+  if (width <= partBits) {
+    for (let at = start; at < end; at += 1) {
+      for (; filled < width; filled += 8) bits |= reader.u8() << filled;
+      integers[at] = bits & ((1 << width) - 1);
+      bits >>= width;
+      filled -= width;
+    }
+    return;
+  }
+  for (let at = start; at < end; at += 1) {
     let integer = 0;
     for (let left = width, scale = 1; left > 0; left -= partBits, scale *= partSize) {
       const taken = Math.min(left, partBits);
@@ -135,6 +154,6 @@ function readGroup(reader: ByteReader, integers: number[], count: number): void 
       bits >>>= taken;
       filled -= taken;
     }
-    integers.push(integer);
+    integers[at] = integer;
   }
 }
