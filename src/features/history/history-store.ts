@@ -38,6 +38,8 @@ export interface DeviceSummaries {
   /** For each summary, the index of its period in `startsMs`. */
   readonly periods: readonly number[];
   readonly summaries: readonly Summary[];
+  /** The last number in the earlier items of this device and property. Only `increase` needs it. */
+  readonly numberBefore?: number | bigint;
 }
 
 /** Selects entries. */
@@ -57,7 +59,10 @@ export interface HistoryStore {
   catchUp(range: Pick<StoreRange, 'fromMs' | 'toMs'>, cancel: CancelToken): Promise<HistoryCompleteness>;
   /** The names of the devices that have a history, also of those that the directory has forgotten. Sorted. */
   listDevices(product: string | undefined, cancel: CancelToken): AsyncIterable<readonly string[]>;
-  /** One item for each device and property that has readings. MUST reject with `too-large` before work beyond its limits. */
+  /**
+   * One item for each device and property that has readings. In a large answer, further items may follow with later readings, also of
+   * the same period. MUST reject with `too-large` before work beyond its limits.
+   */
   summarize(query: StoreQuery, cancel: CancelToken): AsyncIterable<readonly DeviceSummaries[]>;
   /** By device, and then by time. */
   readPoints(selection: StoreSelection, cancel: CancelToken): AsyncIterable<readonly HistoryPoint[]>;

@@ -2,7 +2,7 @@ import type { DeviceSummaries, StoreQuery } from '../history-store.js';
 import { countBefore, findPeriod, hourMs } from '../machine/periods.js';
 import { joinSummaries, type Summary, summarizeRange } from '../machine/summary.js';
 import { byProperty, type Column, isSelected } from './columns.js';
-import { decodeHours } from './hour-block.js';
+import { decodeHourLists, hourToSummary } from './hour-block.js';
 
 type Question = Omit<StoreQuery, 'devices'>;
 
@@ -24,15 +24,28 @@ export function hoursSuffice(query: Question, fromMs: number, toMs: number): boo
 
 /** Makes the summaries of one device for the periods of a query. Its readings and hours MUST be added in the order of time. */
 export class DeviceSummarizer {
-  readonly #device: string;
+  readonly device: string;
   readonly #query: Question;
   readonly #fromMs: number;
   readonly #columns = new Map<string, OpenSummaries>();
+  /** The last number of each property in what was taken. */
+  readonly #meters = new Map<string, number | bigint>();
+  #summaries = 0;
 
   constructor(device: string, query: Question) {
-    this.#device = device;
+    this.device = device;
     this.#query = query;
     this.#fromMs = Math.max(query.fromMs, query.startsMs[0] ?? Infinity);
+  }
+
+  /** The summaries that were not taken yet. */
+  get summaries(): number {
+    return this.#summaries;
+  }
+
+  /** The properties whose last number it remembers for `increase`. */
+  get meters(): number {
+    return this.#meters.size;
   }
 
   /** Ignores what the query does not select. */
@@ -45,7 +58,7 @@ export class DeviceSummarizer {
       for (let start = countBefore(timesMs, this.#fromMs); start < last;) {
         const period = findPeriod(startsMs, timesMs[start] ?? 0);
         const end = Math.min(last, countBefore(timesMs, startsMs[period + 1] ?? toMs));
-        append(this.#open(column.property), period, summarizeRange(column, start, end));
+        this.#append(column.property, period, summarizeRange(column, start, end));
         start = end;
       }
     }
@@ -54,41 +67,45 @@ export class DeviceSummarizer {
   /** Adds a block of hourly summaries. A whole hour counts at the time of its first reading. */
   addHours(block: Uint8Array): void {
     const { properties, aggregates, startsMs, toMs } = this.#query;
-    for (const { property, summaries } of decodeHours(block, properties, aggregates)) {
-      let column: OpenSummaries | undefined;
-      let period = 0;
-      let endMs = -Infinity;
-      for (const summary of summaries) {
-        if (summary.firstMs < this.#fromMs || summary.firstMs >= toMs) continue;
-        if (summary.firstMs >= endMs) {
-          period = findPeriod(startsMs, summary.firstMs);
-          endMs = startsMs[period + 1] ?? toMs;
-        }
-        column ??= this.#open(property);
-        append(column, period, summary);
+    for (const lists of decodeHourLists(block, properties, aggregates)) {
+      const { firstsMs } = lists.times;
+      const last = countBefore(firstsMs, toMs);
+      for (let at = countBefore(firstsMs, this.#fromMs); at < last;) {
+        const period = findPeriod(startsMs, firstsMs[at] ?? 0);
+        const end = Math.min(last, countBefore(firstsMs, startsMs[period + 1] ?? toMs));
+        const summary = hourToSummary(lists, at);
+        for (at += 1; at < end; at += 1) joinSummaries(summary, hourToSummary(lists, at));
+        this.#append(lists.property, period, summary);
       }
     }
   }
 
-  /** One item for each property that has readings, sorted by property. */
-  finish(): DeviceSummaries[] {
-    return [...this.#columns.values()].toSorted(byProperty);
+  /** One item for each property that has got readings since the last call, sorted by property. */
+  take(): DeviceSummaries[] {
+    const items = [...this.#columns.values()].toSorted(byProperty);
+    this.#columns.clear();
+    this.#summaries = 0;
+    for (const { property, summaries } of this.#query.aggregates.includes('increase') ? items : []) {
+      const last = summaries.findLast(({ numbers }) => numbers > 0);
+      if (last !== undefined) this.#meters.set(property, last.lastNumber);
+    }
+    return items;
+  }
+
+  #append(property: string, period: number, summary: Summary): void {
+    const { periods, summaries } = this.#columns.get(property) ?? this.#open(property);
+    const before = periods.at(-1) === period ? summaries.at(-1) : undefined;
+    if (before !== undefined) return joinSummaries(before, summary);
+    periods.push(period);
+    summaries.push(summary);
+    this.#summaries += 1;
   }
 
   #open(property: string): OpenSummaries {
-    let column = this.#columns.get(property);
-    if (column === undefined) {
-      column = { device: this.#device, property, periods: [], summaries: [] };
-      this.#columns.set(property, column);
-    }
+    const numberBefore = this.#meters.get(property);
+    const empty = { device: this.device, property, periods: [], summaries: [] };
+    const column = numberBefore === undefined ? empty : { ...empty, numberBefore };
+    this.#columns.set(property, column);
     return column;
   }
-}
-
-function append({ periods, summaries }: OpenSummaries, period: number, summary: Summary): void {
-  const last = periods.length - 1;
-  const before = last >= 0 && periods[last] === period ? summaries[last] : undefined;
-  if (before !== undefined) return joinSummaries(before, summary);
-  periods.push(period);
-  summaries.push(summary);
 }

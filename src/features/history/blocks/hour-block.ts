@@ -15,6 +15,22 @@ export interface HourColumn {
   readonly summaries: readonly Summary[];
 }
 
+/** The same as a list for each field, with one item for each hour. A field that was not read has no list. */
+export interface HourLists {
+  readonly property: string;
+  readonly times: HourTimes;
+  readonly mins: Field;
+  readonly maxes: Field;
+  readonly sums: Field;
+  readonly increases: Field;
+  readonly firsts: Field;
+  readonly lasts: Field;
+  readonly firstNumbers: Field;
+  readonly lastNumbers: Field;
+}
+
+type Field = readonly HistoryValue[] | undefined;
+
 /** Encodes the hourly summaries of the readings of one device. */
 export function encodeHours(columns: readonly Column[]): Uint8Array {
   return writeColumns(columns.map(summarizeHours));
@@ -29,8 +45,20 @@ export function decodeHours(
   paths?: readonly string[],
   aggregates?: readonly HistoryAggregate[],
 ): HourColumn[] {
+  return decodeHourLists(block, paths, aggregates).map((lists) => ({
+    property: lists.property,
+    summaries: lists.times.counts.map((_, at) => hourToSummary(lists, at)),
+  }));
+}
+
+/** Like `decodeHours`, without an object for each hour. */
+export function decodeHourLists(
+  block: Uint8Array,
+  paths: readonly string[] | undefined,
+  aggregates: readonly HistoryAggregate[] | undefined,
+): HourLists[] {
   const reader = openBlock(block, 'hours');
-  const columns: HourColumn[] = [];
+  const columns: HourLists[] = [];
   let timesPart: ByteReader | undefined;
   let times: HourTimes | undefined;
   while (reader.remaining > 0) {
@@ -43,7 +71,7 @@ export function decodeHours(
     }
     if (!isSelected(property, paths)) continue;
     times ??= readTimes(timesPart ?? refuseBlock('a column has no times'));
-    columns.push({ property, summaries: readSummaries(fields, block, times, aggregates) });
+    columns.push(readLists(fields, block, { property, times }, aggregates));
   }
   checkEnd(reader);
   return columns;
@@ -197,13 +225,13 @@ function readTimes(part: ByteReader): HourTimes {
   return { firstsMs, lastsMs, counts, texts };
 }
 
-function readSummaries(
+function readLists(
   part: ByteReader,
   block: Uint8Array,
-  times: HourTimes,
+  { property, times }: Pick<HourLists, 'property' | 'times'>,
   aggregates: readonly HistoryAggregate[] | undefined,
-): Summary[] {
-  const { firstsMs, lastsMs, counts, texts } = times;
+): HourLists {
+  const { counts, texts } = times;
   const readField = (count: number, one: HistoryAggregate, other = one): HistoryValue[] | undefined => {
     const field = takePart(part, block);
     if (aggregates !== undefined && !aggregates.includes(one) && !aggregates.includes(other)) return undefined;
@@ -218,32 +246,41 @@ function readSummaries(
   const increases = readField(hours, 'increase');
   const firsts = readField(hours, 'first', 'increase');
   const lasts = readField(hours, 'last', 'increase');
-  const summaries = counts.map((count, at): Summary => {
-    const first = firsts?.[at] ?? 0;
-    const last = lasts?.[at] ?? 0;
-    return {
-      count,
-      first,
-      firstMs: firstsMs[at] ?? 0,
-      last,
-      lastMs: lastsMs[at] ?? 0,
-      numbers: count - (texts[at] ?? 0),
-      min: toNumber(mins?.[at]),
-      max: toNumber(maxes?.[at]),
-      sum: Number(sums?.[at] ?? 0),
-      firstNumber: toNumber(first),
-      lastNumber: toNumber(last),
-      increase: Number(increases?.[at] ?? 0),
-    };
-  });
-  const mixed = summaries.filter(isMixed);
-  const ends = readField(2 * mixed.length, 'increase');
-  for (const [at, summary] of mixed.entries()) {
-    summary.firstNumber = toNumber(ends?.[2 * at]);
-    summary.lastNumber = toNumber(ends?.[2 * at + 1]);
+  const mixed: number[] = [];
+  for (let at = 0; at < hours; at += 1) {
+    const textCount = texts[at] ?? 0;
+    if (textCount > 0 && textCount < (counts[at] ?? 0)) mixed.push(at);
   }
+  const ends = readField(2 * mixed.length, 'increase');
   checkEnd(part);
-  return summaries;
+  const [firstNumbers, lastNumbers] = mixed.length === 0 ? [firsts, lasts] : [firsts?.slice(), lasts?.slice()];
+  if (ends !== undefined && firstNumbers !== undefined && lastNumbers !== undefined) {
+    for (const [index, at] of mixed.entries()) {
+      firstNumbers[at] = ends[2 * index] ?? 0;
+      lastNumbers[at] = ends[2 * index + 1] ?? 0;
+    }
+  }
+  return { property, times, mins, maxes, sums, increases, firsts, lasts, firstNumbers, lastNumbers };
+}
+
+/** The summary of the hour at this place of the lists. */
+export function hourToSummary(lists: HourLists, at: number): Summary {
+  const { firstsMs, lastsMs, counts, texts } = lists.times;
+  const count = counts[at] ?? 0;
+  return {
+    count,
+    first: lists.firsts?.[at] ?? 0,
+    firstMs: firstsMs[at] ?? 0,
+    last: lists.lasts?.[at] ?? 0,
+    lastMs: lastsMs[at] ?? 0,
+    numbers: count - (texts[at] ?? 0),
+    min: toNumber(lists.mins?.[at]),
+    max: toNumber(lists.maxes?.[at]),
+    sum: Number(lists.sums?.[at] ?? 0),
+    firstNumber: toNumber(lists.firstNumbers?.[at]),
+    lastNumber: toNumber(lists.lastNumbers?.[at]),
+    increase: Number(lists.increases?.[at] ?? 0),
+  };
 }
 
 function toNumber(value: HistoryValue | undefined): number | bigint {

@@ -2,7 +2,7 @@ import type { Clock } from '../../../core/clock.js';
 import { ClusterError, readField } from '../../../core/errors.js';
 import { within } from '../../../core/time/waiting.js';
 import { RecordCursor } from '../../../io/storage/machine/record-cursor.js';
-import type { Chunk } from '../../../state/streams/api/engine.js';
+import type { Chunk, ChunkSource } from '../../../state/streams/api/engine.js';
 import type { HistoryStreams } from './history-streams.js';
 import { gapOfDays, type HistoryGap, type Manifest, type Shelf, type Table } from './machine/manifest.js';
 import { type Block, indexToRefs, type PageRef, pageToBlocks } from './machine/pages.js';
@@ -19,6 +19,14 @@ export interface PageStoreParts {
   readonly onLost: (gap: HistoryGap, why: string) => void;
 }
 
+/** What a reader wants after a page. */
+export interface Ahead {
+  /** The last record that it may need. Those up to it that come with the page are kept. */
+  readonly last: number;
+  /** The pages from this one on that it will surely need. The first ones are read with it. */
+  readonly needed: Iterable<PageRef>;
+}
+
 interface Cached {
   readonly bytes: Uint8Array;
   weight: number;
@@ -30,6 +38,8 @@ interface Cached {
 const itemBytes = 200;
 const readMs = 30_000;
 const damagedMax = 100_000;
+/** Finding a record in a stream costs as much as reading a megabyte. The part is small, because questions share the cache. */
+const aheadPartOfCache = 1 / 16;
 
 /** Reads the records of the shelves, and keeps those that were used last. */
 export class PageStore {
@@ -45,21 +55,21 @@ export class PageStore {
   /** See `#read` for damage. */
   async index(table: Table): Promise<readonly PageRef[]> {
     const gap = gapOfDays(table.first.day, table.last.day, 'lost');
-    const record = await this.#read(table.shelf, table.index, table.index, gap);
+    const record = await this.#read(table.shelf, table.index, { last: table.index, needed: [] }, gap);
     if (record === undefined) return [];
     return (record.refs ??= this.#weigh(table.shelf, table.index, indexToRefs(record.bytes)));
   }
 
-  /** `last` is the last record that the caller will need. Those up to it that come with this one are kept. */
-  async page(shelf: Shelf, ref: PageRef, last: number): Promise<readonly Block[]> {
+  /** See `#read` for damage. */
+  async page(shelf: Shelf, ref: PageRef, ahead: Ahead): Promise<readonly Block[]> {
     const gap: HistoryGap = { fromMs: ref.firstMs, toMs: ref.lastMs + 1, reason: 'lost' };
-    const record = await this.#read(shelf, ref.sequence, last, gap);
+    const record = await this.#read(shelf, ref.sequence, ahead, gap);
     if (record === undefined) return [];
     return (record.blocks ??= this.#weigh(shelf, ref.sequence, pageToBlocks(record.bytes, ref.day)));
   }
 
   /** A damaged record fails its first reader, whose answer has no note of it. Later ones go on without it. */
-  async #read(shelf: Shelf, sequence: number, last: number, gap: HistoryGap): Promise<Cached | undefined> {
+  async #read(shelf: Shelf, sequence: number, ahead: Ahead, gap: HistoryGap): Promise<Cached | undefined> {
     const key = `${shelf} ${sequence}`;
     const cached = this.#cache.get(key);
     if (cached !== undefined) {
@@ -67,7 +77,7 @@ export class PageStore {
       this.#cache.set(key, cached);
       return cached;
     }
-    const record = await this.#fetch(shelf, sequence, last);
+    const record = await this.#fetch(shelf, sequence, ahead);
     if (record !== undefined || this.#damaged.has(key)) return record;
     if (this.#damaged.size >= damagedMax) this.#damaged.clear();
     this.#damaged.add(key);
@@ -76,14 +86,50 @@ export class PageStore {
     throw new ClusterError('damaged', `${why}; ask again for an answer without it`);
   }
 
-  async #fetch(shelf: Shelf, sequence: number, last: number): Promise<Cached | undefined> {
-    const { streams } = this.#parts.streams;
-    const stream = this.#parts.streams.nameOf(shelf);
-    const chunk = await this.#readChunk(shelf, sequence);
-    const first = chunk?.batches[0];
-    if (chunk === undefined || (first?.kind === 'gap' && first.reason === 'removed')) {
-      throw new ClusterError('unavailable', `stream ${stream} has changed during the work; try again`);
+  async #fetch(shelf: Shelf, sequence: number, { last, needed }: Ahead): Promise<Cached | undefined> {
+    const { streams, ids, clock, onReplaced } = this.#parts;
+    const stream = streams.nameOf(shelf);
+    const from = { kind: 'sequence', sequence } as const;
+    const before = this.#findEnd(shelf, sequence, needed);
+    const request = { stream, from, patterns: undefined, untilNow: false, before, id: ids[shelf] };
+    let source: ChunkSource | undefined;
+    let wanted: Cached | undefined;
+    try {
+      source = await streams.streams.hostOf(stream).read(request);
+      for (let next = sequence; next < before;) {
+        const chunk = await within(clock, readMs, source.next(), `stream ${stream} does not answer`);
+        const first = chunk?.batches[0];
+        if (chunk === undefined || (first?.kind === 'gap' && first.reason === 'removed')) {
+          throw new ClusterError('unavailable', `stream ${stream} has changed during the work; try again`);
+        }
+        const found = this.#keepChunk(shelf, chunk, sequence, last);
+        wanted ??= found;
+        next = chunk.next;
+      }
+      return wanted;
+    } catch (error) {
+      if (readField(error, 'code') === 'not-found') onReplaced(error);
+      throw error;
+    } finally {
+      source?.close();
     }
+  }
+
+  /** The sequence behind the records to read. */
+  #findEnd(shelf: Shelf, first: number, needed: Iterable<PageRef>): number {
+    let end = first + 1;
+    let leftBytes = this.#parts.cacheBytes * aheadPartOfCache;
+    for (const { sequence, bytes } of needed) {
+      leftBytes -= bytes;
+      if (leftBytes < 0 || sequence > end || this.#cache.has(`${shelf} ${sequence}`)) break;
+      end = Math.max(end, sequence + 1);
+    }
+    return end;
+  }
+
+  /** Returns the record with this sequence, if the chunk has it. */
+  #keepChunk(shelf: Shelf, chunk: Chunk, sequence: number, last: number): Cached | undefined {
+    const { streams } = this.#parts.streams;
     let wanted: Cached | undefined;
     const cursor = new RecordCursor();
     for (const batch of chunk.batches) {
@@ -103,29 +149,6 @@ export class PageStore {
       }
     }
     return wanted;
-  }
-
-  async #readChunk(shelf: Shelf, sequence: number): Promise<Chunk | undefined> {
-    const { streams, ids, clock, onReplaced } = this.#parts;
-    const stream = streams.nameOf(shelf);
-    const from = { kind: 'sequence', sequence } as const;
-    const request = {
-      stream,
-      from,
-      patterns: undefined,
-      untilNow: false,
-      before: sequence + 1,
-      id: ids[shelf],
-    };
-    try {
-      const source = await streams.streams.hostOf(stream).read(request);
-      return await within(clock, readMs, source.next(), `stream ${stream} does not answer`).finally(() =>
-        source.close(),
-      );
-    } catch (error) {
-      if (readField(error, 'code') === 'not-found') onReplaced(error);
-      throw error;
-    }
   }
 
   #keep(key: string, record: Cached): void {

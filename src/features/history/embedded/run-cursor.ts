@@ -7,6 +7,8 @@ export interface RunRange {
   readonly last: BlockKey;
   readonly fromMs: number;
   readonly toMs: number;
+  /** Says which pages the reader will surely need. Those that follow each other are read together. */
+  readonly needs?: (ref: PageRef) => boolean;
 }
 
 /** All of a run. */
@@ -63,9 +65,16 @@ export class RunCursor {
       else if (isBeyond({ day: ref.day, device: ref.firstDevice })) return undefined;
       else if (this.#isInRange(ref)) {
         const last = refs[findKey(refs, this.#range.last)]?.sequence ?? table.index;
-        this.#blocks = await this.#pages.page(table.shelf, ref, last);
+        this.#blocks = await this.#pages.page(table.shelf, ref, { last, needed: this.#listNeeded(refs) });
         this.#blockAt = findKey(this.#blocks, key);
       } else this.#refAt += 1;
+    }
+  }
+
+  *#listNeeded(refs: readonly PageRef[]): Generator<PageRef, void> {
+    for (let at = this.#refAt, ref = refs[at]; ref !== undefined; ref = refs[(at += 1)]) {
+      if (this.#range.needs?.(ref) !== true) return;
+      yield ref;
     }
   }
 

@@ -23,7 +23,7 @@ export interface ReaderParts extends Keeping {
 }
 
 /** Devices are summarized in groups, because neighbours share their pages. */
-const groupDevicesMax = 256;
+const groupDevicesMax = 1024;
 /** For more devices, one walk through the timeline is cheaper than a merge of their blocks. */
 const mergedDevicesMax = 16;
 /** Values in one batch. */
@@ -39,12 +39,10 @@ export class StoreReader {
 
   async *summarize(query: StoreQuery): AsyncGenerator<readonly DeviceSummaries[], void> {
     const days = await this.#planSummaries(query);
-    for (let at = 0, size = groupDevicesMax; at < query.devices.length;) {
-      const group = new SummaryGroup(query.devices.slice(at, at + size), query);
-      for (const day of days) await this.#summarizeDay(query, day, group);
-      yield* toBatches(group.finish(), ({ periods }) => 4 * periods.length);
-      at += group.size;
-      size = Math.min(groupDevicesMax, group.size + 1);
+    for (let at = 0; at < query.devices.length; at += groupDevicesMax) {
+      const group = new SummaryGroup(query.devices.slice(at, at + groupDevicesMax), query);
+      for (const day of days) yield* this.#summarizeDay(query, day, group);
+      yield* this.#takeSummaries(group);
     }
   }
 
@@ -102,24 +100,28 @@ export class StoreReader {
     }
   }
 
-  async #summarizeDay(query: StoreQuery, day: number, group: SummaryGroup): Promise<void> {
+  async *#summarizeDay(
+    query: StoreQuery,
+    day: number,
+    group: SummaryGroup,
+  ): AsyncGenerator<readonly DeviceSummaries[], void> {
     const { pause } = this.#parts;
     const view = this.#parts.view();
     const isGone = day < view.manifest.goneBeforeDay;
     const suffices = hoursSuffice(query, day * dayMs, (day + 1) * dayMs);
-    const last = { day, device: group.lastDevice };
-    const range = isGone
-      ? { last, fromMs: -Infinity, toMs: Infinity }
-      : { last, fromMs: query.fromMs, toMs: query.toMs };
+    const last = { day, device: group.devices.at(-1) ?? '' };
+    const times = isGone ? { fromMs: -Infinity, toMs: Infinity } : { fromMs: query.fromMs, toMs: query.toMs };
+    const selected = { ...times, devices: group.devices };
+    const range = { ...times, last, needs: (ref: PageRef) => ref.day === day && isSelected(ref, selected) };
     const young = view.cursors('readings', 'young', day, range);
-    const settled = view.cursors('readings', 'days', day, range);
+    // Where the hours suffice, only a device with late readings needs its others.
+    const settled = view.cursors('readings', 'days', day, suffices ? { ...times, last } : range);
     const summarized = view.cursors('hours', 'hours', day, range);
-    for (const [device, summarizer] of group.walk()) {
-      const key = { day, device };
-      const late = [
-        ...(await view.readingLayers(young, key, query.properties)),
-        ...findFresh(view, key, query.properties),
-      ];
+    for (const summarizer of group.summarizers) {
+      const key = { day, device: summarizer.device };
+      const held = summarizer.summaries;
+      const late = young.length === 0 ? [] : await view.readingLayers(young, key, query.properties);
+      late.push(...findFresh(view, key, query.properties));
       if (isGone || (suffices && late.length === 0)) {
         const stored = (await view.findHours(summarized, key))?.bytes;
         const block = late.length === 0 ? stored : await this.#addLate(stored, late);
@@ -128,7 +130,16 @@ export class StoreReader {
         const layers = [...(await view.readingLayers(settled, key, query.properties)), ...late];
         for await (const columns of mergeLayers(readingsShape, layers, pause)) summarizer.addReadings(columns);
       }
+      if (group.count(summarizer.summaries - held)) yield* this.#takeSummaries(group);
       await pause();
+    }
+  }
+
+  async *#takeSummaries(group: SummaryGroup): AsyncGenerator<readonly DeviceSummaries[], void> {
+    for (const batch of toBatches(group.take(), ({ periods }) => 4 * periods.length)) {
+      // The caller works on the batch in the same turn.
+      await this.#parts.pause();
+      yield batch;
     }
   }
 

@@ -3,54 +3,38 @@ import { DeviceSummarizer } from '../blocks/device-summarizer.js';
 import type { DeviceSummaries, StoreQuery } from '../history-store.js';
 import { historyLimits } from '../machine/query-cost.js';
 
-/** About 20 MB. */
-const groupSummariesMax = 100_000;
+/** About a megabyte. Each collection of young objects copies them, while the node stands still. */
+const heldMax = 4096;
 
-interface Member {
-  readonly device: string;
-  readonly summarizer: DeviceSummarizer;
-  summaries: number;
-}
-
-/** Devices that are summarized together, day by day. If their summaries take too much memory, the last ones leave, and come again in the next group. */
+/** Devices that are summarized together, day by day. Their summaries leave in parts, so that memory does not grow with the range. */
 export class SummaryGroup {
-  readonly #members: Member[];
-  #summaries = 0;
+  readonly devices: readonly string[];
+  readonly summarizers: readonly DeviceSummarizer[];
+  #held = 0;
 
   constructor(devices: readonly string[], query: StoreQuery) {
-    const likely = devices.slice(0, Math.max(1, groupSummariesMax / query.startsMs.length));
-    this.#members = likely.map((device) => ({ device, summarizer: new DeviceSummarizer(device, query), summaries: 0 }));
+    this.devices = devices;
+    this.summarizers = devices.map((device) => new DeviceSummarizer(device, query));
   }
 
-  get size(): number {
-    return this.#members.length;
+  /** Counts summaries that a device has got. Returns true when it is time for `take`. */
+  count(summaries: number): boolean {
+    this.#held += summaries;
+    return this.#held >= heldMax;
   }
 
-  get lastDevice(): string {
-    return this.#members.at(-1)?.device ?? '';
-  }
-
-  /** Yields each device for one day. Throws `too-large` if one alone has more summaries than an answer may have values. */
-  *walk(): Generator<readonly [device: string, summarizer: DeviceSummarizer], void> {
-    for (const member of this.#members) {
-      yield [member.device, member.summarizer];
-      const summaries = member.summarizer.finish().reduce((sum, { periods }) => sum + periods.length, 0);
-      if (summaries > historyLimits.valuesMax) {
-        const size = `more than ${historyLimits.valuesMax} values for device ${member.device}`;
-        throw new ClusterError(
-          'too-large',
-          `the answer has ${size}: select fewer properties, or choose a longer \`every\``,
-        );
-      }
-      this.#summaries += summaries - member.summaries;
-      member.summaries = summaries;
-      while (this.#summaries > groupSummariesMax && this.size > 1) {
-        this.#summaries -= this.#members.pop()?.summaries ?? 0;
-      }
+  /** The summaries since the last call. Throws `too-large` if the group holds more than an answer may have values. */
+  take(): readonly DeviceSummaries[] {
+    const { valuesMax } = historyLimits;
+    const items: DeviceSummaries[] = [];
+    let values = this.#held;
+    for (const summarizer of this.summarizers) {
+      values += summarizer.meters;
+      if (summarizer.summaries > 0) for (const item of summarizer.take()) items.push(item);
     }
-  }
-
-  finish(): readonly DeviceSummaries[] {
-    return this.#members.flatMap(({ summarizer }) => summarizer.finish());
+    this.#held = 0;
+    if (values <= valuesMax) return items;
+    const hint = 'select fewer properties, or choose a longer `every`';
+    throw new ClusterError('too-large', `the query needs more than ${valuesMax} values at one time: ${hint}`);
   }
 }

@@ -5,7 +5,7 @@ import { meterStep, type Summary } from './summary.js';
 
 /** One aggregate of one series. The order in which devices are added changes only the rounding of sums. */
 export interface AggregateCells {
-  /** Adds all summaries of a device. */
+  /** Adds summaries of a device. */
   add(item: DeviceSummaries): void;
   /** One value for each period, with `null` for a gap. */
   finish(): (HistoryValue | null)[];
@@ -76,28 +76,31 @@ function createEnds(field: 'first' | 'last', length: number): AggregateCells {
   };
 }
 
-/** What a summary adds to a total. `before` is the last earlier summary of its device that has numbers. */
-type Amount = (summary: Summary, before: Summary | undefined) => number | undefined;
+/** What a summary adds to a total. `before` is the last earlier number of its device. */
+type Amount = (summary: Summary, before: number | bigint | undefined) => number | undefined;
 
 function sumOf({ numbers, sum }: Summary): number | undefined {
   return numbers === 0 ? undefined : sum;
 }
 
-function increaseOf({ numbers, increase, firstNumber }: Summary, before: Summary | undefined): number | undefined {
+function increaseOf(
+  { numbers, increase, firstNumber }: Summary,
+  before: number | bigint | undefined,
+): number | undefined {
   if (numbers === 0) return undefined;
-  return before === undefined ? increase : meterStep(before.lastNumber, firstNumber) + increase;
+  return before === undefined ? increase : meterStep(before, firstNumber) + increase;
 }
 
 function createTotals(length: number, amountOf: Amount): AggregateCells & { finish(): (number | null)[] } {
   const cells = createGaps<number>(length);
   return {
-    add({ periods, summaries }) {
-      let before: Summary | undefined;
+    add({ periods, summaries, numberBefore }) {
+      let before = numberBefore;
       for (const [at, summary] of summaries.entries()) {
         const period = periods[at] ?? 0;
         const amount = amountOf(summary, before);
         if (amount !== undefined) cells[period] = (cells[period] ?? 0) + amount;
-        if (summary.numbers > 0) before = summary;
+        if (summary.numbers > 0) before = summary.lastNumber;
       }
     },
     finish: () => cells,

@@ -28,7 +28,7 @@ export class AnswerBuilder {
     this.#plan = { ...plan, aggregates: [...new Set(plan.aggregates)] };
   }
 
-  /** Adds all summaries of one property of a device. Throws `too-large` if the answer would outgrow its limits. */
+  /** Adds summaries of one property of a device. Throws `too-large` if the answer would outgrow its limits. */
   add(group: string, item: DeviceSummaries): void {
     if (item.summaries.length === 0) return;
     const series = this.#groups.get(group)?.get(item.property) ?? this.#open(group, item.property);

@@ -59,8 +59,13 @@ const anyCase = fc.record({
   isGrouped: fc.boolean(),
 });
 
-/** Stores the readings in two blocks that are merged, and reads hours where they suffice. */
-function summarize(device: string, readings: readonly Reading[], query: StoreQuery): DeviceSummaries[] {
+/** Stores the readings in two blocks that are merged, and reads hours where they suffice. `takes` says after which days a part leaves. */
+function summarize(
+  device: string,
+  readings: readonly Reading[],
+  query: StoreQuery,
+  takes: readonly boolean[],
+): DeviceSummaries[] {
   const own = readings.filter((reading) => reading.device === device);
   const blocks = [own.slice(0, own.length >> 1), own.slice(own.length >> 1)].map((some) => {
     const builder = new ColumnsBuilder();
@@ -69,12 +74,14 @@ function summarize(device: string, readings: readonly Reading[], query: StoreQue
   });
   const columns = decodeReadings(mergeReadings(blocks));
   const summarizer = new DeviceSummarizer(device, query);
+  const items: DeviceSummaries[] = [];
   for (let startMs = baseMs; startMs < baseMs + 4 * dayMs; startMs += dayMs) {
     const day = sliceColumns(columns, startMs, startMs + dayMs);
     if (hoursSuffice(query, startMs, startMs + dayMs)) summarizer.addHours(encodeHours(day));
     else summarizer.addReadings(day);
+    if (takes[(startMs - baseMs) / dayMs] === true) items.push(...summarizer.take());
   }
-  return summarizer.finish();
+  return [...items, ...summarizer.take()];
 }
 
 /** `series` has all readings in the range, by time and then by device. */
@@ -115,46 +122,52 @@ function filled(fill: HistoryFill, aggregate: HistoryAggregate, values: readonly
 describe('history: answers', () => {
   it('have the aggregates of a naive calculation, with late readings, repetitions and changes of type', () => {
     fc.assert(
-      fc.property(anyCase, ({ readings, ends, every, zone, aggregates, isGrouped }) => {
-        const range = { fromMs: Math.min(...ends), toMs: Math.max(...ends) };
-        const startsMs = listPeriods({ ...range, every, zone });
-        const query = { ...range, devices, properties: undefined, startsMs, aggregates };
-        const groupOf = (device: string): string => (isGrouped ? 'all' : device);
-        const builder = new AnswerBuilder({ startsMs, aggregates });
-        for (const device of ['p/b', 'p/c', 'p/a']) {
-          for (const item of summarize(device, readings, query)) builder.add(groupOf(device), item);
-        }
-        const answer = [...builder.finish()];
+      fc.property(
+        anyCase,
+        fc.array(fc.boolean(), { maxLength: 3 }),
+        ({ readings, ends, every, zone, aggregates, isGrouped }, takes) => {
+          const range = { fromMs: Math.min(...ends), toMs: Math.max(...ends) };
+          const startsMs = listPeriods({ ...range, every, zone });
+          const query = { ...range, devices, properties: undefined, startsMs, aggregates };
+          const groupOf = (device: string): string => (isGrouped ? 'all' : device);
+          const builder = new AnswerBuilder({ startsMs, aggregates });
+          for (const device of ['p/b', 'p/c', 'p/a']) {
+            for (const item of summarize(device, readings, query, takes)) builder.add(groupOf(device), item);
+          }
+          const answer = [...builder.finish()];
 
-        const kept = [...new Map(readings.map((one) => [`${one.device} ${one.property} ${one.timeMs}`, one])).values()]
-          .filter(({ timeMs }) => timeMs >= range.fromMs && timeMs < range.toMs)
-          .toSorted((left, right) => left.timeMs - right.timeMs || left.device.localeCompare(right.device));
-        const names = new Set(kept.map(({ device, property }) => `${groupOf(device)} ${property}`));
-        assert.deepEqual(
-          answer.map(({ group, property }) => `${group} ${property}`),
-          [...names].toSorted(),
-        );
-        for (const { group, property, values } of answer) {
-          const series = kept.filter((one) => groupOf(one.device) === group && one.property === property);
-          for (const [at, startMs] of startsMs.entries()) {
-            const inPeriod = series.filter(
-              ({ timeMs }) => timeMs >= startMs && timeMs < (startsMs[at + 1] ?? Infinity),
-            );
-            for (const aggregate of aggregates) {
-              const expected = calculate(aggregate, series, inPeriod) ?? null;
-              const actual = values[aggregate]?.[at];
-              if (expected === null || actual === null || aggregate === 'first' || aggregate === 'last') {
-                assert.equal(actual, expected);
-              } else {
-                assert.ok(
-                  Math.abs(Number(actual) - Number(expected)) < 1e-9,
-                  `${aggregate}: ${actual} is not ${expected}`,
-                );
+          const kept = [
+            ...new Map(readings.map((one) => [`${one.device} ${one.property} ${one.timeMs}`, one])).values(),
+          ]
+            .filter(({ timeMs }) => timeMs >= range.fromMs && timeMs < range.toMs)
+            .toSorted((left, right) => left.timeMs - right.timeMs || left.device.localeCompare(right.device));
+          const names = new Set(kept.map(({ device, property }) => `${groupOf(device)} ${property}`));
+          assert.deepEqual(
+            answer.map(({ group, property }) => `${group} ${property}`),
+            [...names].toSorted(),
+          );
+          for (const { group, property, values } of answer) {
+            const series = kept.filter((one) => groupOf(one.device) === group && one.property === property);
+            for (const [at, startMs] of startsMs.entries()) {
+              const inPeriod = series.filter(
+                ({ timeMs }) => timeMs >= startMs && timeMs < (startsMs[at + 1] ?? Infinity),
+              );
+              for (const aggregate of aggregates) {
+                const expected = calculate(aggregate, series, inPeriod) ?? null;
+                const actual = values[aggregate]?.[at];
+                if (expected === null || actual === null || aggregate === 'first' || aggregate === 'last') {
+                  assert.equal(actual, expected);
+                } else {
+                  assert.ok(
+                    Math.abs(Number(actual) - Number(expected)) < 1e-9,
+                    `${aggregate}: ${actual} is not ${expected}`,
+                  );
+                }
               }
             }
           }
-        }
-      }),
+        },
+      ),
       fuzzRuns(60),
     );
   });
