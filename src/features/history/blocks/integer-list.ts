@@ -46,8 +46,9 @@ export function readIntegers(reader: ByteReader, count: number, scale: number): 
   if (!reader.ok) return [];
   const integers = createDoubles(count);
   for (let at = 0; at < order; at += 1) integers[at] = reader.varint();
-  for (let at = order; at < count; at += groupLength)
+  for (let at = order; at < count; at += groupLength) {
     readGroup(reader, integers, at, Math.min(at + groupLength, count));
+  }
   let step = 0;
   let integer = 0;
   for (let at = 0; at < count; at += 1) {

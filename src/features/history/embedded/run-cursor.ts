@@ -64,11 +64,17 @@ export class RunCursor {
       if (ref === undefined) this.#enterTable(this.#tableAt + 1);
       else if (isBeyond({ day: ref.day, device: ref.firstDevice })) return undefined;
       else if (this.#isInRange(ref)) {
-        const last = refs[findKey(refs, this.#range.last)]?.sequence ?? table.index;
+        const last = (this.#findLast(refs) ?? ref).sequence;
         this.#blocks = await this.#pages.page(table.shelf, ref, { last, needed: this.#listNeeded(refs) });
         this.#blockAt = findKey(this.#blocks, key);
       } else this.#refAt += 1;
     }
+  }
+
+  /** The last key of the range may have several pages. */
+  #findLast(refs: readonly PageRef[]): PageRef | undefined {
+    const { last } = this.#range;
+    return refs[findFirst(refs, ({ day, firstDevice }) => compareKeys({ day, device: firstDevice }, last) > 0) - 1];
   }
 
   *#listNeeded(refs: readonly PageRef[]): Generator<PageRef, void> {
