@@ -1,7 +1,7 @@
 import { toHeapBytes } from '../../core/heap-bytes.js';
-import { isPlainObject } from '../../core/data.js';
 import { toJson } from '../../core/plain-json.js';
-import { textInto, utf8Length } from '../../core/text.js';
+import { textInto, textToBytes, utf8Length } from '../../core/text.js';
+import type { Sliced } from '../../core/time/slices.js';
 import { matchesSegments, readCaptures, segmentToText, topicToSegments } from '../../core/topic.js';
 import {
   backHeader,
@@ -19,6 +19,7 @@ import {
 import { fallbackOf, findAmong, joinTraits, type PastForwards, readPastForwards } from './machine/past-forwards.js';
 import { followRoute, hasSameWhere } from './machine/route-traits.js';
 import type { WindowItem } from './machine/send-window.js';
+import { findShortJson, toJsonInSlices } from '../../io/codec/json-writer.js';
 import { shortLivedBytes } from '../../io/mqtt/machine/short-lived-bytes.js';
 import type { BridgeMessage } from './api/bridge.js';
 import type { BusEvent } from '../../cluster/bus/api.js';
@@ -84,7 +85,10 @@ export class Forwards {
     return among === '' ? headers : { ...headers, [routeHeader]: routeMarkToText({ ...mark, among }) };
   }
 
-  /** Throws if the mapping fails, if the forward of the record is gone, or if the record does not meet its condition. */
+  /**
+   * Throws if the mapping fails, if the forward of the record is gone, or if the record does not meet its condition. A long value gets its payload only
+   * from `addLongPayload`.
+   */
   toMessage(record: StreamEvent, origin: string): BridgeMessage {
     const mark = readRouteMark(record.headers);
     const { kind, index } = mark;
@@ -187,6 +191,22 @@ export function findKeptBytes({ value: stored }: StreamEvent, { event, value, pa
   return toHeapBytes(stored) + decodedBytes + (value === event.value ? 0 : toHeapBytes(value));
 }
 
+/** Stands in for the JSON of a long value. */
+const unwritten = new Uint8Array(0);
+
+/** Says whether a message of `toMessage` needs `addLongPayload`. */
+export function lacksPayload({ payload }: BridgeMessage): boolean {
+  return payload === unwritten;
+}
+
+/** Writes the JSON of a long value in slices. */
+export function* addLongPayload(message: BridgeMessage): Sliced<BridgeMessage> {
+  const payload = textToBytes(yield* toJsonInSlices(message.value));
+  // `findKeptBytes` follows, and walks through the value.
+  yield;
+  return { ...message, payload };
+}
+
 function addressOf(match: Match, event: BusEvent, origin: string): Address {
   const { forward, address } = match;
   const given = event.headers;
@@ -211,16 +231,13 @@ function toPayload(value: unknown): Uint8Array {
   if (value instanceof Uint8Array) return value;
   if (value === undefined) return new Uint8Array(0);
   if (typeof value === 'string') return textToPayload(value);
-  // Several times faster without the conversions of `toJson`.
-  return textToPayload(isPlainJson(value) ? JSON.stringify(value) : toJson(value));
-}
-
-function isPlainJson(value: unknown): boolean {
-  if (typeof value !== 'object' || value === null) return typeof value !== 'bigint';
-  return (Array.isArray(value) || isPlainObject(value)) && Object.values(value).every(isPlainJson);
+  const json = findShortJson(value);
+  return json === undefined ? unwritten : textToPayload(json);
 }
 
 function textToPayload(text: string): Uint8Array {
+  // Counting the bytes of a long text takes longer than encoding it.
+  if (text.length > 4096) return textToBytes(text);
   const bytes = shortLivedBytes(utf8Length(text));
   textInto(text, bytes);
   return bytes;

@@ -5,13 +5,14 @@ import { sleep } from '../../core/time/waiting.js';
 import { readRouteMark } from './machine/marks.js';
 import type { Progress } from './machine/progress.js';
 import { type GivenUp, SendWindow } from './machine/send-window.js';
-import type { BridgeFailure } from './api/bridge.js';
+import type { BridgeFailure, BridgeMessage } from './api/bridge.js';
 import type { StreamEvent } from '../../state/streams/api.js';
 import type { BridgeParts, QueueHome, Receipt } from './bridge-parts.js';
 import type { DeadLetters } from './dead-letters.js';
 import type { BridgeFile } from './file/read-bridge.js';
 import { toHeapBytes } from '../../core/heap-bytes.js';
-import { findKeptBytes, Forwards, type Outgoing } from './forwards.js';
+import { findCodecQueue } from '../../io/codec/codec-queue.js';
+import { addLongPayload, findKeptBytes, Forwards, lacksPayload, type Outgoing } from './forwards.js';
 import type { ServerLinks } from './server-links.js';
 
 /** What a sender gets from its part. */
@@ -99,7 +100,10 @@ export class Sender {
       for (const entry of chunk) {
         if (!('sequence' in entry)) {
           this.skip(Math.max(entry.to, entry.from + 1), entry.reason === 'removed' ? 'queue-limit' : 'damaged');
-        } else if (entry.sequence >= this.window.wanted) this.#add(nowMs, entry);
+        } else if (entry.sequence >= this.window.wanted) {
+          const writing = this.#take(nowMs, entry);
+          if (writing !== undefined && !(await writing)) return;
+        }
       }
     } catch (error) {
       if (this.#isStopped) return;
@@ -112,39 +116,60 @@ export class Sender {
     this.run();
   }
 
-  #add(nowMs: number, record: StreamEvent): void {
-    const { sequence } = record;
+  /** Returns a promise for a record with a long value. It resolves with false if the sender has stopped meanwhile. */
+  #take(nowMs: number, record: StreamEvent): Promise<boolean> | undefined {
     try {
       const message = this.#forwards.toMessage(record, this.#origin);
-      const keptBytes = findKeptBytes(record, message);
-      this.window.add(
-        nowMs,
-        {
-          sequence,
-          key: message.key,
-          route: message.route,
-          bytes: message.payload.length,
-          keptBytes,
-          attempts: 0,
-          stage: 'new',
-          record,
-          message,
-        },
-        true,
-      );
+      if (lacksPayload(message)) return this.#takeLong(record, message);
+      this.#add(nowMs, record, message);
     } catch (error) {
-      const item: Outgoing = {
-        sequence,
-        key: '',
-        bytes: 4096 + toHeapBytes(record.value),
-        attempts: 0,
-        stage: 'new',
-        record,
-        message: undefined,
-      };
-      this.window.add(nowMs, item, false);
-      void this.#bury({ item, reason: 'mapping', text: this.#file.secrets.describe(error) });
+      this.#refuse(nowMs, record, error);
     }
+    return undefined;
+  }
+
+  async #takeLong(record: StreamEvent, begun: BridgeMessage): Promise<boolean> {
+    const { clock } = this.#parts;
+    // The queue may lose the record at its limit meanwhile.
+    const isWanted = (): boolean => !this.#isStopped && record.sequence >= this.window.wanted;
+    try {
+      const message = await findCodecQueue(clock).run(addLongPayload(begun));
+      if (isWanted()) this.#add(clock.now(), record, message);
+    } catch (error) {
+      if (isWanted()) this.#refuse(clock.now(), record, error);
+    }
+    // Sending copies the payload, so it gets a turn of its own.
+    await findCodecQueue(clock).awaitTurn();
+    return !this.#isStopped;
+  }
+
+  #add(nowMs: number, record: StreamEvent, message: BridgeMessage): void {
+    const item: Outgoing = {
+      sequence: record.sequence,
+      key: message.key,
+      route: message.route,
+      bytes: message.payload.length,
+      keptBytes: findKeptBytes(record, message),
+      attempts: 0,
+      stage: 'new',
+      record,
+      message,
+    };
+    this.window.add(nowMs, item, true);
+  }
+
+  #refuse(nowMs: number, record: StreamEvent, error: unknown): void {
+    const item: Outgoing = {
+      sequence: record.sequence,
+      key: '',
+      bytes: 4096 + toHeapBytes(record.value),
+      attempts: 0,
+      stage: 'new',
+      record,
+      message: undefined,
+    };
+    this.window.add(nowMs, item, false);
+    void this.#bury({ item, reason: 'mapping', text: this.#file.secrets.describe(error) });
   }
 
   /** Throws if the server is at fault, which ends the link. */

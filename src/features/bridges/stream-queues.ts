@@ -2,17 +2,17 @@ import type { QueueHome, QueueRecord, Queues, Refusals } from './bridge-parts.js
 import { ClusterError } from '../../core/errors.js';
 import type { StreamEvent, StreamGap } from '../../state/streams/api.js';
 import {
+  batchesToPieces,
   EventReader,
   type HostedStream,
   LogSource,
   type NewRecord,
   type NodeStreams,
-  type ValueDecoder,
 } from '../../state/streams/api/engine.js';
 
 /** The queues of bridges, on the streams of a node. */
 export function createQueues(streams: NodeStreams): Queues {
-  const { self, directory, local, codec, decoder } = streams.parts;
+  const { self, directory, local, codec } = streams.parts;
   const homes = new WeakMap<HostedStream, QueueHome>();
   return {
     open: (name) => streams.open(name),
@@ -27,7 +27,7 @@ export function createQueues(streams: NodeStreams): Queues {
     findHome: (name) => {
       const hosted = local?.findHosted(name);
       if (hosted === undefined) return undefined;
-      if (!homes.has(hosted)) homes.set(hosted, createHome(hosted, decoder));
+      if (!homes.has(hosted)) homes.set(hosted, createHome(hosted, streams));
       return homes.get(hosted);
     },
     listen: (onChange) =>
@@ -62,7 +62,7 @@ function toNewRecord({ topic, value, source, id, key, headers }: QueueRecord): N
   return { topic, value, head: { source, id, key, headers, edge: undefined, missed: undefined } };
 }
 
-function createHome(hosted: HostedStream, decoder: ValueDecoder): QueueHome {
+function createHome(hosted: HostedStream, { parts, readingRoom }: NodeStreams): QueueHome {
   const { log, name } = hosted.home;
   return {
     log,
@@ -76,16 +76,26 @@ function createHome(hosted: HostedStream, decoder: ValueDecoder): QueueHome {
         patterns: undefined,
         untilNow: false,
       });
-      const reader = new EventReader(decoder, 'gap');
+      const reader = new EventReader(parts.decoder, 'gap');
+      let isOpen = true;
       const next = async (): Promise<(StreamEvent | StreamGap)[] | undefined> => {
         const chunk = await source.next();
         if (chunk === undefined) return undefined;
         const entries: (StreamEvent | StreamGap)[] = [];
         const add = (entry: StreamEvent | StreamGap): void => void entries.push(entry);
-        for (const batch of chunk.batches) reader.read(batch, add, add);
+        for (const piece of batchesToPieces(chunk.batches)) {
+          const decoding = readingRoom?.prepareLarge(reader, piece, () => isOpen);
+          if (decoding !== undefined) await decoding;
+          if (!isOpen) return undefined;
+          for (const batch of piece) reader.read(batch, add, add);
+        }
         return entries;
       };
-      return { next, close: () => source.close() };
+      const close = (): void => {
+        isOpen = false;
+        source.close();
+      };
+      return { next, close };
     },
   };
 }

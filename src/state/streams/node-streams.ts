@@ -99,6 +99,11 @@ export class NodeStreams implements Streams {
     parts.takers?.serveStreams(createKeptAppends(this.#streamParts));
   }
 
+  /** All readers of the node share it. */
+  get readingRoom(): ReadingRoom | undefined {
+    return this.#streamParts.readingRoom;
+  }
+
   /** Opens the streams that live here, and tells the others. */
   async start(): Promise<void> {
     const { local, directory } = this.#parts;

@@ -67,6 +67,24 @@ describe('the limits of a bridge', function () {
     );
   });
 
+  it('decodes and writes a long value in slices, and keeps its place among the others', async () => {
+    const lab = new BridgeLab();
+    lab.cluster.readHeap = () => ({ liveBytes: 0, limitBytes: 2 ** 28 });
+    await lab.open();
+    const batches = await useOwnEnd(lab, {});
+    const long = Array.from({ length: 20_000 }, (_, at) => at + 0.5);
+    const json = JSON.stringify(long);
+    const [decode, stringify] = [mock.method(LayoutDecoder.prototype, 'decode'), mock.method(JSON, 'stringify')];
+    for (const value of [1, long, 2]) lab.node.bus.publish('/plant/a', value);
+    await lab.cluster.pass(5000).finally(() => mock.restoreAll());
+    assert.deepEqual(
+      batches.flat().map(({ payload }) => Buffer.from(payload).toString()),
+      ['1', json, '2'],
+    );
+    assert.ok(decode.mock.calls.every(({ arguments: [, from, to] }) => to - from < 65_536));
+    assert.ok(stringify.mock.calls.every(({ result }) => result !== json));
+  });
+
   it('gives each forward of a sent message its own id', async () => {
     const lab = await new BridgeLab().open({ ack: 'delivered', forwards: ['/a', { from: '/a', remote_topic: 'b' }] });
     await lab.cluster.settle(lab.node.bridges.send('up', '/a', 1, { id: 'order' }));

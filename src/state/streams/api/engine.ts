@@ -11,7 +11,7 @@ export { type Chunk, chunkToBytes, readChunk } from '../machine/chunk.js';
 export { type RecordHead, RecordHeadReader, writeRecordHead } from '../machine/record-head.js';
 export type { NodeStreams } from '../node-streams.js';
 export { prefixTopics } from '../prefix-topics.js';
-export { cutBatch } from '../reading/cut-batches.js';
+export { batchesToPieces, cutBatch } from '../reading/cut-batches.js';
 export { EventReader, type ValueDecoder } from '../reading/event-reader.js';
 export { LogSource } from '../reading/log-source.js';
 export { mergeSources } from '../reading/merge-sources.js';

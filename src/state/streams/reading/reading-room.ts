@@ -1,7 +1,9 @@
 import type { Clock } from '../../../core/clock.js';
 import { type Sliced, SliceQueue } from '../../../core/time/slices.js';
 import { TurnBudget } from '../../../core/time/turn-budget.js';
-import { pieceBytes } from './cut-batches.js';
+import type { LogBatch } from '../../../io/storage/log.js';
+import { countBytes, pieceBytes } from './cut-batches.js';
+import type { EventReader } from './event-reader.js';
 
 /** The stored bytes that are decoded in one turn, in which their values are often encoded again too. A larger record is decoded in slices. */
 export const turnBytes = 65_536;
@@ -37,6 +39,11 @@ export class ReadingRoom {
   /** Decodes a large record in slices, after those of other readers. */
   decodeLarge(work: Sliced<void>): Promise<void> {
     return this.#large.run(work);
+  }
+
+  /** Returns a promise if the piece is a large record. The reader has decoded it by then, see `EventReader.prepare`. */
+  prepareLarge(reader: EventReader, piece: readonly LogBatch[], isWanted: () => boolean): Promise<void> | undefined {
+    return countBytes(piece) > turnBytes ? this.decodeLarge(reader.prepare(piece, isWanted)) : undefined;
   }
 
   /** A reader holds a piece of the size `bytes` in place of one of the size `before`. A large record is a piece alone, and nothing is decoded ahead of it. */

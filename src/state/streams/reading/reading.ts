@@ -2,7 +2,7 @@ import { Observable } from 'rxjs/internal/Observable';
 import type { StreamEvent, StreamGap, StreamReading } from '../api.js';
 import type { LogBatch } from '../../../io/storage/log.js';
 import { batchesToPieces, countBytes, toSmallerPieces } from './cut-batches.js';
-import { type ReadingRoom, turnBytes } from './reading-room.js';
+import type { ReadingRoom } from './reading-room.js';
 import type { EventReader } from './event-reader.js';
 import type { ChunkSource } from '../stream-host.js';
 
@@ -115,7 +115,7 @@ class EventIterator implements AsyncIterator<StreamEvent, undefined> {
       const bytes = countBytes(piece);
       const { room } = this.#parts;
       const isOpen = (): boolean => !this.#isClosed;
-      const turn = bytes > turnBytes ? room?.decodeLarge(this.#reader.prepare(piece, isOpen)) : room?.findTurn(bytes);
+      const turn = room?.prepareLarge(this.#reader, piece, isOpen) ?? room?.findTurn(bytes);
       if (turn !== undefined) await turn;
       if (this.#isClosed) return false;
       const events: StreamEvent[] = [];

@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import http from 'node:http';
 import https from 'node:https';
 import type { AddressInfo } from 'node:net';
+import { toJson } from '../../../../src/core/plain-json.js';
 import { toError } from '../../../../src/features/bridges/ends/http/http-refusals.js';
 import { checkBridgeEnd } from '../../../../src/testing/index.js';
 import { EndRig, guideFile, readTls, startMs, tlsFiles } from './end-rig.js';
@@ -73,6 +74,19 @@ describe('the HTTP end', () => {
     await rig.fails(/certificate/);
     await rig.start({ ...fields, ssl: { cacertfile: tlsFiles.ca } });
     await rig.settled(1);
+  });
+
+  it('posts a long value whole, in its place among the others', async () => {
+    const values = [1, { wave: Array.from({ length: 20_000 }, (_, at) => at), id: 2n ** 60n }, 2];
+    let lines = '';
+    const port = await serve((body) => {
+      lines += body;
+      return [204];
+    });
+    await rig.start({ server: `http://127.0.0.1:${port}`, format: 'ndjson', forwards });
+    await rig.send('/out/a', ...values);
+    await rig.settled(3);
+    assert.equal(lines, values.map((value) => `${toJson(value)}\n`).join(''));
   });
 
   it('waits at a redirect and at errors of the server', async () => {

@@ -1,6 +1,7 @@
 import { createHash, createHmac } from 'node:crypto';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
+import type { Clock } from '../../../../core/clock.js';
 import { LimitedLog } from '../../../../core/limited-log.js';
 import type {
   BridgeContext,
@@ -12,9 +13,16 @@ import type {
 } from '../../api/bridge.js';
 import { firstHost, requireNoSubscriptions, requireOneHost } from '../clients.js';
 import { type Item, Outcome, type Refusal } from '../outcome.js';
+import { findCodecQueue } from '../../../../io/codec/codec-queue.js';
 import { findProxy, type HttpProxy, urlToProxy } from '../../../../io/http-client/find-proxy.js';
 import { HttpClient, type HttpRequest } from '../../../../io/http-client/http-client.js';
-import { createElasticsearchFormat, createJsonFormat, createNdjsonFormat, type HttpFormat } from './http-formats.js';
+import {
+  createElasticsearchFormat,
+  createJsonFormat,
+  createNdjsonFormat,
+  type Encoded,
+  type HttpFormat,
+} from './http-formats.js';
 import { dropToRefusal, toError, toRefusal } from './http-refusals.js';
 import { createInfluxFormat } from './influx-format.js';
 import { take } from '../../file/fields.js';
@@ -166,7 +174,8 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
       const refusal = toRefusal(answer, context.clock.wallMs());
       const conflict = round < roundsMax ? format.learn?.(answer.text) : undefined;
       if (conflict === undefined) return refusal;
-      const adapted = items.map((item) => ({ ...item, data: format.encode(item.message, query) }));
+      const begun = items.map((item) => ({ ...item, data: format.encode(item.message, query) }));
+      const adapted = await finishItems(context.clock, begun);
       if (adapted.every(({ data }, at) => data === items[at]?.data)) return refusal;
       log.warn('a bridge rounds a long integer or leaves out a path, to keep the type that the server has', {
         conflict,
@@ -183,7 +192,8 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
   return {
     async send(batch) {
       const outcome = new Outcome(batch, context);
-      const items = outcome.encode((message) => format.encode(message, query));
+      const begun = outcome.encode((message) => format.encode(message, query));
+      const items = await finishItems(context.clock, begun);
       let passes = 0;
       await outcome.send(items, async (some) => {
         const refusal = await post(some, outcome).catch(dropToRefusal);
@@ -197,6 +207,15 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
     },
     close: () => Promise.resolve(client.close()),
   };
+}
+
+/** Writes the long texts in slices. */
+async function finishItems(clock: Clock, begun: readonly Item<Encoded>[]): Promise<Item<string>[]> {
+  const items: Item<string>[] = [];
+  for (const { index, message, data } of begun) {
+    items.push({ index, message, data: typeof data === 'string' ? data : await findCodecQueue(clock).run(data) });
+  }
+  return items;
 }
 
 /** A server may answer 400 to everything, as for a wrong port or parameter. */

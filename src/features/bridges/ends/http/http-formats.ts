@@ -1,5 +1,6 @@
 import { ClusterError, readField } from '../../../../core/errors.js';
-import { toJson } from '../../../../core/plain-json.js';
+import type { Sliced } from '../../../../core/time/slices.js';
+import { findShortJson, toJsonInSlices } from '../../../../io/codec/json-writer.js';
 import type { BridgeMessage, BridgePlan } from '../../api/bridge.js';
 import { requireText, routeOf } from '../clients.js';
 import type { Refusal } from '../outcome.js';
@@ -8,11 +9,14 @@ import { readBulkItem } from './http-refusals.js';
 import { take } from '../../file/fields.js';
 import { elasticsearchFields, ndjsonFields } from '../options.js';
 
+/** The text of a message, or the work that writes a long one. */
+export type Encoded = string | Sliced<string>;
+
 /** How messages become the body of a request. */
 export interface HttpFormat {
   readonly contentType: string;
   /** Throws if the message does not fit the format. `query` is that of the server's address. */
-  encode(message: BridgeMessage, query: URLSearchParams): string;
+  encode(message: BridgeMessage, query: URLSearchParams): Encoded;
   join(parts: readonly string[]): string;
   /** The path and query of the requests, if they differ from those of the server's address. */
   toPath?(path: string, query: URLSearchParams): string;
@@ -31,7 +35,7 @@ export function joinLines(parts: readonly string[]): string {
 export function createJsonFormat(): HttpFormat {
   return {
     contentType: 'application/json',
-    encode: ({ id, topic, key, timeMs, headers, value }) => toJson({ id, topic, key, timeMs, headers, value }),
+    encode: ({ id, topic, key, timeMs, headers, value }) => encodeJson({ id, topic, key, timeMs, headers, value }),
     join: (parts) => `[${parts.join()}]`,
   };
 }
@@ -43,7 +47,7 @@ export function createNdjsonFormat({ forwards }: BridgePlan): HttpFormat {
     contentType: 'application/x-ndjson',
     encode(message) {
       const { idField } = routeOf(routes, message);
-      return toJson(idField === undefined ? message.value : { ...toDocument(message), [idField]: message.id });
+      return encodeJson(idField === undefined ? message.value : { ...toDocument(message), [idField]: message.id });
     },
     join: joinLines,
   };
@@ -60,7 +64,8 @@ export function createElasticsearchFormat({ forwards }: BridgePlan): HttpFormat 
     encode(message) {
       const id = routeOf(routes, message).documentId?.(message.event);
       const action = { [id === undefined ? 'create' : 'index']: { _index: message.topic, _id: id ?? message.id } };
-      return `${JSON.stringify(action)}\n${toJson({ '@timestamp': timeToText(message.timeMs), ...toDocument(message) })}`;
+      const document = { '@timestamp': timeToText(message.timeMs), ...toDocument(message) };
+      return encodeJson(document, `${JSON.stringify(action)}\n`);
     },
     join: joinLines,
     readResults(text, count) {
@@ -71,6 +76,15 @@ export function createElasticsearchFormat({ forwards }: BridgePlan): HttpFormat 
       throw new ClusterError('protocol', 'this is not the answer to a bulk request: the address must end with _bulk');
     },
   };
+}
+
+function encodeJson(value: unknown, before = ''): Encoded {
+  const json = findShortJson(value);
+  return json === undefined ? writeLongJson(value, before) : before + json;
+}
+
+function* writeLongJson(value: unknown, before: string): Sliced<string> {
+  return before + (yield* toJsonInSlices(value));
 }
 
 function toDocument({ value }: BridgeMessage): Record<string, unknown> {
