@@ -198,7 +198,7 @@ function* cutPoints(points: readonly HistoryPoint[]): Generator<readonly History
     bytes += device.length + 40;
     for (const path in properties) {
       const value = properties[path];
-      bytes += path.length + (typeof value === 'string' ? value.length : 9);
+      bytes += path.length + 9 + (typeof value === 'string' ? value.length : 0);
     }
     if (bytes < writeBytesMax && at < points.length - 1) continue;
     yield points.slice(start, at + 1);

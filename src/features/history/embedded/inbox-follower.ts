@@ -5,7 +5,7 @@ import { createYield } from '../../../core/time/turns.js';
 import { waitFor, waitUntil } from '../../../core/time/waiting.js';
 import type { LogBatch } from '../../../io/storage/log.js';
 import type { StreamEvent, StreamGap } from '../../../state/streams/api.js';
-import { EventReader, findHeldGaps } from '../../../state/streams/api/engine.js';
+import { batchesToPieces, EventReader, findHeldGaps } from '../../../state/streams/api/engine.js';
 import type { HistoryPoint } from '../api.js';
 import type { Taken } from '../intake/history-intake.js';
 import { OwnTimes } from '../intake/own-times.js';
@@ -92,11 +92,12 @@ export class InboxFollower {
     const unlisten = this.#end.listen(() => source.close());
     try {
       for (let chunk = await source.next(); chunk !== undefined; chunk = await source.next()) {
-        for (const batch of chunk.batches) {
+        for (const batch of [...batchesToPieces(chunk.batches)].flat()) {
           if (batch.kind === 'gap' && (await this.#ledger.isReplaced())) {
             throw new ClusterError('conflict', 'another keeper has compacted the inbox');
           }
           if (this.#compactor.active.isFull(this.#parts.sizes.freshBytes)) await this.#makeRoom();
+          await streams.streams.readingRoom?.prepareLarge(this.#reader, [batch], () => !this.#end.cancelled);
           if (this.#end.cancelled) return;
           this.#take(batch);
           await this.#pause();

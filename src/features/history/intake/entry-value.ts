@@ -1,6 +1,5 @@
-import { toJson } from '../../../core/plain-json.js';
 import { hasFields } from '../../../core/value-paths.js';
-import { isShortText } from './reading-limits.js';
+import { findStorableJson, readingLimits } from './reading-limits.js';
 
 /** The value of an entry, as stores get it. */
 export interface EntryValue {
@@ -14,9 +13,12 @@ const openFields: ReadonlySet<string> = new Set(['input', 'output', 'value']);
 
 /** A value that is too large is replaced by `{ omitted: true }`. With `isNoted`, its small fields stay: they say who did what. */
 export function toEntryValue(given: unknown, isNoted: boolean): EntryValue {
-  const text = toJson(given);
-  if (isShortText(text)) return { value: JSON.parse(text), isCut: false };
-  const kept = isNoted && hasFields(given) ? Object.entries(given).filter(([name]) => !openFields.has(name)) : [];
-  const rest = toJson({ ...Object.fromEntries(kept), omitted: true });
-  return { value: isShortText(rest) ? JSON.parse(rest) : { omitted: true }, isCut: true };
+  const text = findStorableJson(given);
+  if (text !== undefined) return { value: JSON.parse(text), isCut: false };
+  const fields = isNoted && hasFields(given) ? given : {};
+  // More names cannot fit.
+  const names = Object.keys(fields).slice(0, readingLimits.textBytesMax / 4);
+  const kept = names.filter((name) => !openFields.has(name)).map((name) => [name, fields[name]]);
+  const rest = findStorableJson({ ...Object.fromEntries(kept), omitted: true });
+  return { value: rest === undefined ? { omitted: true } : JSON.parse(rest), isCut: true };
 }

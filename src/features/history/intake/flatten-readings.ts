@@ -1,9 +1,8 @@
 import { isDate } from '../../../core/data.js';
 import { isLongInteger } from '../../../core/parse-json.js';
-import { toJson } from '../../../core/plain-json.js';
 import { hasFields } from '../../../core/value-paths.js';
 import type { HistoryValue } from '../api.js';
-import { findStorable, isLong, isStorablePath, readingLimits } from './reading-limits.js';
+import { findStorable, findStorableJson, isLong, isStorablePath, readingLimits } from './reading-limits.js';
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -33,8 +32,9 @@ export function isFlat(fields: Fields): fields is Readonly<Record<string, Histor
       typeof value === 'number' ? Number.isFinite(value) && !Object.is(value, -0) : typeof value === 'boolean';
     if (!isPlain || !(plainKeys.has(key) || learnKey(key))) return false;
     count += 1;
+    if (count > readingLimits.readingsMax) return false;
   }
-  return count > 0 && count <= readingLimits.readingsMax;
+  return count > 0;
 }
 
 /** Keys that are their own paths. */
@@ -86,7 +86,7 @@ function toValue(value: unknown): HistoryValue {
     return value.length <= 20 && isLongInteger(value) && isLong(BigInt(value)) ? BigInt(value) : value;
   }
   if (typeof value !== 'object' || value === null) return Number.NaN;
-  if (!isDate(value)) return toJson(value);
+  if (!isDate(value)) return findStorableJson(value) ?? Number.NaN;
   return Number.isNaN(value.valueOf()) ? Number.NaN : value.toISOString();
 }
 

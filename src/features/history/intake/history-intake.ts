@@ -7,7 +7,7 @@ import type { HistoryEntry, HistoryEntryKind, HistoryPoint } from '../api.js';
 import { toEntryValue } from './entry-value.js';
 import { flattenReadings, isFlat } from './flatten-readings.js';
 import type { OwnTimes } from './own-times.js';
-import { isStorablePath, isStorableTime, readingLimits } from './reading-limits.js';
+import { isStorablePath, isStorableTime, isTooHeavy, readingLimits, tooHeavyText } from './reading-limits.js';
 import { findMeaning, type TopicMeaning } from './topic-meaning.js';
 import { findDevicePoints } from './written-points.js';
 
@@ -103,9 +103,10 @@ export class HistoryIntake {
   #takeReport(topic: string, device: string, timeMs: number, report: Readonly<Record<string, unknown>>): Taken {
     const given = report['properties'];
     if (!hasFields(given)) return this.#drop(topic, 'its value has no object `properties`');
-    const good = goodValues(given, report['quality']);
-    if (isFlat(good)) return { points: [{ device, timeMs, properties: good }], entries: none };
-    const { properties, count, dropped, why } = flattenReadings(good);
+    const { quality } = report;
+    if (!hasFields(quality) && isFlat(given)) return { points: [{ device, timeMs, properties: given }], entries: none };
+    if (isTooHeavy(given)) return this.#drop(topic, tooHeavyText);
+    const { properties, count, dropped, why } = flattenReadings(goodValues(given, quality));
     if (why !== undefined) this.#options.onDrop(topic, dropped, why);
     return count === 0 ? nothing : { points: [{ device, timeMs, properties }], entries: none };
   }
@@ -113,7 +114,11 @@ export class HistoryIntake {
   #takePoints(topic: string, device: string, given: unknown): Taken {
     const points = findDevicePoints(device, given);
     if (points !== undefined) return { points, entries: none };
-    this.#options.onDrop(topic, Array.isArray(given) ? given.length : 1, 'its value has no list of valid points');
+    this.#options.onDrop(
+      topic,
+      Array.isArray(given) ? given.length : 1,
+      'its value has no list of valid points, or too many',
+    );
     return nothing;
   }
 

@@ -1,4 +1,6 @@
+import { toLiveBytes } from '../../../core/heap-bytes.js';
 import { isWellFormed, utf8Length } from '../../../core/text.js';
+import { findShortJson } from '../../../io/codec/json-writer.js';
 import type { HistoryValue } from '../api.js';
 
 /** What every store can hold. */
@@ -9,6 +11,8 @@ export const readingLimits = {
   pathLengthMax: 256,
   /** Bytes of a text, and of the value of an entry as JSON. */
   textBytesMax: 16_384,
+  /** Memory of the properties of one report or point, which are read without a pause. */
+  heapBytesMax: 4_194_304,
   /** The start of the year 2200. Databases that count nanoseconds end soon after it. */
   timeMsMax: 7_258_118_400_000,
 } as const;
@@ -45,8 +49,23 @@ export function findStorable(value: HistoryValue): HistoryValue | undefined {
   return isLong(value) ? value : undefined;
 }
 
+/** Whether properties take more than `heapBytesMax`. It reads no more of them than that. */
+export function isTooHeavy(properties: unknown): boolean {
+  return toLiveBytes(properties, readingLimits.heapBytesMax, true) > readingLimits.heapBytesMax;
+}
+
+/** What a refusal says about such properties. */
+export const tooHeavyText: string = `its properties take more than ${readingLimits.heapBytesMax} bytes of memory: send them in parts`;
+
 /** Whether a text has at most `textBytesMax` bytes. */
 export function isShortText(text: string): boolean {
   const { textBytesMax } = readingLimits;
   return text.length * 3 <= textBytesMax || (text.length <= textBytesMax && utf8Length(text) <= textBytesMax);
+}
+
+/** The JSON of a value, if it has at most `textBytesMax` bytes. A much longer one is not written. */
+export function findStorableJson(value: unknown): string | undefined {
+  // A byte of JSON takes less than two steps.
+  const json = findShortJson(value, 2 * readingLimits.textBytesMax);
+  return json !== undefined && isShortText(json) ? json : undefined;
 }

@@ -1,4 +1,5 @@
 /** The forms in which points of `write` lie in an inbox. */
+import { readField } from '../../../core/errors.js';
 import { busRootOf, findTenant, toOwnName } from '../../../core/tenant-names.js';
 import { topicSegment } from '../../../core/topic.js';
 import { hasFields } from '../../../core/value-paths.js';
@@ -6,6 +7,8 @@ import type { HistoryPoint } from '../api.js';
 import { findStorable, isStorablePath, isStorableTime, isValue } from './reading-limits.js';
 
 const deviceLengthMax = 8192;
+/** Points and readings of one record, which is stored without a pause. `write` puts at most half as many into one. */
+const recordPartsMax = 32_768;
 
 /** A record with points of one device. */
 export interface DeviceRecord {
@@ -22,11 +25,20 @@ export function toDeviceRecords(points: readonly HistoryPoint[]): readonly Devic
   return Array.from(byDevice, ([device, own]) => ({ topic: topicOf(device), value: { points: own } }));
 }
 
-/** The points in the value of a `DeviceRecord`; `undefined` if one cannot be stored. */
+/** The points in the value of a `DeviceRecord`; `undefined` if one cannot be stored, or if they are too many. */
 export function findDevicePoints(device: string, given: unknown): readonly HistoryPoint[] | undefined {
-  if (!Array.isArray(given) || !given.every(hasFields)) return undefined;
+  if (!Array.isArray(given) || hasTooManyParts(given) || !given.every(hasFields)) return undefined;
   const points = given.map(({ timeMs, properties }) => ({ device, timeMs, properties }));
   return points.every(isPoint) ? points : undefined;
+}
+
+function hasTooManyParts(points: readonly unknown[]): boolean {
+  let left = recordPartsMax - points.length;
+  for (let at = 0; at < points.length && left >= 0; at += 1) {
+    const properties = readField(points[at], 'properties');
+    if (hasFields(properties)) left -= Object.keys(properties).length;
+  }
+  return left < 0;
 }
 
 /** `write` has got checked points. But a person may append anything to the inbox, and a bad point would fail every flush. */

@@ -7,7 +7,15 @@ import { toName } from '../../devices/api/device-names.js';
 import type { HistoryPoint, HistoryValue } from '../api.js';
 import type { NamedStore } from '../history-store.js';
 import { flattenPath } from '../intake/flatten-readings.js';
-import { findStorable, isStorablePath, isStorableTime, isValue, readingLimits } from '../intake/reading-limits.js';
+import {
+  findStorable,
+  isStorablePath,
+  isStorableTime,
+  isTooHeavy,
+  isValue,
+  readingLimits,
+  tooHeavyText,
+} from '../intake/reading-limits.js';
 
 /** A point as stores get it. Throws `invalid-value`. */
 export function checkPoint(given: unknown): HistoryPoint {
@@ -16,6 +24,7 @@ export function checkPoint(given: unknown): HistoryPoint {
   if (typeof timeMs !== 'number' || !isStorableTime(timeMs)) {
     throw invalid(`give whole milliseconds between the years 1970 and 2200 as timeMs, not ${describeGiven(timeMs)}`);
   }
+  if (isTooHeavy(properties)) throw invalid(tooHeavyText);
   const fields = hasFields(properties) ? Object.entries(properties) : [];
   const readings = fields.length > readingLimits.readingsMax ? [] : toReadings(fields);
   if (readings.length === 0 || readings.length > readingLimits.readingsMax) {

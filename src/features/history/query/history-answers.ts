@@ -186,7 +186,7 @@ export class HistoryAnswers {
         if (!skipsFaults) throw new ClusterError(code, `points[${index}]: ${withoutCode(message)}`, { ran: false });
         faults.push({ index, message: withoutCode(message) });
       }
-      if (index % 16 === 0) await asking.pause();
+      await asking.pause();
     }
     const parts = [...byStore.values()];
     const devices = parts.flatMap((part) => part.points.map(({ device }) => device));

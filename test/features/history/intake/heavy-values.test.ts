@@ -1,0 +1,62 @@
+import assert from 'node:assert/strict';
+import { mock } from 'node:test';
+import { HistoryIntake } from '../../../../src/features/history/intake/history-intake.js';
+import { checkPoint } from '../../../../src/features/history/query/check-point.js';
+import { LayoutDecoder } from '../../../../src/io/codec/layout-decoder.js';
+import { LoneHistory } from '../embedded/lone-history.js';
+
+const report = '/device/a/1/message/property/report';
+
+/** A long list whose last item fails the test when it is read. */
+function makeList(): readonly number[] {
+  const list = Array.from<number>({ length: 200_000 }).fill(1);
+  return Object.defineProperty(list, list.length - 1, { get: () => assert.fail('all of the list was read') });
+}
+
+function take(topic: string, value: unknown) {
+  const drops: string[] = [];
+  const onDrop = (_topic: string, count: number, why: string): void => void drops.push(`${count}: ${why}`);
+  return { ...new HistoryIntake({ tenant: undefined, onDrop }).take({ topic, value, timeMs: 77 }), drops };
+}
+
+describe('a heavy value for a history', () => {
+  afterEach(() => mock.restoreAll());
+  const list = makeList();
+
+  it('is refused as the properties of a report or a point', () => {
+    for (const quality of [undefined, { a: 'bad' }]) {
+      const { points, drops } = take(report, { properties: { a: 1, list }, quality });
+      assert.deepEqual(points, []);
+      assert.match(drops.join(), /^1: its properties take more than 4194304 bytes of memory/);
+    }
+    assert.throws(() => checkPoint({ device: 'a/1', timeMs: 5, properties: { list } }), /send them in parts/);
+  });
+
+  it('is omitted from an entry', () => {
+    const { entries } = take('/scalebus/history/a/1/command', { name: 'dump', value: { by: 'ann', output: list } });
+    assert.deepEqual(entries[0]?.value, { by: 'ann', omitted: true });
+  });
+
+  it('is refused as more points than a write puts into a record', () => {
+    const topic = '/scalebus/history/a/1/points';
+    const points = Array.from({ length: 16_385 }, (_, timeMs) => ({ timeMs, properties: { a: 1 } }));
+    assert.equal(take(topic, { points: points.slice(1) }).points.length, 16_384);
+    assert.deepEqual(take(topic, { points }).drops, ['16385: its value has no list of valid points, or too many']);
+  });
+
+  it('is decoded in slices, and the reports around it keep their places @slow', async () => {
+    const history = new LoneHistory();
+    history.cluster.readHeap = () => ({ liveBytes: 0, limitBytes: 2 ** 28 });
+    await history.start();
+    const decode = mock.method(LayoutDecoder.prototype, 'decode');
+    const wave = Array.from({ length: 10_000 }, (_, at) => at + 0.5);
+    for (const n of [1, 2, 3]) history.node.bus.publish(report, { properties: { n }, wave: n === 2 ? wave : [] });
+    await history.cluster.pass(1000);
+    const points = await history.points(['a/1']);
+    assert.deepEqual(
+      points.map(({ properties }) => properties),
+      [{ n: 1 }, { n: 2 }, { n: 3 }],
+    );
+    assert.ok(decode.mock.calls.every(({ arguments: [, from, to] }) => to - from < 65_536));
+  });
+});
