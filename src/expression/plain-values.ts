@@ -1,5 +1,5 @@
 import { Optional } from '@marcbachmann/cel-js';
-import { isBytes, isDate, isMap, isPlainObject, isSet } from '../core/data.js';
+import { isDate, isMap, isPlainObject, isSet } from '../core/data.js';
 import { ClusterError } from '../core/errors.js';
 
 /**
@@ -10,19 +10,13 @@ export function toData(value: unknown, depth = 0): unknown {
   if (typeof value === 'bigint') return Number.isSafeInteger(Number(value)) ? Number(value) : value;
   if (typeof value !== 'object' || value === null) return value;
   if (depth > depthMax) throw new ClusterError('too-large', `a value nested deeper than ${depthMax}`);
-  if (Array.isArray(value)) {
-    const items = value.map((item) => toData(item, depth + 1));
-    return items.some((item, index) => item !== value[index]) ? items : value;
-  }
-  if (!isPlainObject(value)) return instanceToData(value, depth);
-  const entries = Object.entries(value);
-  const converted = entries.map(([name, field]) => [name, toData(field, depth + 1)] as const);
-  return converted.some(([, field], index) => field !== entries[index]?.[1]) ? Object.fromEntries(converted) : value;
+  if (Array.isArray(value)) return mapItems(value, toData, depth + 1);
+  return isPlainObject(value) ? mapFields(value, toData, depth + 1) : instanceToData(value, depth);
 }
 
 /** Dates and bytes are data already. A duration becomes milliseconds, and a missing optional value `null`. */
 function instanceToData(value: object, depth: number): unknown {
-  if (isBytes(value)) return value;
+  if (isOpaque(value)) return value;
   if (value instanceof Optional) return value.hasValue() ? toData(value.value(), depth + 1) : null;
   if (isMap(value)) {
     return Object.fromEntries([...value].map(([name, field]) => [String(name), toData(field, depth + 1)]));
@@ -37,26 +31,54 @@ function instanceToData(value: object, depth: number): unknown {
  * of `node:vm` and Jest, and objects with a property of that name. Returns the same value if it can read all of it.
  */
 export function toReadable(value: unknown, depth = 0): unknown {
-  if (typeof value !== 'object' || value === null || depth > depthMax || isBytes(value)) return value;
+  if (typeof value !== 'object' || value === null || depth > depthMax) return value;
   if (Array.isArray(value)) {
-    // `map` of an array of another realm would make an array of that realm.
-    const items = Array.from(value, (item) => toReadable(item, depth + 1));
-    const isSame = Object.getPrototypeOf(value) === Array.prototype && items.every((item, at) => item === value[at]);
-    return isSame ? value : items;
+    const items = mapItems(value, toReadable, depth + 1);
+    return Object.getPrototypeOf(items) === Array.prototype ? items : [...items];
   }
   if (isPlainObject(value)) return toReadableObject(value, depth);
+  const prototype: unknown = Object.getPrototypeOf(value);
+  if (prototype === Map.prototype || isOpaque(value)) return value;
   if (isMap(value)) return new Map(value);
   return isSet(value) ? new Set(value) : value;
 }
 
 function toReadableObject(value: object, depth: number): unknown {
-  const entries: [string, unknown][] = Object.entries(value);
-  const fields = entries.map(([name, field]) => [name, toReadable(field, depth + 1)] as const);
+  const fields = mapFields(value, toReadable, depth + 1);
   // The language reads a Map like an object, and the keys of a Map cannot hide its constructor.
-  if (Object.hasOwn(value, 'constructor')) return new Map(fields);
-  const prototype: unknown = Object.getPrototypeOf(value);
-  const isOwn = prototype === null || prototype === Object.prototype;
-  return isOwn && fields.every(([, field], at) => field === entries[at]?.[1]) ? value : Object.fromEntries(fields);
+  if (Object.hasOwn(value, 'constructor')) return new Map(Object.entries(fields));
+  const prototype: unknown = Object.getPrototypeOf(fields);
+  return prototype === null || prototype === Object.prototype ? fields : { ...fields };
+}
+
+/** No conversion looks into these. They are found first, because `isMap` and `isDate` are slow when they say no. */
+function isOpaque(value: object): boolean {
+  return ArrayBuffer.isView(value) || value instanceof ArrayBuffer || Object.getPrototypeOf(value) === Set.prototype;
+}
+
+type Convert = (value: unknown, depth: number) => unknown;
+
+/** Copies only from the first change on. An account can send a million parts, and most values have nothing to convert. */
+function mapItems(items: readonly unknown[], convert: Convert, depth: number): readonly unknown[] {
+  let copy: unknown[] | undefined;
+  for (let at = 0; at < items.length; at += 1) {
+    const item = items[at];
+    if (typeof item === 'number') continue;
+    const converted = convert(item, depth);
+    if (converted !== item) (copy ??= [...items])[at] = converted;
+  }
+  return copy ?? items;
+}
+
+/** The same for an object. */
+function mapFields(object: object, convert: Convert, depth: number): object {
+  let copy: Map<string, unknown> | undefined;
+  for (const name in object) {
+    const field: unknown = Reflect.get(object, name);
+    const converted = convert(field, depth);
+    if (!Object.is(converted, field)) (copy ??= new Map(Object.entries(object))).set(name, converted);
+  }
+  return copy === undefined ? object : Object.fromEntries(copy);
 }
 
 const depthMax = 64;

@@ -23,7 +23,7 @@ import { actionServicesOf } from './action-services.js';
 import type { RuleInfo, RuleRow, ServedRow } from './rule-answers.js';
 import { hideSecrets } from '../../../state/resources/api/hide-secrets.js';
 import { ruleFields } from '../options.js';
-import { valueToText } from './value-text.js';
+import { keepFirstParts, valueToText } from './value-text.js';
 import { watchRule } from './watch-rule.js';
 
 interface Served {
@@ -218,7 +218,7 @@ function pauseTopic(name: string): string {
 
 function shorten(value: unknown): unknown {
   if (value instanceof Uint8Array && value.length <= shownMax) return value;
-  const plain = toLoggable(value ?? null);
+  const plain = toLoggable(keepFirstParts(value ?? null, shownMax));
   const text = toJson(plain);
   return text.length <= shownMax ? plain : cut(text);
 }

@@ -1,7 +1,9 @@
 import { expectedOf } from '../../../config/faults.js';
 import type { Shape } from '../../../config/field.js';
+import type { Clock } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
 import { toJson } from '../../../core/plain-json.js';
+import { writeAnswerJson } from '../../../io/codec/json-writer.js';
 import type { HttpAnswer } from '../api/rule-services.js';
 import type { RuleContext, RuleMessage, RuleStep, RuleValue } from '../api.js';
 import type { FileField, FileMap } from '../fields/file-field.js';
@@ -73,7 +75,7 @@ export async function sendRequest(
 ): Promise<HttpAnswer> {
   const services = servicesOf(context);
   const { method, timeoutMs } = target;
-  const { body, headers } = encodeBody(value);
+  const { body, headers } = await encodeBody(context.clock, value);
   const id = findActionId(context, message);
   if (id !== undefined) headers['idempotency-key'] = encodeURI(id);
   const { traceparent = '' } = message.headers;
@@ -95,11 +97,14 @@ export async function sendRequest(
   throw new ClusterError(code, `the server answered ${method} with status ${status}: ${why}`);
 }
 
-function encodeBody(value: unknown): { body: string | Uint8Array | undefined; headers: Record<string, string> } {
+async function encodeBody(
+  clock: Clock,
+  value: unknown,
+): Promise<{ body: string | Uint8Array | undefined; headers: Record<string, string> }> {
   if (value === undefined) return { body: undefined, headers: {} };
   if (typeof value === 'string') return { body: value, headers: { 'content-type': 'text/plain; charset=utf-8' } };
   if (value instanceof Uint8Array) return { body: value, headers: { 'content-type': 'application/octet-stream' } };
-  return { body: toJson(value), headers: { 'content-type': 'application/json' } };
+  return { body: await writeAnswerJson(clock, value), headers: { 'content-type': 'application/json' } };
 }
 
 /** The host is fixed, so that no device can choose where a request goes. */
