@@ -5,6 +5,7 @@ import { ClusterError, readField } from '../../../core/errors.js';
 import { checkOptionNames, optionError } from '../../../core/option-checks.js';
 import { findTenant, toOwnName } from '../../../core/tenant-names.js';
 import { matchesSegments, parsePattern, topicToSegments } from '../../../core/topic.js';
+import { hasFields } from '../../../core/value-paths.js';
 import type { DeviceHistoryOptions, DevicePoint, DeviceStatus, ReadDeviceHistory } from '../api.js';
 import type { StreamInfo, Streams } from '../../../state/streams/api.js';
 import type { RecordedHistory } from '../api/recorded-history.js';
@@ -90,7 +91,10 @@ function readStream(streams: Streams, name: string, topics: string): ReadDeviceH
       const properties = readField(event.value, 'properties');
       const timeMs = Number(readField(event.value, 'timeMs') ?? event.timeMs);
       if (timeMs >= fromMs && timeMs < toMs && typeof properties === 'object') {
-        yield { timeMs, properties: goodValues({ ...properties }, readField(event.value, 'quality')) };
+        yield {
+          timeMs,
+          properties: goodValues(hasFields(properties) ? properties : {}, readField(event.value, 'quality')),
+        };
       }
     }
   };

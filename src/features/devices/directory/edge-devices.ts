@@ -5,7 +5,7 @@ import { ClusterError, readField } from '../../../core/errors.js';
 import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
 import type { DeviceRef } from '../api/device.js';
 import type { AttachedDevice, DevicePort } from '../api.js';
-import { goodValues } from './good-values.js';
+import { findGoodValues } from './good-values.js';
 import { findName, nameToRef } from './device-name.js';
 import type { DirectoryContext } from './directory-context.js';
 import { capturedName } from './gateway-host.js';
@@ -159,9 +159,10 @@ export class EdgeDevices {
     // The first report arrives before the state.
     const name = findName(this.#atHub(capturedName(event)));
     if (name === undefined) return;
-    const quality = readField(event.value, 'quality');
+    const good = findGoodValues(event.value);
+    if (good === undefined) return this.#held.reportDrop(name, 'a report with quality is too large for latest values');
     const isPartial = readField(event.value, 'partial') === true;
-    this.#held.outbox.report(name, this.#context.clock.wallMs(), goodValues({ ...properties }, quality), isPartial);
+    this.#held.outbox.report(name, this.#context.clock.wallMs(), good, isPartial);
   }
 
   /** Edges with a prefix may use the same ids, so the prefix becomes a part of the id. */
