@@ -2,7 +2,8 @@ import type { CancelToken } from '../core/cancel.js';
 import type { Clock } from '../core/clock.js';
 import { errorText } from '../core/errors.js';
 import { every } from '../core/time/every.js';
-import { toMessage } from '../host/operations/live.js';
+import { jsonToMessage, toMessage } from '../host/operations/live.js';
+import { writeAnswerJson } from '../io/codec/json-writer.js';
 import type { BusApi, BusEvent } from '../cluster/bus/api.js';
 import type { Caller } from './access/caller.js';
 import type { ClusterSample } from './cluster-sample.js';
@@ -48,6 +49,9 @@ export class LiveFeed {
   #bytes = 0;
   #leftOut = 0;
   #quietMs = 0;
+  /** Later events would overtake a long one that is being written, so they are left out. */
+  #isWriting = false;
+  #isGone = false;
 
   constructor(parts: FeedParts, request: FeedRequest, send: Send) {
     this.#parts = parts;
@@ -66,6 +70,7 @@ export class LiveFeed {
     if (sample) this.#startSamples(gone);
     return new Promise((resolve) => {
       gone.listen(() => {
+        this.#isGone = true;
         for (const stop of this.#stops) stop();
         resolve();
       });
@@ -74,16 +79,35 @@ export class LiveFeed {
 
   #take(event: BusEvent): void {
     if (!this.#request.caller.principal.allows('receive', event)) return;
-    if (this.#events < this.#request.eventsPerSecond && this.#bytes < bytesPerSecond) {
-      const { topic, value, headers, source } = event;
-      const text = toMessage('event', { atMs: this.#parts.clock.wallMs(), topic, value, headers, source });
-      // An event that the search rejects has cost as much.
-      this.#bytes += text.length;
-      if (!text.includes(this.#request.search)) return;
-      this.#events += 1;
-      if (this.#send(text)) return;
+    if (this.#isWriting || this.#events >= this.#request.eventsPerSecond || this.#bytes >= bytesPerSecond) {
+      this.#leftOut += 1;
+      return;
     }
-    this.#leftOut += 1;
+    const { clock } = this.#parts;
+    const { topic, value, headers, source } = event;
+    const json = writeAnswerJson(clock, { atMs: clock.wallMs(), topic, value, headers, source });
+    if (typeof json === 'string') this.#sendEvent(json);
+    else void this.#sendLong(json);
+  }
+
+  async #sendLong(writing: Promise<string>): Promise<void> {
+    this.#isWriting = true;
+    try {
+      const json = await writing;
+      if (!this.#isGone) this.#sendEvent(json);
+    } catch (error) {
+      if (!this.#isGone) this.#send(toMessage('failed', { message: errorText(error) }));
+    }
+    this.#isWriting = false;
+  }
+
+  #sendEvent(json: string): void {
+    const text = jsonToMessage('event', json);
+    // An event that the search rejects has cost as much.
+    this.#bytes += text.length;
+    if (!text.includes(this.#request.search)) return;
+    this.#events += 1;
+    if (!this.#send(text)) this.#leftOut += 1;
   }
 
   #endSecond(): void {

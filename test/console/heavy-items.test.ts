@@ -47,7 +47,7 @@ async function start() {
     });
   };
   /** A client that takes no item until `isReading` is set. */
-  const watch = async (path: string, body: object) => {
+  const watch = async (path: string, body?: object) => {
     const client = { isReading: false, events: [] as string[], gone: new CancelSource() };
     const answer = await cluster.settle(ask(path, body, client.gone));
     if (!('run' in answer)) return { ...client, events: [String(answer.body)] };
@@ -67,6 +67,22 @@ async function start() {
 describe('heavy items for the readers of a login @slow', function suite() {
   this.timeout(60_000);
   afterEach(() => mock.restoreAll());
+
+  it('are written in slices for a viewer, who is told of the events that came meanwhile', async () => {
+    const { cluster, watch } = await start();
+    const { events, gone } = await watch('live?topic=/seen');
+    const wave = Array.from({ length: 70_000 }, () => 1);
+    for (const value of [wave, 'too soon']) cluster.node('a').bus.publish('/seen', value);
+    await cluster.pass(1500);
+    cluster.node('a').bus.publish('/seen', 'later');
+    await cluster.pass(100);
+    gone.cancel();
+    const sent = events.map((text): unknown => JSON.parse(text.slice(text.indexOf('{'))));
+    assert.deepEqual(
+      sent.map((data) => readField(data, 'value') ?? data),
+      [wave, { count: 1 }, 'later'],
+    );
+  });
 
   for (const [path, body] of [
     ['relay', readAll],

@@ -49,7 +49,8 @@ export function toMessage(name: string, data: unknown): string {
   return jsonToMessage(name, toJson(data));
 }
 
-function jsonToMessage(name: string, json: string): string {
+/** The same for data that is JSON already. */
+export function jsonToMessage(name: string, json: string): string {
   return `event: ${name}\ndata: ${json}\n\n`;
 }
 
