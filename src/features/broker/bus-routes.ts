@@ -2,6 +2,7 @@ import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
 import { BoundedMap } from '../../core/collections/bounded-map.js';
 import { ClusterError } from '../../core/errors.js';
 import { countSteps, type Sliced, SliceQueue } from '../../core/time/slices.js';
+import { readHeapLimit } from '../../io/nodejs/read-heap.js';
 import type { Message } from '../../io/mqtt/machine/message.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import { Router } from './machine/router.js';
@@ -19,7 +20,7 @@ import type {
 import type { Keeper, KeepOutcome } from '../../state/takers/api.js';
 import type { ClientReports } from './client-reports.js';
 import type { Outcome } from './cluster/outcome.js';
-import { eventToMessage, intakeGroup, messageToOptions, withMessageId } from './api/event-message.js';
+import { eventToMessage, hasTooManyBytes, intakeGroup, messageToOptions, withMessageId } from './api/event-message.js';
 import { Interest } from './interest.js';
 import { findBusTopic, findMqttTopic, mqttPatterns } from '../../io/mqtt/machine/topic-map.js';
 
@@ -270,8 +271,11 @@ export class BusRoutes {
 
   #onIntake(event: BusEvent): void {
     const message = this.#toMessage(event, this.#deps.clock.now());
-    if (message !== undefined) this.#deps.onProgramMessage(message);
-    else this.#deps.reports.add('messagesRefused', '', 'the topic of a program is no MQTT topic', event.topic);
+    if (message !== undefined) return this.#deps.onProgramMessage(message);
+    const why = hasTooManyBytes(event, readHeapLimit())
+      ? 'an object of an edge has too many bytes for JSON: publish the bytes themselves'
+      : 'the topic of a program is no MQTT topic';
+    return this.#deps.reports.add('messagesRefused', '', why, event.topic);
   }
 
   /** The message, if this broker is publishing the event now. */
@@ -282,7 +286,9 @@ export class BusRoutes {
 
   #toMessage(event: BusEvent, now: MonotonicMs): Message | undefined {
     const topic = this.#topics.get(event.topic) ?? this.#readTopic(event.topic);
-    return topic === undefined ? undefined : eventToMessage(event, topic, now);
+    return topic === undefined || hasTooManyBytes(event, readHeapLimit())
+      ? undefined
+      : eventToMessage(event, topic, now);
   }
 
   #readTopic(busTopic: string): string | undefined {

@@ -1,5 +1,6 @@
 import { emptyBytes } from '../../../core/bytes.js';
 import { after, type MonotonicMs } from '../../../core/clock.js';
+import { dataDepthMax } from '../../../core/data.js';
 import { headersBytesMax, headersMax, waitMaxMs } from '../../../core/limits.js';
 import { textToBytes, utf8Length } from '../../../core/text.js';
 import { Message } from '../../../io/mqtt/machine/message.js';
@@ -99,6 +100,23 @@ export function valueToPayload(value: unknown): Uint8Array {
   if (value instanceof Uint8Array) return new Uint8Array(value);
   if (typeof value === 'string') return textToBytes(value);
   return value === undefined ? emptyBytes : textToBytes(JSON.stringify(value));
+}
+
+/**
+ * Says whether an edge has sent an object or list whose JSON would not fit into the heap. `valueToPayload` writes each byte in it as a number of its own,
+ * which takes up to 64 bytes of memory meanwhile.
+ */
+export function hasTooManyBytes({ headers, value }: BusEvent, heapLimitBytes: number): boolean {
+  return headers['via'] !== undefined && !(value instanceof Uint8Array) && countBytes(value, 0) > heapLimitBytes / 128;
+}
+
+function countBytes(value: unknown, depth: number): number {
+  if (typeof value !== 'object' || value === null || depth > dataDepthMax) return 0;
+  if (ArrayBuffer.isView(value)) return Number(Reflect.get(value, 'length') ?? 0);
+  let count = 0;
+  if (Array.isArray(value)) for (let at = 0; at < value.length; at += 1) count += countBytes(value[at], depth + 1);
+  else for (const name in value) count += countBytes(Reflect.get(value, name), depth + 1);
+  return count;
 }
 
 function textToQos(text: string | undefined): Qos {
