@@ -1,6 +1,7 @@
 /** One account that tries to fill the heap with many things at once. Each case must be served or refused. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
+import { setTimeout as pause } from 'node:timers/promises';
 import { WebSocket } from 'ws';
 import { bytesToBase64 } from '../../src/core/base64.js';
 import { readField } from '../../src/core/errors.js';
@@ -84,7 +85,7 @@ export async function readers(rig: Rig, node: MeasuredNode): Promise<void> {
   });
 }
 
-/** Calls whose caller does not wait for their slow handler. Each case has a node of its own, because its handlers outlive it. */
+/** Calls whose caller does not wait for their slow handler. Each case of a full run has a node of its own, because its handlers outlive it. */
 export async function cancels(rig: Rig, first: MeasuredNode): Promise<void> {
   // One such character makes the whole text take two bytes for each.
   const value = '€'.padEnd(900_000, 'x');
@@ -108,14 +109,19 @@ export async function cancels(rig: Rig, first: MeasuredNode): Promise<void> {
     '200 cancelled calls of an RSocket client': async (node) => {
       const server = await connectRsocket({ address: node.find('address') });
       const client = server.client(programService, { retry: { attempts: 1 } });
-      await repeat(() =>
-        assert.rejects(client.slow(value, { signal: AbortSignal.timeout(20) }), /cancelled|overloaded/),
-      );
+      const call = (): Promise<unknown> =>
+        client.slow(value, { signal: AbortSignal.timeout(20) }).catch(async (error: unknown) => {
+          if (readField(error, 'code') !== 'not-executed') throw error;
+          // On a busy machine, the call before still fills the link.
+          await pause(10);
+          return call();
+        });
+      await repeat(() => assert.rejects(call(), /cancelled|overloaded/));
       await server.stop();
     },
   };
   for (const [at, [name, run]] of Object.entries(cases).entries()) {
-    const node = at === 0 ? first : await rig.startNode();
+    const node = at === 0 || rig.isSmoke ? first : await rig.startNode();
     await rig.measure(name, () => run(node));
   }
 }

@@ -1,18 +1,20 @@
 /**
  * The longest turn of the event loop, in CPU time, while one stranger or account sends the largest things that a node with a heap of 256 MB takes.
- * Names of groups choose some of them. It exits with an error if a node ends, a case does not end, or an answer is wrong.
+ * Names of groups choose some of them. A smoke run only checks the answers, for small inputs. It exits with an error if a node ends, a case does not end, or an answer is wrong.
  */
+import assert from 'node:assert/strict';
 import { api, browsers, edge, forwarded, templates, yaml } from './accounts.js';
+import { converted } from './converted.js';
 import { applies, cancels, readers } from './heap.js';
 import { passed } from './passed.js';
 import { products, rules } from './resources.js';
 import { returned } from './returned.js';
-import { Rig, type Row } from './rig.js';
+import { endIdleProcesses, Rig, type Row } from './rig.js';
 import { fullSlot, retained, sessions, slots } from './sessions.js';
 import { logins, ports } from './strangers.js';
 
 const goalMs = 100;
-const withProgram = { readers, passed, returned, cancels, applies };
+const withProgram = { readers, passed, returned, converted, cancels, applies };
 const groups = {
   ports,
   logins,
@@ -32,25 +34,32 @@ const groups = {
 };
 const words = process.argv.slice(2);
 const names = words.filter((word) => !word.startsWith('-') && Object.hasOwn(groups, word));
-const rows: (Row & { readonly group: string; readonly goal: 'met' | 'missed' })[] = [];
+const isSmoke = words.includes('--smoke');
+const judge = ({ turnMs }: Row): string => (turnMs <= goalMs ? 'met' : 'missed');
+const rows: (Row & { readonly group: string; readonly goal: string })[] = [];
 const failed: string[] = [];
 for (const [group, run] of Object.entries(groups)) {
   if (names.length > 0 && !names.includes(group)) continue;
-  const rig = new Rig(words.includes('--smoke'), Object.hasOwn(withProgram, group));
+  const rig = new Rig(isSmoke, Object.hasOwn(withProgram, group));
   try {
     await run(rig, await rig.startNode());
+    assert.ok(rig.rows.length > 0, 'it has run no case');
   } catch (error) {
     console.error(`the group ${group} has failed:`, error);
     failed.push(group);
   } finally {
-    await rig.stop();
+    await rig.stop(failed.includes(group));
   }
-  for (const row of rig.rows) rows.push({ group, ...row, goal: row.turnMs <= goalMs ? 'met' : 'missed' });
+  for (const row of rig.rows) rows.push({ group, ...row, goal: isSmoke ? 'not judged' : judge(row) });
 }
+await endIdleProcesses();
 const missed = rows.filter(({ goal }) => goal === 'missed').length;
-if (!words.includes('--json')) console.table(rows);
+if (!words.includes('--json') && !isSmoke) console.table(rows);
+const summary = isSmoke
+  ? `${rows.length} cases got the right answers`
+  : `${missed} of ${rows.length} cases missed the goal of ${goalMs} ms`;
 const result = words.includes('--json')
   ? JSON.stringify({ bench: 'stalls', goalMs, rows, missed, failed })
-  : `${missed} of ${rows.length} cases missed the goal of ${goalMs} ms. Failed groups: ${failed.join(', ') || 'none'}.`;
+  : `${summary}. Failed groups: ${failed.join(', ') || 'none'}.`;
 // A failed case leaves its sockets open.
 process.stdout.write(`${result}\n`, () => process.exit(failed.length > 0 ? 1 : 0));

@@ -18,8 +18,8 @@ export const programService = defineService('program', {
 const slowMs = 120_000;
 
 /** Like most handlers, it does not look at its signal, and needs its input to the end. */
-async function work(input: unknown): Promise<number> {
-  await pause(slowMs);
+async function work(input: unknown, stopping: AbortSignal): Promise<number> {
+  await pause(slowMs, undefined, { signal: stopping });
   return countParts(input);
 }
 
@@ -35,7 +35,7 @@ const counterService = defineService('counter', {
   },
 });
 
-export function startProgram(node: ClusterNode, isSecond: boolean): void {
+export function startProgram(node: ClusterNode, isSecond: boolean, stopping: AbortSignal): void {
   const lengthOf = (value: unknown): number => (Array.isArray(value) ? value.length : 0);
   if (isSecond) {
     node.bus.respond('/count', ({ value }) => lengthOf(value));
@@ -53,10 +53,10 @@ export function startProgram(node: ClusterNode, isSecond: boolean): void {
       node.bus.publish(`/hall/repeated/${captures['name']}`, value),
     );
   }
-  node.bus.respond('/slow', ({ value }) => work(value));
+  node.bus.respond('/slow', ({ value }) => work(value, stopping));
   node.rpc.register(programService, {
-    slow: work,
-    tell: async (input) => void (await work(input)),
+    slow: (input) => work(input, stopping),
+    tell: async (input) => void (await work(input, stopping)),
     fill: async ({ stream: name, records, objects }) => {
       const kept = await node.streams.define(name, {});
       const value = Array.from({ length: objects }, () => ({}));

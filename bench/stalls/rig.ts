@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
-import { type ChildProcess, fork } from 'node:child_process';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { extname, join } from 'node:path';
+import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { generate, parse } from 'coap-packet';
 import mqtt, { type IClientOptions, type MqttClient } from 'mqtt';
 import { readField } from '../../src/core/errors.js';
 import { createNode } from '../../src/index.js';
+import { NodeProcess } from './node-process.js';
 
 /** Of all accounts. */
 export const key = 'the key of the bench of stalls';
@@ -24,6 +24,8 @@ export interface Row {
 }
 
 const caseMsMax = 60_000;
+/** Loading the code is most of a smoke run, so its groups share their processes. */
+const idleProcesses: NodeProcess[] = [];
 
 /** A process with a heap of 256 MB. */
 export interface MeasuredNode {
@@ -34,21 +36,23 @@ export interface MeasuredNode {
 
 /** Starts nodes, and notes their longest turn during each case. */
 export class Rig {
+  readonly isSmoke: boolean;
   readonly rows: Row[] = [];
   readonly folder = mkdtempSync(join(tmpdir(), 'bench-stalls-'));
   /** Of the sizes of the cases. */
   readonly #share: number;
   /** Nodes are quiet if they have no long turn for this time. */
   readonly #quietMs: number;
-  readonly #mode: 'program' | 'plain';
+  readonly #hasProgram: boolean;
   /** Since the case began. */
   #turnMs = 0;
-  readonly #children: ChildProcess[] = [];
+  readonly #processes: NodeProcess[] = [];
   readonly #nodes: MeasuredNode[] = [];
 
   /** With `hasProgram`, nodes serve `programService`, and take each RSocket client as the account `admin`. */
   constructor(isSmoke: boolean, hasProgram = false) {
-    this.#mode = hasProgram ? 'program' : 'plain';
+    this.isSmoke = isSmoke;
+    this.#hasProgram = hasProgram;
     this.#share = isSmoke ? 0.01 : 1;
     this.#quietMs = isSmoke ? 10 : 200;
   }
@@ -64,22 +68,20 @@ export class Rig {
   }
 
   async startNode(...seeds: string[]): Promise<MeasuredNode> {
-    const name = `n${this.#children.length}`;
-    // `npm run bench` runs compiled files, and a test the source.
-    const program = join(import.meta.dirname, `node${extname(import.meta.filename)}`);
-    const execArgv = [...process.execArgv, '--max-old-space-size=256'];
-    const child = fork(program, [name, join(this.folder, name), key, this.#mode, ...seeds], { execArgv });
-    this.#children.push(child);
-    const ended = new AbortController();
-    child.on('exit', () => ended.abort(new Error(`the node ${name} has ended`)));
-    const receive = async (): Promise<unknown> => (await once(child, 'message', { signal: ended.signal }))[0];
-    const addresses = await receive();
+    const name = `n${this.#processes.length}`;
+    // A smoke run judges no turn, so it need not look often.
+    const child = idleProcesses.shift() ?? new NodeProcess(this.isSmoke ? 10 : 1);
+    this.#processes.push(child);
+    const addresses = await child.ask({
+      name,
+      data: join(this.folder, name),
+      key,
+      hasProgram: this.#hasProgram,
+      seeds,
+    });
     const node: MeasuredNode = {
       find: (part) => String(readField(addresses, part)),
-      ask: (order) => {
-        child.send(order);
-        return receive();
-      },
+      ask: (order) => child.ask(order),
     };
     this.#nodes.push(node);
     return node;
@@ -117,7 +119,7 @@ export class Rig {
     await this.awaitQuiet();
     const turnMs = Math.ceil(this.#turnMs);
     this.rows.push({ name, turnMs, allMs });
-    console.error(`${name}: ${turnMs} ms`);
+    console.error(this.isSmoke ? name : `${name}: ${turnMs} ms`);
   }
 
   async awaitQuiet(): Promise<void> {
@@ -128,10 +130,11 @@ export class Rig {
     }
   }
 
-  async stop(): Promise<void> {
-    const running = this.#children.filter(({ exitCode, signalCode }) => exitCode === null && signalCode === null);
-    for (const child of running) child.kill('SIGKILL');
-    await Promise.all(running.map((child) => once(child, 'exit')));
+  /** The processes of a smoke run serve the next group, unless this one `hasFailed`. */
+  async stop(hasFailed: boolean): Promise<void> {
+    const isKept = this.isSmoke && !hasFailed;
+    await Promise.all(this.#processes.map((child) => (isKept ? child.ask('stop') : child.kill())));
+    if (isKept) idleProcesses.unshift(...this.#processes);
     rmSync(this.folder, { recursive: true });
   }
 
@@ -141,6 +144,11 @@ export class Rig {
     this.#turnMs = Math.max(this.#turnMs, turnMs);
     return turnMs;
   }
+}
+
+/** Ends the processes that a smoke run has kept. */
+export async function endIdleProcesses(): Promise<void> {
+  await Promise.all(idleProcesses.splice(0).map((child) => child.kill()));
 }
 
 /** Connects a client. Its `received` has the payloads of its first `count` messages. */
