@@ -89,8 +89,8 @@ function sizeOf(value: unknown, depth: number): number {
   if (typeof value !== 'object' || value === null) return 8;
   if (depth > 16 || value instanceof Map || value instanceof Set) return Infinity;
   // The loop lists all indexes before it begins.
-  if ((Array.isArray(value) || ArrayBuffer.isView(value)) && Reflect.get(value, 'length') > valueSizeMax)
-    return Infinity;
+  const isList = Array.isArray(value) || ArrayBuffer.isView(value);
+  if (isList && Reflect.get(value, 'length') > valueSizeMax) return Infinity;
   let size = 8;
   for (const name in value) {
     size += name.length + sizeOf(Reflect.get(value, name), depth + 1);
