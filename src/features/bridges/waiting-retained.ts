@@ -1,10 +1,12 @@
 import type { CancelToken } from '../../core/cancel.js';
+import type { Clock } from '../../core/clock.js';
 import { sleep } from '../../core/time/waiting.js';
+import { findCodecQueue } from '../../io/codec/codec-queue.js';
 import type { StreamEvent } from '../../state/streams/api.js';
 import type { BridgeMessage, WaitingRetained, WantedRetained } from './api/bridge.js';
 import type { BridgeParts, FoundRetained, QueueHome } from './bridge-parts.js';
 import type { BridgeFile } from './file/read-bridge.js';
-import { Forwards } from './forwards.js';
+import { addLongPayload, Forwards, lacksPayload } from './forwards.js';
 import type { Progress, SendProgress } from './machine/progress.js';
 
 /** The queue of a part, and how far it is sent. */
@@ -54,7 +56,7 @@ export async function readRetained(
   for await (const records of readWaiting(backlog, cancel)) {
     for (const record of records) {
       if (!wanted.isFlagAdded && record.headers['mqtt-retain'] !== '1') continue;
-      const message = findMessage(forwards, record);
+      const message = await findMessage(backlog.parts.clock, forwards, record);
       if (message === undefined || !wanted.has(message)) continue;
       last = record.sequence;
       if (topics.has(message.topic)) continue;
@@ -103,9 +105,10 @@ async function* readWaiting({ home, progress }: Backlog, cancel: CancelToken): A
   }
 }
 
-function findMessage(forwards: Forwards, record: StreamEvent): BridgeMessage | undefined {
+async function findMessage(clock: Clock, forwards: Forwards, record: StreamEvent): Promise<BridgeMessage | undefined> {
   try {
-    return forwards.toMessage(record, '');
+    const message = forwards.toMessage(record, '');
+    return lacksPayload(message) ? await findCodecQueue(clock).run(addLongPayload(message)) : message;
   } catch {
     // The sender meets the same error, and makes a dead letter.
     return undefined;

@@ -5,7 +5,7 @@ import { LayoutDecoder } from '../../../src/io/codec/layout-decoder.js';
 import { finishNow } from '../../../src/core/time/slices.js';
 import { showResource } from '../../../src/state/resources/api/hide-secrets.js';
 import type { StoredResource } from '../../../src/state/resources/stored-resource.js';
-import type { BridgeMessage } from '../../../src/features/bridges/api/bridge.js';
+import type { BridgeContext, BridgeMessage } from '../../../src/features/bridges/api/bridge.js';
 import { BridgeLab } from './bridge-lab.js';
 
 /** Gives the bridge an end with two servers, and returns the batches that they have taken. */
@@ -83,6 +83,30 @@ describe('the limits of a bridge', function () {
     );
     assert.ok(decode.mock.calls.every(({ arguments: [, from, to] }) => to - from < 65_536));
     assert.ok(stringify.mock.calls.every(({ result }) => result !== json));
+  });
+
+  it('shows an end the payload of a long value that waits', async () => {
+    const lab = await new BridgeLab().open();
+    let findRetained: BridgeContext['findRetained'];
+    lab.node.bridges.defineEnd('own', {
+      configure: () => ({
+        connect: (_server, context) => {
+          ({ findRetained } = context);
+          return Promise.resolve({ send: () => new Promise(() => undefined), close: () => Promise.resolve() });
+        },
+      }),
+    });
+    await lab.apply({ server: 'own://t0', backup_server: 'own://t1' });
+    const long = Array.from({ length: 20_000 }, () => 1);
+    lab.node.bus.publish('/plant/a', long);
+    await lab.cluster.pass(1000);
+    const has = mock.fn((_message: BridgeMessage) => false);
+    assert.ok(findRetained);
+    await lab.cluster.settle(findRetained({ isFlagAdded: true, has }));
+    assert.deepEqual(
+      has.mock.calls.map(({ arguments: [{ payload }] }) => payload.length),
+      [JSON.stringify(long).length],
+    );
   });
 
   it('gives each forward of a sent message its own id', async () => {
