@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import type { IPublishPacket } from 'mqtt-packet';
 import type { BusEvent } from '../../../src/cluster/bus/api.js';
+import { readHeapLimit } from '../../../src/io/nodejs/read-heap.js';
 import type { RawClient } from './gateway/mqtt-fixture.js';
 import type { BrokerDevices } from '../../../src/features/broker/devices/device-view.js';
 import { RecordingOwner } from './gateway/mqtt-fixture.js';
@@ -70,6 +71,17 @@ describe('messages of a broker', () => {
     const [command] = client.packets;
     assert.deepEqual(client.take(), ['publish room//lamp q1 {"on":true}']);
     assert.deepEqual({ ...(command as IPublishPacket).properties?.userProperties }, { from: 'rule' });
+  });
+
+  it('of an edge are refused and counted if the JSON of the bytes in them would fill the heap', async () => {
+    const fixture = await new BrokerFixture().start();
+    const client = await subscribed(fixture, 'client', { topic: 'hall', qos: 0 });
+    for (const length of [Math.ceil(readHeapLimit() / 128) + 1, 1]) {
+      fixture.bus.publish('/mqtt/hall', [{ photo: new Uint8Array(length) }], { headers: { via: 'hall' } });
+    }
+    await client.turn();
+    assert.deepEqual(client.take(), ['publish hall q0 [{"photo":{"0":0}}]']);
+    assert.equal(fixture.broker.counters.messagesRefused, 1);
   });
 
   it('keep all properties, and the order of user properties', async () => {
