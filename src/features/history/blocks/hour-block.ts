@@ -269,18 +269,22 @@ export function hourToSummary(lists: HourLists, at: number): Summary {
   const count = counts[at] ?? 0;
   return {
     count,
-    first: lists.firsts?.[at] ?? 0,
+    first: valueAt(lists.firsts, at),
     firstMs: firstsMs[at] ?? 0,
-    last: lists.lasts?.[at] ?? 0,
+    last: valueAt(lists.lasts, at),
     lastMs: lastsMs[at] ?? 0,
     numbers: count - (texts[at] ?? 0),
     min: toNumber(lists.mins?.[at]),
     max: toNumber(lists.maxes?.[at]),
-    sum: Number(lists.sums?.[at] ?? 0),
+    sum: Number(valueAt(lists.sums, at)),
     firstNumber: toNumber(lists.firstNumbers?.[at]),
     lastNumber: toNumber(lists.lastNumbers?.[at]),
-    increase: Number(lists.increases?.[at] ?? 0),
+    increase: Number(valueAt(lists.increases, at)),
   };
+}
+
+function valueAt(field: Field, at: number): HistoryValue {
+  return field?.[at] ?? 0;
 }
 
 function toNumber(value: HistoryValue | undefined): number | bigint {
