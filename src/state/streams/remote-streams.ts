@@ -111,7 +111,8 @@ export class RemoteStreams implements StreamHost {
 
 function toResult(sent: SentResult): AppendResult {
   if (!('code' in sent)) return sent;
-  const error = new ClusterError(isErrorCode(sent.code) ? sent.code : 'remote', withoutCode(sent.text));
+  const details = sent.reason === undefined ? undefined : { reason: sent.reason };
+  const error = new ClusterError(isErrorCode(sent.code) ? sent.code : 'remote', withoutCode(sent.text), { details });
   return { error: sent.mayBeStored === true ? begun(error) : error };
 }
 

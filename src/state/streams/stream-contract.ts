@@ -3,10 +3,10 @@ import type { ConsumerInfo, StreamDefinition } from './api.js';
 import type { StartPoint } from './reading/start-point.js';
 import type { AppendResult, ConsumerRequest, NewRecord, ReadRequest, Settlement, SourceInfo } from './stream-host.js';
 
-/** A receipt, or the code and the text of an error: errors are no data. */
+/** A receipt, or the code, the text and the `details.reason` of an error: errors are no data. */
 export type SentResult =
   | Extract<AppendResult, { readonly sequence: number }>
-  | { readonly code: string; readonly text: string; readonly mayBeStored?: boolean };
+  | { readonly code: string; readonly text: string; readonly mayBeStored?: boolean; readonly reason?: string };
 
 /** What a member sends to the home of its consumer. The first message joins. */
 export type MemberMessage =

@@ -1,5 +1,5 @@
 import { ByteWriter } from '../../core/bytes.js';
-import { begun, ClusterError } from '../../core/errors.js';
+import { begun, ClusterError, readField } from '../../core/errors.js';
 import type { Logger } from '../../core/logger.js';
 import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
 import { readRecordHead, type RecordHead, writeRecordHead } from './machine/record-head.js';
@@ -156,7 +156,9 @@ export class StreamHome {
 
   /** Throws `disk-full` for a stream that refuses records at its limit. */
   checkRoom(): void {
-    if (!this.hasRoom()) throw new ClusterError('disk-full', limitText(this.name));
+    if (this.hasRoom()) return;
+    const text = `stream ${this.name} has reached its limit: let its consumers catch up, or raise its retention`;
+    throw new ClusterError('disk-full', text, { details: { reason: 'limit' } });
   }
 
   hasRoom(): boolean {
@@ -252,13 +254,9 @@ export class StreamHome {
   }
 }
 
-function limitText(stream: string): string {
-  return `stream ${stream} has reached its limit: let its consumers catch up, or raise its retention`;
-}
-
-/** Tells a full stream from a full disk. Both have one code, and only the code and the text of a refusal travel between nodes. */
-export function isAtLimit(error: unknown, stream: string): boolean {
-  return error instanceof ClusterError && error.code === 'disk-full' && error.message.includes(limitText(stream));
+/** Tells a full stream from a full disk, which has the same code. A home of an earlier release does not say which it is. */
+export function isAtLimit(error: unknown): boolean {
+  return error instanceof ClusterError && error.code === 'disk-full' && readField(error.details, 'reason') === 'limit';
 }
 
 /** The result is valid until the next call. A head MUST NOT change once it was written. */

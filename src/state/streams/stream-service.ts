@@ -1,21 +1,18 @@
 import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
-import { ClusterError, mayHaveRun } from '../../core/errors.js';
+import { ClusterError, mayHaveRun, readField } from '../../core/errors.js';
 import type { Takers } from '../takers/api.js';
 import { chunkToBytes, readChunk } from './machine/chunk.js';
 import type { LocalStreams } from './local-streams.js';
 import type { ChunkSource, MemberPort } from './stream-host.js';
 import { PushQueue } from '../../core/collections/push-queue.js';
-import type { HomeMessage, MemberMessage, StreamMethods } from './stream-contract.js';
+import type { HomeMessage, MemberMessage, SentResult, StreamMethods } from './stream-contract.js';
 
 /** Serves the streams of this node to others. */
 export function streamHandlers(local: LocalStreams, takers?: Takers): ServiceHandlers<StreamMethods> {
   return {
     append: async ({ stream, records, beatOf }) => {
       const results = await local.append(stream, records, beatOf);
-      return results.map((result) => {
-        if (!('error' in result)) return result;
-        return { code: result.error.code, text: result.error.message, mayBeStored: mayHaveRun(result.error) };
-      });
+      return results.map((result) => ('error' in result ? errorToResult(result.error) : result));
     },
     read: async (request) => chunksOf(await local.read(request)),
     consume: (messages) => serveMember(local, messages),
@@ -34,6 +31,12 @@ export function streamHandlers(local: LocalStreams, takers?: Takers): ServiceHan
       void takers?.remove('stream', stream);
     },
   };
+}
+
+function errorToResult(error: ClusterError): SentResult {
+  const reason = readField(error.details, 'reason');
+  const sent = { code: error.code, text: error.message, mayBeStored: mayHaveRun(error) };
+  return typeof reason === 'string' ? { ...sent, reason } : sent;
 }
 
 /** Yields the chunks of a source as nodes send them to each other. */

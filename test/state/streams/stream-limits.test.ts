@@ -39,6 +39,15 @@ describe('a stream at its limits', () => {
     });
   }
 
+  it('says in the details that its limit has refused a record, also on another node', async () => {
+    const stream = await define({ retention: { events: 1 }, whenFull: 'refuse' });
+    await cluster.settle(stream.append(1));
+    for (const node of cluster.running) {
+      const opened = await cluster.settle(cluster.node(node).streams.open('jobs'));
+      await assert.rejects(cluster.settle(opened.append(2)), { code: 'disk-full', details: { reason: 'limit' } });
+    }
+  });
+
   it('gives a program that never acknowledges only its share, and buries those events', async () => {
     const stream = await define();
     await cluster.settle(Promise.all([1, 2, 3].map((value) => stream.append(value, { key: `${value}` }))));

@@ -120,7 +120,7 @@ export class EmbeddedStore implements HistoryStore {
   /** The remedies of a full stream are not those of an inbox. */
   readonly #throwRefusal = (cause: unknown): never => {
     const { streams } = this.#parts;
-    if (!isAtLimit(cause, streams.nameOf('inbox'))) throw cause;
+    if (!isAtLimit(cause)) throw cause;
     const first = streams.isAtEdge ? 'connect the edge to its hub' : 'wait until it is compacted';
     const text = `the inbox of history ${streams.history} is full: ${first}, or raise inboxMax of the history`;
     throw new ClusterError('disk-full', text, { cause });
