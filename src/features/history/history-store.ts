@@ -50,24 +50,49 @@ export interface StoreEntryQuery extends Omit<StoreRange, 'devices'> {
   readonly name: string | undefined;
 }
 
+/** What a store has said about the answers to a question. */
+export interface StoreCompleteness extends HistoryCompleteness {
+  /** The keeper that has said it, and for which range. Only an embedded store has keepers. */
+  readonly origin?: { readonly keeper: string; readonly fromMs: number; readonly toMs: number };
+}
+
 /**
  * Where the history of some products is. All stores MUST give the same answers: there is one reading for a device, a
  * property and a time, and the one that was stored last counts. Lists come in batches, at the pace of the reader.
  */
 export interface HistoryStore {
-  /** Called before a question. All that it calls complete MUST be in the answers that begin afterwards. */
-  catchUp(range: Pick<StoreRange, 'fromMs' | 'toMs'>, cancel: CancelToken): Promise<HistoryCompleteness>;
+  /**
+   * Called before a question, whose lists get the result as `promised`. Such a list MUST have all that was called complete, or reject
+   * with `unavailable`.
+   */
+  catchUp(range: Pick<StoreRange, 'fromMs' | 'toMs'>, cancel: CancelToken): Promise<StoreCompleteness>;
   /** The names of the devices that have a history, also of those that the directory has forgotten. Sorted. */
-  listDevices(product: string | undefined, cancel: CancelToken): AsyncIterable<readonly string[]>;
+  listDevices(
+    product: string | undefined,
+    cancel: CancelToken,
+    promised?: StoreCompleteness,
+  ): AsyncIterable<readonly string[]>;
   /**
    * One item for each device and property that has readings. In a large answer, further items may follow with later readings, also of
    * the same period. MUST reject with `too-large` before work beyond its limits.
    */
-  summarize(query: StoreQuery, cancel: CancelToken): AsyncIterable<readonly DeviceSummaries[]>;
+  summarize(
+    query: StoreQuery,
+    cancel: CancelToken,
+    promised?: StoreCompleteness,
+  ): AsyncIterable<readonly DeviceSummaries[]>;
   /** By device, and then by time. */
-  readPoints(selection: StoreSelection, cancel: CancelToken): AsyncIterable<readonly HistoryPoint[]>;
+  readPoints(
+    selection: StoreSelection,
+    cancel: CancelToken,
+    promised?: StoreCompleteness,
+  ): AsyncIterable<readonly HistoryPoint[]>;
   /** By time, and in an order that stays the same for equal times. */
-  readEntries(query: StoreEntryQuery, cancel: CancelToken): AsyncIterable<readonly HistoryEntry[]>;
+  readEntries(
+    query: StoreEntryQuery,
+    cancel: CancelToken,
+    promised?: StoreCompleteness,
+  ): AsyncIterable<readonly HistoryEntry[]>;
   /** Resolves when the points are as safe as an acknowledged report. */
   write(points: readonly HistoryPoint[], cancel: CancelToken): Promise<void>;
   remove(device: string, cancel: CancelToken): Promise<void>;

@@ -4,10 +4,11 @@ import type { Clock } from '../../../core/clock.js';
 import { ClusterError, errorText, readField, withoutCode } from '../../../core/errors.js';
 import { waitFor } from '../../../core/time/waiting.js';
 import { isAtLimit } from '../../../state/streams/api/engine.js';
-import type { HistoryCompleteness, HistoryEntry, HistoryPoint } from '../api.js';
+import type { HistoryEntry, HistoryPoint } from '../api.js';
 import type {
   DeviceSummaries,
   HistoryStore,
+  StoreCompleteness,
   StoreEntryQuery,
   StoreQuery,
   StoreRange,
@@ -17,7 +18,7 @@ import { toDeviceRecords } from '../intake/written-points.js';
 import { type HistoryStreams, ownTopics } from './history-streams.js';
 import type { keeperContract } from './keeper-contract.js';
 import type { KeeperSeat } from './keeper-seat.js';
-import type { Keeper } from './keeper.js';
+import { isLessComplete, type Keeper } from './keeper.js';
 
 /** What the store of a node is built on. */
 export interface EmbeddedParts {
@@ -63,7 +64,7 @@ export class EmbeddedStore implements HistoryStore {
   async catchUp(
     { fromMs, toMs }: Pick<StoreRange, 'fromMs' | 'toMs'>,
     cancel: CancelToken,
-  ): Promise<HistoryCompleteness> {
+  ): Promise<StoreCompleteness> {
     const range = { fromMs, toMs };
     return this.#call(
       cancel,
@@ -81,31 +82,47 @@ export class EmbeddedStore implements HistoryStore {
     );
   }
 
-  listDevices(product: string | undefined, cancel: CancelToken): AsyncIterable<readonly string[]> {
+  listDevices(
+    product: string | undefined,
+    cancel: CancelToken,
+    promised?: StoreCompleteness,
+  ): AsyncIterable<readonly string[]> {
     return this.#ask(cancel, {
-      here: (keeper) => keeper.listDevices(product, cancel),
-      there: (options) => this.#parts.client.listDevices({ product }, { ...options, credit }),
+      here: (keeper) => keeper.listDevices(product, cancel, promised),
+      there: (options) => this.#parts.client.listDevices({ product, promised }, { ...options, credit }),
     });
   }
 
-  summarize(query: StoreQuery, cancel: CancelToken): AsyncIterable<readonly DeviceSummaries[]> {
+  summarize(
+    query: StoreQuery,
+    cancel: CancelToken,
+    promised?: StoreCompleteness,
+  ): AsyncIterable<readonly DeviceSummaries[]> {
     return this.#ask(cancel, {
-      here: (keeper) => keeper.ask(cancel, (reader) => reader.summarize(query)),
-      there: (options) => this.#parts.client.summarize(query, { ...options, credit }),
+      here: (keeper) => keeper.ask(cancel, promised, (reader) => reader.summarize(query)),
+      there: (options) => this.#parts.client.summarize({ ...query, promised }, { ...options, credit }),
     });
   }
 
-  readPoints(selection: StoreSelection, cancel: CancelToken): AsyncIterable<readonly HistoryPoint[]> {
+  readPoints(
+    selection: StoreSelection,
+    cancel: CancelToken,
+    promised?: StoreCompleteness,
+  ): AsyncIterable<readonly HistoryPoint[]> {
     return this.#ask(cancel, {
-      here: (keeper) => keeper.ask(cancel, (reader) => reader.readPoints(selection)),
-      there: (options) => this.#parts.client.readPoints(selection, { ...options, credit }),
+      here: (keeper) => keeper.ask(cancel, promised, (reader) => reader.readPoints(selection)),
+      there: (options) => this.#parts.client.readPoints({ ...selection, promised }, { ...options, credit }),
     });
   }
 
-  readEntries(query: StoreEntryQuery, cancel: CancelToken): AsyncIterable<readonly HistoryEntry[]> {
+  readEntries(
+    query: StoreEntryQuery,
+    cancel: CancelToken,
+    promised?: StoreCompleteness,
+  ): AsyncIterable<readonly HistoryEntry[]> {
     return this.#ask(cancel, {
-      here: (keeper) => keeper.ask(cancel, (reader) => reader.readEntries(query)),
-      there: (options) => this.#parts.client.readEntries(query, { ...options, credit }),
+      here: (keeper) => keeper.ask(cancel, promised, (reader) => reader.readEntries(query)),
+      there: (options) => this.#parts.client.readEntries({ ...query, promised }, { ...options, credit }),
     });
   }
 
@@ -173,7 +190,7 @@ export class EmbeddedStore implements HistoryStore {
           }
           return;
         } catch (error) {
-          if (hasBegun || cancel.cancelled || !passingCodes.has(readField(error, 'code'))) throw error;
+          if (hasBegun || cancel.cancelled || !isPassing(error)) throw error;
           untilMs ??= clock.now() + takeOverMs;
           // With a passing code, the caller's node would repeat the whole wait, and its deadline would hide the reason.
           if (clock.now() >= untilMs) {
@@ -186,6 +203,10 @@ export class EmbeddedStore implements HistoryStore {
       unlisten();
     }
   }
+}
+
+function isPassing(error: unknown): boolean {
+  return passingCodes.has(readField(error, 'code')) && !isLessComplete(error);
 }
 
 async function* once<Answer>(answer: Promise<Answer>): AsyncGenerator<Answer, void> {

@@ -3,22 +3,30 @@ import type { CallContext, ServiceHandlers } from '../../../cluster/rpc/service-
 import { onAbort } from '../../../core/abort-listener.js';
 import { CancelSource, type CancelToken } from '../../../core/cancel.js';
 import type { DiskRoom } from '../../../io/storage/disk-watch.js';
-import type { HistoryCompleteness, HistoryEntry, HistoryPoint } from '../api.js';
-import type { DeviceSummaries, StoreEntryQuery, StoreQuery, StoreSelection } from '../history-store.js';
+import type { HistoryEntry, HistoryPoint } from '../api.js';
+import type {
+  DeviceSummaries,
+  StoreCompleteness,
+  StoreEntryQuery,
+  StoreQuery,
+  StoreSelection,
+} from '../history-store.js';
 import type { KeeperSeat } from './keeper-seat.js';
+
+type Promised<Input> = Input & { readonly promised: StoreCompleteness | undefined };
 
 /** How nodes ask the keeper of a history. Each node that has the history serves it, with the name of the history as the id. */
 export const keeperContract = defineService('scalebus.history-keeper', {
   version: '1.0.0',
   methods: {
-    catchUp: call<{ readonly fromMs: number; readonly toMs: number }, HistoryCompleteness>({ idempotent: true }),
+    catchUp: call<{ readonly fromMs: number; readonly toMs: number }, StoreCompleteness>({ idempotent: true }),
     compact: call({ idempotent: true }),
     /** Every node answers for its own disk, unless its storage is no data folder. */
     readRoom: call<undefined, DiskRoom | undefined>({ idempotent: true }),
-    listDevices: stream<{ readonly product: string | undefined }, readonly string[]>(),
-    summarize: stream<StoreQuery, readonly DeviceSummaries[]>(),
-    readPoints: stream<StoreSelection, readonly HistoryPoint[]>(),
-    readEntries: stream<StoreEntryQuery, readonly HistoryEntry[]>(),
+    listDevices: stream<Promised<{ readonly product: string | undefined }>, readonly string[]>(),
+    summarize: stream<Promised<StoreQuery>, readonly DeviceSummaries[]>(),
+    readPoints: stream<Promised<StoreSelection>, readonly HistoryPoint[]>(),
+    readEntries: stream<Promised<StoreEntryQuery>, readonly HistoryEntry[]>(),
   },
 });
 
@@ -31,13 +39,14 @@ export function keeperHandlers(
     catchUp: async (range, context) => (await seat.find()).catchUp(range, cancelOf(context)),
     compact: async (_input, context) => (await seat.find()).compact(cancelOf(context)),
     readRoom,
-    listDevices: async ({ product }, context) => (await seat.find()).listDevices(product, cancelOf(context)),
+    listDevices: async ({ product, promised }, context) =>
+      (await seat.find()).listDevices(product, cancelOf(context), promised),
     summarize: async (query, context) =>
-      (await seat.find()).ask(cancelOf(context), (reader) => reader.summarize(query)),
+      (await seat.find()).ask(cancelOf(context), query.promised, (reader) => reader.summarize(query)),
     readPoints: async (query, context) =>
-      (await seat.find()).ask(cancelOf(context), (reader) => reader.readPoints(query)),
+      (await seat.find()).ask(cancelOf(context), query.promised, (reader) => reader.readPoints(query)),
     readEntries: async (query, context) =>
-      (await seat.find()).ask(cancelOf(context), (reader) => reader.readEntries(query)),
+      (await seat.find()).ask(cancelOf(context), query.promised, (reader) => reader.readEntries(query)),
   };
 }
 

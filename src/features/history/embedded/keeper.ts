@@ -1,11 +1,11 @@
 import { CancelSource, type CancelToken } from '../../../core/cancel.js';
-import { ClusterError, errorText, withoutCode } from '../../../core/errors.js';
+import { ClusterError, errorText, readField, withoutCode } from '../../../core/errors.js';
 import type { Listeners } from '../../../core/listeners.js';
 import { onGrid } from '../../../core/time/grid.js';
 import { finishWithPauses } from '../../../core/time/slices.js';
 import { createSharedYield } from '../../../core/time/turns.js';
 import { waitUntil } from '../../../core/time/waiting.js';
-import type { HistoryCompleteness } from '../api.js';
+import type { StoreCompleteness } from '../history-store.js';
 import { compactMs } from '../wires.js';
 import { Compactor } from './compactor.js';
 import { InboxFollower } from './inbox-follower.js';
@@ -28,9 +28,16 @@ const roomPauseMs = 500;
 const questionsMax = 64;
 const namesPerBatch = 5000;
 
+/** True if a keeper has less than an earlier one has promised. Only a new question gets an answer then, with new notes. */
+export function isLessComplete(error: unknown): boolean {
+  return readField(readField(error, 'details'), 'reason') === 'less-complete';
+}
+
 /** The node that compacts a history and answers for it. A keeper that has ended is not used again. */
 export class Keeper {
   readonly #parts: KeeperParts;
+  /** Differs from that of each other keeper of the history. */
+  readonly #id: string;
   readonly #end = new CancelSource();
   readonly #compactor: Compactor;
   readonly #follower: InboxFollower;
@@ -41,6 +48,7 @@ export class Keeper {
 
   private constructor(parts: KeeperParts, ledger: Ledger, firstEnd: number) {
     this.#parts = parts;
+    this.#id = `${parts.streams.streams.parts.self} ${parts.clock.wallMs()} ${parts.clock.now()}`;
     this.#firstEnd = firstEnd;
     this.#yield = createSharedYield(parts.clock, sliceMs);
     this.#compactor = new Compactor(parts, ledger, this.#end, (error) => this.#end.cancel(error));
@@ -73,7 +81,7 @@ export class Keeper {
   async catchUp(
     range: { readonly fromMs: number; readonly toMs: number },
     cancel: CancelToken,
-  ): Promise<HistoryCompleteness> {
+  ): Promise<StoreCompleteness> {
     const nowMs = this.#parts.clock.wallMs();
     const { next, failingSinceMs } = await this.#parts.streams.checkedEnds('inbox');
     // The log takes back records that it could not write.
@@ -88,14 +96,19 @@ export class Keeper {
       isComplete ? [] : behind,
     );
     const completeUntilMs = Math.min(nowMs, recordedUntilMs, isComplete ? nowMs : this.#follower.recordedMs);
-    return { completeUntilMs, ...(notes.length > 0 && { notes }) };
+    const origin = { keeper: this.#id, fromMs: range.fromMs, toMs: range.toMs };
+    return { completeUntilMs, origin, ...(notes.length > 0 && { notes }) };
   }
 
-  listDevices(product: string | undefined, cancel: CancelToken): AsyncIterable<readonly string[]> {
+  listDevices(
+    product: string | undefined,
+    cancel: CancelToken,
+    promised: StoreCompleteness | undefined,
+  ): AsyncIterable<readonly string[]> {
     const { devices } = this.#compactor;
     const firstDay = firstKeptDay(this.#parts.clock.wallMs(), this.#parts.keepSummariesMs);
     const pause = (): Promise<void> => this.#pause(cancel);
-    return this.ask(cancel, async function* () {
+    return this.ask(cancel, promised, async function* () {
       const all = await finishWithPauses(devices.list(firstDay), pause);
       // A 0 follows the slash.
       const start = product === undefined ? 0 : findFirst(all, (name) => name >= `${product}/`);
@@ -107,6 +120,7 @@ export class Keeper {
   /** Runs a question. Rejects with `overloaded` if too many run. */
   async *ask<Item>(
     cancel: CancelToken,
+    promised: StoreCompleteness | undefined,
     read: (reader: StoreReader) => AsyncIterable<Item>,
   ): AsyncGenerator<Item, void> {
     const { keepMs, keepSummariesMs, clock, streams } = this.#parts;
@@ -119,6 +133,7 @@ export class Keeper {
       if (!(await this.#wait(catchUpMs, isReady, this.#follower.moves, cancel))) {
         throw new ClusterError('unavailable', `history ${streams.history} still reads its inbox after a start`);
       }
+      if (promised !== undefined) await this.#checkPromise(promised, cancel);
       const pause = (): Promise<void> => this.#pause(cancel);
       yield* read(
         new StoreReader({ keepMs, keepSummariesMs, nowMs: clock.wallMs(), view: () => this.#compactor.view(), pause }),
@@ -168,6 +183,15 @@ export class Keeper {
     } finally {
       compactor.urgency -= 1;
     }
+  }
+
+  /** The answer has the notes of the keeper that began it. This one may have read less, or know of a further loss. */
+  async #checkPromise({ origin, completeUntilMs, notes = [] }: StoreCompleteness, cancel: CancelToken): Promise<void> {
+    if (origin === undefined || origin.keeper === this.#id) return;
+    const own = await this.catchUp(origin, cancel);
+    if (own.completeUntilMs >= completeUntilMs && (own.notes ?? []).every((note) => notes.includes(note))) return;
+    const text = `history ${this.#parts.streams.history} has moved to another keeper, which may have less: ask again`;
+    throw new ClusterError('unavailable', text, { details: { reason: 'less-complete' } });
   }
 
   #hasUnsettled({ fromMs, toMs }: { readonly fromMs: number; readonly toMs: number }): boolean {

@@ -5,7 +5,7 @@ import { withoutUndefined } from '../../../core/option-checks.js';
 import { findTenant, toClusterName, toOwnName } from '../../../core/tenant-names.js';
 import type { DevicePage, DeviceQuery } from '../../devices/api.js';
 import { nameToRef, toName } from '../../devices/api/device-names.js';
-import type { HistoryStores, NamedStore } from '../history-store.js';
+import type { HistoryStores, NamedStore, StoreCompleteness } from '../history-store.js';
 import type { AskedRange } from './questions.js';
 
 /** What a question uses while it runs. */
@@ -17,6 +17,8 @@ export interface Asking {
   readonly pause: () => Promise<void>;
   /** What the answer lacks. */
   readonly notes: Set<string>;
+  /** What each store has said about its part of the answer, by its name. */
+  readonly promised: Map<string, StoreCompleteness>;
 }
 
 /** The fields that choose devices. */
@@ -147,14 +149,14 @@ async function readLabels({ listDirectory, pause }: Asking, asked: AskedDevices)
 }
 
 async function listStored(
-  { stores: all, cancel, pause, notes }: Asking,
+  { stores: all, cancel, pause, notes, promised }: Asking,
   { product, history }: AskedDevices,
   stores: readonly NamedStore[],
   isAllowed: (device: string) => boolean,
 ): Promise<readonly string[]> {
   const found: string[] = [];
   for (const store of stores) {
-    for await (const devices of store.open().listDevices(product, cancel)) {
+    for await (const devices of store.open().listDevices(product, cancel, promised.get(store.name))) {
       for (const device of devices) {
         if (!isAllowed(device) || findTenant(device) !== store.tenant) continue;
         const own = productOf(device);

@@ -9,12 +9,18 @@ const notesMax = 20;
 
 /** Waits until the stores have what they can get, and gives the time until which all are complete. It comes before all reading. */
 export async function catchUp(
-  { cancel, notes }: Asking,
+  { cancel, notes, promised }: Asking,
   stores: readonly NamedStore[],
   range: TimeRange,
   nowMs: number,
 ): Promise<number> {
-  const answers = await Promise.all(stores.map(async (store) => store.open().catchUp(range, cancel)));
+  const answers = await Promise.all(
+    stores.map(async (store) => {
+      const answer = await store.open().catchUp(range, cancel);
+      promised.set(store.name, answer);
+      return answer;
+    }),
+  );
   for (const note of answers.flatMap((answer) => answer.notes ?? [])) notes.add(note);
   return answers.length === 0 ? nowMs : Math.min(...answers.map(({ completeUntilMs }) => completeUntilMs));
 }

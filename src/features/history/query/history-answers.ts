@@ -97,7 +97,7 @@ export class HistoryAnswers {
     for (const { store, devices } of startsMs.length === 0 ? [] : joinParts(parts)) {
       noteCutHours(asking.notes, store, startsMs, this.#deps.clock.wallMs());
       const query = { ...range, devices, properties, startsMs, aggregates };
-      for await (const items of store.open().summarize(query, cancel)) {
+      for await (const items of store.open().summarize(query, cancel, asking.promised.get(store.name))) {
         for (const item of items) {
           builder.add(groupOf(item.device), item);
           await asking.pause();
@@ -223,7 +223,7 @@ export class HistoryAnswers {
       await this.#yield();
       if (cancel.cancelled) throw new ClusterError('cancelled', 'nobody waits for the answer');
     };
-    return { ...this.#deps, cancel, pause, notes: new Set(this.#deps.findClusterNotes?.()) };
+    return { ...this.#deps, cancel, pause, notes: new Set(this.#deps.findClusterNotes?.()), promised: new Map() };
   }
 
   async #begin(asked: AskedRange, cancel: CancelToken, how: Beginning): Promise<Begun> {

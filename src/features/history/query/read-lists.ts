@@ -11,7 +11,7 @@ const batchWeightMax = 65_536;
 
 /** The points of devices in small batches, from behind a place on. */
 export async function* readPoints(
-  { cancel, pause }: Asking,
+  { cancel, pause, promised }: Asking,
   parts: readonly StorePart[],
   selection: Omit<StoreSelection, 'devices'>,
   place?: PagePlace,
@@ -22,7 +22,7 @@ export async function* readPoints(
     const begun = place && devices.includes(last) ? [{ ...selection, devices: [last], fromMs: place.timeMs + 1 }] : [];
     for (const one of [...begun, rest]) {
       if (one.devices.length === 0 || one.fromMs >= one.toMs) continue;
-      for await (const points of store.open().readPoints(one, cancel)) {
+      for await (const points of store.open().readPoints(one, cancel, promised.get(store.name))) {
         for (const batch of toBatches(points)) {
           yield batch;
           await pause();
@@ -49,12 +49,12 @@ export interface EntrySource extends Pick<StorePart, 'store'> {
 
 /** The entries of several stores by time. For equal times the earlier store comes first. */
 export async function* readEntries(
-  { cancel, pause }: Asking,
+  { cancel, pause, promised }: Asking,
   sources: readonly EntrySource[],
   query: Omit<StoreEntryQuery, 'devices'>,
 ): AsyncGenerator<HistoryEntry> {
   async function* readOne({ store, devices }: EntrySource): AsyncGenerator<HistoryEntry, undefined> {
-    for await (const entries of store.open().readEntries({ ...query, devices }, cancel)) {
+    for await (const entries of store.open().readEntries({ ...query, devices }, cancel, promised.get(store.name))) {
       yield* entries;
       await pause();
     }
