@@ -52,8 +52,13 @@ export interface StoreEntryQuery extends Omit<StoreRange, 'devices'> {
 
 /** What a store has said about the answers to a question. */
 export interface StoreCompleteness extends HistoryCompleteness {
-  /** The keeper that has said it, and for which range. Only an embedded store has keepers. */
-  readonly origin?: { readonly keeper: string; readonly fromMs: number; readonly toMs: number };
+  /** The keeper that has said it, how many losses it had found by then, and the range. Only an embedded store has keepers. */
+  readonly origin?: {
+    readonly keeper: string;
+    readonly losses: number;
+    readonly fromMs: number;
+    readonly toMs: number;
+  };
 }
 
 /**

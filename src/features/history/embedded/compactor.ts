@@ -72,6 +72,8 @@ export class Compactor {
   hasReadInbox = false;
   /** The erasures that this keeper has ended. */
   erasures = 0;
+  /** Counts the losses that were found since the keeper began. */
+  losses = 0;
 
   constructor(parts: KeeperParts, ledger: Ledger, end: CancelToken, onReplaced: (error: unknown) => void) {
     this.#parts = parts;
@@ -184,6 +186,7 @@ export class Compactor {
   }
 
   reportLoss(gap: HistoryGap, why: string): void {
+    this.losses += 1;
     this.#active.addGap(gap);
     this.#active.noteRecords(this.#parts.clock.now(), 0);
     this.raiseLoss(why);

@@ -16,6 +16,7 @@ import { dayOf, joinGaps } from './machine/manifest.js';
 import { findFirst } from './machine/pages.js';
 import { firstKeptDay, sumBytes } from './machine/plan-job.js';
 import { StoreReader } from './store-reader.js';
+import type { StoreView } from './store-view.js';
 
 const tickMs = 5000;
 /** After it, a question gets an answer that says how far it is complete. */
@@ -28,7 +29,7 @@ const roomPauseMs = 500;
 const questionsMax = 64;
 const namesPerBatch = 5000;
 
-/** True if a keeper has less than an earlier one has promised. Only a new question gets an answer then, with new notes. */
+/** True if a keeper has less than was promised when the question began. Only a new question gets an answer then, with new notes. */
 export function isLessComplete(error: unknown): boolean {
   return readField(readField(error, 'details'), 'reason') === 'less-complete';
 }
@@ -96,7 +97,7 @@ export class Keeper {
       isComplete ? [] : behind,
     );
     const completeUntilMs = Math.min(nowMs, recordedUntilMs, isComplete ? nowMs : this.#follower.recordedMs);
-    const origin = { keeper: this.#id, fromMs: range.fromMs, toMs: range.toMs };
+    const origin = { keeper: this.#id, losses: this.#compactor.losses, fromMs: range.fromMs, toMs: range.toMs };
     return { completeUntilMs, origin, ...(notes.length > 0 && { notes }) };
   }
 
@@ -133,11 +134,15 @@ export class Keeper {
       if (!(await this.#wait(catchUpMs, isReady, this.#follower.moves, cancel))) {
         throw new ClusterError('unavailable', `history ${streams.history} still reads its inbox after a start`);
       }
-      if (promised !== undefined) await this.#checkPromise(promised, cancel);
+      let confirmed = await this.#confirm(promised, cancel);
       const pause = (): Promise<void> => this.#pause(cancel);
-      yield* read(
-        new StoreReader({ keepMs, keepSummariesMs, nowMs: clock.wallMs(), view: () => this.#compactor.view(), pause }),
-      );
+      const view = (): StoreView => this.#compactor.view();
+      // A damaged page that other work has found meanwhile is left out without an error.
+      for await (const item of read(new StoreReader({ keepMs, keepSummariesMs, nowMs: clock.wallMs(), view, pause }))) {
+        confirmed = await this.#confirm(confirmed, cancel);
+        yield item;
+      }
+      await this.#confirm(confirmed, cancel);
     } finally {
       this.#questions -= 1;
     }
@@ -185,13 +190,22 @@ export class Keeper {
     }
   }
 
-  /** The answer has the notes of the keeper that began it. This one may have read less, or know of a further loss. */
-  async #checkPromise({ origin, completeUntilMs, notes = [] }: StoreCompleteness, cancel: CancelToken): Promise<void> {
-    if (origin === undefined || origin.keeper === this.#id) return;
+  /**
+   * An answer has the notes from its beginning. Since then the keeper may have changed to one that has read less, or a loss may have
+   * been found. Rejects if the notes no longer tell all, and otherwise returns the promise as this keeper gives it now.
+   */
+  async #confirm(promised: StoreCompleteness | undefined, cancel: CancelToken): Promise<StoreCompleteness | undefined> {
+    if (promised?.origin === undefined) return promised;
+    const { origin, completeUntilMs, notes = [] } = promised;
+    const isOwn = origin.keeper === this.#id;
+    if (isOwn && origin.losses === this.#compactor.losses) return promised;
     const own = await this.catchUp(origin, cancel);
-    if (own.completeUntilMs >= completeUntilMs && (own.notes ?? []).every((note) => notes.includes(note))) return;
-    const text = `history ${this.#parts.streams.history} has moved to another keeper, which may have less: ask again`;
-    throw new ClusterError('unavailable', text, { details: { reason: 'less-complete' } });
+    if (own.completeUntilMs >= completeUntilMs && (own.notes ?? []).every((note) => notes.includes(note))) {
+      return { ...own, completeUntilMs, notes };
+    }
+    const why = isOwn ? 'has found a loss during the question' : 'has moved to another keeper, which may have less';
+    const details = { reason: 'less-complete' };
+    throw new ClusterError('unavailable', `history ${this.#parts.streams.history} ${why}: ask again`, { details });
   }
 
   #hasUnsettled({ fromMs, toMs }: { readonly fromMs: number; readonly toMs: number }): boolean {

@@ -25,6 +25,25 @@ async function totalOf(history: LoneHistory, device = 'pump/1'): Promise<readonl
   return summary === undefined ? [] : [summary.count, summary.sum, summary.increase];
 }
 
+/** It has a report of `pump/1` on each of the last two days. The page of the earlier one is damaged. */
+async function startWithDamagedPage(): Promise<LoneHistory> {
+  const history = await new LoneHistory().start();
+  const marked = { device: 'pump/1', timeMs: history.todayMs - 2 * dayMs, properties: { MARKED: 1 } };
+  for (const point of [marked, at(history.todayMs - dayMs, 2)]) {
+    await history.write(point);
+    await history.compact();
+  }
+  await history.cluster.settle(history.cluster.stop('a'));
+  const backup = history.cluster.disk('a').backUp();
+  for (const [path, bytes] of backup) {
+    const place = bytes !== undefined && path.includes('days') ? Buffer.from(bytes).indexOf('MARKED') : -1;
+    if (place >= 0) bytes?.fill(0, place, place + 1);
+  }
+  history.cluster.disk('a').restore(backup);
+  await history.start();
+  return history;
+}
+
 describe('the keeper of an embedded history', () => {
   it('keeps the summaries when the readings are gone, and deletes them later', async () => {
     const history = await new LoneHistory({ keepMs: 2 * dayMs, keepSummariesMs: 10 * dayMs }).start();
@@ -228,23 +247,26 @@ describe('the keeper of an embedded history', () => {
   });
 
   it('fails once at a damaged page, and then answers without it and with a note', async () => {
-    const history = await new LoneHistory().start();
-    const marked = { device: 'pump/1', timeMs: history.todayMs - 2 * dayMs, properties: { MARKED: 1 } };
-    for (const point of [marked, at(history.todayMs - dayMs, 2)]) {
-      await history.write(point);
-      await history.compact();
-    }
-    await history.cluster.settle(history.cluster.stop('a'));
-    const backup = history.cluster.disk('a').backUp();
-    for (const [path, bytes] of backup) {
-      const place = bytes !== undefined && path.includes('days') ? Buffer.from(bytes).indexOf('MARKED') : -1;
-      if (place >= 0) bytes?.fill(0, place, place + 1);
-    }
-    history.cluster.disk('a').restore(backup);
-    await history.start();
+    const history = await startWithDamagedPage();
     await assert.rejects(history.points(['pump/1']), { code: 'damaged' });
     assert.deepEqual(await history.points(['pump/1']), [at(history.todayMs - dayMs, 2)]);
     assert.match((await history.notes()).join(), /from 2025-12-30T00:00:00.000Z to \S+ stored data was lost/);
+  });
+
+  it('does not leave out a damaged page for a question whose notes are older than its finding', async () => {
+    const history = await startWithDamagedPage();
+    const { cluster, store } = history;
+    const read = async (range: typeof allTimes): Promise<() => Promise<HistoryPoint[]>> => {
+      const promised = await cluster.settle(store.catchUp(range, neverCancelled));
+      const selection = { devices: ['pump/1'], ...range, properties: undefined };
+      return () => cluster.settle(collect(store.readPoints(selection, neverCancelled, promised)));
+    };
+    const readAll = await read(allTimes);
+    const readYesterday = await read({ fromMs: history.todayMs - dayMs, toMs: history.todayMs });
+    await assert.rejects(history.points(['pump/1']), { code: 'damaged' });
+    await assert.rejects(readAll(), { code: 'unavailable', message: /has found a loss.* ask again/ });
+    assert.deepEqual(await readYesterday(), [at(history.todayMs - dayMs, 2)]);
+    assert.deepEqual(await (await read(allTimes))(), [at(history.todayMs - dayMs, 2)]);
   });
 
   it('has the state of a backup after its restore, and goes on', async () => {
