@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import type { TestSet } from '../tests/sets.js';
 
@@ -30,8 +31,15 @@ const faultsInCi = 'FAULT_JOBS=1 FAULT_CLUSTERS=copies FAULT_NAMES=kill,cut-off,
 const plainFaultsInCi =
   'FAULT_JOBS=1 FAULT_CLUSTERS=plain FAULT_NAMES=pause,full-disk,flipped-bit,restore,short-files ';
 const seeds = 200;
+/** Seeds run with the flags of the tests, with which V8 takes less processor time. */
+const { 'node-option': nodeOptions } = JSON.parse(readFileSync('.mocharc.json', 'utf8')) as {
+  readonly 'node-option': readonly string[];
+};
+const sim = `node ${nodeOptions.map((option) => `--${option}`).join(' ')} src/testing/sim-cli.ts`;
 /** One part for each core, because each process spends much of its first minute on optimizing the code. */
 const seedsPerGate = [25, 50].find((size) => seeds / size <= availableParallelism()) ?? 100;
+
+const slow = tests('slow', 'background');
 
 /** Every gate. Among those that may start, the earlier one does, so the long ones come first. */
 export const gates: readonly Gate[] = [
@@ -44,7 +52,8 @@ export const gates: readonly Gate[] = [
   tests('downloads', 'internet', 1200),
   { name: 'bench', command: 'npm run bench -- --smoke', needs: 'loopback', limitSeconds: 480 },
   { ...tests('faults', 'core', 900, plainFaultsInCi), name: 'plain-faults' },
-  tests('slow', 'background', 2100),
+  // It may have only a quarter of a core for a long time. So each test gets four times as long, and only the budget ends the set.
+  { ...slow, command: `${slow.command} --timeout 240000` },
   { name: 'format', command: 'npm run format:check', needs: 'spare time' },
   { name: 'types', command: 'npm run types && npm run types:web', needs: 'spare time' },
   { name: 'pure', command: 'npm run pure', needs: 'spare time' },
@@ -52,14 +61,14 @@ export const gates: readonly Gate[] = [
   // Its script has a time limit of its own.
   { name: 'lint', command: 'npm run lint', needs: 'core', limitSeconds: 310 },
   ...Array.from({ length: seeds / seedsPerGate }, (_, part): Gate => {
-    const command = `npm run sim -- --seeds ${seedsPerGate} --from ${1 + part * seedsPerGate}`;
+    const command = `${sim} --seeds ${seedsPerGate} --from ${1 + part * seedsPerGate}`;
     return { name: 'seeds', command, needs: 'spare time' };
   }),
 ];
 
-function tests(set: TestSet, needs: Need, limitSeconds: number, variables = ''): Gate {
+function tests(set: TestSet, needs: Need, limitSeconds?: number, variables = ''): Gate {
   const script = set === 'fast' ? 'npm test --' : `npm run test:set -- ${set}`;
   // CI asks for what is too slow for every day: a million mutated frames, and an installation from a git URL.
   const command = `${variables}CI=true ${script} --reporter ./scripts/tests/count-reporter.js`;
-  return { name: set, command, needs, limitSeconds, counts: true };
+  return { name: set, command, needs, ...(limitSeconds !== undefined && { limitSeconds }), counts: true };
 }
