@@ -14,6 +14,7 @@ export function mochaCommand(set: TestSet, files: readonly string[], flags: read
   const hasFilter = flags.some((flag) => /^(?:-g|-f|--f?grep)\b/.test(flag));
   if (set === 'fast' && !hasFilter) words.push('--fgrep', slowMarker, '--invert');
   if (set === 'slow' && !hasFilter) words.push('--fgrep', slowMarker);
+  if (set === 'fast' || set === 'slow') words.push('--require', './scripts/tests/usual-speed.ts');
   // Fast tests take free ports and look for no seeds, so those of two workers never meet.
   const workers = set === 'fast' ? Math.min(availableParallelism(), workersMax, files.length) : 1;
   if (workers > 1) words.push('--parallel', '--jobs', String(workers));
