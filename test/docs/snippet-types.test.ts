@@ -1,8 +1,7 @@
 /** The examples of the documents as the compiler of a user sees them. Those marked `run` are run by an integration test as well. */
 import assert from 'node:assert/strict';
-import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join, resolve } from 'node:path';
 import { findAllBlocks, findDocuments } from './snippets.js';
 
 const blocks = findDocuments().flatMap(findAllBlocks);
@@ -18,10 +17,10 @@ describe('the blocks of the documents', () => {
     assert.ok(snippets.length > 30);
   });
 
-  it('compile in a strict project, where a mistake would not @slow', function compile() {
+  it('compile in a strict project, where a mistake would not @slow', async function compile() {
     this.timeout(120_000);
     const mistake = { place: 'a mistake', text: "import { createNode } from 'scalebus';\ncreateNode({ nmae: 'x' });" };
-    const faults = faultsOf([...snippets, mistake]);
+    const faults = await faultsOf([...snippets, mistake]);
     assert.deepEqual(
       faults.filter((fault) => !fault.startsWith('a mistake')),
       [],
@@ -31,8 +30,10 @@ describe('the blocks of the documents', () => {
 });
 
 /** Faults of texts as files of one project that has the package installed. */
-function faultsOf(texts: readonly { readonly place: string; readonly text: string }[]): string[] {
-  const folder = mkdtempSync('test/programs-');
+async function faultsOf(texts: readonly { readonly place: string; readonly text: string }[]): Promise<string[]> {
+  const { API } = await import('typescript-native/sync');
+  const compiler = new API();
+  const folder = resolve(mkdtempSync('test/programs-'));
   try {
     for (const [index, { text }] of texts.entries()) writeFileSync(join(folder, `${index}.ts`), text);
     // Libraries that examples name and that this project does not have.
@@ -49,21 +50,21 @@ function faultsOf(texts: readonly { readonly place: string; readonly text: strin
       include: ['*.ts'],
     };
     writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify(config));
-    const compiler = 'node_modules/typescript-native/bin/tsc';
-    const { stdout } = spawnSync(process.execPath, [compiler, '-p', folder, '--pretty', 'false'], { encoding: 'utf8' });
-    return stdout
-      .split('\n')
-      .filter((line) => line.includes('error TS'))
-      .map((line) => {
-        const [, file = '', at = '', fault = ''] = /(\d+)\.ts\((\d+),\d+\): error (.*)/.exec(line) ?? [
-          undefined,
-          '',
-          '',
-          line,
-        ];
-        return `${texts[Number(file)]?.place ?? ''} +${at}: ${fault}`;
-      });
+    const { fileNames, options, errors } = compiler.parseConfigFile(join(folder, 'tsconfig.json'));
+    const program = compiler.createProgram(fileNames, options);
+    // Only the examples: the command would also check all sources that they import, which `npm run types` does.
+    return [
+      ...errors,
+      ...program.getProgramDiagnostics(),
+      ...program.getSyntacticDiagnostics(fileNames),
+      ...program.getSemanticDiagnostics(fileNames),
+      ...program.getDeclarationDiagnostics(fileNames),
+    ].map(({ fileName = '', startPosition, code, text }) => {
+      const place = texts[Number.parseInt(basename(fileName), 10)]?.place ?? fileName;
+      return `${place} +${(startPosition?.line ?? 0) + 1}: TS${code}: ${text}`;
+    });
   } finally {
+    compiler.close();
     rmSync(folder, { recursive: true });
   }
 }
