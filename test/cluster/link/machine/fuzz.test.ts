@@ -9,7 +9,7 @@ import { type Random, SeededRandom } from '../../../../src/core/random.js';
 import type { Interaction, Stream, StreamRequest, StreamSink } from '../../../../src/cluster/link/api.js';
 import * as frame from '../../../../src/cluster/link/machine/frame.js';
 import { encodeSetup } from '../../../../src/cluster/link/machine/setup.js';
-import { now, setup, Side } from './engine-pair.js';
+import { concat, now, setup, Side } from './engine-pair.js';
 
 const frames = Number(process.env['FUZZ_FRAMES'] ?? (process.env['CI'] === undefined ? 200_000 : 1_000_000));
 const seed = Number(process.env['FUZZ_SEED'] ?? 1);
@@ -97,7 +97,7 @@ function pick<T>(random: Random, items: readonly T[]): T {
 
 /** Changes a frame, and repairs its length field so that what follows is still read as frames. */
 function mutate(random: Random, source: Uint8Array): Uint8Array {
-  let bytes = source.slice();
+  let bytes: Uint8Array = source.slice();
   for (let count = random.below(4); count > 0 && bytes.length > 3; count -= 1) {
     const at = 3 + random.below(bytes.length - 3);
     switch (random.below(8)) {
@@ -111,7 +111,7 @@ function mutate(random: Random, source: Uint8Array): Uint8Array {
         bytes = bytes.slice(0, at);
         break;
       case 3:
-        bytes = Uint8Array.from([...bytes, ...new Uint8Array(random.below(40)).fill(random.below(256))]);
+        bytes = concat([bytes, new Uint8Array(random.below(40)).fill(random.below(256))]);
         break;
       case 4:
         // Another stream: one that exists, one that does not, or the connection.
@@ -124,7 +124,7 @@ function mutate(random: Random, source: Uint8Array): Uint8Array {
         if (bytes.length > 8) bytes[8] = random.below(256);
         break;
       default:
-        bytes = Uint8Array.from([...bytes.subarray(0, at), ...bytes.subarray(3, at), ...bytes.subarray(at)]);
+        bytes = concat([bytes.subarray(0, at), bytes.subarray(3, at), bytes.subarray(at)]);
     }
   }
   const bytesMax = Math.min(bytes.length, 500);
@@ -188,10 +188,9 @@ class Target {
     this.side.turn();
     this.fed += 1;
     const isSilent = mayBeSilent(bytes);
-    assert.ok(
-      isSilent || this.#trace() !== before,
-      `neither an effect nor a count: ${Buffer.from(bytes).toString('hex')}`,
-    );
+    if (!isSilent && this.#trace() === before) {
+      assert.fail(`neither an effect nor a count: ${Buffer.from(bytes).toString('hex')}`);
+    }
     assert.ok(engine.streamCount <= bounds.streamsMax * 2);
     assert.ok(engine.assemblyBytes <= bounds.assemblyMaxBytes);
     this.side.written = [];
