@@ -128,7 +128,7 @@ export class VoterCalls {
         if (call.readAt !== readable) readable.send(encodeQueries([request]));
         call.readAt = readable;
       } else if (addresses.length === 0) this.#fail(call, noRegistryError());
-      else if (isOutage) this.#fail(call, outageError(this.#finder, isWrite(request) && call.sent > 0));
+      else if (isOutage) this.#fail(call, outageError(this.#finder, addresses, isWrite(request) && call.sent > 0));
     }
   }
 
@@ -169,7 +169,7 @@ export class VoterCalls {
       const finder = this.#finder;
       const now = clock.now();
       finder.tick(now - at);
-      if (finder.isSearching) this.#withoutLeader(this.#calls.values());
+      if (finder.isSearching && this.#calls.size > 0) this.#withoutLeader(this.#calls.values());
       for (const call of this.#calls.values()) {
         if (call.deadline > now) break;
         this.#fail(call, new ClusterError('deadline-exceeded', `the registry did not answer within ${timeoutMs} ms`));
@@ -189,7 +189,7 @@ function isWrite(request: Command | Query): boolean {
   return !('subject' in request) || request.type === 'add' || request.type === 'remove';
 }
 
-function outageError({ addresses, index, faults }: LeaderFinder, mayHaveRun: boolean): ClusterError {
+function outageError({ index, faults }: LeaderFinder, addresses: readonly string[], mayHaveRun: boolean): ClusterError {
   const guess = index === 0 ? 'their first start needs all of them' : 'start the voters that are down';
   const todo = faults.length > 0 ? faults.join('; ') : guess;
   const text = `no majority of the voters answers (asked: ${addresses.join(', ')}); ${todo}`;
