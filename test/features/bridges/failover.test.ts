@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { findArrivalFaults } from '../../../src/features/bridges/sim/bridge-checker.js';
-import { bridgeScenario } from '../../../src/features/bridges/sim/bridge-scenario.js';
 import { targetFaults } from '../../../src/features/bridges/sim/sim-target.js';
 import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
 import { BridgeLab } from './bridge-lab.js';
@@ -116,9 +115,5 @@ describe('the failover of a bridge @slow', function () {
     assert.equal(new Set(lab.arrivals.map(({ from }) => from)).size, 3);
     assert.equal(new Set(lab.targets[0].logins.map(({ clientId }) => clientId)).size, 3);
     assert.deepEqual(findArrivalFaults(lab.arrivals, lab.published, true), []);
-  });
-
-  it('passes a seed of each kind of its scenario', async () => {
-    for (const seed of [1, 2, 3, 4]) assert.deepEqual((await bridgeScenario.run(seed)).faults, []);
   });
 });

@@ -4,7 +4,6 @@ import { must } from '../../../src/core/assert.js';
 import { silentLogger } from '../../../src/core/logger.js';
 import { sleep } from '../../../src/core/time/waiting.js';
 import type { DefinedJob, JobHandler, JobOptions, JobRun, JobStatus } from '../../../src/features/jobs/api.js';
-import { jobScenario } from '../../../src/features/jobs/sim/job-scenario.js';
 import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
@@ -157,12 +156,6 @@ describe('a job whose node fails', () => {
     await sim.settle(sim.stop('b'), 2000);
     const { state, node } = await wait('x');
     assert.deepEqual([state, node], ['done', 'a']);
-  });
-
-  it('keeps its guarantees under random faults @slow', async () => {
-    for (let seed = 1; seed <= 20; seed += 1) {
-      assert.deepEqual((await jobScenario.run(seed)).faults, [], `seed ${seed}`);
-    }
   });
 });
 

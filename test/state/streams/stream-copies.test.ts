@@ -4,7 +4,6 @@ import type { EventStream, StreamDefinition } from '../../../src/state/streams/a
 import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 import { soundDisk } from '../../../src/io/storage/sim/sim-disk.js';
-import { copiesScenario } from '../../../src/state/streams/sim/copies-scenario.js';
 
 const data = { data: 'data' };
 let cluster: SimCluster;
@@ -290,12 +289,4 @@ describe('a stream with copies', () => {
     await assert.rejects(cluster.settle(streams.update('jobs', { strict: true })), /registry/);
     await cluster.settle(streams.define('safe'));
   });
-});
-
-describe('the scenario of streams with copies', () => {
-  for (const seed of [1, 2, 3]) {
-    it(`finds every confirmed record with seed ${seed} @slow`, async () => {
-      assert.deepEqual((await copiesScenario.run(seed)).faults, []);
-    });
-  }
 });

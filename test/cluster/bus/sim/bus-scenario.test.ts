@@ -4,13 +4,6 @@ import { busScenario } from '../../../../src/cluster/bus/sim/bus-scenario.js';
 describe('testing/bus', function busRuns() {
   this.timeout(120_000);
 
-  it('accounts for every event under random faults @slow', async () => {
-    for (let seed = 1; seed <= 8; seed += 1) {
-      const outcome = await busScenario.run(seed);
-      assert.deepEqual(outcome.faults, [], `seed ${seed}`);
-    }
-  });
-
   it('waits for a slow lossless subscription before it judges @slow', async () => {
     assert.deepEqual((await busScenario.run(7229)).faults, []);
   });

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { must } from '../../../../src/core/assert.js';
 import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
 import { keeperOf } from '../../../../src/state/takers/api/keeper-of.js';
-import { alarmsScenario } from '../../../../src/state/takers/sim/alarms-scenario.js';
 import { withCopies } from '../../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
@@ -138,9 +137,5 @@ describe('a report that changes nothing in a rule', function () {
     rules.runner('b').watch('r', ({ outcome }) => void outcomes.push(outcome));
     assert.ok(await report('a', 20));
     assert.deepEqual(outcomes, ['held']);
-  });
-
-  it('overtakes no other one, and clears no alarm when it comes again @slow', async () => {
-    assert.deepEqual((await alarmsScenario.run(1)).faults, []);
   });
 });

@@ -5,10 +5,8 @@ import { placementScenario } from '../../../../src/state/placement/sim/placement
 describe('the scenario placement', function scenario() {
   this.timeout(120_000);
 
-  it('passes each schedule with plain, strict and stored keys @slow', async () => {
-    for (let seed = 0; seed < 33; seed += 1) {
-      assert.deepEqual((await placementScenario.run(seed)).faults, [], `seed ${seed}`);
-    }
+  it('passes the seed 0, which `npm run sim` leaves out @slow', async () => {
+    assert.deepEqual((await placementScenario.run(0)).faults, []);
   });
 
   it('merges the slots of an owner whose only linked node has left', async () => {
