@@ -1,7 +1,9 @@
 /** Emits the package to dist/: the declarations that users can reach, bundled JavaScript, and a command that can be executed. */
 import { execFileSync } from 'node:child_process';
-import { chmodSync, rmSync } from 'node:fs';
+import { chmodSync, cpSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { copyDeclarations } from './declarations.js';
+import { bundleOnce, fewerCollections } from './package/bundle-once.js';
 
 const entries = [
   'index',
@@ -12,10 +14,15 @@ const entries = [
 ];
 const allDeclarations = 'dist/all';
 const compiler = ['node_modules/typescript-native/bin/tsc', '-p', 'tsconfig.build.json', '--outDir', allDeclarations];
+/** The types are checked by `npm run types` and test/package. Each thread would infer the same types again. */
+const onlyEmit = ['--noCheck', '--singleThreaded'];
 
 rmSync('dist', { recursive: true, force: true });
-execFileSync(process.execPath, compiler, { stdio: 'inherit' });
+execFileSync(process.execPath, [...compiler, ...onlyEmit], {
+  env: { ...fewerCollections, ...process.env },
+  stdio: 'inherit',
+});
 copyDeclarations(entries, allDeclarations, 'dist');
 rmSync(allDeclarations, { recursive: true });
-execFileSync(process.execPath, ['--import', 'tsx', 'scripts/bundle.ts', 'dist'], { stdio: 'inherit' });
+cpSync(join(bundleOnce(), 'dist'), 'dist', { recursive: true });
 chmodSync('dist/cli/main.js', 0o755);

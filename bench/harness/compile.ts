@@ -2,10 +2,10 @@
  * Compiles src and bench to plain JavaScript in bench/.build, which is what users run. The test loader is not used,
  * because it adds a call to each closure. Only changed files are compiled.
  */
-import { execFileSync } from 'node:child_process';
-import { readdirSync, rmSync, statSync } from 'node:fs';
+import { cpSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { build } from 'esbuild';
+import { bundleOnce } from '../../scripts/package/bundle-once.js';
 import { buildDir, compiledPath, packageEntry, rootDir } from './paths.js';
 
 /** Compiles what changed and removes what has no source any more. Returns how many files it wrote. */
@@ -39,8 +39,9 @@ export async function compile(): Promise<number> {
 }
 
 function bundle(): void {
-  const folder = relative(rootDir, dirname(packageEntry));
-  execFileSync(process.execPath, ['--import', 'tsx', 'scripts/bundle.ts', folder], { cwd: rootDir, stdio: 'inherit' });
+  const [built, folder] = [join(bundleOnce(), 'dist'), dirname(packageEntry)];
+  rmSync(join(folder, 'chunks'), { recursive: true, force: true });
+  cpSync(built, folder, { recursive: true });
 }
 
 function* walk(dir: string, extension: string): Generator<string> {

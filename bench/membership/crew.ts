@@ -48,6 +48,10 @@ export interface CrewMember {
   readonly atStart: readonly string[];
 }
 
+const ownScript = fileURLToPath(
+  new URL(`crew-member.${import.meta.url.endsWith('.ts') ? 'ts' : 'js'}`, import.meta.url),
+);
+
 /** Processes that were started one after the other. */
 export class Crew {
   readonly reports: CrewReport[] = [];
@@ -56,14 +60,16 @@ export class Crew {
   readonly #label = `crew-${process.pid}-${Math.random().toString(36).slice(2)}`;
   /** The last report of each observer about each other member. */
   readonly #views = new Map<string, Map<string, CrewReport>>();
+  readonly #script: string;
 
-  private constructor(ports: readonly number[]) {
+  private constructor(ports: readonly number[], script: string) {
     this.#ports = ports;
+    this.#script = script;
   }
 
-  /** Starts the processes `p1`, `p2`, … and waits until all know each other. */
-  static async start(count: number): Promise<Crew> {
-    const crew = new Crew(await Promise.all(Array.from({ length: count }, freePort)));
+  /** Starts the processes `p1`, `p2`, … and waits until all know each other. `script` is a compiled form of crew-member.ts. */
+  static async start(count: number, script: string = ownScript): Promise<Crew> {
+    const crew = new Crew(await Promise.all(Array.from({ length: count }, freePort)), script);
     try {
       for (let index = 1; index <= count; index += 1) await crew.join(`p${index}`);
       await crew.begin();
@@ -130,9 +136,8 @@ export class Crew {
     const port = this.#ports[Number(name.slice(1)) - 1] ?? 0;
     const seeds = this.#ports.map((one) => `127.0.0.1:${one}`);
     const about = { host: '127.0.0.1', profile: 'local', label: this.#label, joinTimeoutMs: 1000 } as const;
-    const isSource = import.meta.url.endsWith('.ts');
-    const script = fileURLToPath(new URL(isSource ? 'crew-member.ts' : 'crew-member.js', import.meta.url));
-    const child = fork(script, [JSON.stringify({ name, port, seeds, ...about } satisfies CrewSpec)], {
+    const isSource = this.#script.endsWith('.ts');
+    const child = fork(this.#script, [JSON.stringify({ name, port, seeds, ...about } satisfies CrewSpec)], {
       execArgv: isSource ? ['--import', new URL('../../scripts/typescript.js', import.meta.url).href] : [],
     });
     this.#views.set(name, new Map());

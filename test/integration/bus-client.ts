@@ -1,6 +1,5 @@
 import { fork, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { fileURLToPath } from 'node:url';
 import { CancelSource } from '../../src/core/cancel.js';
 import type {
   BusApi,
@@ -26,8 +25,10 @@ export class BusProcess {
   readonly #answering = new Map<number, { readonly cancel: CancelSource; items: AsyncIterator<unknown> | undefined }>();
   #handles = 0;
 
-  constructor() {
-    this.#child = fork(fileURLToPath(new URL('bus-process.ts', import.meta.url)), [], {
+  /** @param program - The compiled bus-process.ts. */
+  constructor(program: string) {
+    this.#child = fork(program, [], {
+      execArgv: [],
       serialization: 'advanced',
       stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
     });

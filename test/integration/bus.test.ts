@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
+import { rmSync } from 'node:fs';
 import { createNode, type ClusterNode } from '../../src/index.js';
 import { checkBus } from '../cluster/bus/conformance/bus.js';
 import type { BusFixture } from '../cluster/bus/conformance/bus-context.js';
 import { realWaiter } from './link/link-waiter.js';
+import { compileProgram, createModuleFolder } from './built-package.js';
 import { BusProcess } from './bus-client.js';
 import { drawLabel, eventually, type Program, Programs } from './process-fixture.js';
 
@@ -47,11 +49,16 @@ describe('bus over TCP', function overTcp() {
 describe('bus over processes', function overProcesses() {
   this.timeout(30_000);
   let others: readonly [BusProcess, BusProcess];
+  let folder: string;
+  let program: string;
 
-  before(() => {
-    others = [new BusProcess(), new BusProcess()];
+  before(async () => {
+    folder = createModuleFolder();
+    program = await compileProgram('test/integration/bus-process.ts', folder);
+    others = [new BusProcess(program), new BusProcess(program)];
   });
   after(() => Promise.all(others.map((other) => other.kill())));
+  after(() => rmSync(folder, { recursive: true }));
 
   // The first node is in this process, because a publisher needs its receipt at once. The other two have their own
   // processes.
@@ -83,7 +90,7 @@ describe('bus over processes', function overProcesses() {
       isCluster: true,
       restart: async (index) => {
         await others[index === 1 ? 0 : 1].kill();
-        others = index === 1 ? [new BusProcess(), others[1]] : [others[0], new BusProcess()];
+        others = index === 1 ? [new BusProcess(program), others[1]] : [others[0], new BusProcess(program)];
         await start(index);
         await eventually('all know the newer life', all);
         return others[index === 1 ? 0 : 1].door();

@@ -1,17 +1,34 @@
 import assert from 'node:assert/strict';
-import { drawLabel, eventually, type Program, Programs } from './process-fixture.js';
+import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { builtEntryUrl, createModuleFolder } from './built-package.js';
+import { drawLabel, eventually, type Program, Programs, rootFolder } from './process-fixture.js';
 
 describe('the demo', function demo() {
   this.timeout(240_000);
   let programs: Programs;
+  /** Has a copy of the demo that uses the built package. The first test runs it from the source, as `npm start` does. */
+  let copy: string;
 
+  before(() => {
+    copy = createModuleFolder();
+    cpSync(join(rootFolder, 'examples/demo'), copy, { recursive: true });
+    for (const name of readdirSync(copy).filter((one) => one.endsWith('.ts'))) {
+      const code = readFileSync(join(copy, name), 'utf8');
+      writeFileSync(
+        join(copy, name),
+        code.replaceAll("from 'scalebus'", () => `from '${builtEntryUrl()}'`),
+      );
+    }
+  });
+  after(() => rmSync(copy, { recursive: true }));
   beforeEach(() => {
     programs = new Programs();
   });
   afterEach(() => programs.stop());
 
   it('--once sees reports, alarms and acknowledged commands cross nodes, says so in JSON and ends with 0', async () => {
-    const program = startDemo();
+    const program = startDemo('examples/demo');
     assert.equal(await program.exit(200_000), 0, program.out + program.errors);
     const summary = JSON.parse(program.out) as Record<string, unknown>;
     assert.equal(summary['ok'], true);
@@ -21,7 +38,7 @@ describe('the demo', function demo() {
   });
 
   it('outlives a kill -9 of gateway and rules: both come back and the goal is still reached', async () => {
-    const program = startDemo();
+    const program = startDemo(copy);
     for (const name of ['gateway', 'rules']) {
       await eventually(`${name} is up`, () => starts(program, name).length === 1, startMaxMs);
       const [pid] = starts(program, name);
@@ -34,7 +51,7 @@ describe('the demo', function demo() {
   });
 
   it('prints the address of a console that shows it, and leaves no process behind when it is interrupted', async () => {
-    const program = startDemo();
+    const program = startDemo(copy);
     await eventually('the observer is up', () => starts(program, 'observer').length === 1, startMaxMs);
     await eventually(
       'the console shows nodes, devices, rules and the history',
@@ -58,8 +75,8 @@ describe('the demo', function demo() {
   });
 
   /** Uses its own cluster, because another demo may run on this machine. */
-  function startDemo(): Program {
-    return programs.runFile('demo', ['examples/demo/main.ts', '--once'], { DEMO_LABEL: drawLabel() });
+  function startDemo(folder: string): Program {
+    return programs.runFile('demo', [join(folder, 'main.ts'), '--once'], { DEMO_LABEL: drawLabel() });
   }
 });
 

@@ -1,19 +1,24 @@
 import assert from 'node:assert/strict';
+import { rmSync } from 'node:fs';
 import { Crew, stallPlaces } from '../../bench/membership/crew.js';
+import { compileProgram, createModuleFolder } from './built-package.js';
 
 /** Short forms of `npm run bench -- membership stalls`, which measures the times. `stalls.test.ts` checks them on a simulated clock. */
 describe('nodes in processes of their own', function processes() {
   this.timeout(60_000);
   let crew: Crew;
+  let folder: string;
 
   // Starting processes takes longer than what is done to them; the case that kills one comes last.
   before(async () => {
-    crew = await Crew.start(5);
+    folder = createModuleFolder();
+    crew = await Crew.start(5, await compileProgram('bench/membership/crew-member.ts', folder));
   });
 
   beforeEach(() => crew.begin());
 
   after(() => crew.stop());
+  after(() => rmSync(folder, { recursive: true }));
 
   it('know everyone who was there as soon as start has resolved', () => {
     const seen = crew.members.map((member) => member.atStart.length);

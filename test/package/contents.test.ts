@@ -22,6 +22,12 @@ describe('the tarball', function tarball() {
     files = (await folder.type(`tar -tzf ${packed}`)).replaceAll(/^package\//gm, '').split('\n');
   });
 
+  it('is made of a source that compiles with no other global types than those of Node.js', async () => {
+    const compiler = join(rootFolder, 'node_modules/typescript-native/bin/tsc');
+    const project = join(rootFolder, 'tsconfig.build.json');
+    await folder.type(`GOGC=400 node '${compiler}' -p '${project}' --noEmit --singleThreaded`);
+  });
+
   it('has at most 3 MB', () => {
     const { size } = statSync(join(folder.path, packed));
     assert.ok(size <= packedBytesMax, `it has ${size} bytes`);
