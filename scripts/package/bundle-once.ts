@@ -68,8 +68,8 @@ function hashInputs(): string {
     ...inFolders.toSorted(),
   ]) {
     const path = join(checkout, name);
-    if (statSync(path, { throwIfNoEntry: false })?.isFile() === true)
-      hash.update(`${name}\0`).update(readFileSync(path));
+    const isFile = statSync(path, { throwIfNoEntry: false })?.isFile() === true;
+    if (isFile) hash.update(`${name}\0`).update(readFileSync(path));
   }
   return hash.digest('hex').slice(0, 16);
 }

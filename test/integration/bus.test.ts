@@ -50,12 +50,12 @@ describe('bus over processes', function overProcesses() {
   this.timeout(30_000);
   let others: readonly [BusProcess, BusProcess];
   let folder: string;
-  let program: string;
+  let script: string;
 
   before(async () => {
     folder = createModuleFolder();
-    program = await compileProgram('test/integration/bus-process.ts', folder);
-    others = [new BusProcess(program), new BusProcess(program)];
+    script = await compileProgram('test/integration/bus-process.ts', folder);
+    others = [new BusProcess(script), new BusProcess(script)];
   });
   after(() => Promise.all(others.map((other) => other.kill())));
   after(() => rmSync(folder, { recursive: true }));
@@ -90,7 +90,7 @@ describe('bus over processes', function overProcesses() {
       isCluster: true,
       restart: async (index) => {
         await others[index === 1 ? 0 : 1].kill();
-        others = index === 1 ? [new BusProcess(program), others[1]] : [others[0], new BusProcess(program)];
+        others = index === 1 ? [new BusProcess(script), others[1]] : [others[0], new BusProcess(script)];
         await start(index);
         await eventually('all know the newer life', all);
         return others[index === 1 ? 0 : 1].door();
