@@ -72,6 +72,9 @@ function copyCheckout(target: string): void {
   const files = git(rootFolder, 'ls-files', '--cached', '--others', '--exclude-standard').trim().split('\n');
   for (const file of files) cpSync(join(rootFolder, file), join(target, file));
   git(target, 'init', '--quiet');
+  // npm clones three times, and git would compress all files for each clone.
+  git(target, 'config', 'core.compression', '0');
+  git(target, 'config', 'pack.window', '0');
   git(target, 'add', '--all');
   git(target, '-c', 'user.name=test', '-c', 'user.email=test@localhost', 'commit', '--quiet', '--message', 'test');
 }

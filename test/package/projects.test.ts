@@ -95,18 +95,31 @@ describe('the package in a project', function projects() {
     assert.doesNotMatch(await bundle('ClusterError'), /WebSocket/);
   });
 
-  for (const [output, options] of [
-    ['ES modules', '--module nodenext --exactOptionalPropertyTypes'],
-    ['CommonJS', '--module node16'],
-    ['CommonJS, by older rules', '--module commonjs --moduleResolution node10 --ignoreDeprecations 6.0'],
-  ] as const) {
-    it(`compiles and runs as TypeScript for ${output}`, async () => {
-      const extension = output === 'ES modules' ? 'mts' : 'ts';
-      folder.write(`typed.${extension}`, imports + program(drawLabel()));
-      await folder.type(`npx tsc --ignoreConfig --strict --target es2022 --types node ${options} typed.${extension}`);
-      await printsAnswer(`node typed.${extension.replace('ts', 'js')}`);
+  describe('with the compiler', () => {
+    const kinds = [
+      ['ES modules', 'modules.mts', { module: 'nodenext', exactOptionalPropertyTypes: true }],
+      ['CommonJS', 'common.ts', { module: 'node16' }],
+      [
+        'CommonJS, by older rules',
+        'older.ts',
+        { module: 'commonjs', moduleResolution: 'node10', ignoreDeprecations: '6.0' },
+      ],
+    ] as const;
+
+    // One process checks each project on its own, because the compiler spends most of a first project on warming up.
+    before(async () => {
+      for (const [, file, options] of kinds) {
+        const compilerOptions = { strict: true, target: 'es2022', types: ['node'], ...options };
+        folder.write(file, imports + program(drawLabel()));
+        folder.write(`${file}.json`, JSON.stringify({ compilerOptions, files: [file] }));
+      }
+      await folder.type(`npx tsc --build ${kinds.map(([, file]) => `${file}.json`).join(' ')}`);
     });
-  }
+
+    for (const [output, file] of kinds) {
+      it(`compiles and runs as TypeScript for ${output}`, () => printsAnswer(`node ${file.replace(/ts$/, 'js')}`));
+    }
+  });
 
   it('runs from one file that esbuild wrote, with the options of the guide', async () => {
     const commands = [...guide.matchAll(/^npx esbuild .*$/gm)].map(([line]) => line.replaceAll(/ +#.*/g, ''));
