@@ -168,9 +168,11 @@ export class SegmentLogReader implements LogReader {
     const known = index.find(this.#position) ?? { sequence: segment.first, at: segmentStart };
     let from = { at: known.at, first: known.sequence };
     const walk = new SegmentWalk({ ...from, seed, life: 0, limit: this.#position }, this.#log.checksum);
+    const end = index.findEnd(this.#position) ?? segment.bytes;
     while (walk.expected < this.#position) {
       const base = walk.at;
-      const lengthBytes = Math.max(seekBytes, walk.wantedBytes);
+      // Only damage, or a file that has grown meanwhile, leads beyond the end.
+      const lengthBytes = Math.max(base < end ? Math.min(seekBytes, end - base) : seekBytes, walk.wantedBytes);
       const bytes = await readWindow(file, base, lengthBytes);
       const window = { bytes, base, isEnd: bytes.length < lengthBytes };
       let step = walk.step(window);

@@ -12,6 +12,7 @@ export class SeekIndex {
   note(sequence: number, at: number): void {
     const index = this.#countUpTo(sequence);
     const [before, behind] = [this.#places[index - 1] ?? segmentStart, this.#places[index]];
+    const distanceBytes = Math.min(distanceBytesMax, Math.max(distanceBytesMin, at / 64));
     if (at - before < distanceBytes || (behind !== undefined && behind - at < distanceBytes)) return;
     this.#sequences.splice(index, 0, sequence);
     this.#places.splice(index, 0, at);
@@ -22,6 +23,11 @@ export class SeekIndex {
     const index = this.#countUpTo(sequence) - 1;
     const [known, at] = [this.#sequences[index], this.#places[index]];
     return known === undefined || at === undefined ? undefined : { sequence: known, at };
+  }
+
+  /** Where the first known batch behind a sequence begins. */
+  findEnd(sequence: number): number | undefined {
+    return this.#places[this.#countUpTo(sequence)];
   }
 
   /** How many of the known ones begin at a sequence or before it. */
@@ -38,5 +44,6 @@ export class SeekIndex {
   }
 }
 
-/** A seek reads half of this on average; a full segment of 64 MiB takes 8 KB of memory. */
-const distanceBytes = 0x2_0000;
+/** A seek checks half of the distance on average. It grows with the place, so a full segment of 64 MiB takes 12 KB of memory. */
+const distanceBytesMin = 0x1000;
+const distanceBytesMax = 0x2_0000;
