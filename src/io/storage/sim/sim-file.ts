@@ -9,8 +9,10 @@ export type SurvivalMode = 'nothing' | 'everything' | 'beginning' | 'some';
  */
 export class SimFile {
   readonly #seen = new Content();
-  readonly #safe = new Content();
-  /** Sectors that differ between the two, by number. */
+  /** What the disk has of the sectors that were changed, by number. It has all others as programs see them. */
+  readonly #safe = new Map<number, Uint8Array>();
+  #safeLength = 0;
+  /** Sectors that the next sync brings to the disk, by number. */
   #dirty = new Set<number>();
   readonly #unreadable = new Set<number>();
 
@@ -19,16 +21,17 @@ export class SimFile {
   }
 
   read(into: Uint8Array, at: number): number {
-    const part = this.#seen.part(at, at + into.length);
-    into.set(part);
-    return part.length;
+    return this.#seen.read(into, at);
   }
 
   write(bytes: Uint8Array, at: number): void {
     if (bytes.length === 0) return;
     const end = at + bytes.length;
+    for (let sector = Math.floor(at / sectorBytes); sector * sectorBytes < end; sector += 1) {
+      this.#keepSafe(sector);
+      this.#dirty.add(sector);
+    }
     this.#seen.set(bytes, at);
-    for (let sector = Math.floor(at / sectorBytes); sector * sectorBytes < end; sector += 1) this.#dirty.add(sector);
   }
 
   /** What a sync that begins now has to bring to the disk. */
@@ -61,13 +64,23 @@ export class SimFile {
       if (mode !== 'some' || random.below(2) === 0) this.#copySector(sector);
     }
     this.#dirty.clear();
-    this.#seen.replace(this.#safe);
+    for (const [sector, bytes] of this.#safe) this.#seen.set(bytes, sector * sectorBytes);
+    this.#safe.clear();
+    this.#seen.length = this.#safeLength;
   }
 
   /** Changes one bit, on the disk too. */
   flipBit(bit: number): void {
-    this.#seen.flipBit(bit);
-    this.#safe.flipBit(bit);
+    const at = bit >> 3;
+    if (at >= this.size) return;
+    const flip = (byte = 0): number => byte ^ (1 << (bit & 7));
+    const sector = Math.floor(at / sectorBytes);
+    const safe = this.#keepSafe(sector).slice();
+    if (at < this.#safeLength) safe[at % sectorBytes] = flip(safe[at % sectorBytes]);
+    this.#safe.set(sector, safe);
+    const seen = new Uint8Array(1);
+    this.#seen.read(seen, at);
+    this.#seen.set(seen.map(flip), at);
   }
 
   /** Makes a block unreadable for good. */
@@ -87,45 +100,61 @@ export class SimFile {
     return true;
   }
 
-  #copySector(sector: number): void {
+  /** Called before a sector changes. Returns what the disk has of it. */
+  #keepSafe(sector: number): Uint8Array {
+    let bytes = this.#safe.get(sector);
+    if (bytes !== undefined) return bytes;
     const start = sector * sectorBytes;
-    this.#safe.set(this.#seen.part(start, start + sectorBytes), start);
+    bytes = start < this.size ? new Uint8Array(sectorBytes) : emptySector;
+    this.#seen.read(bytes, start);
+    this.#safe.set(sector, bytes);
+    return bytes;
+  }
+
+  #copySector(sector: number): void {
+    this.#safe.delete(sector);
+    this.#safeLength = Math.max(this.#safeLength, Math.min((sector + 1) * sectorBytes, this.size));
   }
 }
 
-/** Bytes that grow. */
+/** Bytes that grow. They are kept in pages, so that growing copies nothing. Behind `length` are zeros. */
 class Content {
   length = 0;
-  #bytes: Uint8Array = new Uint8Array(1024);
+  readonly #pages: (Uint8Array | undefined)[] = [];
 
-  part(start: number, end: number): Uint8Array {
-    return this.#bytes.subarray(Math.min(start, this.length), Math.min(end, this.length));
+  read(into: Uint8Array, at: number): number {
+    const count = Math.max(0, Math.min(into.length, this.length - at));
+    for (let done = 0; done < count;) {
+      const start = (at + done) % pageBytes;
+      const part = this.#pageOf(at + done).subarray(start, start + count - done);
+      into.set(part, done);
+      done += part.length;
+    }
+    return count;
   }
 
   set(bytes: Uint8Array, at: number): void {
-    const end = at + bytes.length;
-    if (end > this.#bytes.length) {
-      const grown = new Uint8Array(Math.max(end, this.#bytes.length * 2));
-      grown.set(this.part(0, this.length));
-      this.#bytes = grown;
+    for (let done = 0; done < bytes.length;) {
+      const start = (at + done) % pageBytes;
+      const count = Math.min(bytes.length - done, pageBytes - start);
+      this.#pageOf(at + done).set(count === bytes.length ? bytes : bytes.subarray(done, done + count), start);
+      done += count;
     }
-    this.#bytes.set(bytes, at);
-    this.length = Math.max(this.length, end);
+    this.length = Math.max(this.length, at + bytes.length);
   }
 
-  replace(other: Content): void {
-    this.#bytes = other.#bytes.slice();
-    this.length = other.length;
-  }
-
-  flipBit(bit: number): void {
-    const at = bit >> 3;
-    if (at < this.length) this.#bytes[at] = (this.#bytes[at] ?? 0) ^ (1 << (bit & 7));
+  #pageOf(at: number): Uint8Array {
+    return (this.#pages[Math.floor(at / pageBytes)] ??= new Uint8Array(pageBytes));
   }
 }
 
+const pageBytes = 16_384;
+
 /** What a disk writes at once or not at all. */
 const sectorBytes = 512;
+
+/** Shared by all files, and never changed. */
+const emptySector = new Uint8Array(sectorBytes);
 
 /** What a disk reads at once or not at all. */
 const blockBytes = 4096;

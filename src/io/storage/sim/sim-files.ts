@@ -101,7 +101,7 @@ class SimOpenFile implements OpenFile {
       const isFull = at + bytes.length - this.#file.size > this.#disk.freeBytes;
       const isFaulty = this.#disk.happens(faults.writeFailPercent);
       const done = isFull || isFaulty ? 0.5 : share;
-      this.#file.write(bytes.subarray(0, Math.floor(bytes.length * done)), at);
+      this.#file.write(done === 1 ? bytes : bytes.subarray(0, Math.floor(bytes.length * done)), at);
       if (isFull) counts.full += 1;
       else if (isFaulty) counts.writeFaults += 1;
       if (isFull) throw new ClusterError('disk-full', 'no space left on the simulated disk');
@@ -142,6 +142,8 @@ class SimOpenFile implements OpenFile {
 }
 
 function joined(parts: readonly Uint8Array[]): Uint8Array {
+  const [only] = parts;
+  if (only !== undefined && parts.length === 1) return only;
   const bytes = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0));
   let at = 0;
   for (const part of parts) {
