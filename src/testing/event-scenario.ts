@@ -312,9 +312,10 @@ class EventRun {
     network.faults.heal();
     network.faults.setEverywhere({ lossPercent: 0 });
     for (const name of this.#names) if (!this.#hosts.has(name)) await this.#start(name);
-    const differences = (): readonly string[] => findInterestFaults(listInterests([...this.#hosts.values()]));
-    const isEqual = (): boolean => differences().length === 0;
-    if (!(await simulator.runUntil(isEqual, healMaxMs))) this.#faults.push(...differences());
+    const differences = (topics: readonly string[]): readonly string[] =>
+      findInterestFaults(listInterests([...this.#hosts.values()], topics));
+    const isEqual = (): boolean => everyTopic.every((topic) => differences([topic]).length === 0);
+    if (!(await simulator.runUntil(isEqual, healMaxMs))) this.#faults.push(...differences(everyTopic));
     // A slow lossless subscription takes 30 ms for each of up to 1024 events of each node. A lane that is blocked
     // never ends.
     await simulator.runUntil(() => isQuiet([...this.#hosts.values()]), 180_000);

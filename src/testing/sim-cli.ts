@@ -1,4 +1,5 @@
 import { parseArgs } from 'node:util';
+import { endCallStorage } from '../cluster/rpc/call-scope.js';
 import { addCount, chooseSeeds, type SimOutcome, type SimScenario } from './sim-scenario.js';
 import { simScenarios } from './sim-scenarios.js';
 
@@ -78,6 +79,7 @@ async function runScenario(scenario: SimScenario): Promise<void> {
   const seeds = list.length;
   for (const seed of list) {
     const outcome = await runSeed(scenario, seed);
+    endCallStorage();
     for (const [name, count] of Object.entries(outcome.counts)) addCount(totals, name, count);
     if (outcome.ok) passed += 1;
     else failed += 1;

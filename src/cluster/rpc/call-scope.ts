@@ -164,6 +164,11 @@ export function beginOutsideCalls<T>(work: () => T): T {
   return storage.getStore() === undefined ? work() : storage.run(undefined, work);
 }
 
+/** For a simulation that has ended: its killed nodes never stop, so the storage would slow down all later ones. Its next use enables it again. */
+export function endCallStorage(): void {
+  storage.disable();
+}
+
 /** The global in which version 1 of the API stores the registered SDK, for all copies of the API in a process. */
 const traceGlobal = Symbol.for('opentelemetry.js.api.1');
 

@@ -11,7 +11,7 @@ export interface MarkedValue {
 export class BusChecker {
   readonly faults: string[] = [];
   readonly #published: Published[] = [];
-  readonly #byMark = new Map<string, Published>();
+  readonly #byLife = new Map<string, Map<number, Published>>();
   readonly #subscriptions: CheckedSubscription[] = [];
   readonly #senderLosses = new Map<string, number>();
   deliveries = 0;
@@ -22,23 +22,22 @@ export class BusChecker {
    * receipt says nothing about other nodes; whether the publisher should have known them is checked at the end.
    */
   willPublish(value: MarkedValue, topic: string, known: ReadonlySet<string>): void {
-    const node = value.life.split('@')[0] ?? '';
     const expected = this.#subscriptions.filter(
       (subscription) =>
         subscription.isSure &&
         subscription.wants(topic) &&
-        (subscription.life === value.life ||
-          (subscription.isKnownTo(value.life) && known.has(`${subscription.lane} ${subscription.node}`))),
+        (subscription.life === value.life || (subscription.isKnownTo(value.life) && known.has(subscription.way))),
     );
     const expectations = expected.map((subscription) => ({ subscription, revision: subscription.revision }));
-    const event: Published = { value, node, gotBy: new Set(), expected: expectations, receipt: undefined };
+    const event: Published = { value, gotBy: new Set(), expected: expectations, receipt: undefined };
     this.#published.push(event);
-    this.#byMark.set(markOf(value), event);
+    const ofLife = this.#byLife.get(value.life) ?? new Map<number, Published>();
+    this.#byLife.set(value.life, ofLife.set(value.number, event));
   }
 
   /** Notes the receipt. */
   published(value: MarkedValue, receipt: Receipt): void {
-    const event = this.#byMark.get(markOf(value));
+    const event = this.#find(value);
     if (event !== undefined) event.receipt = receipt;
   }
 
@@ -47,7 +46,7 @@ export class BusChecker {
    * MUST have it by now.
    */
   confirmed(value: MarkedValue, nodes: readonly string[]): void {
-    const event = this.#byMark.get(markOf(value));
+    const event = this.#find(value);
     for (const { subscription, revision } of event?.expected ?? []) {
       if (!nodes.includes(subscription.node) || subscription.isOver || subscription.revision !== revision) continue;
       // An event that the subscription's own policy dropped was not lost on the way.
@@ -77,18 +76,20 @@ export class BusChecker {
   delivered(subscription: CheckedSubscription, event: BusEvent): void {
     this.deliveries += 1;
     const value = event.value as MarkedValue;
-    const published = this.#byMark.get(markOf(value));
-    const name = `${markOf(value)} on ${event.topic} at ${subscription.name}`;
+    const published = this.#find(value);
+    const fail = (what: string): void => {
+      this.faults.push(`${markOf(value)} on ${event.topic} at ${subscription.name} ${what}`);
+    };
     if (published === undefined) {
-      this.faults.push(`${name} was never published`);
+      fail('was never published');
       return;
     }
-    if (published.gotBy.has(subscription)) this.faults.push(`${name} came twice`);
+    if (published.gotBy.has(subscription)) fail('came twice');
     published.gotBy.add(subscription);
-    if (!subscription.wants(event.topic)) this.faults.push(`${name} was not wanted`);
-    if (subscription.isOver) this.faults.push(`${name} came after stop`);
+    if (!subscription.wants(event.topic)) fail('was not wanted');
+    if (subscription.isOver) fail('came after stop');
     const last = subscription.lastOf.get(value.life) ?? 0;
-    if (value.number <= last) this.faults.push(`${name} came after number ${last}`);
+    if (value.number <= last) fail(`came after number ${last}`);
     subscription.lastOf.set(value.life, value.number);
     subscription.came(value);
   }
@@ -114,6 +115,10 @@ export class BusChecker {
     this.#judgeMissing([...missing.values()]);
   }
 
+  #find({ life, number }: MarkedValue): Published | undefined {
+    return this.#byLife.get(life)?.get(number);
+  }
+
   /** Subscriptions that should have the event, do not have it, and got no gap of unknown length around it. */
   #lackingOf({ value, expected, gotBy }: Published): readonly CheckedSubscription[] {
     const lacking: CheckedSubscription[] = [];
@@ -130,7 +135,7 @@ export class BusChecker {
    */
   #judgeDropped({ value }: Published, dropped: number, lacking: readonly CheckedSubscription[]): void {
     const untold = lacking.filter((one) => one.dropped() + this.#toldOf(one, value.life) === 0);
-    const copies = new Set(untold.map((one) => (one.life === value.life ? one.name : `${one.lane} ${one.node}`)));
+    const copies = new Set(untold.map((one) => (one.life === value.life ? one.name : one.way)));
     if (copies.size <= dropped) return;
     const names = untold.map(({ name }) => name).join(' ');
     this.faults.push(`${markOf(value)} is at none of ${names}, and its receipt told of ${dropped} copies`);
@@ -166,8 +171,6 @@ export class CheckedSubscription {
   readonly lastOf: Map<string, number> = new Map();
   /** True if this node and those of `isKnownTo` know the subscription. Events that they publish are expected here. */
   isSure = false;
-  /** The lane that carries its events: `shared`, or `lane N` of its own. */
-  lane = 'shared';
   isOver = false;
   /** Grows with each update. */
   revision = 0;
@@ -178,6 +181,7 @@ export class CheckedSubscription {
   readonly gaps: GapLog = new GapLog();
   readonly #checker: BusChecker;
   #got = 0;
+  #way: string;
   /** Lives of other nodes that knew the subscription when last asked. */
   #knownTo: ReadonlySet<string> = new Set();
   #patterns: readonly TopicPattern[];
@@ -189,7 +193,18 @@ export class CheckedSubscription {
     this.life = life;
     this.node = life.split('@')[0] ?? '';
     this.name = `${life}/${index}`;
+    this.#way = `shared ${this.node}`;
     this.#patterns = patterns.flatMap((pattern) => parsePattern(pattern));
+  }
+
+  /** The lane that carries its events, and its node. */
+  get way(): string {
+    return this.#way;
+  }
+
+  /** Notes that its events have a lane of their own: `lane N`. */
+  useLane(lane: string): void {
+    this.#way = `${lane} ${this.node}`;
   }
 
   update(patterns: readonly string[]): void {
@@ -296,7 +311,6 @@ interface Missing {
 
 interface Published {
   readonly value: MarkedValue;
-  readonly node: string;
   readonly gotBy: Set<CheckedSubscription>;
   readonly expected: readonly { readonly subscription: CheckedSubscription; readonly revision: number }[];
   receipt: Receipt | undefined;

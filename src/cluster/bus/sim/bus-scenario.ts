@@ -109,10 +109,14 @@ class BusRun {
   #publishBurst(name: string): void {
     const host = this.#host(name);
     const count = this.#random.below(10) === 0 ? 600 : 1 + this.#random.below(20);
+    // A burst takes one turn, in which the node learns nothing about its peers.
+    const lanes = new Map<string, ReadonlySet<string>>();
     for (let index = 0; index < count; index += 1) {
       const topic = pickRandom(this.#random, everyTopic);
+      const known = lanes.get(topic) ?? knownLanes(host.bus, topic);
+      lanes.set(topic, known);
       const value = { life: host.life, number: (host.published += 1) };
-      this.#checker.willPublish(value, topic, knownLanes(host.bus, topic));
+      this.#checker.willPublish(value, topic, known);
       const receipt = host.bus.publish(topic, value);
       this.#checker.published(value, receipt);
       this.#sim.mark(receipt.nodes);

@@ -71,15 +71,16 @@ export class LossLog {
 
 /** Nothing waits anywhere and nothing is on its way. */
 export function isQuiet(hosts: readonly EventNode[]): boolean {
-  return hosts.every(({ node, subscriptions, open }) => {
-    const peers = ['/group/random', ...everyTopic].flatMap((topic) => node.bus.explain(topic).nodes);
-    return open === 0 && subscriptions.isIdle && peers.every(({ inFlight }) => inFlight === 0);
-  });
+  // It is asked at each simulated moment, so the costly explanations come last.
+  if (!hosts.every(({ subscriptions, open }) => open === 0 && subscriptions.isIdle)) return false;
+  return ['/group/random', ...everyTopic].every((topic) =>
+    hosts.every(({ node }) => node.bus.explain(topic).nodes.every(({ inFlight }) => inFlight === 0)),
+  );
 }
 
-/** What each node knows about each topic. */
-export function listInterests(hosts: readonly EventNode[]): readonly Interest[] {
-  return everyTopic.flatMap((topic) =>
+/** What each node knows about each of these topics. */
+export function listInterests(hosts: readonly EventNode[], topics: readonly string[]): readonly Interest[] {
+  return topics.flatMap((topic) =>
     hosts.map(({ node, subscriptions }) => ({
       node: node.name,
       topic,

@@ -22,5 +22,12 @@ export function linkedLives(links: readonly Pick<BusLinkInfo, 'node' | 'epoch' |
 /** The lives that a node has a link to and that want anything. */
 export function linkedTo(bus: EventBus): readonly string[] {
   const topics = [...everyTopic, ...groupStrategies.map((strategy) => `/group/${strategy}`)];
-  return linkedLives(topics.flatMap((topic) => bus.explain(topic).nodes));
+  const linkedCount = linkedLives(bus.links()).length;
+  const lives = new Set<string>();
+  // An explanation is costly, and the first ones mostly name every linked peer.
+  for (const topic of topics) {
+    if (lives.size === linkedCount) break;
+    for (const life of linkedLives(bus.explain(topic).nodes)) lives.add(life);
+  }
+  return [...lives];
 }

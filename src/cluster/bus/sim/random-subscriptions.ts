@@ -81,7 +81,7 @@ export class RandomSubscriptions {
       },
     );
     // The lane of a lossless subscription has the same number as its id.
-    if (overflow === 'block') checked.lane = `lane ${subscription.id.replace('subscription-', '')}`;
+    if (overflow === 'block') checked.useLane(`lane ${subscription.id.replace('subscription-', '')}`);
     checked.dropped = (): number => subscription.stats.dropped;
     checked.received = (): number => subscription.stats.received;
     this.entries = [...this.entries, { subscription, checked }];

@@ -127,14 +127,12 @@ export class SimMembers {
 
   /** True if each running node knows exactly the running nodes, all alive. */
   agree(): boolean {
-    const names = this.running.map((member) => member.name).toSorted();
-    const hashes = new Set(this.running.map((member) => member.membership.swim.view.tableHash));
-    if (hashes.size > 1) return false;
-    return this.running.every(({ membership }) => {
-      const { view } = membership.swim;
-      if (view.liveCount !== names.length || view.suspectCount > 0) return false;
-      return names.every((name) => view.findMember(name) !== undefined);
-    });
+    const { running } = this;
+    const views = running.map(({ membership }) => membership.swim.view);
+    // It is asked at each simulated moment, so the look at each pair comes last.
+    if (views.some((view) => view.liveCount !== running.length || view.suspectCount > 0)) return false;
+    if (new Set(views.map((view) => view.tableHash)).size > 1) return false;
+    return views.every((view) => running.every(({ name }) => view.findMember(name) !== undefined));
   }
 
   /** Lets simulated time pass. */
