@@ -311,8 +311,17 @@ export class LinkWatch {
 }
 
 function createWay(): Way {
-  const nothing = { link: undefined, via: undefined, clear: undefined, attempt: undefined };
-  return { ...nothing, receivedBytes: 0, quietLooks: 0, directLooks: retryLooks, canDial: false, turn: 0 };
+  return {
+    link: undefined,
+    via: undefined,
+    clear: undefined,
+    attempt: undefined,
+    receivedBytes: 0,
+    quietLooks: 0,
+    directLooks: retryLooks,
+    canDial: false,
+    turn: 0,
+  };
 }
 
 const relayedText =

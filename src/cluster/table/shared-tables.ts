@@ -113,7 +113,7 @@ export class SharedTables implements Tables, Startable {
       set: (key, value) => machine.set(name, key, value, effects),
       remove: (key) => machine.remove(name, key, effects),
       rowsOf: (node) => machine.findReplica(name, node)?.rows ?? noRows,
-      nodes: (): readonly NodeId[] => Array.from(machine.replicas(name), (replica) => replica.node),
+      nodes: (): readonly NodeId[] => [...machine.replicas(name)].map((replica) => replica.node),
       listen: (listener) => listeners.add(listener),
       whenHeld: (revision, done) => {
         const waiter = { table: name, revision, done };

@@ -1,5 +1,6 @@
 import { assert } from '../assert.js';
 import { after, type CancelTimer, type Clock, type MonotonicMs } from '../clock.js';
+import { emptySlots } from '../collections/empty-slots.js';
 
 /**
  * An object with a deadline, such as a call. The four fields belong to the wheel: they start as `undefined`, `undefined`, -1 and 0, and the
@@ -33,8 +34,8 @@ export class TimerWheel {
   readonly #clock: Clock;
   readonly #tickMs: number;
   readonly #originMs: MonotonicMs;
-  readonly #heads: (WheelEntry | undefined)[] = Array.from({ length: slotCount });
-  readonly #tails: (WheelEntry | undefined)[] = Array.from({ length: slotCount });
+  readonly #heads: (WheelEntry | undefined)[] = emptySlots(slotCount);
+  readonly #tails: (WheelEntry | undefined)[] = emptySlots(slotCount);
   readonly #levelSizes: number[] = spans.map(() => 0);
   #size = 0;
   /** The current tick: the entries of all earlier ones were called. */

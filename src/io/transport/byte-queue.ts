@@ -24,7 +24,8 @@ export class ByteQueue {
     while (taken < count) {
       const chunk = must(this.#chunks[this.#head], 'the queue has as many bytes as are taken');
       const part = Math.min(chunk.length - this.#offset, count - taken);
-      target.set(chunk.subarray(this.#offset, this.#offset + part), taken);
+      // A view of a short array makes the engine move that array off its heap, which costs far more than the copy.
+      target.set(part === chunk.length ? chunk : chunk.subarray(this.#offset, this.#offset + part), taken);
       taken += part;
       this.#offset += part;
       if (this.#offset === chunk.length) this.#dropHead();

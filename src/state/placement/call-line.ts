@@ -1,3 +1,5 @@
+import { emptySlots } from '../../core/collections/empty-slots.js';
+
 /** A call as its line sees it. */
 export interface LineCall {
   /** Later calls have higher numbers. */
@@ -63,7 +65,7 @@ export class CallLine {
 
 /** The lines with open calls. Most calls add one and remove it, and a `Map` would rebuild its table all the time. */
 export class CallLines {
-  readonly #buckets: (CallLine | undefined)[] = Array.from({ length: bucketCount });
+  readonly #buckets: (CallLine | undefined)[] = emptySlots(bucketCount);
 
   /** Finds the line of a key, or adds it. */
   lineOf(role: string, key: string, hash: number): CallLine {

@@ -1,3 +1,4 @@
+import { emptySlots } from '../../../core/collections/empty-slots.js';
 import { hashPart } from '../../../core/hash.js';
 
 /**
@@ -21,7 +22,7 @@ export class SegmentTable<V> {
   constructor(capacity: number = capacityMin) {
     this.#words = new Int32Array(capacity * slotWords);
     this.#bytes = new Uint8Array(this.#words.buffer);
-    this.#values = Array.from({ length: capacity });
+    this.#values = emptySlots(capacity);
   }
 
   get size(): number {

@@ -1,9 +1,11 @@
+import { emptySlots } from '../../../core/collections/empty-slots.js';
+
 /**
  * Streams by id. The ids of one side grow by two, so that half of an id is almost an array index: an array of slots takes 2 to 4 ns where a
  * Map takes 15 to 30. If a slot is taken, by a long-lived stream or because a peer chooses its ids to collide, the stream goes to a Map.
  */
 export class StreamTable<T extends { readonly id: number }> {
-  #slots: (T | undefined)[] = Array.from({ length: slotsMin });
+  #slots: (T | undefined)[] = emptySlots(slotsMin);
   #mask = slotsMin - 1;
   readonly #others = new Map<number, T>();
   #size = 0;
@@ -52,7 +54,7 @@ export class StreamTable<T extends { readonly id: number }> {
   #grow(): void {
     const items = this.all();
     const length = this.#slots.length * 2;
-    this.#slots = Array.from({ length });
+    this.#slots = emptySlots(length);
     this.#mask = length - 1;
     this.#others.clear();
     for (const item of items) this.#place(item);

@@ -10,5 +10,9 @@ export function hexInto(hex: string, target: Uint8Array, at: number): void {
 /** Returns two digits for each byte. */
 export function bytesToHex(bytes: Uint8Array, start: number, end: number): string {
   // Joined, because a text that grows piece by piece keeps all its pieces.
-  return Array.from(bytes.subarray(start, end), (byte) => byte.toString(16).padStart(2, '0')).join('');
+  const pairs: string[] = [];
+  for (let at = start; at < Math.min(end, bytes.length); at += 1) pairs.push(digitPairs[bytes[at] ?? 0] ?? '');
+  return pairs.join('');
 }
+
+const digitPairs = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));

@@ -91,15 +91,16 @@ export class Ranking {
   copiesOf(slot: number, owner: string): readonly Candidate[] {
     const order = this.orderOf(slot);
     const host = this.#hostOf(owner);
-    const others = order.filter(({ name }) => name !== owner);
     const hosts = new Set<string>();
     const groups: [Candidate[], Candidate[], Candidate[]] = [[], [], []];
-    for (const one of others) {
+    for (const one of order) {
+      if (one.name === owner) continue;
       if (one.host === host) groups[2].push(one);
       else groups[hosts.has(one.host) ? 1 : 0].push(one);
       hosts.add(one.host);
     }
-    return groups.flat();
+    // `flat` is much slower.
+    return groups[0].concat(groups[1], groups[2]);
   }
 
   #hostOf(node: string): string | undefined {
