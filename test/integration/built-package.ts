@@ -8,6 +8,9 @@ import { bundleOnce } from '../../scripts/package/bundle-once.js';
 const checkout = fileURLToPath(new URL('../..', import.meta.url));
 let folder: string | undefined;
 
+/** For a hook that may be the first to need the package, and so builds it. */
+export const buildTimeoutMs = 240_000;
+
 /** The path of the built command `scalebus`. */
 export function builtCommand(): string {
   folder ??= bundleOnce();

@@ -4,7 +4,7 @@ import { createNode, type ClusterNode } from '../../src/index.js';
 import { checkBus } from '../cluster/bus/conformance/bus.js';
 import type { BusFixture } from '../cluster/bus/conformance/bus-context.js';
 import { realWaiter } from './link/link-waiter.js';
-import { compileProgram, createModuleFolder } from './built-package.js';
+import { buildTimeoutMs, compileProgram, createModuleFolder } from './built-package.js';
 import { BusProcess } from './bus-client.js';
 import { drawLabel, eventually, type Program, Programs } from './process-fixture.js';
 
@@ -52,7 +52,8 @@ describe('bus over processes', function overProcesses() {
   let folder: string;
   let script: string;
 
-  before(async () => {
+  before(async function build() {
+    this.timeout(buildTimeoutMs);
     folder = createModuleFolder();
     script = await compileProgram('test/integration/bus-process.ts', folder);
     others = [new BusProcess(script), new BusProcess(script)];

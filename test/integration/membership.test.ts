@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { rmSync } from 'node:fs';
 import { Crew, stallPlaces } from '../../bench/membership/crew.js';
-import { compileProgram, createModuleFolder } from './built-package.js';
+import { buildTimeoutMs, compileProgram, createModuleFolder } from './built-package.js';
 
 /** Short forms of `npm run bench -- membership stalls`, which measures the times. `stalls.test.ts` checks them on a simulated clock. */
 describe('nodes in processes of their own', function processes() {
@@ -9,9 +9,13 @@ describe('nodes in processes of their own', function processes() {
   let crew: Crew;
   let folder: string;
 
+  before(function build() {
+    this.timeout(buildTimeoutMs);
+    folder = createModuleFolder();
+  });
+
   // Starting processes takes longer than what is done to them; the case that kills one comes last.
   before(async () => {
-    folder = createModuleFolder();
     crew = await Crew.start(5, await compileProgram('bench/membership/crew-member.ts', folder));
   });
 
