@@ -36,8 +36,8 @@ const { 'node-option': nodeOptions } = JSON.parse(readFileSync('.mocharc.json', 
   readonly 'node-option': readonly string[];
 };
 const sim = `node ${nodeOptions.map((option) => `--${option}`).join(' ')} src/testing/sim-cli.ts`;
-/** One part for each core, because each process spends much of its first minute on optimizing the code. */
-const seedsPerGate = [25, 50].find((size) => seeds / size <= availableParallelism()) ?? 100;
+/** One part for every two cores. Other gates leave no more, and each process spends minutes on optimizing the code. */
+const seedsPerGate = [25, 50, 100].find((size) => (2 * seeds) / size <= availableParallelism()) ?? seeds;
 
 const slow = tests('slow', 'background');
 
