@@ -43,7 +43,8 @@ export async function loadMysql(): Promise<SqlDialect> {
     tableOptions: 'ENGINE=InnoDB',
     now: "(TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(3)) DIV 1000)",
     async connect(login, socket) {
-      const client = await connect(login, socket, () => socket.destroy(), { rowsAsArray: true });
+      // With `trace`, the driver records a stack before each statement, which takes a tenth of the time of a commit.
+      const client = await connect(login, socket, () => socket.destroy(), { rowsAsArray: true, trace: false });
       await client.query(
         `SET SESSION wait_timeout = ${idleSeconds}, net_read_timeout = ${idleSeconds}, autocommit = 1`,
       );
