@@ -2,6 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
+import { quickJava } from './java-flags.js';
 import { LineProcess } from './line-process.js';
 import { rootDir } from './paths.js';
 
@@ -16,12 +17,15 @@ export interface JavaSources {
 export type JavaBuild = { readonly classPath: string } | { readonly missing: string };
 
 const buildTimeoutMs = 240_000;
+const compilerFlags = quickJava.map((flag) => `-J${flag}`);
 const classPathGoal = 'org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath';
 
 /** Downloads the libraries and compiles the program. Throws if the source does not compile. */
 export function buildJava({ project, files }: JavaSources): JavaBuild {
-  const options = { cwd: rootDir, encoding: 'utf8', timeout: buildTimeoutMs } as const;
-  if (spawnSync('javac', ['--release', '17', '-version'], options).status !== 0) {
+  // The user's own flags come last, so they win.
+  const env = { ...process.env, MAVEN_OPTS: [...quickJava, process.env['MAVEN_OPTS'] ?? ''].join(' ') };
+  const options = { cwd: rootDir, env, encoding: 'utf8', timeout: buildTimeoutMs } as const;
+  if (spawnSync('javac', [...compilerFlags, '--release', '17', '-version'], options).status !== 0) {
     return { missing: 'Java 17 or later is not installed (apt install default-jdk-headless)' };
   }
   const target = join(rootDir, project, 'target');
@@ -32,7 +36,11 @@ export function buildJava({ project, files }: JavaSources): JavaBuild {
   if (maven.status !== 0) return { missing: `Maven did not get the libraries: ${maven.stdout.split('\n')[0] ?? ''}` };
   const classPath = `${target}${delimiter}${readFileSync(list, 'utf8')}`;
   if (files.length === 0) return { classPath };
-  const compiler = spawnSync('javac', ['-proc:none', '-cp', classPath, '-d', target, ...files], options);
+  const compiler = spawnSync(
+    'javac',
+    [...compilerFlags, '-proc:none', '-cp', classPath, '-d', target, ...files],
+    options,
+  );
   if (compiler.status !== 0) throw new Error(`${files.join(', ')} do not compile: ${compiler.stderr}`);
   return { classPath };
 }

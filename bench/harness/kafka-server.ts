@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { Admin } from '@platformatic/kafka';
+import { quickJava } from './java-flags.js';
 import { buildJava, type JavaBuild } from './java.js';
 import { freePort } from './ports.js';
 import { StoreServer } from './store-servers.js';
@@ -34,7 +35,7 @@ interface KafkaOptions {
   readonly controllerPort?: number;
   /** Broker 1 is also the controller. The others join it at `controllerPort`. */
   readonly id?: number;
-  /** For a broker whose speed counts. */
+  /** They replace the small heap and the quick compiler. */
   readonly javaFlags?: readonly string[];
 }
 
@@ -85,7 +86,7 @@ export async function startKafka(
     '-S',
     'SCRAM-SHA-512=[name=plant,password=secret]',
   ];
-  await promisify(execFile)('java', [...smallJava, ...java, 'kafka.tools.StorageTool', ...format], { cwd: folder });
+  await promisify(execFile)('java', [...quickJava, ...java, 'kafka.tools.StorageTool', ...format], { cwd: folder });
   return new StoreServer(
     { folder, port },
     { command: ['java', ...javaFlags, ...java, 'kafka.Kafka', 'server.properties'] },

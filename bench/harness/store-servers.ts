@@ -117,18 +117,22 @@ export class StoreServer {
   }
 }
 
-/** Starts empty servers. ZooKeeper and etcd can be a cluster of several. */
-export async function startStore(type: StoreType, count = 1): Promise<StoreServer[]> {
+/** Starts empty servers. ZooKeeper and etcd can be a cluster of several. `javaFlags` are for ZooKeeper. */
+export async function startStore(
+  type: StoreType,
+  count = 1,
+  javaFlags: readonly string[] = [],
+): Promise<StoreServer[]> {
   const places: Place[] = [];
   for (let id = 1; id <= count; id += 1) {
     const folder = mkdtempSync(join(tmpdir(), `scalebus-${type}-`));
     places.push({ folder, id, port: await freePort(), peerPort: await freePort(), electionPort: await freePort() });
   }
   const prepare = { zookeeper, etcd, mysql, postgresql }[type];
-  return Promise.all(places.map(async (place) => new StoreServer(place, await prepare(place, places))));
+  return Promise.all(places.map(async (place) => new StoreServer(place, await prepare(place, places, javaFlags))));
 }
 
-function zookeeper({ folder, id, port }: Place, all: readonly Place[]): Launch {
+function zookeeper({ folder, id, port }: Place, all: readonly Place[], javaFlags: readonly string[]): Launch {
   const peers = all.map((place) => `server.${place.id}=127.0.0.1:${place.peerPort}:${place.electionPort}`);
   const times = ['tickTime=500', 'initLimit=40', 'syncLimit=6', 'maxSessionTimeout=60000'];
   const network = [`clientPort=${port}`, 'clientPortAddress=127.0.0.1', 'maxClientCnxns=0', 'admin.enableServer=false'];
@@ -138,7 +142,8 @@ function zookeeper({ folder, id, port }: Place, all: readonly Place[]): Launch {
     [`dataDir=${folder}`, ...times, ...network, ...(all.length > 1 ? peers : [])].join('\n'),
   );
   const main = 'org.apache.zookeeper.server.quorum.QuorumPeerMain';
-  return { command: ['java', '-Xmx256m', '-XX:+UseSerialGC', '-cp', installed.zookeeper[0], main, './zoo.cfg'] };
+  const java = ['java', '-Xmx256m', '-XX:+UseSerialGC', ...javaFlags];
+  return { command: [...java, '-cp', installed.zookeeper[0], main, './zoo.cfg'] };
 }
 
 function etcd({ id, port, peerPort }: Place, all: readonly Place[]): Launch {

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { call, channel, connectRsocket, createNode, defineService, oneWay, type RsocketServer, stream } from 'scalebus';
-import { buildJava, startJava } from '../../bench/harness/java.js';
+import { quickJava } from '../../bench/harness/java-flags.js';
+import { buildJava, type JavaBuild, startJava } from '../../bench/harness/java.js';
 import type { LineProcess } from '../../bench/harness/line-process.js';
 import { skipBecause } from './needs.js';
 
@@ -21,14 +22,16 @@ const timeoutMs = 60_000;
 describe('Java programs', function javaPrograms() {
   this.timeout(300_000);
   const running: { stop(): Promise<void> }[] = [];
+  const builds = new Map<string, JavaBuild>();
   afterEach(async () => {
     for (const part of running.splice(0).toReversed()) await part.stop();
   });
 
   function start(context: Mocha.Context, project: string, folder: string, name: string): LineProcess {
-    const build = buildJava({ project, files: [`${folder}/${name}.java`] });
+    const build = builds.get(name) ?? buildJava({ project, files: [`${folder}/${name}.java`] });
+    builds.set(name, build);
     if ('missing' in build) return skipBecause(context, build.missing);
-    const program = startJava(build.classPath, ['-XX:TieredStopAtLevel=1', name]);
+    const program = startJava(build.classPath, [...quickJava, name]);
     running.push(program);
     return program;
   }

@@ -1,10 +1,12 @@
 /** Holds a lock and an ephemeral key, and stops its own process. After SIGCONT it reports what is left. */
 import { filter, firstValueFrom } from 'rxjs';
-import { createNode, readRegistryConfig } from 'scalebus';
+import type * as scalebus from 'scalebus';
 import { readField } from '../../src/core/errors.js';
 import { repeat } from '../../src/state/registry/client/waiting.js';
 
-const options = await readRegistryConfig(process.argv[2] ?? '');
+const [file = '', builtEntryUrl = ''] = process.argv.slice(2);
+const { createNode, readRegistryConfig } = (await import(builtEntryUrl)) as typeof scalebus;
+const options = await readRegistryConfig(file);
 const node = createNode({ name: 'paused', port: 0, seeds: [], logger: false, registry: options });
 await node.start();
 const { registry } = node;

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { quickJava } from '../../bench/harness/java-flags.js';
 import { freePort } from '../../bench/harness/ports.js';
 import { findMissingStore, type StoreServer } from '../../bench/harness/store-servers.js';
 import { silentLogger } from '../../src/core/logger.js';
@@ -73,7 +74,7 @@ async function startEtcd(settings: object, flags?: readonly string[]): Promise<R
 
 async function startZookeeper(port: number, dataDir: string, ...flags: string[]): Promise<StoreServer> {
   const config = `tickTime=500\ndataDir=${dataDir}\nclientPort=${port}\nclientPortAddress=127.0.0.1\nadmin.enableServer=false`;
-  const java = ['java', '-Xmx64m', '-XX:TieredStopAtLevel=1', '-Dzookeeper.preAllocSize=64', ...flags];
+  const java = ['java', '-Xmx64m', ...quickJava, '-Dzookeeper.preAllocSize=64', ...flags];
   const main = ['-cp', '/usr/share/java/zookeeper.jar', 'org.apache.zookeeper.server.ZooKeeperServerMain', './zoo.cfg'];
   const server = await startServer(port, [...java, ...main], { 'zoo.cfg': config });
   ends.push(() => server.remove());

@@ -8,6 +8,7 @@ import { filter, firstValueFrom, lastValueFrom, take, toArray } from 'rxjs';
 import { type ClusterNode, createNode, defineObject, type Registry, type RegistryOptions } from 'scalebus';
 import { checkRegistry } from 'scalebus/testing';
 import { stringify } from 'yaml';
+import { quickJava } from '../../bench/harness/java-flags.js';
 import {
   findMissingStore,
   startStore,
@@ -20,6 +21,7 @@ import { repeat } from '../../src/state/registry/client/waiting.js';
 import { NodeClock } from '../../src/io/nodejs/node-clock.js';
 import { resolveRegistry } from '../../src/state/registry/options.js';
 import { storeTypes } from '../../src/state/registry/store-options.js';
+import { builtEntryUrl } from '../integration/built-package.js';
 import { CutProxy } from './cut-proxy.js';
 import { skipBecause } from './needs.js';
 import { writeFormat1 } from './store-format-1.js';
@@ -53,7 +55,7 @@ for (const type of storeTypes) {
     before(async function start() {
       const missing = findMissingStore(type);
       if (missing !== undefined) skipBecause(this, missing);
-      servers = await startStore(type);
+      servers = await startStore(type, 1, quickJava);
     });
     afterEach(stopNodes);
     after(() => Promise.all(servers.map((one) => one.remove())));
@@ -70,9 +72,10 @@ for (const type of storeTypes) {
     });
 
     it('reports 4,000 commits of 8 writers in order, without a gap', async () => {
-      const options = empty(isSql ? { pollMs: 1 } : {});
+      const options = empty();
       const writers = await Promise.all(Array.from({ length: 8 }, () => connect(options)));
-      const reader = await connect(options);
+      // The more often the reader looks, the sooner it would see a commit before an earlier one.
+      const reader = await connect(isSql ? { [type]: { ...options[type], pollMs: 1 } } : options);
       const { revision: afterRevision } = await reader.list('/');
       const events = lastValueFrom(reader.watch('/feed', { afterRevision }).pipe(take(4000), toArray()));
       const revisions: number[] = [];
@@ -122,6 +125,8 @@ for (const type of storeTypes) {
     });
 
     it('restores the keys of a process that was stopped beyond its session, and refuses its old token', async () => {
+      // A build blocks this process, so no session must be open yet.
+      const entryUrl = builtEntryUrl();
       const options = empty();
       const registry = await connect(options);
       const folder = mkdtempSync(join(tmpdir(), 'scalebus-'));
@@ -130,7 +135,7 @@ for (const type of storeTypes) {
         file,
         stringify({ server: { port: 8080 }, registry: { type, ...options, 'session-timeout': '2s' } }),
       );
-      const holder = fork(join(import.meta.dirname, 'paused-holder.ts'), [file]);
+      const holder = fork(join(import.meta.dirname, 'paused-holder.ts'), [file, entryUrl]);
       const workers = (count: number): Promise<unknown> =>
         firstValueFrom(
           registry
@@ -215,7 +220,7 @@ for (const type of storeTypes) {
 
     if (isSql) return;
     it('keeps a lock when the connected server of three is killed', async () => {
-      const three = await startStore(type, 3);
+      const three = await startStore(type, 3, quickJava);
       try {
         const ports = three.map(({ port }) => port);
         for (const port of ports) await (await startNode(fresh(type, [port]))).stop();

@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createNode, readRegistryConfig } from 'scalebus';
+import { quickJava } from '../../bench/harness/java-flags.js';
 import { findMissingStore, startStore, type StoreServer } from '../../bench/harness/store-servers.js';
 import { findAllBlocks } from '../docs/snippets.js';
 import { drawLabel, type Program, Programs } from '../integration/process-fixture.js';
@@ -40,7 +41,7 @@ describe('the guide "Use your ZooKeeper"', () => {
         ['zookeeper', 'application.yaml'],
         ['mysql', 'new.yaml'],
       ] as const) {
-        servers.push(...(await startStore(store)));
+        servers.push(...(await startStore(store, 1, quickJava)));
         const text = textsOf('yaml').find((block) => block.includes(`type: ${store}`)) ?? '';
         writeFileSync(join(folder, name), text.replace(/2181|3306/, String(servers.at(-1)?.port)));
         await untilReady(join(folder, name));

@@ -3,6 +3,7 @@ import { createPrivateKey } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { quickJava } from '../../../bench/harness/java-flags.js';
 import { buildJava, type JavaBuild, startJava } from '../../../bench/harness/java.js';
 import type { LineProcess } from '../../../bench/harness/line-process.js';
 import { freePort } from '../../../bench/harness/ports.js';
@@ -47,8 +48,7 @@ export class StandIn {
       'tls.server.keyPath': key,
     };
     this.#process = startJava(this.#classPath, [
-      '-XX:TieredStopAtLevel=1',
-      '-XX:+UseSerialGC',
+      ...quickJava,
       ...['java.nio', 'sun.nio.ch', 'jdk.internal.ref'].map((name) => `--add-opens=java.base/${name}=ALL-UNNAMED`),
       ...Object.entries(settings).map(([name, value]) => `-D${name}=${value}`),
       'StandIn',
