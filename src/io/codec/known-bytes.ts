@@ -107,7 +107,10 @@ class Search {
       for (let at = 0; at < value.length; at += 1) if (!this.#visit(value[at], depth + 1)) return false;
     } else if (Object.getPrototypeOf(value) === Object.prototype) {
       for (const key in value) {
-        if (key === '__proto__' || key.length > 1024 || !this.#visit(Reflect.get(value, key), depth + 1)) return false;
+        const field = Object.getOwnPropertyDescriptor(value, key);
+        // The encoder that follows calls a getter, and this search must not use up its first result.
+        if (field === undefined || field.get !== undefined) return false;
+        if (key === '__proto__' || key.length > 1024 || !this.#visit(field.value, depth + 1)) return false;
       }
     } else return !(value instanceof Map || value instanceof Set) && isData(value, depth);
     return true;

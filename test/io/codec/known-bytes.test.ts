@@ -44,6 +44,13 @@ describe('the known bytes of a heavy value', () => {
     assert.deepEqual(codec.decode(codec.encode(value)), value);
   });
 
+  it('are looked for without a call of a getter, which may give something else the next time', () => {
+    const { value } = remember();
+    let reads = 0;
+    const message = Object.defineProperty({ value }, 'count', { get: () => (reads += 1), enumerable: true });
+    assert.deepEqual([packKnown(message), reads], [undefined, 0]);
+  });
+
   it('are not used in a message that is large, too deep or not data', () => {
     const { value } = remember();
     const nest = (levels: number): unknown => (levels === 0 ? value : [nest(levels - 1)]);
