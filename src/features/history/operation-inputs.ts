@@ -1,10 +1,13 @@
 import { choice, list } from '../../config/kinds.js';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError, readField } from '../../core/errors.js';
 import { withoutUndefined } from '../../core/option-checks.js';
+import { isLongInteger } from '../../core/parse-json.js';
+import { hasFields } from '../../core/value-paths.js';
 import { readPairs } from '../../host/commands/read-pairs.js';
 import { aboveZero, anyText, flag, optional, unchecked } from '../../host/operations/inputs.js';
 import type { Asker, RightHolder } from '../../host/operations/operation-request.js';
-import type { HistoryAggregate, HistoryEntryKind, HistoryQuery, HistorySelection } from './api.js';
+import type { HistoryAggregate, HistoryEntryKind, HistoryQuery, HistorySelection, HistoryWrittenPoint } from './api.js';
+import { isLong, isTooHeavy } from './intake/reading-limits.js';
 import { aggregateNames, entryKinds, fills } from './query/questions.js';
 import type { Asked } from './wires.js';
 
@@ -105,6 +108,22 @@ export function withAllowedKinds<Input extends { readonly kinds?: readonly Histo
   }
   if (kinds.includes('alarm')) caller.require('view', 'alarms');
   return { ...input, kinds };
+}
+
+/** JSON brings a long integer as a text, and a meter must still count. Nothing has checked the points, so wrong ones stay as they are. */
+export function withLongIntegers(points: readonly HistoryWrittenPoint[]): readonly HistoryWrittenPoint[] {
+  if (!Array.isArray(points)) return points;
+  return points.map((point: HistoryWrittenPoint) => {
+    const properties = readField(point, 'properties');
+    if (!hasFields(properties) || isTooHeavy(properties)) return point;
+    const pairs = Object.entries(point.properties).map(([path, value]) => [path, findLong(value) ?? value] as const);
+    return { ...point, properties: Object.fromEntries(pairs) };
+  });
+}
+
+function findLong(value: unknown): bigint | undefined {
+  if (typeof value !== 'string' || value.length > 20 || !isLongInteger(value)) return undefined;
+  return isLong(BigInt(value)) ? BigInt(value) : undefined;
 }
 
 /** Two values of one label look like "either", and only the last one would count. */

@@ -18,6 +18,7 @@ import {
   selectionInputs,
   toQuestion,
   withAllowedKinds,
+  withLongIntegers,
 } from './operation-inputs.js';
 import { answerToRows, type HistoryRow } from './query/answer-rows.js';
 import {
@@ -129,7 +130,7 @@ export const operations = [
     http: 'POST /api/readings/write',
     audit: ['source', ['dryRun', 'checked', 'stored']],
     recorded: { isFrequent: true },
-    answer: (input, request) => askInScope(request, wires.write, input),
+    answer: (input, request) => askInScope(request, wires.write, { ...input, points: withLongIntegers(input.points) }),
     relay: callInScope,
     commands: ['readings import'],
     differs: 'points as JSON, and no file',

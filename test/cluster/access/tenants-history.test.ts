@@ -55,4 +55,22 @@ describe('the histories of tenants', () => {
     for (const user of Object.values(users)) left.push(await owners(user, 'readings?device=boiler/b3'));
     assert.deepEqual(left, [[], ['of-zeta'], ['of-root']]);
   });
+
+  it('count a meter whose long integers are written as JSON has them', async () => {
+    const nowMs = site.node.parts.clock.wallMs();
+    const points = ['18446744073709551610', '18446744073709551615'].map((total, at) => ({
+      device: 'meter/m1',
+      timeMs: nowMs - 2 + at,
+      properties: { total, code: '007' },
+    }));
+    await site.read(users.acme, 'readings/write', { points });
+    const answer = await site.read(users.acme, 'readings/query?product=meter&aggregate=increase&aggregate=last');
+    assert.deepEqual(JSON.parse(answer).series, [
+      { group: 'meter/m1', property: 'code', values: { increase: [null], last: ['007'] } },
+      { group: 'meter/m1', property: 'total', values: { increase: [5], last: ['18446744073709551615'] } },
+    ]);
+    for (const wrong of [7, [null], [{ device: 'meter/m1', timeMs: nowMs, properties: '18446744073709551615' }]]) {
+      assert.equal((await site.ask(users.acme, 'readings/write', { points: wrong })).status, 400);
+    }
+  });
 });
