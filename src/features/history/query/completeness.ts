@@ -29,15 +29,23 @@ export async function catchUp(
 export function noteAge(notes: Set<string>, store: NamedStore, what: 'readings' | 'summaries', ageMs: number): void {
   const keptMs = what === 'readings' ? store.keepMs : store.keepSummariesMs;
   if (ageMs <= keptMs) return;
-  const kept = what === 'readings' ? 'single readings and entries' : 'hourly summaries';
+  const kept = keptMs === store.keepMs ? 'single readings and entries' : 'hourly summaries';
   notes.add(`history ${store.name} keeps ${kept} for ${durationToText(keptMs)}, and the range begins earlier`);
 }
 
-/** Notes that a period begins inside an hour of which only the summary is left. The first period begins with the range. */
-export function noteCutHours(notes: Set<string>, store: NamedStore, startsMs: readonly number[], nowMs: number): void {
-  const isCut = (startMs: number, at: number): boolean =>
-    at > 0 && startMs % hourMs !== 0 && startMs < nowMs - store.keepMs && startMs >= nowMs - store.keepSummariesMs;
-  if (!startsMs.some(isCut)) return;
+/** Notes that a period begins or ends inside an hour of which only the summary is left. The first period begins with the range. */
+export function noteCutHours(
+  notes: Set<string>,
+  store: NamedStore,
+  { fromMs, toMs, startsMs }: TimeRange & { readonly startsMs: readonly number[] },
+  nowMs: number,
+): void {
+  const keptFromMs = nowMs - store.keepMs;
+  const isCut = (timeMs: number): boolean =>
+    timeMs % hourMs !== 0 && timeMs < keptFromMs && timeMs >= nowMs - store.keepSummariesMs;
+  // A range such as the last 90 days nearly always begins inside an hour, and that is worth no note.
+  const endsMs = toMs < keptFromMs ? [fromMs, toMs] : [];
+  if (!endsMs.some(isCut) && !startsMs.slice(1).some(isCut)) return;
   const kept = `history ${store.name} keeps only hourly summaries of what is older than ${durationToText(store.keepMs)}`;
   notes.add(`${kept}, and an hour then counts for one period: choose periods that are whole hours in UTC`);
 }

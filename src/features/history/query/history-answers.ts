@@ -95,8 +95,8 @@ export class HistoryAnswers {
     checkCost(groups * (properties?.length ?? 1));
     const builder = new AnswerBuilder({ startsMs, aggregates, fill, valuesMax });
     for (const { store, devices } of startsMs.length === 0 ? [] : joinParts(parts)) {
-      noteCutHours(asking.notes, store, startsMs, this.#deps.clock.wallMs());
       const query = { ...range, devices, properties, startsMs, aggregates };
+      noteCutHours(asking.notes, store, query, this.#deps.clock.wallMs());
       for await (const items of store.open().summarize(query, cancel, asking.promised.get(store.name))) {
         for (const item of items) {
           builder.add(groupOf(item.device), item);

@@ -171,6 +171,25 @@ describe('the answers of histories', () => {
     }
   });
 
+  it('say when a range of which only summaries are left cuts an hour', async () => {
+    const { answers, nowMs } = await filled();
+    const startMs = (Math.floor(nowMs / hourMs) - 35 * 24) * hourMs;
+    const notesOf = async (fromHours: number, toHours: number): Promise<string> => {
+      const range = { from: startMs + fromHours * hourMs, to: startMs + toHours * hourMs };
+      return (await answers.query({ product: 'boiler', ...range }, cancel)).notes?.join() ?? '';
+    };
+    assert.match(await notesOf(0.5, 24), /whole hours/);
+    assert.match(await notesOf(0, 0.5), /whole hours/);
+    assert.equal(await notesOf(0, 24), '');
+  });
+
+  it('name no summaries for a history that has none beyond its readings', async () => {
+    const { answers, histories } = await open([]);
+    const { settings, ...rest } = define('all', undefined);
+    await histories.run({ ...rest, settings: { ...settings, keepSummariesMs: settings.keepMs } });
+    assert.match(`${(await answers.query({ from: '31d' }, cancel)).notes?.join()}`, /keeps single readings.* 30d/);
+  });
+
   it('refuse a page whose range no question can have', async () => {
     const { answers } = await filled();
     const after = placeToToken({ fromMs: 0, toMs: Number.MAX_SAFE_INTEGER, timeMs: 0, mark: 'boiler/b1' });
