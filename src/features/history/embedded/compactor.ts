@@ -14,6 +14,7 @@ import { FreshData } from './fresh-data.js';
 import {
   type ByShelf,
   dayOf,
+  gapOfNames,
   type HistoryGap,
   type InboxPlace,
   joinGaps,
@@ -182,6 +183,7 @@ export class Compactor {
     } catch (error) {
       // The loss is reported. Devices that are missing in the list come back with their next report.
       if (readField(error, 'code') !== 'damaged') throw error;
+      this.#active.addGap(gapOfNames(this.#ledger.manifest));
     }
   }
 

@@ -4,6 +4,8 @@ import type { HistoryDefinition } from '../history-definition.js';
 import { historyTopics } from '../intake/history-topics.js';
 import { openIntake } from '../intake/open-intake.js';
 import type { KeeperParts } from './keeper-parts.js';
+import { dayOf } from './machine/manifest.js';
+import { firstKeptDay } from './machine/plan-job.js';
 import type { StoreSizes } from './store-sizes.js';
 
 /** What an embedded history records and keeps. It MUST be the same on all nodes. */
@@ -24,8 +26,10 @@ export function toEmbeddedSettings(
   host: FeatureHost,
   { name, tenant, products, settings, owns }: HistoryDefinition & { readonly owns: (product: string) => boolean },
 ): EmbeddedSettings {
-  const intake = openIntake(host, { name, tenant, owns });
   const { keepMs, keepSummariesMs, inboxBytesMax } = settings;
+  const intake = openIntake(host, { name, tenant, owns }, (kind, timeMs, recordedMs) => {
+    return dayOf(timeMs) < firstKeptDay(recordedMs, kind === 'report' ? keepSummariesMs : keepMs);
+  });
   return {
     name,
     topics: historyTopics({ tenant, products }),

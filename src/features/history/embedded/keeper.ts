@@ -11,7 +11,7 @@ import { Compactor } from './compactor.js';
 import { InboxFollower } from './inbox-follower.js';
 import type { KeeperParts } from './keeper-parts.js';
 import { Ledger } from './ledger.js';
-import { gapsToNotes, unsettledNote } from './machine/gap-notes.js';
+import { gapsToNotes, goneDaysToNotes, unsettledNote } from './machine/gap-notes.js';
 import { dayOf, joinGaps } from './machine/manifest.js';
 import { findFirst } from './machine/pages.js';
 import { firstKeptDay, sumBytes } from './machine/plan-job.js';
@@ -92,7 +92,9 @@ export class Keeper {
     const recordedUntilMs = failingSinceMs === undefined ? nowMs : this.#follower.findGapStart(failingSinceMs);
     const open = { fromMs: recordedUntilMs, toMs: nowMs + 1, reason: 'not-recorded' } as const;
     const gaps = failingSinceMs === undefined ? this.#compactor.gaps : joinGaps([...this.#compactor.gaps, open]);
+    const { goneBeforeDay } = this.#compactor.view().manifest;
     const notes = gapsToNotes(gaps, range).concat(
+      goneDaysToNotes({ firstKeptDay: firstKeptDay(nowMs, this.#parts.keepMs), goneBeforeDay }, range),
       this.#hasUnsettled(range) ? unsettledNote : [],
       isComplete ? [] : behind,
     );

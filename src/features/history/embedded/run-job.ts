@@ -127,7 +127,7 @@ async function settleReadings(tables: readonly Table[], label: TableLabel, parts
     const young = await view.readingLayers(holders, key);
     if (young.length === 0) continue;
     const isGone = key.day < view.manifest.goneBeforeDay;
-    const isKept = !isGone && key.day >= firstReadingsDay;
+    const isKept = key.day >= firstReadingsDay;
     const older = isGone ? [] : await view.readingLayers(settled, key);
     const builder = new HourBuilder(isGone ? (await view.findHours(summarized, key))?.bytes : undefined);
     for await (const columns of merge(young)) {

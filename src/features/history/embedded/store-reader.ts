@@ -53,13 +53,13 @@ export class StoreReader {
     for (const device of selection.devices) {
       for (const day of days) {
         const view = this.#parts.view();
-        if (day < view.manifest.goneBeforeDay) continue;
+        const { goneBeforeDay, goneRank = 0 } = view.manifest;
         const key = { day, device };
-        const stored = await view.readingLayers(
-          openCursors(view, 'readings', { last: key, fromMs, toMs }),
-          key,
-          properties,
+        // A day that is gone is kept again when `keep` is raised.
+        const cursors = openCursors(view, 'readings', { last: key, fromMs, toMs }).filter(
+          ({ table }) => day >= goneBeforeDay || (table?.rank ?? 0) > goneRank,
         );
+        const stored = await view.readingLayers(cursors, key, properties);
         for await (const columns of mergeLayers(
           readingsShape,
           [...stored, ...findFresh(view, key, properties)],

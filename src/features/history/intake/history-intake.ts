@@ -32,6 +32,8 @@ export interface IntakeOptions {
   readonly tenant: string | undefined;
   /** False for a product that belongs to another history. It gets the name that the cluster has. @defaultValue all */
   readonly hasProduct?: ((product: string) => boolean) | undefined;
+  /** True if the store will delete a report or an entry of this time at once. @defaultValue never */
+  readonly isTooOld?: ((kind: 'report' | HistoryEntryKind, timeMs: number, recordedMs: number) => boolean) | undefined;
   /** Gets the number of readings or entries that cannot be stored whole, and the reason for the first. */
   readonly onDrop: (topic: string, count: number, why: string) => void;
 }
@@ -41,6 +43,7 @@ const nothing: Taken = { points: none, entries: none };
 const meaningsMax = 100_000;
 const beyondText =
   'it replaces an earlier one: more than one in a millisecond have come for too long, so give each its own timeMs';
+const tooOldText = 'its timeMs is older than all that the history keeps: give milliseconds, and check the clock';
 
 /** Makes points and entries of events. An event with a time always gives the same result, so that a repetition changes nothing. */
 export class HistoryIntake {
@@ -63,6 +66,8 @@ export class HistoryIntake {
     const given = value['timeMs'] ?? undefined;
     const timeMs = toTimeMs(given ?? event.timeMs);
     if (!isStorableTime(timeMs)) return this.#drop(topic, 'its timeMs is no time between 1970 and 2200');
+    // The store still gets it, because the clock that has recorded it may be the wrong one.
+    if (this.#options.isTooOld?.(kind, timeMs, event.timeMs) === true) this.#options.onDrop(topic, 1, tooOldText);
     const taken =
       kind === 'report'
         ? this.#takeReport(topic, device, timeMs, value)

@@ -1,6 +1,6 @@
 import { LimitedLog } from '../../../core/limited-log.js';
 import type { FeatureHost } from '../../../host/feature.js';
-import { HistoryIntake } from './history-intake.js';
+import { HistoryIntake, type IntakeOptions } from './history-intake.js';
 
 /** The intake of a history, which counts and logs what it cannot store. `owns` says whether the history records a product now. */
 export function openIntake(
@@ -10,6 +10,7 @@ export function openIntake(
     tenant,
     owns,
   }: { readonly name: string; readonly tenant: string | undefined; readonly owns: (product: string) => boolean },
+  isTooOld?: IntakeOptions['isTooOld'],
 ): HistoryIntake {
   const { logger, clock, metrics } = host.environment;
   const log = new LimitedLog(logger, clock);
@@ -20,5 +21,5 @@ export function openIntake(
     dropped.add(count);
     log.warn('a history cannot store a part of an event', { history: name, topic: topic.slice(0, 200), count, why });
   };
-  return new HistoryIntake({ tenant, hasProduct: owns, onDrop });
+  return new HistoryIntake({ tenant, hasProduct: owns, isTooOld, onDrop });
 }

@@ -33,15 +33,20 @@ async function startWithDamagedPage(): Promise<LoneHistory> {
     await history.write(point);
     await history.compact();
   }
+  await damage(history, 'days', 'MARKED');
+  return history;
+}
+
+/** Changes the last place of a text in the files of a stream, while the node is stopped. */
+async function damage(history: LoneHistory, part: string, text: string): Promise<void> {
   await history.cluster.settle(history.cluster.stop('a'));
   const backup = history.cluster.disk('a').backUp();
   for (const [path, bytes] of backup) {
-    const place = bytes !== undefined && path.includes('days') ? Buffer.from(bytes).indexOf('MARKED') : -1;
+    const place = bytes !== undefined && path.includes(part) ? Buffer.from(bytes).lastIndexOf(text) : -1;
     if (place >= 0) bytes?.fill(0, place, place + 1);
   }
   history.cluster.disk('a').restore(backup);
   await history.start();
-  return history;
 }
 
 describe('the keeper of an embedded history', () => {
@@ -213,6 +218,20 @@ describe('the keeper of an embedded history', () => {
     });
   }
 
+  for (const fault of ['removed', 'damaged']) {
+    it(`has a note for the whole past if its list of devices is ${fault}`, async () => {
+      const history = await new LoneHistory().start();
+      const { cluster, todayMs } = history;
+      await history.write(at(todayMs - dayMs, 1));
+      await history.compact();
+      if (fault === 'removed') await cluster.settle(history.node.streams.remove('history.test.young'));
+      else await damage(history, 'young', 'pump/1');
+      await cluster.pass(6000);
+      assert.deepEqual(await history.devices(), []);
+      assert.match((await history.notes({ fromMs: todayMs - dayMs, toMs: todayMs })).join(), /stored data was lost/);
+    });
+  }
+
   it('goes on behind records of its inbox that it cannot store', async () => {
     const take = (): never => {
       throw new RangeError('nested too deeply');
@@ -232,14 +251,7 @@ describe('the keeper of an embedded history', () => {
     const history = await new LoneHistory().start();
     await history.write(at(history.todayMs - dayMs, 1));
     await history.compact();
-    await history.cluster.settle(history.cluster.stop('a'));
-    const backup = history.cluster.disk('a').backUp();
-    for (const [path, bytes] of backup) {
-      const place = bytes !== undefined && path.includes('commits') ? Buffer.from(bytes).lastIndexOf('inboxNext') : -1;
-      if (place >= 0) bytes?.fill(0, place, place + 1);
-    }
-    history.cluster.disk('a').restore(backup);
-    await history.start();
+    await damage(history, 'commits', 'inboxNext');
     await history.write(at(history.todayMs - 2 * dayMs, 2, 'pump/2'));
     await history.compact();
     assert.deepEqual(await totalOf(history, 'pump/2'), [1, 2, 0]);

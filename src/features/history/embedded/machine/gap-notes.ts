@@ -1,5 +1,5 @@
 import { timeToText } from '../../../../core/date-text.js';
-import type { HistoryGap } from './manifest.js';
+import { dayMs, dayOf, type HistoryGap } from './manifest.js';
 
 const notesMax = 10;
 const texts: Readonly<Record<HistoryGap['reason'], string>> = {
@@ -12,6 +12,16 @@ const texts: Readonly<Record<HistoryGap['reason'], string>> = {
 
 /** Until the reports are settled, it is not known whether a gap comes of them. */
 export const unsettledNote = 'some late reports may be left out, because only the summaries of their hours are left';
+
+/** What an answer for this range says about days that are kept now, but were deleted before. */
+export function goneDaysToNotes(
+  { firstKeptDay, goneBeforeDay }: { readonly firstKeptDay: number; readonly goneBeforeDay: number },
+  { fromMs, toMs }: { fromMs: number; toMs: number },
+): readonly string[] {
+  if (Math.max(firstKeptDay, dayOf(fromMs)) >= Math.min(goneBeforeDay, dayOf(toMs - 1) + 1)) return [];
+  const deleted = `readings before ${timeToText(goneBeforeDay * dayMs)} were deleted under a shorter keep`;
+  return [`${deleted}: only those that came since are there singly, and aggregates count each hour as a whole`];
+}
 
 /** What an answer for this range says about gaps. */
 export function gapsToNotes(gaps: readonly HistoryGap[], range: { fromMs: number; toMs: number }): readonly string[] {

@@ -91,6 +91,8 @@ export interface Manifest {
   readonly removals: readonly (readonly [device: string, rank: number])[];
   /** Readings before this day may be deleted, so only the hourly summaries say what there was. */
   readonly goneBeforeDay: number;
+  /** The rank when that day last rose. Only later tables have valid readings before it: what replaced the others may be deleted. */
+  readonly goneRank?: number;
   readonly gaps: readonly HistoryGap[];
   /** Set while removals wait for an erasure: the time of the first one's flush, and the rank of the last one's. */
   readonly unerased?: { readonly sinceMs: number; readonly rank: number };
@@ -154,7 +156,7 @@ export function applyChange(manifest: Manifest, change: ManifestChange): Manifes
     ...(flush?.lastTimes && { lastTimes: flush.lastTimes }),
     tables,
     removals: [...removals].filter(([, rank]) => rank > purged),
-    goneBeforeDay: Math.max(manifest.goneBeforeDay, goneBeforeDay),
+    ...(goneBeforeDay > manifest.goneBeforeDay && { goneBeforeDay, goneRank: manifest.rank }),
     gaps: joinGaps([...manifest.gaps, ...gaps]),
   };
 }
@@ -193,6 +195,11 @@ export function gapOfDays(firstDay: number, lastDay: number, reason: HistoryGap[
   return { fromMs: firstDay * dayMs, toMs: (lastDay + 1) * dayMs, reason };
 }
 
+/** The gap of a lost list of devices. A question that names no devices then misses those that have not reported since. */
+export function gapOfNames({ recordedMs }: Manifest): HistoryGap {
+  return { fromMs: 0, toMs: recordedMs + 1, reason: 'lost' };
+}
+
 /** How a keeper finds a stream. */
 export interface StreamEnds {
   readonly id: string | undefined;
@@ -206,8 +213,8 @@ export function fitToStreams(manifest: Manifest, ends: Readonly<Record<Shelf | '
   const removed = manifest.tables.filter(({ shelf, start, index }) => {
     return !isSame(shelf) || start < ends[shelf].first || index >= ends[shelf].next;
   });
-  const gaps = removed.flatMap(({ space, first, last }) => {
-    return space === 'names' ? [] : [gapOfDays(first.day, last.day, 'lost')];
+  const gaps = removed.map(({ space, first, last }) => {
+    return space === 'names' ? gapOfNames(manifest) : gapOfDays(first.day, last.day, 'lost');
   });
   const { inbox, young, days, hours } = ends;
   const goesOn = isSame('inbox') && manifest.inboxNext <= inbox.next;
