@@ -1,17 +1,18 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { appendFileSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
 import { Ipc, type IpcMessage } from '../integration/ipc.js';
-import { typescriptFlags } from '../integration/process-fixture.js';
 import type { Machine } from './machines.js';
 import type { Arrival, NodeOrder } from './node-program.js';
 
-const program = fileURLToPath(new URL('node-program.ts', import.meta.url));
 const processMs = 60_000;
+/** Tests have flags that save processor time, and the bench has none. */
+const engineFlags = process.execArgv.filter((flag) => /^--(?:no|min|max)-/.test(flag));
 
 /** What a node is given for all its starts. */
 export interface NodeSetup {
+  /** The compiled node-program.ts. */
+  readonly program: string;
   readonly order: Omit<NodeOrder, 'isFirstStart'>;
   readonly logFile: string;
   readonly onArrival: (arrival: Arrival) => void;
@@ -40,7 +41,7 @@ export class NodeProcess {
   /** Resolves when the process takes questions. Its node may still be starting. */
   async start(): Promise<void> {
     const order: NodeOrder = { ...this.#setup.order, isFirstStart: this.#isFirstStart };
-    const words = [process.execPath, ...typescriptFlags, program, JSON.stringify(order)];
+    const words = [process.execPath, ...engineFlags, this.#setup.program, JSON.stringify(order)];
     const child = spawn('nsenter', [...this.machine.entry, ...words], { stdio: ['ignore', 'pipe', 'pipe', 'ipc'] });
     this.#isFirstStart = false;
     for (const output of [child.stdout, child.stderr]) {

@@ -1,5 +1,5 @@
-/** One node of the fault tests. It runs the built package, and does what the test asks. */
-import type * as Package from '../../src/index.js';
+/** One node of the fault tests. It is compiled to run the built package, and does what the test asks. */
+import * as scalebus from '../../src/index.js';
 import { Ipc, type IpcMessage } from '../integration/ipc.js';
 import type { Outcome } from './history.js';
 import { brokerAddress } from './local-broker.js';
@@ -8,11 +8,10 @@ import { type Workload, workloads } from './workloads.js';
 
 /** What the process is started with. */
 export interface NodeOrder {
-  readonly entryUrl: string;
   /** The names of all members. */
   readonly names: readonly string[];
   readonly isFirstStart: boolean;
-  readonly options: Package.NodeOptions;
+  readonly options: scalebus.NodeOptions;
 }
 
 /** A number of a workload has reached the end that the workload promises. */
@@ -21,8 +20,7 @@ export interface Arrival {
   readonly id: number;
 }
 
-const { entryUrl, options, ...order } = JSON.parse(process.argv[2] ?? '') as NodeOrder;
-const scalebus = (await import(entryUrl)) as typeof Package;
+const { options, ...order } = JSON.parse(process.argv[2] ?? '') as NodeOrder;
 const { createNode, createMqttBroker, ClusterError, JsonLogger, lan, mayHaveRun } = scalebus;
 const node = createNode({ ...options, profile: lan(order.names.length), logger: new JsonLogger() });
 const ipc = new Ipc({

@@ -5,7 +5,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { errorText } from '../../src/core/errors.js';
 import { pickRandom, type Random, SeededRandom } from '../../src/core/random.js';
 import type { NodeOptions } from '../../src/index.js';
-import { builtEntryUrl } from '../integration/built-package.js';
+import { compileProgram, createModuleFolder } from '../integration/built-package.js';
 import { edgeName } from './edge-workload.js';
 import { createMachines, type Machine } from './machines.js';
 import { NodeProcess } from './node-process.js';
@@ -29,20 +29,28 @@ export interface Measured {
 const patienceMs = 90_000;
 const edgeKey = 'the secret key of the edge';
 const shownCharactersMax = 400;
+let compiled: Promise<string> | undefined;
 
 /** Runs a trial on machines of its own. Rejects if a confirmed write is lost or a workload stays down, and then keeps the logs. */
 export async function runTrial(trial: Trial): Promise<readonly Measured[]> {
   const members = Array.from({ length: trial.fault.hitsTwo ? 5 : 3 }, (_, index) => `n${index + 1}`);
   const hasEdge = trial.workloads.some((name) => workloads[name]?.writesAtEdge);
+  const program = await (compiled ??= compileNodeProgram());
   const { machines, close } = await createMachines(
     hasEdge ? [...members, edgeName] : members,
     trial.fault.disk ?? 'memory',
   );
   try {
-    return await new TrialRun(trial, machines).run();
+    return await new TrialRun(trial, machines, program).run();
   } finally {
     await close();
   }
+}
+
+function compileNodeProgram(): Promise<string> {
+  const folder = createModuleFolder();
+  process.once('exit', () => rmSync(folder, { recursive: true }));
+  return compileProgram('test/faults/node-program.ts', folder);
 }
 
 class TrialRun {
@@ -58,7 +66,7 @@ class TrialRun {
   #hit: readonly NodeProcess[] = [];
   #begunMs = 0;
 
-  constructor(trial: Trial, machines: readonly Machine[]) {
+  constructor(trial: Trial, machines: readonly Machine[], program: string) {
     this.#trial = trial;
     this.#random = new SeededRandom(trial.seed).fork(trial.name);
     this.#traffic = Object.entries(workloads).flatMap(([name, kind]) =>
@@ -69,8 +77,9 @@ class TrialRun {
     const onArrival = ({ name, id }: Arrival): void =>
       this.#traffic.find((one) => one.name === name)?.history.arrive(id);
     this.#nodes = machines.map((machine) => {
-      const order = { entryUrl: builtEntryUrl(), names, options: optionsOf(machine, members, trial) };
-      return new NodeProcess(machine, { order, onArrival, logFile: join(this.#folder, `${machine.name}.log`) });
+      const order = { names, options: optionsOf(machine, members, trial) };
+      const logFile = join(this.#folder, `${machine.name}.log`);
+      return new NodeProcess(machine, { program, order, onArrival, logFile });
     });
     this.#members = this.#nodes.slice(0, members.length);
     this.#edges = this.#nodes.slice(members.length);
