@@ -36,8 +36,8 @@ const { 'node-option': nodeOptions } = JSON.parse(readFileSync('.mocharc.json', 
   readonly 'node-option': readonly string[];
 };
 const sim = `node ${nodeOptions.map((option) => `--${option}`).join(' ')} src/testing/sim-cli.ts`;
-/** One part for every two cores. Other gates leave no more, and each process spends minutes on optimizing the code. */
-const seedsPerGate = [25, 50, 100].find((size) => (2 * seeds) / size <= availableParallelism()) ?? seeds;
+/** Each part has its own scenarios, so that two processes seldom optimize the same code. */
+const seedParts = Math.min(availableParallelism(), 8);
 
 const slow = tests('slow', 'background');
 
@@ -60,8 +60,8 @@ export const gates: readonly Gate[] = [
   { name: 'unused', command: 'npm run unused', needs: 'spare time' },
   // Its script has a time limit of its own.
   { name: 'lint', command: 'npm run lint', needs: 'core', limitSeconds: 310 },
-  ...Array.from({ length: seeds / seedsPerGate }, (_, part): Gate => {
-    const command = `${sim} --seeds ${seedsPerGate} --from ${1 + part * seedsPerGate}`;
+  ...Array.from({ length: seedParts }, (_, part): Gate => {
+    const command = `${sim} --seeds ${seeds} --part ${part + 1}/${seedParts}`;
     return { name: 'seeds', command, needs: 'spare time' };
   }),
 ];

@@ -8,12 +8,13 @@ import { simScenarios } from './sim-scenarios.js';
  * repeats each failure. The exit code is 1 if a seed failed. Without a scenario it runs all of them. `--twice` runs
  * each seed twice and compares the fingerprints.
  */
-const usage = `npm run sim -- [scenario...] [--from N] [--seeds N] [--twice] [--json]
+const usage = `npm run sim -- [scenario...] [--from N] [--seeds N] [--part K/N] [--twice] [--json]
 
 ${simScenarios.map(({ name, summary }) => `  ${name.padEnd(12)} ${summary}`).join('\n')}
 
   --from N    first sim seed (1)
   --seeds N   how many seeds (20); costly scenarios get fewer, unless you name them
+  --part K/N  only every Nth scenario, from the Kth on, so that N processes can share a search
   --twice     run each seed twice and compare
   --json      print JSON lines
 `;
@@ -22,13 +23,15 @@ const grammar = {
   options: {
     from: { type: 'string', default: '1' },
     seeds: { type: 'string', default: '20' },
+    part: { type: 'string', default: '1/1' },
     twice: { type: 'boolean', default: false },
     json: { type: 'boolean', default: false },
     help: { type: 'boolean', default: false },
   },
 } as const;
 const { flags, names } = readArguments();
-const chosen = names.length === 0 ? simScenarios : names.map(findScenario);
+const named = names.length === 0 ? simScenarios : names.map(findScenario);
+const chosen = named.filter((_, index) => index % flags.parts === flags.part - 1);
 let passed = 0;
 let failed = 0;
 for (const scenario of chosen) await runScenario(scenario);
@@ -41,7 +44,9 @@ function readArguments(): { readonly flags: SimFlags; readonly names: readonly s
   if (values.help) leave(0, usage);
   const isWrong = !Number.isInteger(from) || !Number.isInteger(seeds);
   if (isWrong) leave(2, `--from and --seeds take whole numbers\n\n${usage}`);
-  return { flags: { from, seeds, twice: values.twice, json: values.json }, names: positionals };
+  const [, part = 0, parts = 0] = /^(\d+)\/(\d+)$/.exec(values.part)?.map(Number) ?? [];
+  if (part < 1 || part > parts) leave(2, `--part takes a share such as 1/2\n\n${usage}`);
+  return { flags: { from, seeds, part, parts, twice: values.twice, json: values.json }, names: positionals };
 }
 
 function parseWords(): ReturnType<typeof parseArgs<typeof grammar>> {
@@ -60,6 +65,8 @@ function leave(code: number, text: string): never {
 interface SimFlags {
   readonly from: number;
   readonly seeds: number;
+  readonly part: number;
+  readonly parts: number;
   readonly twice: boolean;
   readonly json: boolean;
 }
