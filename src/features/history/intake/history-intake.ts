@@ -66,13 +66,17 @@ export class HistoryIntake {
     const given = value['timeMs'] ?? undefined;
     const timeMs = toTimeMs(given ?? event.timeMs);
     if (!isStorableTime(timeMs)) return this.#drop(topic, 'its timeMs is no time between 1970 and 2200');
-    // The store still gets it, because the clock that has recorded it may be the wrong one.
-    if (this.#options.isTooOld?.(kind, timeMs, event.timeMs) === true) this.#options.onDrop(topic, 1, tooOldText);
+    this.#reportIfTooOld(event, kind, timeMs);
     const taken =
       kind === 'report'
         ? this.#takeReport(topic, device, timeMs, value)
         : this.#takeEntry(topic, { ...meaning, kind }, timeMs, value);
     return given === undefined && times !== undefined ? this.#giveOwnTime(taken, event, times) : taken;
+  }
+
+  /** The store still gets it, because the clock that has recorded it may be the wrong one. */
+  #reportIfTooOld(event: RecordedEvent, kind: 'report' | HistoryEntryKind, timeMs: number): void {
+    if (this.#options.isTooOld?.(kind, timeMs, event.timeMs) === true) this.#options.onDrop(event.topic, 1, tooOldText);
   }
 
   #giveOwnTime({ points, entries }: Taken, { topic, recordId }: RecordedEvent, times: OwnTimes): Taken {
