@@ -1,5 +1,5 @@
-import { readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
+import { simulationFlags } from '../tests/engine-flags.js';
 import type { TestSet } from '../tests/sets.js';
 
 /**
@@ -31,11 +31,7 @@ const faultsInCi = 'FAULT_JOBS=1 FAULT_CLUSTERS=copies FAULT_NAMES=kill,cut-off,
 const plainFaultsInCi =
   'FAULT_JOBS=1 FAULT_CLUSTERS=plain FAULT_NAMES=pause,full-disk,flipped-bit,restore,short-files ';
 const seeds = 200;
-/** Seeds run with the flags of the tests, with which V8 takes less processor time. */
-const { 'node-option': nodeOptions } = JSON.parse(readFileSync('.mocharc.json', 'utf8')) as {
-  readonly 'node-option': readonly string[];
-};
-const sim = `node ${nodeOptions.map((option) => `--${option}`).join(' ')} src/testing/sim-cli.ts`;
+const sim = `node --${simulationFlags.join(' --')} --import ./scripts/typescript.js src/testing/sim-cli.ts`;
 /** Each part has its own scenarios, so that two processes seldom optimize the same code. */
 const seedParts = Math.min(availableParallelism(), 8);
 
@@ -55,11 +51,12 @@ export const gates: readonly Gate[] = [
   // It may have only a quarter of a core for a long time. So each test gets four times as long, and only the budget ends the set.
   { ...slow, command: `${slow.command} --timeout 240000` },
   { name: 'format', command: 'npm run format:check', needs: 'spare time' },
-  { name: 'types', command: 'npm run types && npm run types:web', needs: 'spare time' },
+  // Each thread of the compiler would infer the same types again.
+  { name: 'types', command: 'npm run types -- --singleThreaded && npm run types:web', needs: 'spare time' },
   { name: 'pure', command: 'npm run pure', needs: 'spare time' },
   { name: 'unused', command: 'npm run unused', needs: 'spare time' },
-  // Its script has a time limit of its own.
-  { name: 'lint', command: 'npm run lint', needs: 'core', limitSeconds: 310 },
+  // Its script has a time limit of its own. It gets one thread, like the compiler.
+  { name: 'lint', command: 'GOMAXPROCS=1 npm run lint -- --threads 1', needs: 'core', limitSeconds: 310 },
   ...Array.from({ length: seedParts }, (_, part): Gate => {
     const command = `${sim} --seeds ${seeds} --part ${part + 1}/${seedParts}`;
     return { name: 'seeds', command, needs: 'spare time' };

@@ -38,6 +38,14 @@ function quote(word: string): string {
   return `'${word.replaceAll("'", String.raw`'\''`)}'`;
 }
 
+/** Programs of Go and glibc keep memory for later, and take it in large pages. To give it back and get it again costs processor time. */
+const keptMemory = {
+  GOGC: '400',
+  GLIBC_TUNABLES: ['hugetlb=1', 'trim_threshold=268435456', 'mmap_threshold=33554432', 'top_pad=16777216']
+    .map((setting) => `glibc.malloc.${setting}`)
+    .join(':'),
+};
+
 /** Limit and files of one command. */
 export interface RunOptions {
   readonly limitSeconds: number;
@@ -53,7 +61,7 @@ export async function runCommand(command: string, options: RunOptions): Promise<
     // A group of its own, so that the limit ends the children of the command too.
     detached: true,
     stdio: ['ignore', log, log],
-    env: { ...process.env, NO_COLOR: '1', TEST_COUNTS: options.countsPath },
+    env: { ...keptMemory, ...process.env, NO_COLOR: '1', TEST_COUNTS: options.countsPath },
   });
   closeSync(log);
   const end = (signal: NodeJS.Signals): void => {

@@ -1,4 +1,5 @@
 import { availableParallelism } from 'node:os';
+import { simulationFlags, thriftyFlags } from './engine-flags.js';
 import { slowMarker, type TestSet } from './sets.js';
 
 /** Each worker loads the source once more, so more of them save nothing. */
@@ -14,7 +15,9 @@ export function mochaCommand(set: TestSet, files: readonly string[], flags: read
   const hasFilter = flags.some((flag) => /^(?:-g|-f|--f?grep)\b/.test(flag));
   if (set === 'fast' && !hasFilter) words.push('--fgrep', slowMarker, '--invert');
   if (set === 'slow' && !hasFilter) words.push('--fgrep', slowMarker);
-  if (set === 'fast' || set === 'slow') words.push('--require', './scripts/tests/usual-speed.ts');
+  const isMostlySimulated = set === 'fast' || set === 'slow';
+  if (isMostlySimulated) words.push('--require', './scripts/tests/usual-speed.ts');
+  words.push(...(isMostlySimulated ? simulationFlags : thriftyFlags).map((flag) => `--node-option=${flag}`));
   // Fast tests take free ports and look for no seeds, so those of two workers never meet.
   const workers = set === 'fast' ? Math.min(availableParallelism(), workersMax, files.length) : 1;
   if (workers > 1) words.push('--parallel', '--jobs', String(workers));

@@ -7,7 +7,7 @@ import type { Arrival, NodeOrder } from './node-program.js';
 
 const processMs = 60_000;
 /** Tests have flags that save processor time, and the bench has none. */
-const engineFlags = process.execArgv.filter((flag) => /^--(?:no|min|max)-/.test(flag));
+const engineFlags = process.execArgv.filter((flag) => /^--(?!import)/.test(flag));
 
 /** What a node is given for all its starts. */
 export interface NodeSetup {
