@@ -126,13 +126,13 @@ export class Programs {
   readonly #folder: string = mkdtempSync(join(rootFolder, 'test', 'programs-'));
 
   /** Runs code as a module that can import `scalebus`, and gets the built package. */
-  run(name: string, code: string): Program {
+  run(name: string, code: string, env: Readonly<Record<string, string>> = {}): Program {
     const file = join(this.#folder, `${name}.ts`);
     writeFileSync(
       file,
       code.replaceAll("from 'scalebus'", () => `from '${builtEntryUrl()}'`),
     );
-    return this.#add(new Program(name, [file]));
+    return this.#add(new Program(name, [file], { env }));
   }
 
   /** Runs a file of the repository. */

@@ -68,9 +68,11 @@ describe('calls between processes', function processes() {
 
   it('keep the memory of both sides bounded while a gigabyte is offered and nobody reads', async () => {
     const label = drawLabel();
-    const producer = programs.run('producer', producerProgram(label));
+    // The gates of CI tell the allocator to keep freed memory.
+    const env = { GLIBC_TUNABLES: '' };
+    const producer = programs.run('producer', producerProgram(label), env);
     const [, address = ''] = await producer.until(/up at (\S+)/);
-    const consumer = programs.run('consumer', consumerProgram(label, address));
+    const consumer = programs.run('consumer', consumerProgram(label, address), env);
     const before = await Promise.all([memoryOf(producer), memoryOf(consumer)]);
     // A consumer that took one item and asks for no second one; then one that allowed everything, and stands still.
     for (const [step, itemsMax] of [
