@@ -219,7 +219,7 @@ describe('the keeper of an embedded history', () => {
   }
 
   for (const fault of ['removed', 'damaged']) {
-    it(`has a note for the whole past if its list of devices is ${fault}`, async () => {
+    it(`has a note of its own for the whole past if its list of devices is ${fault}`, async () => {
       const history = await new LoneHistory().start();
       const { cluster, todayMs } = history;
       await history.write(at(todayMs - dayMs, 1));
@@ -228,7 +228,9 @@ describe('the keeper of an embedded history', () => {
       else await damage(history, 'young', 'pump/1');
       await cluster.pass(6000);
       assert.deepEqual(await history.devices(), []);
-      assert.match((await history.notes({ fromMs: todayMs - dayMs, toMs: todayMs })).join(), /stored data was lost/);
+      const notes = (await history.notes({ fromMs: todayMs - dayMs, toMs: todayMs })).join();
+      assert.match(notes, /the list of devices was lost.*name them/);
+      assert.doesNotMatch(notes, /stored data was lost/);
     });
   }
 

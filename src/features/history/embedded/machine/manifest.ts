@@ -70,7 +70,7 @@ export interface HistoryGap {
   readonly fromMs: number;
   readonly toMs: number;
   /** `unacknowledged` is a time without recording in which acknowledgements waited for it. */
-  readonly reason: 'not-recorded' | 'unacknowledged' | 'lost' | 'too-late';
+  readonly reason: 'not-recorded' | 'unacknowledged' | 'lost' | 'names-lost' | 'too-late';
 }
 
 /** The value of a commit: all that a keeper needs to go on. */
@@ -197,7 +197,7 @@ export function gapOfDays(firstDay: number, lastDay: number, reason: HistoryGap[
 
 /** The gap of a lost list of devices. A question that names no devices then misses those that have not reported since. */
 export function gapOfNames({ recordedMs }: Manifest): HistoryGap {
-  return { fromMs: 0, toMs: recordedMs + 1, reason: 'lost' };
+  return { fromMs: 0, toMs: recordedMs + 1, reason: 'names-lost' };
 }
 
 /** How a keeper finds a stream. */
