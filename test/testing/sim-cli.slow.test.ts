@@ -1,0 +1,16 @@
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { simScenarios } from '../../src/testing/sim-scenarios.js';
+import { typescriptFlags } from '../integration/process-fixture.js';
+
+function listScenarios(part: string): readonly string[] {
+  const words = [...typescriptFlags, 'src/testing/sim-cli.ts', '--seeds', '0', '--part', part];
+  return execFileSync(process.execPath, words, { encoding: 'utf8' }).match(/^[\w-]+(?=: 0 seeds)/gm) ?? [];
+}
+
+describe('the parts of a search with the simulator', () => {
+  it('have each scenario once', () => {
+    const all = simScenarios.map(({ name }) => name);
+    assert.deepEqual([...listScenarios('1/2'), ...listScenarios('2/2')].toSorted(), all.toSorted());
+  });
+});
