@@ -45,8 +45,6 @@ export class HelloAcceptor {
   #state: 'waiting' | 'challenged' | 'over' = 'waiting';
   #said: Transcript = { hello: emptyBytes, challenge: emptyBytes };
   #message: HelloMessage | undefined;
-  /** The keys that the other side may have: its account's, or the cluster's. */
-  #keys: readonly Uint8Array[] = [];
   #account: string | undefined;
 
   constructor(deps: HelloAcceptorDeps, onProved: (hello: ProvedHello) => void) {
@@ -88,8 +86,7 @@ export class HelloAcceptor {
     this.#said = { hello: bytes, challenge };
     const accountKey = message.role === 'guest' ? options.accountKey?.(message.name) : undefined;
     this.#account = accountKey === undefined ? undefined : message.name;
-    this.#keys = accountKey === undefined ? options.keys : [accountKey];
-    const key = this.#keys[0] ?? emptyBytes;
+    const key = this.#findKeys()?.[0] ?? emptyBytes;
     const answer = dialerFirst ? challenge : withProof(challenge, prove(secrets, key, 'acceptor', this.#said));
     stream.nextAndComplete(emptyBytes, answer);
   }
@@ -105,7 +102,8 @@ export class HelloAcceptor {
       return;
     }
     const proof = splitProof(bytes)?.proof ?? emptyBytes;
-    const key = findProvedKey(secrets, this.#keys, 'dialer', { ...this.#said, proof });
+    const keys = this.#findKeys();
+    const key = keys && findProvedKey(secrets, keys, 'dialer', { ...this.#said, proof });
     guesses.note(login, key !== undefined);
     if (key === undefined) {
       refuseHello(stream, message.dialerFirst ? 'wrong-key' : 'unauthorized');
@@ -125,6 +123,17 @@ export class HelloAcceptor {
       welcome,
       refuse: (why) => refuseHello(stream, why),
     });
+  }
+
+  /**
+   * The keys that the other side may have now: its account's, or the cluster's. A proof can come seconds after its hello.
+   * `undefined` if the account has gone, because an empty list means that no key is needed.
+   */
+  #findKeys(): readonly Uint8Array[] | undefined {
+    const { options } = this.#deps;
+    if (this.#account === undefined) return options.keys;
+    const key = options.accountKey?.(this.#account);
+    return key && [key];
   }
 
   /** Edges whose account is missing count apart, so that they do not hold back the nodes and commands at their address. */

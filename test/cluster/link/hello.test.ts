@@ -51,7 +51,7 @@ async function withNode(options: GivenLinkOptions = {}) {
   const world = new LinkWorld();
   const node = await world.add('a', { keys: [key], ...options });
   /** Resolves with the challenge or the refusal, and with a way to answer. */
-  async function greet(dialerFirst: boolean, name = 'b') {
+  async function greet(dialerFirst: boolean, name = 'b', role: 'peer' | 'guest' = 'peer') {
     const side = createSide(world, name);
     const connection = await world.simulator.settle(side.connections.dial(node.address, { timeoutMs: 1000 }), 1000);
     const link = side.hub.create(connection, true);
@@ -70,7 +70,7 @@ async function withNode(options: GivenLinkOptions = {}) {
       });
       return world.simulator.settle(answer, 1000);
     };
-    const hello = encodeHello('hello', { ...introduce(side.hello, ''), dialerFirst });
+    const hello = encodeHello('hello', { ...introduce(side.hello, ''), dialerFirst, role });
     const answer = await ask(hello);
     const said = { hello, challenge: splitProof(answer)?.body ?? answer };
     const isProved = (bytes: Uint8Array): boolean =>
@@ -106,6 +106,18 @@ describe('a node that is dialed', () => {
     const strict = await withNode({ refusesOldHello: true });
     assert.equal(bytesToText((await strict.greet(false)).answer), 'incompatible');
     assert.equal(strict.world.warnings.length, 1);
+  });
+
+  it('refuses the key that an account has lost between the challenge and the proof', async () => {
+    const keys = new Map([['hall', otherKey]]);
+    const { greet, node } = await withNode({ accountKey: (account) => keys.get(account) });
+    const open = () => greet(true, 'hall', 'guest');
+    const [early, changed, deleted] = [await open(), await open(), await open()];
+    assert.equal(decodeHello(await early.show(otherKey, 'question'))?.kind, 'welcome');
+    keys.set('hall', textToBytes('a key of thirty-two bytes, third'));
+    assert.equal(bytesToText(await changed.show(otherKey)), 'wrong-key');
+    keys.clear();
+    assert.deepEqual([bytesToText(await deleted.show(emptyBytes)), node.events], ['wrong-key', []]);
   });
 
   it('holds back an address after 20 wrong keys, but not a member that it knows there', async () => {
