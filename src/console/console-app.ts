@@ -1,4 +1,5 @@
 import { CancelSource } from '../core/cancel.js';
+import { after } from '../core/clock.js';
 import { ClusterError, errorText } from '../core/errors.js';
 import { findJsonHeapBytes } from '../core/json-size.js';
 import { waitMaxMs } from '../core/limits.js';
@@ -123,9 +124,21 @@ export class ConsoleApp {
     const caller = await this.guard.admit(request);
     if (!(caller instanceof Caller)) return caller;
     pending?.onLogin();
-    if (path !== '/metrics') return withBody(request, pending, bodyBytesMax, (whole) => this.#answerApi(whole, caller));
+    if (path !== '/metrics') return this.#answerWithBody(request, pending, caller);
     caller.require('view', 'metrics');
     return { status: 200, type: 'text/plain; version=0.0.4; charset=utf-8', body: await this.#parts.readMetrics() };
+  }
+
+  /** The client decides how long its body takes, so its login may have ended by then. */
+  #answerWithBody(request: ConsoleRequest, pending: PendingBody | undefined, first: Caller): Promise<Answer> {
+    const { clock } = this.#parts;
+    const { principal } = first;
+    const dueAt = after(clock.now(), this.#parts.recheckMs);
+    return withBody(request, pending, bodyBytesMax, async (whole) => {
+      const isCurrent = first.principal === principal && clock.now() < dueAt;
+      const caller = isCurrent ? first : await this.guard.admit(request);
+      return caller instanceof Caller ? this.#answerApi(whole, caller) : caller;
+    });
   }
 
   async #answerApi(request: ConsoleRequest, caller: Caller): Promise<Answer> {

@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict';
-import type { Answer, ConsoleRequest } from '../../src/console/http-message.js';
+import type { Answer, ConsoleRequest, PendingBody } from '../../src/console/http-message.js';
+import { LiveAccess } from '../../src/cluster/access/live-access.js';
+import { resolveAccess } from '../../src/cluster/access/options.js';
 import { CancelSource } from '../../src/core/cancel.js';
 import { textToBytes } from '../../src/core/text.js';
+import { sleep } from '../../src/core/time/waiting.js';
 import type { ConsoleSettings } from '../../src/console/console-options.js';
 import { openConsole } from '../../src/console/open-console.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
@@ -17,19 +20,22 @@ describe('the console on a simulated clock', function simulated() {
       options,
     );
     const headers = { host: 'localhost', 'content-type': 'application/json', cookie: '' };
-    const send = (path: string, more: Partial<ConsoleRequest> = {}): Promise<Answer> =>
+    const send = (path: string, more: Partial<ConsoleRequest> = {}, pending?: PendingBody): Promise<Answer> =>
       cluster.settle(
-        app.answer({
-          method: 'GET',
-          path,
-          query: new URLSearchParams('topic=/a'),
-          headers,
-          from: '127.0.0.1',
-          isSecure: false,
-          body: new Uint8Array(),
-          gone: new CancelSource(),
-          ...more,
-        }),
+        app.answer(
+          {
+            method: 'GET',
+            path,
+            query: new URLSearchParams('topic=/a'),
+            headers,
+            from: '127.0.0.1',
+            isSecure: false,
+            body: new Uint8Array(),
+            gone: new CancelSource(),
+            ...more,
+          },
+          pending,
+        ),
       );
     const logIn = async (name: string, password: string): Promise<number> => {
       const answer = await send('/api/login', {
@@ -39,7 +45,15 @@ describe('the console on a simulated clock', function simulated() {
       if ('headers' in answer) headers.cookie = answer.headers['set-cookie'] ?? '';
       return statusOf(answer);
     };
-    return { cluster, send, logIn };
+    /** Publishes with a body that comes only after `meanwhile`. */
+    const sendSlowly = async (meanwhile: () => unknown, more: Partial<ConsoleRequest> = {}): Promise<number> => {
+      const read = async (): Promise<Uint8Array> => {
+        await meanwhile();
+        return textToBytes('{"topic":"/a"}');
+      };
+      return statusOf(await send('/api/publish', { method: 'POST', ...more }, { read, onLogin: () => undefined }));
+    };
+    return { cluster, send, sendSlowly, logIn };
   }
 
   it('answers only this machine and local names while it has no login', async () => {
@@ -88,6 +102,26 @@ describe('the console on a simulated clock', function simulated() {
     await cluster.settle(Promise.all(running), 11_000);
     account = 'staff';
     assert.equal(statusOf(await send('/api/live')), 200);
+  });
+
+  it('refuses a request whose password has changed while its body came', async () => {
+    const { cluster, sendSlowly } = await start({ accounts: true });
+    const { access } = cluster.node('a').parts;
+    assert.ok(access instanceof LiveAccess);
+    const put = (password: string, view: string[] = []): void =>
+      access.set('eva', resolveAccess({ eva: { password, view, publish: ['/a'] } }, {}, { hash: (bytes) => bytes }));
+    const headers = { 'content-type': 'application/json', authorization: `Basic ${btoa('eva:the old one')}` };
+    put('the old one');
+    assert.equal(await sendSlowly(() => put('the old one', ['devices']), { headers }), 200);
+    assert.equal(await sendSlowly(() => put('the new one'), { headers }), 401);
+  });
+
+  it('asks the hook again if a body has taken a second', async () => {
+    const users = [{ name: 'carl', mayChange: true }];
+    const { cluster, sendSlowly } = await start({ authenticate: () => users[0] });
+    const wait = (): Promise<void> => sleep(cluster.node('a').parts.clock, 1000);
+    assert.equal(await sendSlowly(wait), 200);
+    assert.equal(await sendSlowly(() => wait().then(() => users.pop())), 401);
   });
 
   it('gives up on a login function that never answers', async () => {
