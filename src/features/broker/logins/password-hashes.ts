@@ -1,6 +1,7 @@
-import { createHash, pbkdf2, timingSafeEqual } from 'node:crypto';
+import { createHash, createHmac, pbkdf2, randomBytes, timingSafeEqual } from 'node:crypto';
 import { promisify } from 'node:util';
 import { lineError, readLines } from '../access/file-lines.js';
+import { BoundedMap } from '../../../core/collections/bounded-map.js';
 import { ClusterError } from '../../../core/errors.js';
 import { bytesToText } from '../../../core/text.js';
 
@@ -51,13 +52,21 @@ export function sha256(data: string | Uint8Array): Uint8Array {
 let lastBcrypt: Promise<unknown> = Promise.resolve();
 let waiting = 0;
 const waitingMax = 100;
+/** By a keyed hash of hash and password. The limit for wrong secrets does not count a repeated one, so that must not cost another check. */
+const bcryptChecks = new BoundedMap<string, Promise<boolean>>(10_000);
+let markKey: Uint8Array | undefined;
 
 /** bcrypt runs on the event loop. One check at a time lets the node answer its peers in between. */
 async function checkBcrypt(password: Uint8Array, hash: string): Promise<boolean> {
   const { compare } = await import('bcryptjs');
+  markKey ??= randomBytes(32);
+  const mark = createHmac('sha256', markKey).update(hash).update(password).digest('base64');
+  const known = bcryptChecks.get(mark);
+  if (known !== undefined) return known;
   if (waiting >= waitingMax) throw new ClusterError('overloaded', 'too many clients wait for a bcrypt check');
   waiting += 1;
   const check = lastBcrypt.then(() => compare(bytesToText(password), hash));
+  bcryptChecks.set(mark, check);
   lastBcrypt = Promise.allSettled([check]).then(() => (waiting -= 1));
   return check;
 }

@@ -1,0 +1,17 @@
+import assert from 'node:assert/strict';
+import { hashSync } from 'bcryptjs';
+import { must } from '../../../../src/core/assert.js';
+import { textToBytes } from '../../../../src/core/text.js';
+import { findPasswordCheck } from '../../../../src/features/broker/logins/password-hashes.js';
+
+describe('a hash of bcrypt', () => {
+  const check = async (hash: string, password: string): Promise<boolean> =>
+    must(findPasswordCheck(hash), 'a check')(textToBytes(password));
+
+  it('lets a user in while a client repeats a wrong password, and keeps the answers of users apart', async () => {
+    const [anna, ben] = [hashSync('of anna', 4), hashSync('of ben', 4)];
+    const repeated = Array.from({ length: 200 }, () => check(anna, 'of ben'));
+    const answers = await Promise.all([...repeated, check(ben, 'of ben'), check(anna, 'of anna')]);
+    assert.deepEqual(answers, [...repeated.map(() => false), true, true]);
+  });
+});
