@@ -9,10 +9,11 @@ import { createComponent } from './create-component.js';
 import { defaultLimits, type ListenerPlan, needsSecrets, trustsAllCertificates } from './listener-plan.js';
 import { admitCertificate } from './admit-certificate.js';
 import { ListenerSockets } from './listener-sockets.js';
-import { devicesOf } from '../api/directory.js';
+import { deviceRevocationsOf, devicesOf } from '../api/directory.js';
 import { gatewayLimits } from '../api/gateway-options.js';
 import { guessesOf } from '../../../host/node-guesses.js';
 import { limitGuesses } from '../api/limit-guesses.js';
+import { refuseRevoked } from '../api/refuse-revoked.js';
 import { proxiesToRanges } from '../../../io/transport/proxies-field.js';
 
 /** A listener on one socket. */
@@ -119,7 +120,7 @@ function toSettings(node: HostNode, { options, protocol, transport }: ListenerPl
     hasTopics: protocol.filters !== undefined,
     isJson: protocol.isJson === true,
     findRoute: protocol.findRoute && guardRoutes(node, protocol),
-    authenticate: check && limitGuesses(guessesOf(node), 'devices', check),
+    authenticate: check && limitGuesses(guessesOf(node), 'devices', refuseRevoked(deviceRevocationsOf(node), check)),
   };
 }
 
