@@ -15,7 +15,7 @@ import {
   startListener,
 } from '../../src/index.js';
 
-type LogIn = (password: string) => Promise<boolean>;
+type LogIn = (password: string, username?: string) => Promise<boolean>;
 
 const authenticate: Authenticate = ({ password = new Uint8Array() }) =>
   bytesToText(password) === 'right'
@@ -24,35 +24,35 @@ const authenticate: Authenticate = ({ password = new Uint8Array() }) =>
 
 const byMqtt =
   (address: string): LogIn =>
-  (password) =>
-    mqtt.connectAsync(`mqtt://${address}`, { username: 'anna', password, reconnectPeriod: 0 }, false).then(
+  (password, username = 'anna') =>
+    mqtt.connectAsync(`mqtt://${address}`, { username, password, reconnectPeriod: 0 }, false).then(
       (client) => client.endAsync().then(() => true),
       () => false,
     );
 
 const byHttp =
   (url: string, more: RequestInit = {}): LogIn =>
-  async (password) =>
-    (await fetch(url, { ...more, headers: { authorization: `Basic ${btoa(`anna:${password}`)}` } })).ok;
+  async (password, username = 'anna') =>
+    (await fetch(url, { ...more, headers: { authorization: `Basic ${btoa(`${username}:${password}`)}` } })).ok;
 
-const ways: Readonly<Record<string, (node: ClusterNode) => Promise<LogIn>>> = {
+const ways: Readonly<Record<string, (node: ClusterNode, hook?: Authenticate) => Promise<LogIn>>> = {
   console: async (node) => {
     const started = createConsole(node, { listen: '127.0.0.1:0', users: { anna: 'right' } });
     await started.start();
     return byHttp(`${started.url}api/members`);
   },
-  broker: async (node) => {
-    const broker = createMqttBroker(node, { listen: '127.0.0.1:0', authenticate });
+  broker: async (node, hook = authenticate) => {
+    const broker = createMqttBroker(node, { listen: '127.0.0.1:0', slots: 4, authenticate: hook });
     await broker.start();
     return byMqtt(broker.address);
   },
-  gateway: async (node) => {
-    const gateway = createMqttGateway(node, { listen: '127.0.0.1:0', authenticate });
+  gateway: async (node, hook = authenticate) => {
+    const gateway = createMqttGateway(node, { listen: '127.0.0.1:0', authenticate: hook });
     await gateway.start();
     return byMqtt(gateway.address);
   },
-  'device listener': async (node) => {
-    const { address } = await startListener(node, { listen: 'http://127.0.0.1:0', authenticate });
+  'device listener': async (node, hook = authenticate) => {
+    const { address } = await startListener(node, { listen: 'http://127.0.0.1:0', authenticate: hook });
     return byHttp(`http://${address}/room/r1/report`, { method: 'POST', body: '{}' });
   },
 };
@@ -77,6 +77,34 @@ describe('wrong secrets', () => {
       assert.deepEqual(results, ['overloaded', ...Array.from({ length: 20 }, () => 'unauthorized')]);
     });
   }
+
+  for (const [name, open] of Object.entries(ways)) {
+    if (name === 'console') continue;
+    it(`include one that is replaced during its check at the ${name}`, async () => {
+      const put = (password: string): Promise<unknown> => node.devices.put('room/r1', { secrets: { password } });
+      await put('old');
+      const logIn = await open(node, async (attempt) => {
+        const admission = await node.devices.authenticate(attempt);
+        await put('new');
+        return admission;
+      });
+      assert.deepEqual([await logIn('old', 'room/r1'), await logIn('new', 'room/r1')], [false, true]);
+    });
+  }
+
+  it('count also in the form of a token, where no login takes tokens', async () => {
+    const logins = [{ kind: 'jwt', secret: 'a secret for tokens, with 32 bytes' }, { kind: 'accounts' }] as const;
+    const listen = logins.map((login) => ({ url: 'mqtt://127.0.0.1:0', logins: [login] }));
+    const broker = createMqttBroker(node, { listen, slots: 4 });
+    await broker.start();
+    const results: unknown[] = [];
+    for (const [index, { kind }] of logins.entries()) {
+      const logIn = byMqtt(new URL(broker.urls[index] ?? '').host);
+      for (let count = 0; count <= 20; count += 1) await logIn(`eyJhbGc.${'a'.repeat(60)}.${count}`, kind);
+      results.push(auditOf(node).read(kind, 1)[0]?.result);
+    }
+    assert.deepEqual(results, ['unauthorized', 'overloaded']);
+  });
 
   it('count for the client that a load balancer names', async () => {
     const { address } = await startListener(node, {

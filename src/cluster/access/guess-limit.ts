@@ -21,6 +21,8 @@ export interface LoginTry {
   readonly client?: string | undefined;
   /** With it, the same wrong secret counts once. Only a short hash of a wrong one is kept. */
   readonly secret?: Uint8Array | undefined;
+  /** False where no login reads a JWT. A text of that form is then a password, whose check may cost much. @defaultValue true */
+  readonly takesTokens?: boolean | undefined;
 }
 
 /** A refused login, for the audit log. `overloaded`: it came after too many wrong secrets. */
@@ -213,7 +215,8 @@ class MinuteCounts {
 }
 
 /** Nobody guesses a JWT, but the tokens of a whole fleet can expire together. */
-function isSignedToken({ secret }: LoginTry): boolean {
+function isSignedToken({ secret, takesTokens = true }: LoginTry): boolean {
+  if (!takesTokens) return false;
   return secret !== undefined && secret.length > 64 && /^eyJ[\w-]+\.[\w-]+\.[\w-]+$/.test(bytesToText(secret));
 }
 

@@ -35,6 +35,8 @@ export interface ClientGateDeps {
   readonly guesses?: GuessLimit;
   /** Asked in order. Without logins and methods every client is admitted. */
   readonly logins?: readonly Login[];
+  /** See `LoginTry.takesTokens`. */
+  readonly takesTokens?: boolean;
   readonly authMethods?: Readonly<Record<string, BrokerAuthMethod>> | undefined;
   /** The rights of a client, where its login names none. */
   readonly defaultRights?: ((names: ClientNames) => BrokerRights) | undefined;
@@ -138,8 +140,8 @@ export class ClientGate {
   }
 
   #guard<Answer>(attempt: ConnectAttempt, check: () => Promise<Answer>): Promise<Answer | Held> {
-    const { guesses } = this.#deps;
-    return guesses === undefined ? check() : guardLogin(guesses, 'mqtt', attempt, check);
+    const { guesses, takesTokens } = this.#deps;
+    return guesses === undefined ? check() : guardLogin(guesses, 'mqtt', { ...attempt, takesTokens }, check);
   }
 
   async #askLogins(attempt: ConnectAttempt): Promise<Verdict> {

@@ -60,6 +60,7 @@ export async function openGates(
       guesses: guessesOf(node),
       sibling: gates.keys().next().value,
       logins: access.logins.flatMap((login) => logins.get(login) ?? []),
+      takesTokens: access.logins.some((login) => typeof login === 'function' || ['jwt', 'http'].includes(login.kind)),
       authMethods,
       ignoresNames,
       defaultRights: aclFile === undefined ? undefined : await acls?.open(aclFile),

@@ -12,12 +12,12 @@ export interface Held {
 export function guardLogin<Answer>(
   guesses: GuessLimit,
   way: LoginTry['way'],
-  { remote, user = '', clientId, password }: ConnectAttempt,
+  { remote, user = '', clientId, password, takesTokens }: ConnectAttempt & Pick<LoginTry, 'takesTokens'>,
   check: () => Answer | Promise<Answer>,
 ): Promise<Answer | Held> {
   // A transport without client ids gives the user or the address in their place.
   const client = clientId === remote || (way === 'devices' && clientId === user) ? undefined : clientId;
-  const login = { way, remote, account: user, client, secret: password };
+  const login = { way, remote, account: user, client, secret: password, takesTokens };
   return guesses.guard<Answer | Held>(login, check, {
     isRight,
     held: () => ({ kind: 'refused', reason: 'unavailable' }),
