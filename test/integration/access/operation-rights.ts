@@ -121,3 +121,21 @@ export const methodsWithoutRelay: Readonly<Record<string, string>> = {
   rules: 'check pause try',
   operations: 'addVoter beginBackup condition drain endBackup readBackup removeVoter resumeWrites',
 };
+
+/** The methods that have no address, by the weakest account that a command with a login needs for them. */
+export const methodsByAccount: Readonly<Record<string, readonly string[]>> = {
+  'without rights': ['node/host'],
+  viewer: ['node/instances', 'node/subscribe', 'node/tap', 'operations/condition'],
+  administrator: ['operations/beginBackup', 'operations/endBackup', 'operations/readBackup', 'operations/resumeWrites'],
+  none: ['devices/result', 'mqtt-deny/merge', 'mqtt-deny/read', 'resources/check', 'resources/report'],
+};
+
+/** The addresses below `/api` that answer without a login. */
+export const openAddresses: readonly string[] = [
+  'GET /api/session',
+  'POST /api/login',
+  'POST /api/logout',
+  'GET /api/oidc',
+  'GET /api/oidc-login',
+  'GET /api/oidc-callback',
+];

@@ -11,13 +11,15 @@ import { eventually } from '../process-fixture.js';
 import { browserWay, consoleWay, edgeWay } from './account-ways.js';
 import { certificateWay, gatewayWay, listenerWays } from './device-ways.js';
 import { mqttWays } from './mqtt-ways.js';
-import { addressesByRight, methodsWithoutRelay } from './operation-rights.js';
+import { addressesByRight, methodsByAccount, methodsWithoutRelay, openAddresses } from './operation-rights.js';
 import { commandWay, tokenWay } from './token-ways.js';
 import { oidcWays } from './oidc-ways.js';
 import { rsocketWay } from './rsocket-ways.js';
 import { Site } from './site.js';
 import type { Way } from './way.js';
 import { Caller } from '../../../src/console/access/caller.js';
+import { sessionAnswers } from '../../../src/console/access/session-answers.js';
+import { readField } from '../../../src/core/errors.js';
 
 const withPrefix = <T>(prefix: string, rows: Readonly<Record<string, T>>): Record<string, T> =>
   Object.fromEntries(Object.entries(rows).map(([kind, row]) => [`${prefix} ${kind}`, row]));
@@ -59,6 +61,16 @@ const actions: Record<Action, true> = {
   'mqtt-subscribe': true,
   'mqtt-read': true,
 };
+
+function isAdmitted(admit: () => void): boolean {
+  try {
+    admit();
+    return true;
+  } catch (error) {
+    assert.equal(readField(error, 'code'), 'unauthorized');
+    return false;
+  }
+}
 
 describe('the ways in', function suite() {
   this.timeout(60_000);
@@ -115,6 +127,31 @@ describe('the ways in', function suite() {
       const routes = toRoutes([...ownOperations, ...(await loadOperations())]);
       const declared = routes.map(({ operation: { http, right } }) => `${http}: ${right?.join(' ') ?? 'by input'}`);
       const listed = Object.entries(addressesByRight).flatMap(([right, all]) => all.map((http) => `${http}: ${right}`));
+      assert.deepEqual(declared.toSorted(), listed.toSorted());
+      assert.deepEqual([...sessionAnswers.keys()], openAddresses);
+    });
+
+    it('are in the table also if they have no address', async () => {
+      const accounts = {
+        'without rights': {},
+        viewer: { view: ['*'], subscribe: ['/a'] },
+        administrator: { manage: ['*'] },
+      };
+      const input = { patterns: ['/a'], pattern: '/a' };
+      const callers: (readonly [string, Caller])[] = [];
+      for (const [kind, rights] of Object.entries(accounts)) {
+        const name = site.nextName();
+        await site.putAccount(name, rights);
+        callers.push([kind, new Caller({ name, account: name }, site.node.parts.access)]);
+      }
+      const declared = (await loadOperations()).flatMap((one) => {
+        if (one.kind !== 'operation' || one.wire === undefined || one.http !== undefined) return [];
+        const [weakest = 'none'] = callers.find(([, caller]) => isAdmitted(() => one.admit(input, caller))) ?? [];
+        return `${one.wire.service.name}/${one.wire.name}: ${weakest}`;
+      });
+      const listed = Object.entries(methodsByAccount).flatMap(([kind, all]) =>
+        all.map((method) => `scalebus.${method}: ${kind}`),
+      );
       assert.deepEqual(declared.toSorted(), listed.toSorted());
     });
 
