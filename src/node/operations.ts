@@ -23,7 +23,7 @@ import { explainReceivers } from './summary/explain-receivers.js';
 import { isSystemService, signRequest, withoutSystemHeaders } from '../cluster/access/system-names.js';
 import type { RightHolder } from '../host/operations/operation-request.js';
 import { unchanged } from '../host/operations/tenant-call.js';
-import { publishOfTenant, requestOfTenant, subscribeOfTenant } from './tenant-calls.js';
+import { instancesOfTenant, publishOfTenant, requestOfTenant, subscribeOfTenant } from './tenant-calls.js';
 
 /** What `stats` answers when it is asked for a summary. */
 export type SummaryStats = Omit<NodeStats, 'topics'> & Pick<NodeSummary, 'topics' | 'totals'>;
@@ -62,7 +62,7 @@ export const operations = [
     summary: 'tell a command where a service runs',
     input: fields({ service: optional('the service') }),
     wire: nodeWires.instances,
-    tenants: { input: unchanged, output: unchanged },
+    tenants: instancesOfTenant,
     // Every command must find its built-in service.
     right: ({ service = '' }, caller) => (isSystemService(service) ? undefined : caller.require('view', 'cluster')),
   }),

@@ -1,6 +1,9 @@
 import { findOwnEvent, toClusterPatterns, toOwnAnswer, toPublishedTopic } from '../cluster/access/tenant-bus.js';
 import type { BusEvent, Receipt } from '../cluster/bus/api.js';
+import type { ServiceInstance } from '../cluster/rpc/api.js';
+import { historyTag } from '../features/devices/remove-device.js';
 import { type TenantCall, unchanged } from '../host/operations/tenant-call.js';
+import { variablesTag } from '../state/resources/api/resource-changes.js';
 import type { GuestInterest, GuestMessage } from './guests/guest-contract.js';
 
 const toMessage = (message: GuestMessage, tenant: string): GuestMessage => ({
@@ -21,4 +24,18 @@ export const requestOfTenant: TenantCall<GuestMessage, BusEvent> = {
 export const subscribeOfTenant: TenantCall<GuestInterest, BusEvent> = {
   input: ({ patterns }, tenant) => ({ patterns: toClusterPatterns(tenant, patterns) }),
   output: (event, tenant) => findOwnEvent(tenant, event),
+};
+
+/** The tags by which a command finds a node that can do its work. */
+const commandTags: ReadonlySet<string> = new Set([historyTag, variablesTag]);
+
+/** `instances` for a tenant: one for each node. The id of an instance can be the history of another tenant, and the tags of a node are the operator's. */
+export const instancesOfTenant: TenantCall<{ readonly service?: string }, readonly ServiceInstance[]> = {
+  input: unchanged,
+  output: (instances) =>
+    Array.from(new Map(instances.map((one) => [one.node, one])).values(), (one) => ({
+      ...one,
+      id: 'node',
+      tags: Object.fromEntries(Object.entries(one.tags).filter(([name]) => commandTags.has(name))),
+    })),
 };

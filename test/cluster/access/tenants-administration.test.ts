@@ -15,6 +15,8 @@ import { SocketFrame } from '../../../src/console/clients/socket-frame.js';
 import { SocketSession } from '../../../src/console/clients/socket-session.js';
 import { usageOf } from '../../../src/host/node-usage.js';
 import { parseYaml } from '../../../src/config/yaml.js';
+import type { ServiceInstance } from '../../../src/cluster/rpc/api.js';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import { readSources } from '../../../src/state/resources/read-sources.js';
 
 const tenants = ['acme', 'zeta'];
@@ -38,7 +40,7 @@ describe('the administrators of tenants', function suite() {
 
   // Both tenants and the operator have things of the same names. Each thing holds the name of its owner.
   before(async () => {
-    site = await TenantSite.start();
+    site = await TenantSite.start({ tags: { customer: 'of-root' } });
     for (const owner of [...tenants, 'root']) {
       const user = owner === 'root' ? owner : `admin@${owner}`;
       const applied = await site.apply(
@@ -136,6 +138,35 @@ describe('the administrators of tenants', function suite() {
     const device = { product: 'tenant--zeta.boiler', id: 'b1' };
     assert.equal((await site.relay(acme, 'devices/get', { device })).status, 400);
     assert.equal((await site.relay(acme, 'resources/history', {})).status, 403);
+  });
+
+  it('learn only the nodes of a built-in service, and which of them can run a command', async () => {
+    const names = new Set(site.node.rpc.instances().map(({ service }) => service.name));
+    const tags = new Set<string>();
+    for (const service of names) {
+      const { text } = await site.relay(acme, 'node/instances', { service });
+      const bytes = Buffer.from(JSON.parse(text).base64, 'base64');
+      const found = createMsgpackCodec().decode(bytes) as readonly ServiceInstance[];
+      assert.deepEqual(
+        found.map(({ node, id }) => [node, id]),
+        [['a', 'node']],
+        service,
+      );
+      for (const one of found) for (const name of Object.keys(one.tags)) tags.add(name);
+    }
+    assert.deepEqual([...tags].toSorted(), ['reads-variables', 'removes-history']);
+  });
+
+  it('follow only their own rule and devices, and see only their own log of a device', async () => {
+    const [rule, states] = [await site.follow(acme, 'rules/live?name=hot'), await site.follow(acme, 'devices/live')];
+    for (const [owner, client] of boilers) {
+      await publish(client, 'boiler/b1/report', JSON.stringify({ by: `of-${owner}` }));
+      await publish(client, `boiler/b1/event/of-${owner}`, '{');
+    }
+    await site.plant.pass(1000);
+    const log = await site.read(acme, 'devices/log?device=boiler/b1');
+    for (const text of [rule.join(), log]) assert.deepEqual([...new Set(text.match(/of-\w+/g))], ['of-acme'], text);
+    assert.deepEqual(states.join().match(/"device":"[^"]*"/g), ['"device":"boiler/b1"']);
   });
 
   it('publish and subscribe on their own bus, without traces and broadcasts', async () => {
