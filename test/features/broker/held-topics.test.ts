@@ -43,4 +43,30 @@ describe('the holds of another broker', () => {
     assert.deepEqual(findStopped(-150, 1000), []);
     assert.deepEqual(findStopped(150, 600_000), ['ann', 'bob']);
   });
+
+  it('stop no other tenant, however many sessions have heavy queues', () => {
+    const clock = { now: () => 0 } as HeldTopicsDeps['clock'];
+    const usage = new Usage({ clock, readHeap: () => ({ liveBytes: 0, limitBytes: 1000 }) });
+    const holding = usage.open({ owner: 'tenant--acme', quotas: {} }, 'stored');
+    holding.add('queued', 0, 450);
+    const clients = Array.from({ length: 300 }, (_, at) => {
+      const session = { subscriptions: new Map([['a', { filter: `$tenant/acme/t${at}`, qos: 1 }]]) };
+      return [at, { clientId: `tenant--acme.c${at}`, record: { isStored: true }, session, holding }] as const;
+    });
+    const held: HeldTopics = new HeldTopics({
+      clock,
+      peers: { self: 'a', others: new Map(), ask: (node: string, hold: HeldRequest) => held.receive(hold, node) },
+      users: { usage },
+      limits: { queueMax: 1000 },
+      isCrowded: () => false,
+      isStrict: () => true,
+      slots: () => [{ clients: { all: new Map(clients) } }],
+    } as unknown as HeldTopicsDeps);
+    held.review();
+    const topics = ['$tenant/acme/', '$tenant/zeta/', ''].flatMap((root) => [`${root}t1`, `${root}$p2p/c1`]);
+    assert.deepEqual(
+      topics.filter((topic) => held.has(topic, 'another login')),
+      ['$tenant/acme/t1', '$tenant/acme/$p2p/c1'],
+    );
+  });
 });

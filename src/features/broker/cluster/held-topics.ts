@@ -1,5 +1,6 @@
 import type { QueueState } from '../../../cluster/access/usage.js';
 import type { Clock } from '../../../core/clock.js';
+import { findTenant, isTenantMqttTopic, mqttRootOf } from '../../../core/tenant-names.js';
 import { findRecipient, matchesFilter } from '../../../io/mqtt/machine/topic-filter.js';
 import { isLossless, type SessionLimits } from '../machine/session.js';
 import type { BrokerSlot } from '../machine/slot/broker-slot.js';
@@ -114,15 +115,19 @@ export class HeldTopics {
 
 /** A client id may have the characters of a wildcard. */
 function recipientToTopic(clientId: string): string {
-  return `$p2p/${clientId.replaceAll(/[#+/]/g, '_')}`;
+  return `${mqttRootOf(findTenant(clientId))}$p2p/${clientId.replaceAll(/[#+/]/g, '_')}`;
 }
 
-/** Cuts levels off until the filters are few enough. The result matches at least the same topics, except for some that begin with `$`. */
+/**
+ * Cuts levels off until the filters are few enough. The result matches at least the same topics, except for some that begin with `$`.
+ * The root of a tenant stays, so that its queues hold up no other tenant.
+ */
 function shorten(filters: ReadonlySet<string>, levels = 3): ReadonlySet<string> {
-  if (filters.size <= filtersMax) return filters;
+  if (filters.size <= filtersMax || levels < 0) return filters;
   const cut = (filter: string): string => {
     const parts = filter.split('/');
-    return parts.length > levels ? [...parts.slice(0, levels), '#'].join('/') : filter;
+    const kept = isTenantMqttTopic(filter) ? levels + 2 : levels;
+    return parts.length > kept ? [...parts.slice(0, kept), '#'].join('/') : filter;
   };
   return shorten(new Set(Array.from(filters, cut)), levels - 1);
 }
