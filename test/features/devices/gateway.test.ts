@@ -39,6 +39,18 @@ describe('a gateway on a node', () => {
     );
   });
 
+  it('has its quotas for itself, whatever other gateways of the node do', async () => {
+    const { node } = await running();
+    const small = new FakeComponent();
+    const large = Object.assign(new FakeComponent(), { local: { host: '127.0.0.1', port: 2 } });
+    await createGateway(node, { component: small, quotas: { connectionsMax: 1, messagesPerSecondMax: 1 } }).start();
+    await createGateway(node, { component: large, quotas: { messagesPerSecondMax: 100 } }).start();
+    const [other, own] = [large.connect('other'), small.connect('own')];
+    assert.equal(own.closed, undefined);
+    const isRefused = [own, other, own].map((one) => one.say(`meter/${one.clientId}/report`, {}) === 'overloaded');
+    assert.deepEqual(isRefused, [false, false, true]);
+  });
+
   it('stops when its node stops', async () => {
     const { cluster, node } = await running();
     const component = new FakeComponent();

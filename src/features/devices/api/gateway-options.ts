@@ -19,7 +19,7 @@ export const gatewayLimits = fields({
   commandsPerDeviceMax: count({ usual: 32 }),
   /** Commands that can wait for all devices of this gateway together. */
   commandsMax: count({ usual: 10_000 }),
-  /** How much each user may use on a node. Clients without a name share one count. In a broker, its own `quotas` count instead. */
+  /** How much each user may use at this listener. Clients without a name share one count. In a broker, its own `quotas` count instead. */
   quotas: quotaFields,
 });
 

@@ -1,3 +1,4 @@
+import { addressToText } from '../../../core/address.js';
 import { assert } from '../../../core/assert.js';
 import type { Clock } from '../../../core/clock.js';
 import { ClusterError, errorText } from '../../../core/errors.js';
@@ -36,7 +37,7 @@ import { OnlineDevices } from './online-devices.js';
 import { read } from '../../../config/read.js';
 import { gatewayLimits, type GatewayOptions } from '../api/gateway-options.js';
 import { Revocations } from '../../../cluster/access/revocations.js';
-import { noQuotas, type Payer } from '../../../cluster/access/machine/quotas.js';
+import { noQuotas, type Payer, type Quotas } from '../../../cluster/access/machine/quotas.js';
 import { Usage } from '../../../cluster/access/usage.js';
 import { ClientShares } from './client-shares.js';
 
@@ -124,9 +125,7 @@ export class DeviceGateway implements Startable {
       },
       { level: options.acknowledge, timeoutMs: options.acknowledgeTimeoutMs },
     );
-    const { quotas = noQuotas } = options;
-    const { usage = new Usage({ clock }), payerOf = (user) => ({ owner: `device login ${user}`.trim(), quotas }) } =
-      deps;
+    const { usage = new Usage({ clock }), payerOf = (user) => toPayer(deps.component, user, options.quotas) } = deps;
     const shares = new ClientShares({ usage, sessions, payerOf, countsClients: deps.payerOf === undefined });
     const isShared = deps.component.isShared === true;
     this.#devices = new OnlineDevices({
@@ -319,4 +318,11 @@ export class DeviceGateway implements Startable {
       throw error;
     }
   }
+}
+
+/** A gateway with quotas has its own counts. Otherwise the clients of another one would use them up, or give its rate a new burst with each message. */
+function toPayer(component: NetworkComponent, user: string, quotas: Quotas = noQuotas): Payer {
+  const hasQuotas = Object.values(quotas).some((most) => most !== undefined);
+  const place = hasQuotas ? `${component.kind} ${addressToText(component.local)} ` : '';
+  return { owner: `${place}device login ${user}`.trim(), quotas };
 }
