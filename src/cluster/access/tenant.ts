@@ -7,6 +7,9 @@ import { toClusterName } from '../../core/tenant-names.js';
 /** The usual `ruleBytesMax`. */
 export const usualRuleBytes = 64 * 1024 * 1024;
 
+/** The histories of one tenant. Together they get as much of the heap as one history of the operator. */
+export const tenantHistoriesMax = 4;
+
 /** The fields of the kind `tenant`. */
 export const tenantFields = fields({
   /** How much all its logins together may use on each node. */

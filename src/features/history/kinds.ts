@@ -1,11 +1,17 @@
 import type { Clock } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import { findTenant } from '../../core/tenant-names.js';
 import type { FeatureHost, KindContext } from '../../host/feature.js';
 import type { DocumentKind, ResourceKind } from '../../host/resource-kind.js';
 import { NodeClock } from '../../io/nodejs/node-clock.js';
+import { streams } from '../../state/streams/feature.js';
 import { documentToDefinition, type HistoryDefinition } from './history-definition.js';
 import { loadHistory } from './load-history.js';
 import type { NodeHistories } from './node-histories.js';
 import { historyResource } from './options.js';
+
+/** The histories of a tenant that have streams, also those whose documents were deleted. */
+const storedHistoriesMax = 20;
 
 /** The kind `history`. Deleting the document keeps what is stored: a rollback could not bring it back. */
 export function createKinds(host: FeatureHost, { exists }: KindContext): Record<string, ResourceKind> {
@@ -16,6 +22,7 @@ export function createKinds(host: FeatureHost, { exists }: KindContext): Record<
       const definition = documentToDefinition(document);
       await checkDatabase(definition, host.parts.clock);
       (await load()).check(definition);
+      if (document.isDraft === true) await checkStoredCount(host, definition);
     },
     start: async (document) => {
       const isWanted = (): boolean => exists(`history/${document.name}`);
@@ -32,6 +39,16 @@ export const documentKinds: Record<string, DocumentKind> = {
     check: (document) => checkDatabase(documentToDefinition(document), new NodeClock()),
   },
 };
+
+/** Otherwise a tenant could add streams without end, by applying and deleting documents. */
+async function checkStoredCount(host: FeatureHost, { name, tenant }: HistoryDefinition): Promise<void> {
+  if (tenant === undefined) return;
+  const names = (await host.use(streams)).directory.names();
+  const stored = [...names].flatMap((stream) => /^history\.(.+)\.inbox$/.exec(stream)?.[1] ?? []);
+  if (stored.includes(name) || stored.filter((one) => findTenant(one) === tenant).length < storedHistoriesMax) return;
+  const remedy = 'use an earlier name again, or ask the operator to remove the streams of one';
+  throw new ClusterError('too-large', `name: a tenant can have the data of ${storedHistoriesMax} histories: ${remedy}`);
+}
 
 async function checkDatabase(definition: HistoryDefinition, clock: Clock): Promise<void> {
   if (definition.database === undefined) return;

@@ -1,7 +1,8 @@
+import { tenantHistoriesMax } from '../../cluster/access/tenant.js';
 import { ClusterError } from '../../core/errors.js';
 import { optionError } from '../../core/option-checks.js';
 import { findTenant, tenantName, toClusterName } from '../../core/tenant-names.js';
-import { type ResourceSet, sourceOf, tenantOf } from './stored-resource.js';
+import { kindOf, type ResourceSet, sourceOf, tenantOf } from './stored-resource.js';
 
 /** The kinds that keep tenants apart. A tenant can have no other. In a document of another kind, `tenant` is a field of that kind. */
 export const tenantKinds: ReadonlySet<string> = new Set(['account', 'role', 'product', 'stream', 'history', 'rule']);
@@ -56,14 +57,18 @@ export function checkTenantSources(sources: readonly { readonly text: string }[]
 
 /** Throws `too-large` if a tenant would have more than its share of the resources. */
 export function checkTenantShares(resources: ResourceSet): void {
-  const shares = new Map<string, { count: number; length: number }>();
+  const shares = new Map<string, { count: number; length: number; histories: number }>();
   for (const resource of resources.values()) {
     const tenant = tenantOf(resource.id);
     if (tenant === undefined) continue;
-    const share = shares.get(tenant) ?? { count: 0, length: 0 };
+    const share = shares.get(tenant) ?? { count: 0, length: 0, histories: 0 };
     shares.set(tenant, share);
     share.count += 1;
     share.length += sourceOf(resource).length;
+    if (kindOf(resource.id) === 'history') share.histories += 1;
+    if (share.histories > tenantHistoriesMax) {
+      throw new ClusterError('too-large', `tenant ${tenant} can have ${tenantHistoriesMax} histories`);
+    }
     if (share.count <= resourcesMax && share.length <= lengthMax) continue;
     throw new ClusterError(
       'too-large',

@@ -5,7 +5,7 @@ import type { FeatureHost, FeatureRef } from '../../host/feature.js';
 import { readDocument } from '../../config/read.js';
 import type { NodeStreams } from './node-streams.js';
 import { streamFields, type StreamSettings } from './options.js';
-import { checkTenantStream, toClusterStream } from './tenant-calls.js';
+import { checkTenantStream, checkTenantStreamCount, toClusterStream } from './tenant-calls.js';
 
 const streamsRef: FeatureRef<{ readonly streams: NodeStreams }, unknown> = { name: 'streams' };
 
@@ -32,7 +32,12 @@ function createStreamKind(host: FeatureHost): ResourceKind {
   };
   return {
     stage: 'storage',
-    check: checkStream,
+    check: async (document) => {
+      checkStream(document);
+      const { name, tenant, isDraft } = document;
+      if (tenant === undefined || isDraft !== true) return;
+      checkTenantStreamCount(name, tenant, (await host.use(streamsRef)).streams.parts.directory.names());
+    },
     start: async (document) => {
       await define(document);
       return { stop: () => undefined };

@@ -1,7 +1,7 @@
 import type { Tenant } from '../../cluster/access/tenant.js';
 import { findOwnTopic, toClusterPatterns, toClusterTopic } from '../../cluster/access/tenant-bus.js';
 import { ClusterError } from '../../core/errors.js';
-import { findOwnName } from '../../core/tenant-names.js';
+import { findOwnName, findTenant } from '../../core/tenant-names.js';
 import { readName, type TenantCall, unchanged } from '../../host/operations/tenant-call.js';
 import type { AppendReceipt, StreamInfo } from './api.js';
 import type { StreamSettings } from './options.js';
@@ -10,6 +10,14 @@ import type { AppendRequest, StreamItem, StreamQuery } from './stream-access.js'
 /** Throws `invalid-options` for what the stream of a tenant cannot have. */
 export function checkTenantStream({ sources = [] }: StreamSettings): void {
   if (sources.length > 0) throw new ClusterError('invalid-options', 'sources: the stream of a tenant has only topics');
+}
+
+const streamsMax = 200;
+
+/** Throws `too-large` unless the tenant has this stream, or room for it. A stream outlives its document, so the limit of resources is not enough. */
+export function checkTenantStreamCount(name: string, tenant: string, names: ReadonlySet<string>): void {
+  if (names.has(name) || [...names].filter((one) => findTenant(one) === tenant).length < streamsMax) return;
+  throw new ClusterError('too-large', `name: a tenant can have ${streamsMax} streams: see scalebus stream remove`);
 }
 
 /** The settings of a tenant's stream in the cluster. */

@@ -1,4 +1,8 @@
 import assert from 'node:assert/strict';
+import { must } from '../../../src/core/assert.js';
+import { toEmbeddedSettings } from '../../../src/features/history/embedded/embedded-settings.js';
+import { findNodeDefinition } from '../../../src/features/history/history-definition.js';
+import { hostOf } from '../../../src/host/host-of.js';
 import { key, publish, TenantSite } from './tenant-site.js';
 
 const users = { acme: 'admin@acme', zeta: 'admin@zeta', root: 'root' };
@@ -72,5 +76,40 @@ describe('the histories of tenants', () => {
     for (const wrong of [7, [null], [{ device: 'meter/m1', timeMs: nowMs, properties: '18446744073709551615' }]]) {
       assert.equal((await site.ask(users.acme, 'readings/write', { points: wrong })).status, 400);
     }
+  });
+
+  it('collect nothing from edges, which need no right for that', async () => {
+    const findEdges = async (name: string): Promise<unknown> => {
+      const stream = await site.plant.settle(site.node.streams.open(`history.${name}.inbox`));
+      return ((await site.plant.settle(stream.info())).definition.sources ?? []).map(({ edge }) => edge);
+    };
+    assert.deepEqual([await findEdges('all'), await findEdges('tenant--acme.all')], [['*'], []]);
+  });
+
+  it('are few, and share the heap of one', async () => {
+    const documents = ['a', 'b', 'c', 'd'].map((name) => `{ kind: history, name: ${name}, products: [${name}] }`);
+    assert.match((await site.apply(users.acme, ...documents)).text, /can have 4 histories/);
+    const host = hostOf(site.node);
+    const readHeap = () => ({ liveBytes: 0, limitBytes: 256 * 2 ** 20 });
+    const small: typeof host = Object.create(host, { environment: { value: { ...host.environment, readHeap } } });
+    const definition = { ...must(findNodeDefinition(true), 'a history'), tenant: 'acme', owns: () => true };
+    assert.equal(toEmbeddedSettings(small, definition).sizes?.freshBytes, 4 * 2 ** 20);
+  });
+
+  it('leave the streams of only 20 deleted ones behind', async () => {
+    const names = Array.from({ length: 19 }, (_, at) => `history.tenant--acme.h${at}.inbox`);
+    await site.plant.settle(Promise.all(names.map((name) => site.node.streams.define(name))));
+    const tryName = async (user: string, name: string): Promise<boolean> => {
+      const { text } = await site.ask(user, 'resources/diff', {
+        text: `{ kind: history, name: ${name}, products: p }`,
+      });
+      return text.includes('the data of 20 histories');
+    };
+    const refused = [
+      await tryName(users.acme, 'new'),
+      await tryName(users.acme, 'h1'),
+      await tryName(users.zeta, 'new'),
+    ];
+    assert.deepEqual(refused, [true, false, false]);
   });
 });

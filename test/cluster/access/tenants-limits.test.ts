@@ -44,6 +44,20 @@ describe('the share of a tenant', function suite() {
     );
   });
 
+  it('counts the streams whose documents were deleted @slow', async () => {
+    await addTenant('collector', '');
+    const names = Array.from({ length: 200 }, (_, at) => `tenant--collector.s${at}`);
+    await site.plant.settle(Promise.all(names.map((name) => site.node.streams.define(name))));
+    const isRefused = async (user: string, name: string): Promise<boolean> => {
+      const { text } = await site.ask(user, 'resources/diff', { text: `{ kind: stream, name: ${name} }` });
+      return text.includes('can have 200 streams');
+    };
+    assert.equal(await isRefused('admin@collector', 'new'), true);
+    assert.deepEqual([await isRefused('admin@collector', 's1'), await isRefused('admin@acme', 'new')], [false, false]);
+    await site.read('admin@collector', 'streams/s1/remove', {});
+    assert.equal(await isRefused('admin@collector', 'new'), false);
+  });
+
   it('counts its delayed messages until they are published', async () => {
     await addTenant('waiter', 'retainedBytesMax: 2KiB');
     const [own, other] = [await site.connect('admin@waiter', 'c'), await site.connect('admin@acme', 'c')];

@@ -1,3 +1,4 @@
+import { tenantHistoriesMax } from '../../../cluster/access/tenant.js';
 import type { FeatureHost } from '../../../host/feature.js';
 import type { StreamSource } from '../../../state/streams/api.js';
 import type { HistoryDefinition } from '../history-definition.js';
@@ -6,7 +7,7 @@ import { openIntake } from '../intake/open-intake.js';
 import type { KeeperParts } from './keeper-parts.js';
 import { dayOf } from './machine/manifest.js';
 import { firstKeptDay } from './machine/plan-job.js';
-import type { StoreSizes } from './store-sizes.js';
+import { findStoreSizes, type StoreSizes } from './store-sizes.js';
 
 /** What an embedded history records and keeps. It MUST be the same on all nodes. */
 export interface EmbeddedSettings extends Pick<KeeperParts, 'keepMs' | 'keepSummariesMs' | 'take'> {
@@ -30,12 +31,14 @@ export function toEmbeddedSettings(
   const intake = openIntake(host, { name, tenant, owns }, (kind, timeMs, recordedMs) => {
     return dayOf(timeMs) < firstKeptDay(recordedMs, kind === 'report' ? keepSummariesMs : keepMs);
   });
+  const heapBytes = tenant === undefined ? undefined : host.environment.readHeap?.().limitBytes;
   return {
     name,
     topics: historyTopics({ tenant, products }),
     keepMs,
     keepSummariesMs,
     inboxBytesMax,
+    ...(heapBytes !== undefined && { sizes: findStoreSizes(heapBytes / tenantHistoriesMax) }),
     take: (event, times) => intake.take(event, times),
   };
 }

@@ -1,4 +1,5 @@
 import { ClusterError } from '../../../core/errors.js';
+import { findTenant } from '../../../core/tenant-names.js';
 import type { EventStream, StreamSettings, StreamSource } from '../../../state/streams/api.js';
 import { cleanedFileBytes, type NodeStreams } from '../../../state/streams/api/engine.js';
 import { shelves, type StreamEnds } from './machine/manifest.js';
@@ -51,7 +52,8 @@ export class HistoryStreams {
   /** Makes the inbox, or gives it these topics. `sources` are streams of edges; an edge with a history of the same name sends its inbox. */
   async defineInbox(topics: readonly string[], sources: readonly StreamSource[], bytesMax?: number): Promise<void> {
     const name = this.nameOf('inbox');
-    const all = [{ edge: '*', stream: name, topics }, ...sources];
+    // No edge belongs to a tenant, and an edge needs no right for what a stream collects.
+    const all = findTenant(this.history) === undefined ? [{ edge: '*', stream: name, topics }, ...sources] : [];
     const retention = { untilAcknowledged: true, ...(bytesMax !== undefined && { bytes: bytesMax }) };
     this.#inbox = topics.length === 0 ? usual : { ...usual, retention, topics, sources: all };
     await this.#define(name, this.#inbox);
