@@ -3,6 +3,7 @@ import * as fc from 'fast-check';
 import { stringify } from 'yaml';
 import { findYamlLimits } from '../../src/config/yaml-limits.js';
 import { parseYaml, type YamlOptions } from '../../src/config/yaml.js';
+import { fuzzRuns } from '../fuzz-runs.js';
 
 const limits = { tokensMax: 1000, lengthMax: 10_000, marksMax: 50 };
 const read = (text: string): unknown[] => [...parseYaml(text, { file: 'f', limits })];
@@ -66,7 +67,7 @@ describe('the limits of a YAML document', () => {
     );
     fc.assert(
       fc.property(texts, (text) => assert.deepEqual(outline(text, { limits: findYamlLimits(0) }), outline(text, {}))),
-      { seed: 1, numRuns: 300 },
+      fuzzRuns(300),
     );
   });
 });

@@ -16,6 +16,7 @@ import { ClusterError, createLocalBus } from '../../src/index.js';
 import type { Access } from '../../src/cluster/access/api.js';
 import { noteDecodedSize } from '../../src/io/codec/sliced-reader.js';
 import { Simulator } from '../../src/testing/simulator.js';
+import { fuzzRuns } from '../fuzz-runs.js';
 import { Usage } from '../../src/cluster/access/usage.js';
 
 function open() {
@@ -334,7 +335,7 @@ describe('the connection of a WebSocket client', () => {
         );
         await say({ type: 'cancel', id: 2 });
       }),
-      { seed: 1, numRuns: 500 },
+      fuzzRuns(500),
     );
   });
 });

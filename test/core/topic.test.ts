@@ -11,6 +11,7 @@ import {
   topicSegment,
   topicToSegments,
 } from '../../src/core/topic.js';
+import { fuzzRuns } from '../fuzz-runs.js';
 
 describe('core/topic', () => {
   it('adds the leading slash and drops one trailing slash', () => {
@@ -116,6 +117,7 @@ describe('core/topic', () => {
         assert.equal(findTopicFault(`/${segment}`), undefined);
         assert.equal(segmentToText(segment), name);
       }),
+      fuzzRuns(),
     );
   });
 
@@ -130,6 +132,7 @@ describe('core/topic', () => {
           }
         }
       }),
+      fuzzRuns(),
     );
   });
 });

@@ -10,6 +10,7 @@ import { findDataFault } from '../../../src/core/data.js';
 import type { ClusterError } from '../../../src/core/errors.js';
 import type { Codec } from '../../../src/io/codec/api.js';
 import { checkCodec, checkLaneCodec } from '../../../src/testing/conformance/codec.js';
+import { fuzzRuns } from '../../fuzz-runs.js';
 
 const runner = { describe, it };
 
@@ -37,7 +38,7 @@ describe('codec', function codecs() {
         }
         assert.deepEqual(decoder.decode(bytes, 0, bytes.length), value);
       }),
-      { numRuns: 2000 },
+      fuzzRuns(2000),
     );
   });
 

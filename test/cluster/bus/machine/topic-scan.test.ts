@@ -3,6 +3,7 @@ import { array, assert as check, constantFrom, property } from 'fast-check';
 import { topicLengthMax, topicSegmentsMax } from '../../../../src/core/limits.js';
 import { findTopicFault, normalizeTopic, topicToSegments } from '../../../../src/core/topic.js';
 import { TopicScan } from '../../../../src/cluster/bus/machine/topic-scan.js';
+import { fuzzRuns } from '../../../fuzz-runs.js';
 
 describe('protocol/bus/topic-scan', () => {
   const scan = new TopicScan();
@@ -33,7 +34,7 @@ describe('protocol/bus/topic-scan', () => {
       property(array(constantFrom(...parts), { maxLength: 12 }), (pieces) => {
         assertReads(pieces.join(''));
       }),
-      { numRuns: 20_000 },
+      fuzzRuns(20_000),
     );
   });
 
