@@ -89,6 +89,8 @@ function describeDatabase(name: string, database: Database): EndRig {
     );
     assert.equal(await countReadings(store), 4200);
     assert.equal(await countReadings(store, { startsMs: times, properties: ['x'] }), 2100);
+    // Several statements, whose single readings are counted first.
+    assert.equal(await countReadings(store, { startsMs: times, aggregates: ['increase'] }), 4200);
     const points = await collect(
       store.readPoints({ devices: ['a/1'], fromMs, toMs: Date.now(), properties: undefined }, cancel),
     );

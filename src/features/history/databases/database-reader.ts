@@ -33,6 +33,8 @@ export class DatabaseReader {
   readonly #ask: Ask;
   readonly #countsMeters: boolean;
   #readings = 0;
+  /** Counts the single readings that the rest of the question needs. It runs before the first one is read. */
+  #checkAhead: (() => Promise<void>) | undefined;
 
   constructor(ask: Ask, countsMeters: boolean, cancel: CancelToken) {
     this.#countsMeters = countsMeters;
@@ -55,7 +57,15 @@ export class DatabaseReader {
     const { groupsAtOnce, devicesAtOnce } = databaseLimits;
     const stretches = query.properties?.length === 0 ? [] : toStretches(query, groupsAtOnce);
     const step = Math.max(1, Math.min(devicesAtOnce, Math.floor(groupsAtOnce / query.startsMs.length)));
-    for (let at = 0; at < query.devices.length; at += step) {
+    let at = 0;
+    // The answer to a single statement has the whole count itself.
+    if (stretches.length > 1 || query.devices.length > step) {
+      // Where all numbers are read singly, the limit also keeps these statements short.
+      const countStep = this.#addsAllNumbers(query) ? devicesAtOnce : step;
+      this.#checkAhead = () =>
+        this.#checkReadings({ ...query, devices: query.devices.slice(at) }, stretches, countStep);
+    }
+    for (; at < query.devices.length; at += step) {
       const found: Found = new Map();
       for (const stretch of stretches) {
         await this.#summarize({ ...query, devices: query.devices.slice(at, at + step) }, stretch, found);
@@ -105,7 +115,8 @@ export class DatabaseReader {
     }
   }
 
-  async #summarize(query: StoreQuery, stretch: Stretch, found: Found): Promise<void> {
+  /** `undefined` if the rows are too many for one answer. */
+  async #askSummaries(query: StoreQuery, stretch: Stretch): Promise<readonly Row[] | undefined> {
     const { devices, aggregates } = query;
     const needsIncrease = aggregates.includes('increase');
     const needsEnds = aggregates.includes('first') || aggregates.includes('last');
@@ -116,12 +127,49 @@ export class DatabaseReader {
       }
       throw error;
     });
-    if (rows === undefined || rows.length > databaseLimits.rowsMax) return this.#summarizeHalves(query, stretch, found);
-    const isExact = (row: Row): boolean =>
-      isExactRow(row) && (this.#countsMeters || !needsIncrease || readNumber(row['numbers']) === 0);
+    return rows === undefined || rows.length > databaseLimits.rowsMax ? undefined : rows;
+  }
+
+  #addsAllNumbers({ aggregates }: StoreQuery): boolean {
+    return !this.#countsMeters && aggregates.includes('increase');
+  }
+
+  #isExact(row: Row, query: StoreQuery): boolean {
+    return isExactRow(row) && (!this.#addsAllNumbers(query) || readNumber(row['numbers']) === 0);
+  }
+
+  async #checkReadings(query: StoreQuery, stretches: readonly Stretch[], step: number): Promise<void> {
+    let readings = 0;
+    for (let at = 0; at < query.devices.length; at += step) {
+      for (const stretch of stretches) {
+        readings += await this.#countReadings({ ...query, devices: query.devices.slice(at, at + step) }, stretch);
+        if (readings > databaseLimits.readingsMax) throw tooManyReadings();
+      }
+    }
+  }
+
+  /** With the stretch as one period, the answer has one row for each device and property. */
+  async #countReadings(query: StoreQuery, stretch: Stretch): Promise<number> {
+    const whole = { ...stretch, count: 1, everyMs: stretch.toMs - stretch.originMs };
+    const rows = await this.#askSummaries({ ...query, aggregates: ['count'] }, whole);
+    if (rows !== undefined) {
+      return rows.reduce((sum, row) => (this.#isExact(row, query) ? sum : sum + readNumber(row['readings'])), 0);
+    }
+    const { devices } = query;
+    const half = devices.length >> 1;
+    // A device with too many properties for one answer is counted while it is summarized.
+    if (half === 0) return 0;
+    const first = await this.#countReadings({ ...query, devices: devices.slice(0, half) }, stretch);
+    return first + (await this.#countReadings({ ...query, devices: devices.slice(half) }, stretch));
+  }
+
+  async #summarize(query: StoreQuery, stretch: Stretch, found: Found): Promise<void> {
+    const rows = await this.#askSummaries(query, stretch);
+    if (rows === undefined) return this.#summarizeHalves(query, stretch, found);
     const inexact = new Map<string, Set<string>>();
     for (const row of rows) {
-      if (!isExact(row)) take(inexact, readText(row['device']), () => new Set()).add(readText(row['property']));
+      if (this.#isExact(row, query)) continue;
+      take(inexact, readText(row['device']), () => new Set()).add(readText(row['property']));
     }
     for (const row of rows) {
       const [device, property] = [readText(row['device']), readText(row['property'])];
@@ -129,6 +177,9 @@ export class DatabaseReader {
       else periodsOf(found, device, property).set(stretch.first + readNumber(row['period']), rowToSummary(row));
     }
     if (this.#readings > databaseLimits.readingsMax) throw tooManyReadings();
+    if (inexact.size === 0) return;
+    await this.#checkAhead?.();
+    this.#checkAhead = undefined;
     for (const [device, properties] of inexact) await this.#addUp(device, properties, stretch, found);
   }
 

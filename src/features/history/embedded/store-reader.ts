@@ -2,7 +2,8 @@ import type { HistoryEntry, HistoryPoint } from '../api.js';
 import { type Column, columnsToPoints, selectColumns } from '../blocks/columns.js';
 import { hoursSuffice } from '../blocks/device-summarizer.js';
 import type { DeviceSummaries, StoreEntryQuery, StoreQuery, StoreRange, StoreSelection } from '../history-store.js';
-import { checkScanCost } from '../machine/query-cost.js';
+import { checkMeters, checkScanCost } from '../machine/query-cost.js';
+import { toBatches, toSummaryBatches } from './batches.js';
 import { type Layer, mergeLayers, rowsToLayer } from './layers.js';
 import { HourBuilder } from './hour-builder.js';
 import { type BlockKey, compareKeys, dayMs, dayOf, type Space, type Table } from './machine/manifest.js';
@@ -26,8 +27,6 @@ export interface ReaderParts extends Keeping {
 const groupDevicesMax = 1024;
 /** For more devices, one walk through the timeline is cheaper than a merge of their blocks. */
 const mergedDevicesMax = 16;
-/** Values in one batch. */
-const batchValuesMax = 8192;
 
 /** Answers one question. */
 export class StoreReader {
@@ -38,6 +37,8 @@ export class StoreReader {
   }
 
   async *summarize(query: StoreQuery): AsyncGenerator<readonly DeviceSummaries[], void> {
+    const together = Math.min(query.devices.length, groupDevicesMax);
+    if (query.aggregates.includes('increase')) checkMeters(together * (query.properties?.length ?? 1), together);
     const days = await this.#planSummaries(query);
     for (let at = 0; at < query.devices.length; at += groupDevicesMax) {
       const group = new SummaryGroup(query.devices.slice(at, at + groupDevicesMax), query);
@@ -136,7 +137,7 @@ export class StoreReader {
   }
 
   async *#takeSummaries(group: SummaryGroup): AsyncGenerator<readonly DeviceSummaries[], void> {
-    for (const batch of toBatches(group.take(), ({ periods }) => 4 * periods.length)) {
+    for (const batch of toSummaryBatches(group.take())) {
       // The caller works on the batch in the same turn.
       await this.#parts.pause();
       yield batch;
@@ -221,15 +222,4 @@ function isSelected(ref: PageRef, { devices, fromMs, toMs }: StoreRange): boolea
   if (ref.lastMs < fromMs || ref.firstMs >= toMs) return false;
   const device = devices[findFirst(devices, (name) => name >= ref.firstDevice)];
   return device !== undefined && device <= ref.device;
-}
-
-/** A batch may travel to another node as one message. */
-function* toBatches<Item>(items: readonly Item[], valuesOf: (item: Item) => number): Generator<readonly Item[], void> {
-  let [start, values] = [0, 0];
-  for (const [at, item] of items.entries()) {
-    values += valuesOf(item);
-    if (values < batchValuesMax && at < items.length - 1) continue;
-    yield items.slice(start, at + 1);
-    [start, values] = [at + 1, 0];
-  }
 }

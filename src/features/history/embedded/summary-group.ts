@@ -1,7 +1,7 @@
 import { ClusterError } from '../../../core/errors.js';
 import { DeviceSummarizer } from '../blocks/device-summarizer.js';
 import type { DeviceSummaries, StoreQuery } from '../history-store.js';
-import { historyLimits } from '../machine/query-cost.js';
+import { checkMeters, historyLimits } from '../machine/query-cost.js';
 
 /** About a megabyte. Each collection of young objects copies them, while the node stands still. */
 const heldMax = 4096;
@@ -23,18 +23,21 @@ export class SummaryGroup {
     return this.#held >= heldMax;
   }
 
-  /** The summaries since the last call. Throws `too-large` if the group holds more than an answer may have values. */
+  /** The summaries since the last call. Throws `too-large` if the group holds more than an answer may have values, or too many meters. */
   take(): readonly DeviceSummaries[] {
     const { valuesMax } = historyLimits;
+    if (this.#held > valuesMax) {
+      const hint = 'select fewer properties, or choose a longer `every`';
+      throw new ClusterError('too-large', `the query needs more than ${valuesMax} values at one time: ${hint}`);
+    }
     const items: DeviceSummaries[] = [];
-    let values = this.#held;
+    let meters = 0;
     for (const summarizer of this.summarizers) {
-      values += summarizer.meters;
       if (summarizer.summaries > 0) for (const item of summarizer.take()) items.push(item);
+      meters += summarizer.meters;
     }
     this.#held = 0;
-    if (values <= valuesMax) return items;
-    const hint = 'select fewer properties, or choose a longer `every`';
-    throw new ClusterError('too-large', `the query needs more than ${valuesMax} values at one time: ${hint}`);
+    checkMeters(meters, this.devices.length);
+    return items;
   }
 }

@@ -3,7 +3,7 @@ import type { HistoryAggregate, HistoryFill, HistorySeries, HistoryValue } from 
 import type { DeviceSummaries } from '../history-store.js';
 import { type AggregateCells, createCells } from './aggregate-cells.js';
 import { fillGaps } from './fill-gaps.js';
-import { checkAnswerCost } from './query-cost.js';
+import { checkAnswerCost, checkTextLength } from './query-cost.js';
 
 /** The form of an answer. */
 export interface AnswerPlan {
@@ -35,9 +35,10 @@ export class AnswerBuilder {
     for (const cells of series.values()) cells.add(item);
   }
 
-  /** The series that have readings, sorted by group and then by property. */
+  /** The series that have readings, sorted by group and then by property. Throws `too-large` if their texts are too long. */
   *finish(): Generator<HistorySeries, void, undefined> {
     const { startsMs, fill = 'empty' } = this.#plan;
+    let textLength = 0;
     for (const group of [...this.#groups.keys()].toSorted()) {
       const properties = must(this.#groups.get(group), 'a group for its key');
       for (const property of [...properties.keys()].toSorted()) {
@@ -46,7 +47,9 @@ export class AnswerBuilder {
           const list = cells.finish();
           fillGaps(list, aggregate, fill, startsMs);
           values[aggregate] = list;
+          textLength += sumTextLength(list);
         }
+        checkTextLength(textLength);
         yield { group, property, values };
       }
     }
@@ -63,4 +66,10 @@ export class AnswerBuilder {
     this.#groups.set(group, (this.#groups.get(group) ?? new Map<string, SeriesCells>()).set(property, series));
     return series;
   }
+}
+
+function sumTextLength(values: readonly (HistoryValue | null)[]): number {
+  let length = 0;
+  for (const value of values) if (typeof value === 'string') length += value.length;
+  return length;
 }

@@ -12,6 +12,10 @@ export const historyLimits = {
   valuesMax: 1_000_000,
   /** Bytes of readings and hourly summaries that the embedded store reads. */
   scanBytesMax: 268_435_456,
+  /** Properties whose last number the embedded store remembers for `increase`, in one group of devices. */
+  metersMax: 1_000_000,
+  /** Characters of the texts in an answer. With three bytes for each, the answer still fits into a message. */
+  textLengthMax: 10_000_000,
 } as const;
 
 /** The size of an answer. */
@@ -40,6 +44,23 @@ export function checkAnswerCost({ periods, series, aggregates }: AnswerCost, own
     'too-large',
     `the answer has at least ${size}, and the limit is ${valuesMax}: ${fewerPeriods}${fewerSeries}`,
   );
+}
+
+/** Throws `too-large`, with what to change. */
+export function checkTextLength(length: number): void {
+  const { textLengthMax } = historyLimits;
+  if (length <= textLengthMax) return;
+  const remedy = 'choose a longer `every`, or select fewer devices or properties';
+  throw new ClusterError('too-large', `the texts of the answer have more than ${textLengthMax} characters: ${remedy}`);
+}
+
+/** Throws `too-large`, with what to change. */
+export function checkMeters(meters: number, devices: number): void {
+  const { metersMax } = historyLimits;
+  if (meters <= metersMax) return;
+  const size = `at least ${meters} meters of ${devices} devices at one time, and the limit is ${metersMax}`;
+  const remedy = `select fewer properties, at most ${Math.floor(metersMax / devices)} for each device, or fewer devices`;
+  throw new ClusterError('too-large', `\`increase\` needs ${size}: ${remedy}`);
 }
 
 /** The bytes that a question would read. */

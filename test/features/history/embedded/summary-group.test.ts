@@ -3,7 +3,9 @@ import { must } from '../../../../src/core/assert.js';
 import { dayMs } from '../../../../src/features/history/embedded/machine/manifest.js';
 import { SummaryGroup } from '../../../../src/features/history/embedded/summary-group.js';
 import { AnswerBuilder } from '../../../../src/features/history/machine/answer-builder.js';
-import { LoneHistory } from './lone-history.js';
+import { neverCancelled } from '../../../../src/features/history/sim/sim-history.js';
+import { collect } from '../store-contract.js';
+import { allTimes, LoneHistory } from './lone-history.js';
 
 describe('a group of devices in a query', () => {
   it('hands its summaries over in parts, and a meter counts on from part to part', async () => {
@@ -31,8 +33,61 @@ describe('a group of devices in a query', () => {
     const group = new SummaryGroup(query.devices, { ...query, aggregates: ['increase'] });
     must(group.summarizers[0], 'a device').addReadings([{ property: 'meter', timesMs: [0], values: [1] }]);
     assert.equal(group.take().length, 1);
-    // The last number of the meter counts too.
-    group.count(1_000_000);
+    group.count(1_000_001);
     assert.throws(() => group.take(), { code: 'too-large', message: /select fewer properties/ });
+  });
+
+  it('refuses a million meters and one when it finds them, and a million at no time', () => {
+    const query = { devices: ['a/1', 'a/2'], fromMs: 0, toMs: 1, properties: undefined, startsMs: [0] };
+    const group = new SummaryGroup(query.devices, { ...query, aggregates: ['increase'] });
+    // Real ones would take seconds.
+    Object.defineProperty(group.summarizers[0], 'meters', { value: 999_999 });
+    const add = (property: string): number => {
+      must(group.summarizers[1], 'a device').addReadings([{ property, timesMs: [0], values: [1] }]);
+      group.count(1);
+      return group.take().length;
+    };
+    assert.deepEqual([add('one'), add('one')], [1, 1]);
+    assert.throws(() => add('other'), { code: 'too-large', message: /1000001 meters.*select fewer properties/ });
+  });
+
+  it('refuses too many named meters before it reads a page', async () => {
+    const history = await new LoneHistory().start();
+    await history.write({ device: 'a/0', timeMs: history.todayMs, properties: { p0: 1 } });
+    await history.compact();
+    const devices = Array.from({ length: 2000 }, (_, at) => `a/${at}`).toSorted();
+    const ask = (count: number, aggregate: 'increase' | 'sum'): Promise<unknown[]> => {
+      const properties = Array.from({ length: count }, (_, at) => `p${at}`);
+      const query = { ...allTimes, devices, properties, startsMs: [0], aggregates: [aggregate] };
+      return history.cluster.settle(collect(history.store.summarize(query, neverCancelled)));
+    };
+    await assert.rejects(ask(977, 'increase'), { code: 'too-large', message: /at most 976 for each device/ });
+    assert.equal(history.counts.of('read_bytes_total'), 0);
+    assert.deepEqual([(await ask(976, 'increase')).length, (await ask(977, 'sum')).length], [1, 1]);
+  });
+
+  it('keeps each batch far below the size of a message, also with long texts in short periods @slow', async () => {
+    const history = await new LoneHistory().start();
+    const startsMs = Array.from({ length: 120 }, (_, at) => history.todayMs + at * 1000);
+    // Whole batches have no number, and the meter counts across them.
+    const values = startsMs.map((_, at) => (at % 50 === 0 ? at : String(at).padEnd(16_000)));
+    await history.write(
+      ...startsMs.map((timeMs, at) => ({ device: 'a/1', timeMs, properties: { x: values[at] ?? 0 } })),
+    );
+    await history.notes();
+    const aggregates = ['last', 'increase'] as const;
+    const query = { ...allTimes, devices: ['a/1'], properties: undefined, startsMs, aggregates };
+    const builder = new AnswerBuilder(query);
+    const read = async (): Promise<void> => {
+      for await (const batch of history.store.summarize(query, neverCancelled)) {
+        assert.ok(JSON.stringify(batch).length < 1_200_000);
+        for (const item of batch) builder.add('all', item);
+      }
+    };
+    await history.cluster.settle(read());
+    assert.deepEqual([...builder.finish()][0]?.values, {
+      last: values,
+      increase: values.map((value) => (typeof value === 'number' ? Math.min(value, 50) : null)),
+    });
   });
 });

@@ -205,4 +205,15 @@ describe('history: answers', () => {
     for (const property of ['x', 'y', 'x']) builder.add('all', itemOf([1], property));
     assert.throws(() => builder.add('all', itemOf([1], 'z')), { code: 'too-large' });
   });
+
+  it('refuse more text than a message may hold, also if it fills gaps', () => {
+    const finish = (toMs: number): number => {
+      const startsMs = listPeriods({ fromMs: 0, toMs, every: 1 });
+      const builder = new AnswerBuilder({ startsMs, aggregates: ['last'], fill: 'previous' });
+      builder.add('all', itemOf(['x'.repeat(10_000)], 'x'));
+      return [...builder.finish()].length;
+    };
+    assert.equal(finish(1000), 1);
+    assert.throws(() => finish(1001), { code: 'too-large', message: /10000000 characters.*longer `every`/ });
+  });
 });

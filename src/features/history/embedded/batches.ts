@@ -1,0 +1,51 @@
+import type { HistoryValue } from '../api.js';
+import type { DeviceSummaries } from '../history-store.js';
+import type { Summary } from '../machine/summary.js';
+
+/** Values in one batch. */
+const batchValuesMax = 8192;
+/** So the texts of a batch have about half a million characters. */
+const charactersPerValue = 64;
+
+/** A batch may travel to another node as one message. */
+export function* toBatches<Item>(
+  items: readonly Item[],
+  valuesOf: (item: Item) => number,
+): Generator<readonly Item[], void> {
+  let [start, values] = [0, 0];
+  for (const [at, item] of items.entries()) {
+    values += valuesOf(item);
+    if (values < batchValuesMax && at < items.length - 1) continue;
+    yield items.slice(start, at + 1);
+    [start, values] = [at + 1, 0];
+  }
+}
+
+/** Like `toBatches`. An item that is too large for one batch becomes several. */
+export function toSummaryBatches(items: readonly DeviceSummaries[]): Iterable<readonly DeviceSummaries[]> {
+  const parts = items.flatMap((item) => (weighItem(item) <= batchValuesMax ? item : [...cutItem(item)]));
+  return toBatches(parts, weighItem);
+}
+
+function* cutItem({ device, property, ...item }: DeviceSummaries): Generator<DeviceSummaries, void> {
+  let { numberBefore } = item;
+  let start = 0;
+  for (const summaries of toBatches(item.summaries, weighSummary)) {
+    const periods = item.periods.slice(start, start + summaries.length);
+    yield { device, property, periods, summaries, ...(numberBefore !== undefined && { numberBefore }) };
+    start += summaries.length;
+    numberBefore = summaries.findLast(({ numbers }) => numbers > 0)?.lastNumber ?? numberBefore;
+  }
+}
+
+function weighItem({ summaries }: DeviceSummaries): number {
+  return summaries.reduce((sum, summary) => sum + weighSummary(summary), 0);
+}
+
+function weighSummary({ first, last }: Summary): number {
+  return 4 + (lengthOf(first) + lengthOf(last)) / charactersPerValue;
+}
+
+function lengthOf(value: HistoryValue): number {
+  return typeof value === 'string' ? value.length : 0;
+}
