@@ -52,7 +52,10 @@ export interface HistoryInfo {
   /** It is missing if the history records all products that no other one names. */
   readonly products?: readonly string[];
   readonly keepMs: number;
+  /** A database has no summaries, so there it is `keepMs`. */
   readonly keepSummariesMs: number;
+  /** The type of its database. It is missing if the nodes keep the history. */
+  readonly database?: 'postgresql' | 'clickhouse' | 'influxdb';
 }
 
 /** A date, milliseconds since 1970, an ISO text, or a duration before now such as `2h`. */

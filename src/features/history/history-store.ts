@@ -6,6 +6,7 @@ import type {
   HistoryEntryKind,
   HistoryPoint,
 } from './api/history-data.js';
+import type { DatabaseSettings } from './databases/options.js';
 import type { Summary } from './machine/summary.js';
 
 /** Devices and a range. Rights, tenants and labels are decided before: a store gets names as the cluster has them. */
@@ -113,6 +114,7 @@ export interface NamedStore {
   readonly products: readonly string[] | undefined;
   readonly keepMs: number;
   readonly keepSummariesMs: number;
+  readonly database?: DatabaseSettings['type'] | undefined;
   /** Throws `unavailable` while the store does not run. */
   open(): HistoryStore;
 }

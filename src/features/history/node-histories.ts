@@ -129,10 +129,11 @@ function isDeleted({ running, isWanted }: Held): boolean {
   return running === undefined && !isWanted();
 }
 
-function toNamed({ definition: { name, tenant, products, settings }, running }: Held): NamedStore {
+function toNamed({ definition: { name, tenant, products, settings, database }, running }: Held): NamedStore {
   const open = (): HistoryStore => {
     if (running !== undefined) return running.store;
     throw new ClusterError('unavailable', `history ${toOwnName(name)} does not run yet: see scalebus status`);
   };
-  return { name, tenant, products, keepMs: settings.keepMs, keepSummariesMs: settings.keepSummariesMs, open };
+  const { keepMs, keepSummariesMs } = settings;
+  return { name, tenant, products, keepMs, keepSummariesMs, database: database?.type, open };
 }

@@ -81,8 +81,9 @@ export async function printEntries(
 }
 
 /** One history for a person. */
-export function infoToLine({ name, products, keepMs, keepSummariesMs }: HistoryInfo): string {
-  const kept = `readings ${durationToText(keepMs)}  summaries ${durationToText(keepSummariesMs)}`;
+export function infoToLine({ name, products, keepMs, keepSummariesMs, database }: HistoryInfo): string {
+  const more = database === undefined ? `summaries ${durationToText(keepSummariesMs)}` : `in ${database}`;
+  const kept = `readings ${durationToText(keepMs)}  ${more}`;
   return escapeControls(`${name}  ${kept}  ${products?.join(', ') ?? 'all other products'}`);
 }
 

@@ -279,8 +279,8 @@ interface Beginning {
   readonly kept?: 'readings' | 'summaries';
 }
 
-function toInfo({ name, products, keepMs, keepSummariesMs }: NamedStore): HistoryInfo {
-  return { name, ...(products && { products }), keepMs, keepSummariesMs };
+function toInfo({ name, products, keepMs, keepSummariesMs, database }: NamedStore): HistoryInfo {
+  return { name, ...(products && { products }), keepMs, keepSummariesMs, ...(database && { database }) };
 }
 
 /** One part for each store, so that it sees the whole cost. */

@@ -3,7 +3,8 @@ import { CancelSource } from '../../../../src/core/cancel.js';
 import type { DeviceInfo } from '../../../../src/features/devices/api.js';
 import { matches } from '../../../../src/features/devices/directory/device-info.js';
 import type { HistoryEntry, HistoryPage, HistoryPoint } from '../../../../src/features/history/api.js';
-import type { HistoryDefinition } from '../../../../src/features/history/history-definition.js';
+import { infoToLine } from '../../../../src/features/history/commands/print-history.js';
+import { documentToDefinition, type HistoryDefinition } from '../../../../src/features/history/history-definition.js';
 import { NodeHistories } from '../../../../src/features/history/node-histories.js';
 import { HistoryAnswers } from '../../../../src/features/history/query/history-answers.js';
 import { placeToToken } from '../../../../src/features/history/query/page-token.js';
@@ -295,11 +296,32 @@ describe('the answers of histories', () => {
     assert.equal(await sums(answers, {}), 'boiler/b1=1');
   });
 
+  it('refuse more than 200,000 devices before they read a reading, and stop listing them', async () => {
+    const { answers, stores } = await open(['all']);
+    let listed = 0;
+    stores.all.listDevices = async function* listDevices() {
+      for (const length of [200_000, 1, 1]) yield Array.from({ length }, () => `a/${(listed += 1)}`);
+    };
+    stores.all.summarize = () => assert.fail('it reads');
+    await assert.rejects(answers.query({ by: 'all' }, cancel), /too-large.*200000 devices.*a product or a label/);
+    assert.equal(listed, 200_001);
+  });
+
   it('come from one history for each product', async () => {
     const { histories } = await open();
     await assert.rejects(histories.run(define('more', ['valve', 'pump'])), /records pump: take it out there first/);
     await assert.rejects(histories.run(define('more', undefined)), /records all products already/);
     assert.equal(histories.find('tenant--acme.pump'), undefined);
+  });
+
+  it('name the database of a history, which has no summaries', async () => {
+    const { histories, answers } = await open(['all']);
+    const fields = { products: ['pump'], keep: '400d', database: { type: 'influxdb', server: 'http://db/plant' } };
+    await histories.run(documentToDefinition({ name: 'pumps', fields, texts: fields, files: new Map(), source: '{}' }));
+    assert.deepEqual(answers.list(undefined).map(infoToLine), [
+      'all  readings 30d  summaries 60d  all other products',
+      'pumps  readings 400d  in influxdb  pump',
+    ]);
   });
 
   it('do not come from another history while that of the product cannot start', async () => {
