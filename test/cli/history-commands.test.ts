@@ -1,5 +1,9 @@
 import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { createProgram } from '../../src/cli/commands.js';
+import { readField } from '../../src/core/errors.js';
 import { concernsOf } from '../../src/host/concerns.js';
 import { createNode } from '../../src/node/create-node.js';
 import { KeptTerminal, makeCommandLine } from './cli-fixture.js';
@@ -31,4 +35,52 @@ describe('the commands for a history', () => {
       await node.stop();
     }
   }).timeout(60_000);
+});
+
+describe('the progress of readings', () => {
+  let folder: string;
+  before(() => void (folder = mkdtempSync(join(tmpdir(), 'scalebus-readings-'))));
+  after(() => rmSync(folder, { recursive: true }));
+
+  it('in an export is shown every two seconds, and not among the results', async () => {
+    const { terminal, guest, run } = makeCommandLine();
+    guest.invokeStream = async function* read() {
+      for (const id of ['1', '2', '3', '4\u001B', '5']) {
+        terminal.clock.run(1000);
+        const items = [{ device: `a/${id}`, timeMs: 1, properties: { x: 1, y: 2 } }];
+        yield { items, completeUntilMs: terminal.clock.wallMs() };
+      }
+    };
+    const file = join(folder, 'out.csv');
+    assert.equal(await run('readings', 'export', file, '--json'), 0);
+    assert.deepEqual(terminal.notes, ['4 readings, at device a/2', String.raw`8 readings, at device a/4\u001b`]);
+    assert.deepEqual(terminal.json, [{ file, readings: 10, devices: 5 }]);
+  });
+
+  it('in an import has the stored readings and the share of the file', async () => {
+    const { terminal, guest, run } = makeCommandLine();
+    const stored: number[] = [];
+    guest.invoke = async (_service, _method, input) => {
+      const points = readField(input, 'points');
+      assert.ok(Array.isArray(points));
+      stored.push((stored.at(-1) ?? 0) + points.length);
+      terminal.clock.run(1000);
+      return { points: points.length, faults: [] };
+    };
+    const file = join(folder, 'in.csv');
+    const rows = Array.from({ length: 1000 }, (_, at) => `a/1,${1_767_225_600_000 + at},${'x'.repeat(1000)}`);
+    writeFileSync(file, ['device,time,text', ...rows].join('\n'));
+    assert.equal(await run('readings', 'import', file), 0);
+    const [columns, ...lines] = terminal.notes;
+    assert.match(String(columns), /^columns: /);
+    assert.deepEqual([stored.length, lines.length], [6, 2]);
+    for (const [at, line] of lines.entries()) {
+      const [, readings, percent] = /^(\d+) readings, (\d+)% of the file$/.exec(line) ?? assert.fail(line);
+      assert.equal(Number(readings), stored[2 * at + 1]);
+      // Up to two parts of 64 KiB are read ahead, which are 13 % of the file.
+      const ahead = Number(percent) - Math.floor(Number(readings) / 10);
+      assert.ok(ahead >= 0 && ahead <= 13, line);
+    }
+    assert.deepEqual(terminal.lines, ['1000 readings stored, 0 bad rows']);
+  });
 });

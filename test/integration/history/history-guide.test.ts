@@ -215,6 +215,72 @@ describe('the guide to the history', function guide() {
     }
   });
 
+  describe('with a login', () => {
+    const tokens = new Map<string, string>();
+    const timeMs = Date.now() - 60_000;
+
+    /** Gives the exit code, and all that it prints. */
+    async function runAs(user: string, command: string, file: string, ...flags: readonly string[]): Promise<string> {
+      const terminal = new KeptTerminal();
+      Object.assign(terminal.env, { SCALEBUS_TOKEN: tokens.get(user), SCALEBUS_NODE: client.url });
+      const code = await createProgram(terminal).run(['readings', command, join(folder, file), ...flags]);
+      return [code, ...terminal.lines, ...terminal.notes].join(' ');
+    }
+
+    function importAs(user: string, device: string, value: string): Promise<string> {
+      writeFileSync(join(folder, 'login.csv'), `device,time,by\n${device},${timeMs},${value}\n`);
+      return runAs(user, 'import', 'login.csv');
+    }
+
+    /** The device and the value of each row. */
+    async function exportAs(user: string, ...flags: readonly string[]): Promise<readonly string[]> {
+      assert.match(await runAs(user, 'export', 'login.csv', '--property', 'by', ...flags), /^0 wrote/);
+      const rows = readFileSync(join(folder, 'login.csv'), 'utf8').trim().split(/\r?\n/).slice(1);
+      return rows.map((row) => row.replace(/,.*,by,(\w+),text$/, ' $1'));
+    }
+
+    before(async () => {
+      await apply(
+        [
+          '{ kind: tenant, name: acme }',
+          '{ kind: history, name: all, tenant: acme }',
+          `{ kind: account, name: admin, tenant: acme, key: ${key}, manage: [devices] }`,
+          `{ kind: account, name: operator, key: ${key}, manage: [devices] }`,
+          `{ kind: account, name: fitter, key: ${key}, manage: [devices], devices: [valve/v1] }`,
+          `{ kind: account, name: viewer, key: ${key}, view: [devices] }`,
+          `{ kind: account, name: guest, key: ${key}, view: [cluster] }`,
+        ].join('\n---\n'),
+      );
+      for (const user of ['admin@acme', 'operator', 'fitter', 'viewer', 'guest']) {
+        const { token } = await client.as(user).json<{ token: string }>('tokens/create', { label: 'test' });
+        tokens.set(user, token);
+      }
+    });
+
+    it('imports and exports only with the right, and only the devices of the account', async () => {
+      assert.match(await importAs('fitter', 'valve/v1', 'fitter'), /^0 1 readings stored/);
+      assert.match(await importAs('operator', 'valve/v2', 'operator'), /^0 1 readings stored/);
+      assert.match(await importAs('fitter', 'valve/v2', 'fitter'), /^5 .*may not use device valve\/v2/);
+      assert.match(await importAs('viewer', 'valve/v1', 'viewer'), /^5 .*unauthorized.*manage/);
+      assert.deepEqual(await exportAs('viewer'), ['valve/v1 fitter', 'valve/v2 operator']);
+      assert.deepEqual(await exportAs('fitter'), ['valve/v1 fitter']);
+      assert.match(await runAs('fitter', 'export', 'no.csv', '--device', 'valve/v2'), /^5 .*may not use device/);
+      assert.match(await runAs('guest', 'export', 'no.csv'), /^5 .*unauthorized.*view/);
+      assert.deepEqual(
+        readdirSync(folder).filter((name) => name.startsWith('no.csv')),
+        [],
+      );
+    });
+
+    it('keeps the files of a tenant to its own devices, by their own names', async () => {
+      assert.match(await importAs('operator', 'tank/t1', 'operator'), /^0 1 readings stored/);
+      assert.match(await importAs('admin@acme', 'tank/t1', 'acme'), /^0 1 readings stored/);
+      assert.deepEqual(await exportAs('admin@acme'), ['tank/t1 acme']);
+      assert.deepEqual(await exportAs('operator', '--product', 'tank'), ['tank/t1 operator']);
+      assert.deepEqual(await exportAs('operator', '--product', 'tenant--acme.tank'), ['tenant--acme.tank/t1 acme']);
+    });
+  });
+
   it('deletes the history with a device only when it is asked to', async () => {
     await node.devices.remove('boiler/b2');
     assert.match(await type(findBlock('device rm')), /removed boiler\/b1 and its history/);
