@@ -5,6 +5,7 @@ import { Listeners } from '../../../core/listeners.js';
 
 import { createSharedYield } from '../../../core/time/turns.js';
 import { cleanedFileBytes } from '../../../state/streams/api/engine.js';
+import { DeviceSearch } from './device-search.js';
 import { Failures } from './failures.js';
 import { flushData, flushNames, type FlushParts } from './flush.js';
 import type { KeeperParts } from './keeper-parts.js';
@@ -17,6 +18,7 @@ import {
   gapOfNames,
   type HistoryGap,
   type InboxPlace,
+  isGapOfNames,
   joinGaps,
   noDay,
   type Table,
@@ -63,6 +65,8 @@ export class Compactor {
   #isFlushing = false;
   #isTrimming = false;
   #storedDevices = 0;
+  /** Set from the loss of the list of devices until a commit has the rebuilt one. */
+  #search: DeviceSearch | undefined;
   readonly #flushFailures: Failures;
   readonly #jobFailures: Failures;
   /** Callers that wait until all is compacted. */
@@ -124,6 +128,11 @@ export class Compactor {
     return this.#ledger.manifest.inboxNext < (this.owedUntil ?? 0);
   }
 
+  /** True while the rebuilt list of devices is in no table. */
+  get owesNames(): boolean {
+    return this.#search?.isDone === true;
+  }
+
   /** True while a flush or a job waits for room on a disk. */
   get lacksRoom(): boolean {
     return this.#flushFailures.lacksRoom || this.#jobFailures.lacksRoom;
@@ -162,7 +171,8 @@ export class Compactor {
 
   get gaps(): readonly HistoryGap[] {
     const { manifest, fresh } = this.view();
-    return joinGaps([manifest, ...fresh].flatMap(({ gaps }) => gaps));
+    const all = [manifest, ...fresh].flatMap(({ gaps }) => gaps);
+    return joinGaps(this.owesNames ? all.filter((gap) => !isGapOfNames(gap)) : all);
   }
 
   view(): StoreView {
@@ -181,10 +191,18 @@ export class Compactor {
         await this.#pause();
       }
     } catch (error) {
-      // The loss is reported. Devices that are missing in the list come back with their next report.
       if (readField(error, 'code') !== 'damaged') throw error;
-      this.#active.addGap(gapOfNames(this.#ledger.manifest));
+      // The loss is reported. Its gap was that of a page with readings, but none are lost.
+      this.#active.gaps = [gapOfNames(this.#ledger.manifest)];
     }
+    if (!this.gaps.some(isGapOfNames)) return;
+    const own = { devices: this.devices, end: this.#end, view: () => this.view(), pause: () => this.#pause() };
+    this.#search = new DeviceSearch({ ...this.#parts, ...own });
+  }
+
+  /** Rebuilds the list of devices, if it is lost. */
+  searchDevices(): void {
+    this.#search?.proceed();
   }
 
   reportLoss(gap: HistoryGap, why: string): void {
@@ -297,15 +315,17 @@ export class Compactor {
     await this.#checkRoom(data, parts);
     const tables = await flushData(data, parts);
     const { revision } = this.devices;
-    const hasNames = revision !== this.#storedDevices;
+    const restoresNames = this.owesNames;
+    const hasNames = restoresNames || revision !== this.#storedDevices;
     const firstDay = firstKeptDay(parts.nowMs, this.#parts.keepSummariesMs);
     const names = hasNames ? await flushNames(this.devices, firstDay, parts) : [];
     const flush = { ...place, rank: parts.rank, atMs: parts.nowMs, removedDevices: [...data.removed] };
-    const change = { added: [...tables, ...names], replacesNames: hasNames, gaps: data.gaps, flush };
+    const change = { added: [...tables, ...names], replacesNames: hasNames, restoresNames, gaps: data.gaps, flush };
     await this.#pause();
     await this.#ledger.commit(work, change, () => {
       this.#frozen = undefined;
       this.#storedDevices = revision;
+      if (restoresNames) this.#search = undefined;
       this.#flushedForDay = keptDay;
     });
     // A fast writer fills a small inbox before the next tick.

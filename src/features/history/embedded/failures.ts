@@ -19,7 +19,7 @@ export class Failures {
   #last: unknown;
   #clearConcern: (() => void) | undefined;
 
-  constructor(parts: KeeperParts, work: 'compaction' | 'merging and erasure') {
+  constructor(parts: KeeperParts, work: 'compaction' | 'merging and erasure' | 'search for the devices') {
     this.#parts = parts;
     this.#work = work;
   }

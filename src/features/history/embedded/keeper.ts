@@ -224,8 +224,10 @@ export class Keeper {
     }
     compactor.hasReadInbox ||= this.#follower.position >= this.#firstEnd;
     const isOwed = compactor.owesFlush && this.#follower.position >= (compactor.owedUntil ?? 0);
-    if (isOwed || compactor.active.isRipe(clock.now()) || compactor.holdsExpiry) this.#follower.freeze();
+    const isDue = isOwed || compactor.owesNames || compactor.holdsExpiry;
+    if (isDue || compactor.active.isRipe(clock.now())) this.#follower.freeze();
     compactor.proceed();
+    compactor.searchDevices();
     void compactor.trim(false);
     const { manifest, fresh } = compactor.view();
     metrics.storedBytes.set(sumBytes(manifest.tables));

@@ -25,6 +25,11 @@ async function totalOf(history: LoneHistory, device = 'pump/1'): Promise<readonl
   return summary === undefined ? [] : [summary.count, summary.sum, summary.increase];
 }
 
+/** Each restart leaves a note of another kind. */
+async function lossesOf(history: LoneHistory): Promise<readonly string[]> {
+  return (await history.notes()).filter((note) => note.includes('lost'));
+}
+
 /** It has a report of `pump/1` on each of the last two days. The page of the earlier one is damaged. */
 async function startWithDamagedPage(): Promise<LoneHistory> {
   const history = await new LoneHistory().start();
@@ -219,20 +224,53 @@ describe('the keeper of an embedded history', () => {
   }
 
   for (const fault of ['removed', 'damaged']) {
-    it(`has a note of its own for the whole past if its list of devices is ${fault}`, async () => {
+    it(`has a note for the whole past until it has rebuilt a list of devices that is ${fault}`, async () => {
       const history = await new LoneHistory().start();
       const { cluster, todayMs } = history;
       await history.write(at(todayMs - dayMs, 1));
       await history.compact();
-      if (fault === 'removed') await cluster.settle(history.node.streams.remove('history.test.young'));
-      else await damage(history, 'young', 'pump/1');
-      await cluster.pass(6000);
+      if (fault === 'removed') {
+        await cluster.settle(history.node.streams.remove('history.test.young'));
+        await cluster.settle(cluster.stop('a'));
+        await history.start();
+      } else await damage(history, 'young', 'pump/1');
       assert.deepEqual(await history.devices(), []);
       const notes = (await history.notes({ fromMs: todayMs - dayMs, toMs: todayMs })).join();
       assert.match(notes, /the list of devices was lost.*name them/);
       assert.doesNotMatch(notes, /stored data was lost/);
+      await cluster.pass(10_000);
+      assert.deepEqual([await history.devices(), await lossesOf(history)], [['pump/1'], []]);
+      // The next keeper has the list from its start.
+      await history.restart();
+      assert.deepEqual([await history.devices(), await lossesOf(history)], [['pump/1'], []]);
     });
   }
+
+  it('finds the devices of a lost list in all tables, but no removed one', async () => {
+    const history = await new LoneHistory({ keepMs: 2 * dayMs }).start();
+    const { cluster, todayMs } = history;
+    const publishEvent = (device: string, timeMs: number): void =>
+      void history.node.bus.publish(`/device/${device}/message/event/alarm`, { timeMs, data: 1 });
+    publishEvent('settled/entry', todayMs - dayMs);
+    publishEvent('young/entry', todayMs);
+    await history.write(
+      at(todayMs - 9 * dayMs, 1, 'only/hours'),
+      ...['settled/reading', 'was/removed', 'is/removed'].map((device) => at(todayMs - dayMs, 1, device)),
+      at(todayMs, 1, 'young/reading'),
+      at(todayMs + 900 * dayMs, 1, 'wild/clock'),
+    );
+    await history.compact();
+    // The readings behind this removal cause a flush, but no erasure.
+    await cluster.settle(history.store.remove('was/removed'));
+    await history.write(...Array.from({ length: 40 }, (_, number) => at(todayMs, 1, `was/${number}`)));
+    await cluster.settle(history.store.remove('is/removed'));
+    const all = await history.devices();
+    assert.equal(all.length, 46);
+    await damage(history, 'young', 'only/hours');
+    assert.ok(!(await history.devices()).includes('only/hours'));
+    await cluster.pass(10_000);
+    assert.deepEqual([await history.devices(), await lossesOf(history)], [all, []]);
+  });
 
   it('goes on behind records of its inbox that it cannot store', async () => {
     const take = (): never => {

@@ -14,9 +14,22 @@ export class DeviceList {
   #sorted: readonly string[] | undefined;
   #nameChanges = 0;
   #firstDay = -Infinity;
+  /** Set while the list is rebuilt: the devices that were removed meanwhile. */
+  #removed: Set<string> | undefined;
 
   get revision(): number {
     return this.#revision;
+  }
+
+  /** Returns a `note` for the blocks that are stored now. Until `endRestoring`, it leaves out the devices that are removed meanwhile. */
+  beginRestoring(): DeviceList['note'] {
+    const removed = new Set<string>();
+    this.#removed = removed;
+    return (device, day) => (removed.has(device) ? undefined : this.note(device, day));
+  }
+
+  endRestoring(): void {
+    this.#removed = undefined;
   }
 
   note(device: string, day: number): void {
@@ -28,9 +41,8 @@ export class DeviceList {
   }
 
   remove(device: string): void {
-    if (!this.#lastDays.delete(device)) return;
-    this.#revision += 1;
-    this.#namesChanged();
+    this.#removed?.add(device);
+    this.#forget(device);
   }
 
   /** The devices with data from this day on, by code units. */
@@ -52,7 +64,7 @@ export class DeviceList {
     let count = 0;
     for (const [device, day] of this.#lastDays) {
       if (day < firstDay) {
-        this.remove(device);
+        this.#forget(device);
         continue;
       }
       writer.text(device);
@@ -70,6 +82,12 @@ export class DeviceList {
     const reader = new ByteReader(block);
     while (reader.ok && reader.remaining > 0) this.#lastDays.set(reader.text(nameBytesMax), reader.varint());
     if (!reader.ok) throw new ClusterError('damaged', 'the list of the devices of a history is malformed');
+  }
+
+  #forget(device: string): void {
+    if (!this.#lastDays.delete(device)) return;
+    this.#revision += 1;
+    this.#namesChanged();
   }
 
   #namesChanged(): void {

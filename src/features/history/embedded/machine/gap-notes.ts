@@ -8,7 +8,7 @@ const texts: Readonly<Record<HistoryGap['reason'], string>> = {
     'the history did not record: connects, messages at QoS 0 and plain publishes may be missing, but no acknowledged report, unless the nodes were restored from a backup',
   lost: 'stored data was lost',
   'names-lost':
-    'the list of devices was lost, so an answer may lack devices that have not reported since: name them in the question',
+    'the list of devices was lost, so until it is rebuilt an answer may lack devices that have not reported since: name them in the question',
   'too-late': 'late reports were left out, because only the summaries of their hours were left',
 };
 

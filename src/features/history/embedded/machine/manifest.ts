@@ -111,6 +111,8 @@ export interface ManifestChange {
   readonly moved?: ReadonlyMap<Table, readonly Table[]>;
   /** `added` has the whole list of devices. */
   readonly replacesNames?: boolean;
+  /** That list was rebuilt from the tables, so the gap of the lost one ends. */
+  readonly restoresNames?: boolean;
   /** An erasure begins with these ends of the shelves, for the removals up to this rank. Or it is over. */
   readonly erasure?: { readonly before: Readonly<ByShelf>; readonly rank: number } | 'over';
   readonly goneBeforeDay?: number;
@@ -157,7 +159,7 @@ export function applyChange(manifest: Manifest, change: ManifestChange): Manifes
     tables,
     removals: [...removals].filter(([, rank]) => rank > purged),
     ...(goneBeforeDay > manifest.goneBeforeDay && { goneBeforeDay, goneRank: manifest.rank }),
-    gaps: joinGaps([...manifest.gaps, ...gaps]),
+    gaps: joinGaps([...manifest.gaps, ...gaps].filter((gap) => change.restoresNames !== true || !isGapOfNames(gap))),
   };
 }
 
@@ -195,9 +197,14 @@ export function gapOfDays(firstDay: number, lastDay: number, reason: HistoryGap[
   return { fromMs: firstDay * dayMs, toMs: (lastDay + 1) * dayMs, reason };
 }
 
-/** The gap of a lost list of devices. A question that names no devices then misses those that have not reported since. */
+/** The gap of a lost list of devices. Until it is rebuilt, a question that names no devices misses those that have not reported since. */
 export function gapOfNames({ recordedMs }: Manifest): HistoryGap {
   return { fromMs: 0, toMs: recordedMs + 1, reason: 'names-lost' };
+}
+
+/** See `gapOfNames`. */
+export function isGapOfNames({ reason }: HistoryGap): boolean {
+  return reason === 'names-lost';
 }
 
 /** How a keeper finds a stream. */

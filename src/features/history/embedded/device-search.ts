@@ -1,0 +1,88 @@
+import type { CancelToken } from '../../../core/cancel.js';
+import { Failures } from './failures.js';
+import type { KeeperParts } from './keeper-parts.js';
+import type { DeviceList } from './machine/device-list.js';
+import { firstKeptDay } from './machine/plan-job.js';
+import { wholeRun } from './run-cursor.js';
+import type { StoreView } from './store-view.js';
+
+/** What a search needs. */
+export interface SearchParts extends KeeperParts {
+  readonly devices: DeviceList;
+  readonly view: () => StoreView;
+  /** Throws when the keeper has ended. */
+  readonly pause: () => Promise<void>;
+  readonly end: CancelToken;
+}
+
+/** The tables whose blocks are sorted by device. */
+const places = [
+  ['readings', 'young'],
+  ['entries', 'young'],
+  ['readings', 'days'],
+  ['entries', 'days'],
+  ['hours', 'hours'],
+] as const;
+
+/** Rebuilds a lost list of devices from the keys of the blocks. It reads every page once, and decodes no block. */
+export class DeviceSearch {
+  readonly #parts: SearchParts;
+  readonly #failures: Failures;
+  /** The earlier days are searched. */
+  #day: number;
+  #isRunning = false;
+
+  constructor(parts: SearchParts) {
+    this.#parts = parts;
+    this.#failures = new Failures(parts, 'search for the devices');
+    this.#day = firstKeptDay(parts.clock.wallMs(), parts.keepSummariesMs);
+    parts.end.listen(() => this.#failures.clear());
+  }
+
+  get isDone(): boolean {
+    return this.#day === Infinity;
+  }
+
+  /** Begins, or goes on after a failure. */
+  proceed(): void {
+    if (!this.#isRunning && !this.isDone && this.#failures.mayTry) void this.#run();
+  }
+
+  async #run(): Promise<void> {
+    const { devices, end, logger, streams } = this.#parts;
+    this.#isRunning = true;
+    try {
+      while (!this.isDone) {
+        this.#day = await this.#searchDay(this.#day);
+        this.#failures.clear();
+      }
+      logger.info('a history has rebuilt its list of devices', { history: streams.history });
+    } catch (error) {
+      if (!end.cancelled) this.#failures.add(error);
+    }
+    devices.endRestoring();
+    this.#isRunning = false;
+  }
+
+  /** Resolves with the next day that has blocks. Each day takes the newest view, because jobs replace tables meanwhile. */
+  async #searchDay(day: number): Promise<number> {
+    const { devices, pause } = this.#parts;
+    const view = this.#parts.view();
+    const note = devices.beginRestoring();
+    const key = { day, device: '' };
+    let nextDay = Infinity;
+    for (const [space, shelf] of places) {
+      for (const cursor of view.cursors(space, shelf, day, { ...wholeRun, needs: (ref) => ref.day === day })) {
+        let block = await cursor.peek(key);
+        for (; block?.day === day; block = await cursor.peek(key)) {
+          if (view.removalOf(block.device) <= (cursor.table?.purged ?? 0)) note(block.device, day);
+          cursor.pass();
+          await pause();
+        }
+        nextDay = Math.min(nextDay, block?.day ?? Infinity);
+        await pause();
+      }
+    }
+    return nextDay;
+  }
+}
