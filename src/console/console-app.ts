@@ -240,6 +240,7 @@ export class ConsoleApp {
       body: () => readJson(request),
       hold: request.hold,
       holdItems: (kept) => this.#parts.usage.holdItems(caller.principal, kept),
+      usage: this.#parts.usage,
     };
   }
 

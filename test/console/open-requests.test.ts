@@ -23,8 +23,9 @@ const relayed = {
   input: bytesToBase64(createMsgpackCodec().encode(dense)),
 };
 
-async function start() {
+async function start(ownHeap?: typeof readHeap) {
   const cluster = new SimCluster(1, ['a']);
+  if (ownHeap !== undefined) cluster.readHeap = ownHeap;
   const node = await cluster.start('a');
   // A simulated node has no heap.
   const usage = new Usage({ clock: cluster.simulator, readHeap });
@@ -49,7 +50,7 @@ async function start() {
     await cluster.pass(10);
     return answer;
   };
-  return { cluster, send, user };
+  return { cluster, node, send, user };
 }
 
 const statusOf = (answer: Answer | undefined): number | undefined => answer && ('run' in answer ? 200 : answer.status);
@@ -115,5 +116,16 @@ describe('the open requests of a login', function suite() {
     usage.openRequest({ owner: 'operator', quotas: {} }, 10_000);
     close();
     assert.equal(usage.findRefusal(ann, 'filters'), undefined);
+  });
+});
+
+describe('the devices that a login registers', () => {
+  it('count for the heap guard, which still lets it change a registered one', async () => {
+    const { cluster, node, send } = await start(() => ({ liveBytes: mebibyte, limitBytes: mebibyte }));
+    await cluster.settle(node.devices.put('meter/first'), 10_000);
+    const statuses: (number | undefined)[] = [];
+    for (let at = 0; at < 25; at += 1) statuses.push(statusOf(await send('devices/put', { device: `meter/m${at}` })));
+    assert.deepEqual([...new Set(statuses)], [200, 429]);
+    assert.equal(statusOf(await send('devices/put', { device: 'meter/first', entry: { disabled: true } })), 200);
   });
 });

@@ -34,6 +34,7 @@ import { printRemoval, unknownDevice } from './commands/print-removal.js';
 import { protocolOperations } from './commands/protocol-commands.js';
 import { askForCommand, callInScope, followInScope, inScope, type Scoped, toFilter } from './caller-scope.js';
 import { commandFields, filter, labels, product } from './operation-inputs.js';
+import { putWithinHeap } from './put-within-heap.js';
 import { findHistoryRemovers } from './remove-device.js';
 import { escapeControls } from '../../core/log-text.js';
 import { unchanged } from '../../host/operations/tenant-call.js';
@@ -402,5 +403,7 @@ async function putInScope(input: WireInput<typeof put>, request: OperationReques
   if (request.caller.deviceScope !== undefined && typeof parent === 'string' && parent !== '') {
     await request.ask(get, inScope({ device: parent }, request.caller));
   }
-  return request.ask(put, inScope(input, request.caller));
+  const isRegistered = async (): Promise<boolean> =>
+    (await request.ask(get, inScope({ device: input.device }, request.caller))).registered;
+  return putWithinHeap(input.device, request, isRegistered, () => request.ask(put, inScope(input, request.caller)));
 }

@@ -1,5 +1,6 @@
 import type { HeldItems, KeptItems } from '../../cluster/access/held-items.js';
 import type { Principal, Right } from '../../cluster/access/principal.js';
+import type { Usage } from '../../cluster/access/usage.js';
 import type { BusApi } from '../../cluster/bus/api.js';
 import type { InvokeOptions, RpcApi } from '../../cluster/rpc/api.js';
 import type { Clock } from '../../core/clock.js';
@@ -43,6 +44,8 @@ export interface OperationRequest {
   readonly options: () => InvokeOptions;
   /** Counts the items of a stream for the caller; see `InvokeOptions`. */
   readonly holdItems: (kept?: KeptItems) => HeldItems | undefined;
+  /** Counts for the heap guard what the caller leaves in the cluster. A browser's call leaves nothing, and lacks it. */
+  readonly usage?: Usage;
   /** Calls a method with these options. */
   readonly ask: <W extends Wire>(wire: W, input: WireInput<W>, usual?: InvokeOptions) => Promise<WireOutput<W>>;
   /** The body as a value, for an operation with `takesAnyBody`. */
