@@ -55,6 +55,8 @@ export interface ResourceKind {
   check(document: ResourceDocument): void | Promise<void>;
   /** Resources that must exist and start first, such as `role/hall`. */
   needs?(document: ResourceDocument): readonly string[];
+  /** What no other document of this kind and tenant may have, of those that one node checks for an `apply`. Each text begins with its field, as in `port: 1883`. */
+  claims?(document: ResourceDocument): readonly string[];
   /** After an error nothing may stay open: the start is tried again. The code `unavailable` means that it waits for something. */
   start(document: ResourceDocument): RunningResource | Promise<RunningResource>;
 }

@@ -1,6 +1,6 @@
 import type { Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
-import { findTenant } from '../../core/tenant-names.js';
+import { findTenant, toOwnName } from '../../core/tenant-names.js';
 import type { FeatureHost, KindContext } from '../../host/feature.js';
 import type { DocumentKind, ResourceKind } from '../../host/resource-kind.js';
 import { NodeClock } from '../../io/nodejs/node-clock.js';
@@ -23,6 +23,10 @@ export function createKinds(host: FeatureHost, { exists }: KindContext): Record<
       await checkDatabase(definition, host.parts.clock);
       (await load()).check(definition);
       if (document.isDraft === true) await checkStoredCount(host, definition);
+    },
+    claims: (document) => {
+      const { products } = documentToDefinition(document);
+      return products?.map((product) => `products: ${toOwnName(product)}`) ?? ['products: every other product'];
     },
     start: async (document) => {
       const isWanted = (): boolean => exists(`history/${document.name}`);

@@ -6,7 +6,7 @@ import type { Logger } from '../../core/logger.js';
 import { finishWithPauses, type Sliced } from '../../core/time/slices.js';
 import { createYield } from '../../core/time/turns.js';
 import { endsInTime, waitUntil } from '../../core/time/waiting.js';
-import type { ResourceKind } from '../../host/resource-kind.js';
+import type { ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
 import { kindCallMs } from './local-resource.js';
 import { type DocumentFault, locateError, openInSlices } from './api/open-document.js';
 import {
@@ -42,15 +42,22 @@ export interface CheckerDeps {
   readonly ask: (node: string, resources: readonly StoredResource[], timeoutMs: number) => Promise<readonly Verdict[]>;
 }
 
+/** What the checks of documents that come together share. */
+interface Round {
+  readonly pause: () => Promise<void>;
+  /** The id of the document that has each claim. */
+  readonly claimed: Map<string, string>;
+}
+
 /** Checks the documents whose kind this node has. */
 export async function checkHere(deps: CheckerDeps, resources: readonly StoredResource[]): Promise<Verdict[]> {
   const verdicts: Verdict[] = [];
-  const pause = createYield(deps.clock);
+  const round: Round = { pause: createYield(deps.clock), claimed: new Map() };
   for (const resource of resources) {
     const kind = deps.findKind(resource.id);
     if (kind === undefined) continue;
-    verdicts.push(await withYaml(deps.clock, sourceOf(resource), () => checkOne(deps, kind, resource, pause)));
-    await pause();
+    verdicts.push(await withYaml(deps.clock, sourceOf(resource), () => checkOne(deps, kind, resource, round)));
+    await round.pause();
   }
   return verdicts;
 }
@@ -59,7 +66,7 @@ async function checkOne(
   { clock, nodesWithoutTenants }: CheckerDeps,
   kind: ResourceKind,
   resource: StoredResource,
-  pause: () => Promise<void>,
+  { pause, claimed }: Round,
 ): Promise<Verdict> {
   const { id } = resource;
   try {
@@ -74,10 +81,26 @@ async function checkOne(
     }
     const isDone = await endsInTime(clock, kindCallMs, Promise.resolve(kind.check(document)));
     if (!isDone) throw new ClusterError('deadline-exceeded', `the check took more than ${kindCallMs} ms`);
+    addClaims(claimed, id, document, kind.claims?.(document) ?? []);
     return { id, faults: [], needs: kind.needs?.(document) ?? [], knowsPlaceholders: true };
   } catch (error) {
     await pause();
     return { id, faults: locateError(sourceOf(resource), error), needs: [] };
+  }
+}
+
+/** `check` of a kind knows only what runs, and not the other documents that come with this one. */
+function addClaims(
+  claimed: Round['claimed'],
+  id: string,
+  { tenant }: ResourceDocument,
+  claims: readonly string[],
+): void {
+  for (const claim of claims) {
+    const key = `${kindOf(id)}/${tenant ?? ''}/${claim}`;
+    const other = claimed.get(key) ?? id;
+    if (other !== id) throw new ClusterError('invalid-options', `${claim} is in ${other} too: change one of the two`);
+    claimed.set(key, id);
   }
 }
 
