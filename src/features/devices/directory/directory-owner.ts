@@ -195,9 +195,12 @@ export class DirectoryOwner implements Owners {
     return evictions;
   }
 
-  #addNews(record: DeviceRecord, { name, claim, activity }: DeviceNews, evictions: Eviction[]): DeviceRecord {
+  #addNews(record: DeviceRecord, { name, claim, activity, savedMs }: DeviceNews, evictions: Eviction[]): DeviceRecord {
     const { wire } = this.#deps;
     const claimed = claim === undefined ? record : this.#claim(name, record, claim, evictions);
+    if (savedMs !== undefined && isEmpty(claimed) && (activity?.values.length ?? 0) > 0) {
+      this.onDrop(name, 'saved values have found no record of their device');
+    }
     // A stranger must not fill the directory with refused names.
     if (activity === undefined || isEmpty(claimed)) return claimed;
     const merged = mergeActivity(wire.activityOf(record), activity, (why) => this.onDrop(name, why));

@@ -30,7 +30,7 @@ interface Unsent {
   /** See `DeviceNews.since`. */
   readonly since: number;
   claim: Claim | undefined;
-  /** Is sent while `claim` waits for the device to return. */
+  /** The connection before `claim`. It is sent while `claim` waits for the device to return, and a stop saves it. */
   earlier: Claim | undefined;
   values: Map<string, LastValue> | undefined;
   log: readonly LogLine[];
@@ -94,7 +94,7 @@ export class NewsOutbox {
     if (unsent === undefined) return;
     this.#leaving.delete(name);
     // A device that comes and goes within a moment was online all the same.
-    if (mayReturn && unsent.claim?.session !== undefined) unsent.earlier = unsent.claim;
+    if (unsent.claim?.session !== undefined) unsent.earlier = unsent.claim;
     unsent.claim = claim;
     if (mayReturn) this.#leaving.add(name);
     else this.#send(name);
@@ -152,9 +152,9 @@ export class NewsOutbox {
   }
 
   /** Nothing may bring the record of the device back, and readers must not get its values. */
-  onRemoved(name: string): void {
+  onRemoved(name: string, removed: number): void {
     this.forget(name);
-    this.backups?.held.forget(name);
+    this.backups?.held.forget(name, removed);
   }
 
   forget(name: string): void {

@@ -4,6 +4,7 @@ import { SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
 import { SimCluster, withCopies } from '../../../../src/testing/sim-cluster.js';
 
 const names = ['a', 'b', 'c'];
+const port = { clientId: 'one', remote: '10.0.0.1:1', command: () => Promise.resolve(), drop: () => undefined };
 
 describe('the last values that the last node of a cluster has saved at its stop', function () {
   this.timeout(180_000);
@@ -71,6 +72,47 @@ describe('the last values that the last node of a cluster has saved at its stop'
     assert.deepEqual(await read('again', 'same'), [{ second: 2 }, { first: 1, second: 2 }]);
   });
 
+  it('of many stops stay apart too @slow', async () => {
+    await start(...names);
+    await cluster.settle(cluster.node('a').devices.put('p/again'));
+    await stop('a', 'c');
+    await save(['again'], { first: 1 });
+    await start('a', 'c');
+    await cluster.settle(cluster.node('a').devices.remove('p/again'));
+    await cluster.settle(cluster.node('a').devices.put('p/again'));
+    await stop('a', 'c');
+    const expected = Object.fromEntries(Array.from({ length: 9 }, (_, at) => [`stop${at}`, at]));
+    for (const [name, value] of Object.entries(expected)) {
+      await cluster.settle(fleet.start('b', withCopies(names)));
+      await save(['again'], { [name]: value });
+    }
+    await start(...names);
+    assert.deepEqual(await read('again'), [expected]);
+  });
+
+  it('stay if their node hears late of a removal that came before them @slow', async () => {
+    const removedMs = cluster.network.machine('b').clock.wallMs();
+    await start('b');
+    await save(['again'], { level: 2 });
+    await start('b');
+    (await cluster.settle(loadDevices(cluster.node('b')))).host.held.onRemoved('p/again', removedMs);
+    // The call that is on its way with the values ends meanwhile.
+    await cluster.pass(30_000);
+    await start('a', 'c');
+    assert.deepEqual(await read('again'), [{ level: 2 }]);
+  });
+
+  it('make the record of a new device that has said that it is offline @slow', async () => {
+    await cluster.settle(fleet.start('b', withCopies(names)));
+    const { host } = await cluster.settle(loadDevices(cluster.node('b')));
+    const attached = host.attach({ product: 'p', id: 'new' }, port);
+    attached.report({ level: 2 }, cluster.simulator.wallMs());
+    attached.close('reported');
+    await stop('b');
+    await start(...names);
+    assert.deepEqual(await read('new'), [{ level: 2 }]);
+  });
+
   it('make the record of a new device, and do not bring a removed one back @slow', async () => {
     await start(...names);
     await cluster.settle(cluster.node('a').devices.put('p/removed'));
@@ -97,7 +139,6 @@ describe('the last values that only backups have', function () {
     await cluster.settle(Promise.all(five.map((name) => fleet.start(name, withCopies(names)))));
     const ids = Array.from({ length: 20 }, (_, at) => `${at}`);
     const { host } = await cluster.settle(loadDevices(cluster.node('e')));
-    const port = { clientId: 'one', remote: '10.0.0.1:1', command: () => Promise.resolve(), drop: () => undefined };
     const attached = ids.map((id) => host.attach({ product: 'p', id }, port));
     await cluster.pass(70_000);
     for (const one of attached) one.report({ level: 2 }, cluster.simulator.wallMs());

@@ -80,9 +80,11 @@ export class HeldValues {
       .reduce((sum, { activity = noActivity }) => mergeActivity(sum, activity), noActivity);
   }
 
-  /** The device was removed. */
-  forget(name: string): void {
-    for (const waiting of this.#all) waiting.delete(name);
+  /** The device was removed at this time, in the unit of versions. A node can hear of that late, and have values of the next device with this name. */
+  forget(name: string, removed: number): void {
+    for (const waiting of this.#all) {
+      if ([waiting.get(name) ?? []].flat().every(({ since = 0 }) => since < removed)) waiting.delete(name);
+    }
   }
 
   onMembersChanged(): void {

@@ -1,19 +1,15 @@
 import type { StateStore, StateTable } from '../../../../io/storage/state-store.js';
-import { mergeActivity, noActivity } from '../activity.js';
+import { noActivity, tooManyText } from '../activity.js';
 import type { DirectoryWire } from '../device-record.js';
 import type { DeviceNews } from '../directory-calls.js';
 import type { DirectoryContext } from '../directory-context.js';
+import { findNeededParts, type SavedPart } from './saved-parts.js';
 
 /** The first byte of a row; see docs/reference/formats.md. */
 const format = 1;
-/** Each stop can add parts. Beyond this number, the oldest ones become one. */
-const partsMax = 8;
 
-type Part = Omit<DeviceNews, 'name'>;
-
-/** The parts stay apart, because a removal between two stops ends only the earlier one. */
-interface Row extends Part {
-  readonly earlier?: readonly Part[];
+interface Row extends SavedPart {
+  readonly earlier?: readonly SavedPart[];
 }
 
 /** The last values that this node could not bring to their records before it stopped. They wait in its data folder for its next start. */
@@ -49,36 +45,32 @@ export class SavedValues {
 
   /** Resolves when the values are on the disk. Rejects like `StateStore.stored`. */
   async add(news: readonly DeviceNews[]): Promise<void> {
+    const { pacer, clock, count, logger } = this.#context;
+    const cut: string[] = [];
     for (const { name, claim, activity = noActivity, since } of news) {
-      await this.#context.pacer.take(0.1);
+      await pacer.take(0.1);
       await this.#store.ready();
-      const body = this.#wire.encode({
-        // A claim makes the record of a new device. Only for that of a connection does the owner check that no removal came later.
-        claim: claim?.session === undefined ? undefined : claim,
-        activity,
-        since,
-        savedMs: this.#context.clock.wallMs(),
-        earlier: makeRoom(this.#partsOf(name)),
-      } satisfies Row);
+      const next = { claim, activity, since, savedMs: clock.wallMs() };
+      const { parts, isCut } = findNeededParts(this.#partsOf(name), next, this.#wire);
+      if (isCut) {
+        count('dropped');
+        cut.push(name);
+      }
+      const body = this.#wire.encode({ ...next, earlier: parts } satisfies Row);
       const row = new Uint8Array(1 + body.length);
       row[0] = format;
       row.set(body, 1);
       this.#table.put(name, row);
     }
+    const fields = { devices: cut.length, first: cut[0], reason: tooManyText };
+    if (cut.length > 0) logger.warn('the oldest saved values of devices were dropped', fields);
     await this.#store.stored();
   }
 
-  #partsOf(name: string): readonly Part[] {
+  #partsOf(name: string): readonly SavedPart[] {
     const row = this.#table.get(name);
     if (row?.[0] !== format) return [];
     const { earlier = [], ...last } = this.#wire.decode<Row>(row.subarray(1));
     return [...earlier, last];
   }
-}
-
-function makeRoom(parts: readonly Part[]): readonly Part[] {
-  const [first, second, ...rest] = parts;
-  if (first === undefined || second === undefined || parts.length < partsMax) return parts;
-  const activity = mergeActivity(first.activity ?? noActivity, second.activity ?? noActivity);
-  return [{ ...first, claim: second.claim ?? first.claim, activity }, ...rest];
 }
