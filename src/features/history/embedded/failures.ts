@@ -1,10 +1,13 @@
 import { errorText, readField } from '../../../core/errors.js';
 import { retryDelayMs } from '../../../core/time/backoff.js';
+import { historyParts } from './history-streams.js';
 import type { KeeperParts } from './keeper-parts.js';
 
 const backoff = { backoffMs: 500, backoffMaxMs: 60_000 };
 /** A work that lacks room is refused before it writes, so a try costs little. */
 const roomBackoff = { ...backoff, backoffMaxMs: 4000 };
+/** The longest pause of any work while a caller waits for it. */
+const hurriedPauseMs = 4000;
 /** The first failures usually come from a stream that changes its home. */
 const quietFailures = 3;
 
@@ -15,7 +18,10 @@ export class Failures {
   /** All failures for lack of room so far. */
   shortages = 0;
   #count = 0;
+  #failedAtMs = -Infinity;
   #retryAtMs = -Infinity;
+  /** Where the streams were at the last failure. */
+  #places = '';
   #last: unknown;
   #clearConcern: (() => void) | undefined;
 
@@ -33,20 +39,23 @@ export class Failures {
     return readField(this.#last, 'code') === 'disk-full';
   }
 
-  /** Ends the pause of a work that lacks room. */
+  /** Ends the pause of a work that lacks room, and shortens any other. */
   hurry(): void {
-    if (this.lacksRoom) this.#retryAtMs = -Infinity;
+    this.#retryAtMs = this.lacksRoom ? -Infinity : Math.min(this.#retryAtMs, this.#failedAtMs + hurriedPauseMs);
   }
 
+  /** A pause ends when a stream gets another home or other copies, because their lack is the usual cause. */
   get mayTry(): boolean {
-    return this.#parts.clock.now() >= this.#retryAtMs;
+    return this.#parts.clock.now() >= this.#retryAtMs || this.#findPlaces() !== this.#places;
   }
 
   add(error: unknown): void {
     const { clock, logger, concerns, metrics, streams } = this.#parts;
     metrics.failures.add(1);
     this.#last = error;
-    this.#retryAtMs = clock.now() + retryDelayMs(this.lacksRoom ? roomBackoff : backoff, this.#count);
+    this.#places = this.#findPlaces();
+    this.#failedAtMs = clock.now();
+    this.#retryAtMs = this.#failedAtMs + retryDelayMs(this.lacksRoom ? roomBackoff : backoff, this.#count);
     if (this.lacksRoom) this.shortages += 1;
     this.#count += 1;
     if (this.#count < quietFailures) return;
@@ -63,5 +72,11 @@ export class Failures {
     this.#count = 0;
     this.#last = undefined;
     this.#clearConcern?.();
+  }
+
+  #findPlaces(): string {
+    const { streams } = this.#parts;
+    const places = historyParts.map((part) => streams.streams.parts.directory.find(streams.nameOf(part)));
+    return JSON.stringify(places.map((place) => (place?.present === true ? [place.home, place.copies] : [])));
   }
 }
