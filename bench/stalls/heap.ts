@@ -109,8 +109,6 @@ export async function cancels(rig: Rig, first: MeasuredNode): Promise<void> {
     '200 cancelled calls of an RSocket client': async (node) => {
       const server = await connectRsocket({ address: node.find('address') });
       const client = server.client(programService, { retry: { attempts: 1 } });
-      // The node closes a connection that sends more than 64 KiB before it is admitted.
-      await client.greet();
       const call = (): Promise<unknown> =>
         client.slow(value, { signal: AbortSignal.timeout(20) }).catch(async (error: unknown) => {
           if (readField(error, 'code') !== 'not-executed') throw error;

@@ -6,7 +6,6 @@ import { countParts } from './count-parts.js';
 export const programService = defineService('program', {
   version: '1.0.0',
   methods: {
-    greet: call(),
     slow: call<unknown, number>(),
     tell: oneWay<unknown>(),
     fill: call<{ readonly stream: string; readonly records: number; readonly objects: number }>(),
@@ -56,7 +55,6 @@ export function startProgram(node: ClusterNode, isSecond: boolean, stopping: Abo
   }
   node.bus.respond('/slow', ({ value }) => work(value, stopping));
   node.rpc.register(programService, {
-    greet: () => undefined,
     slow: (input) => work(input, stopping),
     tell: async (input) => void (await work(input, stopping)),
     fill: async ({ stream: name, records, objects }) => {

@@ -75,7 +75,7 @@ export class ForeignSetup {
       capabilities: new Set<string>(),
     } as const;
     this.#owner.bringUp(link, { ...known, dataType });
-    link.engine.acceptSetup();
+    link.acceptSetup();
   }
 
   /** Says why the account cannot have the connection. */

@@ -14,7 +14,7 @@ export interface LinkOptions {
   readonly pendingHellosMax: number;
   /** Time that a new connection has to finish hello. @defaultValue 5000 */
   readonly helloTimeoutMs: number;
-  /** Bytes that a new connection may send before it finishes hello. @defaultValue 65536 */
+  /** Bytes that a new connection may send before it finishes hello. An RSocket client that sends more waits until its login is decided. @defaultValue 65536 */
   readonly helloBytesMax: number;
   /** Time that a dial has to connect. @defaultValue 5000 */
   readonly dialTimeoutMs: number;

@@ -32,6 +32,10 @@ export class RsocketLink implements Link, RsocketEffects {
   #end: EngineEnd | undefined;
   #receivedBytes = 0;
   #wasHeard = false;
+  /** The login in SETUP is being decided. */
+  #awaitsLogin = false;
+  /** What the last read has brought beyond `helloBytesMax` meanwhile. While it exists, the connection is paused. */
+  #excess: Uint8Array | undefined;
   /** Reason of the end that follows when a draining link has no more streams. */
   #drainReason: LinkEnd = 'replaced';
 
@@ -130,6 +134,14 @@ export class RsocketLink implements Link, RsocketEffects {
     this.engine.trust(peer.capabilities, peer.account === undefined ? undefined : this.#options.accountPayloadMaxBytes);
   }
 
+  /** Accepts the SETUP for which `onSetup` returned `'wait'`, and reads what the client has sent since. It MUST follow `bringUp`. */
+  acceptSetup(): void {
+    this.#awaitsLogin = false;
+    this.engine.acceptSetup();
+    const excess = this.#resume();
+    if (excess !== undefined) this.#receive(this.#clock.now(), excess);
+  }
+
   /** Opens no more streams and refuses those of the peer. Open streams continue; after the last one the link closes. */
   drain(reason: LinkEnd): void {
     if (this.#state !== 'up') return;
@@ -160,8 +172,9 @@ export class RsocketLink implements Link, RsocketEffects {
 
   onSetup(setup: Setup): 'accept' | 'wait' | SetupRefusal {
     this.#lifetimeMs = Math.max(this.#options.lifetimeMs, setup.lifetimeMs);
-
-    return this.#owner.onSetup(this, setup);
+    const answer = this.#owner.onSetup(this, setup);
+    this.#awaitsLogin = answer === 'wait';
+    return answer;
   }
 
   onRequest(stream: IncomingStream): StreamSink {
@@ -199,10 +212,35 @@ export class RsocketLink implements Link, RsocketEffects {
     this.#wasHeard = true;
     this.#receivedBytes += bytes.length;
     this.stranger?.hear(bytes.length);
-    if (this.#state === 'hello' && this.#receivedBytes > this.#options.helloBytesMax) {
-      this.#finish('protocol', true);
+    const excessBytes = this.#state === 'hello' ? this.#receivedBytes - this.#options.helloBytesMax : 0;
+    if (excessBytes <= 0) {
+      this.#receive(now, bytes);
       return;
     }
+    // One read can bring SETUP and much more.
+    const allowedBytes = Math.max(0, bytes.length - excessBytes);
+    this.#receive(now, bytes.subarray(0, allowedBytes));
+    this.#onExcess(now, bytes.subarray(allowedBytes));
+  }
+
+  /** RSocket does not confirm a login, so a client cannot know when it may send more. The deadline of hello ends its wait. */
+  #onExcess(now: MonotonicMs, bytes: Uint8Array): void {
+    if (this.#state !== 'hello') this.#receive(now, bytes);
+    else if (this.#awaitsLogin && this.#excess === undefined) {
+      this.#excess = new Uint8Array(bytes);
+      this.connection.pause();
+    } else this.#finish('protocol', true);
+  }
+
+  /** Returns the bytes that lie before those which come now. */
+  #resume(): Uint8Array | undefined {
+    const excess = this.#excess;
+    this.#excess = undefined;
+    if (excess !== undefined) this.connection.resume();
+    return excess;
+  }
+
+  #receive(now: MonotonicMs, bytes: Uint8Array): void {
     this.engine.receive(now, bytes);
     this.#onMoved();
   }
@@ -236,6 +274,8 @@ export class RsocketLink implements Link, RsocketEffects {
   #tick(due: MonotonicMs): void {
     const now = this.#clock.now();
     this.#heardAt = after(this.#heardAt, Math.min(now - due, now - this.#heardAt));
+    // A peer that is not read is not silent.
+    if (this.#excess !== undefined) this.#heardAt = now;
     const lastHeard = this.#heardAt;
     if (now - lastHeard > this.#lifetimeMs) {
       this.#clock.afterTurn(() => {
@@ -257,6 +297,8 @@ export class RsocketLink implements Link, RsocketEffects {
     this.#cancelTick?.();
     this.engine.freeze();
     if (isDead) this.connection.destroy();
+    // The end of the connection lies behind its unread bytes.
+    this.#resume();
     this.#clock.afterTurn(() => {
       this.engine.ended(reason);
       this.#owner.onEnded(this, reason);

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { sleep } from '../../../src/core/time/waiting.js';
 import { addressToText } from '../../../src/core/address.js';
 import { must } from '../../../src/core/assert.js';
 import { emptyBytes } from '../../../src/core/bytes.js';
@@ -628,6 +629,37 @@ describe('RSocket clients', () => {
     assert.equal(bytesToText(one.last.subarray(9)), 'yes');
     await world.stop();
   });
+
+  for (const [outcome, name, hookMs] of [
+    ['are served', 'browser-1', 4000],
+    ['are refused', undefined, 100],
+    ['are closed at the deadline', 'browser-1', 60_000],
+  ] as const) {
+    it(`are not read beyond the limit of hello while the hook decides, and then ${outcome}`, async () => {
+      const { world, node, dial } = await withRawClients({
+        authenticate: () => sleep(world.simulator, hookMs).then(() => name),
+      });
+      const calls: number[] = [];
+      node.links.serve('rpc', ({ payload }) => {
+        calls.push(payload.data().reduce((sum, byte) => sum + byte, 0));
+        return new RecordingSink();
+      });
+      const one = await dial();
+      // REQUEST_RESPONSE with 131,072 bytes of data. The first one is in the same write as SETUP.
+      const toCall = (id: number): Uint8Array =>
+        Buffer.concat([Uint8Array.of(2, 0, 6, 0, 0, 0, id, 0x10, 0), Buffer.alloc(131_072, id)]);
+      one.connection.write(Buffer.concat([setupBytes('message/x.rsocket.composite-metadata.v0'), toCall(1)]));
+      const ids = Array.from({ length: 16 }, (_, at) => 2 * at + 1);
+      for (const id of ids.slice(1)) one.connection.write(toCall(id));
+      await world.run(50);
+      assert.deepEqual([one.closed, calls, one.connection.bufferedBytes > 1_000_000], [false, [], true]);
+      await world.run(5000);
+      const isServed = outcome === 'are served';
+      assert.deepEqual([one.closed, calls], [!isServed, isServed ? ids.map((id) => id * 131_072) : []]);
+      if (name === undefined) assert.match(bytesToText(one.last), /not authenticated/);
+      await world.stop();
+    });
+  }
 
   it('get the answers that they wait for after they sent CONNECTION_CLOSE', async () => {
     const { world, node, dial } = await withRawClients({ authenticate: () => Promise.resolve('browser-1') });
