@@ -400,8 +400,10 @@ export class BusCore implements EventBus {
     const { resolved, filter, order } = this.#admission.admit('subscribe', patterns, options);
     const { measureEvery } = resolved;
     const meter = measureEvery === 0 ? undefined : new HandlerMeter(this.#deps.clock, measureEvery);
-    const hooked = hookHandler(this.#hooks, handler, resolved.id ?? String(order));
-    const setup = { options: resolved, order, filter, onEnd, meter };
+    const hook = (given: EventHandler): EventHandler => hookHandler(this.#hooks, given, resolved.id ?? String(order));
+    const hooked = hook(handler);
+    const withHook = resolved.awaited === undefined ? resolved : { ...resolved, awaited: hook(resolved.awaited) };
+    const setup = { options: withHook, order, filter, onEnd, meter };
     const subscriber = new Subscriber(this.#host, meter?.wrap(hooked) ?? hooked, setup);
     this.#subscribers.add(subscriber);
     this.delivery.add(subscriber);

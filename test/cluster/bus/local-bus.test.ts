@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { Subject } from 'rxjs';
+import { awaitedHandler } from '../../../src/cluster/bus/bypass.js';
 import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.js';
 import type { EventBus, EventBusOptions } from '../../../src/cluster/bus/event-bus.js';
 import { decodeWith } from '../../../src/cluster/bus/schema.js';
@@ -472,6 +473,15 @@ describe('bus/local', () => {
       bus.publish('/a', 'hide');
       assert.throws(() => bus.publish('/secret/a', 1), hasCode('unauthorized'));
       assert.deepEqual(got, ['x!']);
+    });
+
+    it('asks onDeliver also before the handler for events whose publisher waits', async () => {
+      const { bus } = createBus({ hooks: { onDeliver: (event) => (event.value === 'hide' ? undefined : event) } });
+      const got: unknown[] = [];
+      const options = { id: 'taker', [awaitedHandler]: (event: BusEvent) => void got.push(event.value) };
+      bus.subscribe('/a', () => undefined, options);
+      for (const value of ['hide', 'x']) await bus.publishConfirmed('/a', value, { level: 'handled' });
+      assert.deepEqual(got, ['x']);
     });
   });
 
