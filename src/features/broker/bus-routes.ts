@@ -2,7 +2,6 @@ import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
 import { BoundedMap } from '../../core/collections/bounded-map.js';
 import { ClusterError } from '../../core/errors.js';
 import { countSteps, type Sliced, SliceQueue } from '../../core/time/slices.js';
-import { readHeapLimit } from '../../io/nodejs/read-heap.js';
 import type { Message } from '../../io/mqtt/machine/message.js';
 import { codes } from '../../io/mqtt/machine/reason-codes.js';
 import { Router } from './machine/router.js';
@@ -17,11 +16,13 @@ import type {
   PublishOptions,
   Receipt,
 } from '../../cluster/bus/api.js';
+import { awaitedHandler, type TakerOptions } from '../../cluster/bus/bypass.js';
 import type { Keeper, KeepOutcome } from '../../state/takers/api.js';
 import type { ClientReports } from './client-reports.js';
 import type { Outcome } from './cluster/outcome.js';
-import { eventToMessage, hasTooManyBytes, intakeGroup, messageToOptions, withMessageId } from './api/event-message.js';
+import { eventToMessage, intakeGroup, messageToOptions, withMessageId } from './api/event-message.js';
 import { Interest } from './interest.js';
+import { type Taken, WaitingEvents, withoutQueue } from './waiting-events.js';
 import { findBusTopic, findMqttTopic, mqttPatterns } from '../../io/mqtt/machine/topic-map.js';
 
 /** What the routes need. */
@@ -49,6 +50,7 @@ export class BusRoutes {
   readonly #deps: BusRoutesDeps;
   readonly #router = new Router();
   readonly #interest: Interest;
+  readonly #waiting: WaitingEvents;
   /** One queue adds and removes the filters of large sessions, so those of ended sessions cannot pile up. */
   readonly #slices: SliceQueue;
   #isStopped = false;
@@ -69,12 +71,17 @@ export class BusRoutes {
   constructor(deps: BusRoutesDeps) {
     this.#deps = deps;
     this.#slices = new SliceQueue(deps.clock);
+    this.#waiting = new WaitingEvents(deps);
     this.#interest = new Interest(deps, (event) => this.#onEvent(event));
   }
 
   /** Begins to take the messages of programs. A node with a broker always chooses its own. */
   start(): void {
+    // The bus logs each error of a handler, so only a publisher that waits gets a refusal as one.
+    const awaited: TakerOptions = { [awaitedHandler]: (event) => this.#onIntake(event)?.then(throwRefusal) };
     this.#intake = this.#deps.bus.subscribe(this.#intakePatterns, (event) => this.#onIntake(event), {
+      ...withoutQueue,
+      ...awaited,
       id: intakeGroup,
       group: { name: intakeGroup, strategy: 'local-first' },
     });
@@ -195,8 +202,14 @@ export class BusRoutes {
     this.#interest.delete(filter);
   }
 
+  /** Resolves when the events that wait now have become messages; `undefined` if none waits. */
+  whenTaken(): Promise<void> | undefined {
+    return this.#waiting.whenTaken();
+  }
+
   stop(): void {
     this.#isStopped = true;
+    this.#waiting.stop();
     this.#interest.stop();
     this.#intake?.stop();
   }
@@ -257,25 +270,35 @@ export class BusRoutes {
     }
   }
 
-  #onEvent(event: BusEvent): void {
+  #onEvent(event: BusEvent): Taken | undefined {
     const now = this.#deps.clock.now();
-    const message = this.#findOwn(event) ?? this.#toMessage(event, now);
-    if (message === undefined) return;
-    if (message !== this.#current && findRecipient(message.topic, this.#deps.p2p) !== undefined) return;
     const id = event.headers['mqtt-id'];
+    const own = this.#findOwn(event);
+    if (own !== undefined) return void this.#route(own, id, now);
+    const topic = this.#findTopic(event);
+    if (topic === undefined || findRecipient(topic, this.#deps.p2p) !== undefined) return undefined;
+    if (this.#waiting.mustWait(event)) return this.#routeLater(event, topic, id);
+    return void this.#route(eventToMessage(event, topic, now), id, now);
+  }
+
+  #routeLater(event: BusEvent, topic: string, id: string | undefined): Taken {
+    return this.#waiting.add(event, topic, (message) => this.#route(message, id, this.#deps.clock.now()));
+  }
+
+  #route(message: Message, id: string | undefined, now: MonotonicMs): void {
     if (id !== undefined && this.#isRepeated(`${id} ${message.topic}`)) return;
     if (message.retain) this.#deps.onRetained(message.topic);
     const reached = this.#router.route(message, now);
     if (message === this.#current) this.#reached += reached - 1;
   }
 
-  #onIntake(event: BusEvent): void {
-    const message = this.#toMessage(event, this.#deps.clock.now());
-    if (message !== undefined) return this.#deps.onProgramMessage(message);
-    const why = hasTooManyBytes(event, readHeapLimit())
-      ? 'an object of an edge has too many bytes for JSON: publish the bytes themselves'
-      : 'the topic of a program is no MQTT topic';
-    return this.#deps.reports.add('messagesRefused', '', why, event.topic);
+  #onIntake(event: BusEvent): Taken | undefined {
+    const { clock, reports, onProgramMessage } = this.#deps;
+    const topic = this.#findTopic(event);
+    if (topic === undefined) reports.add('messagesRefused', '', 'the topic of a program is no MQTT topic', event.topic);
+    else if (this.#waiting.mustWait(event)) return this.#waiting.add(event, topic, onProgramMessage);
+    else onProgramMessage(eventToMessage(event, topic, clock.now()));
+    return undefined;
   }
 
   /** The message, if this broker is publishing the event now. */
@@ -284,11 +307,8 @@ export class BusRoutes {
     return value === current?.payload && topic === this.#currentTopic ? current : undefined;
   }
 
-  #toMessage(event: BusEvent, now: MonotonicMs): Message | undefined {
-    const topic = this.#topics.get(event.topic) ?? this.#readTopic(event.topic);
-    return topic === undefined || hasTooManyBytes(event, readHeapLimit())
-      ? undefined
-      : eventToMessage(event, topic, now);
+  #findTopic({ topic }: BusEvent): string | undefined {
+    return this.#topics.get(topic) ?? this.#readTopic(topic);
   }
 
   #readTopic(busTopic: string): string | undefined {
@@ -345,6 +365,10 @@ const willConfirmation: ConfirmOptions = { timeoutMs: 20_000 };
 
 /** Short, because many clients resume when a node has just died and cannot answer. */
 const prepareMs = 100;
+
+function throwRefusal(refusal: ClusterError | undefined): void {
+  if (refusal !== undefined) throw refusal;
+}
 
 function judge({ local, nodes, groups }: Receipt, reached: number): number {
   return reached + local + nodes + groups > 0 ? codes.success : codes.noSubscribers;

@@ -1,6 +1,7 @@
 import type { BusApi, BusSubscription, EventHandler, WantedPatterns } from '../../cluster/bus/api.js';
 import { after, type CancelTimer, type Clock } from '../../core/clock.js';
 import { topicLengthMax } from '../../core/limits.js';
+import { withoutQueue } from './waiting-events.js';
 import { filterToPattern } from '../../io/mqtt/machine/topic-map.js';
 
 /**
@@ -147,7 +148,7 @@ export class Interest {
   #update(patterns: readonly string[]): void {
     if (patterns.length === 0) this.#unsubscribe();
     else if (this.#subscription === undefined) {
-      this.#subscription = this.#bus.subscribe(patterns, this.#handler, { id: 'mqtt-broker' });
+      this.#subscription = this.#bus.subscribe(patterns, this.#handler, { ...withoutQueue, id: 'mqtt-broker' });
       this.#wanted = this.#bus.forwarding?.narrow(this.#subscription);
     } else this.#subscription.update(patterns);
   }

@@ -11,6 +11,8 @@ export async function stopBroker(
   clock: Clock,
   moveMs: number,
 ): Promise<void> {
+  const writing = busRoutes.whenTaken();
+  if (writing !== undefined) await writing;
   if (cluster.peers.others.size > 0) await cluster.leave();
   const stepSize = Math.max(stepClientsMin, Math.ceil(clients.size / Math.max(1, moveMs / stepMs)));
   let count = 0;

@@ -8,7 +8,7 @@ import { findCodecQueue } from './codec-queue.js';
 /** A step is about one number. A piece takes a few milliseconds. */
 const stepsPerPiece = 16_384;
 const answerSteps = 4 * stepsPerPiece;
-const [nestedSteps, charactersPerStep, bytesPerStep] = [2, 16, 3];
+const [nestedSteps, charactersPerStep, bytesPerStep, stepsPerNumberedField] = [2, 16, 3, 4];
 /** Deeper than any data. What lies below is left to `toJson`, which finds a cycle. */
 const depthMax = 100;
 
@@ -24,30 +24,69 @@ export function writeAnswerJson(clock: Clock, value: unknown): string | Promise<
 
 /** The result of `toJson`, or `undefined` if that would take long. */
 export function findShortJson(value: unknown, steps = stepsPerPiece): string | undefined {
-  const piece = new Piece(steps);
+  const piece = new Piece({ steps, isStandard: false });
   return piece.add(value, 0) ? piece.write(value) : undefined;
 }
 
+/** Says whether `toJson` of a value would take long. */
+export function isLongJson(value: unknown): boolean {
+  return !new Piece({ steps: stepsPerPiece, isStandard: false }).add(value, 0);
+}
+
+/** The same for `JSON.stringify`, with the limit of an answer. */
+export function isLongToStringify(value: unknown): boolean {
+  return !new Piece({ steps: answerSteps, isStandard: true }).add(value, 0);
+}
+
 /** `toJson` with pauses. */
-export function* toJsonInSlices(value: unknown, steps = stepsPerPiece, depth = 0): Sliced<string> {
-  const piece = new Piece(steps);
+export function toJsonInSlices(value: unknown, steps = stepsPerPiece): Sliced<string> {
+  return writeValue(value, { steps, isStandard: false }, 0);
+}
+
+/** `JSON.stringify` with pauses, for an object or a list. It writes a number for each byte, leaves maps and sets empty, and throws for a big integer. */
+export function stringifyInSlices(value: unknown, steps = stepsPerPiece): Sliced<string> {
+  return writeValue(value, { steps, isStandard: true }, 0);
+}
+
+interface Style {
+  /** The size of a piece. */
+  readonly steps: number;
+  /** The text is that of `JSON.stringify`, and not that of `toJson`. */
+  readonly isStandard: boolean;
+}
+
+function* writeValue(value: unknown, style: Style, depth: number): Sliced<string> {
+  const { steps, isStandard } = style;
+  const piece = new Piece(style);
   if (piece.add(value, depth)) return piece.write(value);
   yield;
   if (typeof value === 'string') return yield* writeText(value, steps * charactersPerStep);
-  if (value instanceof Uint8Array) return yield* writeBytes(value, steps * bytesPerStep);
-  if (typeof value !== 'object' || value === null || !hasMembers(value) || depth > depthMax) return toJson(value);
-  if (isList(value)) return `[${yield* writeMembers(value, listForm, steps, depth + 1)}]`;
-  return `{${yield* writeMembers(eachField(value), objectForm, steps, depth + 1)}}`;
+  if (value instanceof Uint8Array && !isStandard) return yield* writeBytes(value, steps * bytesPerStep);
+  // Node's own class for bytes.
+  if (value instanceof Uint8Array && hasOwnJson(value)) {
+    return `{"type":"Buffer","data":[${yield* writeMembers(value, listForm, style, depth + 1)}]}`;
+  }
+  if (typeof value !== 'object' || value === null || !hasMembers(value, style) || depth > depthMax) {
+    return writeWhole(value, style);
+  }
+  if (isList(value, style)) return `[${yield* writeMembers(value, listForm, style, depth + 1)}]`;
+  return `{${yield* writeMembers(eachField(value), objectForm, style, depth + 1)}}`;
+}
+
+function writeWhole(value: unknown, { isStandard }: Style): string {
+  return isStandard ? JSON.stringify(value) : toJson(value);
 }
 
 /** Counts what is written in one step. */
 class Piece {
+  readonly #style: Style;
   #left: number;
   /** `JSON.stringify` writes it without help, which is several times faster. */
   #isPlain = true;
 
-  constructor(steps: number) {
-    this.#left = steps;
+  constructor(style: Style) {
+    this.#style = style;
+    this.#left = style.steps;
   }
 
   /** Returns false if the value does not fit. It reads no more of it than would fit. */
@@ -59,7 +98,7 @@ class Piece {
   }
 
   write(value: unknown): string {
-    return this.#isPlain && value !== undefined ? JSON.stringify(value) : toJson(value);
+    return this.#isPlain && value !== undefined ? JSON.stringify(value) : writeWhole(value, this.#style);
   }
 
   #addObject(value: object, depth: number): boolean {
@@ -72,7 +111,7 @@ class Piece {
         this.#left -= 1 + name.length / charactersPerStep;
         if (!this.add(Reflect.get(value, name), depth + 1)) return false;
       }
-    } else if (isList(value)) {
+    } else if (isList(value, this.#style)) {
       this.#isPlain = false;
       for (const item of value) if (!this.add(item, depth + 1)) return false;
     } else return this.#addOther(value);
@@ -81,7 +120,8 @@ class Piece {
 
   #addOther(value: object): boolean {
     this.#isPlain = false;
-    if (value instanceof Uint8Array) this.#left -= value.length / bytesPerStep;
+    if (this.#style.isStandard && ArrayBuffer.isView(value)) this.#left -= value.byteLength * stepsPerNumberedField;
+    else if (value instanceof Uint8Array) this.#left -= value.length / bytesPerStep;
     else if (ArrayBuffer.isView(value)) this.#left -= value.byteLength;
     // Mostly a date, whose text takes as long as ten numbers.
     else this.#left -= 10;
@@ -104,19 +144,14 @@ const objectForm: Form<readonly [string, unknown]> = {
 };
 
 /** Writes short members together, and a long one alone. */
-function* writeMembers<Member>(
-  all: Iterable<Member>,
-  form: Form<Member>,
-  steps: number,
-  depth: number,
-): Sliced<string> {
-  let [text, piece, members]: [string, Piece, Member[]] = ['', new Piece(steps), []];
+function* writeMembers<Member>(all: Iterable<Member>, form: Form<Member>, style: Style, depth: number): Sliced<string> {
+  let [text, piece, members]: [string, Piece, Member[]] = ['', new Piece(style), []];
   const append = (part: string): void => {
     text += text === '' || part === '' ? part : `,${part}`;
   };
   const flush = (): void => {
     append(piece.write(form.join(members)).slice(1, -1));
-    [piece, members] = [new Piece(steps), []];
+    [piece, members] = [new Piece(style), []];
   };
   for (const member of all) {
     if (piece.add(member, depth)) {
@@ -128,9 +163,9 @@ function* writeMembers<Member>(
     if (piece.add(member, depth)) members.push(member);
     else {
       const value = form.toValue(member);
-      if (canCut(value)) append(form.toName(member) + (yield* toJsonInSlices(value, steps, depth)));
-      else append(toJson(form.join([member])).slice(1, -1));
-      piece = new Piece(steps);
+      if (canCut(value, style)) append(form.toName(member) + (yield* writeValue(value, style, depth)));
+      else append(writeWhole(form.join([member]), style).slice(1, -1));
+      piece = new Piece(style);
     }
   }
   flush();
@@ -167,19 +202,19 @@ function* eachField(object: object): Iterable<readonly [string, unknown]> {
 }
 
 /** Says whether a value can be written in pieces. Others may have no JSON at all, and then their field is left out. */
-function canCut(value: unknown): boolean {
+function canCut(value: unknown, style: Style): boolean {
   if (typeof value !== 'object' || value === null) return typeof value === 'string';
-  return value instanceof Uint8Array || hasMembers(value);
+  return value instanceof Uint8Array || hasMembers(value, style);
 }
 
-function hasMembers(value: object): boolean {
-  return !hasOwnJson(value) && (isList(value) || isPlainObject(value) || ArrayBuffer.isView(value));
+function hasMembers(value: object, style: Style): boolean {
+  return !hasOwnJson(value) && (isList(value, style) || isPlainObject(value) || ArrayBuffer.isView(value));
 }
 
 function hasOwnJson(value: object): boolean {
   return 'toJSON' in value && typeof value.toJSON === 'function';
 }
 
-function isList(value: object): value is Iterable<unknown> {
-  return Array.isArray(value) || value instanceof Map || value instanceof Set;
+function isList(value: object, { isStandard }: Style): value is Iterable<unknown> {
+  return Array.isArray(value) || (!isStandard && (value instanceof Map || value instanceof Set));
 }

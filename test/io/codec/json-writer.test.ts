@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { findShortJson, toJsonInSlices } from '../../../src/io/codec/json-writer.js';
+import { findShortJson, stringifyInSlices, toJsonInSlices } from '../../../src/io/codec/json-writer.js';
 import { toJson } from '../../../src/core/plain-json.js';
 import { finishNow } from '../../../src/core/time/slices.js';
 
@@ -20,6 +20,37 @@ function makeValue(draw: (below: number) => number, depth: number): unknown {
   const fields = items.map((item) => [['a"', '3', '1', 'b', 'c'.repeat(200)][draw(5)], item] as const);
   return kind === 3 ? new Map(fields) : Object.fromEntries(fields);
 }
+
+/** The text, or the class of the error. */
+function attempt(write: () => string): unknown {
+  try {
+    return write();
+  } catch (error) {
+    return error?.constructor;
+  }
+}
+
+describe('stringifyInSlices', () => {
+  it('gives the text or the error of JSON.stringify, wherever it cuts', () => {
+    let seed = 1;
+    const draw = (below: number): number => (seed = (seed * 48_271) % 2_147_483_647) % below;
+    for (let run = 0; run < 400; run += 1) {
+      const value = { value: makeValue(draw, 3) };
+      const expected = attempt(() => JSON.stringify(value));
+      for (const steps of [1, 7, 40])
+        assert.equal(
+          attempt(() => finishNow(stringifyInSlices(value, steps))),
+          expected,
+        );
+    }
+  });
+
+  it('pauses within many bytes', () => {
+    for (const bytes of [new Uint8Array(6000), Buffer.alloc(6000)]) {
+      assert.ok([...stringifyInSlices({ bytes }, 100)].length > 50);
+    }
+  });
+});
 
 describe('toJsonInSlices', () => {
   it('gives the text of toJson, wherever it cuts', () => {

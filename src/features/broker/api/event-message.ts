@@ -73,8 +73,8 @@ function isWithinLimits(headers: Readonly<Record<string, string>>): boolean {
   return all.length <= headersMax && bytes <= headersBytesMax;
 }
 
-/** The message of an event that a program or another node published. */
-export function eventToMessage(event: BusEvent, topic: string, now: MonotonicMs): Message {
+/** The message of an event that a program or another node published. `payload` stands for its value. */
+export function eventToMessage(event: BusEvent, topic: string, now: MonotonicMs, payload?: Uint8Array): Message {
   const { headers, value } = event;
   const qos = textToQos(headers['mqtt-qos']);
   const retain = headers['mqtt-retain'] === '1';
@@ -82,7 +82,7 @@ export function eventToMessage(event: BusEvent, topic: string, now: MonotonicMs)
   return new Message({
     topic,
     // Nobody keeps a message at QoS 0 without the retain flag, so its bytes need no copy.
-    payload: qos === 0 && !retain && value instanceof Uint8Array ? value : valueToPayload(value),
+    payload: payload ?? (qos === 0 && !retain && value instanceof Uint8Array ? value : valueToPayload(value)),
     qos,
     retain,
     properties: hasProperties(headers) ? headersToProperties(headers) : undefined,
@@ -103,11 +103,11 @@ export function valueToPayload(value: unknown): Uint8Array {
 }
 
 /**
- * Says whether an edge has sent an object or list whose JSON would not fit into the heap. `valueToPayload` writes each byte in it as a number of its own,
+ * Says whether a value is an object or list whose JSON would not fit into the heap. `valueToPayload` writes each byte in it as a number of its own,
  * which takes up to 64 bytes of memory meanwhile.
  */
-export function hasTooManyBytes({ headers, value }: BusEvent, heapLimitBytes: number): boolean {
-  return headers['via'] !== undefined && !(value instanceof Uint8Array) && countBytes(value, 0) > heapLimitBytes / 128;
+export function hasTooManyBytes(value: unknown, heapLimitBytes: number): boolean {
+  return !(value instanceof Uint8Array) && countBytes(value, 0) > heapLimitBytes / 128;
 }
 
 function countBytes(value: unknown, depth: number): number {

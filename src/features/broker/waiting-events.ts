@@ -1,0 +1,196 @@
+import type { BusEvent, SubscribeOptions } from '../../cluster/bus/api.js';
+import type { Clock, MonotonicMs } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import { toHeapBytes } from '../../core/heap-bytes.js';
+import { textToBytes } from '../../core/text.js';
+import { HeldWorks } from '../../core/time/held-works.js';
+import { type Sliced, SliceQueue } from '../../core/time/slices.js';
+import { isLongToStringify, stringifyInSlices } from '../../io/codec/json-writer.js';
+import type { Message } from '../../io/mqtt/machine/message.js';
+import { readHeapLimit } from '../../io/nodejs/read-heap.js';
+import { eventToMessage, hasTooManyBytes, valueToPayload } from './api/event-message.js';
+import type { ClientReports } from './client-reports.js';
+
+/** For a subscription whose events wait here. In its own queue they would hold up all topics, and be dropped. */
+export const withoutQueue: SubscribeOptions = { concurrencyMax: Infinity };
+
+/** When ready payloads take this much, an edge can add no further one. At twice as much, `HeldWorks` does all at once. */
+const readyBytesMax = 33_554_432;
+/** About the memory of a waiting event without its payload. */
+const eventBytes = 1024;
+const messagesPerSlice = 1024;
+
+/** What the waiting events need. */
+export interface WaitingEventsDeps {
+  readonly clock: Clock;
+  readonly reports: Pick<ClientReports, 'add'>;
+}
+
+/** An event that waits. Both subscriptions of a broker may get it, and then share this. */
+interface Waiting {
+  readonly event: BusEvent;
+  /** The MQTT topic. */
+  readonly topic: string;
+  readonly kind: Kind;
+  /** Missing for a long value. */
+  readonly payload: Uint8Array | undefined;
+  readonly bytes: number;
+  readonly arrivedAt: MonotonicMs;
+  readonly takers: Take[];
+  taken?: Taken;
+}
+
+/** Resolves when the broker has a message, or with the reason for its refusal, which is counted already. Rejects for a value without JSON. */
+export type Taken = Promise<ClusterError | undefined>;
+
+type Kind = 'long' | 'ready';
+type Take = (message: Message) => void;
+
+/**
+ * Writes the JSON of the long values of edges in slices. Later events with the same publisher or topic wait behind such a value, and so do those behind
+ * them. All others pass, and so do the messages of this broker's own clients.
+ */
+export class WaitingEvents {
+  readonly #deps: WaitingEventsDeps;
+  readonly #works: HeldWorks;
+  /** The last waiting event of each topic and of each publisher. */
+  readonly #lastOfTopic = new Map<string, Waiting>();
+  readonly #lastOfPublisher = new Map<string, Waiting>();
+  readonly #refusals = new WeakMap<BusEvent, Taken>();
+  readonly #bytes = { long: 0, ready: 0 };
+  /** Messages until the next pause. New ones add to it, so the line gets shorter also while a publisher is fast. */
+  #messagesLeft = 0;
+  #isStopped = false;
+
+  constructor(deps: WaitingEventsDeps) {
+    this.#deps = deps;
+    this.#works = new HeldWorks(new SliceQueue(deps.clock));
+  }
+
+  /** Says whether an event must go through `add`. */
+  mustWait(event: BusEvent): boolean {
+    if (this.#works.isEmpty) return isLong(event);
+    return this.#lastOfTopic.has(event.topic) || this.#lastOfPublisher.has(publisherOf(event)) || isLong(event);
+  }
+
+  /** Gives `take` the message for the MQTT topic, when it is its turn. */
+  add(event: BusEvent, topic: string, take: Take): Taken {
+    const last = this.#lastOfTopic.get(event.topic);
+    if (last?.event === event && last.taken !== undefined) {
+      last.takers.push(take);
+      return last.taken;
+    }
+    const refusal = this.#refusals.get(event);
+    if (refusal !== undefined) return refusal;
+    const kind = isLong(event) ? 'long' : 'ready';
+    const bytesMax = kind === 'long' ? readHeapLimit() / 4 : readyBytesMax;
+    if (!isOfEdge(event) || this.#bytes[kind] < bytesMax) return this.#hold(event, topic, kind, take);
+    const refused = Promise.resolve(this.#refuse(event, 'overloaded', tooManyWait));
+    this.#refusals.set(event, refused);
+    return refused;
+  }
+
+  /** Resolves when the events that wait now are taken or refused; `undefined` if none waits. */
+  whenTaken(): Promise<void> | undefined {
+    if (this.#works.isEmpty) return undefined;
+    return new Promise((resolve) => this.#works.add(callAfterPause(resolve), 0));
+  }
+
+  /** Refuses the events that wait. */
+  stop(): void {
+    this.#isStopped = true;
+    this.#works.finish();
+  }
+
+  #hold(event: BusEvent, topic: string, kind: Kind, take: Take): Taken {
+    // A program may change its value after `publish`.
+    const payload = kind === 'ready' ? valueToPayload(event.value) : undefined;
+    const bytes = eventBytes + (payload?.length ?? toHeapBytes(event.value));
+    const arrivedAt = this.#deps.clock.now();
+    const waiting: Waiting = { event, topic, kind, payload, bytes, arrivedAt, takers: [take] };
+    this.#lastOfTopic.set(event.topic, waiting);
+    this.#lastOfPublisher.set(publisherOf(event), waiting);
+    this.#bytes[kind] += bytes;
+    this.#messagesLeft += 1;
+    waiting.taken = new Promise((resolve, reject) => {
+      this.#works.add(this.#give(waiting, resolve, reject), kind === 'ready' ? bytes : 0);
+    });
+    return waiting.taken;
+  }
+
+  *#give(waiting: Waiting, resolve: (refusal?: ClusterError) => void, reject: (error: unknown) => void): Sliced<void> {
+    const { event } = waiting;
+    try {
+      const payload = yield* this.#untilStop(event, this.#findPayload(waiting));
+      if (payload instanceof ClusterError) resolve(payload);
+      else {
+        const message = eventToMessage(event, waiting.topic, waiting.arrivedAt, payload);
+        for (const take of waiting.takers) take(message);
+        resolve();
+      }
+    } catch (error) {
+      reject(error);
+    }
+    const publisher = publisherOf(event);
+    if (this.#lastOfTopic.get(event.topic) === waiting) this.#lastOfTopic.delete(event.topic);
+    if (this.#lastOfPublisher.get(publisher) === waiting) this.#lastOfPublisher.delete(publisher);
+    this.#bytes[waiting.kind] -= waiting.bytes;
+  }
+
+  *#untilStop<Result>(event: BusEvent, work: Sliced<Result>): Sliced<Result | ClusterError> {
+    while (!this.#isStopped) {
+      const step = work.next();
+      if (step.done === true) return step.value;
+      yield;
+    }
+    return this.#refuse(event, 'stopped', 'the broker has stopped before it took a message of the bus');
+  }
+
+  *#findPayload({ event, payload }: Waiting): Sliced<Uint8Array | ClusterError> {
+    this.#messagesLeft -= 1;
+    if (payload !== undefined && this.#messagesLeft > 0) return payload;
+    yield;
+    const found = payload ?? (yield* this.#write(event));
+    this.#messagesLeft = messagesPerSlice;
+    return found;
+  }
+
+  /** Each step between its pauses reads or copies the whole value. */
+  *#write(event: BusEvent): Sliced<Uint8Array | ClusterError> {
+    if (hasTooManyBytes(event.value, readHeapLimit())) return this.#refuse(event, 'too-large', tooManyBytes);
+    const json = yield* stringifyInSlices(event.value);
+    yield;
+    const payload = textToBytes(json);
+    yield;
+    return payload;
+  }
+
+  #refuse({ topic }: BusEvent, code: 'overloaded' | 'stopped' | 'too-large', why: string): ClusterError {
+    this.#deps.reports.add('messagesRefused', '', why, topic);
+    return new ClusterError(code, why);
+  }
+}
+
+const tooManyBytes = 'an object of an edge has too many bytes for JSON: publish the bytes themselves';
+const tooManyWait = 'too many messages of edges wait for the JSON of long values: publish texts or bytes';
+
+function isOfEdge({ headers }: BusEvent): boolean {
+  return headers['via'] !== undefined;
+}
+
+function isLong(event: BusEvent): boolean {
+  const { value } = event;
+  return typeof value === 'object' && !(value instanceof Uint8Array) && isOfEdge(event) && isLongToStringify(value);
+}
+
+/** The edge that has given the event to this cluster, or else its node. */
+function publisherOf({ headers, source }: BusEvent): string {
+  const via = headers['via'];
+  return via === undefined ? source : ` ${via.slice(via.lastIndexOf(' ') + 1)}`;
+}
+
+/** Lets the works before it end their slice first. */
+function* callAfterPause(run: () => void): Sliced<void> {
+  yield;
+  run();
+}
