@@ -6,7 +6,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { readField } from '../../src/core/errors.js';
 import type { ClusterNode } from '../../src/index.js';
 import { send } from './heap.js';
-import { askApi, awaitTopic, type MeasuredNode, type Rig, startBroker } from './rig.js';
+import { askApi, awaitTopic, type Connect, type MeasuredNode, type Rig, startBroker } from './rig.js';
 
 interface Site {
   readonly rig: Rig;
@@ -20,6 +20,8 @@ const toResources = (url: string): string => `
 { kind: history, name: all }
 ---
 { kind: bridge, name: hook, server: '${url}/bridge', forwards: [/hall/bridge] }
+---
+{ kind: bridge, name: lines, server: '${url}/write', format: influx, forwards: [{ from: /hall/lines, remoteTopic: m }] }
 ---
 { kind: rule, name: post, from: /hall/post, http: { url: '${url}/rule' } }
 ---
@@ -59,6 +61,15 @@ export async function converted(rig: Rig, hub: MeasuredNode): Promise<void> {
       });
       await client.endAsync();
     }
+    await giveBytes(site, connect);
+    const groups = rig.list(300, (at) => [
+      `g${at}`,
+      Object.fromEntries(Array.from({ length: 500 }, (_, n) => [`f${n}`, n])),
+    ]);
+    await rig.measure('150,000 paths for InfluxDB', async () => {
+      hall.bus.publish('/hall/lines', Object.fromEntries(groups));
+      assert.ok(Number((await once(posts, '/write'))[0]) > 5000 * groups.length);
+    });
     const client = await connect({}, 1);
     await client.subscribeAsync('hall');
     // A smoke run needs this size too, because fewer bytes are sent.
@@ -73,13 +84,27 @@ export async function converted(rig: Rig, hub: MeasuredNode): Promise<void> {
   }
 }
 
+async function giveBytes({ rig, hall }: Site, connect: Connect): Promise<void> {
+  const photo = new Uint8Array(rig.count(1_000_000));
+  const client = await connect({}, 1);
+  await client.subscribeAsync('hall');
+  await rig.measure('an object with 1 MB of bytes for an MQTT client', async () => {
+    hall.bus.publish('/mqtt/hall', { photo });
+    assert.ok((await client.received)[0]?.endsWith(`"${photo.length - 1}":0}}`));
+  });
+  await client.endAsync();
+}
+
 async function giveToRules({ rig, hub, hall, posts }: Site, name: string, value: readonly unknown[]): Promise<void> {
-  const post = (topic: string, path: string) => async () => {
-    hall.bus.publish(topic, value);
-    const [length]: unknown[] = await once(posts, path);
-    assert.ok(Number(length) > value.length);
-  };
+  const post =
+    (topic: string, path: string, sent: unknown = value) =>
+    async () => {
+      hall.bus.publish(topic, sent);
+      const [length]: unknown[] = await once(posts, path);
+      assert.ok(Number(length) > value.length);
+    };
   await rig.measure(`${name} for an HTTP bridge`, post('/hall/bridge', '/bridge'));
+  await rig.measure(`${name} in a line for InfluxDB`, post('/hall/lines', '/write', { value }));
   await rig.measure(`${name} in a request of a rule`, post('/hall/post', '/rule'));
   const awaitRule = async (rule: string, counter: string): Promise<void> => {
     const count = async (): Promise<unknown> =>

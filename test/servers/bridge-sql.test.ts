@@ -100,6 +100,26 @@ for (const [type, database] of [
     });
 
     if (type === 'postgresql') {
+      it('fills arrays from long lists as from short ones', async () => {
+        const table = await newTable('n int, texts text[], grid float8[], objects jsonb[], blobs bytea[]');
+        const items = {
+          texts: ['a"\\,{}', null, 'NULL', '', true],
+          grid: [[1.5, null]],
+          objects: [{ a: '"' }, [1]],
+          blobs: [Uint8Array.of(0, 92), 'a\\'],
+        };
+        const columns = Object.fromEntries(['n', ...Object.keys(items)].map((name) => [name, `value.${name}`]));
+        const repeat = (row: object, n: number): object => ({
+          ...Object.fromEntries(Object.entries(row).map(([name, list]) => [name, Array(n).fill(list).flat()])),
+          n,
+        });
+        await rig.start({ ...login, forwards: [{ from: '/out/**', table, columns }] });
+        await rig.send('/out/a', repeat(items, 1), repeat(items, 9000));
+        await rig.settled(2);
+        const [short = {}, long] = await query(`SELECT * FROM ${table} ORDER BY n`);
+        assert.deepEqual(long, repeat(short, 9000));
+      });
+
       it('cancels a statement that waits for a lock when it gives up, so the row is stored once', async () => {
         const table = await newTable('n int');
         const holder = new Client({ host: '127.0.0.1', port: store?.port, user: 'shop', password: '123456', database });

@@ -1,5 +1,5 @@
 import type { Clock } from '../../core/clock.js';
-import { SliceQueue } from '../../core/time/slices.js';
+import { type Sliced, SliceQueue } from '../../core/time/slices.js';
 import type { Codec } from './api.js';
 import { isHeavy } from './known-bytes.js';
 
@@ -10,6 +10,12 @@ export function findCodecQueue(clock: Clock): SliceQueue {
   const queue = queues.get(clock) ?? new SliceQueue(clock);
   queues.set(clock, queue);
   return queue;
+}
+
+/** Runs the first slice of a work now, and the others in that queue. So a short work needs no promise. */
+export function finishSoon<Result>(clock: Clock, work: Sliced<Result>): Result | Promise<Result> {
+  const first = work.next();
+  return first.done === true ? first.value : findCodecQueue(clock).run(work);
 }
 
 /** Encodes a heavy value in slices; it MUST NOT change meanwhile. Returns `undefined` if the value is light, or if the codec cannot pause. */

@@ -1,5 +1,7 @@
 import { type Clock, type MonotonicMs, after } from '../../../core/clock.js';
 import { errorText, withoutCode } from '../../../core/errors.js';
+import type { Sliced } from '../../../core/time/slices.js';
+import { finishSoon } from '../../../io/codec/codec-queue.js';
 import type { BridgeContext, BridgeFailure, BridgeMessage } from '../api/bridge.js';
 
 /** Why a server did not take something. */
@@ -43,7 +45,21 @@ export class Outcome {
       try {
         items.push({ index, message, data: convert(message) });
       } catch (error) {
-        this.#refusals.set(index, { kind: 'refused', reason: withoutCode(errorText(error)) });
+        this.#refusals.set(index, errorToRefusal(error));
+      }
+    }
+    return items;
+  }
+
+  /** The same for a conversion that pauses in a long message. */
+  async encodeInSlices<Data>(convert: (message: BridgeMessage) => Sliced<Data>): Promise<Item<Data>[]> {
+    const items: Item<Data>[] = [];
+    for (const [index, message] of this.#batch.entries()) {
+      try {
+        const data = finishSoon(this.#clock, convert(message));
+        items.push({ index, message, data: data instanceof Promise ? await data : data });
+      } catch (error) {
+        this.#refusals.set(index, errorToRefusal(error));
       }
     }
     return items;
@@ -98,6 +114,11 @@ export class Outcome {
       return refusal === undefined ? [] : [{ index, ...refusal }];
     });
   }
+}
+
+/** The refusal of a message whose conversion has thrown. */
+export function errorToRefusal(error: unknown): Refusal {
+  return { kind: 'refused', reason: withoutCode(errorText(error)) };
 }
 
 function laneOf({ route, topic, key }: BridgeMessage): string {

@@ -4,6 +4,8 @@ import { ClusterError } from '../../../core/errors.js';
 import { isLongInteger } from '../../../core/parse-json.js';
 import { toJson } from '../../../core/plain-json.js';
 import { findEpochMs, findIsoTimeMs } from '../../../core/time/epoch.js';
+import type { Sliced } from '../../../core/time/slices.js';
+import { findShortJson, toJsonInSlices } from '../../../io/codec/json-writer.js';
 
 /** The fields of an object or map. Throws for other values. */
 export function fieldsOf(value: unknown, what: string): [string, unknown][] {
@@ -20,7 +22,7 @@ export function toTimeMs(value: unknown): number {
   if (timeMs !== undefined && Math.abs(timeMs) <= 8.64e15) return Math.floor(timeMs);
   throw new ClusterError(
     'invalid-value',
-    `${toJson(value).slice(0, 60)} is no time: give milliseconds since 1970, or ISO 8601`,
+    `${findShortJson(value)?.slice(0, 60) ?? 'a long value'} is no time: give milliseconds since 1970, or ISO 8601`,
   );
 }
 
@@ -34,9 +36,10 @@ function findTimeMs(value: unknown): number | undefined {
 }
 
 function isTimeValue(value: unknown): boolean {
-  return typeof value === 'object'
-    ? value !== null && isDate(value)
-    : typeof value === 'number' || typeof value === 'bigint';
+  if (typeof value !== 'object') return typeof value === 'number' || typeof value === 'bigint';
+  // `isDate` is slow when it says no.
+  if (value === null || Array.isArray(value) || isPlainObject(value) || ArrayBuffer.isView(value)) return false;
+  return !(value instanceof Map || value instanceof Set) && isDate(value);
 }
 
 /** A time by ISO 8601, in UTC. */
@@ -49,4 +52,23 @@ export function valueToText(value: unknown): string {
   if (typeof value === 'string') return value;
   if (typeof value === 'number' || typeof value === 'bigint') return String(value);
   return isTimeValue(value) ? timeToText(Number(value)) : toJson(value);
+}
+
+/** `valueToText` with pauses, for a long value. */
+export function* longValueToText(value: unknown): Sliced<string> {
+  return typeof value === 'string' ? value : yield* toJsonInSlices(value);
+}
+
+/** The characters that are converted between two pauses. A part of a value counts `charactersPerPart` more. */
+export const charactersPerSlice = 131_072;
+export const charactersPerPart = 32;
+
+/** Escapes a long text in pieces. `escape` MUST look at single characters only. */
+export function* escapeInSlices(text: string, escape: (piece: string) => string): Sliced<string> {
+  let escaped = '';
+  for (let from = 0; from < text.length; from += charactersPerSlice) {
+    yield;
+    escaped += escape(text.slice(from, from + charactersPerSlice));
+  }
+  return escaped;
 }

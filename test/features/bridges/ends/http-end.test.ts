@@ -89,6 +89,14 @@ describe('the HTTP end', () => {
     assert.equal(lines, values.map((value) => `${toJson(value)}\n`).join(''));
   });
 
+  it('refuses only the long value that has no time', async () => {
+    const port = await serve(() => [204]);
+    const forward = { from: '/out/**', remote_topic: 'm', time: 'value.at' };
+    await rig.start({ server: `http://127.0.0.1:${port}/write`, format: 'influx', forwards: [forward] });
+    await rig.send('/out/a', { at: Array.from({ length: 20_000 }, () => 1) }, { at: startMs });
+    await rig.settled(1, 1);
+  });
+
   it('waits at a redirect and at errors of the server', async () => {
     const statuses = [307, 503];
     const seen = new Set<string>();

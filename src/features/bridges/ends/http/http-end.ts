@@ -1,7 +1,6 @@
 import { createHash, createHmac } from 'node:crypto';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
-import type { Clock } from '../../../../core/clock.js';
 import { LimitedLog } from '../../../../core/limited-log.js';
 import type {
   BridgeContext,
@@ -13,16 +12,10 @@ import type {
 } from '../../api/bridge.js';
 import { firstHost, requireNoSubscriptions, requireOneHost } from '../clients.js';
 import { type Item, Outcome, type Refusal } from '../outcome.js';
-import { findCodecQueue } from '../../../../io/codec/codec-queue.js';
+import { finishSoon } from '../../../../io/codec/codec-queue.js';
 import { findProxy, type HttpProxy, urlToProxy } from '../../../../io/http-client/find-proxy.js';
 import { HttpClient, type HttpRequest } from '../../../../io/http-client/http-client.js';
-import {
-  createElasticsearchFormat,
-  createJsonFormat,
-  createNdjsonFormat,
-  type Encoded,
-  type HttpFormat,
-} from './http-formats.js';
+import { createElasticsearchFormat, createJsonFormat, createNdjsonFormat, type HttpFormat } from './http-formats.js';
 import { dropToRefusal, toError, toRefusal } from './http-refusals.js';
 import { createInfluxFormat } from './influx-format.js';
 import { take } from '../../file/fields.js';
@@ -174,8 +167,10 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
       const refusal = toRefusal(answer, context.clock.wallMs());
       const conflict = round < roundsMax ? format.learn?.(answer.text) : undefined;
       if (conflict === undefined) return refusal;
-      const begun = items.map((item) => ({ ...item, data: format.encode(item.message, query) }));
-      const adapted = await finishItems(context.clock, begun);
+      const adapted: Item<string>[] = [];
+      for (const item of items) {
+        adapted.push({ ...item, data: await finishSoon(context.clock, format.encode(item.message, query)) });
+      }
       if (adapted.every(({ data }, at) => data === items[at]?.data)) return refusal;
       log.warn('a bridge rounds a long integer or leaves out a path, to keep the type that the server has', {
         conflict,
@@ -192,8 +187,7 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
   return {
     async send(batch) {
       const outcome = new Outcome(batch, context);
-      const begun = outcome.encode((message) => format.encode(message, query));
-      const items = await finishItems(context.clock, begun);
+      const items = await outcome.encodeInSlices((message) => format.encode(message, query));
       let passes = 0;
       await outcome.send(items, async (some) => {
         const refusal = await post(some, outcome).catch(dropToRefusal);
@@ -207,15 +201,6 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
     },
     close: () => Promise.resolve(client.close()),
   };
-}
-
-/** Writes the long texts in slices. */
-async function finishItems(clock: Clock, begun: readonly Item<Encoded>[]): Promise<Item<string>[]> {
-  const items: Item<string>[] = [];
-  for (const { index, message, data } of begun) {
-    items.push({ index, message, data: typeof data === 'string' ? data : await findCodecQueue(clock).run(data) });
-  }
-  return items;
 }
 
 /** A server may answer 400 to everything, as for a wrong port or parameter. */

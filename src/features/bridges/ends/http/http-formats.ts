@@ -1,6 +1,6 @@
 import { ClusterError, readField } from '../../../../core/errors.js';
 import type { Sliced } from '../../../../core/time/slices.js';
-import { findShortJson, toJsonInSlices } from '../../../../io/codec/json-writer.js';
+import { toJsonInSlices } from '../../../../io/codec/json-writer.js';
 import type { BridgeMessage, BridgePlan } from '../../api/bridge.js';
 import { requireText, routeOf } from '../clients.js';
 import type { Refusal } from '../outcome.js';
@@ -9,14 +9,11 @@ import { readBulkItem } from './http-refusals.js';
 import { take } from '../../file/fields.js';
 import { elasticsearchFields, ndjsonFields } from '../options.js';
 
-/** The text of a message, or the work that writes a long one. */
-export type Encoded = string | Sliced<string>;
-
 /** How messages become the body of a request. */
 export interface HttpFormat {
   readonly contentType: string;
-  /** Throws if the message does not fit the format. `query` is that of the server's address. */
-  encode(message: BridgeMessage, query: URLSearchParams): Encoded;
+  /** Pauses only in a long message. Throws if the message does not fit the format. `query` is that of the server's address. */
+  encode(message: BridgeMessage, query: URLSearchParams): Sliced<string>;
   join(parts: readonly string[]): string;
   /** The path and query of the requests, if they differ from those of the server's address. */
   toPath?(path: string, query: URLSearchParams): string;
@@ -78,12 +75,7 @@ export function createElasticsearchFormat({ forwards }: BridgePlan): HttpFormat 
   };
 }
 
-function encodeJson(value: unknown, before = ''): Encoded {
-  const json = findShortJson(value);
-  return json === undefined ? writeLongJson(value, before) : before + json;
-}
-
-function* writeLongJson(value: unknown, before: string): Sliced<string> {
+function* encodeJson(value: unknown, before = ''): Sliced<string> {
   return before + (yield* toJsonInSlices(value));
 }
 

@@ -1,10 +1,20 @@
 import { BoundedMap } from '../../../../core/collections/bounded-map.js';
 import { ClusterError } from '../../../../core/errors.js';
 import { isLongInteger } from '../../../../core/parse-json.js';
+import { countSteps, type IsFull, type Sliced } from '../../../../core/time/slices.js';
 import { leavesOf } from '../../../../core/value-paths.js';
-import type { BridgePlan } from '../../api/bridge.js';
+import { isLongJson } from '../../../../io/codec/json-writer.js';
+import type { BridgeMessage, BridgePlan } from '../../api/bridge.js';
 import { requireText, routeOf } from '../clients.js';
-import { fieldsOf, toTimeMs, valueToText } from '../values.js';
+import {
+  charactersPerPart,
+  charactersPerSlice,
+  escapeInSlices,
+  fieldsOf,
+  longValueToText,
+  toTimeMs,
+  valueToText,
+} from '../values.js';
 import { type HttpFormat, joinLines } from './http-formats.js';
 import { take } from '../../file/fields.js';
 import { influxFields } from '../options.js';
@@ -39,31 +49,22 @@ export function createInfluxFormat({ forwards, urls, settings }: BridgePlan): Ht
   const types = new BoundedMap<string, string>(10_000);
   return {
     contentType: 'text/plain; charset=utf-8',
-    encode(message, query) {
-      const { tags, time, integers, paths } = routeOf(routes, message);
+    *encode(message, query) {
+      const route = routeOf(routes, message);
+      const { tags, time } = route;
       if (/^[#\s]/.test(message.topic)) {
         throw new ClusterError('invalid-value', 'a measurement must not begin with # or a space');
       }
-      const series = [escapeName(message.topic, /[, ]/g)];
+      let series = escapeName(message.topic, /[, ]/g);
       for (const [name, expression] of tags) {
-        const text = valueToText(expression(message.event) ?? '');
-        if (text !== '') series.push(`${escapeName(name)}=${escapeName(text)}`);
+        const value = expression(message.event) ?? '';
+        const text = isLongJson(value) ? yield* longValueToText(value) : valueToText(value);
+        if (text === '') continue;
+        series += `,${escapeName(name)}=${text.length > charactersPerSlice ? yield* escapeLongName(text) : escapeName(text)}`;
       }
-      const given: readonly Field[] =
-        typeof message.value === 'object' ? fieldsOf(message.value, 'the value') : [['value', message.value]];
-      const fields = (paths ? withPaths(given) : given).filter(hasValue).flatMap(([name, value]) => {
-        const text = toField(value, integers.has(name));
-        const type = types.size === 0 ? undefined : types.get(`${message.topic}\n${name}`);
-        if (type === undefined || type === typeOf(text)) return `${escapeName(name)}=${text}`;
-        if (type === 'float' && typeof value === 'string' && isLongInteger(value)) {
-          return `${escapeName(name)}=${value}`;
-        }
-        // The value of a path is still in the JSON of its object.
-        return given.some(([own]) => own === name) ? `${escapeName(name)}=${text}` : [];
-      });
-      if (fields.length === 0) throw new ClusterError('invalid-value', 'a point needs at least one field');
+      const fields = yield* writeFields(message, route, types);
       // Points of one series and time replace each other. The position keeps two of one millisecond apart, and is the same in a repetition.
-      const point = `${series.join()} ${fields.join()}`;
+      const point = `${series} ${fields}`;
       if (time === undefined) {
         return `${point} ${BigInt(Math.floor(message.timeMs)) * 1_000_000n + BigInt(message.sequence % 1e6)}`;
       }
@@ -78,6 +79,38 @@ export function createInfluxFormat({ forwards, urls, settings }: BridgePlan): Ht
       return conflict;
     },
   };
+}
+
+/** `types` has those that the server has named, by measurement and field. */
+function* writeFields(
+  { topic, value: whole }: BridgeMessage,
+  { integers, paths }: { readonly integers: ReadonlySet<string>; readonly paths: boolean },
+  types: BoundedMap<string, string>,
+): Sliced<string> {
+  const isFull = countSteps(charactersPerSlice);
+  const given: readonly Field[] = typeof whole === 'object' ? fieldsOf(whole, 'the value') : [['value', whole]];
+  const hasPaths = paths && given.some(([, value]) => typeof value === 'object');
+  const fields: string[] = [];
+  let written = '';
+  for (const [name, value] of hasPaths ? yield* withPaths(given, isFull) : given) {
+    if (isFull(charactersPerPart + name.length)) {
+      // Joining all fields at the end would take long.
+      if (fields.length > 1) written += `${fields.splice(0, fields.length - 1).join()},`;
+      yield;
+    }
+    if (!hasValue(value)) continue;
+    let text = isLongJson(value) ? yield* toLongField(value) : toField(value, integers.has(name));
+    if (isFull(text.length)) yield;
+    const type = types.size === 0 ? undefined : types.get(`${topic}\n${name}`);
+    if (type !== undefined && type !== typeOf(text)) {
+      if (type === 'float' && typeof value === 'string' && isLongInteger(value)) text = value;
+      // The value of a path is still in the JSON of its object.
+      else if (!given.some(([own]) => own === name)) continue;
+    }
+    fields.push(`${name.length > charactersPerSlice ? yield* escapeLongName(name) : escapeName(name)}=${text}`);
+  }
+  if (fields.length === 0) throw new ClusterError('invalid-value', 'a point needs at least one field');
+  return written + fields.join();
 }
 
 /** The other parameters stay as they were typed. */
@@ -101,44 +134,66 @@ function typeOf(field: string): string {
 }
 
 /** The JSON text of an object stays a field, because queries may read it. A path that is a name already, or cannot be one, is only there. */
-function withPaths(fields: readonly Field[]): readonly Field[] {
-  if (fields.every(([, value]) => typeof value !== 'object')) return fields;
+function* withPaths(fields: readonly Field[], isFull: IsFull): Sliced<Iterable<Field>> {
   const all = new Map(fields);
+  let characters = 0;
   for (const [name, value] of fields) {
     for (const [path, leaf] of leavesOf(name, value)) {
-      if (typeof leaf !== 'object' && !all.has(path) && !unwritable.test(path)) all.set(path, leaf);
+      if (isFull(charactersPerPart + path.length)) yield;
+      if (typeof leaf === 'object') continue;
+      characters += charactersPerPart + path.length;
+      if (characters > pathCharactersMax) return fields;
+      if (!all.has(path) && !unwritable.test(path)) all.set(path, leaf);
     }
   }
-  return [...all];
+  return all;
 }
+
+/** Each path repeats the names around it, so the paths of a small value can fill the heap. A value with more has only its JSON. */
+const pathCharactersMax = 16_777_216;
 
 type Field = readonly [name: string, value: unknown];
 
 /** InfluxDB has no NaN and no infinity. Like `null`, they say that there is no value. */
-function hasValue([, value]: Field): boolean {
+function hasValue(value: unknown): boolean {
   return typeof value === 'number' ? Number.isFinite(value) : value !== null && value !== undefined;
 }
 
 const unwritable = /^$|[\0-\x1f]|\\(?:[,= "]|$)/;
 
 /** The protocol has no way to write a line break in a name, and servers read a backslash before a special character in different ways. */
-function escapeName(name: string, special = /[,= ]/g): string {
+function checkName(name: string): void {
   if (unwritable.test(name)) {
     throw new ClusterError(
       'invalid-value',
       `the line protocol cannot write the name ${JSON.stringify(name.slice(0, 60))}`,
     );
   }
+}
+
+function escapeName(name: string, special = /[,= ]/g): string {
+  checkName(name);
   return name.replaceAll(special, '\\$&');
+}
+
+function escapeLongName(name: string): Sliced<string> {
+  checkName(name);
+  return escapeInSlices(name, (piece) => piece.replaceAll(/[,= ]/g, '\\$&'));
+}
+
+/** A server that splits the body into lines first would read the text after a line break as another point. */
+function escapeText(text: string): string {
+  return text.replaceAll(/["\\]/g, '\\$&').replaceAll('\n', '\\\\n');
+}
+
+function* toLongField(value: unknown): Sliced<string> {
+  return `"${yield* escapeInSlices(yield* longValueToText(value), escapeText)}"`;
 }
 
 function toField(value: unknown, isInteger: boolean): string {
   if (typeof value === 'boolean') return String(value);
   if (isInteger && typeof value === 'string' && isLongInteger(value)) return `${value}i`;
-  if (typeof value !== 'number' && typeof value !== 'bigint') {
-    // A server that splits the body into lines first would read the rest of the text as another point.
-    return `"${valueToText(value).replaceAll(/["\\]/g, '\\$&').replaceAll('\n', '\\\\n')}"`;
-  }
+  if (typeof value !== 'number' && typeof value !== 'bigint') return `"${escapeText(valueToText(value))}"`;
   if (isInteger ? Number.isInteger(Number(value)) : Number.isFinite(Number(value))) {
     return isInteger ? `${value}i` : String(value);
   }

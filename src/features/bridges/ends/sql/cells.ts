@@ -3,8 +3,17 @@ import { isUtf8 } from 'node:buffer';
 import { isBytes } from '../../../../core/data.js';
 import { ClusterError } from '../../../../core/errors.js';
 import { toJson } from '../../../../core/plain-json.js';
+import type { IsFull, Sliced } from '../../../../core/time/slices.js';
+import { isLongJson, toJsonInSlices } from '../../../../io/codec/json-writer.js';
 import { toBuffer } from '../clients.js';
-import { toTimeMs, valueToText } from '../values.js';
+import {
+  charactersPerPart,
+  charactersPerSlice,
+  escapeInSlices,
+  longValueToText,
+  toTimeMs,
+  valueToText,
+} from '../values.js';
 import type { Cell, ColumnKind, ColumnType, Dialect } from './database.js';
 
 /** Throws `invalid-value` if the value does not fit. A text for an array stays, so it can have the form `{1,2}`. */
@@ -15,6 +24,58 @@ export function toCell(value: unknown, type: ColumnType | undefined, dialect: Di
   return value.map((item: unknown) =>
     Array.isArray(item) && type.kind !== 'json' ? toCell(item, type, dialect) : toScalar(item, type.kind, dialect),
   );
+}
+
+/** `toCell` with pauses, for a long value. A list for an array becomes the text of that array, because the driver would write it in one step. */
+export function* toLongCell(value: unknown, type: ColumnType | undefined, parts: CellParts): Sliced<Cell> {
+  if (type?.isArray !== true) return yield* toLongScalar(value, type?.kind, parts.dialect);
+  if (!Array.isArray(value)) return yield* toLongScalar(value, 'other', parts.dialect);
+  return yield* writeArray(value, type.kind, parts);
+}
+
+/** What the long cells of one message share. */
+export interface CellParts {
+  readonly dialect: Dialect;
+  /** Counts characters. */
+  readonly isFull: IsFull;
+}
+
+/** The characters that a cell counts towards a pause. */
+export function weighCell(cell: Cell): number {
+  if (typeof cell !== 'object' || cell === null)
+    return charactersPerPart + (typeof cell === 'string' ? cell.length : 0);
+  return isBytes(cell) ? charactersPerPart + cell.length : cell.reduce<number>((sum, item) => sum + weighCell(item), 0);
+}
+
+function* toLongScalar(value: unknown, kind: ColumnKind | undefined, dialect: Dialect): Sliced<Cell> {
+  if (kind === 'json') return yield* toJsonInSlices(value);
+  return toScalar(kind === 'time' || isBytes(value) ? value : yield* longValueToText(value), kind, dialect);
+}
+
+/** An array as PostgreSQL reads it, such as `{"1",NULL}`. MySQL has no arrays. */
+function* writeArray(items: readonly unknown[], kind: ColumnKind, parts: CellParts): Sliced<string> {
+  const { dialect, isFull } = parts;
+  const texts: string[] = [];
+  let written = '';
+  for (const item of items) {
+    if (isFull(charactersPerPart + (texts.at(-1)?.length ?? 0))) {
+      if (texts.length > 0) written += `${texts.splice(0).join()},`;
+      yield;
+    }
+    if (Array.isArray(item) && kind !== 'json') {
+      texts.push(yield* writeArray(item, kind, parts));
+      continue;
+    }
+    const cell = isLongJson(item) ? yield* toLongScalar(item, kind, dialect) : toScalar(item, kind, dialect);
+    const text = isBytes(cell) ? `\\x${toBuffer(cell).toString('hex')}` : String(cell);
+    const escaped = text.length > charactersPerSlice ? yield* escapeInSlices(text, escapeItem) : escapeItem(text);
+    texts.push(cell === null ? 'NULL' : `"${escaped}"`);
+  }
+  return `{${written}${texts.join()}}`;
+}
+
+function escapeItem(text: string): string {
+  return text.replaceAll(/["\\]/g, '\\$&');
 }
 
 /** The drivers give long integers and decimals as texts. */

@@ -119,7 +119,7 @@ async function write(
   // The server takes many values that were converted for an earlier type, so waiting for an error is not enough.
   await readTypes(new Set(batch.map((message) => routeOf(tables, message))), context);
   const nowMs = context.clock.wallMs();
-  const all = outcome.encode((message) => routeOf(tables, message).toRows(message));
+  const all = await outcome.encodeInSlices((message) => routeOf(tables, message).toRows(message));
   for (const items of groupBy(all, ({ message }) => routeOf(tables, message).mapping.table).values()) {
     // Two forwards may write the same table, so only neighbours share a statement.
     let start = 0;
@@ -127,7 +127,7 @@ async function write(
       if (items[at + 1]?.message.route === message.route) continue;
       const table = routeOf(tables, message);
       context.onWait?.(describeWait(table));
-      await outcome.send(items.slice(start, at + 1), (some) => table.insert(some, nowMs));
+      await outcome.send(items.slice(start, at + 1), (some) => table.insert(some, nowMs, context.clock));
       start = at + 1;
     }
   }

@@ -1,14 +1,18 @@
 import { isDeepStrictEqual } from 'node:util';
+import type { Clock } from '../../../../core/clock.js';
 import { timeToDate } from '../../../../core/date-text.js';
 import { parseJson } from '../../../../core/parse-json.js';
-import { ClusterError, errorText, withoutCode } from '../../../../core/errors.js';
+import { ClusterError, errorText } from '../../../../core/errors.js';
 import { toJson } from '../../../../core/plain-json.js';
+import { countSteps, type Sliced } from '../../../../core/time/slices.js';
+import { finishSoon } from '../../../../io/codec/codec-queue.js';
+import { isLongJson } from '../../../../io/codec/json-writer.js';
 import type { BridgeMessage } from '../../api/bridge.js';
 import type { DeviceRef } from '../../../devices/api/device.js';
 import type { DevicePoint } from '../../../devices/api.js';
-import { groupBy, type Item, type Refusal } from '../outcome.js';
-import { fieldsOf } from '../values.js';
-import { cellToValue, escapedBytesMax, toCell } from './cells.js';
+import { errorToRefusal, groupBy, type Item, type Refusal } from '../outcome.js';
+import { charactersPerSlice, fieldsOf } from '../values.js';
+import { cellToValue, escapedBytesMax, toCell, toLongCell, weighCell } from './cells.js';
 import type { Cell, ColumnType, Database, Dialect } from './database.js';
 import type { HistoryColumns, RowMapping } from './row-mapping.js';
 import { UpsertOrder } from './upsert-order.js';
@@ -69,12 +73,25 @@ export class SqlTable {
     return true;
   }
 
-  /** Throws if a value does not fit its column. */
-  toRows(message: BridgeMessage): Rows {
-    const types = this.#types;
-    const cells = this.mapping
-      .toRows(message)
-      .map((row) => row.map((value, at) => toCell(value, types[at], this.#dialect)));
+  /** Pauses only in a long message. Throws if a value does not fit its column. */
+  *toRows(message: BridgeMessage): Sliced<Rows> {
+    const [types, dialect, isFull] = [this.#types, this.#dialect, countSteps(charactersPerSlice)];
+    const cells: Cell[][] = [];
+    let before: readonly unknown[] = [];
+    for (const values of this.mapping.toRows(message)) {
+      const row: Cell[] = [];
+      for (const [at, value] of values.entries()) {
+        // With `each`, all rows have the same values in the other columns, and share their memory.
+        let cell = Object.is(value, before[at]) ? cells.at(-1)?.[at] : undefined;
+        cell ??= isLongJson(value)
+          ? yield* toLongCell(value, types[at], { dialect, isFull })
+          : toCell(value, types[at], dialect);
+        row.push(cell);
+        if (isFull(weighCell(cell))) yield;
+      }
+      cells.push(row);
+      before = values;
+    }
     // PostgreSQL takes NaN for the largest number, so no row would ever replace this one.
     if (types[this.#timeAt]?.kind === 'number' && !cells.every((row) => Number.isFinite(Number(row[this.#timeAt])))) {
       throw new ClusterError('invalid-value', `the column ${this.mapping.upsertTime} needs a number`);
@@ -83,11 +100,11 @@ export class SqlTable {
   }
 
   /** Writes all rows or none. `nowMs` is the time since 1970. */
-  async insert(items: readonly Item<Rows>[], nowMs: number): Promise<Refusal | undefined> {
-    const refusal = await this.#insertConverted(items, nowMs);
+  async insert(items: readonly Item<Rows>[], nowMs: number, clock: Clock): Promise<Refusal | undefined> {
+    const refusal = await this.#insertConverted(items, nowMs, clock);
     if (refusal === undefined || items.length > 1) return refusal;
     // The table may have changed during this batch. Then the message is not at fault.
-    return (await this.readTypes()) ? this.#insertConverted(items, nowMs) : refusal;
+    return (await this.readTypes()) ? this.#insertConverted(items, nowMs, clock) : refusal;
   }
 
   async #exists(): Promise<boolean> {
@@ -100,12 +117,15 @@ export class SqlTable {
     }
   }
 
-  async #insertConverted(items: readonly Item<Rows>[], nowMs: number): Promise<Refusal | undefined> {
-    let all: Cell[][];
+  async #insertConverted(items: readonly Item<Rows>[], nowMs: number, clock: Clock): Promise<Refusal | undefined> {
+    const all: Cell[][] = [];
     try {
-      all = items.flatMap(({ data, message }) => (data.types === this.#types ? data : this.toRows(message)).cells);
+      for (const { data, message } of items) {
+        const converted = data.types === this.#types ? data : await finishSoon(clock, this.toRows(message));
+        for (const row of converted.cells) all.push(row);
+      }
     } catch (error) {
-      return { kind: 'refused', reason: withoutCode(errorText(error)) };
+      return errorToRefusal(error);
     }
     if (all.length === 0) return undefined;
     const time = this.#findTime(nowMs);
@@ -117,10 +137,8 @@ export class SqlTable {
     const keys = this.mapping.upsert.map(this.#quote);
     const conflict = this.#dialect.onConflict({ table, columns, keys, time });
     const sql = `INSERT INTO ${table} (${columns.join()}) VALUES ${rows.map(() => places).join()} ${conflict}`;
-    if (
-      cells.length > cellCountMax ||
-      cells.reduce<number>((sum, cell) => sum + escapedBytesMax(cell), sql.length) > this.#database.statementBytesMax
-    ) {
+    let bytesLeft = this.#database.statementBytesMax - sql.length;
+    if (cells.length > cellCountMax || cells.some((cell) => (bytesLeft -= escapedBytesMax(cell)) < 0)) {
       return { kind: 'too-large', reason: 'the rows of this message do not fit into one statement' };
     }
     try {
