@@ -274,11 +274,15 @@ export class BusRoutes {
     const now = this.#deps.clock.now();
     const id = event.headers['mqtt-id'];
     const own = this.#findOwn(event);
-    if (own !== undefined) return void this.#route(own, id, now);
+    if (own !== undefined) {
+      this.#route(own, id, now);
+      return undefined;
+    }
     const topic = this.#findTopic(event);
     if (topic === undefined || findRecipient(topic, this.#deps.p2p) !== undefined) return undefined;
     if (this.#waiting.mustWait(event)) return this.#routeLater(event, topic, id);
-    return void this.#route(eventToMessage(event, topic, now), id, now);
+    this.#route(eventToMessage(event, topic, now), id, now);
+    return undefined;
   }
 
   #routeLater(event: BusEvent, topic: string, id: string | undefined): Taken {

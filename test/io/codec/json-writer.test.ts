@@ -37,11 +37,12 @@ describe('stringifyInSlices', () => {
     for (let run = 0; run < 400; run += 1) {
       const value = { value: makeValue(draw, 3) };
       const expected = attempt(() => JSON.stringify(value));
-      for (const steps of [1, 7, 40])
+      for (const steps of [1, 7, 40]) {
         assert.equal(
           attempt(() => finishNow(stringifyInSlices(value, steps))),
           expected,
         );
+      }
     }
   });
 

@@ -89,28 +89,32 @@ function* writeFields(
 ): Sliced<string> {
   const isFull = countSteps(charactersPerSlice);
   const given: readonly Field[] = typeof whole === 'object' ? fieldsOf(whole, 'the value') : [['value', whole]];
-  const hasPaths = paths && given.some(([, value]) => typeof value === 'object');
   const fields: string[] = [];
   let written = '';
-  for (const [name, value] of hasPaths ? yield* withPaths(given, isFull) : given) {
+  for (const [name, value] of paths ? yield* withPaths(given, isFull) : given) {
     if (isFull(charactersPerPart + name.length)) {
       // Joining all fields at the end would take long.
       if (fields.length > 1) written += `${fields.splice(0, fields.length - 1).join()},`;
       yield;
     }
     if (!hasValue(value)) continue;
-    let text = isLongJson(value) ? yield* toLongField(value) : toField(value, integers.has(name));
-    if (isFull(text.length)) yield;
+    const usual = isLongJson(value) ? yield* toLongField(value) : toField(value, integers.has(name));
+    if (isFull(usual.length)) yield;
     const type = types.size === 0 ? undefined : types.get(`${topic}\n${name}`);
-    if (type !== undefined && type !== typeOf(text)) {
-      if (type === 'float' && typeof value === 'string' && isLongInteger(value)) text = value;
-      // The value of a path is still in the JSON of its object.
-      else if (!given.some(([own]) => own === name)) continue;
-    }
+    const text = type === undefined ? usual : adaptField([name, value], usual, type, given);
+    if (text === undefined) continue;
     fields.push(`${name.length > charactersPerSlice ? yield* escapeLongName(name) : escapeName(name)}=${text}`);
   }
   if (fields.length === 0) throw new ClusterError('invalid-value', 'a point needs at least one field');
   return written + fields.join();
+}
+
+/** The text of a field whose type the server has named, or `undefined` if the field is left out. */
+function adaptField([name, value]: Field, text: string, type: string, given: readonly Field[]): string | undefined {
+  if (type === typeOf(text)) return text;
+  if (type === 'float' && typeof value === 'string' && isLongInteger(value)) return value;
+  // The value of a path is still in the JSON of its object.
+  return given.some(([own]) => own === name) ? text : undefined;
 }
 
 /** The other parameters stay as they were typed. */
@@ -135,6 +139,7 @@ function typeOf(field: string): string {
 
 /** The JSON text of an object stays a field, because queries may read it. A path that is a name already, or cannot be one, is only there. */
 function* withPaths(fields: readonly Field[], isFull: IsFull): Sliced<Iterable<Field>> {
+  if (fields.every(([, value]) => typeof value !== 'object')) return fields;
   const all = new Map(fields);
   let characters = 0;
   for (const [name, value] of fields) {

@@ -42,9 +42,9 @@ export interface CellParts {
 
 /** The characters that a cell counts towards a pause. */
 export function weighCell(cell: Cell): number {
-  if (typeof cell !== 'object' || cell === null)
-    return charactersPerPart + (typeof cell === 'string' ? cell.length : 0);
-  return isBytes(cell) ? charactersPerPart + cell.length : cell.reduce<number>((sum, item) => sum + weighCell(item), 0);
+  if (typeof cell === 'string' || isBytes(cell)) return charactersPerPart + cell.length;
+  if (typeof cell !== 'object' || cell === null) return charactersPerPart;
+  return cell.reduce<number>((sum, item) => sum + weighCell(item), 0);
 }
 
 function* toLongScalar(value: unknown, kind: ColumnKind | undefined, dialect: Dialect): Sliced<Cell> {
