@@ -59,8 +59,10 @@ export function* longValueToText(value: unknown): Sliced<string> {
   return typeof value === 'string' ? value : yield* toJsonInSlices(value);
 }
 
-/** The characters that are converted between two pauses. A part of a value counts `charactersPerPart` more. */
+/** The characters that are converted between two pauses. */
 export const charactersPerSlice = 131_072;
+
+/** What each part of a value counts beside its characters. */
 export const charactersPerPart = 32;
 
 /** Escapes a long text in pieces. `escape` MUST look at single characters only. */
