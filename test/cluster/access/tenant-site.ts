@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict';
-import { setImmediate as realTurn } from 'node:timers/promises';
 import type { IConnectPacket } from 'mqtt-packet';
 import type { ConsoleApp } from '../../../src/console/console-app.js';
 import type { Answer } from '../../../src/console/http-message.js';
@@ -12,6 +11,7 @@ import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import type { ClusterNode } from '../../../src/node/cluster-node.js';
 import type { NodeOptions } from '../../../src/node/options/node-options.js';
 import { connectPacket, RawClient } from '../../features/broker/gateway/mqtt-fixture.js';
+import { settleLoading } from '../../settle-loading.js';
 import { Plant } from '../../state/resources/plant.js';
 import { findAddress } from '../../../src/core/address.js';
 
@@ -46,7 +46,7 @@ export class TenantSite {
       ]),
     );
     await startBrokers(plant, node, ...others.map((name) => plant.node(name)));
-    return new TenantSite(plant, (await whileLoading(plant, openConsole(node, { accounts: true }))).app);
+    return new TenantSite(plant, (await settleLoading(plant.simulator, openConsole(node, { accounts: true }))).app);
   }
 
   private constructor(plant: Plant, app: ConsoleApp) {
@@ -88,9 +88,9 @@ export class TenantSite {
     return client;
   }
 
-  /** Waits for something that takes real time too, such as the hash of a password. */
+  /** Waits for something that may import modules. */
   loading<T>(work: Promise<T>): Promise<T> {
-    return whileLoading(this.plant, work);
+    return settleLoading(this.plant.simulator, work);
   }
 
   /** With a body it is a POST. */
@@ -151,15 +151,7 @@ async function startBrokers(plant: Plant, ...nodes: readonly ClusterNode[]): Pro
   const listen = ['0.0.0.0:1883', { url: '0.0.0.0:1884', mountPoint: 'hall/' }];
   const logins = [{ kind: 'accounts' }, { kind: 'devices' }] as const;
   const starts = nodes.map((node) => createMqttBroker(node, { listen, logins, devices: true, slots: 4 }).start());
-  await whileLoading(plant, Promise.all(starts));
-}
-
-/** Like `settle`, for a start that loads modules. That takes real time, in which a simulated deadline would pass. */
-async function whileLoading<T>(plant: Plant, starting: Promise<T>): Promise<T> {
-  const state = { isSettled: false };
-  void Promise.allSettled([starting]).then(() => (state.isSettled = true));
-  while (!state.isSettled) await realTurn(await plant.pass(1));
-  return starting;
+  await settleLoading(plant.simulator, Promise.all(starts));
 }
 
 /** Subscribes at QoS 1, and returns what has come. */

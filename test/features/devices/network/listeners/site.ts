@@ -12,6 +12,7 @@ import type { DeviceProtocol } from '../../../../../src/features/devices/api/dev
 import type { DeviceCommandOptions } from '../../../../../src/features/devices/api.js';
 import type { NodeOptions } from '../../../../../src/node/options/node-options.js';
 import type { ResourceCommit } from '../../../../../src/state/resources/api.js';
+import { settleLoading } from '../../../../settle-loading.js';
 import { Plant } from '../../../../state/resources/plant.js';
 
 /** Simulated nodes, and a machine `field` with devices. Node `a` watches and commands them. */
@@ -63,15 +64,9 @@ export class Site extends Plant {
     assert.match(states, pattern);
   }
 
-  /** Even a loaded module is imported in real time. Simulated time waits for the loader, so that no deadline passes meanwhile. */
-  async load<T>(work: Promise<T>): Promise<T> {
-    let isSettled = false;
-    void Promise.allSettled([work]).finally(() => {
-      isSettled = true;
-    });
-    do await import('../../../../../src/core/assert.js');
-    while (!(await this.simulator.runUntil(() => isSettled, 20)));
-    return work;
+  /** Waits for something that may import modules. */
+  load<T>(work: Promise<T>): Promise<T> {
+    return settleLoading(this.simulator, work);
   }
 
   async dial(address = 'a:7000'): Promise<Peer> {
