@@ -77,16 +77,16 @@ describe('the guide to the history', function guide() {
     );
   });
 
-  it('lets devices.history go on with a stream that records the reports, but not with a table of latest values', async () => {
+  it('lets neither a stream nor a table of latest values hide the history from devices.history', async () => {
     const [device, topic] = ['pump/p1', '/device/pump/p1/message/property/report'];
     const read = async (): Promise<unknown[]> =>
       (await node.devices.history(device)).map(({ properties }) => properties['in']);
-    await node.history.write([{ device, timeMs: Date.now() - 1000, properties: { in: 'history' } }]);
+    await node.history.write([{ device, timeMs: Date.now() - 60_000, properties: { in: 'history' } }]);
     await node.streams.define('latest', { topics: [topic], retention: { eventsPerTopic: 1 } });
     assert.deepEqual(await read(), ['history']);
     const stream = await node.streams.define('reports', { topics: [topic] });
     await stream.append({ timeMs: Date.now() - 1000, properties: { in: 'stream' } }, { topic });
-    assert.deepEqual(await read(), ['stream']);
+    assert.deepEqual(await read(), ['history', 'stream']);
     await Promise.all([node.streams.remove('latest'), node.streams.remove('reports'), node.history.remove(device)]);
   });
 

@@ -77,10 +77,41 @@ async function chooseReader(
   if (stream !== undefined) return readStream(streams, stream, topic);
   const tenant = findTenant(product);
   const recording = await listRecording(streams, topic);
-  // A program that has read its stream must not lose the earlier reports when a history is switched on.
-  const hasOwnStream = recording.some((one) => findTenant(one.name) === tenant && keepsPast(one));
-  const recorded = hasOwnStream ? undefined : await (await loadRecorded()).findReader(product);
-  return recorded ?? readStream(streams, chooseStream(recording, topic, tenant), topic);
+  const findRecorded = async (): Promise<ReadDeviceHistory | undefined> => (await loadRecorded()).findReader(product);
+  if (!recording.some((one) => findTenant(one.name) === tenant && keepsPast(one))) {
+    return (await findRecorded()) ?? readStream(streams, chooseStream(recording, topic, tenant), topic);
+  }
+  // Neither may hide the other: the stream can be older than the history, or younger.
+  const name = chooseStream(recording, topic, tenant);
+  const ofStream = readStream(streams, name, topic);
+  return async function* (device, range) {
+    const earlier = { fromMs: range.fromMs, toMs: Math.min(range.toMs, await findUncoveredUntilMs(streams, name)) };
+    const recorded = earlier.fromMs < earlier.toMs ? await findRecorded() : undefined;
+    if (recorded !== undefined) yield* withoutTimes(recorded(device, earlier), () => ofStream(device, earlier));
+    yield* ofStream(device, range);
+  };
+}
+
+/** The end of the time of which a stream may lack reports: the millisecond after its oldest record. */
+async function findUncoveredUntilMs(streams: Streams, name: string): Promise<number> {
+  const stream = await streams.open(name);
+  for await (const { timeMs } of stream.read({ from: { time: 0 }, untilNow: true })) return timeMs + 1;
+  return Infinity;
+}
+
+/** A late report is in both. The others are read only if there is a point to compare. */
+async function* withoutTimes(
+  points: AsyncIterable<DevicePoint>,
+  readOthers: () => AsyncIterable<DevicePoint>,
+): AsyncGenerator<DevicePoint, void> {
+  let timesMs: Set<number> | undefined;
+  for await (const point of points) {
+    if (timesMs === undefined) {
+      timesMs = new Set();
+      for await (const { timeMs } of readOthers()) timesMs.add(timeMs);
+    }
+    if (!timesMs.has(point.timeMs)) yield point;
+  }
 }
 
 function readStream(streams: Streams, name: string, topics: string): ReadDeviceHistory {

@@ -21,6 +21,35 @@ async function start(others: Readonly<Record<string, StreamSettings>>) {
   return { plant, node, read };
 }
 
+describe('devices.history with a history', () => {
+  it('has each report once, also those from before the oldest record of a stream', async () => {
+    const plant = new Plant(1, ['a']);
+    const node = await plant.add('a', { data: 'data', history: true });
+    const startMs = plant.simulator.wallMs();
+    const report = async (t: number, timeMs = plant.simulator.wallMs()): Promise<void> => {
+      const [topic, value] = ['/device/p/a/message/property/report', { timeMs, properties: { t, mode: `m${t}` } }];
+      await plant.settle(node.bus.publishConfirmed(topic, value, { level: 'handled' }));
+      await plant.pass(10);
+    };
+    const read = async (options = {}): Promise<unknown[]> =>
+      (await plant.settle(node.devices.history('p/a', options))).map(({ properties }) => properties['t']);
+    await report(2, startMs - 10);
+    await plant.settle(node.streams.define('reports', { topics }));
+    assert.deepEqual(await read(), [2]);
+    await report(1, startMs - 20);
+    await report(6);
+    assert.deepEqual(
+      [await read(), await read({ stream: 'reports' })],
+      [
+        [1, 2, 6],
+        [1, 6],
+      ],
+    );
+    const [whole] = await plant.settle(node.devices.history('p/a', { every: '10000d' }));
+    assert.deepEqual(whole?.properties, { t: 3, mode: 'm6' });
+  });
+});
+
 describe('devices.history without a history', () => {
   it('is not hidden by a table of latest values or by a queue', async () => {
     const { read } = await start({
