@@ -1,5 +1,5 @@
 import { assert, must } from '../../core/assert.js';
-import { type Checksum, segmentStart } from './machine/layout.js';
+import { batchHeaderBytes, type Checksum, segmentStart } from './machine/layout.js';
 import { readBatch } from './machine/read-batch.js';
 import { SegmentWalk } from './machine/segment-walk.js';
 import type { OpenFile } from './files.js';
@@ -92,7 +92,9 @@ export class SegmentLogReader implements LogReader {
     let wantedBytes = Math.min(maxBytes, segment.bytes - walk.at);
     for (;;) {
       const base = walk.at;
-      const lengthBytes = Math.max(wantedBytes, walk.wantedBytes);
+      // With the header behind a large batch, the next read knows its length, and does not begin with a window that is too short.
+      const withHeaderBytes = Math.min(walk.wantedBytes + batchHeaderBytes, segment.bytes - base);
+      const lengthBytes = Math.max(wantedBytes, walk.wantedBytes, withHeaderBytes);
       const recent = this.#isFollowing ? this.#log.files.findRecent(segment, base, lengthBytes) : undefined;
       const bytes = recent ?? (await readWindow(file, base, lengthBytes));
       this.#isFollowing = true;

@@ -2,7 +2,7 @@ import type { DeviceSummaries, StoreQuery } from '../history-store.js';
 import { countBefore, findPeriod, hourMs } from '../machine/periods.js';
 import { joinSummaries, type Summary, summarizeRange } from '../machine/summary.js';
 import { byProperty, type Column, isSelected } from './columns.js';
-import { decodeHourLists, hourToSummary } from './hour-block.js';
+import { decodeHourLists, hoursToSummary } from './hour-block.js';
 
 type Question = Omit<StoreQuery, 'devices'>;
 
@@ -73,9 +73,8 @@ export class DeviceSummarizer {
       for (let at = countBefore(firstsMs, this.#fromMs); at < last;) {
         const period = findPeriod(startsMs, firstsMs[at] ?? 0);
         const end = Math.min(last, countBefore(firstsMs, startsMs[period + 1] ?? toMs));
-        const summary = hourToSummary(lists, at);
-        for (at += 1; at < end; at += 1) joinSummaries(summary, hourToSummary(lists, at));
-        this.#append(lists.property, period, summary);
+        this.#append(lists.property, period, hoursToSummary(lists, at, end));
+        at = end;
       }
     }
   }

@@ -263,8 +263,27 @@ function readLists(
   return { property, times, mins, maxes, sums, increases, firsts, lasts, firstNumbers, lastNumbers };
 }
 
-/** The summary of the hour at this place of the lists. */
-export function hourToSummary(lists: HourLists, at: number): Summary {
+/** The summary of the hours from `start` to before `end`, which are at least one. */
+export function hoursToSummary(lists: HourLists, start: number, end: number): Summary {
+  const summary = hourToSummary(lists, start);
+  const { counts, texts } = lists.times;
+  let at = start + 1;
+  // An object for each hour keeps the collector busy. Only texts and meters need one, and the last hour for its last reading.
+  for (const isPlain = lists.increases === undefined && summary.numbers > 0; isPlain && at < end - 1; at += 1) {
+    if (texts[at] !== 0) break;
+    const min = toNumber(lists.mins?.[at]);
+    const max = toNumber(lists.maxes?.[at]);
+    if (min < summary.min) summary.min = min;
+    if (max > summary.max) summary.max = max;
+    summary.sum += Number(valueAt(lists.sums, at));
+    summary.count += counts[at] ?? 0;
+    summary.numbers += counts[at] ?? 0;
+  }
+  for (; at < end; at += 1) joinSummaries(summary, hourToSummary(lists, at));
+  return summary;
+}
+
+function hourToSummary(lists: HourLists, at: number): Summary {
   const { firstsMs, lastsMs, counts, texts } = lists.times;
   const count = counts[at] ?? 0;
   return {

@@ -6,6 +6,7 @@ import type { Chunk, ChunkSource } from '../../../state/streams/api/engine.js';
 import type { HistoryStreams } from './history-streams.js';
 import { gapOfDays, type HistoryGap, type Manifest, type Shelf, type Table } from './machine/manifest.js';
 import { type Block, indexToRefs, type PageRef, pageToBlocks } from './machine/pages.js';
+import { RecordCache } from './machine/record-cache.js';
 
 /** What the pages of a history need. */
 export interface PageStoreParts {
@@ -29,7 +30,6 @@ export interface Ahead {
 
 interface Cached {
   readonly bytes: Uint8Array;
-  weight: number;
   blocks?: readonly Block[];
   refs?: readonly PageRef[];
 }
@@ -40,24 +40,33 @@ const readMs = 30_000;
 const damagedMax = 100_000;
 /** Finding a record in a stream costs as much as reading a megabyte. The part is small, because questions share the cache. */
 const aheadPartOfCache = 1 / 16;
+const indexPartOfCache = 1 / 8;
 
 /** Reads the records of the shelves, and keeps those that were used last. */
 export class PageStore {
   readonly #parts: PageStoreParts;
-  readonly #cache = new Map<string, Cached>();
-  #cachedBytes = 0;
+  readonly #cache: RecordCache<Cached>;
+  /** A question that reads more than the cache holds must not push out the indexes, because each costs a search. */
+  readonly #indexes: RecordCache<readonly PageRef[]>;
   readonly #damaged = new Set<string>();
 
   constructor(parts: PageStoreParts) {
     this.#parts = parts;
+    this.#cache = new RecordCache(parts.cacheBytes * (1 - indexPartOfCache));
+    this.#indexes = new RecordCache(parts.cacheBytes * indexPartOfCache);
   }
 
   /** See `#read` for damage. */
   async index(table: Table): Promise<readonly PageRef[]> {
+    const key = `${table.shelf} ${table.index}`;
+    const known = this.#indexes.use(key);
+    if (known !== undefined) return known;
     const gap = gapOfDays(table.first.day, table.last.day, 'lost');
     const record = await this.#read(table.shelf, table.index, { last: table.index, needed: [] }, gap);
     if (record === undefined) return [];
-    return (record.refs ??= this.#weigh(table.shelf, table.index, indexToRefs(record.bytes)));
+    record.refs ??= this.#weigh(table.shelf, table.index, indexToRefs(record.bytes));
+    this.#indexes.keep(key, record.refs, (1 + record.refs.length) * itemBytes);
+    return record.refs;
   }
 
   /** See `#read` for damage. */
@@ -71,13 +80,7 @@ export class PageStore {
   /** A damaged record fails its first reader, whose answer has no note of it. Later ones go on without it. */
   async #read(shelf: Shelf, sequence: number, ahead: Ahead, gap: HistoryGap): Promise<Cached | undefined> {
     const key = `${shelf} ${sequence}`;
-    const cached = this.#cache.get(key);
-    if (cached !== undefined) {
-      this.#cache.delete(key);
-      this.#cache.set(key, cached);
-      return cached;
-    }
-    const record = await this.#fetch(shelf, sequence, ahead);
+    const record = this.#cache.use(key) ?? (await this.#fetch(shelf, sequence, ahead));
     if (record !== undefined || this.#damaged.has(key)) return record;
     if (this.#damaged.size >= damagedMax) this.#damaged.clear();
     this.#damaged.add(key);
@@ -140,33 +143,17 @@ export class PageStore {
         if (cursor.topic === '') continue;
         const value = streams.parts.decoder.decode(cursor.bytes, cursor.valueStart, cursor.valueEnd);
         if (!(value instanceof Uint8Array)) continue;
-        const record = {
-          bytes: value.buffer === cursor.bytes.buffer ? new Uint8Array(value) : value,
-          weight: value.length + itemBytes,
-        };
-        this.#keep(`${shelf} ${cursor.sequence}`, record);
+        const record = { bytes: value.buffer === cursor.bytes.buffer ? new Uint8Array(value) : value };
+        this.#parts.onRead(value.length);
+        this.#cache.keep(`${shelf} ${cursor.sequence}`, record, value.length + itemBytes);
         if (cursor.sequence === sequence) wanted = record;
       }
     }
     return wanted;
   }
 
-  #keep(key: string, record: Cached): void {
-    this.#parts.onRead(record.bytes.length);
-    this.#cachedBytes += record.weight - (this.#cache.get(key)?.weight ?? 0);
-    this.#cache.set(key, record);
-    for (const [oldest, { weight }] of this.#cache) {
-      if (this.#cachedBytes <= this.#parts.cacheBytes) return;
-      this.#cache.delete(oldest);
-      this.#cachedBytes -= weight;
-    }
-  }
-
   #weigh<Item>(shelf: Shelf, sequence: number, items: readonly Item[]): readonly Item[] {
-    const record = this.#cache.get(`${shelf} ${sequence}`);
-    if (record === undefined) return items;
-    record.weight += items.length * itemBytes;
-    this.#cachedBytes += items.length * itemBytes;
+    this.#cache.addWeight(`${shelf} ${sequence}`, items.length * itemBytes);
     return items;
   }
 }
