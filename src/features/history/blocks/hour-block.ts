@@ -269,8 +269,8 @@ export function hoursToSummary(lists: HourLists, start: number, end: number): Su
   const { counts, texts } = lists.times;
   let at = start + 1;
   // An object for each hour keeps the collector busy. Only texts and meters need one, and the last hour for its last reading.
-  for (const isPlain = lists.increases === undefined && summary.numbers > 0; isPlain && at < end - 1; at += 1) {
-    if (texts[at] !== 0) break;
+  const plainEnd = lists.increases === undefined && summary.numbers > 0 ? end - 1 : start;
+  for (; at < plainEnd && texts[at] === 0; at += 1) {
     const min = toNumber(lists.mins?.[at]);
     const max = toNumber(lists.maxes?.[at]);
     if (min < summary.min) summary.min = min;

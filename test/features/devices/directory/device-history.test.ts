@@ -26,7 +26,7 @@ describe('devices.history with a history', () => {
     const plant = new Plant(1, ['a']);
     const node = await plant.add('a', { data: 'data', history: true });
     const startMs = plant.simulator.wallMs();
-    const report = async (t: number, timeMs = plant.simulator.wallMs()): Promise<void> => {
+    const report = async (t: number, timeMs: number = plant.simulator.wallMs()): Promise<void> => {
       const [topic, value] = ['/device/p/a/message/property/report', { timeMs, properties: { t, mode: `m${t}` } }];
       await plant.settle(node.bus.publishConfirmed(topic, value, { level: 'handled' }));
       await plant.pass(10);
