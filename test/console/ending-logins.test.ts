@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import type { Access } from '../../src/cluster/access/api.js';
+import { Caller } from '../../src/console/access/caller.js';
 import { RequestGuard, type GuardParts } from '../../src/console/access/request-guard.js';
 import { SessionCookies } from '../../src/console/access/session-cookies.js';
 import type { Logins, SessionUser } from '../../src/console/access/logins.js';
@@ -32,6 +34,20 @@ describe('an open connection of the console', () => {
     users.pop();
     await clock.runAsync(1000);
     assert.equal(connection.isOpen, false);
+  });
+
+  it('is checked at the end of its token, and not before', async () => {
+    const clock = new Simulator({ seed: 1 });
+    const caller = new Caller({ name: 'ann' }, {} as Access, { endMs: clock.wallMs() + 3000 });
+    const checks: string[] = [];
+    const follow = (name: string) =>
+      createGuard({ clock }).follow(toRequest({}), caller, async () => checks.push(name));
+    follow('open');
+    follow('closed')();
+    await clock.runAsync(2999);
+    assert.deepEqual(checks, []);
+    await clock.runAsync(2);
+    assert.deepEqual(checks, ['open']);
   });
 
   it('asks a slow hook only once at a time', async () => {

@@ -91,6 +91,7 @@ export class ApiTokens {
     if (user === undefined || hasExpired() || revoked.cancelled) return undefined;
     return new Caller(user, access, {
       token: { id, parent, grants: toGrants(stored), revoked, hasExpired },
+      endMs: expiresMs,
     });
   }
 

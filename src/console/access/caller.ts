@@ -32,6 +32,8 @@ export interface UsedToken {
 export interface LoginFacts {
   readonly token?: UsedToken;
   readonly roles?: readonly string[];
+  /** When the login expires, by the wall clock. */
+  readonly endMs?: number;
 }
 
 /** The sender of a request. It asks the accounts for its principal each time, so a changed role counts at once. */
@@ -41,14 +43,16 @@ export class Caller {
   /** It follows from the name of the account, so it never changes. */
   readonly tenant: string | undefined;
   readonly token: UsedToken | undefined;
+  readonly endMs: number | undefined;
   readonly #mayChange: boolean;
   readonly #roles: readonly string[] | undefined;
   readonly #findPrincipal: () => Principal;
   #narrowed: readonly [maker: Principal, own: Principal] | undefined;
 
   /** With `roles`, the user has only their rights. */
-  constructor({ name, account, mayChange }: ConsoleUser, access: Access, { token, roles }: LoginFacts = {}) {
+  constructor({ name, account, mayChange }: ConsoleUser, access: Access, { token, roles, endMs }: LoginFacts = {}) {
     this.token = token;
+    this.endMs = endMs;
     this.#roles = roles;
     this.name = name;
     this.account = account;

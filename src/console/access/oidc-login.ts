@@ -3,7 +3,7 @@ import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
 import { ClusterError, readField } from '../../core/errors.js';
 import type { Secrets } from '../../core/secrets.js';
 import { textToBytes } from '../../core/text.js';
-import { Caller } from './caller.js';
+import { Caller, type LoginFacts } from './caller.js';
 import type { SessionUser } from './logins.js';
 import type { OidcSettings } from './oidc-options.js';
 import type { Claims, OidcProvider } from './oidc-provider.js';
@@ -64,9 +64,11 @@ export class OidcLogin {
   /** The caller of an access token. */
   async check(token: string): Promise<Caller | undefined> {
     const { audience } = this.settings;
-    const claims = audience === undefined ? undefined : await (await this.provider()).verify(token, audience);
+    if (audience === undefined) return undefined;
+    const provider = await this.provider();
+    const claims = await provider.verify(token, audience);
     const user = claims && this.findUser(claims);
-    return user && this.#toCaller(user);
+    return user && this.#toCaller(user, { endMs: provider.findEndMs(claims) });
   }
 
   /** `undefined` if no claim gives a role. The mark keeps the name apart from the names of accounts. */
@@ -94,9 +96,9 @@ export class OidcLogin {
     return this.#parts.secrets.hmac(textToBytes(JSON.stringify([issuer, clientId, rolesClaim])), textToBytes(token));
   }
 
-  #toCaller({ name, groups }: OidcUser): Caller | undefined {
+  #toCaller({ name, groups }: OidcUser, facts: LoginFacts = {}): Caller | undefined {
     const roles = Object.entries(this.settings.roles).flatMap(([group, own]) => (groups.includes(group) ? own : []));
-    return roles.length === 0 ? undefined : new Caller({ name }, this.#parts.access, { roles });
+    return roles.length === 0 ? undefined : new Caller({ name }, this.#parts.access, { ...facts, roles });
   }
 }
 

@@ -19,6 +19,8 @@ export interface OidcProvider {
   finish(query: URLSearchParams, pending: Pending): Promise<Claims>;
   /** `undefined` for a token that is not valid here. Rejects if the keys of the provider cannot be read. */
   verify(token: string, audience: string): Promise<Claims | undefined>;
+  /** From when on `verify` refuses the token with these claims, by the wall clock. */
+  findEndMs(claims: Claims): number;
 }
 
 const timeoutSeconds = 5;
@@ -53,6 +55,7 @@ export async function discoverProvider(settings: OidcSettings): Promise<OidcProv
       const tokens = await client.authorizationCodeGrant(config, new URL(`${callback}?${query.toString()}`), checks);
       return tokens.claims() ?? {};
     },
+    findEndMs: (claims) => 1000 * (Math.ceil(Number(claims['exp'])) + clockToleranceSeconds),
     verify: async (token, audience) => {
       try {
         const checks = { issuer: named, audience, requiredClaims: ['exp'], clockTolerance: clockToleranceSeconds };

@@ -3,6 +3,7 @@ import type { Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
 import type { Unlisten } from '../../core/listeners.js';
+import { Alarm } from '../../core/time/alarm.js';
 import { every } from '../../core/time/every.js';
 import { within } from '../../core/time/waiting.js';
 import type { Access } from '../../cluster/access/api.js';
@@ -81,6 +82,7 @@ export class RequestGuard {
     const { clock, cookies, recheckMs } = this.#parts;
     const source = this.#sources.get(caller);
     const ends = [caller.onRevoked(() => void check())];
+    if (caller.endMs !== undefined) ends.push(atWallTime(clock, caller.endMs, () => void check()));
     if (source === 'cookie') ends.push(cookies.onEnd(request, () => void check()));
     if (source === 'hook') {
       // A hook cannot announce a change. A slow one is not asked again before it has answered.
@@ -164,6 +166,14 @@ export class RequestGuard {
     const late = (): Error => new ClusterError('deadline-exceeded', `the login took more than ${hookMs} ms`);
     return within(this.#parts.clock, hookMs, guarded, late);
   }
+}
+
+/** Timers follow another clock, and a check that comes a moment early would find the login valid. */
+function atWallTime(clock: Clock, atMs: number, run: () => void): Unlisten {
+  const wait = (): void => alarm.set(clock.now() + atMs - clock.wallMs());
+  const alarm = new Alarm(clock, () => (clock.wallMs() >= atMs ? run() : wait()));
+  wait();
+  return () => alarm.stop();
 }
 
 function askForLogin(request: ConsoleRequest): PlainAnswer {
