@@ -14,6 +14,8 @@ export interface CommandWatcher {
   onCommand(): void;
   /** A newer request waits for the same path, so this one is probably dead. */
   onReplaced(): void;
+  /** Its login may have ended. */
+  onDismissed?(): void;
 }
 
 /** Commands that wait until their device asks for a path above their topic. The gateway limits their number and withdraws them in time. */
@@ -50,6 +52,10 @@ export class CommandBox {
     return () => {
       if (this.#watchers.get(path) === watcher) this.#watchers.delete(path);
     };
+  }
+
+  dismissWatchers(): void {
+    for (const watcher of this.#watchers.values()) watcher.onDismissed?.();
   }
 
   #remove(message: TransportMessage): void {

@@ -65,8 +65,10 @@ export class RequestClient implements DeviceClient {
   }
 
   /** There is no connection to close, and other devices may have the same credentials. */
-  close(): void {
+  close(end?: ClientEnd): void {
     this.admittedUntil = 0;
+    // A whole fleet may share another login, and must not poll again for each device that is kicked.
+    if (end === 'not-authorized' && this.user?.includes('/') === true) this.box.dismissWatchers();
   }
 
   onRequest(remote: string): this {
@@ -100,6 +102,7 @@ export class RequestClient implements DeviceClient {
     this.#handlers = undefined;
     this.#idle.stop();
     this.#forget();
+    if (end === 'not-authorized') this.box.dismissWatchers();
     handlers?.onClosed(end);
   }
 }

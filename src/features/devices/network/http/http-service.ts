@@ -155,7 +155,8 @@ export class HttpService implements ConnectionService {
       after(clock.now(), askedMs >= 0 ? Math.min(askedMs, settings.pollMs) : 0),
       giveUp,
     );
-    const unwatch = client.box.watch(path, { onCommand, onReplaced: giveUp });
+    // A kicked device may still have a valid password, so only its next request can be refused.
+    const unwatch = client.box.watch(path, { onCommand, onReplaced: giveUp, onDismissed: giveUp });
     response.once('close', release);
     onCommand();
   }

@@ -106,6 +106,27 @@ describe('devices on HTTP', function suite() {
     assert.equal(await statusOf(site, post('/room/r1/report', '{}', login)), 401);
   });
 
+  it('lose their poll within a second when their login ends', async () => {
+    const site = await Site.open();
+    await site.listen({ listen, authenticate: 'directory' });
+    const { devices } = site.node('a');
+    const changes: Record<string, (name: string) => Promise<unknown>> = {
+      'room/changed': (name) => devices.put(name, { secrets: { password: 'new' } }),
+      'room/disabled': (name) => devices.put(name, { disabled: true }),
+      'room/removed': (name) => devices.remove(name),
+    };
+    for (const [name, change] of Object.entries(changes)) {
+      await site.settle(devices.put(name, { secrets: { password: 'old' } }));
+      const request = get(`/${name}/command`, basic(`${name}:old`));
+      const poll = await (await site.dial()).say(request);
+      assert.equal(poll.take(), '');
+      await site.settle(change(name));
+      await site.pass(1000);
+      assert.match(poll.take(), /^HTTP\/1.1 204/, name);
+      assert.equal(await statusOf(site, request), 401);
+    }
+  });
+
   it('learn what was wrong, and lose only their own connection', async () => {
     const site = await Site.open();
     const listener = await site.listen({ listen, messageBytesMax: 100, firstMessageMs: 5000 });
