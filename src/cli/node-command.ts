@@ -20,6 +20,7 @@ import { toJson } from '../core/plain-json.js';
 import { type Terminal } from '../host/commands/terminal.js';
 import { WatchedFiles } from '../io/nodejs/watched-files.js';
 import { auditOf } from '../host/node-audit.js';
+import { noteOpening } from '../host/opening-ports.js';
 
 /** `scalebus node`: runs a node with its extensions, rules and devices until the command is interrupted. */
 export async function runNode(given: NodeConfig, shared: Terminal, json: boolean): Promise<void> {
@@ -120,6 +121,8 @@ async function startModules(
   { rules: files, http, mqtt }: NodeConfig,
   { extensions, say }: { readonly extensions: NodeExtensions; readonly say: Say },
 ): Promise<void> {
+  // A broker that cannot start ends the command.
+  const onOpen = mqtt === undefined ? undefined : noteOpening(node.startup, 'mqtt broker');
   await extensions.start(node);
   const { steps, functions } = extensions;
   const rules = files.length > 0 ? startRules(node, files, { steps, functions }) : undefined;
@@ -137,6 +140,7 @@ async function startModules(
     protocol === undefined || devices === false ? devices : { ...(devices === true ? {} : devices), protocol };
   const broker = createMqttBroker(node, { ...mqtt, devices: gateway });
   await broker.start();
+  onOpen?.();
   for (const url of broker.urls) say('mqtt', { address: url.replace('mqtt://', '') });
 }
 

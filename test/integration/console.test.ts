@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { createServer } from 'node:http';
+import { noteOpening } from '../../src/host/opening-ports.js';
 import { type ClusterNode, type ConsoleOptions, createConsole, createNode, type NodeConsole } from '../../src/index.js';
 import { eventually } from './process-fixture.js';
 
@@ -50,6 +51,10 @@ describe('the console over HTTP', function overHttp() {
     const node = await startNode('one');
     await open(node);
     assert.equal((await get('livez')).status, 200);
+    const onOpen = noteOpening(node.startup, 'mqtt broker');
+    const unready = await get('readyz');
+    assert.deepEqual([unready.status, await unready.text()], [503, 'mqtt broker: starting\n']);
+    onOpen();
     assert.equal((await get('readyz')).status, 200);
     const metrics = await get('metrics');
     assert.equal(metrics.headers.get('content-type'), 'text/plain; version=0.0.4; charset=utf-8');

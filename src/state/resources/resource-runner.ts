@@ -35,6 +35,7 @@ export class ResourceRunner {
   #passes: Promise<void> | undefined;
   #isDue = false;
   #isStopped = false;
+  #hasTriedListeners = false;
   #cancelRetry: CancelTimer | undefined;
 
   constructor(deps: RunnerDeps) {
@@ -44,6 +45,11 @@ export class ResourceRunner {
   /** The revision of the last complete pass. */
   get revision(): number {
     return this.#revision;
+  }
+
+  /** Each listener has started or failed, or needs a resource that will not start soon. Later revisions do not change it. */
+  get hasTriedListeners(): boolean {
+    return this.#hasTriedListeners;
   }
 
   states(): readonly ResourceState[] {
@@ -98,7 +104,14 @@ export class ResourceRunner {
     }
     this.#forgetRemoved(resources);
     this.#revision = revision;
+    this.#hasTriedListeners ||= !this.#mayOpenListener(starting);
     if (retryAt !== undefined) this.#cancelRetry = clock.setTimer(retryAt, () => void this.refresh());
+  }
+
+  /** For the end of a pass. A part that has changed during the pass has made another one due. */
+  #mayOpenListener(starting: ResourceState | undefined): boolean {
+    if (this.#isDue || this.#deps.startup.parts().some(({ state }) => state !== 'ready')) return true;
+    return starting !== undefined && [...this.#locals.values()].some(isStartingListener);
   }
 
   /** Returns the time of the next try. A resource that waits for another one has none. */
@@ -145,6 +158,10 @@ export class ResourceRunner {
     const part = this.#deps.startup.parts().find(({ state }) => state !== 'ready');
     return part === undefined ? starting : { id: part.name, state: part.state };
   }
+}
+
+function isStartingListener({ kind, state }: LocalResource): boolean {
+  return kind?.stage === 'listener' && state.state === 'starting';
 }
 
 function stageOf({ kind }: LocalResource): number {

@@ -13,6 +13,7 @@ import type { Resources } from './api.js';
 import type { HostNode } from '../../host/host-node.js';
 import { dataKeysOf } from '../../host/node-data-keys.js';
 import { passwordsOf } from '../../host/node-passwords.js';
+import { noteOpening } from '../../host/opening-ports.js';
 import { checkRunning } from '../../host/running-node.js';
 import type { RunningResources } from './node-resources.js';
 import { collectReports, reportHere, type ReportSources } from './node-reports.js';
@@ -94,8 +95,15 @@ export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<Ru
     commands: { ...createCommands(node, editor), define },
     setPassword: (change) => editor.setPassword(change),
     watch: (name, watcher) => watchers.add(name, watcher),
-    start: () => mirror.start().then(() => runner.refresh()),
+    start: () => startRunning(node, mirror, runner),
   };
+}
+
+async function startRunning({ startup }: HostNode, mirror: ResourceMirror, runner: ResourceRunner): Promise<void> {
+  const onOpen = noteOpening(startup, 'listeners');
+  runner.changes.add(() => (runner.hasTriedListeners ? onOpen() : undefined));
+  await mirror.start();
+  await runner.refresh();
 }
 
 function createChecker(node: HostNode, kinds: ReadonlyMap<string, ResourceKind>): CheckerDeps {

@@ -1,4 +1,7 @@
 import assert from 'node:assert/strict';
+import { ClusterError } from '../../../src/core/errors.js';
+import { findOpening } from '../../../src/host/opening-ports.js';
+import type { ResourceKind } from '../../../src/host/resource-kind.js';
 import { Plant, recordingKind } from './plant.js';
 
 describe('resources on their nodes', function () {
@@ -65,6 +68,41 @@ describe('resources on their nodes', function () {
     finish?.();
     await plant.pass(30_000);
     await plant.apply('{ kind: k, name: x }');
+  });
+
+  it('keep a starting node unready until each listener was tried, and never later', async () => {
+    const plant = new Plant(1, ['a']);
+    await plant.add('a');
+    const define = (name: string, kinds: Record<string, ResourceKind>): void =>
+      Object.entries(kinds).forEach(([kind, one]) => plant.node(name).resources.define(kind, one));
+    const [door, work] = [recordingKind([], { stage: 'listener' }), recordingKind([])];
+    define('a', { slow: door, broken: door, door, work });
+    await plant.apply(
+      '{ kind: slow, name: x }',
+      '{ kind: broken, name: x }',
+      '{ kind: work, name: x }',
+      '{ kind: door, name: x, needs: work/x }',
+    );
+    const started = plant.start('b', { registry: plant.registry });
+    const { startup } = plant.node('b');
+    let open: (() => void) | undefined;
+    // Its door needs a kind that it lacks.
+    define('b', {
+      slow: { ...door, start: () => new Promise((resolve) => (open = () => resolve({ stop: () => undefined }))) },
+      broken: { ...door, start: () => Promise.reject(new ClusterError('unavailable', 'not now')) },
+      door,
+    });
+    await plant.settle(started);
+    await plant.until(() => open !== undefined);
+    assert.ok(startup.parts().every(({ state }) => state === 'ready'));
+    assert.equal(findOpening(startup), 'listeners');
+    open?.();
+    await plant.pass(5000);
+    assert.equal(findOpening(startup), undefined);
+    open = undefined;
+    await plant.commit('{ kind: slow, name: y }');
+    await plant.until(() => open !== undefined);
+    assert.equal(findOpening(startup), undefined);
   });
 
   it('hold a listener back until the parts of the node and its needs are ready', async () => {
