@@ -111,7 +111,7 @@ describe('the share of a tenant', function suite() {
     assert.equal(results.filter(({ status }) => status === 'fulfilled').length, 1);
     await plant.pass(20_000);
     await assert.rejects(plant.settle(node.devices.put('tenant--small.p/e')), /registeredDevicesMax/);
-    assert.deepEqual([await put('a'), await put('e', 'admin@acme')], [200, 200]);
+    assert.deepEqual([await put('a'), await put('e', 'admin@acme'), await put('e')], [200, 200, 429]);
     const directory = await plant.settle(loadDevices(node));
     const logIn = (): Promise<string> =>
       plant.settle(directory.login({ device: { product: 'tenant--small.open', id: 'x' } }));

@@ -126,7 +126,7 @@ export class NodeDevices implements Devices {
     const result = await this.#registrations.put(name, { entry, bySelf: false });
     if (result !== 'full') return result;
     this.#context.count('refused');
-    throw new ClusterError('rejected', `the device is not added: ${fullText}`);
+    throw new ClusterError('overloaded', `the device is not added: ${fullText}`, { ran: false });
   }
 
   async remove(device: DeviceName): Promise<boolean> {
