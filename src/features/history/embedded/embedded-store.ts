@@ -2,6 +2,7 @@ import type { ServiceClient, CallOptions } from '../../../cluster/rpc/service-ty
 import type { CancelToken } from '../../../core/cancel.js';
 import type { Clock } from '../../../core/clock.js';
 import { ClusterError, errorText, readField, withoutCode } from '../../../core/errors.js';
+import type { Logger } from '../../../core/logger.js';
 import { waitFor } from '../../../core/time/waiting.js';
 import { isAtLimit } from '../../../state/streams/api/engine.js';
 import type { HistoryEntry, HistoryPoint } from '../api.js';
@@ -29,6 +30,7 @@ export interface EmbeddedParts {
   /** The node that should be the keeper now. */
   readonly findKeeper: () => string;
   readonly clock: Clock;
+  readonly logger: Logger;
 }
 
 /** The same question for the keeper of this node, and for that of another one. */
@@ -52,6 +54,8 @@ const passingCodes: ReadonlySet<unknown> = new Set([
 /** About the bytes of one record of `write`. The keeper takes it in one step. */
 const writeBytesMax = 128 * 1024;
 const writesAtOnce = 8;
+/** How long a write waits for the keeper's word on its devices. */
+const expectMs = 2000;
 
 /** An embedded history as every node has it: it writes to the inbox, and asks the keeper. */
 export class EmbeddedStore implements HistoryStore {
@@ -126,12 +130,27 @@ export class EmbeddedStore implements HistoryStore {
     });
   }
 
-  write(points: readonly HistoryPoint[], cancel: CancelToken): Promise<void> {
-    return this.#write(points, cancel).catch(this.#throwRefusal);
+  async write(points: readonly HistoryPoint[], cancel: CancelToken): Promise<void> {
+    const refusal = await this.#expectDevices([...new Set(points.map(({ device }) => device))]);
+    if (refusal !== undefined) throw new ClusterError('too-large', refusal);
+    await this.#write(points, cancel).catch(this.#throwRefusal);
   }
 
   async remove(device: string): Promise<void> {
     await this.#parts.streams.append('inbox', device, { topic: ownTopics.remove }).catch(this.#throwRefusal);
+  }
+
+  /** The keeper must store all that the inbox has acknowledged, so a refusal comes before. The inbox also takes writes while the keeper is away. */
+  async #expectDevices(names: readonly string[]): Promise<string | undefined> {
+    const { self, seat, client, findKeeper, streams, logger } = this.#parts;
+    const node = findKeeper();
+    if (node === self) return seat.keeper?.expectDevices(names);
+    try {
+      return await client.expectDevices(names, { node, instanceId: streams.history, timeoutMs: expectMs });
+    } catch (error) {
+      logger.debug('the devices of a write were not checked', { history: streams.history, error });
+      return undefined;
+    }
   }
 
   /** The remedies of a full stream are not those of an inbox. */

@@ -23,6 +23,8 @@ export const keeperContract = defineService('scalebus.history-keeper', {
     compact: call({ idempotent: true }),
     /** Every node answers for its own disk, unless its storage is no data folder. */
     readRoom: call<undefined, DiskRoom | undefined>({ idempotent: true }),
+    /** See `Keeper.expectDevices`. A node without a running keeper refuses nothing. */
+    expectDevices: call<readonly string[], string | undefined>({ idempotent: true }),
     listDevices: stream<Promised<{ readonly product: string | undefined }>, readonly string[]>(),
     summarize: stream<Promised<StoreQuery>, readonly DeviceSummaries[]>(),
     readPoints: stream<Promised<StoreSelection>, readonly HistoryPoint[]>(),
@@ -39,6 +41,7 @@ export function keeperHandlers(
     catchUp: async (range, context) => (await seat.find()).catchUp(range, cancelOf(context)),
     compact: async (_input, context) => (await seat.find()).compact(cancelOf(context)),
     readRoom,
+    expectDevices: async (names) => seat.keeper?.expectDevices(names),
     listDevices: async ({ product, promised }, context) =>
       (await seat.find()).listDevices(product, cancelOf(context), promised),
     summarize: async (query, context) =>

@@ -29,6 +29,11 @@ export class KeeperSeat {
     return this.#trouble;
   }
 
+  /** The keeper that runs here now. */
+  get keeper(): Keeper | undefined {
+    return this.#keeper;
+  }
+
   choose(isChosen: boolean): void {
     if (isChosen === (this.#term !== undefined)) return;
     this.#term?.cancel();

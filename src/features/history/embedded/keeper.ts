@@ -46,6 +46,8 @@ export class Keeper {
   /** The end of the inbox when this keeper began. An earlier one may have called all of it complete. */
   #firstEnd: number;
   #questions = 0;
+  /** The end of the inbox when the expected devices were last aged. */
+  #agedAt = 0;
 
   private constructor(parts: KeeperParts, ledger: Ledger, firstEnd: number) {
     this.#parts = parts;
@@ -118,6 +120,14 @@ export class Keeper {
       const end = product === undefined ? all.length : findFirst(all, (name) => name >= `${product}0`);
       for (let at = start; at < end; at += namesPerBatch) yield all.slice(at, Math.min(end, at + namesPerBatch));
     });
+  }
+
+  /** To ask before a write. Returns why the list of devices has no room for these. */
+  expectDevices(names: readonly string[]): string | undefined {
+    const { sizes, streams } = this.#parts;
+    if (this.#compactor.devices.expect(names, sizes.namesBytes)) return undefined;
+    const why = `their names may take ${Math.round(sizes.namesBytes)} bytes of memory on node ${streams.streams.parts.self}`;
+    return `history ${streams.history} has no room for further devices: ${why}. Remove the history of some, or give the node a larger heap`;
   }
 
   /** Runs a question. Rejects with `overloaded` if too many run. */
@@ -234,6 +244,9 @@ export class Keeper {
     metrics.freshBytes.set(fresh.reduce((sum, { heapBytes }) => sum + heapBytes, 0));
     const end = streams.streams.local?.findLog(streams.nameOf('inbox'))?.end ?? 0;
     metrics.behind.set(Math.max(0, end - this.#follower.position));
+    if (this.#follower.position < Math.min(this.#agedAt, end)) return;
+    this.#agedAt = end;
+    compactor.devices.ageExpected();
   }
 
   async #wait(

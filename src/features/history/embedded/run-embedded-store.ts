@@ -65,7 +65,7 @@ async function start(host: FeatureHost, settings: EmbeddedSettings): Promise<Run
   choose();
   const unwatch = watchInbox(streams, inboxBytesMax, clock, concernsOf(host));
   return {
-    store: new EmbeddedStore({ self: host.name, streams, seat, client, findKeeper, clock }),
+    store: new EmbeddedStore({ self: host.name, streams, seat, client, findKeeper, clock, logger }),
     trouble: () => seat.trouble,
     stop: async (reason) => {
       isStopped = true;

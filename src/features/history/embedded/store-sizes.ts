@@ -3,6 +3,8 @@ export interface StoreSizes {
   /** The heap of what is not flushed. A keeper has up to twice as much, while it flushes. */
   readonly freshBytes: number;
   readonly cacheBytes: number;
+  /** The heap of the list of devices, above which `write` refuses new ones. */
+  readonly namesBytes: number;
   readonly pageBytes: number;
   readonly tablePages: number;
   /** See `PlanState.slackBytes`. */
@@ -15,7 +17,8 @@ const mebibyte = 1024 * 1024;
 export function findStoreSizes(heapLimitBytes: number = 1024 * mebibyte): StoreSizes {
   const freshBytes = Math.min(256 * mebibyte, Math.max(4 * mebibyte, heapLimitBytes / 16));
   const cacheBytes = Math.min(32 * mebibyte, freshBytes);
-  return { freshBytes, cacheBytes, pageBytes: 32 * 1024, tablePages: 2048, slackBytes: 16 * mebibyte };
+  const namesBytes = Math.min(1024 * mebibyte, Math.max(8 * mebibyte, heapLimitBytes / 8));
+  return { freshBytes, cacheBytes, namesBytes, pageBytes: 32 * 1024, tablePages: 2048, slackBytes: 16 * mebibyte };
 }
 
 /** A keeper flushes when it has read this many times `freshBytes` of the inbox, however little of it was worth keeping. */

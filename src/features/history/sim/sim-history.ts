@@ -15,6 +15,7 @@ import { usualInboxBytes } from '../options.js';
 export const smallSizes: StoreSizes = {
   freshBytes: 8000,
   cacheBytes: 20_000,
+  namesBytes: 100_000_000,
   pageBytes: 200,
   tablePages: 6,
   slackBytes: 2000,

@@ -6,6 +6,24 @@ import { countSteps, type Sliced } from '../../../../core/time/slices.js';
 const namesPerBlock = 1000;
 const nameBytesMax = 65_536;
 
+/** An estimate: the text, its entry in the map, and its place while the list is sorted. */
+const weighName = (name: string): number => 120 + 2 * name.length;
+
+/** Names with the heap that they take. */
+class NameSet {
+  readonly names = new Set<string>();
+  heapBytes = 0;
+
+  add(name: string): void {
+    this.names.add(name);
+    this.heapBytes += weighName(name);
+  }
+
+  delete(name: string): void {
+    if (this.names.delete(name)) this.heapBytes -= weighName(name);
+  }
+}
+
 /** The devices that have a history, each with the last day of its data. */
 export class DeviceList {
   readonly #lastDays = new Map<string, number>();
@@ -16,6 +34,9 @@ export class DeviceList {
   #firstDay = -Infinity;
   /** Set while the list is rebuilt: the devices that were removed meanwhile. */
   #removed: Set<string> | undefined;
+  #heapBytes = 0;
+  /** New devices whose writes are on their way through the inbox: those since the last `ageExpected`, and those before it. */
+  #expected: readonly [NameSet, NameSet] = [new NameSet(), new NameSet()];
 
   get revision(): number {
     return this.#revision;
@@ -32,10 +53,29 @@ export class DeviceList {
     this.#removed = undefined;
   }
 
+  /** Keeps room for all devices that are new, or returns false and keeps none. */
+  expect(devices: readonly string[], heapBytesMax: number): boolean {
+    const [newer, older] = this.#expected;
+    const unknown = new Set(devices.filter((name) => !this.#lastDays.has(name) && !newer.names.has(name)));
+    let bytes = 0;
+    for (const name of unknown) if (!older.names.has(name)) bytes += weighName(name);
+    if (bytes > 0 && this.#heapBytes + newer.heapBytes + older.heapBytes + bytes > heapBytesMax) return false;
+    for (const name of unknown) {
+      older.delete(name);
+      newer.add(name);
+    }
+    return true;
+  }
+
+  /** Frees the room of the devices that were expected before the last call, because their writes have stored nothing. */
+  ageExpected(): void {
+    this.#expected = [new NameSet(), this.#expected[0]];
+  }
+
   note(device: string, day: number): void {
     const known = this.#lastDays.get(device);
     if (device === '' || day <= (known ?? -Infinity)) return;
-    this.#lastDays.set(device, day);
+    this.#set(device, day);
     this.#revision += 1;
     if (known === undefined || known < this.#firstDay) this.#namesChanged();
   }
@@ -80,12 +120,20 @@ export class DeviceList {
   /** Adds a block of `encode`. Throws `damaged`. */
   load(block: Uint8Array): void {
     const reader = new ByteReader(block);
-    while (reader.ok && reader.remaining > 0) this.#lastDays.set(reader.text(nameBytesMax), reader.varint());
+    while (reader.ok && reader.remaining > 0) this.#set(reader.text(nameBytesMax), reader.varint());
     if (!reader.ok) throw new ClusterError('damaged', 'the list of the devices of a history is malformed');
+  }
+
+  #set(device: string, day: number): void {
+    const { size } = this.#lastDays;
+    if (this.#lastDays.set(device, day).size === size) return;
+    this.#heapBytes += weighName(device);
+    for (const expected of this.#expected) expected.delete(device);
   }
 
   #forget(device: string): void {
     if (!this.#lastDays.delete(device)) return;
+    this.#heapBytes -= weighName(device);
     this.#revision += 1;
     this.#namesChanged();
   }
