@@ -10,6 +10,7 @@ import type { Terminal } from '../host/commands/terminal.js';
 import { textToValue } from '../host/commands/text-to-value.js';
 import type { BuiltInService, Wire } from '../host/operations/wire.js';
 import { holdProcess, NodeClock } from '../io/nodejs/node-clock.js';
+import { readProcessUser } from '../io/nodejs/process-facts.js';
 import type { GuestOptions } from '../node/guests/connect-guest.js';
 import { openClient } from './login/console-client.js';
 import { findLogin } from './login/saved-login.js';
@@ -58,6 +59,7 @@ export function createWork({ terminal, connect }: CommandContext, flags: CommonF
     hint: (text) => (json ? undefined : terminal.note(text)),
     toValue: (text) => textToValue(text, (warning) => terminal.note(warning)),
     variable: (name) => readVariable(terminal.env, name),
+    findUser: () => work.variable('USER') ?? work.variable('USERNAME') ?? readProcessUser(),
     connect: async (run) => {
       const login = findLogin(terminal.env, flags.node, key);
       const keyName = flags.key === undefined ? 'SCALEBUS_KEY' : '--key';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { tmpdir, userInfo } from 'node:os';
 import { join } from 'node:path';
 import { createProgram } from '../../src/cli/commands.js';
 import { createNode } from '../../src/node/create-node.js';
@@ -30,7 +30,10 @@ describe('scalebus alarm', () => {
       assert.match(await run(0, 'ls'), /küche {2}warning .*unseen/);
       assert.match(await run(0, 'ack', 'r', 'küche', '--by', 'ann'), /seen by ann/);
       assert.match(await run(3, 'ack', 'r', 'hall'), /no alarm for the key hall/);
-      assert.match(await run(0, 'clear', 'r', 'küche', '--note', 'sold', '--json'), /"active":false.*"note":"sold"/);
+      const cleared = await run(0, 'clear', 'r', 'küche', '--note', 'sold', '--json');
+      assert.match(cleared, /"active":false.*"note":"sold"/);
+      // The terminal has no variable USER.
+      assert.ok(cleared.includes(`"by":${JSON.stringify(userInfo().username)}`), cleared);
       assert.equal(await run(0, 'ls', 'r'), 'no alarm is active');
     } finally {
       await node.stop();

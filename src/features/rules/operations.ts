@@ -326,6 +326,6 @@ async function readAlarms(work: GuestWork, query: AlarmQuery): Promise<AlarmPage
   }
 }
 
-function withUser(input: AlarmRequest, { variable }: Work): AlarmRequest {
-  return { by: variable('USER') ?? variable('USERNAME'), ...input };
+function withUser(input: AlarmRequest, { findUser }: Work): AlarmRequest {
+  return { by: findUser(), ...input };
 }

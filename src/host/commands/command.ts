@@ -18,6 +18,8 @@ export interface Work {
   readonly toValue: (text: string | undefined) => unknown;
   /** An environment variable. An empty one counts as not set. */
   readonly variable: (name: string) => string | undefined;
+  /** The user of the shell, or else of the process. */
+  readonly findUser: () => string | undefined;
   /** The flags with a value, in the order in which they were typed. */
   readonly typed: readonly { readonly flag: string; readonly text: string }[];
 }

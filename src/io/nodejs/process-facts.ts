@@ -1,4 +1,4 @@
-import { hostname, networkInterfaces } from 'node:os';
+import { hostname, networkInterfaces, userInfo } from 'node:os';
 import type { ProcessFacts } from '../../core/process-facts.js';
 
 /** Facts of this process. The MAC address is from the network card with the address `host`, or else from the first card. */
@@ -20,4 +20,14 @@ export function readProcessFacts(host: string): ProcessFacts {
 export function readUserName(): string | undefined {
   const { env } = process;
   return env['SUDO_USER'] ?? env['USER'] ?? env['USERNAME'];
+}
+
+/** The name of the system's user as whom this process runs. */
+export function readProcessUser(): string | undefined {
+  try {
+    return userInfo().username;
+  } catch {
+    // A container may run as a number that has no name.
+    return undefined;
+  }
 }
