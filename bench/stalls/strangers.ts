@@ -48,6 +48,19 @@ export async function ports(rig: Rig, node: MeasuredNode): Promise<void> {
       await check();
     });
   }
+  for (const [name, url, check] of streams.filter(([, { protocol }]) => protocol === 'http:')) {
+    await rig.measure(`${name}: 10 connections with 8,000 pipelined requests`, async () => {
+      const requests = rig.list(8000, () => 'GET / HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n').join('');
+      await Promise.all(rig.list(10, () => sendAndClose(url, requests)));
+      await check();
+    });
+    await rig.measure(`${name}: a body of 100,000 chunks`, async () => {
+      const head =
+        'POST /api/login HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Type: application/json\r\nTransfer-Encoding: chunked';
+      await sendAndClose(url, `${head}\r\n\r\n${rig.list(100_000, () => '1\r\n[\r\n').join('')}`);
+      await check();
+    });
+  }
   const datagrams = [
     ['gossip', cluster, join],
     [

@@ -20,6 +20,7 @@ import { readPackedPage } from './packed-page.js';
 import { hostOf } from '../host/host-of.js';
 import { auditOf } from '../host/node-audit.js';
 import { watchCertificates } from '../io/tls/certificates.js';
+import { paceRequests } from '../io/transport/paced-requests.js';
 import { proxiesToRanges } from '../io/transport/proxies-field.js';
 import { ConsolePort, requestMs } from './access/console-port.js';
 import { followLabels } from '../features/devices/api/follow-labels.js';
@@ -37,6 +38,8 @@ export interface OpenConsole {
 }
 
 const connectionsMax = 1000;
+/** A connection with more unanswered requests is not read. */
+const pipelinedMax = 8;
 
 let page: Promise<ReadonlyMap<string, PageFile>> | undefined;
 
@@ -95,6 +98,7 @@ export async function openConsole(node: ClusterNode, options: ConsoleSettings): 
     sockets,
     createServer: async () => {
       const server = await createServer(options.tls, files);
+      paceRequests(server, clock, pipelinedMax);
       port.watch(server, connectionsMax + socketsMax);
       return server;
     },

@@ -59,6 +59,15 @@ describe('the console before a login', () => {
     );
   });
 
+  it('answers pipelined requests in their order, also more than it holds at a time', async () => {
+    await open({ users });
+    const socket = dial();
+    const pair = 'GET /livez HTTP/1.1\r\nhost: a\r\n\r\nGET /api/members HTTP/1.1\r\nhost: a\r\n\r\n';
+    socket.write(`${pair.repeat(20)}GET /livez HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n`);
+    const statuses = (await socket.toArray()).join('').match(/(?<=HTTP\/1.1 )\d+/g);
+    assert.equal(statuses?.join(' '), `${'200 401 '.repeat(20)}200`);
+  });
+
   it('closes the oldest silent connection when it is full @slow', async () => {
     await open({ users, socketsMax: 0 });
     const closed = once(dial().resume(), 'close');

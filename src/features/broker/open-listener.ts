@@ -85,7 +85,8 @@ export async function openListener(listener: BrokerListener, deps: ListenerDeps)
   };
 }
 
-async function createLayers(listener: BrokerListener, { files, packetBytesMax }: ListenerDeps): Promise<Layer[]> {
+async function createLayers(listener: BrokerListener, deps: ListenerDeps): Promise<Layer[]> {
+  const { files, packetBytesMax } = deps;
   const { scheme, proxies, tls, path, origins } = listener;
   const layers: Layer[] = [];
   if (proxies !== undefined) {
@@ -104,7 +105,8 @@ async function createLayers(listener: BrokerListener, { files, packetBytesMax }:
     (!listener.access.isLocalOnly || isLoopbackHost(findAddress(origin.replace(/^\w+:\/\//, ''), 0)?.host ?? ''));
   // One frame can carry several packets.
   const frameBytesMax = packetBytesMax + 1_048_576;
-  return [...layers, createWebSocketLayer({ protocols: ['mqtt', 'mqttv3.1'], path, allowsOrigin, frameBytesMax })];
+  const options = { protocols: ['mqtt', 'mqttv3.1'], path, allowsOrigin, frameBytesMax };
+  return [...layers, createWebSocketLayer(deps.parts.clock, options)];
 }
 
 async function createTlsLayer(tls: MqttTls, files: WatchedFiles): Promise<Layer> {

@@ -1,7 +1,9 @@
 import { createServer, type IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { createWebSocketStream, type WebSocket, WebSocketServer } from 'ws';
+import type { Clock } from '../../core/clock.js';
 import type { Arrival, Layer, LayerExit } from './layered-listener.js';
+import { paceRequests } from './paced-requests.js';
 import { refuseTinyFragments } from './tiny-fragments.js';
 
 /** Which WebSocket clients are accepted. */
@@ -16,7 +18,7 @@ export interface WebSocketLayerOptions {
 }
 
 /** Carries a stream of bytes in binary WebSocket frames. The borders of frames mean nothing. */
-export function createWebSocketLayer(options: WebSocketLayerOptions): Layer {
+export function createWebSocketLayer(clock: Clock, options: WebSocketLayerOptions): Layer {
   const waiting = new WeakMap<Duplex, { readonly arrival: Arrival; readonly exit: LayerExit }>();
   const refuse = (stream: Duplex, status: string, reason: string): void => {
     const answer = `HTTP/1.1 ${status}\r\nConnection: close\r\nContent-Type: text/plain\r\n\r\n${reason}\n`;
@@ -33,6 +35,8 @@ export function createWebSocketLayer(options: WebSocketLayerOptions): Layer {
   const http = createServer((_request, response) => {
     response.writeHead(426, { connection: 'close', upgrade: 'websocket' }).end('connect with WebSocket\n');
   });
+  // The first answer closes the connection.
+  paceRequests(http, clock, 1);
   http.on('clientError', (error, stream) => {
     if (stream.writable) refuse(stream, '400 Bad Request', `this listener expects WebSocket: ${error.message}`);
     else stream.destroy();

@@ -2,11 +2,15 @@ import { createServer, type IncomingMessage, type Server, STATUS_CODES } from 'n
 import { addressToText } from '../../../../core/address.js';
 import { type IpRange, remoteToHost } from '../../../../core/ip-range.js';
 import { findForwardedHost } from '../../../../io/transport/forwarded-for.js';
+import { paceRequests } from '../../../../io/transport/paced-requests.js';
 import type { Connection } from '../../../../io/transport/connections.js';
 import type { ComponentContext } from '../clients/component-context.js';
 import type { Credentials } from '../clients/request-clients.js';
 import { ConnectionStream } from './connection-stream.js';
 import type { Stranger } from '../../../../io/transport/stranger-limit.js';
+
+/** A connection with more unanswered requests is not read. The HTTP service closes it at the same number. */
+const pipelinedMax = 64;
 
 /** Reads HTTP requests from connections. Its time limits use the node's clock. */
 export class HttpFront {
@@ -16,6 +20,7 @@ export class HttpFront {
 
   constructor(context: ComponentContext) {
     this.#context = context;
+    paceRequests(this.server, context.clock, pipelinedMax);
     this.server.on('clientError', (error, stream) => {
       if (!(stream instanceof ConnectionStream) || stream.destroyed) return;
       context.report('malformed', stream.connection.remote, error.message);
