@@ -139,6 +139,10 @@ export async function api(rig: Rig, node: MeasuredNode): Promise<void> {
       await Promise.all(ids.map((device) => askApi(node, 'devices/put', { device, entry: { labels: { site: 'a' } } })));
     }
   });
+  const labels = Object.fromEntries(Array.from({ length: 40_000 }, (_, at) => [`k${at}`, 'v']));
+  await rig.measure('refuse a device with 40,000 labels', () =>
+    askApi(node, 'devices/put', { device: 'meter/wide', entry: { labels } }, 413),
+  );
   await rig.measure('list 500 devices', () => askApi(node, 'devices?limit=500'));
   await rig.measure('20 reports of 6,000 properties by HTTP', async () => {
     const request = { method: 'POST', body: JSON.stringify(wide(6000)) };

@@ -54,7 +54,8 @@ function formToSchema(form: ReturnType<typeof formOf>, place: Place): JsonSchema
   if (form.kind === 'lazy') return fieldToSchema(form.get(), place);
   if (form.kind === 'group') return groupToSchema(form.shape, place);
   if (form.kind === 'map') {
-    return { type: 'object', additionalProperties: fieldToSchema(form.item, below('additionalProperties')) };
+    const limit = form.most === undefined ? {} : { maxProperties: form.most };
+    return { type: 'object', additionalProperties: fieldToSchema(form.item, below('additionalProperties')), ...limit };
   }
   if (form.kind === 'either') {
     return {

@@ -41,6 +41,11 @@ interface ListTraits<Item> extends Limited<readonly Item[]> {
   readonly single?: boolean | 'commas';
 }
 
+interface MapTraits<Item> extends Traits<Readonly<Record<string, Item>>> {
+  /** The largest number of names. */
+  readonly most?: number;
+}
+
 const noLimit = Number.MAX_SAFE_INTEGER;
 
 /** Named fields. They are read in camelCase and in snake_case. A group inside another gets its defaults only with `usual: {}`. */
@@ -192,11 +197,11 @@ export function list<Item extends Field, const T extends ListTraits<Given<Item>>
 }
 
 /** Values under names that the user chooses, such as tags. The names stay as they were typed. */
-export function map<Item extends Field, const T extends Traits<Readonly<Record<string, Given<Item>>>> = Traits<never>>(
+export function map<Item extends Field, const T extends MapTraits<Given<Item>> = Traits<never>>(
   item: Item,
-  traits?: Only<T, Traits>,
+  traits?: Only<T, MapTraits<unknown>>,
 ): Field<Readonly<Record<string, Given<Item>>>, Readonly<Record<string, Resolved<Item>>>, PresenceOf<T>> {
-  return { form: { kind: 'map', item }, traits: traits ?? {} };
+  return { form: { kind: 'map', item, most: traits?.most }, traits: traits ?? {} };
 }
 
 /** One of several groups. The field `tag` says which: `union('kind', { jwt: fields({…}), sql: fields({…}) })`. */

@@ -25,13 +25,15 @@ export function read(field: Field, value: unknown, options: ReadOptions = {}): u
   const result = readValue(field, { value, typed: options.typed, path: [], options, faults });
   if (faults.length === 0) return result;
   const lines = faults.slice(0, linesMax).map(({ message }) => message);
-  if (faults.length > linesMax) lines.push(`and ${faults.length - linesMax} more mistakes`);
+  const about = faults.length > faultsMax ? 'at least ' : '';
+  if (faults.length > linesMax) lines.push(`and ${about}${faults.length - linesMax} more mistakes`);
   const details = faults.slice(0, faultsMax);
   // Node prints `details` with an error, and a program has no lines to find.
   throw new ClusterError('invalid-options', lines.join('\n'), options.of === undefined ? { details } : {});
 }
 
 const linesMax = 10;
+/** A group, list or map with more mistakes is not read further, because a mistake costs far more than a right value. */
 const faultsMax = 100;
 
 /** The parts of a resource that are read. */
@@ -76,19 +78,35 @@ function readForm(field: Field, reading: Reading): unknown {
   if (form.kind === 'union') return readUnion(field, form, reading);
   if (form.kind === 'either') return readEither(field, form.choices, reading);
   if (form.kind === 'converted') return readConverted(field, form, reading);
-  return form.kind === 'map' ? readMap(field, form.item, reading) : readLeaf(field, form, reading);
+  return form.kind === 'map' ? readMap(field, form, reading) : readLeaf(field, form, reading);
 }
 
-function readMap(field: Field, item: Field, reading: Reading): unknown {
+function readMap(field: Field, { item, most = Infinity }: Form & { kind: 'map' }, reading: Reading): unknown {
   const { value } = reading;
   if (!isRecord(value) || Symbol.iterator in value) return reportExpected(field, reading, 'type');
-  const entries = Object.keys(value).map((name) => {
+  const names = Object.keys(value);
+  if (names.length > most) return report(reading, `give at most ${most} names, not ${names.length}`);
+  const entries = readEach(names, reading, (name): [string, unknown] => {
     const part = stepInto(reading, name);
     // A tag may be empty, or be the word `null`.
     const isText = item.form.kind === 'text' && part.value === null && part.typed !== undefined;
     return [name, readValue(item, isText ? { ...part, value: part.typed } : part)];
   });
   return Object.fromEntries(entries);
+}
+
+function readEach<Part, Result>(
+  parts: readonly Part[],
+  { faults }: Reading,
+  readPart: (part: Part, index: number) => Result,
+): Result[] {
+  const results: Result[] = [];
+  const faultsEnd = faults.length + faultsMax;
+  for (const part of parts) {
+    if (faults.length > faultsEnd) break;
+    results.push(readPart(part, results.length));
+  }
+  return results;
 }
 
 /** The reading of a field or an item of a value. */
@@ -110,7 +128,9 @@ function readGroup(field: Field, shape: Shape, reading: Reading, tag?: string): 
   const value = isCode ? withInherited(reading.value, shape) : reading.value;
   const result: Record<string, unknown> = {};
   const givenAs = new Map<string, string>();
+  const faultsEnd = faults.length + faultsMax;
   for (const key of Object.keys(value)) {
+    if (faults.length > faultsEnd) return result;
     if (key === tag) continue;
     const spelling = findField(shape, key, options);
     if (spelling === undefined) {
@@ -213,13 +233,14 @@ function unknownFault(shape: Shape, key: string, { value, path, options }: Readi
 
 function readList(field: Field, { item, single, least, most }: Form & { kind: 'list' }, reading: Reading): unknown {
   const { value, path, options, faults } = reading;
-  let parts: readonly Reading[];
-  if (Array.isArray(value)) parts = Array.from(value, (_, index) => stepInto(reading, index));
-  else if (single === false) return reportExpected(field, reading, 'type');
-  else if (single === true || typeof value !== 'string') parts = [reading];
-  else parts = splitList(value).map((text) => ({ value: text, typed: text, path, options, faults }));
-  if (parts.length >= least && parts.length <= most) return parts.map((part) => readValue(item, part));
-  return report(reading, `give ${expectedOf(field)}, not ${parts.length} items`);
+  const readItems = <Item>(items: readonly Item[], toReading: (one: Item, index: number) => Reading): unknown =>
+    items.length >= least && items.length <= most
+      ? readEach(items, reading, (one, index) => readValue(item, toReading(one, index)))
+      : report(reading, `give ${expectedOf(field)}, not ${items.length} items`);
+  if (Array.isArray(value)) return readItems(value, (_, index) => stepInto(reading, index));
+  if (single === false) return reportExpected(field, reading, 'type');
+  if (single === true || typeof value !== 'string') return readItems([reading], (one) => one);
+  return readItems(splitList(value), (text) => ({ value: text, typed: text, path, options, faults }));
 }
 
 /** The items of a text with commas between them. */

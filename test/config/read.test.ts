@@ -281,3 +281,21 @@ describe('the JSON Schema of declared options', () => {
     assert.throws(() => read(tree, { parts: [{ size: 0 }] }), /parts\[0\]\.size/);
   });
 });
+
+describe('reading very many parts', () => {
+  const many = Array.from({ length: 2000 }, (_, at) => `k${at}`);
+  const wide = Object.fromEntries(many.map((name) => [name, 'v']));
+
+  it('counts the items of a list and the names of a map before it reads one', () => {
+    const never = converted(text(), () => assert.fail('it was read'));
+    assert.throws(() => read(list(never, { most: 10 }), many), /^[^\n]*not 2000 items$/);
+    assert.throws(() => read(map(never, { most: 10 }), wide), /^[^\n]*at most 10 names, not 2000$/);
+    assert.deepEqual(read(map(text(), { most: 2000 }), wide), wide);
+  });
+
+  it('stops after a hundred mistakes in a list, a map or a group', () => {
+    assert.throws(() => read(list(count()), many), /and at least 91 more mistakes$/);
+    assert.throws(() => read(map(count()), wide), /and at least 91 more mistakes$/);
+    assert.throws(() => read(fields({ size: count() }), wide), /and at least 91 more mistakes$/);
+  });
+});

@@ -1,4 +1,4 @@
-import { isPlainObject } from '../../../core/data.js';
+import { dataDepthMax, isPlainObject } from '../../../core/data.js';
 import { ClusterError } from '../../../core/errors.js';
 import { findJsonFault } from '../../../core/json-data.js';
 import {
@@ -15,13 +15,19 @@ import { sealedMark } from './sealed-secrets.js';
 
 const fields: ReadonlySet<string> = new Set(['parent', 'labels', 'settings', 'secrets', 'disabled']);
 const entryBytesMax = 16_384;
+/** Enough for a change that removes all of a full entry and fills it again. An item of a list counts as a third, because it can be that short. */
+const changedFieldsMax = 6000;
 
-/** Throws `invalid-options` or `invalid-value` for a wrong entry. */
+/** Throws `invalid-options` or `invalid-value` for a wrong entry, and `too-large` for one with far too many fields. */
 export function checkEntry(name: string, entry: DeviceEntry): void {
   checkOptionNames(entry, fields, 'a device');
   const { parent = '', labels, secrets, settings = {}, disabled = false } = entry;
   if (parent !== '' && (typeof parent !== 'string' || toName(parent) === name)) {
     throw optionError('parent', 'give product/id of another device', parent);
+  }
+  if (countDown([labels, secrets, settings], changedFieldsMax + 1, 0) < 0) {
+    const text = `the entry of a device has at most ${entryBytesMax} bytes, and a change at most ${changedFieldsMax} fields`;
+    throw new ClusterError('too-large', text);
   }
   checkTexts('labels', labels);
   checkTexts('secrets', secrets);
@@ -32,6 +38,18 @@ export function checkEntry(name: string, entry: DeviceEntry): void {
   checkFlag('disabled', disabled);
   const fault = findJsonFault(settings, () => false);
   if (fault !== undefined) throw new ClusterError('invalid-value', `settings.${fault.path}: ${fault.why}`);
+}
+
+/** What is left of `fieldsLeft` after the fields of a value. It stops as soon as that is negative. */
+function countDown(value: unknown, fieldsLeft: number, depth: number): number {
+  if (depth > dataDepthMax || !(Array.isArray(value) || isFields(value))) return fieldsLeft;
+  let left = fieldsLeft - (Array.isArray(value) ? value.length / 3 : Object.keys(value).length);
+  if (left < 0) return left;
+  for (const part of Object.values(value)) {
+    left = countDown(part, left, depth + 1);
+    if (left < 0) break;
+  }
+  return left;
 }
 
 /** Throws `invalid-options` unless all fields are texts. The message shows no value, because it may be a secret. */

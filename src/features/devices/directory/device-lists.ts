@@ -1,4 +1,5 @@
 import { mergePages, type SortedPage } from '../../../core/collections/sorted-pages.js';
+import { ClusterError } from '../../../core/errors.js';
 import { checkInteger, checkOptionNames, checkWord, optionError } from '../../../core/option-checks.js';
 import type { DeviceInfo, DevicePage, DeviceState } from '../api.js';
 import { checkTexts } from './device-entry.js';
@@ -24,10 +25,15 @@ export interface CountFilter extends ScopedFilter {
 
 const states = ['online', 'offline', 'silent', 'unknown'] as const;
 const slotsAtOnce = 8;
+const labelsMax = 100;
 
 /** Throws `invalid-options` for a wrong filter. A misspelled field must not select every device. */
 export function checkFilter(filter: ScopedQuery, ...more: readonly string[]): void {
   checkOptionNames(filter, new Set(['product', 'labels', 'devices', 'parent', 'scope', ...more]), 'a device filter');
+  // Each label is compared for each device.
+  if (typeof filter.labels === 'object' && Object.keys(filter.labels ?? {}).length > labelsMax) {
+    throw new ClusterError('invalid-options', `option labels: give at most ${labelsMax} labels`);
+  }
   checkTexts('labels', filter.labels);
   for (const option of ['product', 'parent', 'search', 'after'] as const) {
     if (typeof (filter[option] ?? '') !== 'string') throw optionError(option, 'give a text', filter[option]);

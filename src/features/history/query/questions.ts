@@ -22,7 +22,7 @@ export const callerShape = { scope: list(name), tenant: name };
 const rangeShape = {
   ...callerShape,
   product: name,
-  labels: map(text({ least: 0 })),
+  labels: map(text({ least: 0 }), { most: 100 }),
   devices: list(name, { most: 1000 }),
   parent: name,
   history: name,
@@ -38,7 +38,12 @@ export const questions = {
   range: fields(rangeShape),
   read: fields(selectionShape),
   points: fields({ ...selectionShape, ...pagingShape }),
-  entries: fields({ ...rangeShape, ...pagingShape, kinds: list(choice(entryKinds), { usual: entryKinds }), name }),
+  entries: fields({
+    ...rangeShape,
+    ...pagingShape,
+    kinds: list(choice(entryKinds), { usual: entryKinds, most: 100 }),
+    name,
+  }),
   query: fields({
     ...selectionShape,
     every: data(),
