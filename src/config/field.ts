@@ -83,7 +83,7 @@ export type LeafForm =
 export type Form =
   | LeafForm
   | ({ readonly kind: 'list'; readonly item: Field; readonly single: boolean | 'commas' } & Range)
-  | { readonly kind: 'map'; readonly item: Field; readonly most?: number | undefined }
+  | { readonly kind: 'map'; readonly item: Field; readonly most?: number }
   | { readonly kind: 'group'; readonly shape: Shape }
   | { readonly kind: 'union'; readonly tag: string; readonly groups: Readonly<Record<string, Group>> }
   | { readonly kind: 'either'; readonly choices: readonly Field[] }

@@ -201,7 +201,8 @@ export function map<Item extends Field, const T extends MapTraits<Given<Item>> =
   item: Item,
   traits?: Only<T, MapTraits<unknown>>,
 ): Field<Readonly<Record<string, Given<Item>>>, Readonly<Record<string, Resolved<Item>>>, PresenceOf<T>> {
-  return { form: { kind: 'map', item, most: traits?.most }, traits: traits ?? {} };
+  const limit = traits?.most === undefined ? {} : { most: traits.most };
+  return { form: { kind: 'map', item, ...limit }, traits: traits ?? {} };
 }
 
 /** One of several groups. The field `tag` says which: `union('kind', { jwt: fields({…}), sql: fields({…}) })`. */

@@ -1,5 +1,6 @@
 import { call, defineService, stream } from '../../cluster/rpc/contract.js';
 import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
+import { ClusterError, readField } from '../../core/errors.js';
 import type {
   AppendOptions,
   AppendReceipt,
@@ -54,7 +55,10 @@ export function streamAccessHandlers(streams: Streams): ServiceHandlers<typeof s
   return {
     list: () => streams.list(),
     info: async ({ stream: name }) => (await streams.open(name)).info(),
-    define: async ({ stream: name, definition }) => (await streams.define(name, definition)).info(),
+    define: async ({ stream: name, definition }) => {
+      checkPatternCount(definition);
+      return (await streams.define(name, definition)).info();
+    },
     remove: ({ stream: name }) => streams.remove(name),
     append: async ({ stream: name, value, ...options }) => (await streams.open(name)).append(value, options),
     read: ({ stream: name, ...query }, { signal }) => readItems(streams, name, { ...query, signal }),
@@ -62,8 +66,24 @@ export function streamAccessHandlers(streams: Streams): ServiceHandlers<typeof s
   };
 }
 
+const patternsMax = 1000;
+
+/** Throws `too-large` if a definition or a query from outside has too many patterns and sources. Stored definitions have no such limit. */
+export function checkPatternCount(given: unknown): void {
+  const sources = listIn(given, 'sources');
+  const own = listIn(given, 'topics').length + sources.length;
+  const count = own > patternsMax ? own : sources.reduce((sum: number, one) => sum + listIn(one, 'topics').length, own);
+  if (count > patternsMax) throw new ClusterError('too-large', `give at most ${patternsMax} patterns and sources`);
+}
+
+function listIn(value: unknown, name: string): readonly unknown[] {
+  const found = readField(value, name);
+  return Array.isArray(found) ? found : [];
+}
+
 /** Gaps come in their place between the events. */
 async function* readItems(streams: Streams, name: string, options: ReadOptions): AsyncGenerator<StreamItem, undefined> {
+  checkPatternCount(options);
   const gaps: StreamGap[] = [];
   const opened = await streams.open(name);
   for await (const event of opened.read({ ...options, onGap: (gap) => gaps.push(gap) })) {

@@ -5,7 +5,7 @@ import { findOwnName, findTenant } from '../../core/tenant-names.js';
 import { readName, type TenantCall, unchanged } from '../../host/operations/tenant-call.js';
 import type { AppendReceipt, StreamInfo } from './api.js';
 import type { StreamSettings } from './options.js';
-import type { AppendRequest, StreamItem, StreamQuery } from './stream-access.js';
+import { type AppendRequest, checkPatternCount, type StreamItem, type StreamQuery } from './stream-access.js';
 
 /** Throws `invalid-options` for what the stream of a tenant cannot have. */
 export function checkTenantStream({ sources = [] }: StreamSettings): void {
@@ -58,10 +58,13 @@ export const appendOfTenant: TenantCall<AppendRequest, AppendReceipt> = {
 
 /** `read` for a tenant. All records of its stream are its own, also those that a program has appended on another topic. */
 export const readOfTenant: TenantCall<StreamQuery, StreamItem> = {
-  input: ({ topics, ...input }, tenant) => ({
-    ...toClusterStreamName(input, tenant),
-    ...(topics !== undefined && { topics: toClusterPatterns(tenant, topics) }),
-  }),
+  input: ({ topics, ...input }, tenant) => {
+    checkPatternCount({ topics });
+    return {
+      ...toClusterStreamName(input, tenant),
+      ...(topics !== undefined && { topics: toClusterPatterns(tenant, topics) }),
+    };
+  },
   output: (item, tenant) => {
     if ('gap' in item) return item;
     const { event } = item;
