@@ -9,8 +9,8 @@ import type { Credentials } from '../clients/request-clients.js';
 import { ConnectionStream } from './connection-stream.js';
 import type { Stranger } from '../../../../io/transport/stranger-limit.js';
 
-/** A connection with more unanswered requests is not read. The HTTP service closes it at the same number. */
-const pipelinedMax = 64;
+/** Requests of one connection that may wait for their answers. */
+export const pipelinedMax = 64;
 
 /** Reads HTTP requests from connections. Its time limits use the node's clock. */
 export class HttpFront {

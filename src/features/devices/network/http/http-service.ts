@@ -15,7 +15,7 @@ import type { ConnectionService } from '../clients/socket-component.js';
 import { ByteWindow } from '../framing/byte-window.js';
 import { noHeaders } from '../framing/topic-line.js';
 import { ConnectionStream } from './connection-stream.js';
-import { findQuery, HttpFront, readCredentials, turnAway } from './http-front.js';
+import { findQuery, HttpFront, pipelinedMax, readCredentials, turnAway } from './http-front.js';
 import type { Stranger } from '../../../../io/transport/stranger-limit.js';
 
 interface Exchange {
@@ -195,7 +195,6 @@ function findTopic(url: string): string | undefined {
   }
 }
 
-const pipelinedMax = 64;
 const methods = ['GET', 'POST', 'PUT'];
 const formats = new Map<string | undefined, TransportMessage['format']>([
   ['application/cbor', 'cbor'],
