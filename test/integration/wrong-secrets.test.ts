@@ -4,6 +4,7 @@ import { connect } from 'node:net';
 import mqtt from 'mqtt';
 import { generate } from 'mqtt-packet';
 import { bytesToText } from '../../src/core/text.js';
+import { loadDevices } from '../../src/features/devices/api/directory.js';
 import { auditOf } from '../../src/host/node-audit.js';
 import {
   type Authenticate,
@@ -80,15 +81,21 @@ describe('wrong secrets', () => {
 
   for (const [name, open] of Object.entries(ways)) {
     if (name === 'console') continue;
-    it(`include one that is replaced during its check at the ${name}`, async () => {
-      const put = (password: string): Promise<unknown> => node.devices.put('room/r1', { secrets: { password } });
-      await put('old');
+    it(`include one that is replaced during its check at the ${name}, unless the hook has done that`, async () => {
+      // A command uses the directory itself.
+      let putter: Pick<ClusterNode['devices'], 'put'> = await loadDevices(node);
+      let count = 0;
+      const renew = (): Promise<unknown> => putter.put('room/r1', { secrets: { password: `p${(count += 1)}` } });
+      await renew();
       const logIn = await open(node, async (attempt) => {
         const admission = await node.devices.authenticate(attempt);
-        await put('new');
+        if (admission.kind === 'admitted') await renew();
         return admission;
       });
-      assert.deepEqual([await logIn('old', 'room/r1'), await logIn('new', 'room/r1')], [false, true]);
+      const results = [await logIn('p1', 'room/r1')];
+      putter = node.devices;
+      for (const password of ['p2', 'p3', 'p2']) results.push(await logIn(password, 'room/r1'));
+      assert.deepEqual(results, [false, true, true, false]);
     });
   }
 

@@ -10,6 +10,8 @@ export interface Revocation {
   readonly keepsSessions: boolean;
   /** Sessions that stay lose their delayed wills, which somebody without the right may have left. */
   readonly endsWills?: boolean;
+  /** The program of this node has replaced a secret, which one of its hooks may do for the very login that it checks. */
+  readonly isByProgram?: boolean;
   /** A right was taken away. Gives the rights at the time of the call: a session ends if they still refuse it a while later. */
   readonly findRights?: () => SessionRights;
 }
@@ -47,9 +49,17 @@ export function firstRevoked(one: RevokedSignal, other: RevokedSignal): RevokedS
   };
 }
 
+/** The last revocation of a name. */
+interface Last {
+  readonly count: number;
+  readonly revocation: Revocation;
+  /** The count of the last one that was not by the program, or 0. */
+  readonly countOfOthers: number;
+}
+
 /** Ends principals by their name. A name costs memory only while somebody listens to it, or shortly after it was revoked. */
 export class Revocations {
-  readonly #last = new BoundedMap<string, { readonly count: number; readonly revocation: Revocation }>(namesMax);
+  readonly #last = new BoundedMap<string, Last>(namesMax);
   readonly #handles = new Map<string, Set<(reason: Revocation) => void>>();
   readonly #listeners = new Listeners<readonly [name: string, revocation: Revocation]>();
   #count = 0;
@@ -66,7 +76,8 @@ export class Revocations {
 
   revoke(name: string, revocation: Revocation): void {
     this.#count += 1;
-    this.#last.set(name, { count: this.#count, revocation });
+    const countOfOthers = revocation.isByProgram === true ? (this.#last.get(name)?.countOfOthers ?? 0) : this.#count;
+    this.#last.set(name, { count: this.#count, revocation, countOfOthers });
     const handles = this.#handles.get(name) ?? [];
     this.#handles.delete(name);
     this.#listeners.tell([name, revocation]);
@@ -82,6 +93,11 @@ export class Revocations {
   find(name: string, since: number): Revocation | undefined {
     const last = this.#last.get(name);
     return last !== undefined && last.count > since ? last.revocation : undefined;
+  }
+
+  /** The `since` for a login that a hook has just admitted. A hook that renews the secret at each login would otherwise let nobody in. */
+  afterHook(name: string, since: number): number {
+    return (this.#last.get(name)?.countOfOthers ?? 0) > since ? since : this.#count;
   }
 
   /** Calls `handle` at the next revocation of a name. */

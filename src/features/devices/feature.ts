@@ -6,7 +6,8 @@ import { resources } from '../../state/resources/feature.js';
 import { streams } from '../../state/streams/feature.js';
 import { takers } from '../../state/takers/feature.js';
 import type { Devices } from './api.js';
-import { devicesOf, devicesRef, loadDevices } from './api/directory.js';
+import { devicesOf, devicesRef, loadDevices, secretPutsOf } from './api/directory.js';
+import { toName } from './directory/device-name.js';
 import { convertIdleRecords } from './directory/idle-records.js';
 import { removeDevice } from './remove-device.js';
 
@@ -26,13 +27,29 @@ export const devices = defineFeature({
 function createApi(host: FeatureHost): Devices {
   const load = (): Promise<Devices> => loadDevices(host);
   return {
-    ...callLater(load, ['get', 'list', 'count', 'put', 'kick', 'command', 'result', 'read']),
+    ...callLater(load, ['get', 'list', 'count', 'kick', 'command', 'result', 'read']),
     ...callLater(load, ['history', 'log']),
+    put: async (device, entry) => {
+      const directory = await load();
+      const put = (): ReturnType<Devices['put']> => directory.put(device, entry);
+      return entry?.secrets === undefined ? put() : whileCounted(secretPutsOf(host), toName(device), put);
+    },
     remove: (device, options) => removeDevice(host, device, options),
     authenticate: async (attempt) => (await load()).authenticate(attempt),
     watch: (options) => iterateLater(async () => (await load()).watch(options)),
     commandAll: (...given) => iterateLater(async () => (await load()).commandAll(...given)),
   };
+}
+
+async function whileCounted<T>(counts: Map<string, number>, name: string, work: () => Promise<T>): Promise<T> {
+  counts.set(name, (counts.get(name) ?? 0) + 1);
+  try {
+    return await work();
+  } finally {
+    const left = (counts.get(name) ?? 1) - 1;
+    if (left === 0) counts.delete(name);
+    else counts.set(name, left);
+  }
 }
 
 /** No generator, because that could not be ended while it waits for an item. */

@@ -1,5 +1,4 @@
 import { cancelOf } from '../../cluster/rpc/cancel-of.js';
-import type { RpcManager } from '../../cluster/rpc/rpc-manager.js';
 import { createMsgpackCodec, createViewingCodec } from '../../io/codec/msgpack-codec.js';
 import { must } from '../../core/assert.js';
 import { DirectoryWire } from './directory/device-record.js';
@@ -18,10 +17,9 @@ import type { FeatureHost } from '../../host/feature.js';
 import { placementOf } from '../../state/placement/feature.js';
 import { streams } from '../../state/streams/feature.js';
 import { keeperOf } from '../../state/takers/api/keeper-of.js';
-import { bridgeHistory, deviceRevocationsOf, type RunningDevices } from './api/directory.js';
+import { bridgeHistory, deviceRevocationsOf, type RunningDevices, secretPutsOf } from './api/directory.js';
 import { historyNotesOf } from './api/history-notes.js';
 import { productsOf } from './api/node-products.js';
-import type { Revocations } from '../../cluster/access/revocations.js';
 
 /** Lets a node own device records and use all devices. */
 export async function start(node: FeatureHost): Promise<RunningDevices> {
@@ -80,7 +78,7 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
     if (members.has(link.peer.name)) devices.onMembersChanged();
   });
   const ended = followEndedLogins(node, devices);
-  serveHolder(rpc, devices, deviceRevocationsOf(node), ended);
+  serveHolder(node, devices, ended);
   const handlers = devicesHandlers(devices, productsOf(node), (device, options) => removeDevice(node, device, options));
   rpc.register(devicesContract, handlers, { id: 'node', tags: { [historyTag]: '' } });
   const unlistenTenants = parts.access.whenTenants(() => devices.host.followTenants());
@@ -124,14 +122,9 @@ function followEndedLogins(node: FeatureHost, { host: { held } }: NodeDevices): 
 }
 
 /** Lets other nodes reach the devices of this one. */
-function serveHolder(
-  rpc: RpcManager,
-  { host, index, queries }: NodeDevices,
-  revocations: Revocations,
-  ended: EndedLogins,
-): void {
+function serveHolder(node: FeatureHost, { host, index, queries }: NodeDevices, ended: EndedLogins): void {
   const { held } = host;
-  rpc.register(
+  node.rpc.register(
     holderContract,
     {
       command: ({ name, order }, context) => host.command(name, order, cancelOf(context)),
@@ -139,7 +132,8 @@ function serveHolder(
       endedSince: (sinceMs) => ended.since(sinceMs),
       revoke: ({ name, reason, atMs }) => {
         if (atMs !== undefined) ended.add({ name, reason, atMs });
-        revocations.revoke(name, { why: `its device ${reason}`, keepsSessions: false });
+        const isByProgram = reason === 'has a new secret' && secretPutsOf(node).has(name);
+        deviceRevocationsOf(node).revoke(name, { why: `its device ${reason}`, keepsSessions: false, isByProgram });
         // The news that it is offline would bring its record back.
         if (reason === 'was removed') held.onRemoved(name, atMs);
       },

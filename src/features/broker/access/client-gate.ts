@@ -35,6 +35,8 @@ export interface ClientGateDeps {
   readonly guesses?: GuessLimit;
   /** Asked in order. Without logins and methods every client is admitted. */
   readonly logins?: readonly Login[];
+  /** Those of the logins that are code of the program. */
+  readonly hooks?: ReadonlySet<unknown>;
   /** See `LoginTry.takesTokens`. */
   readonly takesTokens?: boolean;
   readonly authMethods?: Readonly<Record<string, BrokerAuthMethod>> | undefined;
@@ -128,7 +130,7 @@ export class ClientGate {
         askExchange((bytes) => (exchange ??= begin(attempt))(bytes), data, attempt, this.#log),
       );
       if (step.kind === 'continue') return step;
-      return { ...this.#complete(step, attempt, since), ...('data' in step && { data: step.data }) };
+      return { ...this.#completeHook(step, attempt, since), ...('data' in step && { data: step.data }) };
     };
   }
 
@@ -148,9 +150,16 @@ export class ClientGate {
     const since = this.revocations.count;
     for (const login of this.#deps.logins ?? []) {
       const answer = await askAccess(login, attempt, this.#log);
-      if (answer.kind !== 'next') return this.#complete(answer, attempt, since);
+      if (answer.kind === 'next') continue;
+      const isHook = this.#deps.hooks?.has(login) === true;
+      return isHook ? this.#completeHook(answer, attempt, since) : this.#complete(answer, attempt, since);
     }
     return unknown;
+  }
+
+  #completeHook(admission: BrokerAdmission | Admitted, attempt: ConnectAttempt, since: number): Verdict {
+    if (admission.kind === 'refused') return admission;
+    return this.#complete(admission, attempt, this.revocations.afterHook(admission.user ?? attempt.user ?? '', since));
   }
 
   #complete(admission: BrokerAdmission | Admitted, attempt: ConnectAttempt, since: number): Verdict {

@@ -2,6 +2,7 @@ import { Revocations } from '../../../cluster/access/revocations.js';
 import type { Logger } from '../../../core/logger.js';
 import { guessesOf } from '../../../host/node-guesses.js';
 import type { WatchedFiles } from '../../../io/nodejs/watched-files.js';
+import { isHook } from '../../devices/api/directory.js';
 import type { Broker } from '../broker.js';
 import type { BrokerCounters } from '../broker-counters.js';
 import type { BrokerSettings, ListenerAccess } from '../broker-settings.js';
@@ -60,6 +61,7 @@ export async function openGates(
       guesses: guessesOf(node),
       sibling: gates.keys().next().value,
       logins: access.logins.flatMap((login) => logins.get(login) ?? []),
+      hooks: new Set(access.logins.filter((login) => isHook(node, login))),
       takesTokens: access.logins.some((login) => typeof login === 'function' || ['jwt', 'http'].includes(login.kind)),
       authMethods,
       ignoresNames,

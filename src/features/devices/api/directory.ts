@@ -28,6 +28,16 @@ export function deviceRevocationsOf(node: HostNode): Revocations {
   return hostOf(node).keep('revocations of devices', () => new Revocations());
 }
 
+/** Counts, for each name, the calls of `node.devices.put` that are giving secrets now. */
+export function secretPutsOf(node: HostNode): Map<string, number> {
+  return hostOf(node).keep('puts of secrets', () => new Map<string, number>());
+}
+
+/** Says whether a login is code of the program. */
+export function isHook(node: HostNode, login: unknown): boolean {
+  return typeof login === 'function' && login !== devicesOf(node).authenticate;
+}
+
 /** Starts the directory of a node, which also has what only gateways use. */
 export async function loadDevices(node: HostNode): Promise<NodeDevices> {
   const host = hostOf(node);

@@ -1,16 +1,18 @@
-import type { Revocations } from '../../../cluster/access/revocations.js';
 import { readField } from '../../../core/errors.js';
+import type { HostNode } from '../../../host/host-node.js';
 import type { Authenticate } from './device.js';
+import { deviceRevocationsOf, isHook } from './directory.js';
 
-/** The same hook, but a client whose device was revoked during the check must try again. A gateway follows a client only from its admission on. */
-export function refuseRevoked(revocations: Revocations, authenticate: Authenticate): Authenticate {
+/** The same check, but a client whose device was revoked meanwhile must try again. A gateway follows a client only from its admission on. */
+export function refuseRevoked(node: HostNode, authenticate: Authenticate): Authenticate {
+  const revocations = deviceRevocationsOf(node);
+  const mayRenew = isHook(node, authenticate);
   return async (attempt) => {
-    const since = revocations.count;
+    const begun = revocations.count;
     const admission = await authenticate(attempt);
     const user = readField(admission, 'user') ?? attempt.user;
-    const isRevoked = typeof user === 'string' && revocations.find(user, since) !== undefined;
-    return isRevoked && readField(admission, 'kind') === 'admitted'
-      ? { kind: 'refused', reason: 'unavailable' }
-      : admission;
+    if (typeof user !== 'string' || readField(admission, 'kind') !== 'admitted') return admission;
+    const since = mayRenew ? revocations.afterHook(user, begun) : begun;
+    return revocations.find(user, since) === undefined ? admission : { kind: 'refused', reason: 'unavailable' };
   };
 }

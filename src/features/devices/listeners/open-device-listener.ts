@@ -9,7 +9,7 @@ import { createComponent } from './create-component.js';
 import { defaultLimits, type ListenerPlan, needsSecrets, trustsAllCertificates } from './listener-plan.js';
 import { admitCertificate } from './admit-certificate.js';
 import { ListenerSockets } from './listener-sockets.js';
-import { deviceRevocationsOf, devicesOf } from '../api/directory.js';
+import { devicesOf } from '../api/directory.js';
 import { gatewayLimits } from '../api/gateway-options.js';
 import { guessesOf } from '../../../host/node-guesses.js';
 import { limitGuesses } from '../api/limit-guesses.js';
@@ -104,7 +104,7 @@ function fixedPart({ options, transport, protocol }: ListenerPlan): unknown {
 function toSettings(node: HostNode, { options, protocol, transport }: ListenerPlan): ComponentSettings {
   const { authenticate, paused = false } = options;
   const named: Record<'directory' | 'certificate', Authenticate> = {
-    directory: (attempt) => devicesOf(node).authenticate(attempt),
+    directory: devicesOf(node).authenticate,
     certificate: admitCertificate,
   };
   const check = typeof authenticate === 'string' ? named[authenticate] : authenticate;
@@ -120,7 +120,7 @@ function toSettings(node: HostNode, { options, protocol, transport }: ListenerPl
     hasTopics: protocol.filters !== undefined,
     isJson: protocol.isJson === true,
     findRoute: protocol.findRoute && guardRoutes(node, protocol),
-    authenticate: check && limitGuesses(guessesOf(node), 'devices', refuseRevoked(deviceRevocationsOf(node), check)),
+    authenticate: check && limitGuesses(guessesOf(node), 'devices', refuseRevoked(node, check)),
   };
 }
 
