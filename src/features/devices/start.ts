@@ -116,7 +116,7 @@ function followEndedLogins(node: FeatureHost, { host: { held } }: NodeDevices): 
     onMissed: ({ name, reason, atMs }) => {
       // The device may have come back with its new secret long ago, so its session stays.
       deviceRevocationsOf(node).revoke(name, { why: `its device ${reason}`, keepsSessions: true, endsWills: true });
-      if (reason === 'was removed') held.onRemoved(name, atMs);
+      if (reason === 'was removed') held.onRemoved(name, atMs, true);
     },
   });
 }

@@ -119,10 +119,10 @@ export class HeldDevices {
   }
 
   /** `atMs` is by the clock of the record's owner. A later connection must not look older, also if the clock here is slow. */
-  onRemoved(name: string, atMs: number | undefined): void {
+  onRemoved(name: string, atMs: number | undefined, isLate = false): void {
     const removed = atMs === undefined ? Infinity : Math.floor(atMs) * 1000;
     this.versions.see(removed);
-    this.outbox.onRemoved(name, removed);
+    this.outbox.onRemoved(name, removed, isLate);
   }
 
   /** Keeps values of a device that need not be online. */

@@ -29,6 +29,8 @@ import type { ValueBackups } from './backups/value-backups.js';
 interface Unsent {
   /** See `DeviceNews.since`. */
   readonly since: number;
+  /** The newest connection that was claimed, or 0. */
+  session: number;
   claim: Claim | undefined;
   /** The connection before `claim`. It is sent while `claim` waits for the device to return, and a stop saves it. */
   earlier: Claim | undefined;
@@ -96,6 +98,7 @@ export class NewsOutbox {
     // A device that comes and goes within a moment was online all the same.
     if (unsent.claim?.session !== undefined) unsent.earlier = unsent.claim;
     unsent.claim = claim;
+    unsent.session = claim.session ?? unsent.session;
     if (mayReturn) this.#leaving.add(name);
     else this.#send(name);
   }
@@ -151,10 +154,18 @@ export class NewsOutbox {
     this.#markChanged(name, unsent);
   }
 
-  /** Nothing may bring the record of the device back, and readers must not get its values. */
-  onRemoved(name: string, removed: number): void {
-    this.forget(name);
+  /**
+   * Nothing may bring the record of the device back, and readers must not get its values. After a late removal, the values may be those of the next
+   * device with this name. For a timely one no times are compared, because the clock here may be fast.
+   */
+  onRemoved(name: string, removed: number, isLate: boolean): void {
     this.backups?.held.forget(name, removed);
+    const unsent = this.#unsent.get(name);
+    if (!isLate || unsent?.values === undefined) return this.forget(name);
+    if (unsent.since >= removed) return;
+    this.forget(name);
+    if (unsent.session < removed) return;
+    this.#handlers.reportDrop(name, 'its latest values were mixed with those of a removed device');
   }
 
   forget(name: string): void {
@@ -210,6 +221,7 @@ export class NewsOutbox {
     else {
       unsent = {
         since: this.#handlers.findSince(name),
+        session: 0,
         claim: undefined,
         earlier: undefined,
         values: undefined,

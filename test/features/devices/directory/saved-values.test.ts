@@ -129,6 +129,36 @@ describe('the last values that the last node of a cluster has saved at its stop'
   });
 });
 
+describe('the last values that wait at a node which hears late of a removal', () => {
+  for (const [title, connections, expected, drops] of [
+    ['stay if their connection began after it', ['after'], { after: 1 }, 0],
+    ['end if their connection began before it', ['before'], {}, 0],
+    ['end with a report if connections before and after it have sent them', ['before', 'after'], {}, 1],
+  ] satisfies [string, string[], object, number][]) {
+    it(title, async () => {
+      const cluster = new SimCluster(1, ['a']);
+      await cluster.settle(new SimFleet(cluster).start('a'));
+      await cluster.settle(cluster.node('a').devices.put('p/again'));
+      const { host } = await cluster.settle(loadDevices(cluster.node('a')));
+      const { clock } = cluster.network.machine('a');
+      const attach = (when: string) =>
+        connections.includes(when) ? host.attach({ product: 'p', id: 'again' }, port) : undefined;
+      const first = attach('before');
+      await cluster.pass(50);
+      first?.report({ before: 1 }, clock.wallMs());
+      const removedMs = clock.wallMs();
+      await cluster.pass(10);
+      attach('after')?.report({ after: 1 }, clock.wallMs());
+      host.held.onRemoved('p/again', removedMs, true);
+      await cluster.pass(3000);
+      const { devices } = cluster.node('a');
+      const { properties } = await cluster.settle(devices.read('p/again'));
+      const log = await cluster.settle(devices.log('p/again'));
+      assert.deepEqual([properties, log.filter(({ kind }) => kind === 'dropped').length], [expected, drops]);
+    });
+  }
+});
+
 describe('the last values that only backups have', function () {
   this.timeout(180_000);
 
