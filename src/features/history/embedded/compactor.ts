@@ -100,7 +100,7 @@ export class Compactor {
       onReplaced,
       cacheBytes: parts.sizes.cacheBytes,
       onRead: (bytes) => parts.metrics.readBytes.add(bytes),
-      onLost: (gap, why) => this.reportLoss(gap, why),
+      onLost: (gap, why, { space }) => this.reportLoss(space === 'names' ? gapOfNames(ledger.manifest) : gap, why),
     });
     end.listen(() => {
       this.#flushFailures.clear();
@@ -192,16 +192,17 @@ export class Compactor {
       }
     } catch (error) {
       if (readField(error, 'code') !== 'damaged') throw error;
-      // The loss is reported. Its gap was that of a page with readings, but none are lost.
-      this.#active.gaps = [gapOfNames(this.#ledger.manifest)];
+      // A malformed block has no gap yet.
+      this.#active.addGap(gapOfNames(this.#ledger.manifest));
     }
-    if (!this.gaps.some(isGapOfNames)) return;
-    const own = { devices: this.devices, end: this.#end, view: () => this.view(), pause: () => this.#pause() };
-    this.#search = new DeviceSearch({ ...this.#parts, ...own });
   }
 
   /** Rebuilds the list of devices, if it is lost. */
   searchDevices(): void {
+    if (this.#search === undefined && this.gaps.some(isGapOfNames)) {
+      const own = { devices: this.devices, end: this.#end, view: () => this.view(), pause: () => this.#pause() };
+      this.#search = new DeviceSearch({ ...this.#parts, ...own });
+    }
     this.#search?.proceed();
   }
 
@@ -382,7 +383,11 @@ export class Compactor {
     const { logger, streams } = this.#parts;
     const change = await runJob(job, this.#jobParts(own));
     await this.#pause();
-    await this.#ledger.commit(work, change);
+    // The new tables lack the damaged pages, so after a crash no reader would find those losses again.
+    const losses = this.view().fresh.flatMap(({ gaps }) =>
+      gaps.filter((gap) => gap.reason === 'lost' || isGapOfNames(gap)),
+    );
+    await this.#ledger.commit(work, { ...change, gaps: [...(change.gaps ?? []), ...losses] });
     if (job.kind !== 'end-erasure') return;
     this.erasures += 1;
     logger.info('a history has written its tables again without the removed devices', { history: streams.history });

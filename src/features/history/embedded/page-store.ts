@@ -17,7 +17,7 @@ export interface PageStoreParts {
   /** A stream is not the one that the tables name. */
   readonly onReplaced: (error: unknown) => void;
   readonly onRead: (bytes: number) => void;
-  readonly onLost: (gap: HistoryGap, why: string) => void;
+  readonly onLost: (gap: HistoryGap, why: string, table: Table) => void;
 }
 
 /** What a reader wants after a page. */
@@ -62,7 +62,7 @@ export class PageStore {
     const known = this.#indexes.use(key);
     if (known !== undefined) return known;
     const gap = gapOfDays(table.first.day, table.last.day, 'lost');
-    const record = await this.#read(table.shelf, table.index, { last: table.index, needed: [] }, gap);
+    const record = await this.#read(table, table.index, { last: table.index, needed: [] }, gap);
     if (record === undefined) return [];
     record.refs ??= this.#weigh(table.shelf, table.index, indexToRefs(record.bytes));
     this.#indexes.keep(key, record.refs, (1 + record.refs.length) * itemBytes);
@@ -70,22 +70,23 @@ export class PageStore {
   }
 
   /** See `#read` for damage. */
-  async page(shelf: Shelf, ref: PageRef, ahead: Ahead): Promise<readonly Block[]> {
+  async page(table: Table, ref: PageRef, ahead: Ahead): Promise<readonly Block[]> {
     const gap: HistoryGap = { fromMs: ref.firstMs, toMs: ref.lastMs + 1, reason: 'lost' };
-    const record = await this.#read(shelf, ref.sequence, ahead, gap);
+    const record = await this.#read(table, ref.sequence, ahead, gap);
     if (record === undefined) return [];
-    return (record.blocks ??= this.#weigh(shelf, ref.sequence, pageToBlocks(record.bytes, ref.day)));
+    return (record.blocks ??= this.#weigh(table.shelf, ref.sequence, pageToBlocks(record.bytes, ref.day)));
   }
 
   /** A damaged record fails its first reader, whose answer has no note of it. Later ones go on without it. */
-  async #read(shelf: Shelf, sequence: number, ahead: Ahead, gap: HistoryGap): Promise<Cached | undefined> {
+  async #read(table: Table, sequence: number, ahead: Ahead, gap: HistoryGap): Promise<Cached | undefined> {
+    const { shelf } = table;
     const key = `${shelf} ${sequence}`;
     const record = this.#cache.use(key) ?? (await this.#fetch(shelf, sequence, ahead));
     if (record !== undefined || this.#damaged.has(key)) return record;
     if (this.#damaged.size >= damagedMax) this.#damaged.clear();
     this.#damaged.add(key);
     const why = `record ${sequence} of stream ${this.#parts.streams.nameOf(shelf)} is damaged`;
-    this.#parts.onLost(gap, why);
+    this.#parts.onLost(gap, why, table);
     throw new ClusterError('damaged', `${why}; ask again for an answer without it`);
   }
 

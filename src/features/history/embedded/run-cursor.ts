@@ -65,7 +65,7 @@ export class RunCursor {
       else if (isBeyond({ day: ref.day, device: ref.firstDevice })) return undefined;
       else if (this.#isInRange(ref)) {
         const last = (this.#findLast(refs) ?? ref).sequence;
-        this.#blocks = await this.#pages.page(table.shelf, ref, { last, needed: this.#listNeeded(refs) });
+        this.#blocks = await this.#pages.page(table, ref, { last, needed: this.#listNeeded(refs) });
         this.#blockAt = findKey(this.#blocks, key);
       } else this.#refAt += 1;
     }

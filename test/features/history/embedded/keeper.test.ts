@@ -54,6 +54,15 @@ async function damage(history: LoneHistory, part: string, text: string): Promise
   await history.start();
 }
 
+/** Like `damage`, while the node runs. */
+function damageNow(history: LoneHistory, part: string, text: string): void {
+  const disk = history.cluster.disk('a');
+  for (const [path, bytes] of disk.backUp()) {
+    const place = bytes !== undefined && path.includes(part) ? Buffer.from(bytes).lastIndexOf(text) : -1;
+    if (place >= 0) disk.names.file(path).write(new Uint8Array(1), place);
+  }
+}
+
 describe('the keeper of an embedded history', () => {
   it('keeps the summaries when the readings are gone, and deletes them later', async () => {
     const history = await new LoneHistory({ keepMs: 2 * dayMs, keepSummariesMs: 10 * dayMs }).start();
@@ -245,6 +254,46 @@ describe('the keeper of an embedded history', () => {
       assert.deepEqual([await history.devices(), await lossesOf(history)], [['pump/1'], []]);
     });
   }
+
+  for (const [title, part, text, losses] of [
+    ['rebuilds its list of devices', 'young', 'pump/1', 0],
+    ['keeps the note of lost readings', 'days', 'MARKED', 1],
+  ] as const) {
+    it(`${title} if a move has left out a damaged page just before a kill`, async () => {
+      const history = await new LoneHistory({ sizes: { ...smallSizes, cacheBytes: 0 } }).start();
+      const { cluster, todayMs } = history;
+      await history.write({ device: 'pump/1', timeMs: todayMs - dayMs, properties: { MARKED: 1 } });
+      await history.compact();
+      damageNow(history, part, text);
+      // The erasure moves all tables. The list has not changed, so no flush writes it.
+      await cluster.settle(history.store.remove('un/known'));
+      // Only the end of an erasure is followed by a flush, and this caller does not wait for it.
+      const cancel = new CancelSource();
+      const refused = assert.rejects(history.store.compact(cancel));
+      await cluster.until(() => concernsOf(history.node).list()[0]?.kind === 'lost');
+      cancel.cancel(new ClusterError('cancelled', 'enough'));
+      await cluster.settle(refused);
+      await cluster.pass(6000);
+      await history.restart();
+      await cluster.pass(10_000);
+      assert.deepEqual([await history.devices(), (await lossesOf(history)).length], [['pump/1'], losses]);
+    });
+  }
+
+  it('goes on with the search for its devices behind a damaged page', async () => {
+    const history = await new LoneHistory().start();
+    const marked = { device: 'pump/1', timeMs: history.todayMs - 2 * dayMs, properties: { MARKED: 1 } };
+    for (const point of [marked, at(history.todayMs, 2, 'pump/2')]) {
+      await history.write(point);
+      await history.compact();
+    }
+    damageNow(history, 'days', 'MARKED');
+    await damage(history, 'young', 'pump/1');
+    assert.deepEqual(await history.devices(), []);
+    await history.cluster.pass(20_000);
+    assert.deepEqual(await history.devices(), ['pump/1', 'pump/2']);
+    assert.match((await lossesOf(history)).join(), /^[^,]*stored data was lost[^,]*$/);
+  });
 
   it('finds the devices of a lost list in all tables, but no removed one', async () => {
     const history = await new LoneHistory({ keepMs: 2 * dayMs }).start();
