@@ -65,7 +65,7 @@ export const suites: readonly Suite[] = [
   suite('processes', [2], runProcessesBench),
   program('console', [1]),
   program('tenants', [3]),
-  program('stalls', [4]),
+  program('stalls', [10]),
   program('devices', [4]),
   program('device-directory', [2], 'bench/devices/directory.ts'),
   {
