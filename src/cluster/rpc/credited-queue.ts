@@ -82,6 +82,8 @@ export class CreditedQueue<T> implements AsyncIterableIterator<T> {
       if (!this.#ended) this.#give(1);
       return Promise.resolve(queued);
     }
+    // The reader is done with it, and may wait for days.
+    this.#lastTaken = undefined;
     if (this.#failed) {
       this.#failed = false;
       return Promise.reject(this.#error instanceof Error ? this.#error : ClusterError.from(this.#error, 'remote'));

@@ -109,23 +109,27 @@ class IteratorPump implements Pump {
 
   async #run(): Promise<void> {
     try {
-      for (;;) {
-        if (!(await this.#hasCredit())) return;
-        const next = await this.#iterator.next();
-        if (this.#isStopped()) return;
-        if (next.done === true) {
-          this.#stopped = true;
-          this.#target.complete();
-          return;
-        }
-        const item = await this.#target.check(next.value, true);
-        // The link may be full by now: then the item waits here, not in a queue.
-        if (!(await this.#hasCredit())) return;
-        this.#target.item(item);
-      }
+      while (await this.#passNext());
     } catch (error) {
       this.#fail(error);
     }
+  }
+
+  /** Says whether more may follow. A function of its own, because a waiting loop would keep its last item alive. */
+  async #passNext(): Promise<boolean> {
+    if (!(await this.#hasCredit())) return false;
+    const next = await this.#iterator.next();
+    if (this.#isStopped()) return false;
+    if (next.done === true) {
+      this.#stopped = true;
+      this.#target.complete();
+      return false;
+    }
+    const item = await this.#target.check(next.value, true);
+    // The link may be full by now: then the item waits here, not in a queue.
+    if (!(await this.#hasCredit())) return false;
+    this.#target.item(item);
+    return true;
   }
 
   #fail(error: unknown): void {

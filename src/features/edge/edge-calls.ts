@@ -8,6 +8,7 @@ import type { Logger } from '../../core/logger.js';
 import { PushQueue } from '../../core/collections/push-queue.js';
 import { CallLink } from './call-link.js';
 import type { CallMessage } from './call-message.js';
+import { type Outbox, receiveMessages, sendMessages } from './carry-messages.js';
 import type { EdgeMethods } from './edge-contract.js';
 import { viaHeader } from './live-link.js';
 import type { EdgeCall, MadeCalls } from './made-calls.js';
@@ -33,10 +34,14 @@ export interface EdgeCallsParts {
 }
 
 /** Carries calls over a channel, from its beginning to its end. Yields the messages for the other side. */
-export async function* carryCalls(
+export function carryCalls(messages: AsyncIterable<CallMessage>, parts: EdgeCallsParts): AsyncIterable<CallMessage> {
+  return sendMessages(() => openCalls(messages, parts));
+}
+
+function openCalls(
   messages: AsyncIterable<CallMessage>,
   { rpc, logger, edge, peer, principal, quotas, running }: EdgeCallsParts,
-): AsyncGenerator<CallMessage, undefined> {
+): Outbox<CallMessage> {
   const queue = new PushQueue<CallMessage>();
   const register = (service: ServiceDescription, calls: MadeCalls): Unlisten => {
     try {
@@ -53,21 +58,16 @@ export async function* carryCalls(
   };
   running?.get(edge)?.();
   running?.set(edge, end);
-  const receive = async (): Promise<void> => {
-    for await (const message of messages) link.receive(message);
-  };
   // The end of the other side's messages is the end of the link.
-  void receive().then(
+  void receiveMessages(messages, (message) => link.receive(message)).then(
     () => queue.end(),
     (error: unknown) => queue.fail(ClusterError.from(error, 'link-lost')),
   );
-  try {
-    yield* queue;
-  } finally {
+  const close = (): void => {
     if (running?.get(edge) === end) running.delete(edge);
     link.stop();
-  }
-  return undefined;
+  };
+  return { queue, close };
 }
 
 /** A method whose types only its program knows. */

@@ -1,6 +1,7 @@
 import type { Access } from '../../cluster/access/api.js';
 import type { ServiceClient } from '../../cluster/rpc/service-types.js';
-import { LiveLink, type LiveLinkParts, type LiveMessage, type LivePatterns } from './live-link.js';
+import { type Outbox, receiveMessages, sendMessages } from './carry-messages.js';
+import { LiveLink, type LiveLinkParts, type LiveMessage } from './live-link.js';
 import type { EdgeMethods, LiveStart } from './edge-contract.js';
 import { PushQueue } from '../../core/collections/push-queue.js';
 
@@ -33,14 +34,23 @@ export async function runLive(
 }
 
 /** The hub's side of a live link. The rights of the account say what crosses it. */
-export async function* serveLive(
+export function serveLive(
   messages: AsyncIterable<LiveMessage>,
   parts: LiveParts,
   access: Access,
-): AsyncGenerator<LiveMessage | LiveStart, undefined> {
+): AsyncIterable<LiveMessage | LiveStart> {
+  return sendMessages(() => openLive(messages, parts, access));
+}
+
+function openLive(
+  messages: AsyncIterable<LiveMessage>,
+  parts: LiveParts,
+  access: Access,
+): Outbox<LiveMessage | LiveStart> {
   const { publish, subscribe, answer, request } = access.rightsOf(parts.edge);
   const disconnect = parts.quotas?.connect();
-  const queue = new PushQueue<LiveMessage>();
+  const queue = new PushQueue<LiveMessage | LiveStart>();
+  queue.push({ kind: 'start', patterns: { sent: publish, asked: request, accepted: subscribe, answered: answer } });
   const link = new LiveLink({
     ...parts,
     principal: access.principalOf(parts.edge),
@@ -48,21 +58,14 @@ export async function* serveLive(
     send: (message) => queue.push(message),
     hasRoom: () => queue.size < waitingMax,
   });
-  const receive = async (): Promise<void> => {
-    for await (const message of messages) link.receive(message);
-  };
   // The edge has gone: the end of its messages is the end of the link.
-  void receive().then(
+  void receiveMessages(messages, (message) => link.receive(message)).then(
     () => queue.end(),
     () => queue.end(),
   );
-  const patterns: LivePatterns = { sent: publish, asked: request, accepted: subscribe, answered: answer };
-  try {
-    yield { kind: 'start', patterns };
-    yield* queue;
-  } finally {
+  const close = (): void => {
     link.stop();
     disconnect?.();
-  }
-  return undefined;
+  };
+  return { queue, close };
 }

@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict';
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import { after } from '../../../src/core/clock.js';
 import type { Gap } from '../../../src/cluster/bus/api.js';
 import { TestCluster } from './three-nodes.js';
+import { collectGarbage } from '../../collect-garbage.js';
 
 describe('bus/confirm', () => {
   it('waits for every copy that a node gets, whichever lane is quicker', async () => {
@@ -166,15 +165,6 @@ describe('bus/confirm', () => {
     await cluster.stop();
   });
 });
-
-/** A WeakRef that was read or made in a turn holds its target until the next one. */
-async function collectGarbage(): Promise<void> {
-  setFlagsFromString('--expose-gc');
-  const collect: unknown = runInNewContext('gc');
-  assert.ok(typeof collect === 'function');
-  await new Promise((resolve) => setImmediate(resolve));
-  collect();
-}
 
 function pause(cluster: TestCluster, ms: number): Promise<void> {
   return new Promise((resolve) => {

@@ -1,0 +1,63 @@
+import type { PushQueue } from '../../core/collections/push-queue.js';
+
+/** The side of a link that sends. */
+export interface Outbox<Message extends {}> {
+  readonly queue: PushQueue<Message>;
+  /** Is called once, when the reader has left or has got the end. */
+  readonly close: () => void;
+}
+
+/**
+ * Like a generator that calls `open` and yields the queue. But a waiting generator keeps its last item, which can take an eighth of the heap,
+ * and a link lives for days.
+ */
+export function sendMessages<Message extends {}>(
+  open: () => Outbox<Message>,
+): AsyncIterableIterator<Message, undefined> {
+  const end = { done: true, value: undefined } as const;
+  let outbox: Outbox<Message> | undefined;
+  let isClosed = false;
+  const close = (): typeof end => {
+    if (isClosed) return end;
+    isClosed = true;
+    outbox?.queue.end();
+    outbox?.close();
+    return end;
+  };
+  return {
+    [Symbol.asyncIterator]() {
+      return this;
+    },
+    async next() {
+      if (isClosed) return end;
+      try {
+        const next = await (outbox ??= open()).queue.next();
+        return next.done === true ? close() : next;
+      } catch (error) {
+        close();
+        throw error;
+      }
+    },
+    return: async () => close(),
+  };
+}
+
+/** Like `for await`, which also keeps its last item while it waits. */
+export async function receiveMessages<Message>(
+  messages: AsyncIterable<Message>,
+  receive: (message: Message) => void,
+): Promise<void> {
+  const iterator = messages[Symbol.asyncIterator]();
+  const receiveNext = async (): Promise<boolean> => {
+    const next = await iterator.next();
+    if (next.done === true) return false;
+    try {
+      receive(next.value);
+    } catch (error) {
+      await iterator.return?.();
+      throw error;
+    }
+    return true;
+  };
+  while (await receiveNext());
+}
