@@ -35,6 +35,7 @@ export class CallLink {
   readonly #unlisten: Unlisten;
   /** The services as the other side knows them. */
   #offered = '[]';
+  #isStopped = false;
 
   constructor(parts: CallLinkParts) {
     this.#parts = parts;
@@ -56,7 +57,8 @@ export class CallLink {
   receive(message: CallMessage): void {
     switch (message.kind) {
       case 'services':
-        this.#update(message.services);
+        // Messages that had arrived are still read, and nobody would remove these services again.
+        if (!this.#isStopped) this.#update(message.services);
         break;
       case 'call':
         void this.#served.serve(message);
@@ -76,6 +78,7 @@ export class CallLink {
   }
 
   stop(): void {
+    this.#isStopped = true;
     this.#unlisten();
     this.#update([]);
     this.#made.stop();

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { call, defineService, oneWay, stream } from '../../../src/cluster/rpc/contract.js';
+import { CallLink } from '../../../src/features/edge/call-link.js';
+import type { CallMessage } from '../../../src/features/edge/call-message.js';
 import { EdgePair } from './edge-pair.js';
 
 const machine = defineService('machine', {
@@ -52,6 +54,24 @@ describe('calls between an edge and its hub', () => {
     assert.equal(hub.instances(secret).length, 1);
     assert.ok(hub.instances().every(({ service, id }) => !service.name.startsWith('scalebus.') || id === 'node'));
     await pair.stop();
+  });
+
+  it('register no service whose offer is read after the end of the link', async () => {
+    const pair = new EdgePair(73, {});
+    await pair.start();
+    const { rpc } = pair.cluster.node('hub');
+    const offers: CallMessage[] = [];
+    const registered: string[] = [];
+    const register = ({ name }: { readonly name: string }) => {
+      registered.push(name);
+      return () => undefined;
+    };
+    const link = new CallLink({ rpc, register, send: (message) => offers.push(message) });
+    rpc.register(prices, { find: () => 1 });
+    await pair.cluster.pass(100);
+    link.stop();
+    for (const offer of offers) link.receive(offer);
+    assert.deepEqual([offers.length, registered], [1, []]);
   });
 
   it('stay in the cluster that has the service itself', async () => {
