@@ -12,6 +12,8 @@ export class ConnectionStream extends Duplex {
   readonly deadline: IdleTimer;
   /** Requests without a response. */
   requests = 0;
+  /** The node has closed it, and serves nothing that it has sent. */
+  isTurnedAway = false;
   #onDrain: (() => void) | undefined;
 
   constructor(context: ComponentContext, connection: Connection, stranger: Stranger) {

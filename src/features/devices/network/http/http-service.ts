@@ -65,12 +65,13 @@ export class HttpService implements ConnectionService {
       body.length + chunk.length > messageBytesMax ? refuseSize() : body.add(chunk),
     );
     request.on('end', () => {
-      if (!stream.destroyed) void this.#serve(exchange, body.view());
+      // A device that has closed while its request waited for a turn has ended the stream by now.
+      if (!stream.isTurnedAway) void this.#serve(exchange, body.view());
     });
   }
 
   #turnAway(stream: ConnectionStream, status: number, why: string): void {
-    if (stream.destroyed) return;
+    if (stream.isTurnedAway) return;
     this.#context.report('malformed', stream.connection.remote, why);
     turnAway(stream, status);
   }

@@ -39,6 +39,21 @@ describe('devices on HTTP', function suite() {
     );
   });
 
+  it('are heard if they close at once, while their request waits for its turn', async () => {
+    const site = await Site.open();
+    await site.listen({ listen });
+    const peers = [];
+    for (let count = 0; count < 20; count += 1) peers.push(await site.dial());
+    // A node that stands still gets all of them in one turn.
+    site.network.machine('a').loop.stall(100, 'timer');
+    for (const [at, { connection }] of peers.entries()) {
+      connection.write(Buffer.from(post(`/room/r${at}/report`, '{"t":1}', 'A: b\r\n'.repeat(200))));
+      connection.end();
+    }
+    await site.pass(500);
+    assert.equal(site.reports.length, peers.length);
+  });
+
   it('get a command during a poll or with the next one, and reply on another connection', async () => {
     const site = await Site.open();
     await site.listen({ listen });
