@@ -9,6 +9,7 @@ const format = 1;
 const revisionsKept = 10_000;
 const pageRevisionsMax = 128;
 const columns = 'revision, path, value, created, session_id';
+const between = 'revision > ? AND revision <= ?';
 
 /** The statements for the keys and their history. docs/reference/formats.md describes the tables. */
 export class SqlTables {
@@ -65,19 +66,30 @@ export class SqlTables {
   async list(query: SqlQuery, path: string): Promise<RegistryListing> {
     const stem = path === '/' ? '' : path;
     // 0 is the character after the slash.
-    const where = 'keys WHERE path = ? OR (path >= ? AND path < ?)';
-    const { revision, rows } = await this.#select(query, where, [path, `${stem}/`, `${stem}0`]);
-    return { revision, entries: rows.map(rowToEntry) };
+    const [within, paths] = ['(path = ? OR (path >= ? AND path < ?))', [path, `${stem}/`, `${stem}0`]];
+    const settled = await this.#readSettled(query);
+    const { revision, rows } = await this.#select(query, `keys WHERE ${within}`, paths);
+    const entries = new Map(rows.map(rowToEntry).map((entry) => [entry.path, entry]));
+    if (revision > settled) {
+      const late = await this.#select(query, `changes WHERE ${within} AND ${between}`, [...paths, settled, revision]);
+      for (const row of late.rows.toSorted(([left], [right]) => Number(left) - Number(right))) {
+        const entry = rowToEntry(row);
+        if (row[2] === null) entries.delete(entry.path);
+        else entries.set(entry.path, entry);
+      }
+    }
+    return { revision, entries: [...entries.values()] };
   }
 
   async history(query: SqlQuery, after: number): Promise<HistoryPage> {
+    const settled = await this.#readSettled(query);
+    if (settled <= after) return { start: settled - revisionsKept, end: settled, hasMore: false, history: [] };
     const count = this.#pageRevisions;
-    const last = after + count;
+    const end = Math.min(settled, after + count);
     // If this page is too large for the deadline, the next attempt reads one revision.
     this.#pageRevisions = 1;
-    const { revision, rows } = await this.#select(query, 'changes WHERE revision > ? AND revision <= ?', [after, last]);
+    const { revision, rows } = await this.#select(query, `changes WHERE ${between}`, [after, end]);
     this.#pageRevisions = Math.min(pageRevisionsMax, 2 * count);
-    const end = Math.min(revision, last);
     const history = Array.from({ length: end - after }, (_, index) => ({
       revision: after + index + 1,
       changes: new Array<RegistryChange>(),
@@ -113,7 +125,15 @@ export class SqlTables {
     }
   }
 
-  /** One statement sees one state of the database, so the revision belongs to the rows. */
+  /**
+   * Later statements see all commits up to this revision. The same statement may not: on a busy MariaDB, it can see a commit that has ended
+   * while it began, and miss the one before that.
+   */
+  async #readSettled(query: SqlQuery): Promise<number> {
+    return Number((await query(`SELECT revision FROM ${this.#prefix}_head`)).rows[0]?.[0]);
+  }
+
+  /** No row is newer than the revision. See `#readSettled` for those that may be missing. */
   async #select(
     query: SqlQuery,
     from: string,
