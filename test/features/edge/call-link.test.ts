@@ -66,7 +66,7 @@ describe('calls between an edge and its hub', () => {
       registered.push(name);
       return () => undefined;
     };
-    const link = new CallLink({ rpc, register, send: (message) => offers.push(message) });
+    const link = new CallLink({ rpc, principal: undefined, register, send: (message) => offers.push(message) });
     rpc.register(prices, { find: () => 1 });
     await pair.cluster.pass(100);
     link.stop();
