@@ -1,6 +1,7 @@
 import type { HistoryValue } from '../api.js';
 import type { DeviceSummaries } from '../history-store.js';
 import type { Summary } from '../machine/summary.js';
+import { cutByWeight } from '../machine/cut-by-weight.js';
 
 /** Values in one batch. */
 const batchValuesMax = 8192;
@@ -8,17 +9,8 @@ const batchValuesMax = 8192;
 const charactersPerValue = 64;
 
 /** A batch may travel to another node as one message. */
-export function* toBatches<Item>(
-  items: readonly Item[],
-  valuesOf: (item: Item) => number,
-): Generator<readonly Item[], void> {
-  let [start, values] = [0, 0];
-  for (const [at, item] of items.entries()) {
-    values += valuesOf(item);
-    if (values < batchValuesMax && at < items.length - 1) continue;
-    yield items.slice(start, at + 1);
-    [start, values] = [at + 1, 0];
-  }
+export function toBatches<Item>(items: readonly Item[], valuesOf: (item: Item) => number): Iterable<readonly Item[]> {
+  return cutByWeight(items, valuesOf, batchValuesMax);
 }
 
 /** Like `toBatches`. An item that is too large for one batch becomes several. */

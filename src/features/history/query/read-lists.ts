@@ -4,6 +4,7 @@ import type { StoreEntryQuery, StoreSelection } from '../history-store.js';
 import { weighPoint } from './check-point.js';
 import type { Asking, StorePart } from './choose-devices.js';
 import type { PagePlace } from './page-token.js';
+import { cutByWeight } from '../machine/cut-by-weight.js';
 
 /** A page or a batch ends early at about this number of characters, so that sending it does not hold up the node. */
 export const pageWeightMax = 1_000_000;
@@ -32,14 +33,8 @@ export async function* readPoints(
   }
 }
 
-function* toBatches(points: readonly HistoryPoint[]): Generator<readonly HistoryPoint[]> {
-  let [start, weight] = [0, 0];
-  for (const [at, point] of points.entries()) {
-    weight += weighPoint(point);
-    if (weight < batchWeightMax && at < points.length - 1) continue;
-    yield points.slice(start, at + 1);
-    [start, weight] = [at + 1, 0];
-  }
+function toBatches(points: readonly HistoryPoint[]): Iterable<readonly HistoryPoint[]> {
+  return cutByWeight(points, weighPoint, batchWeightMax);
 }
 
 /** A store, and its devices; `undefined` for all. */
