@@ -190,7 +190,7 @@ async function openGateway(options: Partial<MqttOptions> = {}): Promise<OpenGate
   const random = new SeededRandom(1);
   const shared = { clock, random, logger: silentLogger };
   const bus = createLocalBus({ clock, random, name: 'n1' });
-  const connections = new TcpConnections({ clock, lingerMs: 300 });
+  const connections = new TcpConnections({ clock });
   const component = new MqttServer({ ...shared, connections }, { listen: { host: '127.0.0.1', port: 0 }, ...options });
   const parts = {
     bus,

@@ -43,10 +43,10 @@ for (const host of hosts) {
 }
 
 for (const host of hosts) {
-  checkConnections(runner, `TCP on ${host}`, async () => ({
+  checkConnections(runner, `TCP on ${host}`, async (lingerMs) => ({
     ...realWaiter,
-    connections: new TcpConnections({ clock, lingerMs: 300 }),
-    other: new TcpConnections({ clock, lingerMs: 300 }),
+    connections: new TcpConnections({ clock, lingerMs }),
+    other: new TcpConnections({ clock, lingerMs }),
     otherLocal: { host, port: 0 },
     nobody: { host, port: 9 },
     tellsResets: true,
@@ -55,20 +55,20 @@ for (const host of hosts) {
   }));
 }
 
-checkConnections(runner, 'TLS', async () => {
+checkConnections(runner, 'TLS', async (lingerMs) => {
   const ca = tlsFile('cluster-ca.pem');
   return {
     ...realWaiter,
     connections: new TlsConnections({
       clock,
-      lingerMs: 300,
+      lingerMs,
       ca,
       cert: tlsFile('node-b.pem'),
       key: tlsFile('node-b-key.pem'),
     }),
     other: new TlsConnections({
       clock,
-      lingerMs: 300,
+      lingerMs,
       ca,
       cert: tlsFile('node-a.pem'),
       key: tlsFile('node-a-key.pem'),
@@ -81,12 +81,12 @@ checkConnections(runner, 'TLS', async () => {
   };
 });
 
-checkConnections(runner, 'Unix sockets', async () => {
+checkConnections(runner, 'Unix sockets', async (lingerMs) => {
   const folder = mkdtempSync(join(tmpdir(), 'scalebus-'));
   return {
     ...realWaiter,
-    connections: new TcpConnections({ clock, lingerMs: 300 }),
-    other: new TcpConnections({ clock, lingerMs: 300 }),
+    connections: new TcpConnections({ clock, lingerMs }),
+    other: new TcpConnections({ clock, lingerMs }),
     otherLocal: { host: join(folder, 'socket'), port: 0 },
     nobody: { host: join(folder, 'nobody'), port: 0 },
     tellsResets: false,

@@ -29,14 +29,20 @@ export interface ConnectionsFixture extends Waiter {
 }
 
 /**
- * Tests that every implementation of `Connections` must pass. Use a short linger time (300 ms), because one test
- * waits for it.
+ * Tests that every implementation of `Connections` must pass. `make` is told the linger time to use. It is short only
+ * for the test that waits for it, because on a busy machine a short one cuts off the bytes of the other tests.
  */
-export function checkConnections(runner: TestRunner, name: string, make: () => Promise<ConnectionsFixture>): void {
-  describeCases(runner, `${name} as connections`, cases, async (check) =>
-    useFixture(new TestNetwork(await make()), check),
+export function checkConnections(
+  runner: TestRunner,
+  name: string,
+  make: (lingerMs: number) => Promise<ConnectionsFixture>,
+): void {
+  describeCases(runner, `${name} as connections`, cases, async (check, title) =>
+    useFixture(new TestNetwork(await make(title === waitsForLinger ? 300 : 30_000)), check),
   );
 }
+
+const waitsForLinger = 'gives up an end that the other side never takes';
 
 type Case = (network: TestNetwork) => Promise<void>;
 
@@ -181,7 +187,7 @@ const cases: Readonly<Record<string, Case>> = {
     assert.deepEqual([right.length, right.ends], [10_000, ['ended']]);
   },
 
-  'gives up an end that the other side never takes': async (network) => {
+  [waitsForLinger]: async (network) => {
     const { left, right } = await network.pair();
     right.connection.pause();
     left.connection.write(new Uint8Array(network.fixture.floodBytes));

@@ -212,7 +212,7 @@ async function callAll(link: Link): Promise<void> {
 }
 
 async function dialUntil(guest: GuestLinks, port: number): Promise<Link> {
-  const connections = new TcpConnections({ clock: new NodeClock(), lingerMs: 300 });
+  const connections = new TcpConnections({ clock: new NodeClock() });
   let link: Link | undefined;
   for (let attempt = 0; attempt < 200 && link === undefined; attempt += 1) {
     const connection = await connections.dial({ host: '127.0.0.1', port }, { timeoutMs: 2000 }).catch(() => undefined);
@@ -224,7 +224,7 @@ async function dialUntil(guest: GuestLinks, port: number): Promise<Link> {
 
 function newGuest(): GuestLinks {
   const clock = new NodeClock();
-  const connections = new TcpConnections({ clock, lingerMs: 300 });
+  const connections = new TcpConnections({ clock });
   const secrets = new TestSecrets(new SeededRandom(1));
   const self = { name: 'guest', epoch: 1 };
   const metrics = new CountedMetrics();

@@ -24,7 +24,7 @@ export interface NodeChoice {
 export async function startNode(name: string, choice: NodeChoice = {}): Promise<StartedNode> {
   const clock = new NodeClock();
   const { options = {}, createEngine = createOwnEngine, local = { host: '127.0.0.1', port: 0 } } = choice;
-  const connections = choice.connections ?? new TcpConnections({ clock, lingerMs: 300 });
+  const connections = choice.connections ?? new TcpConnections({ clock });
   let accept: Parameters<Connections['listen']>[1] = (connection) => connection.destroy();
   const server = await connections.listen(local, (connection) => accept(connection));
   const node = makeNode({ name, address: server.local, clock, connections, options, createEngine });

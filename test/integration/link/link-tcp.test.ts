@@ -181,7 +181,6 @@ function withTls(name: string): NodeChoice {
   return {
     connections: new TlsConnections({
       clock: new NodeClock(),
-      lingerMs: 300,
       ca: tlsFile('cluster-ca.pem'),
       cert: tlsFile(`${file}.pem`),
       key: tlsFile(`${file}-key.pem`),
