@@ -14,6 +14,7 @@ import { latencyBench } from './suite/latency.js';
 import { localBench } from './suite/local.js';
 import { loneBench } from './suite/lone.js';
 import { microBench } from './suite/micro.js';
+import { releaseBench } from './suite/release.js';
 import { rpcBench } from './suite/rpc.js';
 import { scaleBench } from './suite/scale.js';
 import { startupBench } from './suite/startup.js';
@@ -24,6 +25,7 @@ export const benches: readonly Bench[] = [
   rpcBench,
   busBench,
   loneBench,
+  releaseBench,
   copiesBench,
   failureBench,
   startupBench,

@@ -68,9 +68,9 @@ const releasedItself: Entry = {
   ...itself,
   name: 'scalebus-23bcc59',
   family: 'scalebus-23bcc59',
-  does: ['rpc', 'bus'],
+  does: ['rpc', 'bus', 'cluster'],
   byName: true,
-  settings: 'defaults of that release, built from the history of the clone; only in the bench lone',
+  settings: 'defaults of that release, built from the history of the clone; only in the benches lone and release',
 };
 const limit: Entry = {
   name: 'limit',

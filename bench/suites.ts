@@ -45,6 +45,7 @@ export const suites: readonly Suite[] = [
   suite('copies', [2.5, 2.5]),
   suite('rpc', [18, 2.5]),
   suite('lone', [0.6, 0.6]),
+  suite('release', [3]),
   suite('mqtt', [5, 1], runMqttBench),
   program('mqtt-sessions', [4, 0.7]),
   suite('rules', [2, 0.5]),

@@ -2,9 +2,12 @@
 import { Crew } from '../harness/agents.js';
 import { pause } from '../harness/clock.js';
 import type { Round } from '../harness/lines.js';
-import { type Bench, type Run } from '../harness/run.js';
+import { type Bench, type Case, type Run } from '../harness/run.js';
 import type { Entry } from '../contender.js';
 import { addNode, nextSetup } from './cluster.js';
+
+/** The node that is measured joins two others. */
+export const thirdNode: Case = { name: 'third node', payload: undefined, concurrency: 1 };
 
 /** The bench `startup`. */
 export const startupBench: Bench = {
@@ -12,9 +15,9 @@ export const startupBench: Bench = {
   summary: 'process start to joined in a three-node cluster; memory at rest',
   cases: 1,
   async run(run) {
-    const one = { name: 'third node', payload: undefined, concurrency: 1, rivals: ['bare-node'] };
+    const one = { ...thirdNode, rivals: ['bare-node'] };
     // Bare Node is what the goal compares with, so it always takes part.
-    await run.measure('cluster', [one], async (entry) => measure(run, entry), {
+    await run.measure('cluster', [one], async (entry) => measureStart(run, entry), {
       also: run.options.smoke ? [] : ['bare-node'],
     });
     const mine = run.line(one.name, 'scalebus')?.figures;
@@ -26,7 +29,8 @@ export const startupBench: Bench = {
   },
 };
 
-async function measure(run: Run, entry: Entry): Promise<Round> {
+/** One round: the time until the third node has joined, and its memory a while later. */
+export async function measureStart(run: Run, entry: Entry): Promise<Round> {
   const crew = new Crew();
   try {
     const broker = await run.broker(crew, entry);
