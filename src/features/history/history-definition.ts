@@ -15,6 +15,7 @@ import {
   nodeHistoryName,
   type NodeHistoryOption,
   usualInboxBytes,
+  usualSummariesMs,
 } from './options.js';
 
 /** One history. Its names are those of the cluster. */
@@ -29,8 +30,6 @@ export interface HistoryDefinition {
   /** `undefined` if it comes from the option of the node. */
   readonly document: ResourceDocument | undefined;
 }
-
-const usualSummariesMs = 730 * 86_400_000;
 
 /** Reads a document of the kind `history`. Throws `invalid-options`. */
 export function documentToDefinition(document: ResourceDocument): HistoryDefinition {

@@ -13,6 +13,9 @@ const keepLimits = { least: '1h', most: '36500d' } as const;
 /** About 25 million reports with three readings. */
 export const usualInboxBytes: number = 4 * 1024 ** 3;
 
+/** How long summaries are kept, unless `keep` is longer. */
+export const usualSummariesMs: number = 730 * 86_400_000;
+
 /** What a history keeps, and where. */
 export const historyFields = fields({
   /** How long readings, events, commands, connects and alarms are kept. */
