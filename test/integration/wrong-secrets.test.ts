@@ -99,19 +99,27 @@ describe('wrong secrets', () => {
     });
   }
 
-  it('count also in the form of a token, where no login takes tokens', async () => {
+  it('count also in the form of a token, at a listener that takes tokens and passwords', async () => {
     const logins = [{ kind: 'jwt', secret: 'a secret for tokens, with 32 bytes' }, { kind: 'accounts' }] as const;
-    const listen = logins.map((login) => ({ url: 'mqtt://127.0.0.1:0', logins: [login] }));
-    const broker = createMqttBroker(node, { listen, slots: 4 });
+    const broker = createMqttBroker(node, { listen: '127.0.0.1:0', logins, slots: 4 });
     await broker.start();
-    const results: unknown[] = [];
-    for (const [index, { kind }] of logins.entries()) {
-      const logIn = byMqtt(new URL(broker.urls[index] ?? '').host);
-      for (let count = 0; count <= 20; count += 1) await logIn(`eyJhbGc.${'a'.repeat(60)}.${count}`, kind);
-      results.push(auditOf(node).read(kind, 1)[0]?.result);
-    }
-    assert.deepEqual(results, ['unauthorized', 'overloaded']);
+    const logIn = byMqtt(broker.address);
+    for (let count = 0; count <= 20; count += 1) await logIn(`eyJhbGc.${'a'.repeat(60)}.${count}`);
+    assert.equal(auditOf(node).read('anna', 1)[0]?.result, 'overloaded');
   });
+
+  for (const [name, open] of Object.entries(ways)) {
+    if (name === 'console') continue;
+    it(`are limited apart if they are expired tokens, which lock nobody out at the ${name}`, async () => {
+      let checks = 0;
+      const logIn = await open(node, (attempt) => ((checks += 1), authenticate(attempt)));
+      const claims = Buffer.from('{"sub":"anna","exp":1000}').toString('base64url');
+      for (let count = 0; count < 22; count += 1) {
+        assert.equal(await logIn(`eyJhbGc.${claims}.${'a'.repeat(43)}${count}`), false);
+      }
+      assert.deepEqual([checks, await logIn('right')], [20, true]);
+    });
+  }
 
   it('count for the client that a load balancer names', async () => {
     const { address } = await startListener(node, {

@@ -1,3 +1,4 @@
+import { base64ToBytes } from '../../core/base64.js';
 import type { Clock } from '../../core/clock.js';
 import { BoundedMap } from '../../core/collections/bounded-map.js';
 import { FaultLog } from '../../core/fault-log.js';
@@ -21,8 +22,6 @@ export interface LoginTry {
   readonly client?: string | undefined;
   /** With it, the same wrong secret counts once. Only a short hash of a wrong one is kept. */
   readonly secret?: Uint8Array | undefined;
-  /** False where no login reads a JWT. A text of that form is then a password, whose check may cost much. @defaultValue true */
-  readonly takesTokens?: boolean | undefined;
 }
 
 /** A refused login, for the audit log. `overloaded`: it came after too many wrong secrets. */
@@ -41,6 +40,14 @@ export interface GuessLimitParts {
   readonly metrics: Metrics;
 }
 
+/** How a `GuessLimit` reads and replaces the answers of a check. */
+export interface Verdicts<Answer> {
+  /** `undefined` for an answer that says nothing about the secret. */
+  readonly isRight: (answer: Answer) => boolean | undefined;
+  /** The answer without a check. The owner of an expired token must hear that it is wrong, so that it gets a new one. */
+  readonly held: (isExpired: boolean) => Answer;
+}
+
 const minuteMs = 60_000;
 /** Wrong secrets in a minute for one account from one address: for a client that has logged in before, usually, and during an attack. */
 const pairMax = { known: 200, usual: 20, attacked: 3 };
@@ -55,6 +62,7 @@ const clientPerSecond = 0.2;
 const countersMax = 20_000;
 const knownMax = 100_000;
 const auditPerMinuteMax = 600;
+const tokenBytesMax = 16_384;
 
 /** Names have any length, so keys have their hashes. */
 interface Keys {
@@ -62,6 +70,8 @@ interface Keys {
   readonly account: string | undefined;
   readonly pair: string;
   readonly client: string | undefined;
+  /** The secret is an expired JWT. Those of a whole fleet can expire together, so they have counts of their own, which hold back no other secret. */
+  readonly isExpired: boolean;
 }
 
 /** Limits wrong secrets at all ways into one node. No count of an address or an account alone locks out somebody who has logged in before. */
@@ -94,8 +104,13 @@ export class GuessLimit {
   }
 
   #allows(login: LoginTry, keys: Keys): boolean {
-    if (this.#hasRoom(keys) || this.#isRepeated(login, keys) || isSignedToken(login)) return true;
+    if (this.#hasRoom(keys) || this.#isRepeated(login, keys)) return true;
     const { way } = login;
+    if (keys.isExpired) {
+      this.#count(way, 'wrong');
+      if (this.#auditedWaits.take(keys.pair, this.#parts.clock.now())) this.#audit(login, 'unauthorized');
+      return false;
+    }
     this.#count(way, 'held');
     this.#log.warn(heldText, way, { way, address: keys.address, user: login.account.slice(0, 100) });
     if (this.#auditedWaits.take(keys.pair, this.#parts.clock.now())) this.#audit(login, 'overloaded');
@@ -121,7 +136,7 @@ export class GuessLimit {
     if (auditedAt !== undefined && now < auditedAt + minuteMs) return;
     this.#audit(login, 'unauthorized');
     if (secretKey !== undefined) this.#wrongSecrets.set(secretKey, now);
-    if (auditedAt !== undefined || isSignedToken(login)) return;
+    if (auditedAt !== undefined) return;
     this.#pairs.add(pair, now);
     this.#addresses.add(address, now);
     if (account !== undefined) this.#accounts.add(account, now);
@@ -131,16 +146,16 @@ export class GuessLimit {
     this.#clients.set(client, rate);
   }
 
-  /** Runs a check within the limits. `isRight` gives `undefined` for an answer that says nothing about the secret. `held` replaces the answer. */
+  /** Runs a check within the limits. */
   async guard<Answer>(
     login: LoginTry,
     check: () => Answer | Promise<Answer>,
-    { isRight, held }: { readonly isRight: (answer: Answer) => boolean | undefined; readonly held: () => Answer },
+    { isRight, held }: Verdicts<Answer>,
   ): Promise<Answer> {
     const keys = this.#toKeys(login);
-    if (!this.#allows(login, keys)) return held();
+    if (!this.#allows(login, keys)) return held(keys.isExpired);
     const answer = await check();
-    if (!this.#allows(login, keys)) return held();
+    if (!this.#allows(login, keys)) return held(keys.isExpired);
     const verdict = isRight(answer);
     if (verdict !== undefined) this.#note(login, keys, verdict);
     return answer;
@@ -173,16 +188,19 @@ export class GuessLimit {
     return `${pair} ${hashBytes(secret, hashText(account, this.#seed))}`;
   }
 
-  #toKeys({ way, remote, account: name, client }: LoginTry): Keys {
-    const address = remoteToSource(remote);
+  #toKeys({ way, remote, account: name, client, secret }: LoginTry): Keys {
+    const isExpired = secret !== undefined && findTokenEndMs(secret) <= this.#parts.clock.wallMs();
+    const mark = isExpired ? ' expired' : '';
+    const address = remoteToSource(remote) + mark;
     // A database may take other spellings of a name as the same one.
-    const account = name === '' ? undefined : String(hashText(name.trim().toLowerCase(), this.#seed));
+    const account = name === '' ? undefined : hashText(name.trim().toLowerCase(), this.#seed) + mark;
     const pair = `${address} ${account ?? way}`;
     return {
       address,
       account,
       pair,
       client: client === undefined ? client : `${pair} ${hashText(client, this.#seed)}`,
+      isExpired,
     };
   }
 
@@ -214,10 +232,14 @@ class MinuteCounts {
   }
 }
 
-/** Nobody guesses a JWT, but the tokens of a whole fleet can expire together. */
-function isSignedToken({ secret, takesTokens = true }: LoginTry): boolean {
-  if (!takesTokens) return false;
-  return secret !== undefined && secret.length > 64 && /^eyJ[\w-]+\.[\w-]+\.[\w-]+$/.test(bytesToText(secret));
+/** The claim `exp` of a JWT, which nobody has verified. Other secrets never end. */
+function findTokenEndMs(secret: Uint8Array): number {
+  if (secret.length <= 64 || secret.length > tokenBytesMax) return Infinity;
+  const [, claims = ''] = /^eyJ[\w-]+\.([\w-]+)\.[\w-]+$/.exec(bytesToText(secret)) ?? [];
+  // No Base64 has such a length.
+  if (claims.length % 4 === 1) return Infinity;
+  const json = bytesToText(base64ToBytes(claims.replaceAll('-', '+').replaceAll('_', '/')));
+  return Number(/"exp" ?: ?(\d+)/.exec(json)?.[1] ?? Infinity) * 1000;
 }
 
 const heldText =

@@ -103,9 +103,19 @@ describe('the limit for wrong secrets', () => {
     assert.deepEqual([logIn('right'), logIn('right', { remote: '10.0.0.2:1' })], ['in', 'held']);
   });
 
-  it('does not count expired tokens as guesses', () => {
-    const { logIn } = create();
-    for (let count = 0; count < 50; count += 1) logIn(`eyJhbGc.${'a'.repeat(40)}${count}.${'b'.repeat(43)}`);
-    assert.equal(logIn('right'), 'in');
+  it('counts a token like a password, and one that has expired apart from the others', async () => {
+    const { clock, limit, logIn, guess, audit } = create();
+    const tokens = (endMs: number) => (index: number) => {
+      const claims = Buffer.from(JSON.stringify({ sub: `???${index}`, exp: endMs / 1000 })).toString('base64url');
+      return { secret: textToBytes(`eyJhbGc.${claims}.${'b'.repeat(43)}`) };
+    };
+    await clock.runAsync(5000);
+    const expired = tokens(clock.wallMs() - 1000);
+    assert.deepEqual([guess(300, expired), logIn('right')], [20, 'in']);
+    assert.deepEqual([...new Set(audit.map(({ result }) => result))], ['unauthorized']);
+    const login = { way: 'mqtt', remote: '10.0.0.1:1', account: 'fleet', ...expired(300) } as const;
+    const verdicts = { isRight: () => true, held: (isExpired: boolean) => (isExpired ? 'expired' : 'held') };
+    assert.equal(await limit.guard(login, () => 'in', verdicts), 'expired');
+    assert.deepEqual([guess(300, tokens(clock.wallMs() + 1000)), logIn('right')], [20, 'held']);
   });
 });

@@ -37,8 +37,6 @@ export interface ClientGateDeps {
   readonly logins?: readonly Login[];
   /** Those of the logins that are code of the program. */
   readonly hooks?: ReadonlySet<unknown>;
-  /** See `LoginTry.takesTokens`. */
-  readonly takesTokens?: boolean;
   readonly authMethods?: Readonly<Record<string, BrokerAuthMethod>> | undefined;
   /** The rights of a client, where its login names none. */
   readonly defaultRights?: ((names: ClientNames) => BrokerRights) | undefined;
@@ -142,8 +140,8 @@ export class ClientGate {
   }
 
   #guard<Answer>(attempt: ConnectAttempt, check: () => Promise<Answer>): Promise<Answer | Held> {
-    const { guesses, takesTokens } = this.#deps;
-    return guesses === undefined ? check() : guardLogin(guesses, 'mqtt', { ...attempt, takesTokens }, check);
+    const { guesses } = this.#deps;
+    return guesses === undefined ? check() : guardLogin(guesses, 'mqtt', attempt, check);
   }
 
   async #askLogins(attempt: ConnectAttempt): Promise<Verdict> {

@@ -62,7 +62,6 @@ export async function openGates(
       sibling: gates.keys().next().value,
       logins: access.logins.flatMap((login) => logins.get(login) ?? []),
       hooks: new Set(access.logins.filter((login) => isHook(node, login))),
-      takesTokens: access.logins.some((login) => typeof login === 'function' || ['jwt', 'http'].includes(login.kind)),
       authMethods,
       ignoresNames,
       defaultRights: aclFile === undefined ? undefined : await acls?.open(aclFile),

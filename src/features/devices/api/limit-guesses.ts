@@ -2,25 +2,25 @@ import type { GuessLimit, LoginTry } from '../../../cluster/access/guess-limit.j
 import { readField } from '../../../core/errors.js';
 import type { Authenticate, ConnectAttempt } from './device.js';
 
-/** A client that is held back must try again later, and must not take its secret for wrong. */
+/** A client that is held back must try again later, and must not take its secret for wrong, unless that is an expired token. */
 export interface Held {
   readonly kind: 'refused';
-  readonly reason: 'unavailable';
+  readonly reason: 'unavailable' | 'bad-credentials';
 }
 
 /** Runs the check of a login within the node's limit for wrong secrets. The answer is an admission or a refusal; any other counts as neither. */
 export function guardLogin<Answer>(
   guesses: GuessLimit,
   way: LoginTry['way'],
-  { remote, user = '', clientId, password, takesTokens }: ConnectAttempt & Pick<LoginTry, 'takesTokens'>,
+  { remote, user = '', clientId, password }: ConnectAttempt,
   check: () => Answer | Promise<Answer>,
 ): Promise<Answer | Held> {
   // A transport without client ids gives the user or the address in their place.
   const client = clientId === remote || (way === 'devices' && clientId === user) ? undefined : clientId;
-  const login = { way, remote, account: user, client, secret: password, takesTokens };
+  const login = { way, remote, account: user, client, secret: password };
   return guesses.guard<Answer | Held>(login, check, {
     isRight,
-    held: () => ({ kind: 'refused', reason: 'unavailable' }),
+    held: (isExpired) => ({ kind: 'refused', reason: isExpired ? 'bad-credentials' : 'unavailable' }),
   });
 }
 
