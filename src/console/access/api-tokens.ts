@@ -84,13 +84,13 @@ export class ApiTokens {
     const { parent, expiresMs } = stored;
     if (parent !== undefined && (await this.#find(parent)) === undefined) return undefined;
     const hasExpired = (): boolean => clock.wallMs() >= expiresMs;
-    const user = logins.resume(
-      { user: { name: stored.user }, proof: base64ToBytes(stored.hash) },
-      toProven(token, stored),
-    );
+    const session = { user: { name: stored.user }, proof: base64ToBytes(stored.hash) };
+    const proven = toProven(token, stored);
+    const hasEnded = (): boolean => revoked.cancelled || logins.resume(session, proven) === undefined;
+    const user = logins.resume(session, proven);
     if (user === undefined || hasExpired() || revoked.cancelled) return undefined;
     return new Caller(user, access, {
-      token: { id, parent, grants: toGrants(stored), revoked, hasExpired },
+      token: { id, parent, grants: toGrants(stored), revoked, hasExpired, hasEnded },
       endMs: expiresMs,
     });
   }

@@ -26,6 +26,8 @@ export interface UsedToken {
   readonly parent: string | undefined;
   readonly revoked: RevokedSignal;
   hasExpired(): boolean;
+  /** Says whether it was revoked, or its maker has another password. */
+  hasEnded(): boolean;
 }
 
 /** What a login knows beyond its user. */

@@ -33,10 +33,12 @@ export interface KnownUser {
   readonly user: ConsoleUser;
   /** The hash of the password. A login function gives none. */
   readonly key?: Uint8Array;
+  /** Says whether the key or the password that was right has been replaced. */
+  readonly hasEnded?: () => boolean;
 }
 
 /** A user with what proves it. Its `key` changes with each of these. */
-interface StoredUser extends Required<KnownUser> {
+interface StoredUser extends Required<Pick<KnownUser, 'user' | 'key'>> {
   readonly hashedKey: Uint8Array | undefined;
   readonly password?: string | undefined;
 }
@@ -62,9 +64,10 @@ export class Logins {
     const known = this.#find(name);
     if (known !== undefined) {
       const { user, key } = known;
-      const isRight = await this.#proves(known, textToBytes(password));
+      const proof = await this.#findProof(known, textToBytes(password));
       // The account may have changed during the check.
-      return isRight && secrets.isEqual(key, this.#find(name)?.key ?? emptyBytes) ? { user, key } : undefined;
+      if (proof === undefined || !secrets.isEqual(key, this.#find(name)?.key ?? emptyBytes)) return undefined;
+      return { user, key, hasEnded: () => String(this.#find(name)?.[proof]) !== String(known[proof]) };
     }
     const user = await login?.(name, password);
     return isUser(user) ? { user } : undefined;
@@ -84,10 +87,13 @@ export class Logins {
       : undefined;
   }
 
-  async #proves({ hashedKey, password }: StoredUser, given: Uint8Array): Promise<boolean> {
+  async #findProof(
+    { hashedKey, password }: StoredUser,
+    given: Uint8Array,
+  ): Promise<'hashedKey' | 'password' | undefined> {
     const { secrets, sha256, passwords } = this.#sources;
-    if (hashedKey !== undefined && secrets.isEqual(hashedKey, sha256(given))) return true;
-    return password !== undefined && passwords.check(password, given);
+    if (hashedKey !== undefined && secrets.isEqual(hashedKey, sha256(given))) return 'hashedKey';
+    return password !== undefined && (await passwords.check(password, given)) ? 'password' : undefined;
   }
 
   /** A user whose password is known here, so that the console learns when it changes. */

@@ -41,6 +41,13 @@ export interface GuardParts {
   readonly needsLogin: () => boolean;
 }
 
+/** How a caller has logged in. */
+interface Origin {
+  readonly source?: 'hook' | 'cookie';
+  /** Answers from what this node knows. */
+  readonly hasEnded?: (() => boolean) | undefined;
+}
+
 /** Without a login everybody on this machine may do everything. */
 const localUser: ConsoleUser = { name: 'local', mayChange: true };
 /** Time that a function of the program has to find a user. */
@@ -49,7 +56,7 @@ const hookMs = 10_000;
 /** Decides who may send a request. */
 export class RequestGuard {
   readonly #parts: GuardParts;
-  readonly #sources = new WeakMap<Caller, 'hook' | 'cookie'>();
+  readonly #origins = new WeakMap<Caller, Origin>();
   #hasWarned = false;
 
   constructor(parts: GuardParts) {
@@ -68,19 +75,23 @@ export class RequestGuard {
     return this.#parts.needsLogin() ? undefined : checkLocal(request);
   }
 
-  /** Finds the caller of a request that has passed `checkSource`. */
-  async findCaller(request: ConsoleRequest): Promise<Caller | undefined> {
-    const [user, source] = await this.#findUser(request);
+  /**
+   * Finds the caller of a request that has passed `checkSource`. `before` is the one that an open connection has. If this node knows that its
+   * login has ended, the answer waits neither for another node nor for a hash, and the old secret counts as no guess.
+   */
+  async findCaller(request: ConsoleRequest, before?: Caller): Promise<Caller | undefined> {
+    if (before !== undefined && this.#hasEnded(before)) return undefined;
+    const { user, ...origin } = await this.#findUser(request);
     if (user === undefined) return undefined;
     const caller = user instanceof Caller ? user : new Caller(user, this.#parts.access);
-    if (source !== undefined) this.#sources.set(caller, source);
+    this.#origins.set(caller, origin);
     return caller;
   }
 
   /** Calls `check` whenever the login of an open connection may have ended. It MUST NOT reject. */
   follow(request: ConsoleRequest, caller: Caller, check: () => Promise<unknown>): Unlisten {
     const { clock, cookies, recheckMs } = this.#parts;
-    const source = this.#sources.get(caller);
+    const source = this.#origins.get(caller)?.source;
     const ends = [caller.onRevoked(() => void check())];
     if (caller.endMs !== undefined) ends.push(atWallTime(clock, caller.endMs, () => void check()));
     if (source === 'cookie') ends.push(cookies.onEnd(request, () => void check()));
@@ -89,12 +100,18 @@ export class RequestGuard {
       let asking: Promise<unknown> | undefined;
       ends.push(every(clock, recheckMs, () => void (asking ??= check().finally(() => (asking = undefined)))));
     }
+    // No listener has heard of an end between the login and now.
+    if (this.#hasEnded(caller)) void check();
     return () => ends.forEach((end) => end());
+  }
+
+  #hasEnded(caller: Caller): boolean {
+    return (caller.token ?? this.#origins.get(caller))?.hasEnded?.() === true;
   }
 
   /** Says whether a password has come with the request. A session must give one, so that a stolen cookie makes nothing that outlives it. */
   async confirmPassword(caller: Caller, password: string | undefined, from: string): Promise<boolean> {
-    if (password === undefined && this.#sources.get(caller) !== 'cookie') return false;
+    if (password === undefined && this.#origins.get(caller)?.source !== 'cookie') return false;
     if (password !== undefined && (await this.checkPassword(caller.name, password, from)) !== undefined) return true;
     throw new ClusterError('unauthorized', `the password of ${caller.name} is missing or wrong`);
   }
@@ -114,20 +131,22 @@ export class RequestGuard {
     );
   }
 
-  async #findUser(request: ConsoleRequest): Promise<readonly [ConsoleUser | Caller | undefined, ('hook' | 'cookie')?]> {
+  async #findUser(request: ConsoleRequest): Promise<Origin & { readonly user?: ConsoleUser | Caller | undefined }> {
     const { needsLogin, authenticate, cookies, oidc } = this.#parts;
-    if (!needsLogin()) return [localUser];
+    if (!needsLogin()) return { user: localUser };
     const { headers, from } = request;
     const found = authenticate && (await this.#inTime(Promise.resolve({ headers, from }).then(authenticate)));
-    if (isUser(found)) return [found, 'hook'];
+    if (isUser(found)) return { user: found, source: 'hook' };
     const token = readBearer(request);
     if (token !== undefined && (isApiToken(token) || oidc !== undefined)) {
-      return [await this.#checkToken(token, request)];
+      return { user: await this.#checkToken(token, request) };
     }
     const given = readCredentials(request);
-    if (given === undefined) return [await cookies.find(request), 'cookie'];
+    if (given === undefined) return { ...(await cookies.find(request)), source: 'cookie' };
     const known = await this.checkPassword(given.name, given.password, from);
-    return known?.key === undefined ? [known?.user, 'hook'] : [known.user];
+    return known?.key === undefined
+      ? { user: known?.user, source: 'hook' }
+      : { user: known.user, hasEnded: known.hasEnded };
   }
 
   #checkToken(token: string, request: ConsoleRequest): Promise<Caller | undefined> {
@@ -139,7 +158,8 @@ export class RequestGuard {
       () => this.#inTime(source.check(token)),
       {
         isRight: (caller) => caller !== undefined,
-        held: () => {
+        held: (isExpired) => {
+          if (isExpired) return undefined;
           throw new ClusterError('overloaded', 'too many wrong tokens: wait a minute');
         },
       },

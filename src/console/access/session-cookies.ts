@@ -29,6 +29,13 @@ export interface CookieParts {
   readonly oidc: OidcLogin | undefined;
 }
 
+/** The user of a cookie. */
+export interface CookieLogin {
+  readonly user: ConsoleUser | Caller;
+  /** Says whether this node has heard of a logout or of a new password since. */
+  readonly hasEnded: () => boolean;
+}
+
 /** A cookie names the node that keeps its session. So each node behind one address can check it, and a logout counts on all. */
 export class SessionCookies {
   readonly #parts: CookieParts;
@@ -45,14 +52,18 @@ export class SessionCookies {
     return toCookie(request, `${token}.${node.name}`, sessionMs / 1000);
   }
 
-  async find(request: ConsoleRequest): Promise<ConsoleUser | Caller | undefined> {
-    const { logins, oidc } = this.#parts;
+  async find(request: ConsoleRequest): Promise<CookieLogin | undefined> {
+    const { logins, oidc, sessions } = this.#parts;
     const cookie = this.#read(request);
     if (cookie === undefined) return undefined;
     const { token } = cookie;
+    const loggedOut = sessions.signalOf(token);
     const found = await this.#findSession(cookie);
     if (found === undefined) return undefined;
-    return found.groups === undefined ? logins.resume(found, token) : oidc?.resume(found, token);
+    const resume = (): CookieLogin['user'] | undefined =>
+      found.groups === undefined ? logins.resume(found, token) : oidc?.resume(found, token);
+    const user = resume();
+    return user && { user, hasEnded: () => loggedOut.cancelled || resume() === undefined };
   }
 
   /** Calls `handle` after a logout at any node. */

@@ -1,4 +1,4 @@
-import { Revocations } from '../../cluster/access/revocations.js';
+import { Revocations, type RevokedSignal } from '../../cluster/access/revocations.js';
 import type { Unlisten } from '../../core/listeners.js';
 import { after, type Clock, type MonotonicMs } from '../../core/clock.js';
 import type { SessionUser } from './logins.js';
@@ -51,6 +51,11 @@ export class SessionTable {
   /** Calls `handle` once when this node hears of the end of a session, which may be that of another node. */
   onEnd(token: string, handle: () => void): Unlisten {
     return this.#ends.once(token, handle);
+  }
+
+  /** Tells of the same end, from now on. */
+  signalOf(token: string): RevokedSignal {
+    return this.#ends.signalOf(token);
   }
 
   end(token: string): void {

@@ -164,7 +164,7 @@ export class SocketConnection {
   async #checkLogin(onFound: (caller: Caller) => void): Promise<void> {
     try {
       const refusal = this.#describeRefusal();
-      const caller = await this.#parts.guard.findCaller(this.#request);
+      const caller = await this.#parts.guard.findCaller(this.#request, this.#caller);
       if (caller === undefined) this.end(new ClusterError(...refusal));
       else if (this.#phase !== 'ended') onFound(caller);
     } catch (error) {

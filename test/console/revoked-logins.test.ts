@@ -1,0 +1,111 @@
+import assert from 'node:assert/strict';
+import { LiveAccess } from '../../src/cluster/access/live-access.js';
+import { resolveAccess } from '../../src/cluster/access/options.js';
+import type { Answer } from '../../src/console/http-message.js';
+import { openConsole } from '../../src/console/open-console.js';
+import { CancelSource } from '../../src/core/cancel.js';
+import { readField } from '../../src/core/errors.js';
+import { textToBytes } from '../../src/core/text.js';
+import { auditOf } from '../../src/host/node-audit.js';
+import { SimCluster } from '../../src/testing/sim-cluster.js';
+
+const password = 'the old password';
+const basic = (given: string): object => ({ authorization: `Basic ${btoa(`eva:${given}`)}` });
+
+/** The node `home` has the registry and the sessions, and `viewer` has the live data. */
+async function start() {
+  const cluster = new SimCluster(1, ['home', 'viewer']);
+  await cluster.settle(cluster.start('home', { registry: true, data: 'data' }));
+  const nodes = await cluster.startAll();
+  const apps = await Promise.all(nodes.map(async (node) => (await openConsole(node, { accounts: true })).app));
+  const setAccount = (given: string | undefined, view: string[] = []): void => {
+    for (const { access } of nodes.map(({ parts }) => parts)) {
+      assert.ok(access instanceof LiveAccess);
+      const eva = { password: given ?? '', view, subscribe: ['/a'] };
+      if (given === undefined) access.delete('eva');
+      else access.set('eva', resolveAccess({ eva }, {}, { hash: (bytes) => bytes }));
+    }
+  };
+  setAccount(password);
+  await cluster.pass(1000);
+  const send = (path: string, login: object, body?: object, app = apps[1]): Promise<Answer> => {
+    assert.ok(app !== undefined);
+    return cluster.settle(
+      app.answer({
+        method: body === undefined ? 'GET' : 'POST',
+        path: `/api/${path}`,
+        query: new URLSearchParams(path === 'live' ? 'topic=/a' : ''),
+        headers: { host: 'localhost', 'content-type': 'application/json', ...login },
+        from: '127.0.0.1',
+        isSecure: false,
+        body: body === undefined ? new Uint8Array() : textToBytes(JSON.stringify(body)),
+        gone: new CancelSource(),
+      }),
+    );
+  };
+  const logins = {
+    password: async () => ({ login: basic(password), end: undefined }),
+    cookie: async () => {
+      const answer = await send('login', {}, { name: 'eva', password }, apps[0]);
+      const login = { cookie: readField(readField(answer, 'headers'), 'set-cookie') };
+      return { login, end: () => send('logout', login, {}, apps[0]) };
+    },
+    token: async () => {
+      const answer = await send('tokens/create', basic(password), { label: 'a script' });
+      const { id, token } = JSON.parse(String(readField(answer, 'body'))) as { id: string; token: string };
+      const end = (): Promise<Answer> => send('tokens/revoke', basic(password), { id }, apps[0]);
+      return { login: { authorization: `Bearer ${token}` }, end };
+    },
+  };
+  /** The live data begins when the result is called. */
+  const admit = async (login: object): Promise<() => { isOpen: boolean }> => {
+    const live = await send('live', login);
+    assert.ok('run' in live);
+    return () => {
+      const state = { isOpen: true };
+      void live.run(() => true, new CancelSource()).then(() => (state.isOpen = false));
+      return state;
+    };
+  };
+  return { cluster, setAccount, send, logins, admit };
+}
+
+describe('live data of the console', () => {
+  for (const kind of ['password', 'cookie', 'token'] as const) {
+    for (const change of ['a new password', 'the end of its account', 'its own end'] as const) {
+      if (kind === 'password' && change === 'its own end') continue;
+      it(`by a ${kind} ends within a second after ${change}, also if that comes before the data begins`, async () => {
+        const { cluster, setAccount, logins, admit } = await start();
+        const { login, end } = await logins[kind]();
+        const [early, beginLate] = [(await admit(login))(), await admit(login)];
+        setAccount(password, ['devices']);
+        await cluster.pass(1000);
+        assert.equal(early.isOpen, true);
+        if (change === 'its own end') assert.equal(readField(await end?.(), 'status'), 200);
+        else setAccount(change === 'a new password' ? 'the new password' : undefined);
+        await cluster.pass(100);
+        const late = beginLate();
+        await cluster.pass(900);
+        assert.deepEqual([early.isOpen, late.isOpen], [false, false]);
+      });
+    }
+  }
+
+  it('ends after a new password while the node of its session does not answer', async () => {
+    const { cluster, setAccount, logins, admit } = await start();
+    const live = (await admit((await logins.cookie()).login))();
+    cluster.kill('home', 'silent');
+    setAccount('the new password');
+    await cluster.pass(1000);
+    assert.equal(live.isOpen, false);
+  });
+
+  it('does not lock its user out with the old password that it ends with', async () => {
+    const { cluster, setAccount, send, admit } = await start();
+    for (let count = 0; count < 21; count += 1) (await admit(basic(password)))();
+    setAccount('the new password');
+    await cluster.pass(1000);
+    assert.deepEqual(auditOf(cluster.node('viewer')).read('eva', 100), []);
+    assert.ok('run' in (await send('live', basic('the new password'))));
+  });
+});
