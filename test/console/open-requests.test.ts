@@ -128,4 +128,23 @@ describe('the devices that a login registers', () => {
     assert.deepEqual([...new Set(statuses)], [200, 429]);
     assert.equal(statusOf(await send('devices/put', { device: 'meter/first', entry: { disabled: true } })), 200);
   });
+
+  it('count until they are removed, and for as long as their empty records stay', async () => {
+    const { cluster, node, send } = await start(() => ({ liveBytes: mebibyte, limitBytes: mebibyte }));
+    const names = Array.from({ length: 18 }, (_, at) => `meter/m${at}`);
+    await cluster.settle(node.devices.put('meter/first'), 10_000);
+    for (const device of names) await send('devices/put', { device });
+    const isShort = (): boolean => usageOf(node).isShortOfHeap('ann');
+    assert.equal(isShort(), true);
+    await cluster.pass(61_000);
+    assert.equal(isShort(), true);
+    const { left } = usageOf(node);
+    const afterDays = (days: number): number => {
+      left.sweep(node.parts.clock.now() + days * 86_400_000);
+      return left.bytesOf('ann') / 1024;
+    };
+    assert.deepEqual([afterDays(8), afterDays(16)], [18, 18]);
+    for (const device of names.slice(1)) await cluster.settle(node.devices.remove(device));
+    assert.deepEqual([afterDays(16), afterDays(24), afterDays(32)], [18, 18, 1]);
+  });
 });

@@ -1,6 +1,5 @@
 import type { Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
-import { hashText } from '../../core/hash.js';
 import { RateLimit } from '../../core/time/rate-limit.js';
 import {
   findHeapShares,
@@ -13,6 +12,7 @@ import {
 } from './heap-guard.js';
 import { HeldItems, type KeptItems } from './held-items.js';
 import { LateHandlers } from './late-handlers.js';
+import { LeftDevices } from './left-devices.js';
 import { OpenRequests, ownerShare } from './open-requests.js';
 import { type Held, type Payer, quotaNames, type Quotas } from './machine/quotas.js';
 
@@ -42,8 +42,6 @@ interface Tally extends Record<Held, number> {
   bytes: number;
   /** The part of `bytes` that queued messages take. */
   queueBytes: number;
-  /** Bytes that it has left in the cluster, such as records of devices. They fade, because nobody reports their end. */
-  leftBytes: number;
   rate: RateLimit | undefined;
   perSecond: number;
 }
@@ -54,9 +52,6 @@ const sweepPeriodMs = 60_000;
 const holdMs = 30_000;
 /** Other owners wait again only after this time without full queues. */
 const holdPauseMs = 600_000;
-const fadeShare = 0.9;
-const leftBytesMin = 65_536;
-const leftMarksBytes = 1_048_576;
 /** A stream with so little goes on while a heavy one of its owner takes the room. */
 const lightItemsBytes = 65_536;
 const noShares: HeapShares = { used: 0, withCopies: 0 };
@@ -65,13 +60,12 @@ const noShares: HeapShares = { used: 0, withCopies: 0 };
 export class Usage {
   /** Only if the node knows its heap. */
   readonly late: LateHandlers | undefined;
+  readonly left = new LeftDevices();
   readonly #limitBytes: number | undefined;
   readonly #deps: UsageDeps;
   readonly #tallies = new Map<string, Tally>();
   readonly #held = { all: 0, stored: 0, left: 0 };
   readonly #requests = new OpenRequests();
-  /** One bit for the hash of each thing that was left behind. */
-  #leftMarks: Uint8Array | undefined;
   #heap: HeapReading | undefined;
   #readAtMs = -Infinity;
   #sweptAtMs = -Infinity;
@@ -97,6 +91,7 @@ export class Usage {
       this.#largestBytes = undefined;
       this.#sweep();
     }
+    this.#held.left = this.left.bytes;
     return findHeapShares(this.#heap, this.#held);
   }
 
@@ -223,16 +218,6 @@ export class Usage {
     return this.hasFullQueues(owner) && this.#readShares().used >= share;
   }
 
-  /** Says whether something is left behind for the first time, as far as its hash can tell. */
-  markLeft(key: string): boolean {
-    const marks = (this.#leftMarks ??= new Uint8Array(leftMarksBytes));
-    const hash = hashText(key);
-    const [at, bit] = [(hash >>> 3) % leftMarksBytes, 1 << (hash & 7)];
-    const earlier = marks[at] ?? 0;
-    marks[at] = earlier | bit;
-    return (earlier & bit) === 0;
-  }
-
   #isShortFor(owner: string, kind: Held): boolean {
     // A refused message is lost, so that comes last, and only where it helps.
     if (kind === 'queued') return this.hasFullQueues(owner);
@@ -243,13 +228,17 @@ export class Usage {
 
   #isLarge(owner: string): boolean {
     if (this.#heap === undefined) return false;
-    const tally = this.#tallies.get(owner);
-    if (tally === undefined) return false;
     if (this.#largestBytes === undefined) {
       this.#largestBytes = 0;
-      for (const one of this.#tallies.values()) this.#largestBytes = Math.max(this.#largestBytes, weigh(one));
+      for (const owners of [this.#tallies.keys(), this.left.owners()]) {
+        for (const one of owners) this.#largestBytes = Math.max(this.#largestBytes, this.#weigh(one));
+      }
     }
-    return isLargeOwner(weigh(tally), this.#largestBytes, this.#heap);
+    return isLargeOwner(this.#weigh(owner), this.#largestBytes, this.#heap);
+  }
+
+  #weigh(owner: string): number {
+    return (this.#tallies.get(owner)?.bytes ?? 0) + this.left.bytesOf(owner);
   }
 
   findSizeRefusal(payer: Payer, bytes: number): UsageRefusal | undefined {
@@ -292,7 +281,7 @@ export class Usage {
     const known = this.#tallies.get(owner);
     if (known !== undefined) return known;
     this.#sweep();
-    const tally = { holdings: 0, bytes: 0, queueBytes: 0, leftBytes: 0, rate: undefined, perSecond: 0, ...noCounts };
+    const tally = { holdings: 0, bytes: 0, queueBytes: 0, rate: undefined, perSecond: 0, ...noCounts };
     this.#tallies.set(owner, tally);
     return tally;
   }
@@ -302,12 +291,10 @@ export class Usage {
     const now = this.#deps.clock.now();
     if (now - this.#sweptAtMs < sweepPeriodMs) return;
     this.#sweptAtMs = now;
-    this.#held.left = 0;
+    this.left.sweep(now);
     for (const [owner, tally] of this.#tallies) {
-      tally.leftBytes = Math.floor(tally.leftBytes * fadeShare);
       const owes = tally.rate !== undefined && tally.rate.available(now) < tally.perSecond;
-      if (tally.holdings === 0 && tally.leftBytes < leftBytesMin && !owes) this.#tallies.delete(owner);
-      else this.#held.left += tally.leftBytes;
+      if (tally.holdings === 0 && !owes) this.#tallies.delete(owner);
     }
   }
 
@@ -323,7 +310,7 @@ export class Usage {
 
 /** The sums of a node that a holding adds to. */
 interface HoldingPlace {
-  readonly held: { all: number; stored: number; left: number };
+  readonly held: { all: number; stored: number };
   readonly isStored: boolean;
   /** That of `Payer.part`. */
   readonly part: Holding | undefined;
@@ -363,11 +350,9 @@ export class Holding {
     this.#tally.queueBytes += bytes;
   }
 
-  /** Counts bytes that outlive this holding, once for each key. */
-  leave(key: string, bytes: number): void {
-    if (this.#tally === undefined || !this.usage.markLeft(key)) return;
-    this.#tally.leftBytes += bytes;
-    this.#place.held.left += bytes;
+  /** Counts the record of a device, which outlives this holding. */
+  leave(device: string, bytes: number): void {
+    if (this.#tally !== undefined) this.usage.left.see(this.payer.owner, device, bytes);
   }
 
   /** Gives everything back. Idempotent. */
@@ -399,10 +384,6 @@ export function throwRefusal(refusal: UsageRefusal | undefined): void {
 
 const kinds: readonly Held[] = ['connections', 'sessions', 'filters', 'devices', 'queued', 'retained'];
 const noCounts: Record<Held, number> = { connections: 0, sessions: 0, filters: 0, devices: 0, queued: 0, retained: 0 };
-
-function weigh({ bytes, leftBytes }: Tally): number {
-  return bytes + leftBytes;
-}
 
 function nameOf(owner: string): string {
   return owner === '' ? 'clients without a name' : owner.slice(0, 100);

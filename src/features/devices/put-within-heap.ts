@@ -1,8 +1,8 @@
+import { heapCosts } from '../../cluster/access/machine/quotas.js';
 import { throwRefusal } from '../../cluster/access/usage.js';
+import { toClusterName } from '../../core/tenant-names.js';
 import type { OperationRequest } from '../../host/operations/operation-request.js';
-
-/** The heap of a registered device. Its entry lies outside of the heap. */
-const registeredBytes = 1024;
+import { toName } from './directory/device-name.js';
 
 /** Counts a new device for the heap guard, or rejects with `overloaded`. A registered one can always be changed, so that it can be disabled. */
 export async function putWithinHeap<Result extends string>(
@@ -14,9 +14,8 @@ export async function putWithinHeap<Result extends string>(
   if (usage === undefined) return put();
   if (usage.isShortOfHeap(principal.owner) && !(await isRegistered())) throwRefusal(usage.refuseByHeap(principal));
   const result = await put();
-  if (result !== 'added') return result;
-  const holding = usage.open(principal);
-  holding.leave(`${principal.owner} ${device}`, registeredBytes);
-  holding.close();
+  if (result === 'added') {
+    usage.left.register(principal.owner, toClusterName(principal.scope.tenant?.name, toName(device)), heapCosts.record);
+  }
   return result;
 }

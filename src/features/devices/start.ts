@@ -11,6 +11,7 @@ import { copiesOf } from '../../host/copies.js';
 import { dataKeysOf } from '../../host/node-data-keys.js';
 import { checkRunning } from '../../host/running-node.js';
 import { devicesContract } from './operations.js';
+import { usageOf } from '../../host/node-usage.js';
 import { historyTag, loadRecorded, removeDevice } from './remove-device.js';
 import { devicesHandlers } from './devices-service.js';
 import type { FeatureHost } from '../../host/feature.js';
@@ -117,6 +118,7 @@ function followEndedLogins(node: FeatureHost, { host: { held } }: NodeDevices): 
       // The device may have come back with its new secret long ago, so its session stays.
       deviceRevocationsOf(node).revoke(name, { why: `its device ${reason}`, keepsSessions: true, endsWills: true });
       if (reason === 'was removed') held.onRemoved(name, atMs, true);
+      if (reason === 'was removed') usageOf(node).left.unregister(name);
     },
   });
 }
@@ -136,6 +138,7 @@ function serveHolder(node: FeatureHost, { host, index, queries }: NodeDevices, e
         deviceRevocationsOf(node).revoke(name, { why: `its device ${reason}`, keepsSessions: false, isByProgram });
         // The news that it is offline would bring its record back.
         if (reason === 'was removed') held.onRemoved(name, atMs);
+        if (reason === 'was removed') usageOf(node).left.unregister(name);
       },
       removals: (names) => host.findRemovals(names),
       activity: (name) => held.outbox.activityOf(name),

@@ -58,6 +58,30 @@ describe('the usage of a node', () => {
     assert.equal(fleet.findRefusal('devices')?.limit, 'heap');
   });
 
+  it('counts the records that devices leave for as long as the directory keeps them', async () => {
+    const clock = new Simulator({ seed: 1 });
+    const usage = new Usage({ clock, readHeap: () => ({ liveBytes: 750, limitBytes: 1000 }) });
+    const leave = (owner: string, count: number): void => {
+      const holding = usage.open(payer(owner));
+      for (let id = 0; id < count; id += 1) holding.leave(`${owner}/${id}`, 10);
+      holding.close();
+    };
+    const findRefused = (): string[] => ['early', 'late'].filter((owner) => usage.isShortOfHeap(owner));
+    const passDays = async (count: number): Promise<void> => {
+      for (let day = 0; day < count; day += 1) await clock.runAsync(86_400_000).then(findRefused);
+    };
+    leave('early', 70);
+    await passDays(6);
+    leave('late', 10);
+    assert.deepEqual(findRefused(), ['early']);
+    await passDays(2);
+    leave('early', 70);
+    await passDays(7);
+    assert.deepEqual(findRefused(), ['early']);
+    await passDays(7);
+    assert.deepEqual(findRefused(), []);
+  });
+
   it('counts what is stored twice, for the copies that the node may have to load', () => {
     const isRefused = (place: 'memory' | 'stored'): boolean => {
       const readHeap = () => ({ liveBytes: 0, limitBytes: 1000 });

@@ -34,8 +34,8 @@ export const quotaNames = {
 /** One of `quotaNames`. */
 export type Held = keyof typeof quotaNames;
 
-/** Rough bytes of the heap that one thing takes. Payloads lie outside of the heap. */
-export const heapCosts = { connection: 2048, session: 1024, device: 4096, message: 400 } as const;
+/** Rough bytes of the heap that one thing takes. Payloads lie outside of the heap, and so does most of the record of a device. */
+export const heapCosts = { connection: 2048, session: 1024, device: 4096, record: 1024, message: 400 } as const;
 
 /** Rough bytes of the heap for a filter or pattern. Each level can be a node of a tree. */
 export function findFilterCost(filter: string): number {

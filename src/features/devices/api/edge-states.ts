@@ -81,7 +81,7 @@ function createHeapCheck(holding: Holding): (device: DeviceRef) => boolean {
     }
     known.add(name);
     holding.add('devices', 0, toldDeviceBytes);
-    holding.leave(`${payer.owner} ${name}`, heapCosts.device);
+    holding.leave(name, heapCosts.record);
     return true;
   };
 }

@@ -1,3 +1,4 @@
+import { forgetMs } from '../../../cluster/access/left-devices.js';
 import { loseNode } from '../machine/presence.js';
 import { addLine } from './activity.js';
 import { hashHolder, readHead, type RecordHead } from './device-record.js';
@@ -11,7 +12,7 @@ const arrivalMs = 400;
 /** When two halves meet, records can arrive before the news that their nodes are alive. */
 const meetingMs = 2000;
 /** A device without an entry is forgotten when it was offline for this time. */
-export const forgetS: number = 7 * 86_400;
+export const forgetS: number = forgetMs / 1000;
 
 /** Walks through the owned records: reports the devices of dead nodes, finds kept commands, and forgets old records. */
 export class RecordSweeper {
