@@ -21,7 +21,8 @@ export type { ConsumerOptions, StreamSettings } from './options.js';
 export interface Streams {
   /**
    * Defines a stream, or joins the one that has this name. Resolves when its home is known. Other values of `copies` and `strict` change the stream, as in
-   * `update`. Rejects with `incompatible` when the cluster has another definition otherwise, naming the field; with `invalid-options`, also when the stream would collect its own records; and with `unavailable` when the home must be asked and is away.
+   * `update`. Rejects with `incompatible` when the cluster has another definition otherwise, naming the field; with `invalid-options`, also when the stream would collect its own records; with `unavailable` when the home must be asked and is away;
+   * with `too-large` for a definition above 16 KiB; and with `overloaded` when the heap of the home has no room for a new stream.
    */
   define(name: string, definition?: StreamSettings): Promise<EventStream>;
   /**

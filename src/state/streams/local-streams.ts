@@ -36,6 +36,7 @@ import type {
   StreamHost,
 } from './stream-host.js';
 import { findRecordTime } from './record-time.js';
+import { StreamRoom } from './room/stream-room.js';
 import { Scheduler } from './scheduler.js';
 import { storedOrUnknown } from './stored-or-unknown.js';
 import { StreamHome } from './stream-home.js';
@@ -70,12 +71,14 @@ export class LocalStreams implements StreamHost {
   readonly #retired = new Map<string, HostedStream>();
   readonly #removing = new Map<string, Promise<void>>();
   readonly #lost: LostDefinitions;
+  readonly #room: StreamRoom;
   readonly #inTurn = createSerializer();
 
   constructor(parts: LocalStreamsParts) {
     this.#parts = parts;
     this.#rows = parts.store.table('streams');
     this.#lost = new LostDefinitions(parts);
+    this.#room = new StreamRoom(parts, (name) => this.holdsCopy(name));
     this.scheduler = new Scheduler(parts);
     this.#metrics = new StreamMetrics(parts.metrics, parts.clock, () => this.#streams.values());
   }
@@ -94,6 +97,7 @@ export class LocalStreams implements StreamHost {
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#lost.stop();
+    this.#room.stop();
     this.scheduler.stop();
     this.#metrics.stop();
     this.#metrics.update();
@@ -182,10 +186,13 @@ export class LocalStreams implements StreamHost {
     await this.#removing.get(name);
     const opening = this.#opening.get(name);
     const known = opening === undefined ? this.#streams.get(name) : await opening;
-    if (known !== undefined) {
-      checkSameDefinition(name, known.definition, definition);
-      return;
-    }
+    if (known !== undefined) return checkSameDefinition(name, known.definition, definition);
+    const create = (): Promise<void> => this.#createNew(name, definition);
+    // Records that are here already take no new room.
+    return this.holdsCopy(name) || this.#lost.has(name) ? create() : this.#room.admit(name, definition, create);
+  }
+
+  async #createNew(name: string, definition: StreamDefinition): Promise<void> {
     if (
       this.#copies !== undefined &&
       !this.#lost.has(name) &&
@@ -211,7 +218,8 @@ export class LocalStreams implements StreamHost {
   update(name: string, given: StreamDefinition): Promise<void> {
     return this.#inTurn(() => {
       const known = this.#find(name).definition;
-      return this.#change(name, resolveKeeping(given, { known, usual: this.#parts.usualCopies?.() }));
+      const definition = resolveKeeping(given, { known, usual: this.#parts.usualCopies?.() });
+      return this.#room.admit(name, definition, () => this.#change(name, definition));
     });
   }
 

@@ -150,6 +150,7 @@ function createStreams(
           newId: () => bytesToHex(environment.secrets.randomBytes(16), 0, 16),
           metrics,
           isStarting,
+          readHeap: environment.readHeap,
           logs,
           store: storage.state,
         });

@@ -1,5 +1,6 @@
 import type { Clock } from '../../core/clock.js';
 import type { Logger } from '../../core/logger.js';
+import type { HeapReading } from '../../cluster/access/heap-guard.js';
 import type { BusApi } from '../../cluster/bus/api.js';
 import type { Concerns } from '../../host/concerns.js';
 import type { Copies } from '../../host/copies.js';
@@ -41,6 +42,8 @@ export interface LocalStreamsParts {
   readonly usualCopies?: () => Copies | undefined;
   /** Only under the switch `copies`. */
   readonly takers?: Takers | undefined;
+  /** Without it, the number of streams has no limit. */
+  readonly readHeap?: (() => HeapReading) | undefined;
   /** True until the node has looked at all streams in its data folder. */
   readonly isStarting?: () => boolean;
 }

@@ -283,6 +283,11 @@ function write(place: StreamPlace): Uint8Array {
   return textToBytes(JSON.stringify(row));
 }
 
+/** The length of the row that tells a place to the other nodes. */
+export function countPlaceBytes(place: StreamPlace): number {
+  return write(place).length;
+}
+
 /** Rows come from other nodes and may have a newer form. */
 function read(bytes: Uint8Array | undefined): StreamPlace | undefined {
   const row = bytes === undefined ? undefined : parse(bytes);

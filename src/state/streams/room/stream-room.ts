@@ -1,0 +1,92 @@
+import { findHeapShares, nearShare } from '../../../cluster/access/heap-guard.js';
+import { tableLimits } from '../../../cluster/table/machine/table-limits.js';
+import { ClusterError } from '../../../core/errors.js';
+import type { Unlisten } from '../../../core/listeners.js';
+import { parsePattern } from '../../../core/topic.js';
+import type { StreamDefinition } from '../api.js';
+import type { LocalStreamsParts } from '../stream-context.js';
+import { countPlaceBytes } from '../stream-directory.js';
+
+type RoomParts = Pick<LocalStreamsParts, 'self' | 'directory' | 'clock' | 'readHeap'>;
+
+/** Rough bytes of the heap. Of a stream that lives elsewhere, a node keeps only the definition. */
+const costs = { stream: 24_576, known: 2048, pattern: 500, source: 16_384, edgeSource: 200 };
+/** The row of a stream with copies also names their nodes. */
+const copyNamesBytes = 512;
+
+/** The heap that the streams of one node take. It limits only new streams and larger definitions, so that stored ones always open. */
+export class StreamRoom {
+  readonly #parts: RoomParts;
+  readonly #holdsCopy: (name: string) => boolean;
+  readonly #weights = new Map<string, number>();
+  #bytes = 0;
+  /** From the first definition on, because most nodes define nothing. */
+  #unlisten: Unlisten | undefined;
+
+  constructor(parts: RoomParts, holdsCopy: (name: string) => boolean) {
+    this.#parts = parts;
+    this.#holdsCopy = holdsCopy;
+  }
+
+  /** Runs `store` if this node can keep a stream with the definition. Otherwise it rejects with `too-large` or `overloaded`. */
+  async admit(name: string, definition: StreamDefinition, store: () => Promise<void>): Promise<void> {
+    this.#checkLength(name, definition);
+    const heap = this.#parts.readHeap?.();
+    if (heap === undefined) return store();
+    this.#unlisten ??= this.#follow();
+    const more = Math.max(0, weigh(definition, true) - (this.#weights.get(name) ?? 0));
+    if (more > 0 && findHeapShares(heap, { all: this.#bytes + more, stored: 0, left: 0 }).used >= nearShare) {
+      const remedy = 'remove other streams, define it on another node, or raise --max-old-space-size';
+      const text = `the heap of node ${this.#parts.self} has no room for stream ${name}: ${remedy}`;
+      throw new ClusterError('overloaded', text, { ran: false });
+    }
+    // Definitions that come together would all find room.
+    this.#bytes += more;
+    try {
+      return await store();
+    } finally {
+      this.#bytes -= more;
+    }
+  }
+
+  stop(): void {
+    this.#unlisten?.();
+  }
+
+  /** A stream that is stored and cannot be announced would fail each later start. */
+  #checkLength(name: string, definition: StreamDefinition): void {
+    const { self: home, clock } = this.#parts;
+    const bytes = countPlaceBytes({ home, definition, createdMs: clock.wallMs() });
+    const bytesMax = tableLimits.valueBytesMax - ((definition.copies ?? 1) > 1 ? copyNamesBytes : 0);
+    if (bytes <= bytesMax) return;
+    const text = `the definition of stream ${name} takes ${bytes} bytes, and may take ${bytesMax}: use wildcards`;
+    throw new ClusterError('too-large', text, { ran: false });
+  }
+
+  #follow(): Unlisten {
+    const { directory } = this.#parts;
+    for (const name of directory.names()) this.#count(name);
+    return directory.listen((name) => this.#count(name));
+  }
+
+  #count(name: string): void {
+    const { self, directory } = this.#parts;
+    const place = directory.find(name);
+    this.#bytes -= this.#weights.get(name) ?? 0;
+    this.#weights.delete(name);
+    if (place?.present !== true) return;
+    const bytes = weigh(place.definition, place.home === self || this.#holdsCopy(name));
+    this.#weights.set(name, bytes);
+    this.#bytes += bytes;
+  }
+}
+
+/** A copy weighs as much as its home, which it may become. */
+function weigh({ topics = [], sources = [] }: StreamDefinition, isHere: boolean): number {
+  let bytes = isHere ? costs.stream : costs.known;
+  for (const topic of [...topics, ...sources.flatMap((source) => source.topics ?? [])]) {
+    bytes += (isHere ? parsePattern(topic).length : 1) * (costs.pattern + topic.length);
+  }
+  for (const { edge } of sources) bytes += isHere && edge === undefined ? costs.source : costs.edgeSource;
+  return bytes;
+}

@@ -1,0 +1,69 @@
+import assert from 'node:assert/strict';
+import { readField } from '../../../src/core/errors.js';
+import type { StreamDefinition } from '../../../src/state/streams/api.js';
+import { SimCluster } from '../../../src/testing/sim-cluster.js';
+
+const patterns = (count: number, length = 1): string[] =>
+  Array.from({ length: count }, (_, index) => `/${'x'.repeat(length)}/${index}`);
+
+async function start(names: readonly string[]) {
+  const cluster = new SimCluster(1, names);
+  const heap = { liveBytes: 0, limitBytes: 200_000 };
+  cluster.readHeap = () => ({ ...heap });
+  await cluster.startAll({ data: 'data' });
+  const define = (name: string, definition: StreamDefinition = {}, node = 'a'): Promise<unknown> =>
+    cluster.settle(
+      cluster
+        .node(node)
+        .streams.define(name, definition)
+        .then(
+          () => 'defined',
+          (error: unknown) => readField(error, 'code'),
+        ),
+    );
+  const restart = async (): Promise<readonly string[]> => {
+    await cluster.settle(cluster.stop('a'));
+    await cluster.startAll({ data: 'data' });
+    return (await cluster.settle(cluster.node('a').streams.list())).map(({ name }) => name);
+  };
+  return { cluster, heap, define, restart };
+}
+
+describe('the streams of a node', () => {
+  it('are refused when the heap has no room for more, also if they come together, and stored ones still open', async () => {
+    const { cluster, heap, define, restart } = await start(['a']);
+    const { streams } = cluster.node('a');
+    const all = await cluster.settle(Promise.allSettled(patterns(8).map((_, index) => streams.define(`s${index}`))));
+    assert.equal(all.filter(({ status }) => status === 'fulfilled').length, 5);
+    await assert.rejects(cluster.settle(streams.define('more')), { code: 'overloaded', message: /max-old-space-size/ });
+    await assert.rejects(cluster.settle(streams.update('s0', { topics: patterns(100) })), { code: 'overloaded' });
+    await cluster.settle(streams.remove('s4'));
+    assert.deepEqual([await define('s0'), await define('more')], ['defined', 'defined']);
+    heap.limitBytes /= 2;
+    assert.deepEqual(await restart(), ['more', 's0', 's1', 's2', 's3']);
+    await cluster.settle(cluster.node('a').streams.update('s0', { retention: { events: 1 } }));
+    assert.equal(await define('last'), 'overloaded');
+  });
+
+  it('share the room with the program and with the copies of other nodes', async () => {
+    const { cluster, heap, define } = await start(['a', 'b']);
+    for (const name of ['s0', 's1', 's2']) await define(name, { copies: 2 }, 'b');
+    await cluster.pass(3000);
+    heap.liveBytes = 170_000;
+    assert.equal(await define('own'), 'overloaded');
+    heap.liveBytes = 0;
+    assert.deepEqual(
+      [await define('s3'), await define('s4'), await define('s5')],
+      ['defined', 'defined', 'overloaded'],
+    );
+  });
+
+  it('keep nothing of a definition that is too long to tell the other nodes', async () => {
+    const { cluster, heap, define, restart } = await start(['a']);
+    heap.limitBytes = 2 ** 28;
+    const long = { topics: patterns(100, 200) };
+    assert.deepEqual([await define('short'), await define('long', long)], ['defined', 'too-large']);
+    await assert.rejects(cluster.settle(cluster.node('a').streams.update('short', long)), { code: 'too-large' });
+    assert.deepEqual(await restart(), ['short']);
+  });
+});
