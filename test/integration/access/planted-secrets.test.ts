@@ -1,23 +1,33 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:http';
+import { createServer, type RequestListener, type Server } from 'node:http';
+import { createServer as createSecureServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { inspect } from 'node:util';
 import mqtt from 'mqtt';
 import { createProgram } from '../../../src/cli/commands.js';
+import type { FieldPath } from '../../../src/config/field.js';
+import { consoleFields } from '../../../src/console/console-options.js';
 import { operations as ownOperations } from '../../../src/console/operations.js';
 import { toRoutes } from '../../../src/console/route.js';
+import { readField } from '../../../src/core/errors.js';
 import { createConsole, createMqttBroker, createNode } from '../../../src/index.js';
 import { loadOperations } from '../../../src/node/all-operations.js';
+import { nodeFields } from '../../../src/node/options/node-fields.js';
 import { KeptTerminal } from '../../cli/cli-fixture.js';
+import { listSecrets } from '../../config/declared-secrets.js';
 import { eventually } from '../process-fixture.js';
 
 /** Every secret has this word, also the data key. */
 const word = 'PLANTED';
 const password = `${word} password`;
+
+const pem = (name: string): string => readFileSync(`test/fixtures/tls/${name}.pem`, 'utf8');
+/** A reader of PEM skips what follows the key, and needs no passphrase for this one. */
+const tls = { cert: pem('node-a'), key: `${pem('node-a-key')}${word}\n`, passphrase: `${word} passphrase` };
 
 const documentsFor = (server: string): string => `
 kind: account
@@ -47,7 +57,10 @@ forwards: [{ from: /readings }]
 kind: mqtt-broker
 name: tokens
 listen: mqtt://127.0.0.1:0
-logins: [{ kind: jwt, secret: ${word} secret for tokens with 32 bytes }]
+logins:
+  - { kind: jwt, secret: ${word} secret for tokens with 32 bytes }
+  - { kind: http, url: '${server}/login/${word}', headers: { x-auth: ${word}-header } }
+authorizer: { url: '${server}/acl/${word}', headers: { x-auth: ${word}-header } }
 ---
 kind: listener
 name: home
@@ -71,6 +84,49 @@ const inputs: Readonly<Record<string, readonly string[]>> = {
 function hasSecret(text: string): boolean {
   const forms = ['', 'x', 'xx'].map((before) => btoa(before + word).slice(before === '' ? 0 : before.length + 1, 9));
   return [word, ...forms].some((form) => text.includes(form));
+}
+
+function hasSecretAt(value: unknown, [step, ...rest]: FieldPath): boolean {
+  if (step === undefined) return typeof value === 'string' && hasSecret(value);
+  const parts = step === '*' ? Object.values(value ?? {}) : [readField(value, String(step))];
+  return parts.some((part) => hasSecretAt(part, rest));
+}
+
+/** A provider that refuses the secret of its client, and quotes it. */
+const refuseClient: RequestListener = ({ url, headers }, response) => {
+  const issuer = `https://${headers.host}`;
+  const places = { issuer, authorization_endpoint: issuer, token_endpoint: `${issuer}/token`, jwks_uri: issuer };
+  const refusal = { error: 'invalid_client', error_description: `unknown: ${headers.authorization}` };
+  response.writeHead(url === '/token' ? 400 : 200, { 'content-type': 'application/json' });
+  response.end(JSON.stringify(url === '/token' ? refusal : places));
+};
+
+/** Logs in at the provider, which fails, and with the password. Gives the answers, and the secrets that the console has made. */
+async function useLogins(url: string): Promise<{ answers: [string, string][]; made: string[] }> {
+  const answers: [string, string][] = [];
+  const send = (path: string, headers: object, body?: object): Promise<Response> =>
+    fetch(new URL(`api/${path}`, url), {
+      redirect: 'manual',
+      headers: { 'content-type': 'application/json', ...headers },
+      ...(body && { method: 'POST', body: JSON.stringify(body) }),
+    });
+  const keep = async (status: number, ...request: Parameters<typeof send>): Promise<string> => {
+    const response = await send(...request);
+    answers.push([request[0], inspect([...response.headers]) + (await response.text())]);
+    assert.equal(response.status, status, request[0]);
+    return response.headers.get('set-cookie')?.split(';')[0] ?? '';
+  };
+  const pending = await keep(303, 'oidc-login', {});
+  await keep(403, `oidc-callback?code=a&state=${/=([\w-]+)/.exec(pending)?.[1]}`, { cookie: pending });
+  const cookie = (await send('login', {}, { name: 'anna', password })).headers.get('set-cookie')?.split(';')[0] ?? '';
+  const created = await send('tokens/create', { cookie }, { label: 'a script', password });
+  const token = String(readField(await created.json(), 'token'));
+  await keep(200, 'tokens', { authorization: `Bearer ${token}` });
+  await keep(200, 'session', { cookie });
+  for (const wrong of [`${token}0`, `${word}.wrong.token`]) {
+    await keep(401, 'tokens', { authorization: `Bearer ${wrong}` });
+  }
+  return { answers, made: [cookie, token].map((one) => /[\da-f]{64}/.exec(one)?.[0] ?? assert.fail(one)) };
 }
 
 function readFolder(folder: string): [string, string][] {
@@ -102,6 +158,12 @@ describe('planted secrets', () => {
     for (const end of ends.splice(0).toReversed()) await end();
   });
 
+  async function listen(server: Server): Promise<string> {
+    ends.push(() => server.close().closeAllConnections());
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    return `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  }
+
   it('are in no data folder, backup, log, metric or answer', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'planted-'));
     ends.push(() => rmSync(folder, { recursive: true }));
@@ -110,24 +172,54 @@ describe('planted secrets', () => {
     const refusing = createServer(({ url = '' }, response) => {
       asked.add(url);
       response.writeHead(503).end(`no handler for ${url}`);
-    }).listen(0, '127.0.0.1');
-    ends.push(() => refusing.close().closeAllConnections());
-    await once(refusing, 'listening');
+    });
+    const server = `http://${await listen(refusing)}`;
+    const issuer = `https://${await listen(createSecureServer(tls, refuseClient))}`;
 
     const log: string[] = [];
     const note = (...line: unknown[]): void => void log.push(inspect(line, { depth: 8 }));
     const logger = { debug: note, info: note, warn: note, error: note };
     const [data, backup, dataKeyFile] = [join(folder, 'data'), join(folder, 'backup'), join(folder, 'data.key')];
-    writeFileSync(dataKeyFile, `${word} data key, with 32 characters or more\n`);
-    const node = createNode({ name: 'a', port: 0, seeds: [], registry: true, data, dataKeyFile, logger });
+    const long = (name: string): string => `${word} ${name}, with 32 characters or more`;
+    writeFileSync(dataKeyFile, `${long('data key')}\n`);
+    const ofNode = {
+      key: long('cluster key'),
+      acceptedKeys: [long('earlier cluster key')],
+      accounts: { site: long('key'), ben: { key: long('key'), password } },
+      resources: { codeKey: long('code key') },
+    };
+    const node = createNode({ name: 'a', port: 0, seeds: [], registry: true, data, dataKeyFile, logger, ...ofNode });
     ends.push(() => node.stop());
     await node.start();
     const logins = [{ kind: 'accounts' }, { kind: 'devices' }] as const;
     const broker = createMqttBroker(node, { listen: 'mqtt://127.0.0.1:0', devices: true, logins });
-    const page = createConsole(node, { listen: '127.0.0.1:0', accounts: true });
-    await Promise.all([broker.start(), page.start()]);
+    const oidc = { issuer, ca: pem('cluster-ca'), clientId: 'a', clientSecret: long('secret'), url: server, roles: {} };
+    const ofConsole = { users: { carl: password, dora: { password } }, oidc };
+    const page = createConsole(node, { listen: '127.0.0.1:0', accounts: true, ...ofConsole });
+    await Promise.all([broker.start(), page.start(), createConsole(node, { listen: '127.0.0.1:0', tls }).start()]);
 
-    const text = documentsFor(`http://127.0.0.1:${(refusing.address() as AddressInfo).port}`);
+    // Its hub is no node, so it only tries.
+    const ofEdge = {
+      edge: { hub: [new URL(issuer).host], key: long('key') },
+      tls: { ...tls, ca: pem('cluster-ca') },
+      dataKey: long('data key'),
+      earlierDataKeys: [long('earlier data key')],
+    };
+    const edgeData = join(folder, 'edge');
+    const edge = createNode({ name: 'node-a', port: 0, seeds: [], data: edgeData, logger, ...ofEdge });
+    ends.push(() => edge.stop());
+    await edge.start();
+
+    // A registry in another store needs its server.
+    const missing = [
+      ...listSecrets(nodeFields).filter(
+        (path) => path[0] !== 'registry' && !hasSecretAt({ ...ofNode, ...ofEdge }, path),
+      ),
+      ...listSecrets(consoleFields).filter((path) => !hasSecretAt({ ...ofConsole, tls }, path)),
+    ];
+    assert.deepEqual(missing, [], 'options that are declared as secrets, and have none here');
+
+    const text = documentsFor(server);
     const files = { 'hall.key': { base64: btoa(`${word} key in a file`) } };
     await node.resources.wait((await node.resources.apply([{ file: 'plant.yaml', text, files }])).revision);
     await node.devices.put('boiler/b1', { secrets: { password } });
@@ -140,16 +232,22 @@ describe('planted secrets', () => {
     node.bus.publish('/readings', { temperature: 71 });
     await eventually('the rule and the bridge have used their secrets', () => asked.size === 2);
 
-    const answers = await readRoutes(page.url);
-    assert.equal(await createProgram(new KeptTerminal()).run(['backup', backup, '--node', node.address]), 0);
-    await node.stop();
-    const places = [...answers, ...readFolder(data), ...readFolder(backup), ...log.map((line) => [line, line])];
+    const { answers, made } = await useLogins(page.url);
+    answers.push(...(await readRoutes(page.url)));
+    const terminal = new KeptTerminal();
+    terminal.env['SCALEBUS_KEY'] = ofNode.key;
+    assert.equal(await createProgram(terminal).run(['backup', backup, '--node', node.address]), 0);
+    await Promise.all([node.stop(), edge.stop()]);
+    const lines = [...log, ...terminal.lines, ...terminal.notes].map((line) => [line, line]);
+    const places = [...answers, ...[data, edgeData, backup].flatMap(readFolder), ...lines];
+    const isShown = (content: string): boolean => hasSecret(content) || made.some((one) => content.includes(one));
     assert.deepEqual(
-      places.filter(([, content = '']) => hasSecret(content)).map(([place]) => place),
+      places.filter(([, content = '']) => isShown(content)).map(([place]) => place),
       [],
     );
     const answered = new Set(answers.map(([place]) => place));
     for (const path of ['/metrics', '/api/resources', '/api/bridges']) assert.ok(answered.has(`200 ${path}`), path);
+    assert.ok(log.some((line) => line.includes('a login at the OIDC provider has failed')));
     assert.ok(readFolder(backup).some(([, content]) => content.includes('boiler/b1')));
     assert.deepEqual([text, files['hall.key'].base64].map(hasSecret), [true, true]);
   });
