@@ -70,7 +70,7 @@ const releasedItself: Entry = {
   family: 'scalebus-23bcc59',
   does: ['rpc', 'bus', 'cluster'],
   byName: true,
-  settings: 'defaults of that release, built from the history of the clone; only in the benches lone and release',
+  settings: 'defaults of that release, built from the history of the clone; only in the benches lone, mqtt and release',
 };
 const limit: Entry = {
   name: 'limit',

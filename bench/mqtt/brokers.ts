@@ -15,6 +15,8 @@ import { packageEntry } from '../harness/paths.js';
 interface BrokerSetup {
   readonly port: number;
   readonly seeds: readonly string[];
+  /** The file of another release. */
+  readonly entry?: string;
 }
 
 function cost(): { cpuUs: number } {
@@ -38,8 +40,8 @@ async function serve(port: number, accept: (socket: Socket) => void): Promise<Ac
 
 /** `scalebus` runs as `scalebus node --mqtt` does. `bare` is the limit: it passes bytes on and reads no message. */
 export const roles: Roles = {
-  scalebus: async ({ port, seeds }: BrokerSetup): Promise<Actor> => {
-    const { createNode, createMqttBroker } = (await import(pathToFileURL(packageEntry).href)) as typeof Scalebus;
+  scalebus: async ({ port, seeds, entry = packageEntry }: BrokerSetup): Promise<Actor> => {
+    const { createNode, createMqttBroker } = (await import(pathToFileURL(entry).href)) as typeof Scalebus;
     const node = createNode({ port: 0, seeds });
     await node.start();
     await until('the other nodes', () => node.members().length > seeds.length);

@@ -1,6 +1,8 @@
 /** `npm run bench -- mqtt`: the broker beside mosquitto, aedes and bare sockets, with the same clients. */
 import { readField } from '../../src/core/errors.js';
 import { join } from 'node:path';
+import { findObstacle, recordedRelease } from '../../test/compatibility/history.js';
+import { buildRelease } from '../../test/compatibility/old-release.js';
 import { entries } from '../contenders.js';
 import { listNeeded } from '../goals.js';
 import { type Agent, Crew } from '../harness/agents.js';
@@ -11,6 +13,7 @@ import { freePort } from '../harness/ports.js';
 import { Sheet } from '../harness/sheet.js';
 import { median, tidyNumber } from '../harness/stats.js';
 import { type BenchOptions, describeMethod } from '../options.js';
+import { released } from '../suite/released.js';
 import type { Traffic } from './clients.js';
 
 /** The processes of one contender. */
@@ -34,6 +37,7 @@ const pageNames: Readonly<Record<string, string>> = {
   bare: 'limit',
   mosquitto: 'mosquitto',
   aedes: 'aedes',
+  [released]: released,
 };
 const clusters: Readonly<Record<string, number>> = { '2 nodes': 2, '3 nodes': 3 };
 const pairGoals: readonly Goal[] = [
@@ -92,6 +96,19 @@ async function measureCases(options: MqttRun): Promise<void> {
     );
   }
   if ('flood'.includes(only)) await measureFlood(options);
+  if ('without tenants'.includes(only)) await compareWithRelease(options);
+}
+
+/** The release knows neither tenants nor quotas, and those who use none must not pay for them. */
+async function compareWithRelease(options: MqttRun): Promise<void> {
+  const obstacle = findObstacle(recordedRelease);
+  if (obstacle !== undefined) return console.error(`${released} is left out: ${obstacle}`);
+  await withSides(['scalebus', released], async (sides) => {
+    for (const [name, traffic] of cases.filter(([one]) => one.endsWith('in bursts') || one === cleanCase)) {
+      const title = `without tenants: ${name} (µs of broker CPU for each delivery)`;
+      show(options, title, await measure(sides, traffic, options), [['scalebus', released, 1]]);
+    }
+  });
 }
 
 function compareWithClean(
@@ -129,10 +146,12 @@ async function startSide(crew: Crew, name: string): Promise<Side> {
   for (let count = 0; count < (clusters[name] ?? 1); count += 1) {
     const port = await freePort();
     const args = ['-c', join(rootDir, 'bench/peers/mosquitto.conf'), '-p', String(port)];
+    const entry = name === released ? join(buildRelease(recordedRelease), 'dist/index.js') : undefined;
+    const role = name in clusters || name === released ? 'scalebus' : name;
     const spec =
       name === 'mosquitto'
         ? { module: 'bench/harness/broker.ts', role: 'program', options: { program: name, args, port } }
-        : { module: 'bench/mqtt/brokers.ts', role: name in clusters ? 'scalebus' : name, options: { port, seeds } };
+        : { module: 'bench/mqtt/brokers.ts', role, options: { port, seeds, entry } };
     const { agent, info } = await crew.add<string>({ name, nodeFlags: ['--expose-gc'], ...spec });
     brokers.push(agent);
     ports.push(port);
