@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { must } from '../../src/core/assert.js';
 import { silentLogger } from '../../src/core/logger.js';
+import { findOpening } from '../../src/host/opening-ports.js';
 import { type SimCluster, withCopies } from '../../src/testing/sim-cluster.js';
 import { Outage, timeToWork, startNodes } from './outages.js';
 
@@ -91,6 +92,20 @@ describe('nodes with the switch copies', () => {
       });
     }
   }
+
+  it('are not ready after a lost disk until they vote again, so the next one may go then @slow', async () => {
+    const cluster = await begin(1);
+    cluster.kill('a', 'reset');
+    cluster.disk('a').erase();
+    const { startup } = await cluster.settle(cluster.start('a', withCopies(three)));
+    const reasons = new Set<string | undefined>();
+    const isReady = (): boolean => reasons.add(findOpening(startup)).has(undefined) && reasons.has('voter');
+    assert.ok(await cluster.simulator.runUntil(isReady, 15_000), [...reasons].join());
+    cluster.kill('b', 'reset');
+    await cluster.pass(3000);
+    await cluster.settle(cluster.node('c').registry.put('/k', 'value'));
+    assert.equal(findOpening(startup), undefined);
+  });
 
   it('take a voter that starts with a full disk for no second registry @slow', async () => {
     const errors: string[] = [];

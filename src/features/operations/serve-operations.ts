@@ -9,6 +9,7 @@ import { placement } from '../../state/placement/feature.js';
 import { registry } from '../../state/registry/feature.js';
 import { streams as streamsFeature } from '../../state/streams/feature.js';
 import { concernsOf } from '../../host/concerns.js';
+import { findOpening } from '../../host/opening-ports.js';
 import { findWaiting, loseNode } from './lose-node.js';
 import { watchKeeping } from './read-keeping.js';
 
@@ -59,6 +60,7 @@ async function readCondition(node: FeatureHost): Promise<NodeCondition> {
   const unsettled = [
     ...(isRunning ? [] : [`the node is ${node.state}`]),
     ...node.startup.parts().flatMap(({ name, state }) => (state === 'starting' ? [`${name} is starting`] : [])),
+    ...(findOpening(node.startup) === 'voter' ? ['it does not vote in the registry yet'] : []),
     ...placed.flatMap(({ role, incomplete, moving }) =>
       incomplete + moving > 0 ? [`slots of ${role} are being copied`] : [],
     ),

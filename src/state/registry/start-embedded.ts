@@ -14,6 +14,7 @@ import { CounterMetrics, type CounterReading } from '../../io/metrics/counter-me
 import type { RegistryHostOptions, Voters } from './node-registry.js';
 import { concernsOf } from '../../host/concerns.js';
 import { dataKeysOf } from '../../host/node-data-keys.js';
+import { noteOpening } from '../../host/opening-ports.js';
 import type { FeatureHost } from '../../host/feature.js';
 
 /** The embedded registry on a running node. */
@@ -58,6 +59,7 @@ export async function startEmbedded(host: FeatureHost<RegistryHostOptions>): Pro
     (status) => rows.announce(status),
   );
   await server.start();
+  noteOpening(host.startup, 'voter', () => server.awaitsVote);
   dataKeysOf(host).erasers.add(() => server.eraseHistory());
   const metrics = new CounterMetrics(environment, () => readMetrics(server));
   const voters = (): readonly string[] => server.status.voters;

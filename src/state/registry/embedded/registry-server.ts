@@ -43,6 +43,7 @@ export class RegistryServer {
   /** Why the voter does not vote at present. */
   #fault: { readonly reason: ClusterError; readonly clear: () => void } | undefined;
   #isStopped = false;
+  #hasVoted = false;
 
   readonly dial: VoterDeps['dial'];
 
@@ -84,6 +85,16 @@ export class RegistryServer {
     if (status.role === 'leader' || status.role === 'follower') return status;
     const known = [...status.voters, ...announced()];
     return { ...status, voters: known.length > 0 ? [...new Set(known)] : this.#firstVoters };
+  }
+
+  /**
+   * The other voters count on this address, but it has lost its disk and has not been admitted again. Until then the registry cannot lose
+   * a further voter.
+   */
+  get awaitsVote(): boolean {
+    const { announced, storage } = this.#deps;
+    if (this.#hasVoted || this.#fault !== undefined || storage === undefined) return false;
+    return announced().some((address) => this.#ownAddresses.has(address));
   }
 
   /** Starts the voter if the options or the data folder say that this node is one. */
@@ -270,6 +281,10 @@ export class RegistryServer {
 
   #changed(): void {
     const { status } = this;
+    const { log, self } = this.#voter?.machine ?? {};
+    const own = log?.voters.find(({ id }) => id === self);
+    // A voter that it replaces has the same address, and counts for the majority until it is removed.
+    this.#hasVoted ||= log?.voters.filter(({ address }) => address === own?.address).length === 1;
     for (const [caller, isClient] of this.#callers) {
       if (status.role !== 'leader') caller.unfollowAll();
       if (isClient) this.#sendStatus(caller);
