@@ -1,16 +1,18 @@
-import { Scalar, visit } from 'yaml';
+import { isPair, Scalar, visit } from 'yaml';
 import { parseYaml } from './yaml.js';
 
 /**
- * Warnings for texts that look like a name or a topic, but are not equal to it. They may be meant, so the file is neither refused nor changed.
+ * Warnings for texts that look like a name, a topic, a list or a number, but are not. They may be meant, so the file is neither refused nor changed.
  * A warning never quotes the text, which may be a secret.
  */
 export function findDoubts({ file, text }: { readonly file: string; readonly text: string }): readonly string[] {
   const lines: string[] = [];
   for (const document of parseYaml(text)) {
     visit(document.tree, {
-      Scalar: (_key, { value, type, range }) => {
-        const doubt = typeof value === 'string' ? findDoubt(value, type) : undefined;
+      Scalar: (key, { value, type, range }, parents) => {
+        const pair = parents.at(-1);
+        const isLoneNumber = key === 'key' && isPair(pair) && pair.value === null && /^\d+$/.test(String(value));
+        const doubt = isLoneNumber ? loneNumber : findDoubt(String(value), type);
         if (doubt === undefined) return undefined;
         const { line, column } = document.placeAt(range?.[0] ?? 0);
         return lines.push(`${file}:${line}:${column}: ${doubt}`) < doubtsMax ? undefined : visit.BREAK;
@@ -21,10 +23,17 @@ export function findDoubts({ file, text }: { readonly file: string; readonly tex
 }
 
 const doubtsMax = 10;
+/** Between braces, `n: 1,5` is `n: 1` and the name 5. */
+const loneNumber = 'this number is a name without a value; write decimals with a dot, as in 1.5';
+/** Addresses have a colon. Their fields take commas. */
+const wordOrTopic = /^(?:[\w-]+|\/[^\s:]*)$/;
 
 function findDoubt(text: string, type: Scalar.Type | undefined): string | undefined {
   if (text !== text.normalize() && /\p{M}|[\u1100-\u11ff]/u.test(text)) {
     return 'an accent here is a separate character, so the text differs from what most devices send; type it again';
+  }
+  if (type === Scalar.PLAIN && text.includes(',') && text.split(',').every((part) => wordOrTopic.test(part.trim()))) {
+    return 'this is one text with commas; write a list as [a, b], or put the text in quotes';
   }
   // Sentences and expressions have spaces inside, and spaces around them do no harm.
   const isQuoted = type === Scalar.QUOTE_DOUBLE || type === Scalar.QUOTE_SINGLE;

@@ -21,6 +21,19 @@ describe('a doubtful text', () => {
     assert.deepEqual(doubtsOf(`site: Köln\ntext: 'It is hot: '\nwhere: ' a > 1'\nkey: |\n  word\nempty: ' '`), []);
   });
 
+  it('is a list without its brackets, unless it is in quotes', () => {
+    for (const line of ['from: /a/*, /c', 'products: meter, boiler', 'oneOf: eco,full']) {
+      assert.match(doubtsOf(line).join(), /^a.yaml:1:\d+: this is one text with commas/, line);
+    }
+    const meant = `title: 'Boiler, north'\nmqtt: a:1883, ws://b:80\ntext: it is hot, so stop\nwhere: min(a, b) > 1`;
+    assert.deepEqual(doubtsOf(meant), []);
+  });
+
+  it('is a number with a decimal comma between braces', () => {
+    assert.match(doubtsOf('select: { n: 1,5 }').join(), /^a.yaml:1:16: this number is a name without a value/);
+    assert.deepEqual(doubtsOf('a: { n: 1, 5: x }\nb: [1,5]'), []);
+  });
+
   it('is named at most ten times', () => {
     assert.equal(doubtsOf("- ' a'\n".repeat(50)).length, 10);
   });
