@@ -96,6 +96,7 @@ function findMissingFiles({ node, http, mqtt, registryConfig }: NodeConfig): rea
   const named = {
     tls: pemsOf(node.tls),
     'httpCert or httpKey': pemsOf(http?.tls),
+    'httpOidc.tls': [http?.oidc?.ca, ...pemsOf(http?.oidc?.tls)],
     'mqttBroker.tls': pemsOf(mqtt?.tls),
     'mqttPasswords or a login': places
       .flatMap((place) => readField(place, 'logins'))
@@ -145,6 +146,7 @@ async function findType(file: string): Promise<FileType> {
   }
   const first = documents.find(({ isEmpty }) => !isEmpty)?.values().value;
   const keys = isRecord(first) ? Object.keys(first) : [];
+  if (!keys.includes('kind') && keys.some((key) => key.toLowerCase() === 'kind')) return 'resources';
   // A product file may take its name from the file, which a resource may not.
   if (keys.includes('kind')) {
     return readField(first, 'kind') === 'product' && !keys.includes('name') ? 'product' : 'resources';

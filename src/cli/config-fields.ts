@@ -21,7 +21,9 @@ import { findFileName } from '../config/read-leaf.js';
 import { toFileShape } from '../config/settings.js';
 import { textToBytes } from '../core/text.js';
 import { oidcFields } from '../console/access/oidc-options.js';
+import { originField } from '../console/console-options.js';
 import { mqttBrokerFields } from '../features/broker/options.js';
+import { proxiesField } from '../io/transport/proxies-field.js';
 import { nodeFields } from '../node/options/node-fields.js';
 import { registryFields, writtenVoters } from '../state/registry/options.js';
 import { withoutOtherStores } from '../state/registry/store-options.js';
@@ -62,13 +64,13 @@ export const commandFields = fields({
     about: 'the console always needs a login, also before an account has rights for it',
   }),
   /** Other sites whose pages may use `scalebus/browser`. */
-  httpOrigins: list(text(), {
+  httpOrigins: list(originField, {
     flag: '--http-origin <URL>',
     variable: 'SCALEBUS_HTTP_ORIGINS',
     about: 'another site whose pages may use scalebus/browser',
   }),
   /** Addresses or ranges of proxies whose header `X-Forwarded-For` names the client. */
-  httpTrustedProxies: list(text(), {
+  httpTrustedProxies: having(proxiesField, {
     flag: '--http-trusted-proxy <RANGE>',
     variable: 'SCALEBUS_HTTP_TRUSTED_PROXIES',
     about: 'a proxy whose X-Forwarded-For names the client',

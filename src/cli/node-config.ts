@@ -56,6 +56,9 @@ export function checkNodeConfig(config: string): NodeConfig {
     node.insecure !== true;
   resolveNodeOptions({ key: standIn, ...node }, createOptionSources());
   const lacks = isOpen ? [`config file ${config} has no key, so the node needs SCALEBUS_KEY`] : [];
+  if (node.edge !== undefined && node.data === undefined) {
+    lacks.push(`config file ${config} has no data, so the edge needs --data or SCALEBUS_DATA`);
+  }
   return { ...resolved, warnings: [...warnings, ...lacks] };
 }
 
@@ -87,6 +90,9 @@ function resolveConfig(flags: Flags, env: Variables, variables: Variables | unde
     insecure: node.insecure === true,
   });
   const { processes, registryConfig, devices, products, rules, load } = command;
+  if (command.http === undefined && command.httpOidc !== undefined) {
+    warnings.push(`config file ${config}: httpOidc has no effect without http`);
+  }
   return {
     node,
     mqtt,

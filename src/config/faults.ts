@@ -1,5 +1,5 @@
 import { describeGiven } from '../core/option-checks.js';
-import { type Field, type FieldFault, type FieldPath, formOf, holdsSecret, type Reading } from './field.js';
+import { type Field, type FieldFault, type FieldPath, formOf, holdsSecret, type Reading, unitNameOf } from './field.js';
 import { durationToText, sizeToText } from './units.js';
 
 /** `retry.backoff` or `logins[0].kind`. */
@@ -47,8 +47,8 @@ export function expectedOf(field: Field): string {
   if (form.kind === 'choice') return form.words.length === 1 ? form.words.join('') : `one of ${form.words.join(', ')}`;
   if (form.kind === 'path') return form.takesPem ? 'a PEM text, or a path such as ./node.pem' : 'a path';
   if (form.kind === 'group') {
-    const names = Object.entries(form.shape).flatMap(([name, { traits }]) => (traits.isOld === true ? [] : [name]));
-    return `an object of ${names.join(', ')}`;
+    const current = Object.entries(form.shape).filter(([, { traits }]) => traits.isOld !== true);
+    return `an object of ${current.map(([name, one]) => unitNameOf(form.shape, name, one) ?? name).join(', ')}`;
   }
   if (form.kind === 'union') return `an object whose ${form.tag} is one of ${Object.keys(form.groups).join(', ')}`;
   if (form.kind === 'either') {

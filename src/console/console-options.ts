@@ -28,7 +28,8 @@ const ownTls = code<Resolved<typeof serverTls>>('{ cert, key }', (tls) =>
   ['cert', 'key'].every((part) => Boolean(readField(tls, part))),
 );
 
-const origin = text({
+/** A site whose pages may use the console. */
+export const originField = text({
   pattern: /^[a-z][a-z\d+.-]*:\/\/[a-z\d_.:[\]-]+$/,
   expected: "a site without a path or a final slash, such as 'https://app.example.com'",
 });
@@ -55,7 +56,7 @@ export const consoleFields = fields({
   /** Lets the users of an OpenID Connect provider log in, with the roles that their claims map to. */
   oidc: oidcFields,
   /** Other sites whose pages may use `scalebus/browser`, such as `https://app.example.com`. @defaultValue none */
-  origins: list(origin, {
+  origins: list(originField, {
     expected: "a list of sites without a path or a final slash, such as ['https://app.example.com']",
   }),
   /** Addresses or ranges of proxies, such as `10.0.0.0/8`. Their header `X-Forwarded-For` names the client, for limits and the audit log. @defaultValue none */

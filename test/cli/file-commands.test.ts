@@ -34,7 +34,7 @@ describe('scalebus check', function suite() {
       'an example',
     );
     const { code, text } = await check({
-      'node.yaml': `${config.text}\nhub: [127.0.0.1:1]\n`,
+      'node.yaml': `${config.text}\nhub: [127.0.0.1:1]\ndata: data\n`,
       'plant.yaml': [
         'kind: stream\nname: s\ntopics: [/a]\nretention: { age: 30d }',
         'kind: account\nname: a\nkey: ${ACCOUNT_A}',
@@ -75,6 +75,37 @@ describe('scalebus check', function suite() {
     assert.match(
       (await check({ 'a.yaml': 'listen: 0.0.0.0:7700' })).text,
       /^warning: .*needs SCALEBUS_KEY\na\.yaml: ok/,
+    );
+  });
+
+  it('refuses, with its place, what the console or the history would refuse at the start', async () => {
+    const cases = {
+      'httpTrustedProxies: [nonsense]': /a\.yaml:1:22: .*IP address/,
+      'httpOrigins: [nonsense]': /a\.yaml:1:15: .*a site without a path/,
+      'history: { keep: 30d, keepSummaries: 1d }': /a\.yaml:1:10: .*keepSummaries.*30d/,
+      'history: 7200000': /a\.yaml:1:10: .*such as 90d/,
+    };
+    for (const [yaml, fault] of Object.entries(cases)) {
+      const { code, text } = await check({ 'a.yaml': `${yaml}\ndata: data\nhttp: 127.0.0.1:7780` });
+      assert.match(text, fault);
+      assert.equal(code, 2, yaml);
+    }
+  });
+
+  it('warns of settings that need something else', async () => {
+    const oidc = 'issuer: https://id.test, clientId: c, url: https://c.test, roles: {}, tls: { ca: nope.pem }';
+    const cases = {
+      'hub: [127.0.0.1:1]': /^warning: .*the edge needs --data/,
+      [`httpOidc: { ${oidc} }`]: /^warning: .*httpOidc has no effect without http/,
+      [`httpOidc: { ${oidc} }\nhttp: 127.0.0.1:7780`]: /^warning: .*httpOidc.tls names a file that is not/,
+    };
+    for (const [yaml, warning] of Object.entries(cases)) assert.match((await check({ 'a.yaml': yaml })).text, warning);
+  });
+
+  it('says how to write the names kind and name', async () => {
+    assert.match(
+      (await check({ 'a.yaml': 'Kind: stream\nName: s' })).text,
+      /^a\.yaml:1:1: write kind in small letters/,
     );
   });
 

@@ -1,6 +1,7 @@
 import type { Resolved } from '../../config/field.js';
 import { converted, fields, having, list, map, pem, secret, text } from '../../config/kinds.js';
 import { isLoopbackHost } from '../../core/address.js';
+import { clientTls } from '../../io/tls/tls-fields.js';
 
 /** Codes and cookies travel to this address. */
 const safeUrl = converted(text(), (given) => {
@@ -14,8 +15,10 @@ const safeUrl = converted(text(), (given) => {
 export const oidcFields = fields({
   /** The URL of the provider, as its tokens name it. */
   issuer: text({ required: true, pattern: /^https:\/\/\S+$/, expected: 'a URL with https://' }),
-  /** The authority of the provider's certificate: a PEM text, or the path of its file. @defaultValue those of Node.js */
-  ca: pem(),
+  /** TLS to the provider, such as the authority of its certificate. @defaultValue the authorities of Node.js */
+  tls: clientTls,
+  /** An older name of `tls: { ca }`. */
+  ca: having(pem(), { isOld: true }),
   /** The name of the console at the provider. */
   clientId: text({ required: true }),
   /** The secret of that client. @defaultValue none: a public client */

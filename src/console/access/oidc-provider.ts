@@ -1,7 +1,9 @@
 import { createRemoteJWKSet, customFetch, errors, jwtVerify } from 'jose';
 import * as client from 'openid-client';
 import { ClusterError } from '../../core/errors.js';
+import { withoutUndefined } from '../../core/option-checks.js';
 import { readCertificates } from '../../io/tls/certificates.js';
+import { toConnectTls } from '../../io/tls/tls-options.js';
 import { createFetch } from './provider-fetch.js';
 import type { OidcSettings } from './oidc-options.js';
 
@@ -29,7 +31,8 @@ const clockToleranceSeconds = 30;
 /** Reads the configuration of the provider. Only a console that is asked to use one loads this file. */
 export async function discoverProvider(settings: OidcSettings): Promise<OidcProvider> {
   const { issuer, clientId, clientSecret, scope } = settings;
-  const send = createFetch((await readCertificates(settings.ca === undefined ? {} : { ca: settings.ca })).ca);
+  const tls = { ...withoutUndefined({ ca: settings.ca }), ...settings.tls };
+  const send = createFetch(toConnectTls({ ...tls, ...(await readCertificates(tls)) }));
   const login = clientSecret === undefined ? client.None() : client.ClientSecretBasic(clientSecret);
   const config = await client.discovery(new URL(issuer), clientId, undefined, login, {
     timeout: timeoutSeconds,

@@ -2,6 +2,7 @@ import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
 import { ByteWriter } from '../../core/bytes.js';
 import { ClusterError } from '../../core/errors.js';
+import type { ConnectTls } from '../../io/tls/tls-options.js';
 
 /** What the libraries for OIDC give to `fetch`. */
 interface Asked {
@@ -14,10 +15,10 @@ interface Asked {
 const answerBytesMax = 1024 * 1024;
 
 /** A `fetch` for forms over HTTPS that follows no redirect. That of Node cannot be told which authority to trust. */
-export function createFetch(ca: string | undefined): (url: string, asked: Asked) => Promise<Response> {
+export function createFetch(tls: ConnectTls): (url: string, asked: Asked) => Promise<Response> {
   return async (url, { method, headers, body, signal }) => {
     const answer = await new Promise<IncomingMessage>((resolve, reject) => {
-      request(url, { method, headers: Object.fromEntries(new Headers(headers)), ca, signal }, resolve)
+      request(url, { ...tls, method, headers: Object.fromEntries(new Headers(headers)), signal }, resolve)
         .on('error', reject)
         .end(body instanceof URLSearchParams ? body.toString() : undefined);
     });

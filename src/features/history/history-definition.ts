@@ -8,6 +8,7 @@ import type { ResourceDocument } from '../../host/resource-kind.js';
 import { selectsNodes } from '../../state/resources/api/open-document.js';
 import type { DatabaseSettings } from './databases/options.js';
 import {
+  findSummariesFault,
   historyFields,
   historyName,
   historyResource,
@@ -64,14 +65,13 @@ export function documentToDefinition(document: ResourceDocument): HistoryDefinit
 /** The history that the option of a node switches on, if it does. Throws `invalid-options`. */
 export function findNodeDefinition(option: NodeHistoryOption): HistoryDefinition | undefined {
   if (option === undefined || option === false) return undefined;
-  const given = typeof option === 'object' ? option : read(historyFields, option === true ? {} : { keepMs: option });
-  const settings = toSettings(given);
+  const settings = toSettings(option === true ? read(historyFields, {}) : option);
   return { name: nodeHistoryName, tenant: undefined, products: undefined, settings, document: undefined };
 }
 
 function toSettings(given: Resolved<typeof historyFields>): HistorySettings {
   const { keepMs, keepSummariesMs = Math.max(keepMs, usualSummariesMs), inboxBytesMax = usualInboxBytes } = given;
-  if (keepSummariesMs >= keepMs) return { keepMs, keepSummariesMs, inboxBytesMax };
-  const remedy = `give at least the ${durationToText(keepMs)} of keep`;
-  throw optionError('keepSummaries', remedy, durationToText(keepSummariesMs));
+  const fault = findSummariesFault(given);
+  if (fault === undefined) return { keepMs, keepSummariesMs, inboxBytesMax };
+  throw optionError('keepSummaries', fault, durationToText(keepSummariesMs));
 }

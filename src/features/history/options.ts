@@ -1,5 +1,6 @@
 import type { Given, Resolved } from '../../config/field.js';
-import { boolean, duration, either, fields, list, size, text } from '../../config/kinds.js';
+import { boolean, converted, duration, either, fields, list, size, text } from '../../config/kinds.js';
+import { durationToText } from '../../config/units.js';
 import { databaseFields } from './databases/options.js';
 
 /** The names of histories. They are short, because the names of their streams begin with them. */
@@ -39,8 +40,24 @@ export const historyResource = fields({
   database: databaseFields,
 });
 
+/** Says what to give if summaries would end before their readings. */
+export function findSummariesFault({ keepMs, keepSummariesMs }: Resolved<typeof historyFields>): string | undefined {
+  return (keepSummariesMs ?? keepMs) < keepMs ? `give at least the ${durationToText(keepMs)} of keep` : undefined;
+}
+
+/** A bare number is refused, because seconds that are read as milliseconds would delete readings early. */
+const keepAlone = converted(duration({ ...keepLimits, bare: 'refused' }), (keepMs): Resolved<typeof historyFields> => ({
+  keepMs,
+}));
+
+const checkedFields = converted(historyFields, (given) => {
+  const fault = findSummariesFault(given);
+  if (fault !== undefined) throw new Error(`for keepSummaries, ${fault}`);
+  return given;
+});
+
 /** The option `history` of a node. */
-export const historyField = either([boolean(), duration({ ...keepLimits, bare: 'ms' }), historyFields], {
+export const historyField = either([boolean(), keepAlone, checkedFields], {
   expected: 'true, a time from 1h such as 90d, or { keep, keepSummaries }',
   flag: '--history [KEEP]',
   variable: 'SCALEBUS_HISTORY',

@@ -129,6 +129,11 @@ function* toResource(
   const { value, typed } = yield* document.valuesInSlices();
   yield;
   const [kind, name, nodes = {}, needs = []] = ['kind', 'name', 'nodes', 'needs'].map((one) => readField(typed, one));
+  // Nodes of every release find a document by these two names.
+  for (const key of Object.keys(kind === undefined || name === undefined ? (typed ?? {}) : {})) {
+    const small = key.toLowerCase();
+    if (key !== small && (small === 'kind' || small === 'name')) throw invalid(`write ${small} in small letters`);
+  }
   if (!isName(kind)) throw optionError('kind', 'give the kind of the document, such as rule', kind);
   if (!isName(name)) throw optionError('name', 'give up to 100 letters, digits, ".", "_", "@" or "-"', name);
   const names = { kind, name, tenant: readField(typed, 'tenant') };

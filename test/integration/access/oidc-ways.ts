@@ -23,7 +23,14 @@ export async function startOidc(node: ClusterNode, given: object): Promise<OidcC
   const provider = new TestProvider();
   await provider.listen();
   provider.serve(outside);
-  const oidc = { roles: {}, ...given, ...oidcClient, issuer: provider.issuer, ca: pem('cluster-ca'), url: outside };
+  const oidc = {
+    roles: {},
+    ...given,
+    ...oidcClient,
+    issuer: provider.issuer,
+    tls: { ca: pem('cluster-ca') },
+    url: outside,
+  };
   const opened = createConsole(node, { listen: '127.0.0.1:0', oidc });
   await opened.start();
   const { url } = opened;

@@ -9,7 +9,7 @@ import { pem } from './site.js';
 import { Provider, type Adapter, type AdapterPayload, type Configuration } from 'oidc-provider';
 
 const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
-const fetchTls = createFetch(pem('cluster-ca'));
+const fetchTls = createFetch({ ca: pem('cluster-ca') });
 
 /** The client of the console at the provider, and the audience of its API. */
 export const oidcClient = { clientId: 'scalebus', clientSecret: 'the secret of the console', audience: 'urn:scalebus' };

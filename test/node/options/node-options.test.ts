@@ -203,7 +203,7 @@ function kindless(): (readonly [string, unknown, string])[] {
     ['tls', 'pem', 'give an object of key, cert, ca, mutual'],
     ['authenticate', {}, 'give a function'],
     ['metadata', 'x', 'give a Uint8Array'],
-    ['rpc', 5, 'give an object of timeoutMs'],
+    ['rpc', 5, 'give an object of timeout,'],
     ['bus', null, 'give an object of hooks'],
     ['logger', {}, 'give a logger'],
     ['metrics', 5, 'give metrics'],

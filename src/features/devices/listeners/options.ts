@@ -144,7 +144,7 @@ export const transportShapes = {
   },
   'mqtt-client': {
     ...client,
-    /** MQTT client: the user at the broker. */
+    /** MQTT client: the user at the broker. It is no secret, so it takes no variable. */
     user: text(),
     /** MQTT client: the password at the broker. */
     password: secret(),

@@ -10,6 +10,8 @@ const tlsFields = fields({
   key: lateSecret(),
   /** The passphrase of an encrypted `key`. */
   passphrase: lateSecret(),
+  /** The list of revoked certificates, as a PEM text. */
+  crl: lateSecret(),
   /** The name that the certificate of the server must have. @defaultValue the host */
   servername: text(),
   /** `false` accepts every certificate, so anybody can pose as the server. @defaultValue true */
