@@ -44,6 +44,7 @@ export class Scheduler {
   /** The keys of the table. */
   readonly #waiting = new TimerQueue<string>();
   #lastNumber = 0;
+  #isStopped = false;
   #cancelTimer: CancelTimer = () => undefined;
 
   constructor(parts: SchedulerParts) {
@@ -60,6 +61,7 @@ export class Scheduler {
 
   /** Resolves when the event is stored. */
   async schedule(event: LaterEvent, atMs: number): Promise<void> {
+    if (this.#isStopped) throw new ClusterError('stopped', `node ${this.#parts.self} is stopped`, { ran: false });
     if (this.#waiting.size >= scheduledMax) {
       throw new ClusterError('overloaded', `${scheduledMax} events wait for their time at this node`);
     }
@@ -71,13 +73,14 @@ export class Scheduler {
   }
 
   stop(): void {
+    this.#isStopped = true;
     this.#cancelTimer();
     this.#patientTable.stop();
   }
 
   #setTimer(): void {
     this.#cancelTimer();
-    if (this.#waiting.size === 0) return;
+    if (this.#isStopped || this.#waiting.size === 0) return;
     const { clock } = this.#parts;
     const waitMs = Math.min(lookMs, Math.max(0, this.#waiting.nextMs - clock.wallMs()));
     this.#cancelTimer = clock.setTimer(after(clock.now(), waitMs), () => this.#publishDue());

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { silentLogger } from '../../../src/core/logger.js';
 import type { StreamEvent, StreamGap, Streams } from '../../../src/state/streams/api.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
@@ -120,5 +121,20 @@ describe('streams of a cluster', () => {
     assert.deepEqual(got.slice(-1), [3]);
     await assert.rejects(cluster.node('a').streams.publishAt(Number.NaN, '/t', 1), { code: 'invalid-options' });
     await cluster.settle(cluster.stop('a'), 60_000);
+  });
+
+  it('refuse a later event during the stop, and set no timer again', async () => {
+    const cluster = new SimCluster(4, ['a']);
+    const errors: string[] = [];
+    const logger = { ...silentLogger, error: (text: string) => void errors.push(text) };
+    const { streams } = await cluster.settle(cluster.start('a', { ...data, logger }), 60_000);
+    const at = cluster.simulator.wallMs() + 10_000;
+    await cluster.settle(streams.define('s'));
+    const giveMore = async (): Promise<void> => {
+      for (;;) await streams.publishAt(at, '/t', 2);
+    };
+    await cluster.settle(Promise.all([assert.rejects(giveMore(), { code: 'stopped' }), cluster.node('a').stop()]));
+    await cluster.pass(15_000);
+    assert.deepEqual(errors, []);
   });
 });
