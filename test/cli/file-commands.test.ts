@@ -102,6 +102,12 @@ describe('scalebus check', function suite() {
     for (const [yaml, warning] of Object.entries(cases)) assert.match((await check({ 'a.yaml': yaml })).text, warning);
   });
 
+  it('refuses a variable in the rule of a tenant', async () => {
+    const rule =
+      'kind: rule\nname: r\ntenant: t\nfrom: /a\nhttp: { url: https://a.test, headers: { key: "${RULE_X}" } }';
+    assert.match((await check({ 'a.yaml': rule })).text, /^a\.yaml:5:.*a tenant reads no variable/);
+  });
+
   it('says how to write the names kind and name', async () => {
     assert.match(
       (await check({ 'a.yaml': 'Kind: stream\nName: s' })).text,

@@ -35,7 +35,9 @@ export const documentKinds = {
   rule: {
     fields: fields(ownFields),
     check: (document: ResourceDocument, extensions: RuleExtensions = {}) => {
-      const rule = checkTables(document, finishNow(compileDocument(document, { wallMs: () => 0 }, extensions)));
+      // Only the cluster knows which servers a tenant may reach. That it reads no variable holds everywhere.
+      const limits = { reach: document.tenant === undefined ? undefined : { allowsServer: () => true } };
+      const rule = checkTables(document, finishNow(compileDocument(document, { wallMs: () => 0 }, extensions, limits)));
       for (const doubt of rule.findDoubts()) document.warn?.(doubt);
     },
   },
