@@ -52,12 +52,25 @@ function carryOut(order: CrewOrder): void {
           (error: unknown) => tell({ kind: 'unanswered', subject, text: String(error) }),
         );
       return;
+    case 'watch':
+      watchPauses();
+      return;
     case 'usage': {
       const { user, system } = process.cpuUsage();
       tell({ kind: 'usage', subject: name, text: `${(user + system) / 1000}` });
       return;
     }
   }
+}
+
+/** Reports each time in which this process stood still for longer than a ping may take. Its timer would disturb a measurement of idle costs. */
+function watchPauses(): void {
+  let lastMs = performance.now();
+  setInterval(() => {
+    const stoodMs = performance.now() - lastMs;
+    lastMs += stoodMs;
+    if (stoodMs > 200) tell({ kind: 'stood', subject: name, text: `${stoodMs}` });
+  }, 50);
 }
 
 function block(stallMs: number): void {

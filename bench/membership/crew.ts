@@ -19,7 +19,7 @@ export interface CrewSpec {
 export type CrewOrder = { readonly subject: string } & (
   | { readonly kind: 'stall'; readonly stallMs: number; readonly where: StallPlace }
   | { readonly kind: 'publish' | 'call'; readonly text: string }
-  | { readonly kind: 'usage' }
+  | { readonly kind: 'usage' | 'watch' }
 );
 
 /** Where in a turn of the event loop a stall begins. */
@@ -135,7 +135,9 @@ export class Crew {
   async join(name: string): Promise<CrewMember> {
     const port = this.#ports[Number(name.slice(1)) - 1] ?? 0;
     const seeds = this.#ports.map((one) => `127.0.0.1:${one}`);
-    const about = { host: '127.0.0.1', profile: 'local', label: this.#label, joinTimeoutMs: 1000 } as const;
+    // Only the first process waits that long: the wait of the others ends with an answer.
+    const joinTimeoutMs = this.#members.size === 0 ? 1000 : 20_000;
+    const about = { host: '127.0.0.1', profile: 'local', label: this.#label, joinTimeoutMs } as const;
     const isSource = this.#script.endsWith('.ts');
     const child = fork(this.#script, [JSON.stringify({ name, port, seeds, ...about } satisfies CrewSpec)], {
       execArgv: isSource ? ['--import', new URL('../../scripts/typescript.js', import.meta.url).href] : [],

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { drawLabel, Programs } from './process-fixture.js';
+import { drawLabel, type Program, Programs } from './process-fixture.js';
 
 /** Published as fast as the healthy node takes them, once the other stands still. */
 const flood = 60_000;
@@ -45,7 +45,8 @@ describe('bus beside a process that stands still', function besideStill() {
       `    p99 of the healthy node: ${calmMs} ms, beside the stall ${besideMs}, window full ${fullMs}\n`,
     );
     // The figure is for a quiet machine; here only a wait for the other node would show, and that never ends.
-    for (const ms of [besideMs, fullMs]) assert.ok(Number(ms) < Math.max(500, 20 * Number(calmMs)), `${ms} ms`);
+    const limitMs = Math.max(500, 20 * Number(calmMs)) + longestPauseMs(publisher) + longestPauseMs(healthy);
+    for (const ms of [besideMs, fullMs]) assert.ok(Number(ms) < limitMs, `${ms} ms of ${limitMs}`);
     const [, refused = ''] = await publisher.until(/scalebus_bus_events_refused_total (\d+)/);
     assert.equal(refused, dropped);
     still.kill('SIGCONT');
@@ -53,6 +54,11 @@ describe('bus beside a process that stands still', function besideStill() {
     assert.deepEqual([await publisher.exit(), await healthy.exit()], [0, 0], publisher.errors + healthy.errors);
   });
 });
+
+/** The longest time in which the machine did not run a program. */
+function longestPauseMs({ out }: Program): number {
+  return Math.max(0, ...Array.from(out.matchAll(/^paused (\d+)$/gm), ([, ms]) => Number(ms)));
+}
 
 /**
  * At each signal: measures how long single events take to the healthy node and back; then publishes 2 KB events as fast as it takes them,
@@ -132,7 +138,18 @@ say('ready');
 function program(name: string, label: string, seeds: readonly string[], body: string): string {
   return `
 import { createNode } from 'scalebus';
-const say = (line: string): void => void process.stdout.write(line + '\\n');
+const idleMs = (): number => performance.now() - (process.cpuUsage().user + process.cpuUsage().system) / 1000;
+let lastIdleMs = idleMs();
+const notePause = (): void => {
+  const pausedMs = idleMs() - lastIdleMs;
+  lastIdleMs += pausedMs;
+  if (pausedMs > 100) process.stdout.write('paused ' + Math.round(pausedMs) + '\\n');
+};
+setInterval(notePause, 20);
+const say = (line: string): void => {
+  notePause();
+  process.stdout.write(line + '\\n');
+};
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 const node = createNode({ name: '${name}', label: '${label}', port: 0, seeds: ${JSON.stringify(seeds)}, drainMs: 500 });
 await node.start();

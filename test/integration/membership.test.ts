@@ -17,6 +17,7 @@ describe('nodes in processes of their own', function processes() {
   // Starting processes takes longer than what is done to them; the case that kills one comes last.
   before(async () => {
     crew = await Crew.start(5, await compileProgram('bench/membership/crew-member.ts', folder));
+    for (const name of crew.names) crew.tell(name, { kind: 'watch', subject: name });
   });
 
   beforeEach(() => crew.begin());
@@ -33,15 +34,19 @@ describe('nodes in processes of their own', function processes() {
     const third = crew.get('p3');
     const stoppedAt = Date.now();
     third.child.kill('SIGSTOP');
-    await crew.until(() => crew.seen('suspect', 'p3').length === 4, 'all others to suspect it', 5000);
+    await crew.until(() => countSuspecting(crew, 'p3') === 4, 'all others to suspect it', 20_000);
     await crew.reach(stoppedAt + 5000);
     const resumedAt = Date.now();
     third.child.kill('SIGCONT');
-    await crew.until(() => crew.seen('alive', 'p3').length === 4, 'all others to have it back', 20_000);
-    const backMs = Math.max(...crew.seen('alive', 'p3').map(({ atMs }) => atMs - resumedAt));
-    process.stdout.write(`      back ${backMs} ms after SIGCONT\n`);
-    assert.deepEqual(crew.all('failed'), []);
-    assert.deepEqual(accusedBesides(crew, 'p3'), []);
+    await crew.until(() => crew.agrees() && stoodMs(crew, 'p3') > 0, 'all others to have it back', 20_000);
+    process.stdout.write(`      back ${Date.now() - resumedAt} ms after SIGCONT\n`);
+    // A busy machine may stop it for longer than this test does. Then only the first five seconds count.
+    const keptUntil = stoodMs(crew, 'p3') < 5200 ? Infinity : stoppedAt + 5000;
+    assert.deepEqual(
+      crew.seen('failed', 'p3').filter(({ atMs }) => atMs <= keptUntil),
+      [],
+    );
+    assert.deepEqual(await accusedBesides(crew, 'p3'), []);
   });
 
   it('accept a node again that was blocked for ten seconds, with its epoch, subscription and service', async () => {
@@ -49,9 +54,8 @@ describe('nodes in processes of their own', function processes() {
     const others = crew.names.filter((name) => name !== 'p3');
     const blockedAt = Date.now();
     crew.tell('p3', { kind: 'stall', subject: 'p3', stallMs: 10_000, where: 'timer' });
-    const suspectedBy = (): number => new Set(crew.seen('suspect', 'p3').map(({ observer }) => observer)).size;
     // The simulation holds four seconds; here the machine's own delays come on top.
-    await crew.until(() => suspectedBy() === 4, 'all others to suspect it', 10_000);
+    await crew.until(() => countSuspecting(crew, 'p3') === 4, 'all others to suspect it', 10_000);
     const suspectMs = Date.now() - blockedAt;
     await crew.until(() => crew.seen('woke', 'p3').length > 0, 'it to wake', 30_000);
     const wokeAt = crew.seen('woke', 'p3')[0]?.atMs ?? 0;
@@ -80,7 +84,7 @@ describe('nodes in processes of their own', function processes() {
     );
     assert.ok(earliestMs >= 4200, `failed after ${earliestMs} ms`);
     assert.equal(new Set([...crew.seen('alive', 'p3'), ...failed].map(({ epoch }) => epoch)).size, 1);
-    assert.deepEqual(accusedBesides(crew, 'p3'), []);
+    assert.deepEqual(await accusedBesides(crew, 'p3'), []);
   });
 
   it('remove no member however their event loops stall', async () => {
@@ -95,6 +99,7 @@ describe('nodes in processes of their own', function processes() {
       }
       await crew.reach(Date.now() + 3000);
     }
+    await crew.until(() => crew.all('woke').length >= stalls, 'all stalls to end', 20_000);
     await crew.until(() => crew.agrees(), 'everyone alive everywhere', 20_000);
     process.stdout.write(
       `      ${stalls} stalls, ${crew.all('suspect').length} suspicions, ${crew.all('failed').length} failures\n`,
@@ -118,8 +123,24 @@ describe('nodes in processes of their own', function processes() {
   });
 });
 
-/** Who was suspected or removed besides the one that stood still. */
-function accusedBesides(crew: Crew, name: string): readonly string[] {
-  const accusations = [...crew.all('suspect'), ...crew.all('failed')].filter(({ subject }) => subject !== name);
+function countSuspecting(crew: Crew, name: string): number {
+  return new Set(crew.seen('suspect', name).map(({ observer }) => observer)).size;
+}
+
+/** How long a process stood still in this test, by its own clock. */
+function stoodMs(crew: Crew, name: string): number {
+  return crew.seen('stood', name).reduce((sum, { text }) => sum + Number(text), 0);
+}
+
+/** Who was removed besides the named process, or was suspected although it did not stand still. A busy machine stops any process at times. */
+async function accusedBesides(crew: Crew, name: string): Promise<readonly string[]> {
+  const [suspected, from] = [crew.all('suspect'), crew.reports.length];
+  // A process reports a pause after its end, and before its second answer at the latest.
+  for (const round of [1, 2]) {
+    for (const subject of crew.names) crew.tell(subject, { kind: 'usage', subject });
+    await crew.until(() => crew.all('usage', from).length === round * crew.names.length, 'all to answer', 20_000);
+  }
+  const wrong = suspected.filter(({ subject }) => stoodMs(crew, subject) === 0);
+  const accusations = [...wrong, ...crew.all('failed')].filter(({ subject }) => subject !== name);
   return accusations.map(({ observer, kind, subject }) => `${observer}: ${kind} ${subject}`);
 }

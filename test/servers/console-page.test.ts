@@ -294,12 +294,14 @@ describe('the page of the console in Chromium', function inChromium() {
     await open('overview');
     await see('All nodes healthy');
     cluster.worker.kill('SIGKILL');
-    // A timer that is late counts once, so time in which the machine does not run this process is left out.
-    let tookMs = 0;
-    const timer = setInterval(() => (tookMs += 20), 20);
-    await row('Nodes', /worker(no answer|suspect|failed)/)
-      .waitFor()
-      .finally(() => clearInterval(timer));
+    // A look that is late counts as a short one, so time in which the machine does not run this process or the browser is left out.
+    let [tookMs, lookedAtMs] = [0, performance.now()];
+    await eventually('the page shows the node', async () => {
+      const isShown = await row('Nodes', /worker(no answer|suspect|failed)/).isVisible();
+      tookMs += Math.min(Math.round(performance.now() - lookedAtMs), 200);
+      lookedAtMs = performance.now();
+      return isShown;
+    });
     if (process.env['SCREENSHOTS'] !== undefined) process.stdout.write(`the killed node showed after ${tookMs} ms\n`);
     assert.ok(tookMs < 3000, `${tookMs} ms`);
     await see('worker has failed');
