@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { mock } from 'node:test';
 import { closedLoop } from '../../bench/harness/closed-loop.js';
 import { openLoop } from '../../bench/harness/open-loop.js';
 import { Samples } from '../../bench/harness/samples.js';
@@ -11,9 +12,13 @@ describe('bench loops', () => {
   it('keep exactly the asked number of calls in flight', async () => {
     let inFlight = 0;
     let most = 0;
+    let begun = 0;
+    // The run ends with its hundredth call, however long the machine takes for them.
+    const timer = mock.method(globalThis, 'setTimeout', () => undefined, { times: 1 });
     const result = await closedLoop(
       (value, done) => {
         inFlight += 1;
+        if ((begun += 1) === 100) timer.mock.calls[0]?.arguments[0]?.();
         most = Math.max(most, inFlight);
         setImmediate(() => {
           inFlight -= 1;

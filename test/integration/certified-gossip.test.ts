@@ -3,6 +3,7 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
+import { freePort } from '../../bench/harness/ports.js';
 import { type ClusterNode, createNode, type NodeOptions } from '../../src/index.js';
 
 const pem = (name: string): string => readFileSync(new URL(`../fixtures/tls/${name}.pem`, import.meta.url), 'utf8');
@@ -50,9 +51,10 @@ describe('gossip with mutual TLS and without a key', () => {
 
   it('answers no stranger that forwards its TCP port to a member', async () => {
     const a = await startCertified('node-a');
+    // A port that the system chooses for UDP may still belong to a closed TCP connection.
+    const port = await freePort();
     const udp = createSocket('udp4');
-    await once(udp.bind(0, '127.0.0.1'), 'listening');
-    const { port } = udp.address();
+    await once(udp.bind(port, '127.0.0.1'), 'listening');
     let [forwarded, answers] = [0, 0];
     udp.on('message', (bytes, from) => {
       if (from.port === portOf(a)) answers += 1;

@@ -230,13 +230,14 @@ describe('the logins of an MQTT broker', function logins() {
         return topic === 'late' || response.writeHead(Number(topic) || 200).end(JSON.stringify({ result: topic }));
       });
     });
-    const { url } = await real.start({ authorizer: { url: service, timeoutMs: 2000 } });
+    const { url } = await real.start({ authorizer: { url: service, timeoutMs: 60_000 } });
+    const hasty = await real.start({ authorizer: { url: service, timeoutMs: 100 } });
     const client = await real.connect(url, { clientId: 'c', username: 'anna' });
     assert.deepEqual(await publishCodes(client, 'allow', '204', 'deny', '403', 'ignore'), [0, 0, 0x87, 0x87, 0x87]);
     const facts = { clientid: 'c', username: 'anna', peerhost: '127.0.0.1', action: 'publish' };
     assert.deepEqual(asked[0], { ...facts, topic: 'allow', qos: 1, retain: false });
     for (const topic of ['500', 'maybe', 'late']) {
-      const failing = await real.connect(url);
+      const failing = await real.connect(topic === 'late' ? hasty.url : url);
       assert.equal((await nextDisconnect(failing.publish(topic, 'x'))).reasonCode, 0x89);
     }
   });

@@ -5,7 +5,7 @@ import mysql from 'mysql2/promise';
 import { Client } from 'pg';
 import { findMissingStore, startStore, type StoreServer } from '../../bench/harness/store-servers.js';
 import { must } from '../../src/core/assert.js';
-import { type ClusterNode, createNode } from '../../src/index.js';
+import { type ClusterNode, createNode, type RegistryOptions } from '../../src/index.js';
 import { readDatabaseUrl } from '../../src/io/sql/database-url.js';
 import { loadPostgresql } from '../../src/state/registry/external/sql/dialects.js';
 import { eventually } from '../integration/process-fixture.js';
@@ -21,9 +21,9 @@ describe('databases as people run them', function databases() {
   const servers: StoreServer[] = [];
   after(() => Promise.all(servers.map((server) => server.remove())));
 
-  async function startNode(url?: string, more: object = {}, timeoutMs = 10_000): Promise<ClusterNode> {
+  async function startNode(url?: string, more: object = {}, options: RegistryOptions = {}): Promise<ClusterNode> {
     const store = { [url?.includes('mysql:') === true ? 'mysql' : 'postgresql']: { url, ...more } };
-    const registry = { ...store, onUnreachable: 'fail', timeoutMs, sessionMs: 60_000 } as const;
+    const registry = { ...store, onUnreachable: 'fail', timeoutMs: 10_000, sessionMs: 60_000, ...options } as const;
     const node = createNode({
       port: 0,
       seeds: [],
@@ -52,7 +52,9 @@ describe('databases as people run them', function databases() {
 
   /** `waiting` lists the statements that wait for a lock. The registry and the login give up, and the locks stay. */
   async function checkCancels(url: string, lock: () => Promise<unknown>, waiting: () => Promise<unknown[]>) {
-    const [node, login] = [await startNode(url, { namespace: 'stalled' }, 1500), await startLogin(url, 1000)];
+    // The short time is for the write. The start creates the tables, and may take longer.
+    const node = await startNode(url, { namespace: 'stalled' }, { timeoutMs: 1500, onUnreachable: 'wait' });
+    const login = await startLogin(url, 1000);
     await lock();
     const refused = Promise.all([assert.rejects(node.registry.put('/a', '1')), login()]);
     const seen = new Set<unknown>();
@@ -109,7 +111,7 @@ describe('databases as people run them', function databases() {
       assert.equal(await (await startLogin(`${pooled}/postgres?currentSchema=plant`))(), 0);
       await writeByBridge(`${pooled.replace('shop:123456@', '')}/postgres?currentSchema=plant`);
       await startNode(`${pooled}/postgres?currentSchema=plant&sslmode=allow`);
-      await assert.rejects(startNode(`${pooled}/postgres?sslmode=disable`, {}, 1000), /SSL required/);
+      await assert.rejects(startNode(`${pooled}/postgres?sslmode=disable`, {}, { timeoutMs: 1000 }), /SSL required/);
     });
 
     it('cancels at the server what the registry and a login give up', async () => {
@@ -211,7 +213,10 @@ describe('databases as people run them', function databases() {
         return `mysql://shop:123456@${place}?sslMode=VERIFY_IDENTITY&ssl-ca=${cert}`;
       };
       assert.equal(await (await startLogin(await useCertificate('IP:127.0.0.1')))(), 0);
-      await assert.rejects(startNode(await useCertificate('DNS:localhost'), {}, 1000), /IP: 127.0.0.1 is not in/);
+      await assert.rejects(
+        startNode(await useCertificate('DNS:localhost'), {}, { timeoutMs: 1000 }),
+        /IP: 127.0.0.1 is not in/,
+      );
     });
   });
 });
