@@ -12,6 +12,7 @@ import { createMqttGateway } from '../../src/features/broker/mqtt-gateway.js';
 import { MemoryRegistry } from '../../src/state/registry/sim/memory-registry.js';
 import { findAllBlocks } from '../docs/snippets.js';
 import { makeFolder } from '../io/storage/real-folder.js';
+import { joinTimeoutMs } from '../patient-join.js';
 import { KeptTerminal } from './cli-fixture.js';
 import { resourceContract } from '../../src/state/resources/operations.js';
 
@@ -54,6 +55,7 @@ describe('the guide "Change a running cluster"', function () {
       ...shared,
       name: 'gate',
       seeds: [core.address],
+      joinTimeoutMs,
       tags: { role: 'gateway' },
       resources: { codeKey },
     });

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { BridgeEnd, BridgeMessage, ClusterNode } from '../../src/index.js';
 import { drawLabel, eventually } from '../integration/process-fixture.js';
+import { joinTimeoutMs } from '../patient-join.js';
 import { recordedRelease, todayFolder } from './history.js';
 import { buildRelease, needRelease } from './old-release.js';
 import { loadPackage, loadSources, type Product, quiet } from './product.js';
@@ -90,7 +91,7 @@ describe(`the queue of a bridge and ${recordedRelease}`, function bridgeQueues()
   });
 
   it('gets no copies with nodes while the old release could take it over, which sees only the queue', async () => {
-    const common = { port: 0, label, logger: quiet };
+    const common = { port: 0, joinTimeoutMs, label, logger: quiet };
     const first = today.createNode({ ...common, name: 'today', data: join(data, 'a'), seeds: [], registry: true });
     await first.start();
     const second = old.createNode({ ...common, name: 'old', data: join(data, 'b'), seeds: [first.address] });

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { textToBytes } from '../../src/core/text.js';
 import type { ClusterNode } from '../../src/index.js';
 import { eventually } from '../integration/process-fixture.js';
+import { joinTimeoutMs } from '../patient-join.js';
 import { recordedRelease, todayFolder } from './history.js';
 import { buildRelease, needRelease } from './old-release.js';
 import { loadPackage, loadSources, quiet } from './product.js';
@@ -58,7 +59,7 @@ describe(`${recordedRelease} and the data key`, function dataKeys() {
       await node.start();
       return node;
     };
-    const common = { port: 0, logger: quiet, label: `data-key-${process.pid}` };
+    const common = { port: 0, joinTimeoutMs, logger: quiet, label: `data-key-${process.pid}` };
     const voter = { ...common, name: 'a', data: join(folder, 'a'), registry: true };
     const old = await start(released.createNode({ ...voter, seeds: [] }));
     await plant(old, 1);

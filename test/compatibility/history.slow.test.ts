@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import mqtt from 'mqtt';
 import type { ClusterNode, NodeOptions } from '../../src/index.js';
 import { drawLabel, eventually } from '../integration/process-fixture.js';
+import { joinTimeoutMs } from '../patient-join.js';
 import { recordedRelease, todayFolder } from './history.js';
 import { buildRelease, needRelease } from './old-release.js';
 import { loadPackage, loadSources, type Product, quiet } from './product.js';
@@ -40,6 +41,7 @@ describe(`a history beside a node of ${recordedRelease}`, function mixedHistory(
       data: join(folder, name),
       port: 0,
       seeds,
+      joinTimeoutMs,
       label,
       logger: quiet,
       ...options,

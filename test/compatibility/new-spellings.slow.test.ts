@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ClusterNode } from '../../src/index.js';
 import { eventually } from '../integration/process-fixture.js';
+import { joinTimeoutMs } from '../patient-join.js';
 import { recordedRelease, todayFolder } from './history.js';
 import { buildRelease, needRelease } from './old-release.js';
 import type { CommandResult } from './run-command.js';
@@ -19,7 +20,7 @@ describe(`${recordedRelease} and the documents of today`, function newSpellings(
   before(async function start() {
     needRelease(this, recordedRelease);
     process.env['ACCOUNT_OF_TEST'] = 'the real long secret 1234';
-    const common = { port: 0, logger: quiet, label: `spellings-${process.pid}` };
+    const common = { port: 0, joinTimeoutMs, logger: quiet, label: `spellings-${process.pid}` };
     today = (await loadSources(todayFolder)).createNode({ ...common, name: 'today', seeds: [], registry: true });
     nodes.push(today);
     await today.start();

@@ -4,6 +4,7 @@ import mqtt, { type IClientOptions, type MqttClient } from 'mqtt';
 import { unknown } from 'valibot';
 import type { BridgeEnd, ClusterNode, NodeOptions, StreamDefinition } from '../../src/index.js';
 import { drawLabel, eventually } from '../integration/process-fixture.js';
+import { joinTimeoutMs } from '../patient-join.js';
 import { type Product, quiet } from './product.js';
 
 /** The streams that a program of the plant defines at each start. */
@@ -99,7 +100,8 @@ export class Plant {
   /** Starts both nodes, with the code that a program gives them at each start. */
   async start(): Promise<void> {
     await this.a.start();
-    this.#b = this.#create(this.#products[1], 'b', { seeds: [this.a.address], registry: { voters: [this.a.address] } });
+    const seeds = [this.a.address];
+    this.#b = this.#create(this.#products[1], 'b', { seeds, joinTimeoutMs, registry: { voters: seeds } });
     await this.b.start();
     for (const node of [this.a, this.b]) {
       node.config.watch('limits', unknown(), (value) => void this.limits.push(value));

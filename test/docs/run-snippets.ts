@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { transform } from 'esbuild';
 import { drawLabel, type Program } from '../integration/process-fixture.js';
 import type { UserFolder } from '../package/user-folder.js';
+import { joinTimeoutMs } from '../patient-join.js';
 import { findOutputs, findSnippets, type Snippet } from './snippets.js';
 
 /** Blocks of a document that run together. */
@@ -35,7 +36,8 @@ export async function runExample({ snippets, outputs }: Example, folder: UserFol
   const tens = drawTens();
   const running: Program[] = [];
   for (const [index, snippet] of snippets.entries()) {
-    const { code } = await transform(withPorts(withLabel(snippet.code, label), tens), { loader: 'ts' });
+    const own = withPorts(withLabel(withPatientJoin(snippet.code, index), label), tens);
+    const { code } = await transform(own, { loader: 'ts' });
     folder.write(`snippet-${index}.mjs`, code);
     const program = folder.start(`node snippet-${index}.mjs`);
     running.push(program);
@@ -62,6 +64,13 @@ export function withLabel(code: string, label: string): string {
   return code
     .replaceAll('createNode()', 'createNode({})')
     .replaceAll(/createNode\(\{(?![^}]*label:)/g, `createNode({ label: '${label}',`);
+}
+
+/** The block with a long wait for each seed that is running: a node that it names, or the node of an earlier block of its group. */
+export function withPatientJoin(code: string, index: number): string {
+  const patient = `$&, joinTimeoutMs: ${joinTimeoutMs}`;
+  const named = code.replaceAll(/seeds: \[\w+\.address\](?![^}]*joinTimeout)/g, patient);
+  return index === 0 ? named : named.replaceAll(/createNode\(\{ name: '\w+'(?= \})/g, patient);
 }
 
 /** A line of a document as a pattern: `...` stands for what differs each time. */

@@ -8,6 +8,7 @@ import { createProgram } from '../../src/cli/commands.js';
 import { NodeClock } from '../../src/io/nodejs/node-clock.js';
 import { KeptTerminal } from '../cli/cli-fixture.js';
 import { findAllBlocks } from '../docs/snippets.js';
+import { joinTimeoutMs } from '../patient-join.js';
 import { createModuleFolder } from './built-package.js';
 import { drawLabel, eventually, type Program, Programs } from './process-fixture.js';
 
@@ -15,6 +16,8 @@ describe('the command line, as processes', function commandLine() {
   this.timeout(120_000);
   const label = drawLabel();
   const folder = mkdtempSync(join(tmpdir(), 'scalebus-cli-'));
+  const patience = `joinTimeoutMs: ${joinTimeoutMs}\n`;
+  const patient = join(folder, 'patient.yaml');
   let programs: Programs;
   let gateway: Program;
   let rules: Program;
@@ -37,10 +40,11 @@ describe('the command line, as processes', function commandLine() {
     [, at.gateway = ''] = await gateway.until(/^node gateway (\S+)$/m);
     mqttUrl = `mqtt://${(await gateway.until(/^mqtt (\S+)$/m))[1] ?? ''}`;
     writeFileSync(join(folder, 'hot.yaml'), rule);
+    writeFileSync(patient, patience);
     const config = join(folder, 'node.yaml');
     writeFileSync(
       config,
-      `name: not this\nlisten: 127.0.0.1:0\nlabel: ${label}\nseeds: ['${at.gateway}']\nrules: [hot.yaml]\n`,
+      `name: not this\nlisten: 127.0.0.1:0\nlabel: ${label}\nseeds: ['${at.gateway}']\nrules: [hot.yaml]\n${patience}`,
     );
     rules = scalebus('node', '--name', 'rules', '--config', config, '--json');
     [, at.rules = ''] = await rules.until(/"kind":"node","name":"rules","address":"([^"]+)"/);
@@ -146,7 +150,7 @@ describe('the command line, as processes', function commandLine() {
     try {
       writeFileSync(file, module?.text ?? '');
       const flags = ['--name', 'loaded', '--listen', '127.0.0.1:0', '--seed', at.gateway, '--label', label];
-      const loaded = scalebus('node', ...flags, '--tag', 'zone=a', '--load', file);
+      const loaded = scalebus('node', ...flags, '--config', patient, '--tag', 'zone=a', '--load', file);
       const [, address = ''] = await loaded.until(/^node loaded (\S+)$/m);
       const called = await guest(address, 'call', 'greeting', 'hello', '"world"');
       assert.deepEqual(called.out, ['"hello world, this is loaded"'], called.errors);
@@ -194,7 +198,8 @@ describe('the command line, as processes', function commandLine() {
     const taken = scalebus('node', '--listen', at.gateway, '--label', label);
     assert.equal(await taken.exit(), 5);
     assert.match(taken.errors, /address-in-use.+ is taken; stop the other program or give another port/);
-    const twin = scalebus('node', '--name', 'gateway', '--listen', '127.0.0.1:0', '--seed', at.rules, '--label', label);
+    const flags = ['--name', 'gateway', '--listen', '127.0.0.1:0', '--seed', at.rules, '--label', label];
+    const twin = scalebus('node', ...flags, '--config', patient);
     assert.equal(await twin.exit(), 5);
     assert.match(twin.errors, /name-taken.+another node named gateway answers at/);
     assert.equal(twin.errors.match(/another node named/g)?.length, 1);

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import mqtt, { type IClientOptions, type MqttClient } from 'mqtt';
 import { type ClusterNode, createMqttBroker, createNode, type MqttBrokerOptions } from '../../src/index.js';
+import { joinTimeoutMs } from '../patient-join.js';
 import { eventually } from './process-fixture.js';
 
 describe('an MQTT broker over TCP', function overTcp() {
@@ -17,7 +18,7 @@ describe('an MQTT broker over TCP', function overTcp() {
     options: MqttBrokerOptions = {},
     seeds: readonly string[] = [],
   ): Promise<{ readonly node: ClusterNode; readonly url: string }> => {
-    const node = createNode({ port: 0, seeds, logger: false });
+    const node = createNode({ port: 0, seeds, joinTimeoutMs, logger: false });
     nodes.push(node);
     await node.start();
     const broker = createMqttBroker(node, { listen: '127.0.0.1:0', ...options });

@@ -5,6 +5,8 @@ import { connect } from 'node:net';
 import { call, type ClusterNode, createNode, defineService, type Logger } from 'scalebus';
 import { must } from '../../src/core/assert.js';
 import { findAddress } from '../../src/core/address.js';
+import { joinTimeoutMs } from '../patient-join.js';
+import { eventually } from './process-fixture.js';
 
 const hello = defineService('hello', { version: '1.0.0', methods: { say: call<string, string>() } });
 
@@ -27,6 +29,9 @@ describe('nodes with certificates, over TCP', function () {
     debug: () => undefined,
   };
 
+  const warned = (expected: RegExp): Promise<void> =>
+    eventually(`the warning ${String(expected)}`, () => warnings.some((text) => expected.test(text)));
+
   async function start(
     name: string,
     certificate: string,
@@ -34,7 +39,8 @@ describe('nodes with certificates, over TCP', function () {
     mutual = true,
   ): Promise<ClusterNode> {
     const tls = { ...tlsOf(certificate), mutual };
-    const node = createNode({ name, port: 0, seeds, label: `tls-${process.pid}`, tls, insecure: true, logger });
+    const label = `tls-${process.pid}`;
+    const node = createNode({ name, port: 0, seeds, joinTimeoutMs, label, tls, insecure: true, logger });
     running.push(node);
     await node.start();
     return node;
@@ -53,10 +59,7 @@ describe('nodes with certificates, over TCP', function () {
     a.rpc.register(hello, { say: (to) => `hello ${to}` });
     const b = await start('node-c', 'node-b', [a.address]);
     await assert.rejects(b.rpc.whenAvailable(hello, { timeoutMs: 1500 }), { code: 'deadline-exceeded' });
-    assert.ok(
-      warnings.some((text) => text.includes('its TLS certificate does not contain its name')),
-      warnings.join(),
-    );
+    await warned(/its TLS certificate does not contain its name/);
   });
 
   it('compare the name in the certificate of the dialed node without mutual TLS, too', async () => {
@@ -64,21 +67,14 @@ describe('nodes with certificates, over TCP', function () {
     a.rpc.register(hello, { say: (to) => `hello ${to}` });
     const b = await start('node-c', 'node-b', [a.address], false);
     await assert.rejects(b.rpc.whenAvailable(hello, { timeoutMs: 1500 }), { code: 'deadline-exceeded' });
-    assert.ok(
-      warnings.some((text) => text.includes('its TLS certificate does not contain its name')),
-      warnings.join(),
-    );
+    await warned(/its TLS certificate does not contain its name/);
   });
 
   it('log the certificate of another authority', async () => {
     const a = await start('node-a', 'node-a', []);
     const b = await start('stranger', 'stranger', [a.address]);
     await assert.rejects(b.rpc.whenAvailable(hello, { timeoutMs: 1500 }), { code: 'deadline-exceeded' });
-    const expected = /TLS certificate of the other side is not valid here.*UNABLE_TO_VERIFY_LEAF_SIGNATURE/;
-    assert.ok(
-      warnings.some((text) => expected.test(text)),
-      warnings.join(),
-    );
+    await warned(/TLS certificate of the other side is not valid here.*UNABLE_TO_VERIFY_LEAF_SIGNATURE/);
   });
 
   it('log nothing when a load balancer checks the port', async () => {

@@ -2,7 +2,9 @@ import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo } from 'node:net';
+import { SeededRandom } from '../../src/core/random.js';
 import { call, createNode, defineService, type ClusterNode, type NodeOptions } from '../../src/index.js';
+import { joinTimeoutMs } from '../patient-join.js';
 import { drawLabel, type Program, Programs } from './process-fixture.js';
 
 const echoService = defineService('echo', {
@@ -131,7 +133,7 @@ describe('a node on real sockets', function sockets() {
 
   async function start(options: NodeOptions): Promise<ClusterNode> {
     // The conformance suites make handlers fail on purpose.
-    const node = createNode({ label, port: 0, logger: false, ...options });
+    const node = createNode({ label, port: 0, joinTimeoutMs, logger: false, ...options });
     nodes.push(node);
     await node.start();
     return node;
@@ -173,8 +175,9 @@ function peer(name: string, options: string): string {
 /** What the world sends to open ports. */
 function hostileBytes(): Buffer[] {
   const setup = Buffer.from([0, 0, 4, 0, 0, 0, 0, 4, 0]);
+  const seeded = new SeededRandom(1);
   const random = Array.from({ length: 60 }, (_, index) =>
-    Buffer.from(Array.from({ length: 1 + index * 20 }, () => Math.floor(Math.random() * 256))),
+    Buffer.from(Array.from({ length: 1 + index * 20 }, () => seeded.below(256))),
   );
   // A frame of a plausible length with any type and flags behind it.
   const framed = Array.from({ length: 64 }, (_, type) =>

@@ -5,6 +5,7 @@ import { createProgram } from '../../src/cli/commands.js';
 import { KeptTerminal } from '../cli/cli-fixture.js';
 import { lineToPattern } from '../docs/run-snippets.js';
 import { findAllBlocks } from '../docs/snippets.js';
+import { joinTimeoutMs } from '../patient-join.js';
 import { eventually, Programs } from './process-fixture.js';
 
 const [code = '', first = '', printed = '', second = ''] = findAllBlocks('docs/guide/objects.md').map(
@@ -27,7 +28,8 @@ describe('the guide to keyed objects', function () {
   after(() => programs.stop());
 
   async function start(name: string, seeds: readonly string[]) {
-    const own = code.replace("process.argv[2] ?? 'a'", `'${name}', port: 0, seeds: ${JSON.stringify(seeds)}`);
+    const options = `port: 0, seeds: ${JSON.stringify(seeds)}, joinTimeoutMs: ${joinTimeoutMs}`;
+    const own = code.replace("process.argv[2] ?? 'a'", `'${name}', ${options}`);
     const program = programs.run(name, `${own}\nconsole.log('at', node.address);`);
     const [, address = ''] = await program.until(/^at (\S+)\n/m, 0, 90_000);
     return { program, address };

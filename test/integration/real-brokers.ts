@@ -11,6 +11,7 @@ import {
   type MqttBrokerOptions,
   type NodeOptions,
 } from '../../src/index.js';
+import { joinTimeoutMs } from '../patient-join.js';
 
 /** Brokers on real sockets, their clients and their files. Made inside `describe`, it ends them after each test. */
 export class RealBrokers {
@@ -40,7 +41,7 @@ export class RealBrokers {
     options: MqttBrokerOptions = {},
     nodeOptions: NodeOptions = {},
   ): Promise<{ node: ClusterNode; broker: MqttBroker; url: string }> {
-    const node = createNode({ port: 0, seeds: [], logger: false, ...nodeOptions });
+    const node = createNode({ port: 0, seeds: [], joinTimeoutMs, logger: false, ...nodeOptions });
     this.onEnd(() => node.stop());
     await node.start();
     const broker = createMqttBroker(node, { listen: '127.0.0.1:0', slots: 4, ...options });

@@ -7,6 +7,7 @@ import { SeededRandom } from '../../src/core/random.js';
 import { type ClusterNode, createNode, type NodeOptions } from '../../src/index.js';
 import { RegistryLoad } from '../../src/state/registry/sim/registry-load.js';
 import { KeptTerminal } from '../cli/cli-fixture.js';
+import { joinTimeoutMs } from '../patient-join.js';
 import { eventually, Programs } from './process-fixture.js';
 
 const patienceMs = 90_000;
@@ -128,7 +129,7 @@ describe('the registry in real processes', function registry() {
     );
     await eventually('the registry', () => node.registry.state === 'connected', patienceMs);
     const load = new RegistryLoad(new SeededRandom(1), 5);
-    for (const one of [node, await start({ seeds: [node.address] })]) {
+    for (const one of [node, await start({ seeds: [node.address], joinTimeoutMs })]) {
       assert.equal((await run(['voters', 'add', one.address]))[0], 0);
       load.add({ registry: one.registry, clock: one.parts.clock });
     }

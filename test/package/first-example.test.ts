@@ -5,7 +5,7 @@ import { cpSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { findAllBlocks, findOutputs } from '../docs/snippets.js';
 import { drawLabel, rootFolder } from '../integration/process-fixture.js';
-import { lineToPattern, withLabel } from '../docs/run-snippets.js';
+import { lineToPattern, withLabel, withPatientJoin } from '../docs/run-snippets.js';
 import { installTimeoutMs, packInto, UserFolder } from './user-folder.js';
 
 const readme = readFileSync(join(rootFolder, 'README.md'), 'utf8');
@@ -42,7 +42,7 @@ describe('the first example of the README, in an empty folder', function example
     const [server, client] = ['server.mts', 'client.mts'].map((name, index) => {
       const block = findAllBlocks('README.md').find(({ info }) => info === `ts run=hello/${index + 1}`);
       assert.ok(block !== undefined && readme.includes(`\`${name}\``), name);
-      folder.write(`hello/${name}`, withLabel(block.text, label));
+      folder.write(`hello/${name}`, withLabel(withPatientJoin(block.text, index), label));
       return typedLines(`npx tsx ${name}`);
     });
     const first = folder.start(`cd hello && ${server ?? ''}`);

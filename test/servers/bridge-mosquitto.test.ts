@@ -15,6 +15,7 @@ import { KeptTerminal } from '../cli/cli-fixture.js';
 import { lineToPattern } from '../docs/run-snippets.js';
 import { findAllBlocks } from '../docs/snippets.js';
 import { eventually, Programs } from '../integration/process-fixture.js';
+import { joinTimeoutMs } from '../patient-join.js';
 import { skipWithout } from './needs.js';
 
 const execute = promisify(execFile);
@@ -42,7 +43,7 @@ async function watch(port: number, filter: string, seen: { topic: string; text: 
 }
 
 async function startNode(fields: Record<string, unknown>, seeds: readonly string[] = []): Promise<ClusterNode> {
-  const node = createNode({ port: 0, seeds, data: join(folder, 'data'), logger: false });
+  const node = createNode({ port: 0, seeds, joinTimeoutMs, data: join(folder, 'data'), logger: false });
   ends.push(() => node.stop());
   await node.start();
   await node.bridges.start('up', fields);

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import mqtt from 'mqtt';
 import { type ClusterNode, createConsole, createNode } from '../../src/index.js';
 import { type Program, Programs } from '../integration/process-fixture.js';
+import { joinTimeoutMs } from '../patient-join.js';
 
 export const password = 'a password for the test';
 
@@ -78,7 +79,7 @@ export async function startConsoleCluster(stops: (() => unknown)[]): Promise<Con
     programs.run(
       name,
       `import { createMqttBroker, createNode } from 'scalebus';
-      const node = createNode({ name: '${name}', port: 0, seeds: ['${hub.address}'] });
+      const node = createNode({ name: '${name}', port: 0, seeds: ['${hub.address}'], joinTimeoutMs: ${joinTimeoutMs} });
       await node.start();${code}`,
     );
   const [gateway, worker] = [run('gateway', gatewayCode), run('worker', workerCode)];

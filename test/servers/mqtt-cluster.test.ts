@@ -4,12 +4,15 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { type ClusterNode, createNode } from '../../src/index.js';
 import { Programs } from '../integration/process-fixture.js';
+import { RealBrokers } from '../integration/real-brokers.js';
+import { joinTimeoutMs } from '../patient-join.js';
 import { skipWithout } from './needs.js';
 
 const run = promisify(execFile);
 
 describe('three MQTT brokers', function brokers() {
   this.timeout(140_000);
+  const real = new RealBrokers();
   let programs: Programs | undefined;
   let seed: ClusterNode | undefined;
   afterEach(async () => {
@@ -23,9 +26,10 @@ describe('three MQTT brokers', function brokers() {
     seed = createNode({ port: 0, seeds: [] });
     await seed.start();
     const { address } = seed;
+    const config = real.file('node.yaml', `joinTimeoutMs: ${joinTimeoutMs}`);
     const start = async (name: string) => {
       const words = ['--name', name, '--seed', address, '--listen', '127.0.0.1:0', '--mqtt', '127.0.0.1:0'];
-      const program = started.runCommand(name, ['node', ...words]);
+      const program = started.runCommand(name, ['node', '--config', config, ...words]);
       const [, port = ''] = await program.until(/^mqtt \S+:(\d+)$/m, 0, 60_000);
       return { program, port };
     };

@@ -22,6 +22,7 @@ import { NodeClock } from '../../src/io/nodejs/node-clock.js';
 import { resolveRegistry } from '../../src/state/registry/options.js';
 import { storeTypes } from '../../src/state/registry/store-options.js';
 import { builtEntryUrl } from '../integration/built-package.js';
+import { joinTimeoutMs } from '../patient-join.js';
 import { CutProxy } from './cut-proxy.js';
 import { skipBecause } from './needs.js';
 import { writeFormat1 } from './store-format-1.js';
@@ -31,7 +32,7 @@ let namespaces = 0;
 
 async function startNode(options: RegistryOptions, seeds: string[] = []): Promise<ClusterNode> {
   const registry = { onUnreachable: 'fail', timeoutMs: 60_000, sessionMs: 30_000, ...options } as const;
-  const node = createNode({ name: `node${nodes.length}`, port: 0, seeds, logger: false, registry });
+  const node = createNode({ name: `node${nodes.length}`, port: 0, seeds, joinTimeoutMs, logger: false, registry });
   nodes.push(node);
   await node.start();
   return node;

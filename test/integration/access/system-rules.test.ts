@@ -7,6 +7,7 @@ import { type AlarmPage, createMqttBroker, startRules } from '../../../src/index
 import { key } from '../console/console-fixture.js';
 import { eventually } from '../process-fixture.js';
 import { codeOf, nextDisconnect, nextMessage } from '../real-brokers.js';
+import { joinTimeoutMs } from '../../patient-join.js';
 import { startEdge } from './account-ways.js';
 import { Site } from './site.js';
 import { tryInOrder } from './way.js';
@@ -159,7 +160,7 @@ describe('the rules for every principal', function suite() {
   });
 
   it('end the connections and sessions of a device on every node', async () => {
-    const node = site.createNode({ name: 'second', seeds: [site.node.address] });
+    const node = site.createNode({ name: 'second', seeds: [site.node.address], joinTimeoutMs });
     await node.start();
     const broker = createMqttBroker(node, { listen: '127.0.0.1:0', slots: 4, logins: [{ kind: 'devices' }] });
     await broker.start();

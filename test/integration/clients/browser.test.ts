@@ -17,6 +17,7 @@ import {
   stream,
 } from '../../../src/index.js';
 import { eventually } from '../process-fixture.js';
+import { joinTimeoutMs } from '../../patient-join.js';
 
 const tree = z.object({
   get children() {
@@ -70,7 +71,7 @@ describe('clients without Node', function suite() {
     const accounts = { ann: { key: ann.password, subscribe: mine, publish: mine, request: mine, call: ['shop'] } };
     front = createNode({ name: 'front', port: 0, seeds: [], logger: false, accounts });
     await front.start();
-    back = createNode({ name: 'back', port: 0, seeds: [front.address], logger: false, accounts });
+    back = createNode({ name: 'back', port: 0, seeds: [front.address], joinTimeoutMs, logger: false, accounts });
     await back.start();
     back.rpc.register(defineService('secret', { version: '1.0.0', methods: { read: call() } }), {
       read: () => undefined,

@@ -10,6 +10,7 @@ import {
   type NodeOptions,
 } from '../../../src/index.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
+import { joinTimeoutMs } from '../../patient-join.js';
 
 export const key = 'a key for all test accounts';
 
@@ -82,7 +83,8 @@ export class Consoles {
   /** A node without a console. It joins the first one. */
   async startNode(options: NodeOptions = {}): Promise<ClusterNode> {
     const seeds = this.#nodes.slice(0, 1).map(({ address }) => address);
-    const node = createNode({ name: `n${this.#nodes.length}`, port: 0, seeds, logger: false, ...options });
+    const name = `n${this.#nodes.length}`;
+    const node = createNode({ name, port: 0, seeds, joinTimeoutMs, logger: false, ...options });
     this.#nodes.push(node);
     await node.start();
     return node;

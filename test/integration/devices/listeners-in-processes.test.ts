@@ -7,6 +7,7 @@ import { createNode } from '../../../src/index.js';
 import { replyTo } from '../../features/devices/network/listeners/site.js';
 import { eventually, Programs } from '../process-fixture.js';
 import { RealBrokers } from '../real-brokers.js';
+import { joinTimeoutMs } from '../../patient-join.js';
 
 describe('listeners without connections in two processes', function suite() {
   this.timeout(240_000);
@@ -18,7 +19,7 @@ describe('listeners without connections in two processes', function suite() {
     const config = real.file('node.yaml', 'name: a\nlisten: 127.0.0.1:0\nseeds: []\nprocesses: 2');
     const group = programs.runCommand('node', ['node', '--config', config]);
     const [, seed = ''] = await group.until(/^node a\.2 (\S+)/m, 0, 120_000);
-    const node = createNode({ port: 0, seeds: [seed], logger: false, registry: { voters: 'self' } });
+    const node = createNode({ port: 0, seeds: [seed], joinTimeoutMs, logger: false, registry: { voters: 'self' } });
     real.onEnd(() => node.stop());
     await node.start();
     const port = await freePort();

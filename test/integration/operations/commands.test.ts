@@ -46,7 +46,7 @@ describe('the commands for operators', () => {
 
   it('bench measures two nodes, and drain sends the clients of one to the other', async () => {
     const a = await real.start({}, { name: 'a' });
-    const b = await real.start({}, { name: 'b', seeds: [a.node.address], joinTimeoutMs: 30_000 });
+    const b = await real.start({}, { name: 'b', seeds: [a.node.address] });
     const env = { SCALEBUS_NODE: a.node.address };
     const figures = await scalebus(['bench', '--duration', '50', '--mqtt', `${a.url},${b.url}`], env);
     assert.deepEqual(
