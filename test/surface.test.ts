@@ -10,7 +10,6 @@ const snapshot = 'test/surface.txt';
 
 describe('public surface', () => {
   it('is the one that was reviewed', function reviewed() {
-    this.timeout(10_000);
     if (!existsSync('src/index.ts')) this.skip();
     const actual = surfaceText();
     if (process.env['UPDATE_SURFACE'] === '1') writeFileSync(snapshot, actual);

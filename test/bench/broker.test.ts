@@ -16,9 +16,7 @@ const port = process.argv[1];
 await roles.program({ program: process.execPath, args: ['-e', ${JSON.stringify(program)}, port], port: Number(port) });
 `;
 
-describe('the server of a broker', function broker() {
-  this.timeout(10_000);
-
+describe('the server of a broker', () => {
   for (const signal of ['SIGKILL', 'SIGTERM'] as const) {
     it(`ends with the process that runs it, also by ${signal}`, async () => {
       const listener = createServer().listen(0, '127.0.0.1');

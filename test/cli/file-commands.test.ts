@@ -16,8 +16,7 @@ async function run(...args: string[]): Promise<{ readonly code: number; readonly
   return { code, text: [...terminal.lines, ...terminal.notes].join('\n') };
 }
 
-describe('scalebus check', function suite() {
-  this.timeout(60_000);
+describe('scalebus check', () => {
   let folder = '';
   before(() => void (folder = mkdtempSync(join(tmpdir(), 'scalebus-check-'))));
   after(() => rmSync(folder, { recursive: true }));
@@ -194,8 +193,7 @@ describe('scalebus check', function suite() {
   });
 });
 
-describe('scalebus schema @slow', function suite() {
-  this.timeout(60_000);
+describe('scalebus schema @slow', () => {
   let text = '';
   const checks = new Map<string, ValidateFunction>();
   before(async () => {

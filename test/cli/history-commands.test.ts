@@ -34,7 +34,7 @@ describe('the commands for a history', () => {
     } finally {
       await node.stop();
     }
-  }).timeout(60_000);
+  });
 });
 
 describe('the progress of readings', () => {

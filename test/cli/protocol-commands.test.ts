@@ -6,8 +6,7 @@ import { createProgram } from '../../src/cli/commands.js';
 import { resolveNodeConfig } from '../../src/cli/node-config.js';
 import { KeptTerminal } from './cli-fixture.js';
 
-describe('scalebus protocol and product', function suite() {
-  this.timeout(30_000);
+describe('scalebus protocol and product', () => {
   let folder = '';
   before(() => void (folder = mkdtempSync(join(tmpdir(), 'scalebus-protocol-'))));
   after(() => rmSync(folder, { recursive: true }));

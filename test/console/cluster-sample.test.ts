@@ -4,8 +4,7 @@ import { ClusterSample, type ClusterSampleData } from '../../src/console/cluster
 import { serveConsole } from '../../src/console/console-service.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
 
-describe('the overview of the console', function overview() {
-  this.timeout(60_000);
+describe('the overview of the console', () => {
   let cluster: SimCluster;
   /** Fails if the answer takes more than 200 ms. */
   const read = (): Promise<ClusterSampleData> => cluster.settle(serveConsole(cluster.node('a')).sample.read(), 200);

@@ -64,8 +64,7 @@ async function start() {
   return { cluster, ask, watch, decode: mock.method(LayoutDecoder.prototype, 'decodeInSlices') };
 }
 
-describe('heavy items for the readers of a login @slow', function suite() {
-  this.timeout(60_000);
+describe('heavy items for the readers of a login @slow', () => {
   afterEach(() => mock.restoreAll());
 
   it('are written in slices for a viewer, who is told of the events that came meanwhile', async () => {

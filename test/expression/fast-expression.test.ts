@@ -77,7 +77,7 @@ describe('the short ways of rules', () => {
       }
     }
     assert.ok(results > 1000, String(results));
-  }).timeout(30_000);
+  });
 
   it('give the captures of a pattern', () => {
     for (let round = 0; round < 3000; round += 1) {

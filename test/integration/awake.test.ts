@@ -4,8 +4,7 @@ import { createNodeEnvironment, createOptionSources } from '../../src/node/node-
 import { type NodeOptions, resolveNodeOptions } from '../../src/node/options/node-options.js';
 import { Opened, tlsFile } from './transport-fixture.js';
 
-describe('a node that stays awake', function awake() {
-  this.timeout(20_000);
+describe('a node that stays awake', () => {
   const opened = new Opened();
   afterEach(async () => opened.close());
 

@@ -5,9 +5,7 @@ import { createNode } from '../../src/node/create-node.js';
 
 const slow = defineService('slow', { version: '1.0.0', methods: { read: call<number, number>() } });
 
-describe('a caller that works between two calls', function blocked() {
-  this.timeout(20_000);
-
+describe('a caller that works between two calls', () => {
   it('has the whole time for the second one', async () => {
     const node = createNode({ name: 'blocked', port: 0, seeds: [] });
     await node.start();

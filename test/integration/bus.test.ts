@@ -10,9 +10,7 @@ import { drawLabel, eventually, type Program, Programs } from './process-fixture
 
 const names = ['a', 'b', 'c'] as const;
 
-describe('bus over TCP', function overTcp() {
-  this.timeout(30_000);
-
+describe('bus over TCP', () => {
   checkBus({ describe, it }, 'three nodes over TCP', async () => {
     const label = drawLabel();
     const nodes: ClusterNode[] = [];
@@ -47,7 +45,6 @@ describe('bus over TCP', function overTcp() {
 });
 
 describe('bus over processes', function overProcesses() {
-  this.timeout(30_000);
   let others: readonly [BusProcess, BusProcess];
   let folder: string;
   let script: string;

@@ -4,8 +4,7 @@ import { noteOpening } from '../../src/host/opening-ports.js';
 import { type ClusterNode, type ConsoleOptions, createConsole, createNode, type NodeConsole } from '../../src/index.js';
 import { eventually } from './process-fixture.js';
 
-describe('the console over HTTP', function overHttp() {
-  this.timeout(20_000);
+describe('the console over HTTP', () => {
   const nodes: ClusterNode[] = [];
   let url = '';
 

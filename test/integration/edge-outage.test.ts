@@ -51,8 +51,7 @@ async function check(stream) {
 `;
 }
 
-describe('an edge whose hub ends', function outage() {
-  this.timeout(40_000);
+describe('an edge whose hub ends', () => {
   let programs: Programs;
   let folder: string;
   let edge: ClusterNode | undefined;

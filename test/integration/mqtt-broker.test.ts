@@ -4,8 +4,7 @@ import { type ClusterNode, createMqttBroker, createNode, type MqttBrokerOptions 
 import { joinTimeoutMs } from '../patient-join.js';
 import { eventually } from './process-fixture.js';
 
-describe('an MQTT broker over TCP', function overTcp() {
-  this.timeout(20_000);
+describe('an MQTT broker over TCP', () => {
   const nodes: ClusterNode[] = [];
   const clients: MqttClient[] = [];
 

@@ -10,8 +10,7 @@ import { eventually } from './process-fixture.js';
 
 const hello = defineService('hello', { version: '1.0.0', methods: { say: call<string, string>() } });
 
-describe('nodes with certificates, over TCP', function () {
-  this.timeout(30_000);
+describe('nodes with certificates, over TCP', () => {
   const running: ClusterNode[] = [];
 
   beforeEach(() => {

@@ -2,9 +2,7 @@ import assert from 'node:assert/strict';
 import { ClusterError } from '../../src/core/errors.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
 
-describe('runtime/assemble', function assembled() {
-  this.timeout(20_000);
-
+describe('runtime/assemble', () => {
   for (const exposeStacks of [false, true]) {
     it(`${exposeStacks ? 'sends' : 'keeps'} the stacks of a responder with exposeStacks ${exposeStacks}`, async () => {
       const cluster = new SimCluster(1, ['a', 'b']);

@@ -8,9 +8,7 @@ import { SimCluster } from '../../src/testing/sim-cluster.js';
 const names = ['n1', 'n2', 'n3', 'n4'];
 const echo = defineService('echo', { version: '1.0.0', methods: { echo: call<string, string>() } });
 
-describe('the membership of a node', function members() {
-  this.timeout(20_000);
-
+describe('the membership of a node', () => {
   it('throws not-started before the start', () => {
     const node = createNode({ name: 'idle' });
     for (const use of [() => node.gossip, () => node.keyRing, () => node.updateMetadata(new Uint8Array(1))]) {

@@ -15,10 +15,7 @@ const echoService = defineService('test.echo', {
   methods: { echo: call<string, string>({ idempotent: true }), slow: call<number, string>() },
 });
 
-describe('nodes', function wholeNodes() {
-  // Simulated time costs little; making keys and codecs for several nodes takes some real time.
-  this.timeout(10_000);
-
+describe('nodes', () => {
   describe('at the start', () => {
     it('find each other, and are ready for the first call and event', async () => {
       const cluster = new SimCluster(1, ['n1', 'n2']);

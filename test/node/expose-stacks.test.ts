@@ -5,9 +5,7 @@ import { SimCluster } from '../../src/testing/sim-cluster.js';
 
 const service = defineService('test.breaking', { version: '1.0.0', methods: { read: call<string, string>() } });
 
-describe('the stack of an error that another node threw', function stacks() {
-  this.timeout(20_000);
-
+describe('the stack of an error that another node threw', () => {
   for (const exposeStacks of [true, false]) {
     const what = exposeStacks ? 'comes with it, by rpc and by bus, where that node exposes stacks' : 'stays there';
     it(`${what}, and its name and message come either way`, async () => {

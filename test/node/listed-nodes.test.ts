@@ -8,9 +8,7 @@ const nodes = names.map((name) => ({ name, address: `${name}:7700` }));
 const echo = defineService('echo', { version: '1.0.0', methods: { echo: call<string, string>() } });
 const key = 'a key of the whole cluster';
 
-describe('a cluster by a list of nodes', function listed() {
-  this.timeout(20_000);
-
+describe('a cluster by a list of nodes', () => {
   it('publishes and calls across nodes without UDP', async () => {
     const cluster = await started(70);
     const got: unknown[] = [];

@@ -7,8 +7,7 @@ import type { ClusterNode } from '../../src/node/cluster-node.js';
 import { createNode } from '../../src/node/create-node.js';
 import type { NodeOptions } from '../../src/node/options/node-options.js';
 
-describe('the name in a data folder', function rememberedName() {
-  this.timeout(30_000);
+describe('the name in a data folder', () => {
   let root: string;
   let nodes: ClusterNode[];
   let warnings: string[];

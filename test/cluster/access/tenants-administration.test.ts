@@ -33,8 +33,7 @@ const openOperations = `
   readings readings/all readings/query readings/rows readings/write readings/remove readings/histories timeline
   rules rules/info rules/pause rules/live rules/diff rules/apply alarms alarms/acknowledge alarms/clear`;
 
-describe('the administrators of tenants', function suite() {
-  this.timeout(60_000);
+describe('the administrators of tenants', () => {
   let site: TenantSite;
   const boilers = new Map<string, RawClient>();
 

@@ -8,8 +8,7 @@ import { resourceContract } from '../../../src/state/resources/operations.js';
 import { message } from '../../features/broker/broker-fixture.js';
 import { allRights, key, subscribe, TenantSite } from './tenant-site.js';
 
-describe('the share of a tenant', function suite() {
-  this.timeout(60_000);
+describe('the share of a tenant', () => {
   let site: TenantSite;
   before(async () => void (site = await TenantSite.start()));
 
@@ -147,9 +146,7 @@ describe('the share of a tenant', function suite() {
   });
 });
 
-describe('tenants in a cluster', function suite() {
-  this.timeout(60_000);
-
+describe('tenants in a cluster', () => {
   it('get an acknowledgement under the switch copies only when their rules have the report @slow', async () => {
     const site = await TenantSite.start({ copies: 3 }, ['b', 'c']);
     const { plant } = site;

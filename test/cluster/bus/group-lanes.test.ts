@@ -9,9 +9,7 @@ import {
 } from '../../../src/cluster/bus/api.js';
 import { TestCluster } from './three-nodes.js';
 
-describe('bus/lossless groups', function losslessGroups() {
-  this.timeout(20_000);
-
+describe('bus/lossless groups', () => {
   for (const strategy of groupStrategies) {
     it(`lose nothing of sources that wait, serve each event once and keep its order (${strategy})${strategy === 'oldest' ? '' : ' @slow'}`, async () => {
       const cluster = new TestCluster();

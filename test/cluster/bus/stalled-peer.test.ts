@@ -6,8 +6,6 @@ const events = 2500;
 const windowEventsMax = 500;
 
 describe('bus/stalled-peer', function stalledPeer() {
-  this.timeout(60_000);
-
   it('disturbs a healthy peer by less than half at the 99th percentile, on the simulated clock @slow', async () => {
     const calm = await publishBeside('nothing');
     const stalled = await publishBeside('stall');

@@ -23,10 +23,7 @@ import { introduce, type LinkNode, LinkWorld, makeNode, TestSecrets } from './li
 const keyA = textToBytes('a key of thirty-two bytes, first');
 const keyB = textToBytes('a key of thirty-two bytes, other');
 
-describe('link manager', function manager() {
-  // On a busy machine, simulated seconds take real ones.
-  this.timeout(20_000);
-
+describe('link manager', () => {
   it('makes one link for each pair of members', async () => {
     const world = new LinkWorld();
     const nodes: LinkNode[] = [];

@@ -26,9 +26,7 @@ const service = defineService('echo', {
   },
 });
 
-describe('rpc/link values', function linkValues() {
-  this.timeout(20_000);
-
+describe('rpc/link values', () => {
   let simulator: Simulator;
   let cluster: MemoryRpc;
   let forms: Set<number>;

@@ -21,10 +21,7 @@ const thermostat = defineService('thermostat', {
   },
 });
 
-describe('the calls of a node', function calls() {
-  // Simulated seconds take real ones on a busy machine.
-  this.timeout(20_000);
-
+describe('the calls of a node', () => {
   let simulator: Simulator;
   let cluster: MemoryRpc;
 

@@ -4,8 +4,7 @@ import { MemoryRegistry } from '../../../src/state/registry/sim/memory-registry.
 import { BridgeLab } from './bridge-lab.js';
 
 describe('a bridge with many messages that wait among delivered ones', () => {
-  it('keeps its lease, and after a crash repeats only what it has not stored @slow', async function () {
-    this.timeout(60_000);
+  it('keeps its lease, and after a crash repeats only what it has not stored @slow', async () => {
     const lab = new BridgeLab(['a', 'b', 'c']);
     const { cluster } = lab;
     const got: number[] = [];

@@ -16,8 +16,7 @@ import { connectPacket, RawClient } from '../broker/gateway/mqtt-fixture.js';
 import { createPlainHost } from './plain-host.js';
 
 describe("a device's message", () => {
-  it('is not confused with 2,000 others that connect, report, get commands and disconnect @slow', async function many() {
-    this.timeout(20_000);
+  it('is not confused with 2,000 others that connect, report, get commands and disconnect @slow', async () => {
     const { simulator, network, bus, gateway, component } = await openDoor();
     const reports = new Map<string, number>();
     bus.subscribe('/device/room/{device}/message/property/report', ({ captures: { device = '' } }) => {

@@ -26,8 +26,7 @@ describe('a hub', () => {
     assert.deepEqual(limits, [18, 32, 64]);
   });
 
-  it('keeps the order of short events and of long ones, which it decodes in slices @slow', async function order() {
-    this.timeout(60_000);
+  it('keeps the order of short events and of long ones, which it decodes in slices @slow', async () => {
     const pair = new EdgePair(1, { account: { publish: ['/data'] } });
     await pair.start();
     const got: unknown[] = [];
@@ -40,8 +39,7 @@ describe('a hub', () => {
     assert.deepEqual(got, sent);
   });
 
-  it('does not encode a long event in one step for its other nodes, and counts its size @slow', async function forward() {
-    this.timeout(60_000);
+  it('does not encode a long event in one step for its other nodes, and counts its size @slow', async () => {
     const pair = new EdgePair(1, {
       account: { publish: ['/data'], quotas: { messageBytesMax: 400_000 } },
       others: ['other'],
@@ -113,8 +111,7 @@ describe('a hub', () => {
     assert.deepEqual(got.at(-1), ['new', ...sent.slice(1)]);
   });
 
-  it('with a small heap drops a message above that size, and goes on @slow', async function large() {
-    this.timeout(60_000);
+  it('with a small heap drops a message above that size, and goes on @slow', async () => {
     const pair = new EdgePair(1, { account: { publish: ['/data'] } });
     await pair.start();
     const sizes: number[] = [];

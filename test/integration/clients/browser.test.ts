@@ -38,8 +38,7 @@ const shop = defineService('shop', {
 const sold = defineEvent('/shop/{id}/sold', z.object({ pieces: z.number() }));
 const ann = { user: 'ann', password: 'a password of ann: ä' };
 
-describe('clients without Node', function suite() {
-  this.timeout(30_000);
+describe('clients without Node', () => {
   const clients: BrowserClient[] = [];
   const served = { items: 0, ended: 0, hanging: 0 };
   let front: ClusterNode;

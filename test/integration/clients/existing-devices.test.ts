@@ -15,8 +15,7 @@ import { isJetLinksSignature } from '../../../src/features/broker/logins/jetlink
 import { largeBirth } from '../../features/devices/protocols/sparkplug-payloads.js';
 import { eventually } from '../process-fixture.js';
 
-describe('existing devices on a broker', function suite() {
-  this.timeout(30_000);
+describe('existing devices on a broker', () => {
   const clients: MqttClient[] = [];
   let node: ClusterNode;
   let url = '';

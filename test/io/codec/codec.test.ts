@@ -20,10 +20,7 @@ checkLaneCodec(runner, 'a chosen codec over msgpack', () => layerCodec(createMsg
 checkCodec(runner, 'plain msgpack', () => createPlainMsgpackCodec(), 'json');
 checkCodec(runner, 'json', () => jsonCodec, 'json');
 
-describe('codec', function codecs() {
-  // Two thousand values, on a machine that may be busy.
-  this.timeout(20_000);
-
+describe('codec', () => {
   it('carries random data, on lanes and outside of them @slow', () => {
     const codec = createMsgpackCodec();
     const encoder = codec.createEncoder(new Set(codec.capabilities));

@@ -7,10 +7,7 @@ import { notRead, RecordReader } from '../../../src/io/codec/record-reader.js';
 import { dataDepthMax } from '../../../src/core/data.js';
 import { fuzzRuns } from '../../fuzz-runs.js';
 
-describe('record reader', function recordReader() {
-  // Tens of thousands of damaged values, on a machine that may be busy.
-  this.timeout(20_000);
-
+describe('record reader', () => {
   it('reads what msgpackr wrote, with and without generated code', () => {
     const values = [
       event(1),

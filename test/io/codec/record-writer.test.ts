@@ -8,10 +8,7 @@ import { RecordWriter } from '../../../src/io/codec/record-writer.js';
 import { ByteReader, ByteWriter } from '../../../src/core/bytes.js';
 import { dataDepthMax } from '../../../src/core/data.js';
 
-describe('record writer', function recordWriter() {
-  // A thousand lanes, on a machine that may be busy.
-  this.timeout(20_000);
-
+describe('record writer', () => {
   it('writes values that the scanner accepts and msgpackr reads @slow', () => {
     fc.assert(
       fc.property(fc.array(simpleValue, { minLength: 1, maxLength: 4 }), (values) => {

@@ -19,10 +19,7 @@ const runner = { describe, it };
 
 checkLaneCodec(runner, 'msgpack without compiled shapes', () => createMsgpackCodec({ compiledShapes: false }));
 
-describe('compiled shapes', function compiledShapes() {
-  // Code is made for hundreds of shapes, on a machine that may be busy.
-  this.timeout(20_000);
-
+describe('compiled shapes', () => {
   it('write an event in fewer bytes than its keys have, when it has come a few times', () => {
     const lane = new Lane();
     for (let round = 0; round < 20; round += 1) lane.carry(iot(round));
@@ -283,9 +280,7 @@ describe('compiled shapes', function compiledShapes() {
   });
 });
 
-describe('shape definitions', function shapeDefinitions() {
-  this.timeout(20_000);
-
+describe('shape definitions', () => {
   it('come back as they were', () => {
     fc.assert(
       fc.property(anyObject, (object) => {

@@ -22,8 +22,7 @@ function listEncoders(): ((value: unknown) => unknown)[] {
   ];
 }
 
-describe('an object that no node could decode', function suite() {
-  this.timeout(60_000);
+describe('an object that no node could decode', () => {
   const wide = toWide(65_536);
 
   it('is refused at its sender if it has too many fields, or too long a name', () => {

@@ -83,9 +83,7 @@ function fakePostgresql(code: string, start: 'direct' | 'on request'): Server {
   });
 }
 
-describe('a connection to a database', function connection() {
-  this.timeout(30_000);
-
+describe('a connection to a database', () => {
   for (const [kind, mode, serverTls, attempts] of [
     ['postgresql', 'prefer', 'none', 'tls,plain'],
     ['postgresql', 'prefer', 'broken', 'tls,plain'],

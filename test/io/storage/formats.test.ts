@@ -58,8 +58,7 @@ describe('stored formats', () => {
     }
   });
 
-  it('can be damaged anywhere: one byte costs one batch, and the loss is reported @slow', async function damaged() {
-    this.timeout(60_000);
+  it('can be damaged anywhere: one byte costs one batch, and the loss is reported @slow', async () => {
     const whole = readLogFolder(join(fixture, readings));
     const files = readdirSync(join(fixture, readings));
     assert.ok(files.length >= 3);

@@ -9,8 +9,7 @@ import { makeFolder, openRealFolder } from './real-folder.js';
 const fixture = 'test/fixtures/data-format-1';
 
 describe('a data folder that cannot be used', () => {
-  it('names the process that has it @slow', async function locked() {
-    this.timeout(30_000);
+  it('names the process that has it @slow', async () => {
     const { path, remove } = makeFolder();
     const child = fork('test/integration/log-writer.ts', [path]);
     const ended = once(child, 'exit');

@@ -27,8 +27,7 @@ function identityOf(name: string): { cert: string; key: string; passphrase: stri
   return { cert: tlsFile(`${name}.pem`), key, passphrase };
 }
 
-describe('the option tls @slow', function tlsUsers() {
-  this.timeout(30_000);
+describe('the option tls @slow', () => {
   const real = new RealBrokers();
   /** Its certificate does not name the address, and it demands one of its clients. */
   const ofServer = { ...identityOf('node-b'), ca, requestCert: true };

@@ -9,9 +9,7 @@ const service = defineService('test.store', {
   methods: { read: call<string, string>({ idempotent: true }), count: stream<number, number>() },
 });
 
-describe('a guest', function guests() {
-  this.timeout(10_000);
-
+describe('a guest', () => {
   it('is not a member, and lists the members', async () => {
     const { cluster, guest, n1 } = await makeWorld();
     const members = await cluster.settle(guest.members(), 5000);

@@ -65,9 +65,7 @@ function keysBeside(): readonly string[] {
 }
 
 for (const strict of [false, true]) {
-  describe(`${strict ? 'strict' : 'default'} keys on a bad disk @slow`, function badDisk() {
-    this.timeout(60_000);
-
+  describe(`${strict ? 'strict' : 'default'} keys on a bad disk @slow`, () => {
     for (const victim of ['owner', 'copy'] as const) {
       it(`get a record back that the ${victim} has lost, and do not get a deleted one back`, async () => {
         const places = await begin(strict);
@@ -142,7 +140,7 @@ describe('keys on a disk that fills up again and again', () => {
     assert.equal(nodes.info(owner).owned, 0);
     kill(copy, third);
     await nodes.cluster.until(() => nodes.info(owner).owned === 4, 9000);
-  }).timeout(60_000);
+  });
 });
 
 describe('keys whose copy starts alone after a power failure', () => {
@@ -157,7 +155,7 @@ describe('keys whose copy starts alone after a power failure', () => {
     await start(owner, third);
     await nodes.cluster.pass(8000);
     assert.equal(await nodes.call(third, 'k', ''), 'one two');
-  }).timeout(60_000);
+  });
 });
 
 describe('strict keys of a node that knows of a loss', () => {
@@ -180,9 +178,7 @@ describe('strict keys of a node that knows of a loss', () => {
   });
 });
 
-describe('keys that began empty', function empty() {
-  this.timeout(60_000);
-
+describe('keys that began empty', () => {
   it('give way to the whole records, also after a restart, and the dropped change is reported', async () => {
     const { owner, copy, third } = await begin(false);
     kill(owner, copy);
@@ -215,9 +211,7 @@ describe('keys that began empty', function empty() {
   });
 });
 
-describe('strict keys after a new registry', function newRegistry() {
-  this.timeout(60_000);
-
+describe('strict keys after a new registry', () => {
   it('go on by themselves with a higher token', async () => {
     const { owner } = await begin(true);
     const slot = nodes.role(owner).slotOf('k');

@@ -53,9 +53,7 @@ function modes(): readonly boolean[] {
 }
 
 for (const strict of [false, true]) {
-  describe(`${strict ? 'strict' : 'default'} keys with three holders @slow`, function holders() {
-    this.timeout(60_000);
-
+  describe(`${strict ? 'strict' : 'default'} keys with three holders @slow`, () => {
     it('are confirmed by three nodes, then by two, and never by one', async () => {
       await begin(three, { strict }, { copies: 3 });
       const [owner, second, third] = ranked();
@@ -108,9 +106,7 @@ for (const strict of [false, true]) {
 }
 
 for (const strict of [false, true]) {
-  describe(`${strict ? 'strict' : 'default'} keys on hosts with several nodes @slow`, function hosts() {
-    this.timeout(60_000);
-
+  describe(`${strict ? 'strict' : 'default'} keys on hosts with several nodes @slow`, () => {
     /** A simulated machine has one node, so the nodes are told that the first letter of a name is its host. */
     async function beginOnHosts(names: readonly string[]): Promise<void> {
       nodes = new PlacedNodes(1, names, { slots: 4, strict });
@@ -166,7 +162,7 @@ describe('strict keys with a registry whose answers are lost', () => {
     nodes.kill(third);
     assert.equal(await nodes.call(owner, 'k', 'two', patient), 'one two');
     assert.equal(nodes.role(owner).tokenOf(0), token);
-  }).timeout(60_000);
+  });
 });
 
 describe('a strict owner that is cut off but keeps its session', () => {
@@ -178,12 +174,10 @@ describe('a strict owner that is cut off but keeps its session', () => {
     await nodes.cluster.until(() => nodes.role(second).isServing(slot), 40_000);
     assert.equal(nodes.role(owner).isServing(slot), false);
     assert.equal(await nodes.call(second, 'k', 'two'), 'one two');
-  }).timeout(60_000);
+  });
 });
 
-describe('a change of `strict` @slow', function change() {
-  this.timeout(60_000);
-
+describe('a change of `strict` @slow', () => {
   it('counts when the last node has it, in both directions, and keeps the records @slow', async () => {
     await begin(three, {});
     const words = ['one'];
@@ -271,12 +265,10 @@ describe('strict keys whose holders are declared lost', () => {
     await assert.rejects(nodes.call(third, 'k', '', { timeoutMs: 25_000 }), { code: 'unavailable' });
     await cluster.settle(keys.put(lostNodePath(second), '{}'));
     assert.equal(await nodes.call(third, 'k', 'new', patient), 'new');
-  }).timeout(60_000);
+  });
 });
 
-describe('default keys after a partition', function partition() {
-  this.timeout(60_000);
-
+describe('default keys after a partition', () => {
   for (const place of [0, 1]) {
     it(`have the state of the majority if ${place === 0 ? 'the owner' : 'the copy'} was cut off`, async () => {
       await begin(three, {});

@@ -6,8 +6,7 @@ const names = ['a', 'b', 'c'];
 const options = { ...withCopies(names), nodes: names.map((name) => ({ name, address: `${name}:7700` })) };
 const patient = { repeat: true, timeoutMs: 30_000 };
 
-describe('stored data in a cluster by a list of nodes', function () {
-  this.timeout(60_000);
+describe('stored data in a cluster by a list of nodes', () => {
   let nodes: PlacedNodes;
   let victim: string;
   let healthy: string;

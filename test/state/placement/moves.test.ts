@@ -4,9 +4,7 @@ import { startPlaced } from './placed-nodes.js';
 
 const names = ['a', 'b', 'c'];
 
-describe('placement while nodes come and go', function moves() {
-  this.timeout(60_000);
-
+describe('placement while nodes come and go', () => {
   for (const group of [['a', 'b'], names]) {
     it(`fails no call during a rolling restart of ${group.length} nodes under load${group.length === 2 ? '' : ' @slow'}`, async () => {
       const nodes = await startPlaced(group, { slots: 256 }, { data: 'data' });

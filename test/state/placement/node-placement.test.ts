@@ -4,9 +4,7 @@ import { PlacedNodes } from './placed-nodes.js';
 
 const names = ['a', 'b', 'c'];
 
-describe('placement on whole nodes', function whole() {
-  this.timeout(60_000);
-
+describe('placement on whole nodes', () => {
   it('gives each slot one owner and one copy, and calls find the owner from anywhere', async () => {
     const nodes = new PlacedNodes(1, [...names, 'caller']);
     for (const name of names) await nodes.start(name);

@@ -7,9 +7,7 @@ import { startPlaced } from './placed-nodes.js';
 
 const data = { data: 'data' };
 
-describe('placement with data folders', function stored() {
-  this.timeout(60_000);
-
+describe('placement with data folders', () => {
   it('sends only what changed to a node that returns @slow', async () => {
     const nodes = await startPlaced(['a', 'b'], {}, data);
     await nodes.fill(1000, 1000);

@@ -8,8 +8,7 @@ import { PlacedNodes } from './placed-nodes.js';
 
 const names = ['a', 'b', 'c'];
 
-describe('strict keys', function strict() {
-  this.timeout(60_000);
+describe('strict keys', () => {
   let nodes: PlacedNodes;
   let registry: MemoryRegistry;
   let options: NodeOptions;
@@ -69,8 +68,7 @@ describe('strict keys', function strict() {
 });
 
 describe('strict keys with three voters', () => {
-  it('go on without any one node, and survive a power failure of all @slow', async function voters() {
-    this.timeout(60_000);
+  it('go on without any one node, and survive a power failure of all @slow', async () => {
     const nodes = new PlacedNodes(1, names, { strict: true, slots: 16 });
     const { cluster } = nodes;
     const options = { data: 'data', registry: { voters: names.map((name) => `${name}:7700`), sessionMs: 5000 } };

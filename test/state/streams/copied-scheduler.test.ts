@@ -3,9 +3,7 @@ import { HolderCluster } from './holder-cluster.js';
 
 const names = ['a', 'b', 'c'];
 
-describe('publishAt under the switch copies', function () {
-  this.timeout(60_000);
-
+describe('publishAt under the switch copies', () => {
   for (const fault of ['one node is lost', 'all nodes restart and one is wiped']) {
     it(`publishes each event once and in order although ${fault} @slow`, async () => {
       const nodes = new HolderCluster(names, { copies: 3 });

@@ -44,9 +44,7 @@ async function start(names: readonly string[]) {
   return { cluster, stream, measure, timeOf, countReports, keep };
 }
 
-describe('a stream that records 500 reports a second', function () {
-  this.timeout(60_000);
-
+describe('a stream that records 500 reports a second', () => {
   it('needs one write and one sync for each tick on one node', async () => {
     const { cluster, measure, countReports } = await start(['a']);
     const costs = await measure((node, topic) => cluster.node(node).bus.publish(topic, 20));

@@ -239,8 +239,7 @@ describe('bus/cluster', () => {
     }
     assert.equal(sub.stats.dropped, 0);
     await cluster.stop();
-    // Six thousand events in turns of three: a busy machine takes its time.
-  }).timeout(20_000);
+  });
 });
 
 describe('bus/cluster lossless patterns', () => {
@@ -445,8 +444,7 @@ describe('bus/cluster lives', () => {
     await cluster.stop();
   });
 
-  it('announces 20,000 device topics as a thousand rows @slow', async function announces() {
-    this.timeout(20_000);
+  it('announces 20,000 device topics as a thousand rows @slow', async () => {
     const cluster = new TestCluster();
     await cluster.add('a', 'b');
     let got = 0;
@@ -464,8 +462,7 @@ describe('bus/cluster lives', () => {
     await cluster.stop();
   });
 
-  it('announces 50,000 devices of one subscription as one entry, and what is taken from its set @slow', async function one() {
-    this.timeout(20_000);
+  it('announces 50,000 devices of one subscription as one entry, and what is taken from its set @slow', async () => {
     const cluster = new TestCluster();
     await cluster.add('a', 'b');
     const idsTo = (end: number): Set<string> => new Set(Array.from({ length: end }, (_, index) => `d${index}`));

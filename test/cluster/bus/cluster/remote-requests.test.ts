@@ -4,10 +4,7 @@ import { eventBytesMax } from '../../../../src/core/limits.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 import { TestCluster } from '../three-nodes.js';
 
-describe('bus/remote-requests', function remoteRequests() {
-  // Simulated time costs little; making keys and codecs for whole nodes takes some real time.
-  this.timeout(10_000);
-
+describe('bus/remote-requests', () => {
   it('answer no-responders for a responder that has just stopped', async () => {
     const cluster = new SimCluster(1, ['a', 'b']);
     await cluster.settle(Promise.all([cluster.start('a'), cluster.start('b')]), 20_000);

@@ -5,9 +5,7 @@ import type { LaneCodec, LaneEncoder } from '../../../../src/io/codec/api.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 import { TestCluster } from '../three-nodes.js';
 
-describe('bus/event-encoder', function large() {
-  this.timeout(30_000);
-
+describe('bus/event-encoder', () => {
   it('refuses an event that no peer would put together, and sends the largest that one will @slow', async () => {
     const cluster = new SimCluster(1, ['a', 'b']);
     await cluster.settle(Promise.all([cluster.start('a'), cluster.start('b')]), 20_000);

@@ -9,8 +9,7 @@ interface Wanted {
 }
 
 describe('protocol/bus/topic-trie', () => {
-  it('answers exactly as the textbook matcher on a million random pairs @slow', function () {
-    this.timeout(60_000);
+  it('answers exactly as the textbook matcher on a million random pairs @slow', () => {
     const random = new SeededRandom(11);
     let pairs = 0;
     while (pairs < 1_000_000) {
@@ -32,8 +31,7 @@ describe('protocol/bus/topic-trie', () => {
     }
   });
 
-  it('stays exact while patterns come and go @slow', function () {
-    this.timeout(20_000);
+  it('stays exact while patterns come and go @slow', () => {
     const random = new SeededRandom(5);
     const trie = createTrie();
     const held = new Map<Wanted, TopicPattern>();
@@ -196,8 +194,7 @@ describe('protocol/bus/topic-trie', () => {
 });
 
 describe('protocol/bus/pattern-overlap', () => {
-  it('agrees with trying every short topic', function () {
-    this.timeout(20_000);
+  it('agrees with trying every short topic', () => {
     const random = new SeededRandom(7);
     const topics = everyTopic(['a', 'b', 'c'], 6);
     for (let round = 0; round < 1500; round += 1) {

@@ -39,7 +39,7 @@ describe('long frames @slow', () => {
         assert.ok(seen.has(name), `no ${name}: the frames are too tame`);
       }
       assert.ok(!seen.has('callbackFailures'), 'an answer within the bounds threw');
-    }).timeout(60_000);
+    });
   }
 });
 

@@ -62,7 +62,7 @@ describe('mutated frames', () => {
         assert.equal(side.engine.streamCount + side.engine.assemblyBytes, 0);
       }
     }
-  }).timeout(20_000);
+  });
 });
 
 interface Seed {

@@ -69,7 +69,7 @@ describe('known failures of other engines', () => {
     const many = best(8192);
     // The failure was a factor of 100; the bound leaves room for caches and for a very busy machine.
     assert.ok(many < few * 20 + 0.01, `${few} ms with 64, ${many} ms with 8,192`);
-  }).timeout(10_000);
+  });
 
   it('continues after the last stream id', () => {
     const pair = new EnginePair({ firstStreamId: 0x7fff_fff1 }, {});
@@ -203,7 +203,7 @@ describe('known failures of other engines', () => {
     // Counting bytes works on a busy machine too. A quadratic algorithm copies each byte 60 times for 4 MiB.
     assert.ok(copied(4) < 6, `${copied(4)} copies of each byte`);
     assert.ok(copied(32) < copied(4) * 1.5, `${copied(4)} copies at 4 MiB, ${copied(32)} at 32`);
-  }).timeout(10_000);
+  });
 });
 
 /** Bytes that `run` copies from one array into another. */

@@ -13,10 +13,7 @@ import { Simulator } from '../../../../src/testing/simulator.js';
 
 const service = defineService('s', { version: '1.0.0', methods: { get: call<null, number>({}) } });
 
-describe('a served call', function served() {
-  // Simulated seconds take real ones on a busy machine.
-  this.timeout(20_000);
-
+describe('a served call', () => {
   describe('whose answer is the last item of an Observable', () => {
     it('gets the last of several items, and an error for none', async () => {
       const pair = await servePair((index) =>

@@ -82,8 +82,7 @@ describe('table machine', () => {
     assert.ok(pair.changes.includes('removed old'));
   });
 
-  it('carries 100,000 rows in chunks within credit @slow', function carries() {
-    this.timeout(10_000);
+  it('carries 100,000 rows in chunks within credit @slow', () => {
     const pair = new Pair();
     const value = textToBytes('value of some thirty-two bytes..');
     for (let index = 0; index < 100_000; index += 1) {

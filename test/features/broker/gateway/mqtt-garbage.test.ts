@@ -28,8 +28,7 @@ const samples: readonly Packet[] = [
 ];
 
 describe('garbage at an MQTT listener', () => {
-  it('never makes the packet reader throw, in 100,000 mutated packets @slow', function mutants() {
-    this.timeout(60_000);
+  it('never makes the packet reader throw, in 100,000 mutated packets @slow', () => {
     const random = new SeededRandom(7);
     const encoded = samples.map((packet) => generate(packet, { protocolVersion: 5 }));
     let read = 0;
@@ -48,8 +47,7 @@ describe('garbage at an MQTT listener', () => {
     assert.ok(read > 10_000 && refused > 10_000, `read ${read}, refused ${refused}`);
   });
 
-  it('closes its own connection only, in 3,000 connections of mutated sessions @slow', async function sessions() {
-    this.timeout(60_000);
+  it('closes its own connection only, in 3,000 connections of mutated sessions @slow', async () => {
     const random = new SeededRandom(11);
     const fixture = await new MqttFixture({ packetBytesMax: 4096 }).start();
     const witness = await fixture.connect({ clientId: 'witness', keepalive: 0 });

@@ -16,8 +16,7 @@ const mysqlGreeting = ((): Buffer => {
   return Buffer.concat([Buffer.from([body.length, 0, 0, 0]), body]);
 })();
 
-describe('the SQL login of a broker', function sqlLogin() {
-  this.timeout(30_000);
+describe('the SQL login of a broker', () => {
   const real = new RealBrokers();
 
   /** Says whether the first packet to the database asks for TLS. `PORT` in the address stands for its port. */

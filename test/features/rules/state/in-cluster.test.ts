@@ -13,9 +13,7 @@ const alarm = `${head}alarm: { raise: value }\n`;
 const devices = Array.from({ length: 30 }, (_, index) => `d ${index}`).toSorted();
 const voters: NodeOptions = { data: '/data', registry: { voters: names.map((name) => `${name}:7700`) } };
 
-describe('rules with state in a cluster', function () {
-  this.timeout(60_000);
-
+describe('rules with state in a cluster', () => {
   it('list each alarm once, in pages, and take an acknowledgement from a node without rules', async () => {
     const { cluster } = await start(`${alarm}---\n${alarm.replace('name: r', 'name: r-2')}`);
     const desk = await cluster.settle(cluster.start('d'));

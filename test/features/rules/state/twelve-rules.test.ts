@@ -57,7 +57,7 @@ describe('the rules of the guide', () => {
 
     it(`${title}: gives it also when the owner is killed before an effect${example === examples[0] ? '' : ' @slow'}`, async () => {
       for (const row of effects) await runInCluster(example, row, 'before');
-    }).timeout(60_000);
+    });
 
     if (!rule.includes('each:')) continue;
     it(`${title}: repeats an output with its id when the owner is killed during the action`, async () => {
@@ -67,7 +67,7 @@ describe('the rules of the guide', () => {
       const again = heard.find(({ id, source }) => id === first?.id && source !== killed);
       assert.ok(again?.id !== undefined);
       assert.deepEqual(again.value, first?.value);
-    }).timeout(60_000);
+    });
   }
 });
 

@@ -39,9 +39,7 @@ function run(state: ReplicatedState, command: Command, from: Partial<CommandOrig
   return outcomes[0];
 }
 
-describe('protocol/registry/replicated-state', function replicatedState() {
-  this.timeout(60_000);
-
+describe('protocol/registry/replicated-state', () => {
   it('lists what a plain map has, through messages and a snapshot', () => {
     const property = fc.property(fc.array(writes, { minLength: 1, maxLength: 40, size: 'max' }), paths, (all, root) => {
       const state = new ReplicatedState();
