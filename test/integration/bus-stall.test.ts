@@ -137,7 +137,7 @@ say('ready');
 
 function program(name: string, label: string, seeds: readonly string[], body: string): string {
   return `
-import { createNode } from 'scalebus';
+import { createNode, wan } from 'scalebus';
 const idleMs = (): number => performance.now() - (process.cpuUsage().user + process.cpuUsage().system) / 1000;
 let lastIdleMs = idleMs();
 const notePause = (): void => {
@@ -151,7 +151,8 @@ const say = (line: string): void => {
   process.stdout.write(line + '\\n');
 };
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
-const node = createNode({ name: '${name}', label: '${label}', port: 0, seeds: ${JSON.stringify(seeds)}, drainMs: 500 });
+// The local profile removes a silent node after about 5 s. A busy machine needs longer to fill the window for it.
+const node = createNode({ name: '${name}', label: '${label}', profile: wan(), host: '127.0.0.1', port: 0, seeds: ${JSON.stringify(seeds)}, drainMs: 500 });
 await node.start();
 say('up at ' + node.address);
 process.on('SIGTERM', () => void node.stop().then(() => process.exit(0)));
