@@ -28,8 +28,7 @@ describe('listeners without connections in two processes', function suite() {
         (name) => `{ kind: listener, name: ${name}, nodes: ${nodes}, listen: '${name}://127.0.0.1:${port}' }`,
       );
       const { revision } = await node.resources.apply([{ file: 'l.yaml', text: documents.join('\n---\n') }]);
-      await node.resources.wait(revision, 60_000);
-      assert.doesNotMatch(JSON.stringify(await node.resources.status()), /failed|starting/);
+      assert.doesNotMatch(JSON.stringify(await node.resources.wait(revision, 60_000)), /failed|starting/);
     };
     // Each request has its own connection, as with curl.
     const ask = (path: string, body?: string): Promise<string> =>
