@@ -20,8 +20,6 @@ const run = promisify(execFile);
 const hasMosquitto = spawnSync('mosquitto_pub', ['--help']).error === undefined;
 
 describe('MQTT over TCP', function overTcp() {
-  this.timeout(20_000);
-
   for (const protocolVersion of [4, 5] as const) {
     describe(`with MQTT.js at protocol level ${protocolVersion}`, () => {
       it('carries reports, commands, replies and the will', async () => {

@@ -19,8 +19,7 @@ import { Opened, realWaiter, tlsFile } from './transport-fixture.js';
 const clock = new NodeClock();
 const runner = {
   describe: (name: string, body: () => void): void => {
-    describe(name, function suite() {
-      this.timeout(20_000);
+    describe(name, () => {
       body();
     });
   },
@@ -96,8 +95,6 @@ checkConnections(runner, 'Unix sockets', async (lingerMs) => {
 });
 
 describe('UDP', function suite() {
-  this.timeout(20_000);
-
   it('takes IPv4 and IPv6 on one socket that is bound to ::', async function dualStack() {
     if (!hasIPv6) this.skip();
     const datagrams = new UdpDatagrams({ clock });
@@ -158,8 +155,7 @@ describe('UDP', function suite() {
   });
 });
 
-describe('TCP', function suite() {
-  this.timeout(20_000);
+describe('TCP', () => {
   const opened = new Opened();
 
   afterEach(() => opened.close());
@@ -242,8 +238,7 @@ describe('TCP', function suite() {
   });
 });
 
-describe('TLS', function suite() {
-  this.timeout(20_000);
+describe('TLS', () => {
   const opened = new Opened();
   const ca = tlsFile('cluster-ca.pem');
   const nodeA = { cert: tlsFile('node-a.pem'), key: tlsFile('node-a-key.pem') };

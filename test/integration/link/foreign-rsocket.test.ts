@@ -47,8 +47,7 @@ const thermostat = defineService('thermostat', {
 
 const waiter = realWaiter(10_000);
 
-describe('RSocket clients and a whole node', function suite() {
-  this.timeout(30_000);
+describe('RSocket clients and a whole node', () => {
   let node: ClusterNode;
   let port = 0;
   const notes: string[] = [];
@@ -171,8 +170,7 @@ describe('RSocket clients and a whole node', function suite() {
   });
 });
 
-describe('our client and other RSocket servers', function suite() {
-  this.timeout(30_000);
+describe('our client and other RSocket servers', () => {
   let server: RsocketServer | undefined;
 
   afterEach(() => server?.stop());

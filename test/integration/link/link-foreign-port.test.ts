@@ -4,8 +4,7 @@ import { createServer as createHttpServer } from 'node:http';
 import { type AddressInfo, createServer, type Server } from 'node:net';
 import { connectGuest, createMqttGateway, createNode } from 'scalebus';
 
-describe('a guest that dials a port of another program', function () {
-  this.timeout(20_000);
+describe('a guest that dials a port of another program', () => {
   const noNode = { code: 'unavailable', message: /what listens there is no scalebus node/ };
 
   async function withServer(server: Server, run: (address: string) => Promise<void>): Promise<void> {

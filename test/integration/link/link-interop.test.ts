@@ -24,8 +24,7 @@ import { askNew, classOf, connectNew, connectOld, items, single, streamNew, toBu
 
 const waiter = realWaiter(10_000);
 
-describe('other RSocket clients call a node', function suite() {
-  this.timeout(20_000);
+describe('other RSocket clients call a node', () => {
   let node: StartedNode;
   const seen: string[] = [];
 
@@ -68,9 +67,7 @@ describe('other RSocket clients call a node', function suite() {
   });
 });
 
-describe('a guest calls other RSocket servers', function suite() {
-  this.timeout(20_000);
-
+describe('a guest calls other RSocket servers', () => {
   it('rsocket-js 0.0.27', async () => {
     const port = await freePort();
     const server = new core.RSocketServer<Buffer, Buffer>({

@@ -19,8 +19,7 @@ const cannotAsk: Readonly<Record<string, string>> = {
   'lets a short call pass a long one': noFragments,
 };
 
-describe('links with the engine rsocket-js 0.0.27', function suite() {
-  this.timeout(30_000);
+describe('links with the engine rsocket-js 0.0.27', () => {
   let js: EngineFactory = createOwnEngine;
 
   before(async () => {

@@ -19,9 +19,7 @@ import { type NodeChoice, startNode } from './link-node.js';
 import { tlsFile } from '../transport-fixture.js';
 import { realWaiter } from './link-waiter.js';
 
-describe('links over TCP', function suite() {
-  this.timeout(20_000);
-
+describe('links over TCP', () => {
   checkLinks({ describe, it }, 'our engine over TCP', () => pair(() => ({})));
 
   checkLinks({ describe, it }, 'our engine over Unix sockets', () => {
