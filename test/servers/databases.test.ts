@@ -35,6 +35,11 @@ describe('databases as people run them', function databases() {
     return node;
   }
 
+  /** Rejects with the refusal of the server. A start would try again until its time is over, so that time would have to be short. */
+  async function openSession(url: string): Promise<unknown> {
+    return (await startNode(url, {}, { onUnreachable: 'continue' })).registry.session();
+  }
+
   /** The result logs in at a broker that reads the table `users`. */
   async function startLogin(database: string, timeoutMs = 10_000): Promise<() => Promise<unknown>> {
     const query = 'SELECT password_hash FROM users WHERE name = ${username}';
@@ -111,7 +116,7 @@ describe('databases as people run them', function databases() {
       assert.equal(await (await startLogin(`${pooled}/postgres?currentSchema=plant`))(), 0);
       await writeByBridge(`${pooled.replace('shop:123456@', '')}/postgres?currentSchema=plant`);
       await startNode(`${pooled}/postgres?currentSchema=plant&sslmode=allow`);
-      await assert.rejects(startNode(`${pooled}/postgres?sslmode=disable`, {}, { timeoutMs: 1000 }), /SSL required/);
+      await assert.rejects(openSession(`${pooled}/postgres?sslmode=disable`), /SSL required/);
     });
 
     it('cancels at the server what the registry and a login give up', async () => {
@@ -213,10 +218,7 @@ describe('databases as people run them', function databases() {
         return `mysql://shop:123456@${place}?sslMode=VERIFY_IDENTITY&ssl-ca=${cert}`;
       };
       assert.equal(await (await startLogin(await useCertificate('IP:127.0.0.1')))(), 0);
-      await assert.rejects(
-        startNode(await useCertificate('DNS:localhost'), {}, { timeoutMs: 1000 }),
-        /IP: 127.0.0.1 is not in/,
-      );
+      await assert.rejects(openSession(await useCertificate('DNS:localhost')), /IP: 127.0.0.1 is not in/);
     });
   });
 });
