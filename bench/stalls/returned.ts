@@ -6,6 +6,7 @@ import { bytesToBase64 } from '../../src/core/base64.js';
 import { readField } from '../../src/core/errors.js';
 import { type ClusterNode, connectRsocket } from '../../src/index.js';
 import { createMsgpackCodec } from '../../src/io/codec/msgpack-codec.js';
+import { valueBytesMax } from '../../src/io/storage/machine/record-writer.js';
 import { countParts } from './count-parts.js';
 import { openSocket, send } from './heap.js';
 import { programService } from './program.js';
@@ -46,7 +47,9 @@ export async function returned(rig: Rig, hub: MeasuredNode): Promise<void> {
       const value = make();
       await giveOn(site, name, value);
       await giveAsJson(site, name, value);
-      await giveRecord(site, name, value);
+      const stored = toStorable(value);
+      await giveRecord(site, name, stored);
+      if (countParts(stored) < countParts(value)) await leaveOut(site, name, value);
     }
   } finally {
     await Promise.all([hall.stop(), yard.stop()]);
@@ -113,6 +116,20 @@ async function giveAsJson({ rig, hub, hall }: Site, name: string, value: unknown
     }
     await all;
     socket.close();
+  });
+}
+
+/** An event can be longer than the 16 MiB of a record. A number takes nine bytes, and a character of the text two. */
+function toStorable(value: unknown): unknown {
+  const bytesMax = valueBytesMax - 16;
+  if (typeof value === 'string') return value.slice(0, bytesMax / 2);
+  return Array.isArray(value) ? value.slice(0, bytesMax / 9) : value;
+}
+
+async function leaveOut({ rig, hub, hall }: Site, name: string, value: unknown): Promise<void> {
+  await rig.measure(`${name} that a stream cannot store`, async () => {
+    hall.bus.publish(`/hall/kept/${name}`, value);
+    while (!(await askApi(hub, 'resources/status')).includes(`events for stream ${name}`)) await pause(200);
   });
 }
 

@@ -1,6 +1,7 @@
 import { noHeaders, SharedEvent } from '../../cluster/bus/event.js';
 import { after, type CancelTimer, type Clock } from '../../core/clock.js';
-import { errorText } from '../../core/errors.js';
+import { ClusterError, errorText } from '../../core/errors.js';
+import { LimitedLog } from '../../core/limited-log.js';
 import type { Logger } from '../../core/logger.js';
 import type { BusApi, BusEvent } from '../../cluster/bus/api.js';
 import type { Concerns } from '../../host/concerns.js';
@@ -33,6 +34,11 @@ const retryMs = 1000;
 const smallValues = new SmallValueWriter();
 const largeInRowMax = 64;
 
+/** No stream could store this event, however much room it has. */
+function isFaultOfEvent(error: unknown): error is ClusterError {
+  return error instanceof ClusterError && (error.code === 'too-large' || error.code === 'invalid-value');
+}
+
 /**
  * Appends what the bus delivers to a stream. It never slows a publisher: what it cannot take becomes a record that names the time in which events
  * are missing. A publisher that waits for `handled` knows that the event is stored.
@@ -55,6 +61,7 @@ export class StreamRecorder {
   #stored: Promise<void> | undefined;
   /** Set while the stream refuses events. */
   #clearConcern: (() => void) | undefined;
+  #leftOutLog: LimitedLog | undefined;
 
   constructor(home: StreamHome, topics: readonly string[], parts: RecorderParts, early?: EarlyFeed) {
     this.#home = home;
@@ -113,14 +120,9 @@ export class StreamRecorder {
       const bytes = SharedEvent.findPacked(event) ?? this.#encode(value);
       this.#home.write({ topic, head: this.#headOf(source, headers), value: bytes }, pace);
     } catch (error) {
+      if (isFaultOfEvent(error)) this.#reportLeftOut(topic, error);
+      else this.#reportStop(error);
       this.#fail(this.#parts.clock.wallMs());
-      this.#clearConcern ??= this.#parts.concerns.raise({
-        kind: 'stopped',
-        subject: `the recording of stream ${this.#home.name}`,
-        message: `Events are not recorded: ${errorText(error)}`,
-        remedy:
-          'Make room on the disk or in the stream. Recording goes on with the next event, and the stream shows a gap.',
-      });
       throw error;
     }
     this.#clearConcern?.();
@@ -134,6 +136,29 @@ export class StreamRecorder {
       stored.catch(() => this.#fail(sinceMs));
     }
     return stored;
+  }
+
+  #reportStop(error: unknown): void {
+    this.#clearConcern ??= this.#parts.concerns.raise({
+      kind: 'stopped',
+      subject: `the recording of stream ${this.#home.name}`,
+      message: `Events are not recorded: ${errorText(error)}`,
+      remedy:
+        'Make room on the disk or in the stream. Recording goes on with the next event, and the stream shows a gap.',
+    });
+  }
+
+  /** The concern stays after the next event, because a consumer passes the gap without a word. */
+  #reportLeftOut(topic: string, error: ClusterError): void {
+    const { clock, logger, concerns } = this.#parts;
+    const stream = this.#home.name;
+    const remedy = 'Publish smaller values that are data, or take the topic out of the stream.';
+    // `#miss` would blame a lost node or the disk.
+    this.#missedSinceMs ??= clock.wallMs();
+    this.#leftOutLog ??= new LimitedLog(logger, clock);
+    this.#leftOutLog.warn('a stream cannot store an event, and shows a gap in its place', { stream, topic, error });
+    const message = `An event on ${topic} was not recorded: ${errorText(error)}`;
+    concerns.raise({ kind: 'lost', subject: `events for stream ${stream}`, message, remedy });
   }
 
   #encode(value: unknown): Uint8Array {

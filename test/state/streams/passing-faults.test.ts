@@ -285,6 +285,17 @@ describe('streams with faults that pass', () => {
     assert.deepEqual([handled, concerns('a')], [[1], []]);
   });
 
+  it('names an event that is too large for a record, also after the next one', async () => {
+    await begin(['a'], { topics: ['/t'] });
+    const handled: unknown[] = [];
+    (await open('a')).consumer('billing').handle(({ value }) => void handled.push(value));
+    cluster.node('a').bus.publish('/t', new Uint8Array(0x100_0000));
+    cluster.node('a').bus.publish('/t', 2);
+    await cluster.pass(2000);
+    assert.deepEqual([handled, concerns('a')], [[2], ['lost: events for stream orders']]);
+    assert.match(concernsOf(cluster.node('a')).list()[0]?.message ?? '', /on \/t was not recorded.*more than 16777216/);
+  });
+
   it('shows a recording that a full disk refuses, until it goes on', async () => {
     await begin(['a'], { topics: ['/t'] });
     const free = await fill('a');
