@@ -29,10 +29,11 @@ export function applyCommands(
     };
   };
   const answers: Answer[] = [];
-  const endBytes = host.writtenBytes + workBytes;
+  let endBytes = host.writtenBytes + workBytes;
   for (const command of commands) {
-    if (host.writtenBytes + answers.length * commandBytes >= endBytes) break;
+    if (host.writtenBytes >= endBytes) break;
     answers.push(apply(command));
+    endBytes -= command.command.kind === 'retain' ? retainBytes : commandBytes;
   }
   const last = { source, number: commands[answers.length - 1]?.number ?? 0 };
   for (const { journal } of slots.values()) if (journal.hasEffects) journal.see(last);
@@ -43,6 +44,8 @@ export function applyCommands(
 const workBytes = 262_144;
 /** A command takes the time of this many bytes, besides those that it writes. */
 const commandBytes = 256;
+/** A retained message is also sorted in, counted and encoded again. */
+const retainBytes = 1024;
 
 function publish(
   { message: bytes, job }: CarriedMessage,
