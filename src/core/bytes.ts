@@ -1,5 +1,8 @@
 import { sliceToText, textInto } from './text.js';
 
+/** Code that keeps memory for its next value keeps no more than this. A link can be idle for days after one large value. */
+export const keptBytesMax = 1_048_576;
+
 /**
  * A byte buffer that grows, with big-endian writers. `reset` empties it and keeps the memory. `take` returns a copy; `view` returns the
  * memory itself, which the next write may change.
@@ -186,11 +189,14 @@ export class ByteWriter {
   #reserve(moreBytes: number): void {
     const needed = this.#length + moreBytes;
     if (needed <= this.#bytes.length) return;
-    const grown = new Uint8Array(Math.max(needed, this.#bytes.length * 2));
+    const grown = new Uint8Array(Math.max(needed + spareBytes, this.#bytes.length * 2));
     grown.set(this.#bytes.subarray(0, this.#length));
     this.#bytes = grown;
   }
 }
+
+/** A few bytes follow most long values. Without room for them, the writer would double its memory and copy the value again. */
+const spareBytes = 16;
 
 function refuseVarint(value: number): never {
   throw new RangeError(`${value} is not a whole number from 0 to 2^53 - 1`);

@@ -1,4 +1,4 @@
-import { emptyBytes } from './bytes.js';
+import { emptyBytes, keptBytesMax } from './bytes.js';
 
 /**
  * A received payload: offsets into the received bytes, without a copy. A link uses one view for all frames, so a receiver must read the
@@ -27,6 +27,11 @@ export class PayloadView {
     this.dataStart = dataStart;
     this.dataEnd = dataEnd;
     return this;
+  }
+
+  /** Lets go of a long payload that the receiver has read. */
+  release(): void {
+    if (this.bytes.length > keptBytesMax) this.set(emptyBytes, 0, 0, 0);
   }
 
   /** A view of metadata and data from two places, which are copied together. For tests and rare cases. */

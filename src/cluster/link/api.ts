@@ -113,6 +113,8 @@ export interface Stream {
   next(metadata: Uint8Array, data: Uint8Array): void;
   /** Optional. Sends one item without metadata and keeps no reference to `data`, so that the caller can reuse its buffer. */
   nextLent?(data: Uint8Array): void;
+  /** Optional. Sends `head` and `rest` as one item without metadata, and copies neither. They MUST NOT change later. */
+  nextJoined?(head: Uint8Array, rest: Uint8Array): void;
   /** Sends the last item. */
   nextAndComplete(metadata: Uint8Array, data: Uint8Array): void;
   /** Ends this direction. */

@@ -125,9 +125,7 @@ export async function runCalls(
   const queue = new PushQueue<CallMessage>();
   try {
     const received = client.calls(queue, { signal });
-    for await (const message of carryCalls(received, { ...parts, peer: 'hub' })) {
-      queue.push(message);
-    }
+    await receiveMessages(carryCalls(received, { ...parts, peer: 'hub' }), (message) => queue.push(message));
   } finally {
     queue.end();
   }

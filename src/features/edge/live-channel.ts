@@ -20,13 +20,13 @@ export async function runLive(
   const queue = new PushQueue<LiveMessage>();
   let link: LiveLink | undefined;
   try {
-    for await (const message of client.live(queue, { signal })) {
+    await receiveMessages(client.live(queue, { signal }), (message) => {
       if (message.kind === 'start') {
         const { patterns } = message;
         const hasRoom = (): boolean => queue.size < waitingMax;
         link = new LiveLink({ ...parts, patterns, send: (one) => queue.push(one), hasRoom });
       } else link?.receive(message);
-    }
+    });
   } finally {
     link?.stop();
     queue.end();

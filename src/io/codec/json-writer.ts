@@ -4,6 +4,7 @@ import { isPlainObject } from '../../core/data.js';
 import { toJson } from '../../core/plain-json.js';
 import type { Sliced } from '../../core/time/slices.js';
 import { findCodecQueue } from './codec-queue.js';
+import { wasWide } from './wide-objects.js';
 
 /** A step is about one number. A piece takes a few milliseconds. */
 const stepsPerPiece = 16_384;
@@ -107,6 +108,7 @@ class Piece {
     if (Array.isArray(value)) {
       for (let at = 0; at < value.length; at += 1) if (!this.add(value[at], depth + 1)) return false;
     } else if (isPlainObject(value)) {
+      if (wasWide(value)) return this.#addTooMuch();
       for (const name in value) {
         this.#left -= 1 + name.length / charactersPerStep;
         if (!this.add(Reflect.get(value, name), depth + 1)) return false;
@@ -116,6 +118,11 @@ class Piece {
       for (const item of value) if (!this.add(item, depth + 1)) return false;
     } else return this.#addOther(value);
     return this.#left >= 0;
+  }
+
+  #addTooMuch(): boolean {
+    this.#left = -1;
+    return false;
   }
 
   #addOther(value: object): boolean {

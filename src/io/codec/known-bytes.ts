@@ -4,6 +4,7 @@ import { finishNow, type Sliced } from '../../core/time/slices.js';
 import { isSelfContained } from './msgpack-forms.js';
 import { packInSlices } from './sliced-writer.js';
 import { ValueSnapshot } from './value-snapshot.js';
+import { wasWide } from './wide-objects.js';
 
 /** A value that takes less of the heap is encoded within a few milliseconds. */
 const heavyBytes = 2_097_152;
@@ -106,6 +107,7 @@ class Search {
     if (Array.isArray(value)) {
       for (let at = 0; at < value.length; at += 1) if (!this.#visit(value[at], depth + 1)) return false;
     } else if (Object.getPrototypeOf(value) === Object.prototype) {
+      if (wasWide(value)) return false;
       for (const key in value) {
         const field = Object.getOwnPropertyDescriptor(value, key);
         // The encoder that follows calls a getter, and this search must not use up its first result.

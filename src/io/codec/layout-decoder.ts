@@ -1,3 +1,4 @@
+import { emptyBytes, keptBytesMax } from '../../core/bytes.js';
 import type { Sliced } from '../../core/time/slices.js';
 import type { Codec, LaneCodec } from './api.js';
 import { generate } from './generate.js';
@@ -39,6 +40,7 @@ export class LayoutDecoder {
     for (const layout of this.#layouts) {
       reader.open(bytes, start, end);
       const value = layout(reader);
+      if (bytes.length > keptBytesMax) reader.open(emptyBytes, 0, 0);
       if (value !== undefined) return value;
     }
     const own = bytes.subarray(start, end);

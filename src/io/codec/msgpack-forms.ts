@@ -1,5 +1,5 @@
 import { type Packr, RESERVE_START_SPACE, RESET_BUFFER_MODE, REUSE_BUFFER_MODE } from 'msgpackr';
-import type { ByteWriter } from '../../core/bytes.js';
+import { type ByteWriter, keptBytesMax } from '../../core/bytes.js';
 import { ClusterError } from '../../core/errors.js';
 import type { Codec } from './api.js';
 import { malformed } from './data-codec.js';
@@ -42,13 +42,19 @@ export function pack(packr: Packr, value: unknown, form: number): Uint8Array {
   try {
     const bytes: Uint8Array = packr.pack(value, RESERVE_START_SPACE + 1);
     bytes[0] = form;
-    return bytes;
+    return leaveLong(packr, bytes);
   } catch (error) {
     throw ClusterError.from(error, 'invalid-value');
   }
 }
 
-/** The same at the end of a writer. The value is copied from msgpackr's own buffer, which is used again. */
+/** msgpackr keeps the memory of its longest result for all later ones, unless it gets other memory. Returns the result. */
+export function leaveLong<Bytes extends Uint8Array>(packr: Packr, packed: Bytes): Bytes {
+  if (packed.length > keptBytesMax) packr.useBuffer(Buffer.allocUnsafeSlow(8192));
+  return packed;
+}
+
+/** `pack` at the end of a writer. The value is copied from msgpackr's own buffer, which is used again. */
 export function packInto(packr: Packr, value: unknown, form: number, writer: ByteWriter): void {
   const packed = packLent(packr, value);
   writer.u8(form);
@@ -78,7 +84,7 @@ function writeLent(packed: Lent, writer: ByteWriter): void {
 
 function packLent(packr: Packr, value: unknown): Lent {
   try {
-    return packr.pack(value, REUSE_BUFFER_MODE | RESET_BUFFER_MODE);
+    return leaveLong(packr, packr.pack(value, REUSE_BUFFER_MODE | RESET_BUFFER_MODE));
   } catch (error) {
     throw ClusterError.from(error, 'invalid-value');
   }
@@ -93,5 +99,10 @@ export function unpack(packr: Packr, range: ByteRange): unknown {
     return packr.unpack(range.bytes, range);
   } catch (error) {
     throw malformed('application/msgpack', 'it cannot be read', error);
+  } finally {
+    // msgpackr keeps a view of the last bytes that it has read.
+    if (range.bytes.length > keptBytesMax) packr.unpack(nilBytes);
   }
 }
+
+const nilBytes = Uint8Array.of(0xc0);

@@ -1,5 +1,5 @@
 import { Packr } from 'msgpackr';
-import { ByteReader, ByteWriter } from '../../core/bytes.js';
+import { ByteReader, ByteWriter, keptBytesMax } from '../../core/bytes.js';
 import type { CheckWide } from '../../core/data.js';
 import { ClusterError } from '../../core/errors.js';
 import { isWellFormed } from '../../core/text.js';
@@ -34,6 +34,7 @@ import { readShape, shapeMark, shapesMax } from './shape.js';
 import { ShapeCache } from './shape-cache.js';
 import { ShapeDecoder, TailReader } from './shape-decoder.js';
 import { SlicedReader, tooManyParts } from './sliced-reader.js';
+import { wasWide } from './wide-objects.js';
 
 /**
  * Encodes values for lanes, in the first of these ways that fits: as a compiled shape, if the receivers can read shapes; as known records
@@ -98,7 +99,7 @@ export class SharedEncoder implements LaneEncoder {
     this.#block = undefined;
     const start = block.length;
     const bytes = this.#write(value, block) ? block.buffer.subarray(start, block.length) : this.#pack(value);
-    if (block.length <= blockBytes / 2) this.#block = block;
+    if (block.length <= blockBytes / 2 && block.buffer.length <= keptBytesMax) this.#block = block;
     return bytes;
   }
 
@@ -122,7 +123,8 @@ export class SharedEncoder implements LaneEncoder {
    * this while another value is being written: shapes and records can write only one value at a time.
    */
   #write(value: unknown, writer: ByteWriter): boolean {
-    if (this.#isWriting) return false;
+    // Each try would list all names of a wide object.
+    if (this.#isWriting || wasWide(value)) return false;
     this.#isWriting = true;
     try {
       if (this.#shapes?.write(value, writer) === true) {
@@ -256,6 +258,16 @@ export class SharedDecoder implements LaneDecoder {
   }
 
   decode(bytes: Uint8Array, start: number, end: number): unknown {
+    if (bytes.length <= keptBytesMax) return this.#decode(bytes, start, end);
+    try {
+      return this.#decode(bytes, start, end);
+    } finally {
+      this.#records.release();
+      this.#tail.release();
+    }
+  }
+
+  #decode(bytes: Uint8Array, start: number, end: number): unknown {
     const form = start < end ? bytes[start] : undefined;
     this.#heapBytesLeft = (end - start) * heapPerByteMax > this.#heapBytesMax ? this.#heapBytesMax : undefined;
     if (form === compiledByte) return this.#decodeShape(bytes, start, end, this.#tail);

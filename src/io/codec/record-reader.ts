@@ -34,10 +34,7 @@ export class RecordReader {
   /** Returns the value, or `notRead`. */
   read(bytes: Uint8Array, start: number, end: number): unknown {
     if (!this.#gate.isWorthTrying()) return notRead;
-    if (bytes !== this.#bytes) {
-      this.#bytes = bytes;
-      this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-    }
+    if (bytes !== this.#bytes) this.#look(bytes);
     this.#start = start;
     this.#at = start;
     this.#end = end;
@@ -48,6 +45,16 @@ export class RecordReader {
     if (!this.#isWhole()) return notRead;
     this.#gate.succeed();
     return value;
+  }
+
+  /** Lets go of the bytes of the last value. */
+  release(): void {
+    this.#look(noBytes);
+  }
+
+  #look(bytes: Uint8Array): void {
+    this.#bytes = bytes;
+    this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   }
 
   #isWhole(): boolean {

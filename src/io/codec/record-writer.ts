@@ -1,4 +1,4 @@
-import { type ByteWriter, emptyBytes } from '../../core/bytes.js';
+import { type ByteWriter, emptyBytes, keptBytesMax } from '../../core/bytes.js';
 import { dataDepthMax } from '../../core/data.js';
 import { textInto } from '../../core/text.js';
 import { sharedByte } from './msgpack-forms.js';
@@ -43,6 +43,7 @@ export class RecordWriter {
     } finally {
       this.#writer = undefined;
       writer.close(isWritten ? this.#at : start);
+      if (this.#bytes.length > keptBytesMax) this.#look(emptyBytes);
     }
     if (isWritten) this.#gate.succeed();
     return isWritten;

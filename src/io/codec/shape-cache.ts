@@ -83,10 +83,12 @@ export class ShapeCache {
     const { buffer } = writer;
     tail.begin(buffer);
     const end = shape.write(value, buffer, at, tail);
-    if (end < 0) return false;
-    writer.close(end);
-    if (tail.length > 0) writer.bytes(tail.written());
-    return true;
+    if (end >= 0) writer.close(end);
+    if (tail.length > 0) {
+      if (end >= 0) writer.bytes(tail.written());
+      tail.end();
+    }
+    return end >= 0;
   }
 
   #learn(value: object): KnownShape | undefined {

@@ -74,6 +74,12 @@ export class TailReader {
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   }
 
+  /** Lets go of the bytes of the last value. */
+  release(): void {
+    this.look(noBytes);
+    this.begin(noBytes, 0, 0);
+  }
+
   begin(bytes: Uint8Array, start: number, end: number): void {
     this.#bytes = bytes;
     this.#at = start;

@@ -1,4 +1,4 @@
-import { ByteWriter } from '../../core/bytes.js';
+import { ByteWriter, emptyBytes, keptBytesMax } from '../../core/bytes.js';
 import { isData } from '../../core/data.js';
 import { checkWidth } from './data-codec.js';
 import { generate } from './generate.js';
@@ -55,9 +55,11 @@ export const anyTag = {
   value: 6,
 } as const;
 
+const tailBytes = 256;
+
 /** Writes what does not fit into columns and run: texts and values of any length. */
 export class TailWriter {
-  readonly #bytes = new ByteWriter(256);
+  #bytes = new ByteWriter(tailBytes);
   readonly #number = new DataView(new ArrayBuffer(8));
   readonly #numberBytes = new Uint8Array(this.#number.buffer);
   readonly #pack: (value: unknown) => Uint8Array;
@@ -84,6 +86,12 @@ export class TailWriter {
     if (bytes === this.#viewed) return;
     this.#viewed = bytes;
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  }
+
+  /** Lets go of the memory of a long value. */
+  end(): void {
+    if (this.#bytes.buffer.length > keptBytesMax) this.#bytes = new ByteWriter(tailBytes);
+    if ((this.#viewed?.length ?? 0) > keptBytesMax) this.begin(emptyBytes);
   }
 
   /** The tail so far; valid until the next write. */

@@ -4,6 +4,8 @@ import type { Sliced } from '../../core/time/slices.js';
 import { fieldsMax, malformed } from './data-codec.js';
 import { type ByteRange, inlineByte, plainByte, sharedByte } from './msgpack-forms.js';
 import { fastFieldsMax, heapCosts, sharedRecordsMax } from './msgpack-scan.js';
+import { createNumberList, findNumberBytes, numberListMin } from './number-list.js';
+import { isWideCount, noteWide } from './wide-objects.js';
 
 /** What the reader needs from the decoder of its lane. */
 export interface SlicedReaderDeps {
@@ -153,6 +155,8 @@ export class SlicedReader {
   *#list(count: number, depth: number): Sliced<unknown[]> {
     const from = this.#plainAt;
     this.#enter(count, depth);
+    if (count >= numberListMin && (yield* this.#hasFractions(count)))
+      return this.#note(yield* this.#numbers(count), from);
     // A list that grows has room for 17 items, which is more than the limit of the heap counts.
     // oxlint-disable-next-line unicorn/no-new-array -- `Array.from` takes 50 times as long
     const items = new Array<unknown>(count);
@@ -162,6 +166,30 @@ export class SlicedReader {
       if (this.#isSliceFull()) yield;
     }
     return this.#note(items, from);
+  }
+
+  /** Says whether the next values are all numbers, and not all of them short integers. It does not move on. */
+  *#hasFractions(count: number): Sliced<boolean> {
+    let [at, hasFraction] = [this.#at, false];
+    for (let index = 0; index < count; index += 1) {
+      const bytes = at < this.#end ? findNumberBytes(this.#view.getUint8(at), this.#form !== plainByte) : 0;
+      if (bytes === 0) return false;
+      at += bytes;
+      hasFraction ||= bytes === 9;
+      this.#steps += 1;
+      if (this.#isSliceFull()) yield;
+    }
+    return hasFraction;
+  }
+
+  /** It has its own loop, because code that fills both kinds of lists converts this kind. */
+  *#numbers(count: number): Sliced<number[]> {
+    const numbers = createNumberList(count);
+    for (let index = 0; index < count; index += 1) {
+      numbers[index] = Number(this.#leaf());
+      if (this.#isSliceFull()) yield;
+    }
+    return numbers;
   }
 
   *#object(count: number, depth: number): Sliced<unknown> {
@@ -177,6 +205,7 @@ export class SlicedReader {
       object[key] = leaf === nested ? yield* this.#nested(depth + 1) : leaf;
       if (this.#isSliceFull()) yield;
     }
+    if (isWideCount(count)) noteWide(object);
     return this.#note(object, from);
   }
 
@@ -192,6 +221,7 @@ export class SlicedReader {
       this.#steps += fieldSteps;
       if (this.#isSliceFull()) yield;
     }
+    if (isWideCount(keys.length)) noteWide(object);
     return this.#note(object, from);
   }
 

@@ -5,6 +5,7 @@ import { textInto } from '../../core/text.js';
 import { countSteps, type Sliced } from '../../core/time/slices.js';
 import { fieldsMax, isNameTooLong } from './data-codec.js';
 import { common, inlineByte, packBare, plainByte } from './msgpack-forms.js';
+import { isWideCount, noteWide } from './wide-objects.js';
 
 /** A value that was encoded before it is sent. */
 export interface PackedValue {
@@ -26,6 +27,7 @@ const [nestedSteps, fieldSteps, charactersPerStep] = [2, 2, 16];
 const textPieceLength = stepsPerSlice * charactersPerStep;
 /** One byte names a record. Half of the numbers are enough, because a number can be defined again. */
 const [firstRecordId, recordsMax] = [0x60, 32];
+const fractionView = new DataView(new ArrayBuffer(8));
 
 /**
  * Encodes with pauses, which msgpackr cannot make. The value MUST come from a decoder, so that it is data, and MUST NOT change meanwhile.
@@ -68,6 +70,7 @@ class SlicedWriter {
   #defined = 0;
   #savedBytes = 0;
   #fits = true;
+  #hasWide = false;
   readonly #part: PackedPart | undefined;
 
   constructor({ form, part, packLeaf }: Way) {
@@ -80,6 +83,7 @@ class SlicedWriter {
   *pack(value: unknown): Sliced<PackedValue | undefined> {
     if (this.#form !== undefined) this.#writer.u8(this.#form);
     yield* this.#items([value], 1);
+    if (this.#hasWide) noteWide(value);
     const bytes = this.#writer.view();
     return this.#fits ? { bytes, plainBytes: bytes.length + this.#savedBytes } : undefined;
   }
@@ -96,6 +100,10 @@ class SlicedWriter {
       return undefined;
     }
     if (typeof value === 'string' && value.length > textPieceLength) return this.#longText(value);
+    if (typeof value === 'number' && this.#form !== undefined && !Number.isInteger(value)) {
+      this.#fraction(value);
+      return undefined;
+    }
     if (typeof value === 'object' && value !== null) {
       if (Array.isArray(value)) return this.#list(value, value.length);
       if (value instanceof Map) return this.#map(value);
@@ -104,6 +112,14 @@ class SlicedWriter {
     }
     this.#packLeaf(value, this.#writer);
     return undefined;
+  }
+
+  /** The bytes of msgpackr, for which it would make two objects. */
+  #fraction(value: number): void {
+    fractionView.setFloat64(0, value);
+    this.#writer.u8(0xcb);
+    this.#writer.u32(fractionView.getUint32(0));
+    this.#writer.u32(fractionView.getUint32(4));
   }
 
   /** `count` is in the head already. If a program has added or removed items since, the bytes would be malformed. */
@@ -141,7 +157,7 @@ class SlicedWriter {
   }
 
   *#object(object: object): Sliced<void> {
-    const keys = Object.keys(object);
+    const keys = this.#listNames(object);
     if (this.#form === plainByte && !areReadable(keys)) this.#fits = false;
     if (this.#isFull(keys.length * fieldSteps)) yield;
     this.#head(0x80, 0xde, keys.length);
@@ -149,12 +165,12 @@ class SlicedWriter {
   }
 
   *#record(object: object): Sliced<void> {
-    const keys = Object.keys(object);
+    const keys = this.#listNames(object);
+    if (this.#isFull(keys.length * fieldSteps)) yield;
     if (!areReadable(keys)) {
       this.#fits = false;
       return;
     }
-    if (this.#isFull(keys.length * fieldSteps)) yield;
     const known = this.#definitions.find((one) => isSameList(one.keys, keys));
     if (known === undefined) yield* this.#define(keys);
     else {
@@ -162,6 +178,15 @@ class SlicedWriter {
       this.#savedBytes += 2 + known.keyBytes;
     }
     yield* this.#items(readFields(object, keys, false), keys.length);
+  }
+
+  #listNames(object: object): readonly string[] {
+    const keys = Object.keys(object);
+    if (isWideCount(keys.length)) {
+      noteWide(object);
+      this.#hasWide = true;
+    }
+    return keys;
   }
 
   *#define(keys: readonly string[]): Sliced<void> {

@@ -4,6 +4,8 @@ import { must } from '../../../src/core/assert.js';
 import { finishNow } from '../../../src/core/time/slices.js';
 import { plainByte, sharedByte } from '../../../src/io/codec/msgpack-forms.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
+import { findShortJson, toJsonInSlices } from '../../../src/io/codec/json-writer.js';
+import { packPlainInSlices } from '../../../src/io/codec/sliced-writer.js';
 import { createPlainMsgpackCodec } from '../../../src/io/codec/plain-msgpack-codec.js';
 
 const codec = createMsgpackCodec();
@@ -58,5 +60,43 @@ describe('an object that no node could decode', () => {
       finishNow(must(codec.createDecoder(heapBytesMax).decodeInSlices?.(bytes), 'slices'));
     assert.throws(() => decode(2 ** 25), /65536 fields/);
     assert.equal(Object.keys(decode() ?? {}).length, 65_536);
+  });
+});
+
+describe('a wide object of a client', () => {
+  /** Its names have been listed once, by the node that has taken it. */
+  function take() {
+    const [fields, listings] = [toWide(5000), { count: 0 }];
+    const ownKeys = (target: object): (string | symbol)[] => {
+      listings.count += 1;
+      return Reflect.ownKeys(target);
+    };
+    const value = new Proxy(fields, { ownKeys });
+    finishNow(packPlainInSlices(value));
+    listings.count = 0;
+    return { fields, value, listings };
+  }
+
+  it('has its names listed only once for its JSON', () => {
+    const { fields, value, listings } = take();
+    assert.equal(findShortJson({ value }), undefined);
+    assert.equal(finishNow(toJsonInSlices({ value })), JSON.stringify({ value: fields }));
+    assert.equal(listings.count, 1);
+  });
+
+  it('has them listed only once for a refusal', () => {
+    const { fields, value, listings } = take();
+    const lane = codec.createEncoder(new Set(codec.capabilities));
+    for (let id = 0; id < 50; id += 1) lane.encode({ id });
+    Reflect.set(fields, 'a'.repeat(65_536), 1);
+    assert.throws(() => lane.encodeInto?.(value, new ByteWriter(16)), /at most 65535 bytes/);
+    assert.equal(listings.count, 1);
+  });
+
+  it('is written as it is after a program has changed it', () => {
+    const { fields, value } = take();
+    for (const name of Object.keys(fields).slice(1)) Reflect.deleteProperty(fields, name);
+    assert.equal(finishNow(toJsonInSlices([value, 2])), '[{"0":1},2]');
+    assert.deepEqual(codec.decode(codec.encode(value)), { 0: 1 });
   });
 });

@@ -1,4 +1,4 @@
-import { ByteWriter } from '../../../core/bytes.js';
+import { ByteWriter, keptBytesMax } from '../../../core/bytes.js';
 
 /**
  * Memory for encoded events that wait for their acknowledgement. Many events share a chunk, because separate memory for
@@ -21,6 +21,8 @@ export class BodySlab {
 
   /** Takes a writer back after an event of `eventBytes`. A writer that an exception kept back is simply replaced. */
   give(writer: ByteWriter, eventBytes: number): void {
+    // Each of the next events would get a chunk of this size, however short it is, and a lane would have room for only one of them.
+    if (writer.buffer.length > keptBytesMax) return;
     if (eventBytes + headBytes > this.#roomBytes) this.#fit(eventBytes + headBytes);
     if (writer.buffer.length - writer.length >= this.#roomBytes) {
       this.#spare = writer;

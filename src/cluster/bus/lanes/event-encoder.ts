@@ -1,9 +1,10 @@
-import type { ByteWriter } from '../../../core/bytes.js';
+import { type ByteWriter, keptBytesMax } from '../../../core/bytes.js';
 import { ClusterError } from '../../../core/errors.js';
 import { eventBytesMax } from '../../../core/limits.js';
 import { recordKind, writeEventHead, writePlainHead } from '../machine/bus-frame.js';
 import { TopicNumbers } from '../machine/topic-numbers.js';
 import type { LaneCodec, LaneEncoder } from '../../../io/codec/api.js';
+import { findKnownBytes, packKnown } from '../../../io/codec/known-bytes.js';
 import { writePacked } from '../../../io/codec/msgpack-forms.js';
 import { BodySlab } from './body-slab.js';
 import { noHeaders } from '../event.js';
@@ -50,8 +51,17 @@ export class EventEncoder {
     writer.u8(recordKind.event);
     const bodyStart = writer.beginBlock();
     writePlainHead(writer, topicId, topic);
-    write(values, value, writer);
-    return this.#finish(writer, { values, start, bodyStart, topic, topicId, confirm: undefined, later: undefined });
+    const rest = write(values, value, undefined, writer);
+    return this.#finish(writer, {
+      values,
+      start,
+      bodyStart,
+      rest,
+      topic,
+      topicId,
+      confirm: undefined,
+      later: undefined,
+    });
   }
 
   #encodeBy(values: LaneEncoder, message: Outgoing): OutEvent {
@@ -64,17 +74,19 @@ export class EventEncoder {
     writer.u8(recordKind.event);
     const bodyStart = writer.beginBlock();
     writeEventHead(writer, { topicId, topic, broadcast, headers, key, ttlMs, confirm: level });
-    if (message.packed !== undefined && values.takesPacked === true) writePacked(message.packed, writer);
-    else write(values, message.value, writer);
-    return this.#finish(writer, { values, start, bodyStart, topic, topicId, confirm, later: message.later });
+    const rest = write(values, message.value, message.packed, writer);
+    return this.#finish(writer, { values, start, bodyStart, rest, topic, topicId, confirm, later: message.later });
   }
 
   #finish(writer: ByteWriter, begun: Begun): OutEvent {
+    const { rest } = begun;
     const length = writer.length - begun.bodyStart;
-    if (length > eventBytesMax) {
-      throw new ClusterError('too-large', `the event takes ${length} bytes; at most ${eventBytesMax} are allowed`);
+    const all = length + (rest?.length ?? 0);
+    if (all > eventBytesMax) {
+      throw new ClusterError('too-large', `the event takes ${all} bytes; at most ${eventBytesMax} are allowed`);
     }
-    writer.endBlock(begun.bodyStart);
+    if (rest === undefined) writer.endBlock(begun.bodyStart);
+    else endBeforeRest(writer, begun, all);
     const end = writer.length;
     const event = {
       bytes: writer.buffer,
@@ -82,6 +94,7 @@ export class EventEncoder {
       // The writer may have moved a long body.
       bodyStart: end - length,
       end,
+      rest,
       topic: begun.topic,
       topicId: begun.topicId,
       encoder: begun.values,
@@ -96,11 +109,30 @@ export class EventEncoder {
   }
 }
 
-interface Begun extends Pick<OutEvent, 'start' | 'bodyStart' | 'topic' | 'topicId' | 'confirm' | 'later'> {
+interface Begun extends Pick<OutEvent, 'start' | 'bodyStart' | 'rest' | 'topic' | 'topicId' | 'confirm' | 'later'> {
   readonly values: LaneEncoder;
 }
 
-function write(values: LaneEncoder, value: unknown, writer: ByteWriter): void {
-  if (values.encodeInto === undefined) writer.bytes(values.encode(value));
+/** Writes a value, or returns its bytes if they exist already and a copy would take long. */
+function write(
+  values: LaneEncoder,
+  value: unknown,
+  given: Uint8Array | undefined,
+  writer: ByteWriter,
+): Uint8Array | undefined {
+  const packed = values.takesPacked === true ? (given ?? (findKnownBytes(value) && packKnown(value))) : undefined;
+  if (packed !== undefined && packed.length > keptBytesMax) return packed;
+  if (packed !== undefined) writePacked(packed, writer);
+  else if (values.encodeInto === undefined) writer.bytes(values.encode(value));
   else values.encodeInto(value, writer);
+  return undefined;
+}
+
+/** Like `endBlock`, for a body of which the writer has only the beginning. */
+function endBeforeRest(writer: ByteWriter, { start, bodyStart }: Begun, bodyBytes: number): void {
+  const head = writer.buffer.slice(bodyStart, writer.length);
+  writer.close(start);
+  writer.u8(recordKind.event);
+  writer.varint(bodyBytes);
+  writer.bytes(head);
 }

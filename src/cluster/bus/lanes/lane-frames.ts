@@ -1,9 +1,9 @@
-import { ByteWriter, emptyBytes } from '../../../core/bytes.js';
+import { ByteWriter, emptyBytes, keptBytesMax } from '../../../core/bytes.js';
 import { wireVersionMin } from '../../../core/limits.js';
 import { beginFrame, recordKind, writeNumberRecord, writeRecord } from '../machine/bus-frame.js';
 import type { SendWindow } from '../machine/send-window.js';
 import type { Stream } from '../../link/api.js';
-import { type OutEvent, writeWon } from './out-event.js';
+import { type OutEvent, writeWonHead } from './out-event.js';
 
 /**
  * Writes the waiting events of a lane as frames. Remembers which topics and definitions the current connection has
@@ -35,6 +35,17 @@ export class LaneFrames {
   /** Sends one frame with waiting events; false when there is nothing to send. */
   writeEvents(stream: Stream): boolean {
     if (!this.#fill()) return false;
+    if (frameRun.length > keptBytesMax && stream.nextJoined !== undefined) {
+      // A copy for each peer would hold the event loop.
+      stream.nextJoined(frameWriter.take(), frameRun.take());
+      return true;
+    }
+    frameRun.write();
+    // The last events were dropped. Without another event the receiver would not notice.
+    if (this.#window.peek() === undefined && this.toldTo < this.#window.last) {
+      writeNumberRecord(frameWriter, recordKind.base, this.#window.last + 1);
+      this.toldTo = this.#window.last;
+    }
     sendFrame(stream, frameWriter);
     return true;
   }
@@ -46,6 +57,7 @@ export class LaneFrames {
     sendFrame(stream, frameWriter);
   }
 
+  /** The last records stay in the run. */
   #fill(): boolean {
     const window = this.#window;
     let event = window.peek();
@@ -53,17 +65,11 @@ export class LaneFrames {
     beginFrame(frameWriter, this.wireVersion);
     let bytes = 0;
     for (let events = 0; event !== undefined && events < this.#batchMax; events += 1) {
-      bytes += event.end - event.start;
+      bytes += event.end - event.start + (event.rest?.length ?? 0);
       if (events > 0 && bytes > frameBytesTarget) break;
       this.#writeEvent(event, window.nextNumber, events === 0);
       window.advance();
       event = window.peek();
-    }
-    frameRun.write();
-    // The last events were dropped. Without another event the receiver would not notice.
-    if (event === undefined && this.toldTo < window.last) {
-      writeNumberRecord(frameWriter, recordKind.base, window.last + 1);
-      this.toldTo = window.last;
     }
     return true;
   }
@@ -80,8 +86,12 @@ export class LaneFrames {
       frameRun.add(event.bytes, event.start, event.end);
     } else {
       frameRun.write();
-      writeWon(frameWriter, event, event.won);
+      writeWonHead(frameWriter, event, event.won);
+      frameRun.add(event.bytes, event.bodyStart, event.end);
+      // Nothing may come between the head and the body. A long event is the last one of its frame.
+      if (frameRun.length <= keptBytesMax) frameRun.write();
     }
+    if (event.rest !== undefined) frameRun.add(event.rest, 0, event.rest.length);
     this.toldTo = number;
   }
 
@@ -128,9 +138,24 @@ class RecordRun {
     this.#end = end;
   }
 
+  get length(): number {
+    return this.#end - this.#start;
+  }
+
   /** Writes the collected records. */
   write(): void {
     if (this.#end > this.#start) this.#target.range(this.#bytes, this.#start, this.#end);
+    this.#clear();
+  }
+
+  /** Returns the collected records without a copy, and does not write them. */
+  take(): Uint8Array {
+    const records = this.#bytes.subarray(this.#start, this.#end);
+    this.#clear();
+    return records;
+  }
+
+  #clear(): void {
     this.#bytes = emptyBytes;
     this.#start = 0;
     this.#end = 0;
@@ -139,7 +164,8 @@ class RecordRun {
 
 /** Sends the writer's content as one item. The writer can be used again afterwards. */
 function sendFrame(stream: Stream, writer: ByteWriter): void {
-  if (writer.length > longFrameBytes) stream.next(emptyBytes, writer.release(writerBytes));
+  // The link would copy a long frame, and the writer would keep its memory for ever.
+  if (writer.length > keptBytesMax) stream.next(emptyBytes, writer.release(writerBytes));
   else if (stream.nextLent === undefined) stream.next(emptyBytes, writer.take());
   else stream.nextLent(writer.view());
 }
@@ -147,8 +173,6 @@ function sendFrame(stream: Stream, writer: ByteWriter): void {
 /** A frame is closed at this size. Longer items would be sent by reference and in fragments, with a write for each. */
 const frameBytesTarget = 16_000;
 
-/** The link gets the memory of a longer frame, because it would copy it, and the writer would keep it for ever. */
-const longFrameBytes = 1_048_576;
 const writerBytes = 65_536;
 
 /** All lanes share these writers, because frames are built one at a time and sent or copied at once. */

@@ -1,5 +1,5 @@
 import { ByteWriter } from '../../../core/bytes.js';
-import { recordKind, writeRecord } from '../machine/bus-frame.js';
+import { recordKind } from '../machine/bus-frame.js';
 import type { LaneEncoder } from '../../../io/codec/api.js';
 import type { ConfirmListener, Outgoing } from '../outlet.js';
 
@@ -10,6 +10,8 @@ export interface OutEvent {
   /** Where the body begins, behind kind and length. */
   readonly bodyStart: number;
   readonly end: number;
+  /** The record goes on here, with a long value that was encoded already. */
+  readonly rest: Uint8Array | undefined;
   readonly topic: string;
   /** 0: the body contains the topic as text. */
   readonly topicId: number;
@@ -25,13 +27,14 @@ export interface OutEvent {
   readonly later: Outgoing['later'];
 }
 
-/** Writes the record with the chosen groups before its body. */
-export function writeWon(frame: ByteWriter, event: OutEvent, won: readonly string[]): void {
+/** Begins the record that has the chosen groups before the body of the event. The body MUST follow. */
+export function writeWonHead(frame: ByteWriter, event: OutEvent, won: readonly string[]): void {
   bodyWriter.reset();
   bodyWriter.varint(won.length);
   for (const group of won) bodyWriter.text(group);
-  bodyWriter.range(event.bytes, event.bodyStart, event.end);
-  writeRecord(frame, recordKind.won, bodyWriter.view());
+  frame.u8(recordKind.won);
+  frame.varint(bodyWriter.length + event.end - event.bodyStart + (event.rest?.length ?? 0));
+  frame.bytes(bodyWriter.view());
 }
 
 /** Shared by all calls. */

@@ -1,4 +1,4 @@
-import type { ByteReader } from '../../../core/bytes.js';
+import { type ByteReader, keptBytesMax } from '../../../core/bytes.js';
 import { after, type Clock } from '../../../core/clock.js';
 import { recordKind } from '../machine/bus-frame.js';
 import { ackEventsMax } from '../machine/receive-window.js';
@@ -131,16 +131,17 @@ export class OutLane implements LaneStreamOwner {
     }
     this.accepted += 1;
     if (event.confirm !== undefined) this.#confirms.add(number, event.confirm, event.won);
-    this.#unsentBytes += event.end - event.start;
+    this.#unsentBytes += event.end - event.start + (event.rest?.length ?? 0);
     // In a long turn, the link can send and the peer can read while this side continues.
     if (this.#unsentBytes >= eagerBytes && this.#stream?.isReady === true) this.#writeFrames();
     return true;
   }
 
-  /** Events share chunks of memory; the first event in a chunk counts all of it. */
-  #bytesOf({ bytes }: OutEvent): number {
+  /** Events share chunks of memory; the first event in a chunk counts all of it. A long chunk has only one event. */
+  #bytesOf({ bytes, rest }: OutEvent): number {
+    if (rest !== undefined) return entryBytes + bytes.length + rest.length;
     if (bytes === this.#chunk) return entryBytes;
-    this.#chunk = bytes;
+    if (bytes.length <= keptBytesMax) this.#chunk = bytes;
     return entryBytes + bytes.length;
   }
 

@@ -80,6 +80,7 @@ export class JoinedFrames {
       this.#unfinished.set(id, one);
     }
     const result = this.#assemblies.add(one, flags, this.#view.set(bytes, start, dataStart, bytes.length));
+    this.#view.release();
     if (result !== 'added') return result;
     if (follows) return undefined;
     this.#unfinished.delete(id);

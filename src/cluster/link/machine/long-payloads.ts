@@ -2,6 +2,7 @@
  * Payloads that are too long for the slab. They are kept by reference and written in fragments. Streams take turns, and the bytes for each
  * turn of the event loop are limited, so that a short call never waits for a long one.
  */
+import { emptyBytes } from '../../../core/bytes.js';
 import {
   flagComplete,
   flagFollows,
@@ -27,6 +28,8 @@ export interface LongPayload {
   credit: number;
   readonly metadata: Uint8Array;
   readonly data: Uint8Array;
+  /** The data goes on here. */
+  readonly rest: Uint8Array;
   metadataSent: number;
   dataSent: number;
 }
@@ -66,7 +69,7 @@ export class LongPayloads<T extends LongSender> {
 
   /** Adds a payload to the queue of its stream. */
   add(stream: T, payload: LongPayload): void {
-    this.#waitingBytes += payload.metadata.length + payload.data.length;
+    this.#waitingBytes += unsentBytes(payload);
     if (stream.longPayloads !== undefined) {
       stream.longPayloads.push(payload);
       return;
@@ -115,11 +118,12 @@ export class LongPayloads<T extends LongSender> {
 
   /** Writes one fragment. Returns true if it was the last of its payload. */
   #writeFragment(stream: T, payload: LongPayload): boolean {
-    const { metadata, data } = payload;
+    const { metadata, data, rest } = payload;
+    const dataLength = data.length + rest.length;
     const metadataPart = Math.min(metadata.length - payload.metadataSent, this.#fragmentMaxBytes);
-    const dataPart = Math.min(data.length - payload.dataSent, this.#fragmentMaxBytes - metadataPart);
+    const dataPart = Math.min(dataLength - payload.dataSent, this.#fragmentMaxBytes - metadataPart);
     const isLast =
-      payload.metadataSent + metadataPart === metadata.length && payload.dataSent + dataPart === data.length;
+      payload.metadataSent + metadataPart === metadata.length && payload.dataSent + dataPart === dataLength;
     let flags = payload.flags & (isLast ? flagNext | flagComplete : flagNext);
     if (!isLast) flags |= flagFollows;
     if (metadataPart > 0) flags |= flagMetadata;
@@ -132,11 +136,13 @@ export class LongPayloads<T extends LongSender> {
     if (creditBytes > 0) end = writeU32(slab, end, payload.credit);
     if (lengthBytes > 0) writeU24(slab, end, metadataPart);
     this.#passPart(metadata, payload.metadataSent, metadataPart);
-    this.#passPart(data, payload.dataSent, dataPart);
+    const headPart = Math.max(0, Math.min(dataPart, data.length - payload.dataSent));
+    this.#passPart(data, payload.dataSent, headPart);
+    this.#passPart(rest, payload.dataSent + headPart - data.length, dataPart - headPart);
     const isFirst = payload.metadataSent + payload.dataSent === 0;
     payload.metadataSent += metadataPart;
     payload.dataSent += dataPart;
-    if (isFirst && !isLast && this.isAnnouncing) this.#writer.announceLength(stream.id, metadata.length + data.length);
+    if (isFirst && !isLast && this.isAnnouncing) this.#writer.announceLength(stream.id, metadata.length + dataLength);
     this.#waitingBytes -= metadataPart + dataPart;
     // Only the first fragment of a request has the request's type and request-n; all others are PAYLOAD frames.
     if (payload.type !== typePayload) {
@@ -164,12 +170,15 @@ export class LongPayloads<T extends LongSender> {
 }
 
 /** Creates a payload of which nothing is sent. */
-export function longPayload(fields: Omit<LongPayload, 'metadataSent' | 'dataSent'>): LongPayload {
-  return { ...fields, metadataSent: 0, dataSent: 0 };
+export function longPayload(
+  fields: Omit<LongPayload, 'rest' | 'metadataSent' | 'dataSent'>,
+  rest: Uint8Array = emptyBytes,
+): LongPayload {
+  return { ...fields, rest, metadataSent: 0, dataSent: 0 };
 }
 
 function unsentBytes(payload: LongPayload): number {
-  return payload.metadata.length - payload.metadataSent + payload.data.length - payload.dataSent;
+  return payload.metadata.length - payload.metadataSent + payload.data.length + payload.rest.length - payload.dataSent;
 }
 
 /** Parts up to this size are copied: that takes 4 us, less than the two additional writes of a part that is sent by reference. */

@@ -1,4 +1,5 @@
-import { flagRespond, typePayload, writeU32 } from './frame.js';
+import { emptyBytes } from '../../../core/bytes.js';
+import { flagNext, flagRespond, typePayload, writeU32 } from './frame.js';
 import { FrameWriter } from './frame-writer.js';
 import type { MonotonicMs } from '../../../core/clock.js';
 import { LongPayloads, longPayload } from './long-payloads.js';
@@ -114,6 +115,15 @@ export class Outgoing {
       this.#writer.payload(stream.id, flags, metadata, data);
       this.#pace.onShortFrame();
     }
+    this.#written();
+  }
+
+  /** Queues an item whose data is in two parts. */
+  joined(stream: RsocketStream, data: Uint8Array, rest: Uint8Array): void {
+    this.#long.add(
+      stream,
+      longPayload({ type: typePayload, flags: flagNext, credit: 0, metadata: emptyBytes, data }, rest),
+    );
     this.#written();
   }
 

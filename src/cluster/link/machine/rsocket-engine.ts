@@ -138,6 +138,7 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
     this.view.chunkNumber += 1;
     this.#reader.read(bytes, this);
     this.view.chunk = undefined;
+    this.view.release();
   }
 
   /**
@@ -274,6 +275,10 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
 
   sendPayload(stream: RsocketStream, flags: number, metadata: Uint8Array, data: Uint8Array): void {
     if (this.#state === 'open') this.#out.payload(stream, flags, metadata, data);
+  }
+
+  sendJoined(stream: RsocketStream, head: Uint8Array, rest: Uint8Array): void {
+    if (this.#state === 'open') this.#out.joined(stream, head, rest);
   }
 
   keeps(stream: RsocketStream, data: Uint8Array): boolean {

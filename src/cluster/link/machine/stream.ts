@@ -102,6 +102,12 @@ export class RsocketStream implements Stream, IncomingStream {
     this.#send(flagNext, emptyBytes, this.#host.keeps(this, data) ? new Uint8Array(data) : data);
   }
 
+  nextJoined(head: Uint8Array, rest: Uint8Array): void {
+    if (!this.isSending) return;
+    this.#useCredit();
+    this.#host.sendJoined(this, head, rest);
+  }
+
   nextAndComplete(metadata: Uint8Array, data: Uint8Array): void {
     this.#send(flagNext | flagComplete, metadata, data);
   }
@@ -259,11 +265,15 @@ export class RsocketStream implements Stream, IncomingStream {
 
   #send(flags: number, metadata: Uint8Array, data: Uint8Array): void {
     if (!this.isSending) return;
-    assert(this.sendCredit > 0, 'credit above 0 before an item is sent');
-    this.sendCredit -= 1;
+    this.#useCredit();
     if ((flags & flagComplete) !== 0) this.isSending = false;
     this.#host.sendPayload(this, flags, metadata, data);
     if (!this.isSending) this.#host.releaseIfDone(this);
+  }
+
+  #useCredit(): void {
+    assert(this.sendCredit > 0, 'credit above 0 before an item is sent');
+    this.sendCredit -= 1;
   }
 
   #exceeded(): void {
@@ -296,6 +306,7 @@ export interface StreamHost {
   readonly isChoked: boolean;
   waitForCredit(stream: RsocketStream): void;
   sendPayload(stream: RsocketStream, flags: number, metadata: Uint8Array, data: Uint8Array): void;
+  sendJoined(stream: RsocketStream, head: Uint8Array, rest: Uint8Array): void;
   /** Says whether `sendPayload` would keep a reference to these bytes. */
   keeps(stream: RsocketStream, data: Uint8Array): boolean;
   sendError(stream: RsocketStream, code: number, data: Uint8Array): void;

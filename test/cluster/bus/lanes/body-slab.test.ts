@@ -34,6 +34,15 @@ describe('memory of events that wait', () => {
     assert.equal(after.at(-1)?.length, 8192);
   });
 
+  it('is not long for the short events after a very long one, because a lane would drop all but one of them', () => {
+    const slab = new BodySlab();
+    write(slab, 9_000_000, 1);
+    assert.deepEqual(
+      [...write(slab, 100, 20)].map((chunk) => chunk.length),
+      [8192],
+    );
+  });
+
   it('goes to another writer when one is not given back', () => {
     const slab = new BodySlab();
     const first = slab.take();

@@ -1,0 +1,50 @@
+import assert from 'node:assert/strict';
+import { setFlagsFromString } from 'node:v8';
+import { runInThisContext } from 'node:vm';
+import * as fc from 'fast-check';
+import { must } from '../../../src/core/assert.js';
+import { finishNow } from '../../../src/core/time/slices.js';
+import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
+import { packInSlices, packPlainInSlices } from '../../../src/io/codec/sliced-writer.js';
+
+const codec = createMsgpackCodec();
+const read = (bytes: Uint8Array): unknown => finishNow(must(codec.createDecoder().decodeInSlices?.(bytes), 'slices'));
+const fractions = Array.from({ length: 100 }, (_, at) => at + 0.5);
+
+describe('a long list of numbers that is read in slices', () => {
+  after(() => setFlagsFromString('--no-allow-natives-syntax'));
+
+  it('has the same items as after one step, whatever stands in it', () => {
+    const number = fc.oneof(fc.double(), fc.integer(), fc.integer({ min: -200, max: 300 }), fc.maxSafeInteger());
+    const other = fc.constantFrom<unknown>('a', null, 1n, { id: 1 }, [1.5]);
+    const lists = fc.tuple(fc.array(number, { minLength: 64, maxLength: 70 }), fc.array(other, { maxLength: 2 }));
+    const property = fc.property(lists, ([numbers, others]) => {
+      const value = [{ id: 0 }, [...numbers, ...others]];
+      for (const pack of [packInSlices, packPlainInSlices]) {
+        const { bytes } = must(finishNow(pack(value)), 'bytes');
+        assert.deepEqual(read(bytes), codec.decode(codec.encode(value)));
+      }
+    });
+    fc.assert(property, { seed: 1, numRuns: 40 });
+  });
+
+  it('is refused if it ends too early', () => {
+    const bytes = codec.encode(fractions);
+    for (const cut of [1, 9, 10]) assert.throws(() => read(bytes.subarray(0, -cut)), /ends too early/);
+  });
+
+  it('has no object for each number, also after optimized code has read it together with other lists', () => {
+    setFlagsFromString('--allow-natives-syntax');
+    const isCompactAfterReading: unknown = runInThisContext(`(list, other) => {
+      const first = (items) => items[0];
+      %PrepareFunctionForOptimization(first);
+      [list, other].forEach(first);
+      %OptimizeFunctionOnNextCall(first);
+      first(list);
+      return %HasDoubleElements(list);
+    }`);
+    assert.ok(typeof isCompactAfterReading === 'function');
+    const other = read(codec.encode(fractions.map(String)));
+    assert.equal(isCompactAfterReading(read(codec.encode(fractions)), other), true);
+  });
+});
