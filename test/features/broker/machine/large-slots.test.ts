@@ -12,10 +12,10 @@ const length = 600;
 const retain = (message: Uint8Array): Command => ({ kind: 'retain', message, job: undefined });
 
 describe('a slot', () => {
-  it('takes at most a thousand retained messages in one turn', () => {
+  it('takes at most 256 retained messages in one turn', () => {
     const commands = Array.from({ length: 4096 }, (_, at) => retain(messageOf(`r/${at}`, 'on', { retain: true })));
     const { length: taken } = applyPart(createSlot(), toRequest('a', commands));
-    assert.ok(taken > 512 && taken <= 1000, `${taken} were taken`);
+    assert.ok(taken > 128 && taken <= 256, `${taken} were taken`);
   });
 });
 
