@@ -155,8 +155,9 @@ export class SlicedReader {
   *#list(count: number, depth: number): Sliced<unknown[]> {
     const from = this.#plainAt;
     this.#enter(count, depth);
-    if (count >= numberListMin && (yield* this.#hasFractions(count)))
+    if (count >= numberListMin && (yield* this.#hasFractions(count))) {
       return this.#note(yield* this.#numbers(count), from);
+    }
     // A list that grows has room for 17 items, which is more than the limit of the heap counts.
     // oxlint-disable-next-line unicorn/no-new-array -- `Array.from` takes 50 times as long
     const items = new Array<unknown>(count);
