@@ -56,6 +56,8 @@ export type StopStage = 'first' | 'work' | 'storage' | 'last';
 export interface KindContext {
   /** Says whether there is a document such as `rule/cool`, on any node. */
   readonly exists: (id: string) => boolean;
+  /** The wall time of the newest commit that this node knows. */
+  readonly findCommitMs: () => number | undefined;
 }
 
 /** A place where later features add something to an earlier one, which may not import them. */

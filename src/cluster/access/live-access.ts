@@ -3,7 +3,7 @@ import { hasAllRights, rightsToGrants } from './account-grants.js';
 import type { Access, FixedAccess, Rights } from './api.js';
 import { mergeRights, type Role } from './options.js';
 import { Principal } from './principal.js';
-import { type Revocation, Revocations, type RevokedSignal } from './revocations.js';
+import { type LateChange, type Revocation, Revocations, type RevokedSignal } from './revocations.js';
 import { createDeviceSet, type Labels, type Scope } from './scope.js';
 import type { Tenant } from './tenant.js';
 import { findTenant, readLoginName, toClusterName } from '../../core/tenant-names.js';
@@ -45,10 +45,10 @@ export class LiveAccess implements Access {
     if (revocation !== undefined) this.#onChange(account, revocation);
   }
 
-  delete(account: string): void {
+  delete(account: string, late?: LateChange): void {
     if (!this.#added.delete(account)) return;
     this.#names.delete(account);
-    this.#onChange(account, { why: 'its account was deleted', keepsSessions: false });
+    this.#onChange(account, { why: 'its account was deleted', keepsSessions: false, late });
   }
 
   /** Adds, replaces or removes a role, for `principalOfRoles`. */
@@ -59,10 +59,10 @@ export class LiveAccess implements Access {
   }
 
   /** Adds, replaces or removes a tenant. Its logins end, because they hold its quotas. */
-  setTenant(name: string, tenant: Tenant | undefined): void {
+  setTenant(name: string, tenant: Tenant | undefined, late?: LateChange): void {
     if (tenant === undefined) this.#tenants.delete(name);
     else this.#tenants.set(name, tenant);
-    const revocation = { why: 'its tenant has changed', keepsSessions: tenant !== undefined };
+    const revocation = { why: 'its tenant has changed', keepsSessions: tenant !== undefined, late };
     for (const account of this.#names) if (readLoginName(account).tenant === name) this.#onChange(account, revocation);
     this.#tenantChanges.revoke(name, revocation);
   }

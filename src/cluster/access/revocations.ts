@@ -12,8 +12,29 @@ export interface Revocation {
   readonly endsWills?: boolean;
   /** The program of this node has replaced a secret, which one of its hooks may do for the very login that it checks. */
   readonly isByProgram?: boolean;
+  /** Set if this node hears of the change late. The name may have logged in again since, and what those logins have stored stays. */
+  readonly late?: LateChange | undefined;
   /** A right was taken away. Gives the rights at the time of the call: a session ends if they still refuse it a while later. */
   readonly findRights?: () => SessionRights;
+}
+
+/** A change that was made some time ago. */
+export interface LateChange {
+  /** By the wall clock of the node that made it. */
+  readonly atMs: number;
+  /** This node checks logins itself, so all that it has admitted until now are old ones. */
+  readonly isCheckedHere: boolean;
+}
+
+/**
+ * Half of the second for which the change of a device waits for each node. The other half is room for a slow clock. A change that comes sooner ends
+ * everything without a look at clocks, so that a login from just before it is never taken for a later one.
+ */
+const timelyMs = 500;
+
+/** Says whether a node hears of a change so late that there may be logins from after it. */
+export function isHeardLate(atMs: number, nowMs: number): boolean {
+  return nowMs - atMs > timelyMs;
 }
 
 /** What stored sessions ask a principal. */

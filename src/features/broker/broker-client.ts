@@ -263,10 +263,12 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     this.#end({ code, why, how: 'end', properties });
   }
 
-  revoke({ why, keepsSessions }: Revocation): void {
+  revoke({ why, keepsSessions, late }: Revocation): void {
     if (this.#isOver) return;
     this.#deps.context.counters.revoked += 1;
-    if (!keepsSessions && this.#entry !== undefined) this.#entry.session.expiryMs = 0;
+    // The slot of the session knows whether its login came after the change.
+    const mayBeNew = late?.isCheckedHere === false;
+    if (!keepsSessions && !mayBeNew && this.#entry !== undefined) this.#entry.session.expiryMs = 0;
     this.#end({ code: codes.notAuthorized, why, how: 'end', dropsWill: true });
   }
 

@@ -1,4 +1,5 @@
 import { cancelOf } from '../../cluster/rpc/cancel-of.js';
+import { isHeardLate } from '../../cluster/access/revocations.js';
 import { createMsgpackCodec, createViewingCodec } from '../../io/codec/msgpack-codec.js';
 import { must } from '../../core/assert.js';
 import { DirectoryWire } from './directory/device-record.js';
@@ -116,7 +117,13 @@ function followEndedLogins(node: FeatureHost, { host: { held } }: NodeDevices): 
     holders: new Holders(node),
     onMissed: ({ name, reason, atMs }) => {
       // The device may have come back with its new secret long ago, so its session stays.
-      deviceRevocationsOf(node).revoke(name, { why: `its device ${reason}`, keepsSessions: true, endsWills: true });
+      const late = { atMs, isCheckedHere: false };
+      deviceRevocationsOf(node).revoke(name, {
+        why: `its device ${reason}`,
+        keepsSessions: true,
+        endsWills: true,
+        late,
+      });
       if (reason === 'was removed') held.onRemoved(name, atMs, true);
       if (reason === 'was removed') usageOf(node).left.unregister(name);
     },
@@ -135,9 +142,16 @@ function serveHolder(node: FeatureHost, { host, index, queries }: NodeDevices, e
       revoke: ({ name, reason, atMs }) => {
         if (atMs !== undefined) ended.add({ name, reason, atMs });
         const isByProgram = reason === 'has a new secret' && secretPutsOf(node).has(name);
-        deviceRevocationsOf(node).revoke(name, { why: `its device ${reason}`, keepsSessions: false, isByProgram });
+        const isLate = atMs !== undefined && isHeardLate(atMs, node.parts.clock.wallMs());
+        const late = isLate ? { atMs, isCheckedHere: false } : undefined;
+        deviceRevocationsOf(node).revoke(name, {
+          why: `its device ${reason}`,
+          keepsSessions: false,
+          isByProgram,
+          late,
+        });
         // The news that it is offline would bring its record back.
-        if (reason === 'was removed') held.onRemoved(name, atMs);
+        if (reason === 'was removed') held.onRemoved(name, atMs, isLate);
         if (reason === 'was removed') usageOf(node).left.unregister(name);
       },
       removals: (names) => host.findRemovals(names),

@@ -4,7 +4,8 @@ import { ClusterError } from '../../core/errors.js';
 import type { FixedAccess } from '../../cluster/access/api.js';
 import type { DocumentKind, ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
 import { type GivenAccount, resolveAccess, type Role, roleFields } from '../../cluster/access/options.js';
-import type { FeatureHost } from '../../host/feature.js';
+import { isHeardLate, type LateChange } from '../../cluster/access/revocations.js';
+import type { FeatureHost, KindContext } from '../../host/feature.js';
 import { streams } from '../streams/feature.js';
 import type { Variables } from '../../config/field.js';
 import { readDocument } from '../../config/read.js';
@@ -29,8 +30,17 @@ import {
 const keySources = { hash: (bytes: Uint8Array): Uint8Array => createHash('sha256').update(bytes).digest() };
 
 /** The kinds `account` and `role`, with the fields of the options `accounts` and `roles`, and the kind `tenant`. */
-export function createKinds(host: FeatureHost<{ readonly access: LiveAccess }>): Record<string, ResourceKind> {
+export function createKinds(
+  host: FeatureHost<{ readonly access: LiveAccess }>,
+  { findCommitMs }: KindContext,
+): Record<string, ResourceKind> {
   const { access } = host.options;
+  const findLate = (): LateChange | undefined => {
+    const atMs = findCommitMs();
+    return atMs !== undefined && isHeardLate(atMs, host.parts.clock.wallMs())
+      ? { atMs, isCheckedHere: true }
+      : undefined;
+  };
   const roles = new Map<string, Role>();
   const accounts = new Map<string, GivenAccount>();
   const setAccount = (document: ResourceDocument): void => {
@@ -68,7 +78,7 @@ export function createKinds(host: FeatureHost<{ readonly access: LiveAccess }>):
         update: setAccount,
         stop: (reason) => {
           accounts.delete(loginOf(document));
-          if (reason !== 'node-stops') access.delete(loginOf(document));
+          if (reason !== 'node-stops') access.delete(loginOf(document), findLate());
         },
       };
     },
@@ -88,10 +98,10 @@ export function createKinds(host: FeatureHost<{ readonly access: LiveAccess }>):
       };
     },
   };
-  return { account, role, tenant: createTenantKind(access) };
+  return { account, role, tenant: createTenantKind(access, findLate) };
 }
 
-function createTenantKind(access: LiveAccess): ResourceKind {
+function createTenantKind(access: LiveAccess, findLate: () => LateChange | undefined): ResourceKind {
   return {
     stage: 'settings',
     check: (document) => void readTenant(document),
@@ -100,7 +110,7 @@ function createTenantKind(access: LiveAccess): ResourceKind {
       update(first);
       return {
         update,
-        stop: (reason) => (reason === 'node-stops' ? undefined : access.setTenant(first.name, undefined)),
+        stop: (reason) => (reason === 'node-stops' ? undefined : access.setTenant(first.name, undefined, findLate())),
       };
     },
   };

@@ -39,7 +39,8 @@ export interface ResourcesHostOptions {
 /** Connects the copy of the resources, the runner, the kinds and the service of a running node. */
 export async function start(node: FeatureHost<ResourcesHostOptions>): Promise<RunningResources> {
   checkRunning(node);
-  const kinds = new Map(await node.createKinds({ exists: (id) => mirror.log.resources.has(id) }));
+  const findCommitMs = (): number | undefined => mirror.log.commits.at(-1)?.atMs;
+  const kinds = new Map(await node.createKinds({ exists: (id) => mirror.log.resources.has(id), findCommitMs }));
   const documents = await node.loadDocumentKinds();
   checkRunning(node);
   const { startup, parts } = node;

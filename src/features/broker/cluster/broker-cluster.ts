@@ -118,7 +118,7 @@ export class BrokerCluster {
       deps.reports.add('droppedFull', tried.at(-1) ?? '', 'too many messages wait for the node of its connection');
     this.notices = new NodeNotices({ clock, peers, source, onDropped, onNotice: (notice) => this.#onNotice(notice) });
     const runJob = (job: JobRecord): Promise<void> => this.ready.then(() => handlers.runJob(job));
-    this.revoked = new RevokedSessions(clock, wake);
+    this.revoked = new RevokedSessions(links.self.name, clock, wake);
     this.#slots = new OwnedSlots({
       ...deps,
       host: this.#createHost(),

@@ -1,5 +1,5 @@
 import type { Subjects } from '../../../cluster/access/grants.js';
-import type { Revocation, SessionRights } from '../../../cluster/access/revocations.js';
+import type { LateChange, Revocation, SessionRights } from '../../../cluster/access/revocations.js';
 import type { Clock } from '../../../core/clock.js';
 import { settleMs } from '../../../core/limits.js';
 import type { BrokerSlot } from '../machine/slot/broker-slot.js';
@@ -25,7 +25,7 @@ export type SessionTest = (session: SessionFacts) => boolean;
  */
 export class RevokedSessions {
   readonly #clock: Pick<Clock, 'wallMs'>;
-  readonly #marks = { session: new Marks(), will: new Marks() };
+  readonly #marks: Readonly<Record<'session' | 'will', Marks>>;
   /** The users that have lost a right, with the wall time of their check; the earliest comes first. */
   readonly #doubted = new Map<string, { readonly atMs: number; readonly findRights: () => SessionRights }>();
   readonly #onChange: () => void;
@@ -33,8 +33,9 @@ export class RevokedSessions {
   /** When the connections of the revocations so far have had their time. */
   #dueMs = Number.POSITIVE_INFINITY;
 
-  constructor(clock: Pick<Clock, 'wallMs'>, onChange: () => void = () => undefined) {
+  constructor(self: string, clock: Pick<Clock, 'wallMs'>, onChange: () => void = () => undefined) {
     this.#clock = clock;
+    this.#marks = { session: new Marks(self), will: new Marks(self) };
     this.#onChange = onChange;
   }
 
@@ -53,9 +54,9 @@ export class RevokedSessions {
   }
 
   /** Takes the revocation of a verified user. */
-  onRevoked(user: string, { keepsSessions, endsWills, findRights }: Revocation): void {
-    if (!keepsSessions) this.add('session', user);
-    else if (endsWills === true) this.add('will', user);
+  onRevoked(user: string, { keepsSessions, endsWills, findRights, late }: Revocation): void {
+    if (!keepsSessions) this.add('session', user, late);
+    else if (endsWills === true) this.add('will', user, late);
     if (findRights === undefined) return;
     this.#doubted.delete(user);
     this.#doubted.set(user, { atMs: this.#clock.wallMs() + settleMs, findRights });
@@ -63,9 +64,9 @@ export class RevokedSessions {
   }
 
   /** Ends the sessions, or only the delayed wills, of a verified user, or those that a test finds. */
-  add(what: 'session' | 'will', whose: string | SessionTest): void {
+  add(what: 'session' | 'will', whose: string | SessionTest, late?: LateChange): void {
     const nowMs = this.#clock.wallMs();
-    this.#marks[what].add(whose, nowMs);
+    this.#marks[what].add(whose, nowMs, late);
     this.#version += 1;
     this.#dueMs = nowMs + connectionMs;
     this.#onChange();
@@ -125,19 +126,40 @@ function isRefused({ clientId, filters }: SessionFacts, rights: SessionRights | 
   return !rights.allows('mqtt-session', clientId) || filters().some((wish) => !rights.allows('mqtt-subscribe', wish));
 }
 
-/** Users and tests, each with the wall time of its revocation; the oldest comes first. */
+/** The wall times of a revocation. */
+interface Mark {
+  readonly heardMs: number;
+  /** A login on this node has ended if it began before this time. */
+  readonly hereMs: number;
+  /** The same for a login on another node. */
+  readonly elsewhereMs: number;
+}
+
+/** Users and tests, each with its revocation; the one that was heard first comes first. */
 class Marks {
-  readonly #users = new Map<string, number>();
-  readonly #tests = new Map<SessionTest, number>();
+  readonly #self: string;
+  readonly #users = new Map<string, Mark>();
+  readonly #tests = new Map<SessionTest, Mark>();
+
+  constructor(self: string) {
+    this.#self = self;
+  }
 
   get isEmpty(): boolean {
     return this.#users.size + this.#tests.size === 0;
   }
 
-  add(whose: string | SessionTest, nowMs: number): void {
-    const all: Map<string | SessionTest, number> = typeof whose === 'string' ? this.#users : this.#tests;
+  add(whose: string | SessionTest, nowMs: number, late: LateChange | undefined): void {
+    const all: Map<string | SessionTest, Mark> = typeof whose === 'string' ? this.#users : this.#tests;
+    const changedMs = Math.min(late?.atMs ?? nowMs, nowMs);
+    // An earlier change may be heard after a later one.
+    const { hereMs = 0, elsewhereMs = 0 } = all.get(whose) ?? {};
     all.delete(whose);
-    all.set(whose, nowMs);
+    all.set(whose, {
+      heardMs: nowMs,
+      hereMs: Math.max(hereMs, late?.isCheckedHere === true ? nowMs : changedMs),
+      elsewhereMs: Math.max(elsewhereMs, changedMs),
+    });
   }
 
   forgetBefore(oldestMs: number): void {
@@ -145,17 +167,18 @@ class Marks {
     forgetBefore(this.#tests, oldestMs);
   }
 
-  /** 0 if the user is not revoked. */
+  /** 0 if the user is not revoked. For delayed messages, which do not say on which node they were taken. */
   findUserAt(account: string): number {
-    return this.#users.get(account) ?? 0;
+    return this.#users.get(account)?.hereMs ?? 0;
   }
 
-  /** `Infinity` if it is not revoked. A connection that began later has passed the new login. */
+  /** When its revocation was heard, or `Infinity` if there is none. A connection that began later has passed the new login. */
   findAt({ clientId, record, session }: SlotClient): number {
     const { account, connection, will } = record;
-    const userMs = account === undefined ? 0 : this.findUserAt(account);
-    if (connection.at < userMs) return userMs;
-    for (const [test, atMs] of this.#tests) {
+    const mark = account === undefined ? undefined : this.#users.get(account);
+    const isHere = connection.node === this.#self;
+    if (mark !== undefined && connection.at < (isHere ? mark.hereMs : mark.elsewhereMs)) return mark.heardMs;
+    for (const [test, { heardMs }] of this.#tests) {
       const facts: SessionFacts = {
         clientId,
         user: connection.user,
@@ -163,7 +186,7 @@ class Marks {
         filters: () => [...(session?.subscriptions.values() ?? [])],
         willTopic: () => will && bytesToMessage(will.message, 0)?.topic,
       };
-      if (connection.at < atMs && test(facts)) return atMs;
+      if (connection.at < heardMs && test(facts)) return heardMs;
     }
     return Number.POSITIVE_INFINITY;
   }
@@ -173,9 +196,9 @@ class Marks {
 const connectionMs = 500;
 const keepMs = 60_000;
 
-function forgetBefore<Key>(times: Map<Key, number>, oldestMs: number): void {
-  for (const [key, atMs] of times) {
-    if (atMs >= oldestMs) return;
-    times.delete(key);
+function forgetBefore<Key>(marks: Map<Key, Mark>, oldestMs: number): void {
+  for (const [key, { heardMs }] of marks) {
+    if (heardMs >= oldestMs) return;
+    marks.delete(key);
   }
 }

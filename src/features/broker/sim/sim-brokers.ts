@@ -1,3 +1,5 @@
+import { Revocations } from '../../../cluster/access/revocations.js';
+import type { Login } from '../access/admitted.js';
 import { ClientGate } from '../access/client-gate.js';
 import { Broker } from '../broker.js';
 import { createBrokerCounters } from '../broker-counters.js';
@@ -21,6 +23,8 @@ export class SimBrokers {
   readonly cluster: SimCluster;
   /** Opens the device gateway of a broker. Set it before the first node starts. */
   openDevices: ((node: ClusterNode) => Promise<BrokerDevices>) | undefined;
+  /** Makes the logins of a broker. Set it before the first node starts. */
+  openLogins: ((node: ClusterNode, revocations: Revocations) => readonly Login[]) | undefined;
   readonly #names: readonly string[];
   readonly #limits: BrokerLimits;
   readonly #options: NodeOptions;
@@ -96,7 +100,9 @@ export class SimBrokers {
     const limits = read(brokerLimits, this.#limits);
     const isAlone = (): boolean => node.members().length <= 1;
     const counters = createBrokerCounters();
-    const gate = new ClientGate({ ...shared, counters, logins: [] });
+    const revocations = new Revocations();
+    const logins = this.openLogins?.(node, revocations) ?? [];
+    const gate = new ClientGate({ ...shared, counters, logins, revocations });
     const broker = new Broker({
       ...shared,
       bus,
