@@ -217,6 +217,7 @@ export class CopySet {
     const { sender } = copy;
     const { log } = held;
     copy.holder = await sender.open();
+    const endBefore = log.end;
     // A copy that lost its disk is no witness of the current term any more.
     if (sender.next < confirmations.next && copiesOfTerm(held.row.terms.at(-1)).includes(copy.name)) {
       await this.#beginTerm(this.#findKept());
@@ -230,12 +231,16 @@ export class CopySet {
     }
     copy.stage = 'joining';
     this.#isAlone = false;
-    const { end } = log;
-    do await this.#send(copy);
-    while (sender.next < end);
+    // Before its first confirmation, a new home has promised nothing beyond what it had. All writers would wait for one more update.
+    if (confirmations.next > 0 || sender.next < endBefore) await this.#sendUpTo(copy, log.end);
     copy.stage = 'complete';
     this.#choice.noteSuccess(copy.name);
     this.#review();
+  }
+
+  async #sendUpTo(copy: Copy, end: number): Promise<void> {
+    do await this.#send(copy);
+    while (copy.sender.next < end);
   }
 
   async #send(copy: Copy): Promise<void> {

@@ -23,7 +23,7 @@ import { describeChange, type HeldRow, HeldStream } from './held-stream.js';
 import { askOthers } from './other-holders.js';
 import { Standby } from './recording-handover.js';
 import { isNextHome, mayLackRecords, type Standing } from './standing.js';
-import { StrictEntry, type Succession } from './strict-entry.js';
+import { type FoundEntry, StrictEntry, type Succession } from './strict-entry.js';
 import { handIn, judgeTail, tailTexts } from './tail.js';
 
 /** How long a node that may lack records waits for the other node of its last term, before it takes over. */
@@ -176,7 +176,8 @@ export class StreamHolder {
       const place = this.#parts.directory.find(facts.stream);
       if (place?.home !== home || this.#held.isOlderThan(place)) throw this.#refusal();
       await this.#stepDown();
-      if (this.#held.lacksFiles || (await this.#align(home)) === undefined) throw this.#refusal();
+      if (this.#held.lacksFiles || (await this.#align(home, this.#strict?.readAhead())) === undefined)
+        throw this.#refusal();
       if (facts.id !== this.row.id) {
         // Both halves of a partition defined the stream. The home has all records of this one now.
         await this.#delete(false);
@@ -335,6 +336,7 @@ export class StreamHolder {
   /** Takes over if this node is the right one. */
   async #succeed(isOlder: boolean): Promise<void> {
     const { clock } = this.#parts;
+    const found = this.#vacantSinceMs === undefined ? this.#strict?.readAhead() : undefined;
     const sinceMs = (this.#vacantSinceMs ??= clock.now());
     const others = await askOthers(this.row, this.#candidate, this.#parts);
     if (others.isRemoved) return this.#delete(true);
@@ -342,7 +344,7 @@ export class StreamHolder {
     const isPatient = clock.now() < sinceMs + (isProven && this.#strict !== undefined ? patienceMs : partnerWaitMs);
     if (!isNextHome(this.#standing, others, isPatient, this.#parts.logger)) return;
     try {
-      await this.#takeOver({ others, isOlder, isPatient, isProven, history });
+      await this.#takeOver({ others, isOlder, isPatient, isProven, history, found });
     } catch (error) {
       // The others must not wait for this one. After a restart they go on as if it were away, which needs two of them.
       if (others.ids.length > (isProven ? 0 : 1) && isDiskError(error)) this.#giveUp();
@@ -429,11 +431,11 @@ export class StreamHolder {
   }
 
   /** Makes the log here a beginning of the home's log. Resolves with `undefined` if that node is not the home, or if the files here were deleted. */
-  async #align(home: string): Promise<HomeStatus | undefined> {
+  async #align(home: string, found?: Promise<FoundEntry>): Promise<HomeStatus | undefined> {
     const status = await this.#ask(home);
     if (status.kind === 'removed') await this.#delete(true);
     if (status.kind !== 'home') return undefined;
-    if (status.isStrict !== false) await this.#strict?.checkHome(home, status.terms);
+    if (status.isStrict !== false) await this.#strict?.checkHome(home, status.terms, found);
     else if ((await this.#strict?.isListed(this.row)) === true) throw this.#refusal();
     this.#entry.clearConcern();
     const { history } = this.#held;

@@ -1,4 +1,4 @@
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError, readField } from '../../../core/errors.js';
 import { lostNodePath } from '../../registry/api/lost-nodes.js';
 import { strictStreamsPath } from '../api/strict-holders.js';
 import { holdersOfTerm, reachedTerms, type Term, type TermHistory } from '../machine/term-history.js';
@@ -24,6 +24,15 @@ interface Entry {
   readonly base?: number;
 }
 
+/** The entry, if there is one, and its revision. */
+export interface FoundEntry {
+  readonly entry: Entry | undefined;
+  readonly revision: number;
+}
+
+/** How long a new home goes by the entry that it has written. In a new registry, another entry could have the same revision. */
+const enteredMs = 1000;
+
 /** A holder with the name of its node. */
 interface NamedHolder {
   readonly name: string;
@@ -41,6 +50,8 @@ export interface Succession {
   readonly isProven: boolean;
   /** It still lets a holder go first that is only as good. */
   readonly isPatient: boolean;
+  /** See `StrictEntry.readAhead`. The write fails if the entry has changed since. */
+  readonly found: Promise<FoundEntry> | undefined;
 }
 
 /** How a node was entered as the home. */
@@ -60,6 +71,8 @@ export class StrictEntry {
   readonly #stream: string;
   readonly #path: string;
   #clearConcern: (() => void) | undefined;
+  /** What `takeOver` has written. It saves the first `list` a read, for which all writers would wait. */
+  #entered: { readonly entry: Entry; readonly revision: number; readonly untilMs: number } | undefined;
 
   constructor(stream: string, parts: CopyParts) {
     this.#parts = parts;
@@ -70,8 +83,8 @@ export class StrictEntry {
   /** Enters this node as the home. Resolves with `undefined` if another holder goes first, and rejects if this one may lack confirmed records. */
   async takeOver(row: HeldRow, term: string, succession?: Succession): Promise<Admission | undefined> {
     const { id, holder, terms } = row;
-    const { self } = this.#parts;
-    const { entry: found, revision } = await this.#read();
+    const { self, clock } = this.#parts;
+    const { entry: found, revision } = await (succession?.found ?? this.#read());
     const entry = found?.id !== id && succession?.isOlder === true ? undefined : found;
     if (succession !== undefined && mustYield(row, entry, succession)) return undefined;
     const lost = await this.#checkRecords(row, entry, succession);
@@ -79,13 +92,20 @@ export class StrictEntry {
     const isListed = entry?.holders.includes(holder) === true && lost.length === 0;
     const { holders, nodes } = isListed ? entry : toList([{ name: self, holder }]);
     const base = entry === undefined ? last : (entry.base ?? 0);
-    const written = await this.#write(
-      { format: 1, id, home: self, term, holders, nodes, base, isIdle: true },
-      revision,
-    );
+    const own: Entry = { format: 1, id, home: self, term, holders, nodes, base, isIdle: true };
+    const untilMs = clock.now() + enteredMs;
+    const written = await this.#write(own, revision);
+    this.#entered = { entry: own, revision: written, untilMs };
     this.clearConcern();
     const isDoubtful = this.#reportDoubts(lost, entry, succession);
     return { number: Math.max(base + written, last + 1), isDoubtful };
+  }
+
+  /** Reads the entry while the caller asks other nodes, because writers wait for both. Only a caller that awaits the result gets its error. */
+  readAhead(): Promise<FoundEntry> {
+    const found = this.#read();
+    found.catch(() => undefined);
+    return found;
   }
 
   /** Lists only this holder, for a stream that becomes strict or stops to be so. Rejects with `conflict` if the registry names another history. */
@@ -130,9 +150,17 @@ export class StrictEntry {
 
   /** Replaces the list. Returns false if another node has taken over. */
   async list(term: string, holders: readonly NamedHolder[]): Promise<boolean> {
-    const { entry, revision } = await this.#read();
+    const entered = this.#entered;
+    this.#entered = undefined;
+    const isFresh = entered?.entry.term === term && this.#parts.clock.now() < entered.untilMs;
+    const { entry, revision } = isFresh ? entered : await this.#read();
     if (entry?.term !== term) return false;
-    await this.#write({ ...entry, ...toList(holders), isIdle: undefined }, revision);
+    try {
+      await this.#write({ ...entry, ...toList(holders), isIdle: undefined }, revision);
+    } catch (error) {
+      if (isFresh && readField(error, 'code') === 'conflict') return this.list(term, holders);
+      throw error;
+    }
     return true;
   }
 
@@ -143,8 +171,8 @@ export class StrictEntry {
   }
 
   /** Rejects unless a node with this history is the home. */
-  async checkHome(home: string, terms: readonly Term[]): Promise<void> {
-    const { entry } = await this.#read();
+  async checkHome(home: string, terms: readonly Term[], found = this.#read()): Promise<void> {
+    const { entry } = await found;
     if (entry?.home === home && terms.some(({ id }) => id === entry.term)) return;
     throw new ClusterError('conflict', `node ${home} is not the home of strict stream ${this.#stream} any more`);
   }
@@ -253,7 +281,7 @@ export class StrictEntry {
     return true;
   }
 
-  async #read(): Promise<{ readonly entry: Entry | undefined; readonly revision: number }> {
+  async #read(): Promise<FoundEntry> {
     const found = await this.#parts.registry.get(this.#path);
     if (found === undefined) return { entry: undefined, revision: 0 };
     const entry: unknown = JSON.parse(found.value);
