@@ -15,6 +15,7 @@ import { type SimCluster, withCopies } from '../../src/testing/sim-cluster.js';
 type Write = (id: number) => Promise<unknown>;
 
 const names = ['a', 'b', 'c'];
+const edgeKey = 'the key of the edge';
 const topics = ['/device/meter/*/message/**'];
 const rule = "name: hot\nfrom: '/device/meter/{device}/message/**'\neach: device\nalarm: { raise: 'true' }";
 const counter = defineObject('counter', {
@@ -25,7 +26,7 @@ const counter = defineObject('counter', {
 
 /** Three brokers whose reports go to a stream, a rule and a bridge. Each node is the home of one more stream. */
 async function startPlant(): Promise<SimCluster> {
-  const brokers = new SimBrokers(1, names, { slots: 8 }, withCopies(names));
+  const brokers = new SimBrokers(1, names, { slots: 8 }, { ...withCopies(names), accounts: { edge: edgeKey } });
   const { cluster } = brokers;
   const fleet = new SimFleet(cluster);
   brokers.openDevices = async (node) => {
@@ -44,6 +45,8 @@ async function startPlant(): Promise<SimCluster> {
   };
   await cluster.settle(Promise.all(names.map((name) => start(cluster.node(name)))));
   await cluster.settle(cluster.node('a').streams.define('reports', { topics }));
+  const edge = { hub: names.map((name) => `${name}:7700`), key: edgeKey };
+  await cluster.settle(cluster.start('edge', { data: '/data', label: 'edge', seeds: [], edge }));
   await cluster.pass(5000);
   return cluster;
 }
@@ -67,6 +70,18 @@ async function createWrites(cluster: SimCluster, name: string, victim: string): 
   };
 }
 
+/** A write ends when the hub has it. The victim is the home of the stream that collects. */
+async function createEdgeWrite(cluster: SimCluster, victim: string): Promise<Write> {
+  const { streams, parts } = cluster.node('edge');
+  const sources = [{ edge: '*', stream: 'readings' }];
+  await cluster.settle(cluster.node(victim).streams.define('collected', { sources }));
+  const readings = await cluster.settle(streams.define('readings'));
+  return async (id) => {
+    const { sequence } = await readings.append(id);
+    while (((await readings.info()).upstream?.[0]?.position ?? 0) <= sequence) await sleep(parts.clock, 20);
+  };
+}
+
 async function findLeader(cluster: SimCluster): Promise<string> {
   const voters = must(hostOf(cluster.node('a')).find(registryFeature)?.admin, 'the voters');
   const statuses = [...(await cluster.settle(voters.voters())).values()];
@@ -87,7 +102,7 @@ async function measureStop(cluster: SimCluster, victim: string): Promise<Record<
       await sleep(clock, 50);
     }
   };
-  const loops: Promise<void>[] = [];
+  const loops = [repeat('edge', await createEdgeWrite(cluster, victim))];
   for (const name of names.filter((one) => one !== victim)) {
     const writes = await createWrites(cluster, name, victim);
     loops.push(...Object.entries(writes).map(([kind, write]) => repeat(kind, write)));
@@ -110,6 +125,6 @@ describe('the orderly stop of one of three nodes with the switch copies', functi
     const cluster = await startPlant();
     const longestMs = await measureStop(cluster, await findLeader(cluster));
     const slow = Object.entries(longestMs).filter(([, ms]) => ms > 1000);
-    assert.deepEqual([Object.keys(longestMs).length, slow], [4, []]);
+    assert.deepEqual([Object.keys(longestMs).length, slow], [5, []]);
   });
 });

@@ -25,6 +25,8 @@ export interface EdgeAgentParts extends StoppageParts {
 
 /** First and longest pause between two tries to reach a hub. */
 const redial: Backoff = { backoffMs: 500, backoffMaxMs: 15_000 };
+/** The pause after a connection that has worked. Its node may only have stopped, and another one takes the records at once. */
+const redialSoon: Backoff = { backoffMs: 100, backoffMaxMs: 100 };
 /** How often positions are remembered. A lost one only costs a question to the hub. */
 const saveMs = 5000;
 /**
@@ -148,9 +150,10 @@ export class EdgeAgent {
     this.#cancelDecision();
     this.#hub?.close();
     this.#hub = undefined;
+    const hasWorked = this.#awaySinceMs === undefined;
     this.#awaySinceMs ??= this.#parts.clock.wallMs();
     this.#offered = undefined;
-    this.#redial();
+    this.#redial(hasWorked ? redialSoon : redial);
   }
 
   /** Offers the streams and follows the answers. Resolves with true when there is something else to offer; the connection stays then. */
@@ -189,10 +192,10 @@ export class EdgeAgent {
     });
   }
 
-  #redial(): void {
+  #redial(backoff: Backoff): void {
     if (this.#isStopped) return;
     const { clock, random } = this.#parts;
-    const pause = retryDelayMs(redial, this.#tries, random);
+    const pause = retryDelayMs(backoff, this.#tries, random);
     this.#tries += 1;
     this.#cancelDial = clock.setTimer(after(clock.now(), pause), () => void this.#connect());
   }

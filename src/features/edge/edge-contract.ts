@@ -51,7 +51,7 @@ export const edgeContract = defineService('scalebus.edge', {
   version: '1.3.0',
   methods: {
     plan: stream<{ readonly offered: readonly OfferedStream[] }, readonly WantedStream[]>(),
-    /** Whether this node of the hub has lost its registry: now, and after each change. */
+    /** Whether this node of the hub has lost its registry: now, and after each change. Fails with `stopped` when the node begins to stop. */
     cutOff: stream<void, boolean>(),
     live: channel<LiveMessage, LiveMessage | LiveStart>(),
     calls: channel<CallMessage, CallMessage>(),

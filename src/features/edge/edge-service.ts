@@ -1,6 +1,9 @@
 import type { CallContext, ServiceHandlers } from '../../cluster/rpc/service-types.js';
 import { onAbort } from '../../core/abort-listener.js';
-import { ClusterError } from '../../core/errors.js';
+import type { CancelToken } from '../../core/cancel.js';
+import type { Clock } from '../../core/clock.js';
+import { ClusterError, readField } from '../../core/errors.js';
+import { sleep } from '../../core/time/waiting.js';
 import { concernsOf } from '../../host/concerns.js';
 import type { FeatureHost } from '../../host/feature.js';
 import { deflate } from '../../io/nodejs/deflate.js';
@@ -32,6 +35,9 @@ import { packMessage } from './pack-message.js';
 
 /** Streams that one edge may offer. */
 const offeredMax = 10_000;
+/** Longer than the change of a home after a stop or a crash, and shorter than the deadline of the call. */
+const takeOverMs = 3000;
+const askAgainMs = 50;
 
 /** What a hub plans the transfers of an edge with. */
 interface HubParts extends StoppageParts {
@@ -71,7 +77,7 @@ export function edgeHandlers(
     },
     cutOff: (_, context) => {
       admit(context);
-      return watchCutOff(host.api(registry), context.signal);
+      return watchCutOff(host.api(registry), host.stopAsked, context.signal);
     },
     live: withPreparation<ServiceHandlers<EdgeMethods>['live']>(pack, (messages, context) =>
       serveLive(
@@ -95,7 +101,7 @@ export function edgeHandlers(
     devices: (states, context) => takeStates(states, admit(context)),
     position: ({ stream, log }, context) => {
       check(stream, context);
-      return streams.hostOf(stream).transferPosition(stream, log);
+      return askPosition(streams, { stream, log }, clock);
     },
     send: (messages, context) => {
       const open = (stream: string): ((transfer: Transfer) => Promise<number>) => {
@@ -141,29 +147,47 @@ function followHandlers(
   };
 }
 
-/** A hub without a registry has no strict streams, so each of its nodes can store by itself. */
+/**
+ * How far a stream of this hub has a log of an edge. It waits while a copy takes over, because an edge that is refused pauses longer each
+ * time, and would come back long after the new home.
+ */
+async function askPosition(
+  streams: NodeStreams,
+  { stream, log }: { readonly stream: string; readonly log: string },
+  clock: Clock,
+): Promise<number> {
+  const untilMs = clock.now() + takeOverMs;
+  for (;;) {
+    try {
+      return await streams.hostOf(stream).transferPosition(stream, log);
+    } catch (error) {
+      const isMoving = ['unavailable', 'link-lost', 'not-executed'].some((code) => code === readField(error, 'code'));
+      if (!isMoving || (streams.definitionOf(stream)?.copies ?? 1) === 1 || clock.now() >= untilMs) throw error;
+    }
+    await sleep(clock, askAgainMs);
+  }
+}
+
+/** Fails as soon as this node begins to stop. A hub without a registry has no strict streams, so each of its nodes can store by itself. */
 async function* watchCutOff(
   { isPresent, state$ }: Pick<Registry, 'state$'> & { readonly isPresent: boolean },
+  stopAsked: CancelToken,
   signal: AbortSignal,
 ): AsyncGenerator<boolean, undefined> {
-  if (!isPresent) {
-    yield false;
-    return undefined;
-  }
+  const stopped = (): ClusterError => new ClusterError('stopped', 'this node of the hub stops');
+  if (stopAsked.cancelled) throw stopped();
   const answers = new PushQueue<boolean>();
   const end = (): void => answers.end();
   const next = (state: RegistryState): void => answers.push(state !== 'connected' && state !== 'reconnected');
-  const watching = state$.subscribe({
-    next,
-    error: (error: unknown) => answers.fail(ClusterError.from(error, 'unavailable')),
-    complete: end,
-  });
-  const unlisten = onAbort(signal, end);
+  const fail = (error: unknown): void => answers.fail(ClusterError.from(error, 'unavailable'));
+  const watching = isPresent ? state$.subscribe({ next, error: fail, complete: end }) : undefined;
+  if (!isPresent) answers.push(false);
+  const unlistens = [onAbort(signal, end), stopAsked.listen(() => answers.fail(stopped()))];
   try {
     yield* answers;
   } finally {
-    unlisten();
-    watching.unsubscribe();
+    for (const unlisten of unlistens) unlisten();
+    watching?.unsubscribe();
   }
   return undefined;
 }

@@ -1,5 +1,6 @@
 import { onAbort } from '../../core/abort-listener.js';
 import type { Clock } from '../../core/clock.js';
+import { readField } from '../../core/errors.js';
 import type { Logger } from '../../core/logger.js';
 import type { Random } from '../../core/random.js';
 import { type Backoff, retryDelayMs } from '../../core/time/backoff.js';
@@ -38,14 +39,17 @@ export class HubChoice {
     return this.#deps.open(next === undefined ? this.#addresses : [next, ...this.#othersThan(next)]);
   }
 
-  /** Calls `leave` when the node of this link is cut off and another one is not. Ends with the link. */
-  async watch({ client, address, hub }: HubLink, leave: () => void): Promise<void> {
+  /** Calls `leave` when the node of this link is cut off or stops, and another one works. `ended` MUST abort when the link is closed. */
+  async watch({ client, address, hub }: HubLink, ended: AbortSignal, leave: () => void): Promise<void> {
     const { logger } = this.#deps;
     const others = this.#othersThan(address);
     if (others.length === 0) return;
     let search: AbortController | undefined;
+    let isStopping = false;
     const onFound = (next: string): void => {
-      logger.warn('the node of the hub is cut off from its cluster, so this edge moves on', { hub, address: next });
+      const fields = { hub, address: next };
+      if (isStopping) logger.info('the node of the hub stops, so this edge moves on', fields);
+      else logger.warn('the node of the hub is cut off from its cluster, so this edge moves on', fields);
       this.#next = next;
       leave();
     };
@@ -53,20 +57,28 @@ export class HubChoice {
       for await (const isCutOff of client.cutOff()) {
         search?.abort();
         search = isCutOff ? new AbortController() : undefined;
-        if (search !== undefined) void this.#search(others, search.signal, onFound);
+        if (search !== undefined) void this.#search(others, search.signal, onFound, 'later');
       }
     } catch (error) {
-      // The link has ended, which the agent reports, or the hub has a release without this method.
-      logger.debug('the hub does not say whether it is cut off', { hub, error });
+      isStopping = readField(error, 'code') === 'stopped';
+      // Otherwise the link has ended, which the agent reports, or the hub has a release without this method.
+      if (!isStopping) logger.debug('the hub does not say whether it is cut off', { hub, error });
     }
     search?.abort();
+    // Such a node soon refuses all records, but keeps the link for its whole `drain`.
+    if (isStopping) await this.#search(others, ended, onFound, 'now');
   }
 
-  async #search(addresses: readonly string[], signal: AbortSignal, onFound: (address: string) => void): Promise<void> {
+  async #search(
+    addresses: readonly string[],
+    signal: AbortSignal,
+    onFound: (address: string) => void,
+    when: 'now' | 'later',
+  ): Promise<void> {
     const { clock, random } = this.#deps;
     const isOver = (): boolean => signal.aborted;
-    for (let round = 0; ; round += 1) {
-      await waitFor(clock, retryDelayMs(searchPauses, round, random), (wake) => onAbort(signal, wake));
+    for (let round = when === 'now' ? -1 : 0; ; round += 1) {
+      if (round >= 0) await waitFor(clock, retryDelayMs(searchPauses, round, random), (wake) => onAbort(signal, wake));
       for (const address of addresses) {
         if (isOver()) return;
         if ((await this.#isBetter(address)) && !isOver()) return onFound(address);

@@ -74,6 +74,7 @@ async function dialHub(
   const link = await choice.open();
   const { client } = link;
   let closing: Promise<void> | undefined;
+  const ended = new AbortController();
   port.open(client);
   const groupsOf = createGroupFinder(bus, clock);
   const channels = [
@@ -83,6 +84,7 @@ async function dialHub(
   ];
   const carrier = new LiveCarrier({ self: host.name, table, row: `$edge ${name}`, channels, clock, logger });
   const end = async (): Promise<void> => {
+    ended.abort();
     carrier.stop();
     port.close(client);
     await link.close();
@@ -90,7 +92,7 @@ async function dialHub(
   const close = (): void => {
     closing ??= end().catch((error: unknown) => logger.error('the link to the hub did not close in order', { error }));
   };
-  void choice.watch(link, close);
+  void choice.watch(link, ended.signal, close);
   return {
     hub: link.hub,
     plan: (offered, signal) => client.plan({ offered }, { signal }),
