@@ -174,15 +174,14 @@ async function* watchCutOff(
   stopAsked: CancelToken,
   signal: AbortSignal,
 ): AsyncGenerator<boolean, undefined> {
-  const stopped = (): ClusterError => new ClusterError('stopped', 'this node of the hub stops');
-  if (stopAsked.cancelled) throw stopped();
+  if (stopAsked.cancelled) throw stoppingError();
   const answers = new PushQueue<boolean>();
   const end = (): void => answers.end();
   const next = (state: RegistryState): void => answers.push(state !== 'connected' && state !== 'reconnected');
   const fail = (error: unknown): void => answers.fail(ClusterError.from(error, 'unavailable'));
   const watching = isPresent ? state$.subscribe({ next, error: fail, complete: end }) : undefined;
   if (!isPresent) answers.push(false);
-  const unlistens = [onAbort(signal, end), stopAsked.listen(() => answers.fail(stopped()))];
+  const unlistens = [onAbort(signal, end), stopAsked.listen(() => answers.fail(stoppingError()))];
   try {
     yield* answers;
   } finally {
@@ -190,6 +189,10 @@ async function* watchCutOff(
     watching?.unsubscribe();
   }
   return undefined;
+}
+
+function stoppingError(): ClusterError {
+  return new ClusterError('stopped', 'this node of the hub stops');
 }
 
 function admitEdge(access: Access, { caller }: CallContext): Principal {

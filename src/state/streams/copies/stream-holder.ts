@@ -176,8 +176,8 @@ export class StreamHolder {
       const place = this.#parts.directory.find(facts.stream);
       if (place?.home !== home || this.#held.isOlderThan(place)) throw this.#refusal();
       await this.#stepDown();
-      if (this.#held.lacksFiles || (await this.#align(home, this.#strict?.readAhead())) === undefined)
-        throw this.#refusal();
+      const found = this.#strict?.readAhead();
+      if (this.#held.lacksFiles || (await this.#align(home, found)) === undefined) throw this.#refusal();
       if (facts.id !== this.row.id) {
         // Both halves of a partition defined the stream. The home has all records of this one now.
         await this.#delete(false);

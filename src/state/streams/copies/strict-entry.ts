@@ -84,7 +84,7 @@ export class StrictEntry {
   async takeOver(row: HeldRow, term: string, succession?: Succession): Promise<Admission | undefined> {
     const { id, holder, terms } = row;
     const { self, clock } = this.#parts;
-    const { entry: found, revision } = await (succession?.found ?? this.#read());
+    const { entry: found, revision } = await this.#readFor(succession);
     const entry = found?.id !== id && succession?.isOlder === true ? undefined : found;
     if (succession !== undefined && mustYield(row, entry, succession)) return undefined;
     const lost = await this.#checkRecords(row, entry, succession);
@@ -279,6 +279,10 @@ export class StrictEntry {
       remedy: `If a node is away, start it: the records that only it has are added with new sequences. A restart of node ${self} clears this notice.`,
     });
     return true;
+  }
+
+  #readFor(succession: Succession | undefined): Promise<FoundEntry> {
+    return succession?.found ?? this.#read();
   }
 
   async #read(): Promise<FoundEntry> {
