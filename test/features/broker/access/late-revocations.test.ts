@@ -46,7 +46,7 @@ describe('the end of the logins of a device, when a node hears of it late', () =
     old.drop();
     const atMs = node.parts.clock.wallMs();
     await cluster.pass(1500);
-    const hear = (reason: 'has a new secret' | 'was removed', sentMs = atMs): Promise<void> =>
+    const hear = (reason: 'has a new secret' | 'was removed', sentMs: number = atMs): Promise<void> =>
       cluster.settle(node.rpc.client(holderContract).revoke({ name: 'p/d', reason, atMs: sentMs }, { node: 'a' }));
     return { ...all, node, host, old, hear };
   }
