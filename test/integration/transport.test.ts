@@ -42,7 +42,7 @@ for (const host of hosts) {
 }
 
 for (const host of hosts) {
-  checkConnections(runner, `TCP on ${host}`, async (lingerMs) => ({
+  checkConnections(runner, `TCP on ${host}`, async (lingerMs = 30_000) => ({
     ...realWaiter,
     connections: new TcpConnections({ clock, lingerMs }),
     other: new TcpConnections({ clock, lingerMs }),
@@ -54,7 +54,7 @@ for (const host of hosts) {
   }));
 }
 
-checkConnections(runner, 'TLS', async (lingerMs) => {
+checkConnections(runner, 'TLS', async (lingerMs = 30_000) => {
   const ca = tlsFile('cluster-ca.pem');
   return {
     ...realWaiter,
@@ -80,7 +80,7 @@ checkConnections(runner, 'TLS', async (lingerMs) => {
   };
 });
 
-checkConnections(runner, 'Unix sockets', async (lingerMs) => {
+checkConnections(runner, 'Unix sockets', async (lingerMs = 30_000) => {
   const folder = mkdtempSync(join(tmpdir(), 'scalebus-'));
   return {
     ...realWaiter,

@@ -29,16 +29,16 @@ export interface ConnectionsFixture extends Waiter {
 }
 
 /**
- * Tests that every implementation of `Connections` must pass. `make` is told the linger time to use. It is short only
- * for the test that waits for it, because on a busy machine a short one cuts off the bytes of the other tests.
+ * Tests that every implementation of `Connections` must pass. `make` gets a short linger time for the one test that waits
+ * for it. The others need a long one, because on a busy machine a short one cuts off their bytes.
  */
 export function checkConnections(
   runner: TestRunner,
   name: string,
-  make: (lingerMs: number) => Promise<ConnectionsFixture>,
+  make: (lingerMs?: number) => Promise<ConnectionsFixture>,
 ): void {
   describeCases(runner, `${name} as connections`, cases, async (check, title) =>
-    useFixture(new TestNetwork(await make(title === waitsForLinger ? 300 : 30_000)), check),
+    useFixture(new TestNetwork(await make(title === waitsForLinger ? 300 : undefined)), check),
   );
 }
 
