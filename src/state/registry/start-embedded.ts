@@ -59,7 +59,7 @@ export async function startEmbedded(host: FeatureHost<RegistryHostOptions>): Pro
     (status) => rows.announce(status),
   );
   await server.start();
-  noteOpening(host.startup, 'voter', () => server.awaitsVote);
+  noteOpening(host.startup, 'voter', () => server.awaitsVote(rows.lists()));
   dataKeysOf(host).erasers.add(() => server.eraseHistory());
   const metrics = new CounterMetrics(environment, () => readMetrics(server));
   const voters = (): readonly string[] => server.status.voters;
@@ -116,12 +116,15 @@ class VoterRows {
   }
 
   addresses(): readonly string[] {
+    return [...new Set(this.lists().flat())];
+  }
+
+  /** The voters, as each other voter knows them. */
+  lists(): readonly (readonly string[])[] {
     const rows = this.#rows();
     // With two registries, all nodes without a voter choose the same one.
     const chosen = this.#group || rows.map(([group]) => group).toSorted()[0];
-    return [
-      ...new Set(rows.flatMap(([group, row]) => (group === chosen ? bytesToText(row).split(' ', votersMax) : []))),
-    ];
+    return rows.filter(([group]) => group === chosen).map(([, row]) => bytesToText(row).split(' ', votersMax));
   }
 
   #rows(): readonly (readonly [group: string, row: Uint8Array])[] {

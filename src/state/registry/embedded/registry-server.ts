@@ -89,12 +89,11 @@ export class RegistryServer {
 
   /**
    * The other voters count on this address, but it has lost its disk and has not been admitted again. Until then the registry cannot lose
-   * a further voter.
+   * a further voter. `lists` has the voters as each of the others knows them. All must agree, because a removed voter keeps its last list.
    */
-  get awaitsVote(): boolean {
-    const { announced, storage } = this.#deps;
-    if (this.#hasVoted || this.#fault !== undefined || storage === undefined) return false;
-    return announced().some((address) => this.#ownAddresses.has(address));
+  awaitsVote(lists: readonly (readonly string[])[]): boolean {
+    if (this.#hasVoted || this.#fault !== undefined || this.#deps.storage === undefined) return false;
+    return lists.length > 0 && lists.every((list) => list.some((address) => this.#ownAddresses.has(address)));
   }
 
   /** Starts the voter if the options or the data folder say that this node is one. */

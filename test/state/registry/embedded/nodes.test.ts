@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { silentLogger } from '../../../../src/core/logger.js';
+import { findOpening } from '../../../../src/host/opening-ports.js';
 import {
   ClusterError,
   createNode,
@@ -97,6 +98,17 @@ describe('registry/embedded: whole nodes', function nodes() {
       await cluster.pass(1000);
     }
     assert.equal((await cluster.settle(registry.get('/k')))?.revision, 3);
+  });
+
+  it('is ready after its removal from the voters, although a voter that was removed earlier still names it', async () => {
+    const { cluster, voters, options, guest } = await startVoters(3);
+    const operator = guest.createBackend(voters, 20_000);
+    for (const address of voters.slice(1)) await cluster.settle(operator.changeVoters('remove', address));
+    cluster.kill('v2', 'reset');
+    cluster.disk('v2').erase();
+    const { startup } = await cluster.settle(cluster.start('v2', options));
+    await cluster.pass(3000);
+    assert.equal(findOpening(startup), undefined);
   });
 
   it('moves to another voter with a large state, and refuses changes that cannot work @slow', async () => {
