@@ -120,20 +120,11 @@ function* toResource(
   if (!isMap(document.tree.contents)) {
     throw invalid('a document has the fields kind and name; put a line with --- between two documents');
   }
-  const files = new Map<string, ResourceFile>();
-  for (const { name } of document.namedFiles()) {
-    const file = Object.hasOwn(given, name) ? given[name] : undefined;
-    if (file === undefined) throw invalid(`the file ${name} was not sent with the document`);
-    files.set(name, file);
-  }
+  const files = pickFiles(document, given);
   const { value, typed } = yield* document.valuesInSlices();
   yield;
   const [kind, name, nodes = {}, needs = []] = ['kind', 'name', 'nodes', 'needs'].map((one) => readField(typed, one));
-  // Nodes of every release find a document by these two names.
-  for (const key of Object.keys(kind === undefined || name === undefined ? (typed ?? {}) : {})) {
-    const small = key.toLowerCase();
-    if (key !== small && (small === 'kind' || small === 'name')) throw invalid(`write ${small} in small letters`);
-  }
+  if (kind === undefined || name === undefined) refuseCapitals(Object.keys(typed ?? {}));
   if (!isName(kind)) throw optionError('kind', 'give the kind of the document, such as rule', kind);
   if (!isName(name)) throw optionError('name', 'give up to 100 letters, digits, ".", "_", "@" or "-"', name);
   const names = { kind, name, tenant: readField(typed, 'tenant') };
@@ -164,6 +155,24 @@ function* toResource(
   if (tenant === undefined) return resource;
   const ownNeeds = [`tenant/${tenant}`, ...resource.needs.map((need) => toClusterId(tenant, need))];
   return { ...resource, needs: ownNeeds, source: tenantSourceForOlderNodes, sourceWithVariables: source };
+}
+
+function pickFiles(document: YamlDocument, given: StoredResource['files']): Map<string, ResourceFile> {
+  const files = new Map<string, ResourceFile>();
+  for (const { name } of document.namedFiles()) {
+    const file = Object.hasOwn(given, name) ? given[name] : undefined;
+    if (file === undefined) throw invalid(`the file ${name} was not sent with the document`);
+    files.set(name, file);
+  }
+  return files;
+}
+
+/** Nodes of every release find a document by the fields `kind` and `name`, written exactly so. */
+function refuseCapitals(fields: readonly string[]): void {
+  for (const field of fields) {
+    const small = field.toLowerCase();
+    if (field !== small && (small === 'kind' || small === 'name')) throw invalid(`write ${small} in small letters`);
+  }
 }
 
 function isName(value: unknown): value is string {
