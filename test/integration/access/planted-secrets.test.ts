@@ -193,7 +193,8 @@ describe('planted secrets', () => {
     await node.start();
     const logins = [{ kind: 'accounts' }, { kind: 'devices' }] as const;
     const broker = createMqttBroker(node, { listen: 'mqtt://127.0.0.1:0', devices: true, logins });
-    const oidc = { issuer, ca: pem('cluster-ca'), clientId: 'a', clientSecret: long('secret'), url: server, roles: {} };
+    const trusting = { ...tls, ca: pem('cluster-ca') };
+    const oidc = { issuer, tls: trusting, clientId: 'a', clientSecret: long('secret'), url: server, roles: {} };
     const ofConsole = { users: { carl: password, dora: { password } }, oidc };
     const page = createConsole(node, { listen: '127.0.0.1:0', accounts: true, ...ofConsole });
     await Promise.all([broker.start(), page.start(), createConsole(node, { listen: '127.0.0.1:0', tls }).start()]);
@@ -201,7 +202,7 @@ describe('planted secrets', () => {
     // Its hub is no node, so it only tries.
     const ofEdge = {
       edge: { hub: [new URL(issuer).host], key: long('key') },
-      tls: { ...tls, ca: pem('cluster-ca') },
+      tls: trusting,
       dataKey: long('data key'),
       earlierDataKeys: [long('earlier data key')],
     };
