@@ -54,6 +54,7 @@ function carryOut(order: CrewOrder): void {
       return;
     case 'watch':
       watchPauses();
+      tell({ kind: 'watching', subject });
       return;
     case 'usage': {
       const { user, system } = process.cpuUsage();

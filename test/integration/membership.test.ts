@@ -18,6 +18,8 @@ describe('nodes in processes of their own', function processes() {
   before(async () => {
     crew = await Crew.start(5, await compileProgram('bench/membership/crew-member.ts', folder));
     for (const name of crew.names) crew.tell(name, { kind: 'watch', subject: name });
+    // A process that is stopped before it has read this command would not report the pause.
+    await crew.until(() => crew.all('watching').length === crew.names.length, 'all to watch their pauses', 20_000);
   });
 
   beforeEach(() => crew.begin());
