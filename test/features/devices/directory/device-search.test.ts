@@ -31,7 +31,8 @@ describe('logins by a token', () => {
     assert.deepEqual([right, wrong.filter((answer) => answer === 'bad-credentials').length], ['p/a', 20]);
     const repeated: Promise<string>[] = [];
     for (let ms = 0; ms < 1000; ms += 5) {
-      repeated.push(logIn('guess 0'), logIn(`eyJhbGc.${'a'.repeat(40)}${ms}.${'b'.repeat(43)}`));
+      // A new token from the same address would be held back before it causes a question.
+      repeated.push(logIn('guess 0'), logIn(`another guess ${ms}`, `10.0.1.${ms / 5}:1`));
       await cluster.pass(5);
     }
     assert.deepEqual(new Set(await cluster.settle(Promise.all(repeated))), new Set(['bad-credentials']));
