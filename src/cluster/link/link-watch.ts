@@ -211,8 +211,8 @@ export class LinkWatch {
 
   /** Probes are slow when two members fail together: each is asked to help with the other, and the prober then doubts itself. */
   #reportSilent(peer: LinkPeer, quietLooks: number): void {
-    // A member that has objected is not accused again.
-    if (quietLooks > reportLooks && this.#findMember(peer.name)?.status !== 'suspect') return;
+    // A member that has objected is accused only once more: without any link, it needs the first datagram to learn that it should not object.
+    if (quietLooks > reportLooks + 1 && this.#findMember(peer.name)?.status !== 'suspect') return;
     if (![...this.#ways.keys()].some((other) => this.#isSound(other))) return;
     this.#report(peer, 'silent');
   }
