@@ -9,6 +9,7 @@ import { RegistryServer } from './embedded/registry-server.js';
 import type { StreamAcceptor } from '../../cluster/link/api.js';
 import type { RegistryProvider } from './api/registry-backend.js';
 import type { Secrets } from '../../core/secrets.js';
+import type { Membership } from '../../cluster/membership/api.js';
 import type { SharedTable } from '../../cluster/table/api.js';
 import { CounterMetrics, type CounterReading } from '../../io/metrics/counter-metrics.js';
 import type { RegistryHostOptions, Voters } from './node-registry.js';
@@ -59,7 +60,7 @@ export async function startEmbedded(host: FeatureHost<RegistryHostOptions>): Pro
     (status) => rows.announce(status),
   );
   await server.start();
-  noteOpening(host.startup, 'voter', () => server.awaitsVote(rows.lists()));
+  noteOpening(host.startup, 'voter', () => server.awaitsVote(rows.currentLists(parts.membership)));
   dataKeysOf(host).erasers.add(() => server.eraseHistory());
   const metrics = new CounterMetrics(environment, () => readMetrics(server));
   const voters = (): readonly string[] => server.status.voters;
@@ -116,28 +117,44 @@ class VoterRows {
   }
 
   addresses(): readonly string[] {
-    return [...new Set(this.lists().flat())];
+    return [...new Set(this.#lists().flatMap(({ voters }) => voters))];
   }
 
-  /** The voters, as each other voter knows them. */
-  lists(): readonly (readonly string[])[] {
+  /**
+   * The voters, as each other voter knows them. A removed voter keeps its last list, so only the nodes count that all lists name. If there
+   * is no such node, as when the lists have other addresses than the members, all count.
+   */
+  currentLists(membership: Pick<Membership, 'findMember'>): readonly (readonly string[])[] {
+    const all = this.#lists();
+    const current = all.filter(({ node }) => {
+      const address = membership.findMember(node)?.address;
+      return address !== undefined && all.every(({ voters }) => voters.includes(address));
+    });
+    return (current.length > 0 ? current : all).map(({ voters }) => voters);
+  }
+
+  #lists(): readonly { readonly node: string; readonly voters: readonly string[] }[] {
     const rows = this.#rows();
     // With two registries, all nodes without a voter choose the same one.
-    const chosen = this.#group || rows.map(([group]) => group).toSorted()[0];
-    return rows.filter(([group]) => group === chosen).map(([, row]) => bytesToText(row).split(' ', votersMax));
+    const chosen = this.#group || rows.map(({ group }) => group).toSorted()[0];
+    return rows
+      .filter(({ group }) => group === chosen)
+      .map(({ node, row }) => ({ node, voters: bytesToText(row).split(' ', votersMax) }));
   }
 
-  #rows(): readonly (readonly [group: string, row: Uint8Array])[] {
-    return this.#table.nodes().flatMap((node) => Array.from(this.#table.rowsOf(node)));
+  #rows(): readonly { readonly node: string; readonly group: string; readonly row: Uint8Array }[] {
+    return this.#table
+      .nodes()
+      .flatMap((node) => Array.from(this.#table.rowsOf(node), ([group, row]) => ({ node: node.name, group, row })));
   }
 
   #checkGroups(): void {
     const other =
-      this.#group === '' || this.#hasWarned ? undefined : this.#rows().find(([group]) => group !== this.#group);
+      this.#group === '' || this.#hasWarned ? undefined : this.#rows().find(({ group }) => group !== this.#group);
     if (other === undefined) return;
     this.#hasWarned = true;
     const text = 'this cluster has two registries, whose locks do not exclude each other: stop the voters of one';
-    this.#logger.error(text, { otherVoters: bytesToText(other[1]) });
+    this.#logger.error(text, { otherVoters: bytesToText(other.row) });
   }
 }
 

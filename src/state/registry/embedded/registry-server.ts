@@ -89,7 +89,7 @@ export class RegistryServer {
 
   /**
    * The other voters count on this address, but it has lost its disk and has not been admitted again. Until then the registry cannot lose
-   * a further voter. `lists` has the voters as each of the others knows them. All must agree, because a removed voter keeps its last list.
+   * a further voter. `lists` has the voters as each of the others knows them. All must agree, because one of them may be out of date.
    */
   awaitsVote(lists: readonly (readonly string[])[]): boolean {
     if (this.#hasVoted || this.#fault !== undefined || this.#deps.storage === undefined) return false;

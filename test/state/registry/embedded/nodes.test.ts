@@ -111,6 +111,21 @@ describe('registry/embedded: whole nodes', function nodes() {
     assert.equal(findOpening(startup), undefined);
   });
 
+  it('is not ready without its vote, although a voter that was removed earlier does not know it', async () => {
+    const { cluster, voters, options, guest } = await startVoters(3);
+    const operator = guest.createBackend(voters, 20_000);
+    await cluster.settle(operator.changeVoters('remove', 'v1:7700'));
+    await cluster.settle(cluster.start('v3', options));
+    await cluster.settle(operator.changeVoters('add', 'v3:7700'));
+    for (const name of ['v2', 'v3']) cluster.kill(name, 'reset');
+    cluster.disk('v3').erase();
+    const { startup } = await cluster.settle(cluster.start('v3', options));
+    await cluster.pass(3000);
+    assert.equal(findOpening(startup), 'voter');
+    await cluster.settle(cluster.start('v2', options));
+    await cluster.until(() => findOpening(startup) === undefined);
+  });
+
   it('moves to another voter with a large state, and refuses changes that cannot work @slow', async () => {
     const { cluster, voters, guest } = await startVoters(1);
     const operator = guest.createBackend(voters, 20_000);
