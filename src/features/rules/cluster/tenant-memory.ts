@@ -41,7 +41,7 @@ function startWatch({ parts }: HostNode, tenant: string): () => void {
     for (const { part, overCount } of share.accounts) {
       if (overCount === (told.get(part) ?? 0)) continue;
       told.set(part, overCount);
-      log.warn('the rules of a tenant have no memory left: raise its ruleBytesMax', { tenant, part });
+      log.warn('the rules of a tenant have no memory left: raise its ruleMax', { tenant, part });
     }
   };
   const cancelLook = onGrid(parts.clock, lookMs, warn);

@@ -44,7 +44,7 @@ export class MemoryAccount {
   refuse(): ClusterError {
     this.overCount += 1;
     const what = `${this.bytesMax} bytes for ${parts[this.part][1]}`;
-    return new ClusterError('overloaded', `the rules of the tenant have used their ${what}; see its ruleBytesMax`);
+    return new ClusterError('overloaded', `the rules of the tenant have used their ${what}; see its ruleMax`);
   }
 }
 
