@@ -211,7 +211,7 @@ export class LinkWatch {
 
   /** Probes are slow when two members fail together: each is asked to help with the other, and the prober then doubts itself. */
   #reportSilent(peer: LinkPeer, quietLooks: number): void {
-    // A member that has objected is accused only once more: without any link, it needs the first datagram to learn that it should not object.
+    // A member that has objected is accused only once more. One without any link objects the first time, because it drops gossip only from the second datagram on.
     if (quietLooks > reportLooks + 1 && this.#findMember(peer.name)?.status !== 'suspect') return;
     if (![...this.#ways.keys()].some((other) => this.#isSound(other))) return;
     this.#report(peer, 'silent');
