@@ -1,4 +1,4 @@
-import { isPair, Scalar, visit } from 'yaml';
+import { isPair, isScalar, type Pair, Scalar, visit } from 'yaml';
 import { parseYaml } from './yaml.js';
 
 /**
@@ -11,8 +11,8 @@ export function findDoubts({ file, text }: { readonly file: string; readonly tex
     visit(document.tree, {
       Scalar: (key, { value, type, range }, parents) => {
         const pair = parents.at(-1);
-        const isLoneNumber = key === 'key' && isPair(pair) && pair.value === null && /^\d+$/.test(String(value));
-        const doubt = isLoneNumber ? loneNumber : findDoubt(String(value), type);
+        const ofName = key === 'key' && isPair(pair) ? findNameDoubt(String(value), pair) : undefined;
+        const doubt = ofName ?? findDoubt(String(value), type);
         if (doubt === undefined) return undefined;
         const { line, column } = document.placeAt(range?.[0] ?? 0);
         return lines.push(`${file}:${line}:${column}: ${doubt}`) < doubtsMax ? undefined : visit.BREAK;
@@ -27,8 +27,23 @@ const doubtsMax = 10;
 const loneNumber = 'this number is a name without a value; write decimals with a dot, as in 1.5';
 /** Addresses have a colon. Their fields take commas. */
 const wordOrTopic = /^(?:[\w-]+|\/[^\s:]*)$/;
+/** Products take these without a value, as released, although the default may be the opposite of what was meant. */
+const policy = /^if[_-]?(?:invalid|unknown|unreachable)$/i;
+/** Many countries write 1095 days as `1.095d`. */
+const groupedAmount = /^[1-9]\d{0,2}\.\d{3} ?(?:ms|[smhd]|(?:sec|second|min|minute|hour|day)s?|[kmgt]i?b)$/i;
+
+function findNameDoubt(name: string, { value }: Pair): string | undefined {
+  if (value === null && /^\d+$/.test(name)) return loneNumber;
+  const isEmpty = value === null || (isScalar(value) && (value.value ?? '') === '');
+  return isEmpty && policy.test(name)
+    ? 'this field is empty, so its default holds; give a value, or remove it'
+    : undefined;
+}
 
 function findDoubt(text: string, type: Scalar.Type | undefined): string | undefined {
+  if (groupedAmount.test(text)) {
+    return 'the dot here begins decimals; write thousands without it, or a fraction with a smaller unit';
+  }
   if (text !== text.normalize() && /\p{M}|[\u1100-\u11ff]/u.test(text)) {
     return 'an accent here is a separate character, so the text differs from what most devices send; type it again';
   }

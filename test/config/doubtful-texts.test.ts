@@ -34,6 +34,20 @@ describe('a doubtful text', () => {
     assert.deepEqual(doubtsOf('a: { n: 1, 5: x }\nb: [1,5]'), []);
   });
 
+  it('is a time or a size whose dot may mean thousands', () => {
+    for (const line of ['maxAge: 1.095d', 'wait: "1.500 ms"', 'max: 1.024MiB']) {
+      assert.match(doubtsOf(line).join(), /^a.yaml:1:\d+: the dot here begins decimals/, line);
+    }
+    assert.deepEqual(doubtsOf('a: [1.5d, 0.125s, 1095d, 1.0955h, 1.095, 1.095V]'), []);
+  });
+
+  it('is a policy without a value', () => {
+    for (const line of ['ifInvalid:', 'if_unknown: ""', 'ifUnreachable: # refuse']) {
+      assert.match(doubtsOf(line).join(), /^a.yaml:1:1: this field is empty, so its default holds/, line);
+    }
+    assert.deepEqual(doubtsOf('ifInvalid: refuse\ntitle:\nifIndex:'), []);
+  });
+
   it('is named at most ten times', () => {
     assert.equal(doubtsOf("- ' a'\n".repeat(50)).length, 10);
   });
