@@ -25,10 +25,10 @@ export async function startOidc(node: ClusterNode, given: object): Promise<OidcC
   provider.serve(outside);
   const oidc = {
     roles: {},
+    tls: { ca: pem('cluster-ca') },
     ...given,
     ...oidcClient,
     issuer: provider.issuer,
-    tls: { ca: pem('cluster-ca') },
     url: outside,
   };
   const opened = createConsole(node, { listen: '127.0.0.1:0', oidc });

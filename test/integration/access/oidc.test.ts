@@ -5,6 +5,7 @@ import { resolveNodeConfig } from '../../../src/cli/node-config.js';
 import { type ClusterNode, createConsole } from '../../../src/index.js';
 import { Client, Consoles } from '../console/console-fixture.js';
 import { type OidcConsole, startOidc } from './oidc-ways.js';
+import { pem } from './site.js';
 import { Browser } from './test-provider.js';
 
 describe('a console with an OIDC provider', function suite() {
@@ -45,6 +46,16 @@ describe('a console with an OIDC provider', function suite() {
     assert.equal(await client.status('tokens/create', { label: 'longer' }), 403);
     await client.text('logout', {});
     assert.equal(await client.status('members'), 401);
+  });
+
+  it('trusts the provider by ca, the older name of tls.ca', async () => {
+    const older = await startOidc(node, { roles: { staff: ['night-shift'] }, tls: undefined, ca: pem('cluster-ca') });
+    try {
+      const authorization = `Bearer ${await older.provider.fetchToken('staff')}`;
+      assert.equal(await new Client(older.url, { authorization }).status('members'), 200);
+    } finally {
+      older.provider.stop();
+    }
   });
 
   it('gives one user at most 25 live answers', async () => {
