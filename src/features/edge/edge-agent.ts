@@ -25,8 +25,13 @@ export interface EdgeAgentParts extends StoppageParts {
 
 /** First and longest pause between two tries to reach a hub. */
 const redial: Backoff = { backoffMs: 500, backoffMaxMs: 15_000 };
-/** The pause after a connection that has worked. Its node may only have stopped, and another one takes the records at once. */
-const redialSoon: Backoff = { backoffMs: 100, backoffMaxMs: 100 };
+/**
+ * The pause after a connection that has worked. Its node may only have stopped, and another one takes the records at once. The pause grows while
+ * connections end early, so that a fleet does not overload a hub that answers and then fails.
+ */
+const redialSoon: Backoff = { backoffMs: 100, backoffMaxMs: redial.backoffMaxMs };
+/** A connection that has worked for this time lets the pauses begin again with the shortest one. */
+const steadyMs = 5000;
 /** How often positions are remembered. A lost one only costs a question to the hub. */
 const saveMs = 5000;
 /**
@@ -49,6 +54,10 @@ export class EdgeAgent {
   /** Aborted when the streams of this edge have changed. */
   #planning: AbortController | undefined;
   #tries = 0;
+  /** How many answered connections were lost since one has lasted. */
+  #losses = 0;
+  /** When the hub first answered on this connection. */
+  #workingSinceMs: number | undefined;
   #isStopped = false;
   #isSaveFailing = false;
   #cancelDial: CancelTimer = () => undefined;
@@ -150,10 +159,9 @@ export class EdgeAgent {
     this.#cancelDecision();
     this.#hub?.close();
     this.#hub = undefined;
-    const hasWorked = this.#awaySinceMs === undefined;
     this.#awaySinceMs ??= this.#parts.clock.wallMs();
     this.#offered = undefined;
-    this.#redial(hasWorked ? redialSoon : redial);
+    this.#redial();
   }
 
   /** Offers the streams and follows the answers. Resolves with true when there is something else to offer; the connection stays then. */
@@ -168,6 +176,7 @@ export class EdgeAgent {
     try {
       for await (const wanted of hub.plan(offered, signal)) {
         this.#tries = 0;
+        this.#workingSinceMs ??= this.#parts.clock.now();
         this.#stoppage.end();
         this.#awaySinceMs = undefined;
         this.#follow(hub, wanted);
@@ -192,10 +201,15 @@ export class EdgeAgent {
     });
   }
 
-  #redial(backoff: Backoff): void {
+  #redial(): void {
     if (this.#isStopped) return;
     const { clock, random } = this.#parts;
-    const pause = retryDelayMs(backoff, this.#tries, random);
+    const sinceMs = this.#workingSinceMs;
+    this.#workingSinceMs = undefined;
+    if (sinceMs !== undefined && clock.now() - sinceMs >= steadyMs) this.#losses = 0;
+    const hasWorked = sinceMs !== undefined;
+    const pause = retryDelayMs(hasWorked ? redialSoon : redial, hasWorked ? this.#losses : this.#tries, random);
+    if (hasWorked) this.#losses += 1;
     this.#tries += 1;
     this.#cancelDial = clock.setTimer(after(clock.now(), pause), () => void this.#connect());
   }

@@ -1,0 +1,53 @@
+import assert from 'node:assert/strict';
+import { silentLogger } from '../../../src/core/logger.js';
+import { SeededRandom } from '../../../src/core/random.js';
+import { sleep } from '../../../src/core/time/waiting.js';
+import { EdgeAgent, type EdgeAgentParts } from '../../../src/features/edge/edge-agent.js';
+import { Concerns } from '../../../src/host/concerns.js';
+import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
+import { SimCluster } from '../../../src/testing/sim-cluster.js';
+
+const nothing = (): undefined => undefined;
+
+/** The pauses of an edge in two minutes. Its hub answers once on each connection, and drops it after `lifeMsOf` its number. */
+async function findPauses(lifeMsOf: (connection: number) => number): Promise<readonly number[]> {
+  const cluster = new SimCluster(1, []);
+  const clock = cluster.simulator;
+  const pauses: number[] = [];
+  let lostAtMs: number | undefined;
+  async function* plan(): AsyncGenerator<readonly never[]> {
+    if (lostAtMs !== undefined) pauses.push(clock.now() - lostAtMs);
+    yield [];
+    await sleep(clock, lifeMsOf(pauses.length));
+    lostAtMs = clock.now();
+  }
+  const parts: unknown = {
+    dial: async () => ({ hub: 'hub', plan, close: nothing }),
+    streams: { offered: async () => [], undecided: () => [], listen: () => nothing, answered: nothing },
+    memory: { load: () => [], save: nothing },
+    clock,
+    random: new SeededRandom(1),
+    metrics: noMetrics,
+    logger: silentLogger,
+    concerns: new Concerns(clock),
+  };
+  const agent = new EdgeAgent(parts as EdgeAgentParts);
+  agent.start();
+  await cluster.pass(120_000);
+  agent.stop();
+  return pauses;
+}
+
+describe('an edge whose hub answers and then drops the link', () => {
+  it('makes longer and longer pauses', async () => {
+    const pauses = await findPauses(() => 10);
+    assert.ok(pauses.length < 25, `${pauses.length} dials`);
+    assert.ok(Math.max(...pauses) <= 15_001);
+  });
+
+  it('dials at once after the first loss, and after each connection that has lasted', async () => {
+    const pauses = await findPauses((connection) => (connection < 8 ? 10 : 6000));
+    assert.ok(pauses.length > 10);
+    assert.ok(Math.max(...pauses.slice(0, 1), ...pauses.slice(8)) <= 101);
+  });
+});
