@@ -1,0 +1,43 @@
+import assert from 'node:assert/strict';
+import { ClusterError } from '../../../src/core/errors.js';
+import type { CopyParts } from '../../../src/state/streams/copies/copy-context.js';
+import type { HeldRow } from '../../../src/state/streams/copies/held-stream.js';
+import { StrictEntry } from '../../../src/state/streams/copies/strict-entry.js';
+
+const holders = [
+  { name: 'a', holder: 'disk of a' },
+  { name: 'b', holder: 'disk of b' },
+];
+
+/** Node `a` takes over, and then somebody else writes these fields to the entry. */
+async function takeOverAndChange(change: object): Promise<{ entry: StrictEntry; stored: { value: string } }> {
+  const stored = { value: '', revision: 0 };
+  const registry = {
+    get: async () => (stored.revision === 0 ? undefined : { ...stored }),
+    put: async (_path: string, value: string, { ifRevision }: { readonly ifRevision: number }) => {
+      if (ifRevision !== stored.revision) throw new ClusterError('conflict', 'the entry has changed');
+      return Object.assign(stored, { value, revision: ifRevision + 1 }).revision;
+    },
+  };
+  const parts: unknown = { self: 'a', clock: { now: () => 0 }, registry };
+  const row: unknown = { id: 'id', holder: 'disk of a', terms: [] };
+  const entry = new StrictEntry('orders', parts as CopyParts);
+  await entry.takeOver(row as HeldRow, 'first');
+  await registry.put('', JSON.stringify({ ...JSON.parse(stored.value), ...change }), { ifRevision: stored.revision });
+  return { entry, stored };
+}
+
+describe('the first list of a new home, if the entry has changed since the takeover', () => {
+  it('is written at the second try if the term is the same', async () => {
+    const { entry, stored } = await takeOverAndChange({});
+    assert.equal(await entry.list('first', holders), true);
+    assert.match(stored.value, /"holders":\["disk of a","disk of b"\]/);
+  });
+
+  it('is not written if another node has taken over', async () => {
+    const { entry, stored } = await takeOverAndChange({ home: 'b', term: 'second' });
+    const { value } = stored;
+    assert.equal(await entry.list('first', holders), false);
+    assert.equal(stored.value, value);
+  });
+});
