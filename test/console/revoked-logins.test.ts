@@ -100,6 +100,20 @@ describe('live data of the console', () => {
     assert.equal(live.isOpen, false);
   });
 
+  it('ends within a second after a logout while the node of its session does not answer, and the logout says so', async () => {
+    const { cluster, send, logins, admit } = await start();
+    const { login } = await logins.cookie();
+    const live = (await admit(login))();
+    cluster.kill('home', 'silent');
+    const { clock } = cluster.node('viewer').parts;
+    const startMs = clock.wallMs();
+    const answer = await send('logout', login, {});
+    assert.equal(live.isOpen, false);
+    assert.ok(clock.wallMs() - startMs < 2000);
+    assert.equal(readField(answer, 'status'), 503);
+    assert.match(String(readField(answer, 'body')), /node home keeps the session/);
+  });
+
   it('does not lock its user out with the old password that it ends with', async () => {
     const { cluster, setAccount, send, admit } = await start();
     for (let count = 0; count < 21; count += 1) (await admit(basic(password)))();

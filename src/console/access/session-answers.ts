@@ -71,10 +71,9 @@ async function logIn({ guard, cookies, audit, logins }: SessionParts, request: C
 }
 
 async function logOut({ cookies, audit }: SessionParts, request: ConsoleRequest): Promise<PlainAnswer> {
-  const user = (await cookies.find(request))?.user;
-  const cookie = await cookies.end(request);
+  const { header, user } = await cookies.end(request);
   if (user !== undefined) {
-    audit.record({ user: user.name, from: request.from, action: 'logout', subject: '', result: 'done' });
+    audit.record({ user, from: request.from, action: 'logout', subject: '', result: 'done' });
   }
-  return { ...jsonAnswer(undefined), headers: { 'set-cookie': cookie } };
+  return { ...jsonAnswer(undefined), headers: { 'set-cookie': header } };
 }

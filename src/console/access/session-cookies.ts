@@ -1,7 +1,9 @@
+import { ClusterError } from '../../core/errors.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { Secrets } from '../../core/secrets.js';
+import { within } from '../../core/time/waiting.js';
 import { call, defineService } from '../../cluster/rpc/contract.js';
-import { ask, nodesOf } from '../../host/operations/ask-nodes.js';
+import { ask, askEach, nodesOf } from '../../host/operations/ask-nodes.js';
 import { wiresOf } from '../../host/operations/wire.js';
 import type { ConsoleNode } from '../console-node.js';
 import { type ConsoleRequest, readHeader } from '../http-message.js';
@@ -19,6 +21,17 @@ export const sessionsContract = defineService('scalebus.console', {
   },
 });
 const { findSession, endSession } = wiresOf(sessionsContract);
+
+/** After this time a logout tells the other nodes without an answer from the node of the session. */
+const homeWaitMs = 500;
+
+/** The result of a logout. */
+export interface Logout {
+  /** The header `set-cookie`. */
+  readonly header: string;
+  /** The name of the user, if there was a session. */
+  readonly user: string | undefined;
+}
 
 /** What cookies are made from. */
 export interface CookieParts {
@@ -71,17 +84,33 @@ export class SessionCookies {
     return this.#parts.sessions.onEnd(this.#read(request)?.token ?? '', handle);
   }
 
-  /** Returns the header `set-cookie`. Without a session no node is asked, so that a stranger cannot make all of them work. */
-  async end(request: ConsoleRequest): Promise<string> {
-    const { rpc } = this.#parts.node;
+  /**
+   * Ends a session at all nodes that answer. If its node says that there is none, no other node is asked, so that a stranger cannot make all of them
+   * work. Rejects with `unavailable` if its node does not confirm the end.
+   */
+  async end(request: ConsoleRequest): Promise<Logout> {
+    const header = toCookie(request, '', 0);
     const cookie = this.#read(request);
-    if (cookie !== undefined && (await this.#findSession(cookie)) !== undefined) {
-      await ask(rpc, endSession, cookie.token, { node: cookie.home });
-      // Any node may have live data of the session. One that misses this finds out with its next check.
-      const others = nodesOf(rpc, sessionsContract).filter((node) => node !== cookie.home);
-      await Promise.allSettled(others.map((node) => ask(rpc, endSession, cookie.token, { node, timeoutMs: 1000 })));
-    }
-    return toCookie(request, '', 0);
+    if (cookie === undefined) return { header, user: undefined };
+    const finding = this.#findSession(cookie);
+    // A failure counts like silence: the session may exist, and the call that ends it reports the fault.
+    const mayExist = await within(this.#parts.node.parts.clock, homeWaitMs, finding, 'no answer').then(
+      (found) => found !== undefined,
+      () => true,
+    );
+    if (!mayExist) return { header, user: undefined };
+    await this.#endEverywhere(cookie);
+    const [found] = await Promise.allSettled([finding]);
+    return { header, user: found.status === 'fulfilled' ? found.value?.user.name : undefined };
+  }
+
+  /** Any node may have live data of the session. One that misses this finds out with its next check. */
+  async #endEverywhere({ token, home }: Cookie): Promise<void> {
+    const { missing } = await askEach(this.#parts.node.rpc, endSession, token, { timeoutMs: 1000 });
+    const isListed = nodesOf(this.#parts.node.rpc, sessionsContract).includes(home);
+    if (isListed && !missing.some(({ node }) => node === home)) return;
+    const text = `node ${home} keeps the session and does not answer. Live data at the other nodes has ended; log out again when it is back`;
+    throw new ClusterError('unavailable', text);
   }
 
   async #findSession({ token, home }: Cookie): Promise<SessionUser | undefined> {
