@@ -6,7 +6,7 @@ import { setAccountPassword } from '../state/resources/api/account-password.js';
 import { ApiTokens } from './access/api-tokens.js';
 import { Logins } from './access/logins.js';
 import { OidcLogin } from './access/oidc-login.js';
-import { SessionCookies } from './access/session-cookies.js';
+import { createTokenNews, SessionCookies } from './access/session-cookies.js';
 import { hostOf } from '../host/host-of.js';
 import type { ClusterNode } from '../node/cluster-node.js';
 import type { ConsoleParts } from './console-app.js';
@@ -31,13 +31,14 @@ export function openLogins(
     sha256: (bytes) => createHash('sha256').update(bytes).digest(),
   });
   const oidc = options.oidc && new OidcLogin(options.oidc, { clock, access, secrets });
+  const news = createTokenNews(node, sessions);
   return {
     oidc,
     logins,
     authenticate,
     recheckMs,
-    cookies: new SessionCookies({ node, secrets, logins, sessions, oidc }),
-    tokens: new ApiTokens({ registry: hostOf(node).api(registry), clock, logger, access, logins, secrets }),
+    cookies: new SessionCookies({ node, clock, secrets, logins, sessions, oidc }),
+    tokens: new ApiTokens({ registry: hostOf(node).api(registry), clock, logger, access, logins, secrets, news }),
     setPassword: (account, password) => setAccountPassword(node, { account, password, by: account }),
   };
 }

@@ -67,7 +67,14 @@ describe('an open connection of the console', () => {
     const consoles = names.map((name) => {
       const node = cluster.node(name);
       const { sessions } = serveConsole(node);
-      const cookies = new SessionCookies({ node, sessions, logins, secrets: new NodeSecrets(), oidc: undefined });
+      const cookies = new SessionCookies({
+        node,
+        clock: node.parts.clock,
+        sessions,
+        logins,
+        secrets: new NodeSecrets(),
+        oidc: undefined,
+      });
       return { cookies, guard: createGuard({ clock: node.parts.clock, cookies }) };
     });
     await cluster.pass(5000);

@@ -4,6 +4,7 @@ import { resolveAccess } from '../../src/cluster/access/options.js';
 import type { Answer } from '../../src/console/http-message.js';
 import { openConsole } from '../../src/console/open-console.js';
 import { CancelSource } from '../../src/core/cancel.js';
+import { after } from '../../src/core/clock.js';
 import { readField } from '../../src/core/errors.js';
 import { textToBytes } from '../../src/core/text.js';
 import { auditOf } from '../../src/host/node-audit.js';
@@ -112,6 +113,24 @@ describe('live data of the console', () => {
     assert.ok(clock.wallMs() - startMs < 2000);
     assert.equal(readField(answer, 'status'), 503);
     assert.match(String(readField(answer, 'body')), /node home keeps the session/);
+  });
+
+  it('ends within a second with its token while the registry does not answer, which deletes the token later', async () => {
+    const { cluster, send, logins, admit } = await start();
+    const { login } = await logins.token();
+    const live = (await admit(login))();
+    cluster.kill('home', 'silent');
+    const { clock } = cluster.node('viewer').parts;
+    const startMs = clock.wallMs();
+    let wasOpen = true;
+    clock.setTimer(after(clock.now(), 1000), () => void (wasOpen = live.isOpen));
+    const answer = await send('tokens/revoke', login, { id: login.authorization.split('_')[1] });
+    assert.deepEqual([wasOpen, readField(answer, 'status')], [false, 503]);
+    assert.ok(clock.wallMs() - startMs < 3000);
+    assert.equal(readField(await send('tokens', login), 'status'), 401);
+    await cluster.settle(cluster.start('home', { registry: true, data: 'data' }));
+    await cluster.pass(15_000);
+    assert.equal(readField(await send('tokens', basic(password)), 'body'), '[]\n');
   });
 
   it('does not lock its user out with the old password that it ends with', async () => {

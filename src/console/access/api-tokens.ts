@@ -7,12 +7,15 @@ import { base64ToBytes } from '../../core/base64.js';
 import type { Clock } from '../../core/clock.js';
 import { BoundedMap } from '../../core/collections/bounded-map.js';
 import { ClusterError } from '../../core/errors.js';
+import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
 import { withoutUndefined } from '../../core/option-checks.js';
 import type { Secrets } from '../../core/secrets.js';
 import { createSerializer } from '../../core/time/serializer.js';
+import { within } from '../../core/time/waiting.js';
 import type { Registry, RegistryEvent } from '../../state/registry/api.js';
 import { Caller } from './caller.js';
+import { EndedTokens, type TokenNews } from './ended-tokens.js';
 import type { Logins } from './logins.js';
 import { findStoredToken, type StoredToken } from './stored-token.js';
 import { readLoginName } from '../../core/tenant-names.js';
@@ -25,6 +28,7 @@ export interface TokenParts {
   readonly access: Access;
   readonly logins: Logins;
   readonly secrets: Secrets;
+  readonly news: TokenNews;
 }
 
 /** A token without its secret. */
@@ -39,6 +43,10 @@ export interface TokenWish extends Pick<StoredToken, 'label' | 'rights'> {
 
 const folder = '/scalebus/tokens';
 const tokenPattern = /^sbt_([\da-f]{12})_[\da-f]{64}$/;
+/** After this time a revocation goes from console to console. */
+const registryWaitMs = 500;
+/** The caller then waits this long for the registry, which is enough for an election. */
+const electionWaitMs = 2000;
 const tokensOfUserMax = 100;
 /** Every account may have tokens, and none of them must fill the registry. */
 const rightsLengthMax = 4096;
@@ -57,12 +65,19 @@ export class ApiTokens {
   /** By user. Requests that come together would all find room. */
   readonly #turns = new BoundedMap<string, ReturnType<typeof createSerializer>>(1000);
   readonly #revocations = new Revocations();
+  readonly #ended: EndedTokens;
+  readonly #unlisten: Unlisten;
   #hasRegistry = false;
   #following: Promise<void> | undefined;
   #watch: { unsubscribe(): void } | undefined;
 
   constructor(parts: TokenParts) {
     this.#parts = parts;
+    this.#ended = new EndedTokens({ clock: parts.clock, logger: parts.logger, remove: (id) => this.#remove([id]) });
+    this.#unlisten = parts.news.onEnd((id) => {
+      this.#ended.add(id);
+      this.#forget(id);
+    });
     parts.registry.whenPresent(() => void (this.#hasRegistry = true));
   }
 
@@ -148,20 +163,40 @@ export class ApiTokens {
     return (await this.#readAll()).filter((one) => one.expiresMs > nowMs && mayHandle(caller, one));
   }
 
-  /** Rejects with `not-found`, also for the token of somebody else. */
+  /** Rejects with `not-found`, also for the token of somebody else, and with `unavailable` if the token has ended only at the consoles that answer. */
   async revoke(caller: Caller, id: string): Promise<void> {
-    const all = await this.#readAll();
-    if (!all.some((one) => one.id === id && mayHandle(caller, one))) {
-      throw new ClusterError('not-found', `${caller.name} has no such token; see scalebus token ls`);
-    }
-    const ended = all.filter((one) => one.id === id || one.parent === id);
-    const writes = ended.map((one) => ({ type: 'delete', path: `${folder}/${one.id}` }) as const);
-    await this.#parts.registry.commit({ conditions: [], writes });
-    this.#forget(id);
+    const { clock, news } = this.#parts;
+    const known = this.#known.get(id);
+    const revoking = this.#revokeInRegistry(caller, id);
+    // Without the registry, only a token that this console knows can be checked against the caller.
+    if (known === undefined || !mayHandle(caller, { id, ...known })) return revoking;
+    const [first] = await Promise.allSettled([within(clock, registryWaitMs, revoking)]);
+    if (first.status === 'fulfilled') return undefined;
+    const [second] = await Promise.allSettled([within(clock, electionWaitMs, this.#remove([id])), news.tellEnd(id)]);
+    if (second.status === 'fulfilled') return undefined;
+    const text =
+      'the registry has not stored the revocation. The consoles that answer refuse the token, and delete it when the registry is back; check with scalebus token ls then';
+    throw new ClusterError('unavailable', text, { cause: second.reason });
   }
 
   stop(): void {
     this.#watch?.unsubscribe();
+    this.#unlisten();
+    this.#ended.stop();
+  }
+
+  async #revokeInRegistry(caller: Caller, id: string): Promise<void> {
+    const all = await this.#readAll();
+    if (!all.some((one) => one.id === id && mayHandle(caller, one))) {
+      throw new ClusterError('not-found', `${caller.name} has no such token; see scalebus token ls`);
+    }
+    await this.#remove(all.filter((one) => one.id === id || one.parent === id).map((one) => one.id));
+    this.#forget(id);
+  }
+
+  async #remove(ids: readonly string[]): Promise<void> {
+    const writes = ids.map((id) => ({ type: 'delete', path: `${folder}/${id}` }) as const);
+    await this.#parts.registry.commit({ conditions: [], writes });
   }
 
   async #makeRoom(user: string): Promise<void> {
@@ -176,6 +211,7 @@ export class ApiTokens {
 
   /** A token that is only a moment old may still be on its way to this node. */
   async #find(id: string): Promise<StoredToken | undefined> {
+    if (this.#ended.has(id)) return undefined;
     if (this.#known.has(id) || this.#missing.has(id)) return this.#known.get(id);
     const entry = await this.#parts.registry.get(`${folder}/${id}`);
     if (entry === undefined) this.#missing.set(id, true);

@@ -1,3 +1,4 @@
+import type { Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { Secrets } from '../../core/secrets.js';
@@ -8,6 +9,7 @@ import { wiresOf } from '../../host/operations/wire.js';
 import type { ConsoleNode } from '../console-node.js';
 import { type ConsoleRequest, readHeader } from '../http-message.js';
 import type { Caller, ConsoleUser } from './caller.js';
+import type { TokenNews } from './ended-tokens.js';
 import type { Logins, SessionUser } from './logins.js';
 import type { OidcLogin } from './oidc-login.js';
 import { sessionMs, type SessionTable } from './session-table.js';
@@ -36,6 +38,7 @@ export interface Logout {
 /** What cookies are made from. */
 export interface CookieParts {
   readonly node: ConsoleNode;
+  readonly clock: Clock;
   readonly secrets: Secrets;
   readonly logins: Logins;
   readonly sessions: SessionTable;
@@ -94,7 +97,7 @@ export class SessionCookies {
     if (cookie === undefined) return { header, user: undefined };
     const finding = this.#findSession(cookie);
     // A failure counts like silence: the session may exist, and the call that ends it reports the fault.
-    const mayExist = await within(this.#parts.node.parts.clock, homeWaitMs, finding, 'no answer').then(
+    const mayExist = await within(this.#parts.clock, homeWaitMs, finding, 'no answer').then(
       (found) => found !== undefined,
       () => true,
     );
@@ -129,6 +132,18 @@ export class SessionCookies {
       ? { token, home }
       : undefined;
   }
+}
+
+/** The end of an API token travels like that of a session, under a name that no cookie can have. Earlier releases ignore it. */
+export function createTokenNews({ rpc }: ConsoleNode, sessions: SessionTable): TokenNews {
+  const prefix = 'token ';
+  return {
+    tellEnd: (id) => askEach(rpc, endSession, prefix + id, { timeoutMs: 1000 }),
+    onEnd: (handle) =>
+      sessions.listen((name) => {
+        if (name.startsWith(prefix)) handle(name.slice(prefix.length));
+      }),
+  };
 }
 
 interface Cookie {

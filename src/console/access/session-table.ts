@@ -53,6 +53,11 @@ export class SessionTable {
     return this.#ends.once(token, handle);
   }
 
+  /** Reports every end that this node hears of. */
+  listen(handle: (token: string) => void): Unlisten {
+    return this.#ends.listen(handle);
+  }
+
   /** Tells of the same end, from now on. */
   signalOf(token: string): RevokedSignal {
     return this.#ends.signalOf(token);
