@@ -17,17 +17,20 @@ const searchesMax = 2_000_000;
 
 interface Note {
   readonly bytes: Uint8Array;
-  readonly snapshot: ValueSnapshot;
+  /** A text has none, because it cannot change. */
+  readonly snapshot?: ValueSnapshot;
 }
 
 interface Found {
-  readonly value: object;
+  readonly value: unknown;
   readonly note: Note;
   readonly depth: number;
 }
 
 let [newer, older] = [new WeakMap<object, Note>(), new WeakMap<object, Note>()];
 let newerBytes = 0;
+/** A text cannot be a weak key. So only the newest one is known, and only while its bytes exist. */
+let newestText: { readonly bytes: WeakRef<Uint8Array>; readonly byBytes: WeakMap<Uint8Array, string> } | undefined;
 /** Known values that may still exist. While there is none, encoders look for none. */
 let liveCount = 0;
 let searchesLeft = 0;
@@ -38,39 +41,57 @@ export function isHeavy(value: unknown): boolean {
   return toLiveBytes(value, heavyBytes, false) > heavyBytes;
 }
 
+/** `isHeavy` for a text, and false for all other values. */
+export function isHeavyText(value: unknown): value is string {
+  return typeof value === 'string' && value.length > heavyBytes / 2;
+}
+
 /**
  * Keeps the bytes of a heavy value that was just decoded, so that `packKnown` need not encode it again. `bytes` MUST NOT change until the work has ended,
  * and later only if `isLent`. Bytes that need the definitions of a lane are not kept.
  */
 export function* rememberBytes(value: unknown, bytes: Uint8Array, isLent: boolean): Sliced<void> {
-  if (typeof value !== 'object' || value === null || !isSelfContained(bytes)) return;
-  if (!isHeavy(value)) return;
+  if (!isSelfContained(bytes)) return;
+  // No pause follows, because only this turn is sure to keep the bytes of a text.
+  if (isHeavyText(value)) return rememberText(value, isLent ? new Uint8Array(bytes) : bytes);
+  if (typeof value !== 'object' || value === null || !isHeavy(value)) return;
   yield;
   const snapshot = yield* ValueSnapshot.take(value);
   if (newerBytes > generationBytes) [older, newer, newerBytes] = [newer, new WeakMap(), 0];
   newer.set(value, { bytes: isLent ? new Uint8Array(bytes) : bytes, snapshot });
   newerBytes += bytes.length + snapshot.bytes;
+  searchWhileAlive(value);
+  yield;
+}
+
+function rememberText(text: string, bytes: Uint8Array): void {
+  newestText = { bytes: new WeakRef(bytes), byBytes: new WeakMap([[bytes, text]]) };
+  searchWhileAlive(bytes);
+}
+
+function searchWhileAlive(key: object): void {
   liveCount += 1;
   searchesLeft = searchesMax;
-  collected.register(value, undefined);
-  yield;
+  collected.register(key, undefined);
 }
 
 /** The bytes of a value that no program has got since `rememberBytes`. */
 export function findKnownBytes(value: unknown): Uint8Array | undefined {
-  return liveCount === 0 || typeof value !== 'object' || value === null ? undefined : findNote(value)?.bytes;
+  return liveCount === 0 ? undefined : findNote(value)?.bytes;
 }
 
 /** Encodes a known value, or a small message that has one in it. Returns `undefined` for all others, also if a program has changed the value. */
 export function packKnown(message: unknown): Uint8Array | undefined {
-  if (searchesLeft === 0 || liveCount === 0 || typeof message !== 'object' || message === null) return undefined;
+  if (searchesLeft === 0 || liveCount === 0) return undefined;
+  if (typeof message !== 'object' && !isHeavyText(message)) return undefined;
   searchesLeft -= 1;
-  if (searchesLeft === 0) [older, newer, newerBytes] = [new WeakMap(), new WeakMap(), 0];
+  if (searchesLeft === 0) [older, newer, newerBytes, newestText] = [new WeakMap(), new WeakMap(), 0, undefined];
   try {
     const found = new Search().run(message);
     if (found === undefined) return undefined;
     const { value, note, depth } = found;
-    if (depth + note.snapshot.depth > dataDepthMax || !note.snapshot.matches(value)) return undefined;
+    const { snapshot } = note;
+    if (snapshot !== undefined && (depth + snapshot.depth > dataDepthMax || !snapshot.matches(value))) return undefined;
     searchesLeft = searchesMax;
     if (value === message) return note.bytes;
     return finishNow(packInSlices(message, { value, bytes: note.bytes }))?.bytes;
@@ -80,8 +101,10 @@ export function packKnown(message: unknown): Uint8Array | undefined {
   }
 }
 
-function findNote(value: object): Note | undefined {
-  return newer.get(value) ?? older.get(value);
+function findNote(value: unknown): Note | undefined {
+  if (typeof value === 'object' && value !== null) return newer.get(value) ?? older.get(value);
+  const bytes = isHeavyText(value) ? newestText?.bytes.deref() : undefined;
+  return bytes !== undefined && newestText?.byBytes.get(bytes) === value ? { bytes } : undefined;
 }
 
 /** Finds the known value in a message whose other parts are few, and only lists, plain objects and data without parts. */
@@ -89,18 +112,19 @@ class Search {
   #left = aroundPartsMax;
   #found: Found | undefined;
 
-  run(message: object): Found | undefined {
+  run(message: unknown): Found | undefined {
     return this.#visit(message, 0) ? this.#found : undefined;
   }
 
   #visit(value: unknown, depth: number): boolean {
     this.#left -= 1;
     if (this.#left < 0 || depth >= dataDepthMax) return false;
-    if (typeof value !== 'object' || value === null) return isData(value, depth);
     const note = this.#found === undefined ? findNote(value) : undefined;
-    if (note === undefined) return this.#visitInside(value, depth);
-    this.#found = { value, note, depth };
-    return true;
+    if (note !== undefined) {
+      this.#found = { value, note, depth };
+      return true;
+    }
+    return typeof value === 'object' && value !== null ? this.#visitInside(value, depth) : isData(value, depth);
   }
 
   #visitInside(value: object, depth: number): boolean {

@@ -6,7 +6,7 @@ import { isWellFormed } from '../../core/text.js';
 import type { Sliced } from '../../core/time/slices.js';
 import type { LaneDecoder, LaneEncoder } from './api.js';
 import { checkWidth, malformed, toPackable } from './data-codec.js';
-import { packKnown } from './known-bytes.js';
+import { isHeavyText, packKnown } from './known-bytes.js';
 import {
   type ByteRange,
   common,
@@ -142,8 +142,9 @@ export class SharedEncoder implements LaneEncoder {
     }
   }
 
+  /** A heavy text needs no definitions. So a link encodes it only once, and its receiver can decode it in slices. */
   #packKnown(value: unknown): Uint8Array | undefined {
-    const known = packKnown(value);
+    const known = isHeavyText(value) ? this.#codec.encode(value) : packKnown(value);
     if (known !== undefined) this.needed = 0;
     return known;
   }

@@ -38,7 +38,7 @@ export class ValueSnapshot {
   }
 
   /** A part that was replaced by an equal one counts as a change. Throws what a getter throws. */
-  matches(value: object): boolean {
+  matches(value: unknown): boolean {
     [this.#numberAt, this.#otherAt] = [1, 0];
     return this.#matches(value);
   }

@@ -102,6 +102,31 @@ describe('the known bytes of a heavy value', () => {
   });
 });
 
+describe('a heavy text', () => {
+  const text = 'ä'.repeat(1_100_000);
+  const createLane = () => codec.createEncoder(new Set(codec.capabilities));
+
+  it('keeps its bytes, also in a small message, until the next one comes', () => {
+    const bytes = must(finishNow(packInSlices(text)), 'bytes').bytes;
+    finishNow(rememberBytes(text, bytes, false));
+    assert.ok(codec.encode(text) === bytes && createLane().encode(text) === bytes);
+    const message = { kind: 'answer', value: text, again: [text] };
+    assert.deepEqual(codec.decode(must(packKnown(message), 'bytes')), message);
+    const other = `${text.slice(1)}ö`;
+    assert.ok(packKnown(other) === undefined);
+    finishNow(rememberBytes(other, codec.encode(other), true));
+    assert.ok(packKnown(text) === undefined && codec.decode(must(packKnown(other), 'bytes')) === other);
+  });
+
+  it('needs no definitions of a lane, so that its receiver can decode it in slices', () => {
+    const [lane, writer, unknown] = [createLane(), new ByteWriter(16), `${text}!`];
+    for (let count = 0; count < 3; count += 1) lane.encode({ at: [{ count }] });
+    lane.encodeInto?.(unknown, writer);
+    for (const bytes of [writer.view(), lane.encode(unknown)]) assert.ok(codec.decode(bytes) === unknown);
+    assert.equal(lane.needed, 0);
+  });
+});
+
 /** All lists, objects and other things with parts or content. */
 function listObjects(value: unknown): object[] {
   if (typeof value !== 'object' || value === null) return [];
