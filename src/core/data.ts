@@ -5,6 +5,7 @@
  * Objects of another realm are data too: scripts run by `node:vm` make them, and so does every Node function that a Jest test calls.
  * Codecs only know the classes of this realm, so such objects are copied first, by `toOwnData`.
  */
+import { isNumberList } from './collections/number-list.js';
 import { errorText } from './errors.js';
 
 /** Deepest nesting of a value: far above real events, far below the limit of recursion. */
@@ -68,6 +69,7 @@ export function isData(value: unknown, depth: number, checkWide?: CheckWide): bo
 
 function isDataObject(value: object, depth: number, checkWide: CheckWide | undefined): boolean {
   if (Array.isArray(value)) {
+    if (isNumberList(value)) return true;
     for (let index = 0; index < value.length; index += 1) if (!isData(value[index], depth, checkWide)) return false;
     return true;
   }
@@ -86,9 +88,9 @@ function isDataObject(value: object, depth: number, checkWide: CheckWide | undef
 
 function isBuiltIn(value: object, depth: number, checkWide: CheckWide | undefined): boolean {
   if (value instanceof Map) {
-    for (const [key, item] of value) {
-      if (!isData(key, depth, checkWide) || !isData(item, depth, checkWide)) return false;
-    }
+    // A loop over the entries would make a list for each.
+    for (const key of value.keys()) if (!isData(key, depth, checkWide)) return false;
+    for (const item of value.values()) if (!isData(item, depth, checkWide)) return false;
     return true;
   }
   if (value instanceof Set) {

@@ -1,3 +1,4 @@
+import { isNumberList } from './collections/number-list.js';
 import { isMap, isPlainObject, isSet } from './data.js';
 
 /** All rules of a tenant get the same value, and must not each walk it. */
@@ -5,6 +6,10 @@ const weighed = new WeakMap<object, number>();
 
 /** A cycle, which only a program in this process can publish, ends here. */
 const depthMax = 64;
+/** A number with its place in a list. */
+const numberBytes = 24;
+/** An entry of a `Map` counts as a list of two. */
+const entryBytes = 72;
 
 /** At least the heap that a value takes. The value MUST NOT change later. */
 export function toHeapBytes(value: unknown): number {
@@ -36,6 +41,8 @@ export function toLiveBytes(value: unknown, most: number, countsBytes: boolean):
   return sum.bytes;
 }
 
+type Fields = Readonly<Record<string, unknown>>;
+
 interface LiveSum {
   bytes: number;
   readonly most: number;
@@ -60,18 +67,30 @@ function addLive(value: unknown, depth: number, sum: LiveSum): void {
 function addLiveParts(value: object, depth: number, sum: LiveSum): void {
   const { most } = sum;
   if (Array.isArray(value)) {
-    for (let at = 0; at < value.length && sum.bytes <= most; at += 1) addLive(value[at], depth + 1, sum);
+    if (isNumberList(value)) sum.bytes += value.length * numberBytes;
+    else for (let at = 0; at < value.length && sum.bytes <= most; at += 1) addLive(value[at], depth + 1, sum);
   } else if (isPlainObject(value)) {
-    for (const name of Object.keys(value)) {
-      if (sum.bytes > most) return;
-      sum.bytes += 24 + 2 * name.length;
-      addLive(Reflect.get(value, name), depth + 1, sum);
-    }
-  } else if (value instanceof Map || value instanceof Set) {
-    for (const item of value) {
-      if (sum.bytes > most) return;
-      addLive(item, depth + 1, sum);
-    }
+    addLiveFields(value as Fields, depth + 1, sum);
+  } else if (value instanceof Map) {
+    sum.bytes += value.size * entryBytes;
+    addLiveItems(value.keys(), depth + 1, sum);
+    addLiveItems(value.values(), depth + 1, sum);
+  } else if (value instanceof Set) addLiveItems(value, depth + 1, sum);
+}
+
+/** In a loop of this form V8 makes no list of the names, and reads each field without a search. */
+function addLiveFields(fields: Fields, depth: number, sum: LiveSum): void {
+  for (const name in fields) {
+    if (sum.bytes > sum.most) return;
+    sum.bytes += 24 + 2 * name.length;
+    addLive(fields[name], depth, sum);
+  }
+}
+
+function addLiveItems(items: Iterable<unknown>, depth: number, sum: LiveSum): void {
+  for (const item of items) {
+    if (sum.bytes > sum.most) return;
+    addLive(item, depth, sum);
   }
 }
 
@@ -79,13 +98,28 @@ function walk(value: unknown, depth: number, countsBytes: boolean): number {
   if (typeof value === 'string') return 24 + 2 * value.length;
   if (typeof value !== 'object' || value === null || depth > depthMax) return 16;
   if (ArrayBuffer.isView(value)) return 200 + (countsBytes ? value.byteLength : 0);
-  if (Array.isArray(value)) return 64 + walkItems(value, depth + 1, countsBytes);
-  if (Symbol.iterator in value && (isMap(value) || isSet(value))) return 200 + walkItems(value, depth + 1, countsBytes);
-  let bytes = 64;
-  for (const name of Object.keys(value)) {
-    bytes += 32 + 2 * name.length + walk(Reflect.get(value, name), depth + 1, countsBytes);
+  if (Array.isArray(value)) {
+    return 64 + (isNumberList(value) ? value.length * numberBytes : walkItems(value, depth + 1, countsBytes));
+  }
+  if (Symbol.iterator in value && isMap(value)) return 200 + walkEntries(value, depth + 1, countsBytes);
+  if (Symbol.iterator in value && isSet(value)) return 200 + walkItems(value, depth + 1, countsBytes);
+  return 64 + walkFields(value as Fields, depth + 1, countsBytes);
+}
+
+function walkFields(fields: Fields, depth: number, countsBytes: boolean): number {
+  let bytes = 0;
+  for (const name in fields) {
+    // In such a loop V8 leaves this check out, unlike `Object.hasOwn`.
+    if (!Object.prototype.hasOwnProperty.call(fields, name)) continue;
+    bytes += 32 + 2 * name.length + walk(fields[name], depth, countsBytes);
   }
   return bytes;
+}
+
+function walkEntries(map: ReadonlyMap<unknown, unknown>, depth: number, countsBytes: boolean): number {
+  return (
+    map.size * entryBytes + walkItems(map.keys(), depth, countsBytes) + walkItems(map.values(), depth, countsBytes)
+  );
 }
 
 function walkItems(items: Iterable<unknown>, depth: number, countsBytes: boolean): number {

@@ -1,3 +1,4 @@
+import { isNumberList } from './collections/number-list.js';
 import { dataDepthMax, type DataFault, isDate, isPlainObject } from './data.js';
 
 /**
@@ -17,7 +18,7 @@ function findFault(value: unknown, depth: number, isText: IsText): DataFault | u
   if (typeof value === 'number') return Number.isFinite(value) ? undefined : here(`JSON has no ${value}`);
   if (typeof value !== 'object') return here(`JSON has no ${typeof value}`);
   if (depth >= dataDepthMax) return here(`it is nested deeper than ${dataDepthMax}, or contains itself`);
-  if (Array.isArray(value)) return findItemFault(value, depth, isText);
+  if (Array.isArray(value)) return isNumberList(value) ? undefined : findItemFault(value, depth, isText);
   // First, because `isDate` throws and catches an error for every other object, which takes microseconds.
   if (isPlainObject(value)) return isText(value) ? undefined : findFieldFault(value, depth, isText);
   if (isDate(value) && Number.isNaN(value.valueOf())) return here('JSON has no invalid date');

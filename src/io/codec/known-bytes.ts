@@ -53,7 +53,7 @@ export function isHeavyText(value: unknown): value is string {
 export function* rememberBytes(value: unknown, bytes: Uint8Array, isLent: boolean): Sliced<void> {
   if (!isSelfContained(bytes)) return;
   // No pause follows, because only this turn is sure to keep the bytes of a text.
-  if (isHeavyText(value)) return rememberText(value, isLent ? new Uint8Array(bytes) : bytes);
+  if (isHeavyText(value)) rememberText(value, isLent ? new Uint8Array(bytes) : bytes);
   if (typeof value !== 'object' || value === null || !isHeavy(value)) return;
   yield;
   const snapshot = yield* ValueSnapshot.take(value);

@@ -1,10 +1,11 @@
+import { createNumberList, numberListMin } from '../../core/collections/number-list.js';
 import { dataDepthMax } from '../../core/data.js';
 import { ClusterError } from '../../core/errors.js';
 import type { Sliced } from '../../core/time/slices.js';
 import { fieldsMax, malformed } from './data-codec.js';
 import { type ByteRange, inlineByte, plainByte, sharedByte } from './msgpack-forms.js';
 import { fastFieldsMax, heapCosts, sharedRecordsMax } from './msgpack-scan.js';
-import { createNumberList, findNumberBytes, numberListMin } from './number-list.js';
+import { findNumberBytes } from './number-tokens.js';
 import { isWideCount, noteWide } from './wide-objects.js';
 
 /** What the reader needs from the decoder of its lane. */

@@ -3,6 +3,10 @@ import { setFlagsFromString } from 'node:v8';
 import { runInThisContext } from 'node:vm';
 import * as fc from 'fast-check';
 import { must } from '../../../src/core/assert.js';
+import { isNumberList } from '../../../src/core/collections/number-list.js';
+import { findDataFault } from '../../../src/core/data.js';
+import { toLiveBytes, toObjectBytes } from '../../../src/core/heap-bytes.js';
+import { findJsonFault } from '../../../src/core/json-data.js';
 import { finishNow } from '../../../src/core/time/slices.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import { packInSlices, packPlainInSlices } from '../../../src/io/codec/sliced-writer.js';
@@ -26,6 +30,22 @@ describe('a long list of numbers that is read in slices', () => {
       }
     });
     fc.assert(property, { seed: 1, numRuns: 40 });
+  });
+
+  it('is weighed and checked like any other list, also after a program has changed it', () => {
+    const judge = (list: unknown): unknown[] => [
+      toObjectBytes(list),
+      toLiveBytes(list, Infinity, true),
+      findDataFault(list),
+      findJsonFault(list),
+    ];
+    for (const item of [2.5, NaN, -Infinity, undefined, 'a text', () => 1]) {
+      const list = read(codec.encode(fractions));
+      assert.ok(Array.isArray(list));
+      list[99] = item;
+      assert.equal(isNumberList(list), item === 2.5);
+      assert.deepEqual(judge(list), judge([...list]));
+    }
   });
 
   it('is refused if it ends too early', () => {

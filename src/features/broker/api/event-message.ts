@@ -1,3 +1,4 @@
+import { isNumberList } from '../../../core/collections/number-list.js';
 import { emptyBytes } from '../../../core/bytes.js';
 import { after, type MonotonicMs } from '../../../core/clock.js';
 import { dataDepthMax } from '../../../core/data.js';
@@ -113,6 +114,7 @@ export function hasTooManyBytes(value: unknown, heapLimitBytes: number): boolean
 function countBytes(value: unknown, depth: number): number {
   if (typeof value !== 'object' || value === null || depth > dataDepthMax) return 0;
   if (ArrayBuffer.isView(value)) return Number(Reflect.get(value, 'length') ?? 0);
+  if (Array.isArray(value) && isNumberList(value)) return 0;
   let count = 0;
   if (Array.isArray(value)) for (let at = 0; at < value.length; at += 1) count += countBytes(value[at], depth + 1);
   else for (const name in value) count += countBytes(Reflect.get(value, name), depth + 1);
