@@ -3,7 +3,9 @@ import type { ErrorCode } from '../core/errors.js';
 import { toJson } from '../core/plain-json.js';
 import { errorToBody } from '../host/operations/live.js';
 import { findPageJson } from '../host/operations/paging.js';
-import { writeAnswerJson } from '../io/codec/json-writer.js';
+import { finishSoon } from '../io/codec/codec-queue.js';
+import { writeAnswerToSend } from '../io/codec/json-writer.js';
+import { textToBytesInSlices } from '../io/codec/text-bytes.js';
 import type { PlainAnswer } from './http-message.js';
 
 /** The HTTP status of an error. Codes that are not named here are faults of the server. */
@@ -37,16 +39,18 @@ export function errorToAnswer(error: unknown): PlainAnswer {
 
 /** An answer with a value as JSON. */
 export function jsonAnswer(value: unknown, status = 200): PlainAnswer {
-  return textToAnswer(toJson(value), status);
+  return bodyToAnswer(`${toJson(value)}\n`, status);
 }
 
 /** The same for the answer of an operation, which can have any size. */
 export async function longJsonAnswer(clock: Clock, value: unknown): Promise<PlainAnswer> {
-  return textToAnswer(findPageJson(value) ?? (await writeAnswerJson(clock, value)), 200);
+  const page = findPageJson(value);
+  if (page === undefined) return bodyToAnswer(await writeAnswerToSend(clock, value, ['', '\n']), 200);
+  return bodyToAnswer(await finishSoon(clock, textToBytesInSlices(`${page}\n`)), 200);
 }
 
-function textToAnswer(json: string, status: number): PlainAnswer {
-  return { status, type: 'application/json; charset=utf-8', body: `${json}\n` };
+function bodyToAnswer(body: string | Uint8Array, status: number): PlainAnswer {
+  return { status, type: 'application/json; charset=utf-8', body };
 }
 
 /** An answer for people and probes. */

@@ -3,7 +3,9 @@ import type { Clock } from '../core/clock.js';
 import { errorText } from '../core/errors.js';
 import { every } from '../core/time/every.js';
 import { jsonToMessage, toMessage } from '../host/operations/live.js';
+import { finishSoon } from '../io/codec/codec-queue.js';
 import { writeAnswerJson } from '../io/codec/json-writer.js';
+import { textToBytesInSlices } from '../io/codec/text-bytes.js';
 import type { BusApi, BusEvent } from '../cluster/bus/api.js';
 import type { Caller } from './access/caller.js';
 import type { ClusterSample } from './cluster-sample.js';
@@ -34,7 +36,7 @@ const bytesPerSecond = 1_000_000;
 const quietMaxMs = 15_000;
 
 /** Returns false when too much waits for a slow viewer. */
-type Send = (text: string) => boolean;
+type Send = (text: string | Uint8Array) => boolean;
 
 /**
  * Sends events and samples to one viewer, as server-sent events: `event`, `sample`, and `left-out` with the number of events that came too fast.
@@ -86,7 +88,7 @@ export class LiveFeed {
     const { clock } = this.#parts;
     const { topic, value, headers, source } = event;
     const json = writeAnswerJson(clock, { atMs: clock.wallMs(), topic, value, headers, source });
-    if (typeof json === 'string') this.#sendEvent(json);
+    if (typeof json === 'string') this.#sendEvent(this.#toWanted(json));
     else void this.#sendLong(json);
   }
 
@@ -94,18 +96,25 @@ export class LiveFeed {
     this.#isWriting = true;
     try {
       const json = await writing;
-      if (!this.#isGone) this.#sendEvent(json);
+      const text = this.#isGone ? undefined : this.#toWanted(json);
+      const bytes = text === undefined ? undefined : await finishSoon(this.#parts.clock, textToBytesInSlices(text));
+      if (!this.#isGone) this.#sendEvent(bytes);
     } catch (error) {
       if (!this.#isGone) this.#send(toMessage('failed', { message: errorText(error) }));
     }
     this.#isWriting = false;
   }
 
-  #sendEvent(json: string): void {
+  /** The message for an event, unless the search rejects it. */
+  #toWanted(json: string): string | undefined {
     const text = jsonToMessage('event', json);
     // An event that the search rejects has cost as much.
     this.#bytes += text.length;
-    if (!text.includes(this.#request.search)) return;
+    return text.includes(this.#request.search) ? text : undefined;
+  }
+
+  #sendEvent(text: string | Uint8Array | undefined): void {
+    if (text === undefined) return;
     this.#events += 1;
     if (!this.#send(text)) this.#leftOut += 1;
   }

@@ -8,6 +8,7 @@ import { sleep } from '../../src/core/time/waiting.js';
 import type { ConsoleSettings } from '../../src/console/console-options.js';
 import { openConsole } from '../../src/console/open-console.js';
 import { SimCluster } from '../../src/testing/sim-cluster.js';
+import { sentToText } from './sent-text.js';
 
 describe('the console on a simulated clock', function simulated() {
   this.timeout(60_000);
@@ -69,7 +70,7 @@ describe('the console on a simulated clock', function simulated() {
     const live = await send('/api/live');
     assert.ok('run' in live);
     const sent: string[] = [];
-    const running = live.run((text) => sent.push(text) > 0, new CancelSource());
+    const running = live.run((text) => sent.push(sentToText(text)) > 0, new CancelSource());
     await cluster.pass(25_000);
     assert.doesNotMatch(sent.join(), /failed/);
     await send('/api/logout', { method: 'POST' });

@@ -10,6 +10,7 @@ import { LayoutDecoder } from '../../src/io/codec/layout-decoder.js';
 import { createMsgpackCodec } from '../../src/io/codec/msgpack-codec.js';
 import { ReadingRoom } from '../../src/state/streams/reading/reading-room.js';
 import { startSmallHeaps } from '../small-heaps.js';
+import { sentToText } from './sent-text.js';
 
 const feed = defineService('feed', { version: '1.0.0', methods: { all: stream() } });
 /** It counts as 1.2 MB, so two fit into an eighth of the heap. */
@@ -50,8 +51,9 @@ async function start() {
   const watch = async (path: string, body?: object) => {
     const client = { isReading: false, events: [] as string[], gone: new CancelSource() };
     const answer = await cluster.settle(ask(path, body, client.gone));
-    if (!('run' in answer)) return { ...client, events: [String(answer.body)] };
-    const send = (text: string): boolean => {
+    if (!('run' in answer)) return { ...client, events: [sentToText(answer.body)] };
+    const send = (sent: string | Uint8Array): boolean => {
+      const text = sentToText(sent);
       const isItem = text.startsWith('event: item');
       if (isItem && !client.isReading) return false;
       client.events.push(isItem ? 'item' : text);
@@ -136,8 +138,12 @@ describe('heavy items for the readers of a login @slow', () => {
     const codec = createMsgpackCodec();
     const packer: { pack(value: unknown): Uint8Array } = Object.getPrototypeOf(codec);
     const [pack, stringify] = [mock.method(packer, 'pack'), mock.method(JSON, 'stringify')];
-    const read = async (path: string, body: object): Promise<unknown> =>
-      JSON.parse(String(readField(await cluster.settle(ask(path, body)), 'body')));
+    const read = async (path: string, body: object): Promise<unknown> => {
+      const answer = await cluster.settle(ask(path, body));
+      // A text would be encoded in one step.
+      assert.ok('body' in answer && answer.body instanceof Uint8Array);
+      return JSON.parse(sentToText(answer.body));
+    };
     assert.deepEqual(await read('services/long/get', {}), value);
     assert.ok(stringify.mock.calls.every(({ result = '' }) => result.length < 100_000));
     const relayed = await read('relay', { service: 'long', method: 'get', input: bytesToBase64(codec.encode(1)) });
@@ -172,7 +178,7 @@ describe('heavy items for the readers of a login @slow', () => {
     const [decode, stringify] = [mock.method(LayoutDecoder.prototype, 'decode'), mock.method(JSON, 'stringify')];
     const answer = await cluster.settle(ask('streams/mixed/events'));
     const longest = Math.max(...stringify.mock.calls.map(({ result }) => result?.length ?? 0));
-    const body = 'body' in answer ? String(answer.body) : '';
+    const body = 'body' in answer ? sentToText(answer.body) : '';
     const rows: { event: { value: unknown } }[] = JSON.parse(body).rows;
     assert.deepEqual(
       rows.map(({ event }) => event.value),
@@ -200,7 +206,7 @@ describe('heavy items for the readers of a login @slow', () => {
     const { cluster, ask, decode } = await start();
     const answers = await cluster.settle(Promise.all([1, 2, 3, 4, 5].map(() => ask('streams/kept/events'))));
     for (const answer of answers) {
-      assert.match('body' in answer ? String(answer.body).slice(-50) : '', /"hasMore":true/);
+      assert.match('body' in answer ? sentToText(answer.body).slice(-50) : '', /"hasMore":true/);
     }
     assert.equal(decode.mock.callCount(), 5);
   });

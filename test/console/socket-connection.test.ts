@@ -18,6 +18,7 @@ import { noteDecodedSize } from '../../src/io/codec/sliced-reader.js';
 import { Simulator } from '../../src/testing/simulator.js';
 import { fuzzRuns } from '../fuzz-runs.js';
 import { Usage } from '../../src/cluster/access/usage.js';
+import { sentToText } from './sent-text.js';
 
 function open() {
   const clock = new Simulator({ seed: 1 });
@@ -28,8 +29,8 @@ function open() {
     bufferedAmount: 0,
     end: '',
     written: (): void => undefined,
-    send(text: string, written: () => void) {
-      sent.push(JSON.parse(text));
+    send(text: string | Uint8Array, _options: object, written: () => void) {
+      sent.push(JSON.parse(sentToText(text)));
       this.written = written;
     },
     ping: () => undefined,

@@ -1,12 +1,15 @@
 import type { Clock } from '../../core/clock.js';
 import { readField } from '../../core/errors.js';
 import { toLiveBytes } from '../../core/heap-bytes.js';
+import { toJson } from '../../core/plain-json.js';
+import { textToBytes } from '../../core/text.js';
 import { type Sliced, SliceQueue } from '../../core/time/slices.js';
 import type { BusEvent } from '../../cluster/bus/api.js';
-import { findShortJson, toJsonInSlices } from '../../io/codec/json-writer.js';
+import { findShortJson, type JsonEnds, toJsonBytesInSlices } from '../../io/codec/json-writer.js';
 import { rememberBytes } from '../../io/codec/known-bytes.js';
 import { findDecodedSize, noteDecodedSize } from '../../io/codec/sliced-reader.js';
 import { packPlainInSlices } from '../../io/codec/sliced-writer.js';
+import { joinInSlices } from '../../io/codec/text-bytes.js';
 
 /** Each can take an eighth of the heap. */
 const valuesMax = 2;
@@ -27,9 +30,15 @@ export function* prepareLongValue(message: unknown, text: string): Sliced<void> 
   if (packed !== undefined) yield* rememberBytes(value, packed.bytes, false);
 }
 
+/** The JSON of an event before and after its value. */
+export function toEventEnds(id: number, { topic, headers, source, captures }: BusEvent): JsonEnds {
+  const before = `{"type":"event","id":${id},"value":{"topic":${toJson(topic)},"value":`;
+  return [before, `,${toJson({ headers, source, captures }).slice(1)}}`];
+}
+
 interface Writing {
   readonly event: BusEvent;
-  readonly json: Promise<string>;
+  readonly json: Promise<Uint8Array>;
   /** What it takes of `furtherBytesMax`. */
   readonly bytes: number;
   /** The subscriptions that have asked for it. */
@@ -58,14 +67,14 @@ export class LongValues {
   }
 
   /**
-   * Resolves for one client in each turn, in which it sends the text. Returns `undefined` if the caller must write the value now: it is short, or a program
+   * Resolves with the whole message, for one client in each turn. Returns `undefined` if the caller must write the value now: it is short, or a program
    * in this process has made it and may change it.
    */
-  write(event: BusEvent, reader: object): Promise<string> | typeof noRoom | undefined {
+  write(event: BusEvent, reader: object, id: number): Promise<Uint8Array> | typeof noRoom | undefined {
     const { value } = event;
     const isLong = typeof value === 'string' ? value.length > longTextLength : findDecodedSize(value) !== undefined;
     const writing = isLong ? (this.#findWriting(event, reader) ?? this.#begin(event)) : undefined;
-    return writing === undefined || writing === noRoom ? writing : this.#read(writing, reader);
+    return writing === undefined || writing === noRoom ? writing : this.#read(writing, reader, toEventEnds(id, event));
   }
 
   /** Keeps the JSON of a value that a subscription has written itself, for the other subscriptions that get the event now. */
@@ -104,9 +113,9 @@ export class LongValues {
       if (isObject) this.#refused.add(value);
       return noRoom;
     }
-    function* write(): Sliced<string> {
+    function* write(): Sliced<Uint8Array> {
       writing.hasBegun = true;
-      return yield* toJsonInSlices(value);
+      return yield* toJsonBytesInSlices(value);
     }
     const json = this.#queue.run(write());
     const writing: Writing = { event, json, bytes, readers: new Set(), waitingCount: 0, hasBegun: false };
@@ -115,13 +124,12 @@ export class LongValues {
     return writing;
   }
 
-  async #read(writing: Writing, reader: object): Promise<string> {
+  async #read(writing: Writing, reader: object, [before, after]: JsonEnds): Promise<Uint8Array> {
     writing.readers.add(reader);
     writing.waitingCount += 1;
     try {
       const json = await writing.json;
-      await this.#queue.awaitTurn();
-      return json;
+      return await this.#queue.run(joinInSlices([textToBytes(before), json, textToBytes(after)]));
     } finally {
       writing.waitingCount -= 1;
       if (writing.waitingCount === 0) {

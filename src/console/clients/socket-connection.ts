@@ -13,7 +13,7 @@ import { errorToBody } from '../../host/operations/live.js';
 import type { ConsoleRequest } from '../http-message.js';
 import { type LongMessages, shortMessageBytesMax } from './long-messages.js';
 import { SocketFrame } from './socket-frame.js';
-import { SocketOutbox } from './socket-outbox.js';
+import { SocketOutbox, type SocketText } from './socket-outbox.js';
 import { type SessionParts, SocketSession } from './socket-session.js';
 import { heapCosts } from '../../cluster/access/machine/quotas.js';
 import type { Holding, Usage } from '../../cluster/access/usage.js';
@@ -21,7 +21,7 @@ import type { Holding, Usage } from '../../cluster/access/usage.js';
 /** What a connection uses of its WebSocket. */
 export interface ClientSocket {
   readonly bufferedAmount: number;
-  send(text: string, written: () => void): void;
+  send(text: SocketText, options: { readonly binary: false }, written: () => void): void;
   ping(): void;
   pause(): void;
   resume(): void;
@@ -42,6 +42,7 @@ export interface ConnectionParts extends Pick<SessionParts, 'node' | 'operations
 
 /** Time for the first message, and between two pings and two checks of the login. */
 const tickMs = 10_000;
+const asText = { binary: false } as const;
 const silentTicksMax = 3;
 const helloLengthMax = 32_768;
 const helloFirst = 'send {"type":"hello","id":0} first, and wait for its result';
@@ -57,7 +58,7 @@ export class SocketConnection {
   readonly #parts: ConnectionParts;
   readonly #socket: ClientSocket;
   readonly #onAdmitted: () => void;
-  readonly #outbox = new SocketOutbox((text) => this.#socket.send(text, this.#onWritten));
+  readonly #outbox = new SocketOutbox((text) => this.#socket.send(text, asText, this.#onWritten));
   #request: ConsoleRequest;
   #phase: 'new' | 'greeted' | 'ended' = 'new';
   #caller: Caller | undefined;
@@ -214,7 +215,7 @@ export class SocketConnection {
 
   #send(message: object | string): void {
     if (this.#waitingBytes > waitingBytesMax) this.#socket.terminate();
-    else this.#outbox.send(typeof message === 'string' ? message : toJson(message));
+    else this.#outbox.send(typeof message === 'string' || message instanceof Uint8Array ? message : toJson(message));
   }
 
   get #waitingBytes(): number {

@@ -1,6 +1,6 @@
 import { CancelSource } from '../../core/cancel.js';
 import { ClusterError } from '../../core/errors.js';
-import { writeAnswerJson, writeJson } from '../../io/codec/json-writer.js';
+import { writeAnswerToSend, writeJsonToSend } from '../../io/codec/json-writer.js';
 import { optionError, withoutUndefined } from '../../core/option-checks.js';
 import { toJson } from '../../core/plain-json.js';
 import { normalizeTopic, parsePattern } from '../../core/topic.js';
@@ -9,7 +9,7 @@ import type { Counter } from '../../io/metrics/api.js';
 import type { AuditLog } from '../../host/audit-log.js';
 import type { Caller } from '../access/caller.js';
 import { errorToBody } from '../../host/operations/live.js';
-import { type LongValues, noRoom } from './long-values.js';
+import { type LongValues, noRoom, toEventEnds } from './long-values.js';
 import { findOperationCall, type OperationCallParts } from './operation-calls.js';
 import { allowCall, type AllowedCall } from './service-calls.js';
 import type { SocketFrame } from './socket-frame.js';
@@ -27,10 +27,10 @@ export interface SessionParts extends OperationCallParts {
   readonly holding: Holding;
   /** The user, as the last check of the login has found it. */
   readonly caller: () => Caller;
-  /** Takes a message, or its JSON. */
+  /** Takes a message, or its JSON as a text or as UTF-8. */
   readonly send: (message: object | string) => void;
   /** See `SocketOutbox.sendLater`. */
-  readonly sendLater: (text: Promise<string>, standIn: object) => void;
+  readonly sendLater: (text: Promise<Uint8Array>, standIn: object) => void;
   readonly longValues: LongValues;
   /** Too much waits for the client. */
   readonly isFull: () => boolean;
@@ -97,7 +97,7 @@ export class SocketSession {
     let result = 'done';
     try {
       const value = await this.#run(frame, operation);
-      const written = end.cancelled ? '' : writeAnswerJson(this.#parts.clock, { type: 'result', id, value });
+      const written = end.cancelled ? '' : writeAnswerToSend(this.#parts.clock, { type: 'result', id, value });
       const json = typeof written === 'string' ? written : await written;
       if (!end.cancelled) send(json);
       if (type === 'subscribe') return;
@@ -170,7 +170,7 @@ export class SocketSession {
     const call = this.#allow(frame, operation);
     for await (const value of call.items(end)) {
       // First, because the socket may fill meanwhile.
-      const written = writeJson(clock, { type: 'item', id: frame.id, value });
+      const written = writeJsonToSend(clock, { type: 'item', id: frame.id, value });
       const json = typeof written === 'string' ? written : await written;
       while (!end.cancelled && (operation.credit === 0 || isFull())) {
         await new Promise<void>((resolve) => void (operation.wake = resolve));
@@ -230,7 +230,7 @@ export class SocketSession {
 
   #sendEvent(id: number, event: BusEvent, reader: object): void {
     const { send, sendLater, longValues } = this.#parts;
-    const json = longValues.findWritten(event, reader) ?? longValues.write(event, reader);
+    const json = longValues.findWritten(event, reader) ?? longValues.write(event, reader, id);
     if (json === noRoom) return this.#miss(id, 1);
     if (json === undefined) {
       const text = toJson({ type: 'event', id, value: toPlain(event) });
@@ -240,12 +240,9 @@ export class SocketSession {
       }
       return send(text);
     }
+    if (typeof json !== 'string') return sendLater(json, { type: 'gap', id, count: 1 });
     const [before, after] = toEventEnds(id, event);
-    if (typeof json === 'string') return send(before + json + after);
-    sendLater(
-      json.then((value) => before + value + after),
-      { type: 'gap', id, count: 1 },
-    );
+    send(before + json + after);
   }
 
   #miss(id: number, count: number | undefined): void {
@@ -261,12 +258,6 @@ export class SocketSession {
     for (const [id, count] of this.#gaps) this.#parts.send({ type: 'gap', id, count });
     this.#gaps.clear();
   }
-}
-
-/** The JSON of an event before and after its value. */
-function toEventEnds(id: number, { topic, headers, source, captures }: BusEvent): readonly [string, string] {
-  const before = `{"type":"event","id":${id},"value":{"topic":${toJson(topic)},"value":`;
-  return [before, `,${toJson({ headers, source, captures }).slice(1)}}`];
 }
 
 function toPlain({ topic, value, headers, source, captures }: BusEvent): BusEvent {

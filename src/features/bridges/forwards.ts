@@ -19,7 +19,7 @@ import {
 import { fallbackOf, findAmong, joinTraits, type PastForwards, readPastForwards } from './machine/past-forwards.js';
 import { followRoute, hasSameWhere } from './machine/route-traits.js';
 import type { WindowItem } from './machine/send-window.js';
-import { findShortJson, toJsonInSlices } from '../../io/codec/json-writer.js';
+import { findShortJson, toJsonBytesInSlices } from '../../io/codec/json-writer.js';
 import { shortLivedBytes } from '../../io/mqtt/machine/short-lived-bytes.js';
 import type { BridgeMessage } from './api/bridge.js';
 import type { BusEvent } from '../../cluster/bus/api.js';
@@ -201,7 +201,7 @@ export function lacksPayload({ payload }: BridgeMessage): boolean {
 
 /** Writes the JSON of a long value in slices. */
 export function* addLongPayload(message: BridgeMessage): Sliced<BridgeMessage> {
-  const payload = textToBytes(yield* toJsonInSlices(message.value));
+  const payload = yield* toJsonBytesInSlices(message.value);
   // `findKeptBytes` follows, and walks through the value.
   yield;
   return { ...message, payload };

@@ -2,7 +2,6 @@ import type { BusEvent, SubscribeOptions } from '../../cluster/bus/api.js';
 import type { Clock, MonotonicMs } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { toHeapBytes } from '../../core/heap-bytes.js';
-import { textToBytes } from '../../core/text.js';
 import { HeldWorks } from '../../core/time/held-works.js';
 import { type Sliced, SliceQueue } from '../../core/time/slices.js';
 import { isLongToStringify, stringifyInSlices } from '../../io/codec/json-writer.js';
@@ -155,12 +154,10 @@ export class WaitingEvents {
     return found;
   }
 
-  /** Each step between its pauses reads or copies the whole value. */
+  /** The step before it reads the whole value, and the step after it copies the payload. */
   *#write(event: BusEvent): Sliced<Uint8Array | ClusterError> {
     if (hasTooManyBytes(event.value, readHeapLimit())) return this.#refuse(event, 'too-large', tooManyBytes);
-    const json = yield* stringifyInSlices(event.value);
-    yield;
-    const payload = textToBytes(json);
+    const payload = yield* stringifyInSlices(event.value);
     yield;
     return payload;
   }

@@ -2,12 +2,12 @@ import type { CancelToken } from '../../core/cancel.js';
 import type { Clock } from '../../core/clock.js';
 import { findDataFault } from '../../core/data.js';
 import { ClusterError, withoutCode } from '../../core/errors.js';
-import { writeJson } from '../../io/codec/json-writer.js';
+import { type JsonEnds, writeJsonToSend } from '../../io/codec/json-writer.js';
 import { toJson } from '../../core/plain-json.js';
 import { sleep } from '../../core/time/waiting.js';
 
 /** Sends server-sent events until `end` is cancelled. `send` returns false when the client is slower than the events. */
-export type SendEvents = (send: (text: string) => boolean, end: CancelToken) => Promise<void>;
+export type SendEvents = (send: (text: string | Uint8Array) => boolean, end: CancelToken) => Promise<void>;
 
 /** An answer that goes on until the client leaves. `Item` is the data of its main event. */
 export class Live<Item> {
@@ -29,8 +29,8 @@ const slowClientPauseMs = 20;
 export function liveItems<Item>(clock: Clock, open: (cancel: CancelToken) => AsyncIterable<Item>): Live<Item> {
   return new Live(async (send, end) => {
     const write = async (name: string, data: unknown): Promise<void> => {
-      const json = writeJson(clock, data);
-      const text = jsonToMessage(name, typeof json === 'string' ? json : await json);
+      const written = writeJsonToSend(clock, data, toMessageEnds(name));
+      const text = typeof written === 'string' ? written : await written;
       while (!end.cancelled && !send(text)) {
         await sleep(clock, slowClientPauseMs);
       }
@@ -51,7 +51,12 @@ export function toMessage(name: string, data: unknown): string {
 
 /** The same for data that is JSON already. */
 export function jsonToMessage(name: string, json: string): string {
-  return `event: ${name}\ndata: ${json}\n\n`;
+  const [before, after] = toMessageEnds(name);
+  return before + json + after;
+}
+
+function toMessageEnds(name: string): JsonEnds {
+  return [`event: ${name}\ndata: `, '\n\n'];
 }
 
 /** What a client learns of an error. */

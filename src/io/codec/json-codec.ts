@@ -4,7 +4,7 @@ import { bytesToText, textToBytes } from '../../core/text.js';
 import type { Sliced } from '../../core/time/slices.js';
 import type { Codec } from './api.js';
 import { dataError, malformed } from './data-codec.js';
-import { toJsonInSlices } from './json-writer.js';
+import { toJsonBytesInSlices } from './json-writer.js';
 
 /** JSON, for people and other programs. It carries texts, finite numbers, booleans, null, arrays and plain objects. */
 export const jsonCodec: Codec = {
@@ -24,9 +24,7 @@ export const jsonCodec: Codec = {
       const fault = findJsonFault(value);
       if (fault !== undefined) throw dataError(fault);
       yield;
-      const text = yield* toJsonInSlices(value);
-      yield;
-      return textToBytes(text);
+      return yield* toJsonBytesInSlices(value);
     } catch (error) {
       throw ClusterError.from(error, 'invalid-value');
     }

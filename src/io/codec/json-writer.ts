@@ -4,6 +4,7 @@ import { isPlainObject } from '../../core/data.js';
 import { toJson } from '../../core/plain-json.js';
 import type { Sliced } from '../../core/time/slices.js';
 import { findCodecQueue } from './codec-queue.js';
+import { eachPiece, TextBytes } from './text-bytes.js';
 import { wasWide } from './wide-objects.js';
 
 /** A step is about one number. A piece takes a few milliseconds. */
@@ -23,6 +24,26 @@ export function writeAnswerJson(clock: Clock, value: unknown): string | Promise<
   return findShortJson(value, answerSteps) ?? findCodecQueue(clock).run(toJsonInSlices(value));
 }
 
+/** The texts before and after the JSON of a value. */
+export type JsonEnds = readonly [before: string, after: string];
+
+const noEnds: JsonEnds = ['', ''];
+
+/** `writeJson` for a socket. A long value becomes UTF-8, because the socket would encode a text in one step. */
+export function writeJsonToSend(clock: Clock, value: unknown, ends = noEnds): string | Promise<Uint8Array> {
+  return writeToSend(clock, value, ends, stepsPerPiece);
+}
+
+/** The same for `writeAnswerJson`. */
+export function writeAnswerToSend(clock: Clock, value: unknown, ends = noEnds): string | Promise<Uint8Array> {
+  return writeToSend(clock, value, ends, answerSteps);
+}
+
+function writeToSend(clock: Clock, value: unknown, ends: JsonEnds, steps: number): string | Promise<Uint8Array> {
+  const json = findShortJson(value, steps);
+  return json === undefined ? findCodecQueue(clock).run(toJsonBytesInSlices(value, ends)) : ends[0] + json + ends[1];
+}
+
 /** The result of `toJson`, or `undefined` if that would take long. */
 export function findShortJson(value: unknown, steps = stepsPerPiece): string | undefined {
   const piece = new Piece({ steps, isStandard: false });
@@ -40,13 +61,20 @@ export function isLongToStringify(value: unknown): boolean {
 }
 
 /** `toJson` with pauses. */
-export function toJsonInSlices(value: unknown, steps = stepsPerPiece): Sliced<string> {
-  return writeValue(value, { steps, isStandard: false }, 0);
+export function* toJsonInSlices(value: unknown, steps = stepsPerPiece): Sliced<string> {
+  let json = '';
+  yield* writeValue(value, { steps, isStandard: false, put: (part) => void (json += part) }, 0);
+  return json;
 }
 
-/** `JSON.stringify` with pauses, for an object or a list. It writes a number for each byte, leaves maps and sets empty, and throws for a big integer. */
-export function stringifyInSlices(value: unknown, steps = stepsPerPiece): Sliced<string> {
-  return writeValue(value, { steps, isStandard: true }, 0);
+/** The same as UTF-8. */
+export function toJsonBytesInSlices(value: unknown, ends = noEnds, steps = stepsPerPiece): Sliced<Uint8Array> {
+  return writeUtf8(value, { steps, isStandard: false }, ends);
+}
+
+/** `JSON.stringify` with pauses and as UTF-8, for an object or a list. It writes a number for each byte, leaves maps and sets empty, and throws for a big integer. */
+export function stringifyInSlices(value: unknown, steps = stepsPerPiece): Sliced<Uint8Array> {
+  return writeUtf8(value, { steps, isStandard: true }, noEnds);
 }
 
 interface Style {
@@ -56,22 +84,37 @@ interface Style {
   readonly isStandard: boolean;
 }
 
-function* writeValue(value: unknown, style: Style, depth: number): Sliced<string> {
-  const { steps, isStandard } = style;
-  const piece = new Piece(style);
-  if (piece.add(value, depth)) return piece.write(value);
-  yield;
-  if (typeof value === 'string') return yield* writeText(value, steps * charactersPerStep);
-  if (value instanceof Uint8Array && !isStandard) return yield* writeBytes(value, steps * bytesPerStep);
+interface Output extends Style {
+  /** Takes the next part of the text. */
+  readonly put: (part: string) => void;
+}
+
+function* writeUtf8(value: unknown, style: Style, [before, after]: JsonEnds): Sliced<Uint8Array> {
+  const bytes = new TextBytes();
+  bytes.add(before);
+  yield* writeValue(value, { ...style, put: bytes.add }, 0);
+  bytes.add(after);
+  return yield* bytes.finish();
+}
+
+function* writeValue(value: unknown, output: Output, depth: number): Sliced<void> {
+  const piece = new Piece(output);
+  if (piece.add(value, depth)) output.put(piece.write(value));
+  else {
+    yield;
+    yield* writeLong(value, output, depth);
+  }
+}
+
+function* writeLong(value: unknown, output: Output, depth: number): Sliced<void> {
+  if (typeof value === 'string') yield* writeText(value, output);
+  else if (value instanceof Uint8Array && !output.isStandard) yield* writeBytes(value, output);
   // Node's own class for bytes.
-  if (value instanceof Uint8Array && hasOwnJson(value)) {
-    return `{"type":"Buffer","data":[${yield* writeMembers(value, listForm, style, depth + 1)}]}`;
-  }
-  if (typeof value !== 'object' || value === null || !hasMembers(value, style) || depth > depthMax) {
-    return writeWhole(value, style);
-  }
-  if (isList(value, style)) return `[${yield* writeMembers(value, listForm, style, depth + 1)}]`;
-  return `{${yield* writeMembers(eachField(value), objectForm, style, depth + 1)}}`;
+  else if (value instanceof Uint8Array && hasOwnJson(value)) yield* writeMembers(value, bufferForm, output, depth + 1);
+  else if (typeof value !== 'object' || value === null || !hasMembers(value, output) || depth > depthMax) {
+    output.put(writeWhole(value, output));
+  } else if (isList(value, output)) yield* writeMembers(value, listForm, output, depth + 1);
+  else yield* writeMembers(eachField(value), objectForm, output, depth + 1);
 }
 
 function writeWhole(value: unknown, { isStandard }: Style): string {
@@ -138,28 +181,36 @@ class Piece {
 
 /** How the members of a list or an object are counted and written. */
 interface Form<Member> {
+  readonly ends: JsonEnds;
   readonly toValue: (member: Member) => unknown;
   readonly toName: (member: Member) => string;
   readonly join: (members: Member[]) => object;
 }
 
-const listForm: Form<unknown> = { toValue: (item) => item, toName: () => '', join: (items) => items };
+const listForm: Form<unknown> = { ends: ['[', ']'], toValue: (item) => item, toName: () => '', join: (items) => items };
+const bufferForm: Form<unknown> = { ...listForm, ends: ['{"type":"Buffer","data":[', ']}'] };
 const objectForm: Form<readonly [string, unknown]> = {
+  ends: ['{', '}'],
   toValue: ([, value]) => value,
   toName: ([name]) => `${JSON.stringify(name)}:`,
   join: (fields) => Object.fromEntries(fields),
 };
 
 /** Writes short members together, and a long one alone. */
-function* writeMembers<Member>(all: Iterable<Member>, form: Form<Member>, style: Style, depth: number): Sliced<string> {
-  let [text, piece, members]: [string, Piece, Member[]] = ['', new Piece(style), []];
-  const append = (part: string): void => {
-    text += text === '' || part === '' ? part : `,${part}`;
+function* writeMembers<Member>(all: Iterable<Member>, form: Form<Member>, output: Output, depth: number): Sliced<void> {
+  let [comma, piece, members]: [string, Piece, Member[]] = ['', new Piece(output), []];
+  const begin = (part: string): void => {
+    output.put(comma + part);
+    comma = ',';
+  };
+  const putInside = (json: string): void => {
+    if (json.length > 2) begin(json.slice(1, -1));
   };
   const flush = (): void => {
-    append(piece.write(form.join(members)).slice(1, -1));
-    [piece, members] = [new Piece(style), []];
+    putInside(piece.write(form.join(members)));
+    [piece, members] = [new Piece(output), []];
   };
+  output.put(form.ends[0]);
   for (const member of all) {
     if (piece.add(member, depth)) {
       members.push(member);
@@ -170,35 +221,35 @@ function* writeMembers<Member>(all: Iterable<Member>, form: Form<Member>, style:
     if (piece.add(member, depth)) members.push(member);
     else {
       const value = form.toValue(member);
-      if (canCut(value, style)) append(form.toName(member) + (yield* writeValue(value, style, depth)));
-      else append(writeWhole(form.join([member]), style).slice(1, -1));
-      piece = new Piece(style);
+      if (canCut(value, output)) {
+        begin(form.toName(member));
+        yield* writeValue(value, output, depth);
+      } else putInside(writeWhole(form.join([member]), output));
+      piece = new Piece(output);
     }
   }
   flush();
-  return text;
+  output.put(form.ends[1]);
 }
 
-function* writeText(text: string, pieceLength: number): Sliced<string> {
-  let json = '';
-  for (let from = 0, to = 0; from < text.length; from = to) {
-    to = from + pieceLength;
-    // The two halves of a character stay together.
-    if ((text.codePointAt(to - 1) ?? 0) > 0xffff) to += 1;
-    json += JSON.stringify(text.slice(from, to)).slice(1, -1);
+function* writeText(text: string, { put, steps }: Output): Sliced<void> {
+  put('"');
+  for (const piece of eachPiece(text, steps * charactersPerStep)) {
+    put(JSON.stringify(piece).slice(1, -1));
     yield;
   }
-  return `"${json}"`;
+  put('"');
 }
 
-/** `pieceBytes` MUST be a multiple of three, so that only the last piece has padding. */
-function* writeBytes(bytes: Uint8Array, pieceBytes: number): Sliced<string> {
-  let base64 = '';
+/** A piece has a multiple of three bytes, so that only the last one has padding. */
+function* writeBytes(bytes: Uint8Array, { put, steps }: Output): Sliced<void> {
+  const pieceBytes = steps * bytesPerStep;
+  put('{"base64":"');
   for (let from = 0; from < bytes.length; from += pieceBytes) {
-    base64 += bytesToBase64(bytes.subarray(from, from + pieceBytes));
+    put(bytesToBase64(bytes.subarray(from, from + pieceBytes)));
     yield;
   }
-  return `{"base64":"${base64}"}`;
+  put('"}');
 }
 
 function* eachField(object: object): Iterable<readonly [string, unknown]> {

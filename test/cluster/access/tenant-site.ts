@@ -14,6 +14,7 @@ import { connectPacket, RawClient } from '../../features/broker/gateway/mqtt-fix
 import { settleLoading } from '../../settle-loading.js';
 import { Plant } from '../../state/resources/plant.js';
 import { findAddress } from '../../../src/core/address.js';
+import { sentToText } from '../../console/sent-text.js';
 
 /** The key of every account. */
 export const key = 'the key of each account';
@@ -96,8 +97,8 @@ export class TenantSite {
   /** With a body it is a POST. */
   async ask(user: string, address: string, body?: object): Promise<Reply> {
     const answer = await this.#send(user, address, body);
-    assert.ok('status' in answer && typeof answer.body === 'string');
-    return { status: answer.status, text: answer.body };
+    assert.ok('status' in answer);
+    return { status: answer.status, text: sentToText(answer.body) };
   }
 
   /** The text of an answer that has succeeded. */
@@ -125,7 +126,7 @@ export class TenantSite {
     const answer = await this.#send(user, address, undefined);
     assert.ok('run' in answer);
     const texts: string[] = [];
-    void answer.run((text) => texts.push(text) > 0, new CancelSource());
+    void answer.run((text) => texts.push(sentToText(text)) > 0, new CancelSource());
     await this.plant.pass(50);
     return texts;
   }

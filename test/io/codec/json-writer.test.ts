@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { findShortJson, stringifyInSlices, toJsonInSlices } from '../../../src/io/codec/json-writer.js';
 import { toJson } from '../../../src/core/plain-json.js';
+import { bytesToText } from '../../../src/core/text.js';
 import { finishNow } from '../../../src/core/time/slices.js';
 
 const many = <Item>(length: number, make: (at: number) => Item): Item[] => Array.from({ length }, (_, at) => make(at));
@@ -39,7 +40,7 @@ describe('stringifyInSlices', () => {
       const expected = attempt(() => JSON.stringify(value));
       for (const steps of [1, 7, 40]) {
         assert.equal(
-          attempt(() => finishNow(stringifyInSlices(value, steps))),
+          attempt(() => bytesToText(finishNow(stringifyInSlices(value, steps)))),
           expected,
         );
       }

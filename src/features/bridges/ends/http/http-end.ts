@@ -13,6 +13,7 @@ import type {
 import { firstHost, requireNoSubscriptions, requireOneHost } from '../clients.js';
 import { type Item, Outcome, type Refusal } from '../outcome.js';
 import { finishSoon } from '../../../../io/codec/codec-queue.js';
+import { textToBytesInSlices } from '../../../../io/codec/text-bytes.js';
 import { findProxy, type HttpProxy, urlToProxy } from '../../../../io/http-client/find-proxy.js';
 import { HttpClient, type HttpRequest } from '../../../../io/http-client/http-client.js';
 import { createElasticsearchFormat, createJsonFormat, createNdjsonFormat, type HttpFormat } from './http-formats.js';
@@ -145,7 +146,7 @@ async function openLink(settings: HttpSettings, server: BridgeServer, context: B
   const log = new LimitedLog(context.logger, context.clock);
 
   const post = async (items: readonly Item<string>[], outcome: Outcome, round = 1): Promise<Refusal | undefined> => {
-    const plain = Buffer.from(format.join(items.map(({ data }) => data)));
+    const plain = await finishSoon(context.clock, textToBytesInSlices(format.join(items.map(({ data }) => data))));
     const signature =
       secret === undefined
         ? {}

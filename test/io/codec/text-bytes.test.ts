@@ -1,0 +1,32 @@
+import assert from 'node:assert/strict';
+import { mock } from 'node:test';
+import { textToBytes } from '../../../src/core/text.js';
+import { finishNow, type Sliced } from '../../../src/core/time/slices.js';
+import { toJsonBytesInSlices } from '../../../src/io/codec/json-writer.js';
+import { joinInSlices, textToBytesInSlices } from '../../../src/io/codec/text-bytes.js';
+
+describe('the UTF-8 of a long text', () => {
+  afterEach(() => mock.restoreAll());
+  const text = `a${'😀'.repeat(600_000)}`;
+  const ways: Record<string, () => Sliced<Uint8Array>> = {
+    text: () => textToBytesInSlices(`<"${text}">`),
+    JSON: () => toJsonBytesInSlices(text, ['<', '>']),
+  };
+
+  for (const [name, begin] of Object.entries(ways)) {
+    it(`is made in short pieces that cut no character, for a ${name}`, () => {
+      const expected = textToBytes(`<"${text}">`);
+      const encode = mock.method(TextEncoder.prototype, 'encode');
+      assert.equal(Buffer.compare(finishNow(begin()), expected), 0);
+      const lengths = encode.mock.calls.map((call) => call.arguments[0]?.length ?? 0);
+      assert.ok(lengths.length > 2 && Math.max(...lengths) < 530_000);
+      assert.ok([...begin()].length >= lengths.length);
+    });
+  }
+
+  it('is joined with a pause after each MiB, and a short one needs no pause', () => {
+    const parts = [3, 0, 1_048_573, 2_500_000, 1].map((length, at) => Buffer.alloc(length, at + 1));
+    assert.equal(Buffer.compare(finishNow(joinInSlices(parts)), Buffer.concat(parts)), 0);
+    assert.deepEqual([[...joinInSlices(parts)].length, [...textToBytesInSlices('short')].length], [3, 0]);
+  });
+});
