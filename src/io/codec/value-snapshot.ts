@@ -1,3 +1,4 @@
+import { isNumberList } from '../../core/collections/number-list.js';
 import { isDate } from '../../core/data.js';
 import { countSteps, type Sliced } from '../../core/time/slices.js';
 
@@ -115,7 +116,20 @@ export class ValueSnapshot {
     return count === first;
   }
 
+  /** A loop of its own for this kind of list, see `isNumberList`. */
+  #matchesNumbers(items: readonly unknown[]): boolean {
+    const [numbers, start] = [this.#numbers, this.#numberAt];
+    this.#numberAt += items.length;
+    for (let at = 0; at < items.length; at += 1) {
+      const item = items[at];
+      if (typeof item !== 'number' || item !== numbers[start + at]) return false;
+      if (item === 0 && !Object.is(items[at], numbers[start + at])) return false;
+    }
+    return true;
+  }
+
   #matchesItems(items: readonly unknown[]): boolean {
+    if (isNumberList(items)) return this.#matchesNumbers(items);
     const numbers = this.#numbers;
     for (let at = 0; at < items.length; at += 1) {
       const item = items[at];

@@ -10,6 +10,7 @@ import { findJsonFault } from '../../../src/core/json-data.js';
 import { finishNow } from '../../../src/core/time/slices.js';
 import { createMsgpackCodec } from '../../../src/io/codec/msgpack-codec.js';
 import { packInSlices, packPlainInSlices } from '../../../src/io/codec/sliced-writer.js';
+import { ValueSnapshot } from '../../../src/io/codec/value-snapshot.js';
 
 const codec = createMsgpackCodec();
 const read = (bytes: Uint8Array): unknown => finishNow(must(codec.createDecoder().decodeInSlices?.(bytes), 'slices'));
@@ -45,6 +46,16 @@ describe('a long list of numbers that is read in slices', () => {
       list[99] = item;
       assert.equal(isNumberList(list), item === 2.5);
       assert.deepEqual(judge(list), judge([...list]));
+    }
+  });
+
+  it('differs from its snapshot after a change of one number, also of the sign of zero', () => {
+    for (const item of [0, -0, 1, NaN, '0']) {
+      const value = [read(codec.encode([...fractions, 0])), 'after'];
+      const [snapshot, [list]] = [finishNow(ValueSnapshot.take(value)), value];
+      assert.ok(Array.isArray(list));
+      list[100] = item;
+      assert.equal(snapshot.matches(value), Object.is(item, 0));
     }
   });
 
