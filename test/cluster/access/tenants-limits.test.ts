@@ -1,11 +1,13 @@
 import assert from 'node:assert/strict';
 import { noQuotas } from '../../../src/cluster/access/machine/quotas.js';
 import { Usage } from '../../../src/cluster/access/usage.js';
+import { readField } from '../../../src/core/errors.js';
 import { UserQuotas } from '../../../src/features/broker/user-quotas.js';
 import { loadDevices } from '../../../src/features/devices/api/directory.js';
 import { concernsOf } from '../../../src/host/concerns.js';
 import { resourceContract } from '../../../src/state/resources/operations.js';
 import { message } from '../../features/broker/broker-fixture.js';
+import { Plant } from '../../state/resources/plant.js';
 import { allRights, key, subscribe, TenantSite } from './tenant-site.js';
 
 describe('the share of a tenant', () => {
@@ -147,6 +149,36 @@ describe('the share of a tenant', () => {
 });
 
 describe('tenants in a cluster', () => {
+  it('register no device beyond their limit while the nodes return from a restart @slow', async () => {
+    const plant = new Plant(1, ['a', 'b', 'c']);
+    const start = async (name: string): Promise<unknown> => loadDevices(await plant.start(name, options));
+    const options = { registry: plant.registry, data: 'data' };
+    const put = (id: string): Promise<unknown> =>
+      plant.settle(plant.node('a').devices.put(`tenant--small.p/${id}`)).catch((error) => readField(error, 'code'));
+    const restart = async (): Promise<void> => {
+      for (const name of plant.running) plant.kill(name, 'reset');
+      await plant.settle(start('a'));
+      await plant.pass(60_000);
+    };
+    for (const name of ['a', 'b', 'c']) await plant.settle(start(name));
+    await plant.pass(10_000);
+    await plant.apply('{ kind: tenant, name: small, registeredDevicesMax: 6 }');
+    for (let count = 0; count < 6; count += 1) assert.equal(await put(`d${count}`), 'added');
+    await plant.pass(10_000);
+    await restart();
+    const answers = new Set([await put('new')]);
+    const returning = Promise.all(['b', 'c'].map(start));
+    for (let count = 0; count < 100; count += 1) {
+      answers.add(await put(`new${count}`));
+      await plant.pass(100);
+    }
+    await plant.settle(returning);
+    assert.deepEqual([...answers], ['unavailable', 'overloaded']);
+    await restart();
+    await plant.pass(600_000);
+    assert.notEqual(await put('late'), 'unavailable');
+  });
+
   it('get an acknowledgement under the switch copies only when their rules have the report @slow', async () => {
     const site = await TenantSite.start({ copies: 3 }, ['b', 'c']);
     const { plant } = site;

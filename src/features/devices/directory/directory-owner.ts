@@ -97,6 +97,11 @@ export class DirectoryOwner implements Owners {
     for (let key = 0; this.#slotKeys.size < slots; key += 1) this.#slotKeys.set(role.slotOf(`${key}`), `${key}`);
   }
 
+  /** See `PlacedRole.missingNodes`. */
+  get missingNodes(): readonly string[] {
+    return this.#records.role.missingNodes;
+  }
+
   slotOf(name: string): number {
     return this.#records.role.slotOf(name);
   }

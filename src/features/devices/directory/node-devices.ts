@@ -81,7 +81,7 @@ export class NodeDevices implements Devices {
     this.#owner = new DirectoryOwner(context, deps);
     this.queries = this.#owner.queries;
     this.#sources = { context, owners: this.#owner, holders: deps.holders };
-    this.#registrations = new Registrations(this.#sources, deps.findRegisteredMax);
+    this.#registrations = new Registrations({ ...this.#sources, owners: this.#owner }, deps.findRegisteredMax);
     this.host = new GatewayHost(context, this.#owner, {
       register: async (name) => (await this.#registrations.put(name, { entry: {}, bySelf: true })) !== 'full',
       visit: (node, visit) => deps.holders.visit(node, visit),

@@ -1,6 +1,7 @@
+import { ClusterError } from '../../../core/errors.js';
 import { findTenant, toClusterName } from '../../../core/tenant-names.js';
 import { countRegistered, type ListSources } from './device-lists.js';
-import type { OwnerCalls } from './directory-calls.js';
+import type { OwnerCalls, Owners } from './directory-calls.js';
 import { markEntry } from './sealed-secrets.js';
 
 /** What this node knows of the registered devices of one tenant. */
@@ -14,16 +15,25 @@ interface Tally {
 
 /** A count visits the names of all devices, so many registrations share one. */
 const countMs = 5000;
+/** How long after its start a node waits for the nodes that have not returned from a restart of all. They may never come. */
+const missingWaitMs = 600_000;
+
+/** The records, and the nodes that may have more of them. */
+interface RegistrationSources extends ListSources {
+  readonly owners: Owners & { readonly missingNodes: readonly string[] };
+}
 
 /** Writes entries, and keeps each tenant within its `registeredDevicesMax`. Other nodes' registrations are seen with the next count. */
 export class Registrations {
-  readonly #sources: ListSources;
+  readonly #sources: RegistrationSources;
+  readonly #waitsUntilMs: number;
   readonly #findMax: (tenant: string) => number | undefined;
   readonly #tallies = new Map<string, Tally>();
 
-  constructor(sources: ListSources, findMax: (tenant: string) => number | undefined) {
+  constructor(sources: RegistrationSources, findMax: (tenant: string) => number | undefined) {
     this.#sources = sources;
     this.#findMax = findMax;
+    this.#waitsUntilMs = sources.context.clock.now() + missingWaitMs;
   }
 
   /** `full`: the device is new, and its tenant has no room. Rejects if records are out of reach. */
@@ -35,6 +45,7 @@ export class Registrations {
     if (tenant === undefined || most === undefined) return owners.call(name, 'put', input);
     const { record } = await owners.call(name, 'get', undefined);
     if (record.entry !== undefined) return owners.call(name, 'put', input);
+    this.#requireAllRecords();
     const tally = await this.#count(tenant);
     if ((await tally.counted) + tally.added >= most) return 'full';
     tally.added += 1;
@@ -50,6 +61,14 @@ export class Registrations {
   onRemoved(name: string): void {
     const tally = this.#tallies.get(findTenant(name) ?? '');
     if (tally !== undefined && Number.isFinite(tally.untilMs)) tally.untilMs = -Infinity;
+  }
+
+  /** Each record has a copy, so the count lacks none while only one node is missing. */
+  #requireAllRecords(): void {
+    const { owners, context } = this.#sources;
+    if (owners.missingNodes.length < 2 || context.clock.now() >= this.#waitsUntilMs) return;
+    const text = `the devices of its tenant cannot be counted for registeredDevicesMax: start the nodes ${owners.missingNodes.join(', ')}`;
+    throw new ClusterError('unavailable', text, { ran: false });
   }
 
   async #count(tenant: string): Promise<Tally> {
