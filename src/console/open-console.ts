@@ -105,6 +105,7 @@ export async function openConsole(node: ClusterNode, options: ConsoleSettings): 
     stop: () => {
       unlisten();
       logins.tokens.stop();
+      logins.cookies.stop();
       files.stop();
       listener.stop();
       sockets.stop();

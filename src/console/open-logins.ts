@@ -37,7 +37,7 @@ export function openLogins(
     logins,
     authenticate,
     recheckMs,
-    cookies: new SessionCookies({ node, clock, secrets, logins, sessions, oidc }),
+    cookies: new SessionCookies({ node, clock, logger, secrets, logins, sessions, oidc }),
     tokens: new ApiTokens({ registry: hostOf(node).api(registry), clock, logger, access, logins, secrets, news }),
     setPassword: (account, password) => setAccountPassword(node, { account, password, by: account }),
   };

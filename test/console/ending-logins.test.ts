@@ -70,6 +70,7 @@ describe('an open connection of the console', () => {
       const cookies = new SessionCookies({
         node,
         clock: node.parts.clock,
+        logger: node.parts.logger,
         sessions,
         logins,
         secrets: new NodeSecrets(),

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { LiveAccess } from '../../src/cluster/access/live-access.js';
 import { resolveAccess } from '../../src/cluster/access/options.js';
-import type { Answer } from '../../src/console/http-message.js';
+import { serveConsole } from '../../src/console/console-service.js';
+import type { Answer, ConsoleRequest } from '../../src/console/http-message.js';
 import { openConsole } from '../../src/console/open-console.js';
 import { CancelSource } from '../../src/core/cancel.js';
 import { after } from '../../src/core/clock.js';
@@ -12,6 +13,17 @@ import { SimCluster } from '../../src/testing/sim-cluster.js';
 
 const password = 'the old password';
 const basic = (given: string): object => ({ authorization: `Basic ${btoa(`eva:${given}`)}` });
+
+const toRequest = (path: string, login: object, body?: object): ConsoleRequest => ({
+  method: body === undefined ? 'GET' : 'POST',
+  path: `/api/${path}`,
+  query: new URLSearchParams(path === 'live' ? 'topic=/a' : ''),
+  headers: { host: 'localhost', 'content-type': 'application/json', ...login },
+  from: '127.0.0.1',
+  isSecure: false,
+  body: body === undefined ? new Uint8Array() : textToBytes(JSON.stringify(body)),
+  gone: new CancelSource(),
+});
 
 /** The node `home` has the registry and the sessions, and `viewer` has the live data. */
 async function start() {
@@ -31,18 +43,7 @@ async function start() {
   await cluster.pass(1000);
   const send = (path: string, login: object, body?: object, app = apps[1]): Promise<Answer> => {
     assert.ok(app !== undefined);
-    return cluster.settle(
-      app.answer({
-        method: body === undefined ? 'GET' : 'POST',
-        path: `/api/${path}`,
-        query: new URLSearchParams(path === 'live' ? 'topic=/a' : ''),
-        headers: { host: 'localhost', 'content-type': 'application/json', ...login },
-        from: '127.0.0.1',
-        isSecure: false,
-        body: body === undefined ? new Uint8Array() : textToBytes(JSON.stringify(body)),
-        gone: new CancelSource(),
-      }),
-    );
+    return cluster.settle(app.answer(toRequest(path, login, body)));
   };
   const logins = {
     password: async () => ({ login: basic(password), end: undefined }),
@@ -68,7 +69,7 @@ async function start() {
       return state;
     };
   };
-  return { cluster, setAccount, send, logins, admit };
+  return { cluster, apps, setAccount, send, logins, admit };
 }
 
 describe('live data of the console', () => {
@@ -115,10 +116,51 @@ describe('live data of the console', () => {
     assert.match(String(readField(answer, 'body')), /node home keeps the session/);
   });
 
+  for (const [when, awayMs] of [
+    ['is silent', 0],
+    ['counts as failed', 60_000],
+  ] as const) {
+    it(`stays ended after a logout while the node of its session ${when}, and the browser loses its cookie`, async () => {
+      const { cluster, apps, send, logins, admit } = await start();
+      const { login } = await logins.cookie();
+      await admit(login);
+      cluster.network.faults.isolate('home');
+      await cluster.pass(awayMs);
+      const answer = await send('logout', login, {});
+      assert.equal(readField(answer, 'status'), 503);
+      assert.match(String(readField(readField(answer, 'headers'), 'set-cookie')), /=; Max-Age=0;/);
+      assert.equal(readField(await send('tokens', login), 'status'), 401);
+      assert.match(JSON.stringify(auditOf(cluster.node('viewer')).read('eva', 100)), /"logout".*"unavailable"/);
+      await cluster.pass(60_000);
+      cluster.network.faults.heal();
+      await cluster.pass(60_000);
+      for (const app of apps) assert.equal(readField(await send('tokens', login, undefined, app), 'status'), 401);
+    });
+  }
+
+  it('ends with a logout while strangers name its silent node, and few of their logouts reach other nodes', async () => {
+    const { cluster, send, logins, admit, apps } = await start();
+    const { login } = await logins.cookie();
+    const live = (await admit(login))();
+    let heard = 0;
+    serveConsole(cluster.node('viewer')).sessions.listen(() => void (heard += 1));
+    cluster.kill('home', 'silent');
+    const cookies = Array.from({ length: 50 }, (_, at) => `scalebus=${String(at).padStart(64, '0')}.home`);
+    const strangers = cookies.map(async (cookie) => apps[1]?.answer(toRequest('logout', { cookie }, {})));
+    await send('logout', login, {});
+    await cluster.settle(Promise.all(strangers));
+    assert.deepEqual([live.isOpen, heard], [false, 11]);
+  });
+
   it('ends within a second with its token while the registry does not answer, which deletes the token later', async () => {
     const { cluster, send, logins, admit } = await start();
     const { login } = await logins.token();
+    const made = await send('tokens/create', login, { label: 'its child' });
+    const child = {
+      authorization: `Bearer ${(JSON.parse(String(readField(made, 'body'))) as { token: string }).token}`,
+    };
     const live = (await admit(login))();
+    await cluster.pass(100);
     cluster.kill('home', 'silent');
     const { clock } = cluster.node('viewer').parts;
     const startMs = clock.wallMs();
@@ -127,7 +169,7 @@ describe('live data of the console', () => {
     const answer = await send('tokens/revoke', login, { id: login.authorization.split('_')[1] });
     assert.deepEqual([wasOpen, readField(answer, 'status')], [false, 503]);
     assert.ok(clock.wallMs() - startMs < 3000);
-    assert.equal(readField(await send('tokens', login), 'status'), 401);
+    for (const one of [login, child]) assert.equal(readField(await send('tokens', one), 'status'), 401);
     await cluster.settle(cluster.start('home', { registry: true, data: 'data' }));
     await cluster.pass(15_000);
     assert.equal(readField(await send('tokens', basic(password)), 'body'), '[]\n');

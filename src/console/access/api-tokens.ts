@@ -15,10 +15,17 @@ import { createSerializer } from '../../core/time/serializer.js';
 import { within } from '../../core/time/waiting.js';
 import type { Registry, RegistryEvent } from '../../state/registry/api.js';
 import { Caller } from './caller.js';
-import { EndedTokens, type TokenNews } from './ended-tokens.js';
 import type { Logins } from './logins.js';
+import { PendingEnds } from './pending-ends.js';
 import { findStoredToken, type StoredToken } from './stored-token.js';
 import { readLoginName } from '../../core/tenant-names.js';
+
+/** How consoles tell each other of the end of a token without the registry. */
+export interface TokenNews {
+  /** Tells all consoles that answer, also this one. */
+  tellEnd(id: string): Promise<unknown>;
+  onEnd(handle: (id: string) => void): Unlisten;
+}
 
 /** What tokens are made from. */
 export interface TokenParts {
@@ -43,6 +50,7 @@ export interface TokenWish extends Pick<StoredToken, 'label' | 'rights'> {
 
 const folder = '/scalebus/tokens';
 const tokenPattern = /^sbt_([\da-f]{12})_[\da-f]{64}$/;
+const idPattern = /^[\da-f]{12}$/;
 /** After this time a revocation goes from console to console. */
 const registryWaitMs = 500;
 /** The caller then waits this long for the registry, which is enough for an election. */
@@ -65,7 +73,9 @@ export class ApiTokens {
   /** By user. Requests that come together would all find room. */
   readonly #turns = new BoundedMap<string, ReturnType<typeof createSerializer>>(1000);
   readonly #revocations = new Revocations();
-  readonly #ended: EndedTokens;
+  /** The tokens that were revoked while the registry did not answer. Each console that has heard of one deletes it as soon as it can. */
+  readonly #ended = new BoundedMap<string, true>(10_000);
+  readonly #deletions: PendingEnds;
   readonly #unlisten: Unlisten;
   #hasRegistry = false;
   #following: Promise<void> | undefined;
@@ -73,11 +83,9 @@ export class ApiTokens {
 
   constructor(parts: TokenParts) {
     this.#parts = parts;
-    this.#ended = new EndedTokens({ clock: parts.clock, logger: parts.logger, remove: (id) => this.#remove([id]) });
-    this.#unlisten = parts.news.onEnd((id) => {
-      this.#ended.add(id);
-      this.#forget(id);
-    });
+    const { clock, logger, news } = parts;
+    this.#deletions = new PendingEnds({ clock, logger, end: (id) => this.#remove([id]), lifeMs: Infinity });
+    this.#unlisten = news.onEnd((id) => this.#endWithoutRegistry(id));
     parts.registry.whenPresent(() => void (this.#hasRegistry = true));
   }
 
@@ -182,7 +190,18 @@ export class ApiTokens {
   stop(): void {
     this.#watch?.unsubscribe();
     this.#unlisten();
-    this.#ended.stop();
+    this.#deletions.stop();
+  }
+
+  #endWithoutRegistry(id: string): void {
+    // Any other text could be a path that the registry refuses for ever.
+    if (!idPattern.test(id)) return;
+    const children = [...this.#known].filter(([, { parent }]) => parent === id).map(([child]) => child);
+    for (const one of [id, ...children]) {
+      this.#ended.set(one, true);
+      this.#deletions.add(one, 'the registry');
+    }
+    this.#forget(id);
   }
 
   async #revokeInRegistry(caller: Caller, id: string): Promise<void> {

@@ -1,7 +1,7 @@
 import { packageVersion } from '../../core/version.js';
 import type { AdminArea } from '../../cluster/access/api.js';
 import type { ConsoleNode } from '../console-node.js';
-import { jsonAnswer, refusal } from '../error-answer.js';
+import { errorToAnswer, jsonAnswer, refusal } from '../error-answer.js';
 import type { ConsoleRequest, PlainAnswer } from '../http-message.js';
 import { required } from '../../host/operations/inputs.js';
 import { readBody } from '../read-input.js';
@@ -71,9 +71,11 @@ async function logIn({ guard, cookies, audit, logins }: SessionParts, request: C
 }
 
 async function logOut({ cookies, audit }: SessionParts, request: ConsoleRequest): Promise<PlainAnswer> {
-  const { header, user } = await cookies.end(request);
+  const { header, user, failure } = await cookies.end(request);
   if (user !== undefined) {
-    audit.record({ user, from: request.from, action: 'logout', subject: '', result: 'done' });
+    audit.record({ user, from: request.from, action: 'logout', subject: '', result: failure?.code ?? 'done' });
   }
-  return { ...jsonAnswer(undefined), headers: { 'set-cookie': header } };
+  // The browser loses its cookie in any case, because its user may walk away.
+  const answer = failure === undefined ? jsonAnswer(undefined) : errorToAnswer(failure);
+  return { ...answer, headers: { 'set-cookie': header } };
 }

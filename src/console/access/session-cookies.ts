@@ -1,17 +1,22 @@
 import type { Clock } from '../../core/clock.js';
+import { BoundedMap } from '../../core/collections/bounded-map.js';
 import { ClusterError } from '../../core/errors.js';
 import type { Unlisten } from '../../core/listeners.js';
+import type { Logger } from '../../core/logger.js';
 import type { Secrets } from '../../core/secrets.js';
+import { copyText } from '../../core/text.js';
+import { RateLimit } from '../../core/time/rate-limit.js';
 import { within } from '../../core/time/waiting.js';
 import { call, defineService } from '../../cluster/rpc/contract.js';
 import { ask, askEach, nodesOf } from '../../host/operations/ask-nodes.js';
 import { wiresOf } from '../../host/operations/wire.js';
 import type { ConsoleNode } from '../console-node.js';
 import { type ConsoleRequest, readHeader } from '../http-message.js';
+import type { TokenNews } from './api-tokens.js';
 import type { Caller, ConsoleUser } from './caller.js';
-import type { TokenNews } from './ended-tokens.js';
 import type { Logins, SessionUser } from './logins.js';
 import type { OidcLogin } from './oidc-login.js';
+import { PendingEnds } from './pending-ends.js';
 import { sessionMs, type SessionTable } from './session-table.js';
 
 /** The service by which consoles share sessions. */
@@ -26,6 +31,8 @@ const { findSession, endSession } = wiresOf(sessionsContract);
 
 /** After this time a logout tells the other nodes without an answer from the node of the session. */
 const homeWaitMs = 500;
+/** Logouts that reach all nodes although nobody has confirmed their session. A stranger can send them while a node is silent. */
+const [unprovenPerSecond, unprovenBurst] = [1, 10];
 
 /** The result of a logout. */
 export interface Logout {
@@ -33,12 +40,15 @@ export interface Logout {
   readonly header: string;
   /** The name of the user, if there was a session. */
   readonly user: string | undefined;
+  /** Set if the node of the session has not confirmed the end. */
+  readonly failure?: ClusterError | undefined;
 }
 
 /** What cookies are made from. */
 export interface CookieParts {
   readonly node: ConsoleNode;
   readonly clock: Clock;
+  readonly logger: Logger;
   readonly secrets: Secrets;
   readonly logins: Logins;
   readonly sessions: SessionTable;
@@ -55,9 +65,21 @@ export interface CookieLogin {
 /** A cookie names the node that keeps its session. So each node behind one address can check it, and a logout counts on all. */
 export class SessionCookies {
   readonly #parts: CookieParts;
+  /** The last sessions that this console has found, by token. They are no inventions of a stranger. */
+  readonly #seen = new BoundedMap<string, { readonly home: string; readonly user: string }>(10_000);
+  readonly #unproven = new RateLimit(unprovenPerSecond, unprovenBurst);
+  readonly #pending: PendingEnds;
 
   constructor(parts: CookieParts) {
+    const { node, clock, logger } = parts;
     this.#parts = parts;
+    const end = (token: string, home: string): Promise<unknown> =>
+      ask(node.rpc, endSession, token, { node: home, timeoutMs: 1000 });
+    this.#pending = new PendingEnds({ clock, logger, end, lifeMs: sessionMs });
+  }
+
+  stop(): void {
+    this.#pending.stop();
   }
 
   /** Returns the header `set-cookie`. */
@@ -70,12 +92,14 @@ export class SessionCookies {
 
   async find(request: ConsoleRequest): Promise<CookieLogin | undefined> {
     const { logins, oidc, sessions } = this.#parts;
-    const cookie = this.#read(request);
+    const cookie = readCookie(request);
     if (cookie === undefined) return undefined;
-    const { token } = cookie;
+    const { token, home } = cookie;
     const loggedOut = sessions.signalOf(token);
-    const found = await this.#findSession(cookie);
-    if (found === undefined) return undefined;
+    // The node of the session may have missed its logout.
+    const found = loggedOut.cancelled ? undefined : await this.#findSession(cookie);
+    if (found === undefined || loggedOut.cancelled) return undefined;
+    this.#seen.set(token, { home, user: found.user.name });
     const resume = (): CookieLogin['user'] | undefined =>
       found.groups === undefined ? logins.resume(found, token) : oidc?.resume(found, token);
     const user = resume();
@@ -84,53 +108,53 @@ export class SessionCookies {
 
   /** Calls `handle` after a logout at any node. */
   onEnd(request: ConsoleRequest, handle: () => void): Unlisten {
-    return this.#parts.sessions.onEnd(this.#read(request)?.token ?? '', handle);
+    return this.#parts.sessions.onEnd(readCookie(request)?.token ?? '', handle);
   }
 
-  /**
-   * Ends a session at all nodes that answer. If its node says that there is none, no other node is asked, so that a stranger cannot make all of them
-   * work. Rejects with `unavailable` if its node does not confirm the end.
-   */
+  /** Ends a session at all nodes that answer, and at its own node when that is back. */
   async end(request: ConsoleRequest): Promise<Logout> {
     const header = toCookie(request, '', 0);
-    const cookie = this.#read(request);
+    const cookie = readCookie(request);
     if (cookie === undefined) return { header, user: undefined };
+    const seen = this.#seen.get(cookie.token);
+    if (seen?.home !== cookie.home) return { header, ...(await this.#endUnseen(cookie)) };
+    this.#seen.delete(cookie.token);
+    return { header, user: seen.user, failure: await this.#endEverywhere(cookie) };
+  }
+
+  /** It asks the node of the session first, so that a stranger cannot make all nodes work. */
+  async #endUnseen(cookie: Cookie): Promise<Omit<Logout, 'header'>> {
+    const { clock } = this.#parts;
     const finding = this.#findSession(cookie);
-    // A failure counts like silence: the session may exist, and the call that ends it reports the fault.
-    const mayExist = await within(this.#parts.clock, homeWaitMs, finding, 'no answer').then(
-      (found) => found !== undefined,
-      () => true,
-    );
-    if (!mayExist) return { header, user: undefined };
-    await this.#endEverywhere(cookie);
+    let [first] = await Promise.allSettled([within(clock, homeWaitMs, finding)]);
+    if (first.status === 'rejected' && !this.#unproven.take(clock.now())) {
+      [first] = await Promise.allSettled([finding]);
+      if (first.status === 'rejected') {
+        const text = `node ${cookie.home} keeps the session and does not answer. To end the session, change your password`;
+        return { user: undefined, failure: new ClusterError('unavailable', text, { cause: first.reason }) };
+      }
+    }
+    if (first.status === 'fulfilled' && first.value === undefined) return { user: undefined };
+    const failure = await this.#endEverywhere(cookie);
+    if (failure !== undefined && first.status === 'rejected') return { user: undefined, failure };
     const [found] = await Promise.allSettled([finding]);
-    return { header, user: found.status === 'fulfilled' ? found.value?.user.name : undefined };
+    return { user: found.status === 'fulfilled' ? found.value?.user.name : undefined, failure };
   }
 
   /** Any node may have live data of the session. One that misses this finds out with its next check. */
-  async #endEverywhere({ token, home }: Cookie): Promise<void> {
-    const { missing } = await askEach(this.#parts.node.rpc, endSession, token, { timeoutMs: 1000 });
-    const isListed = nodesOf(this.#parts.node.rpc, sessionsContract).includes(home);
-    if (isListed && !missing.some(({ node }) => node === home)) return;
-    const text = `node ${home} keeps the session and does not answer. Live data at the other nodes has ended; log out again when it is back`;
-    throw new ClusterError('unavailable', text);
+  async #endEverywhere({ token, home }: Cookie): Promise<ClusterError | undefined> {
+    const { answers } = await askEach(this.#parts.node.rpc, endSession, token, { timeoutMs: 1000 });
+    if (answers.some(({ node }) => node === home)) return undefined;
+    this.#pending.add(token, home);
+    const text = `node ${home} keeps the session and does not answer. The other nodes refuse the session, and it ends there when that node is back`;
+    return new ClusterError('unavailable', text);
   }
 
   async #findSession({ token, home }: Cookie): Promise<SessionUser | undefined> {
     const { node, sessions } = this.#parts;
+    if (!nodesOf(node.rpc, sessionsContract).includes(home)) return undefined;
     if (home === node.name) return sessions.find(token);
     return (await ask(node.rpc, findSession, token, { node: home, timeoutMs: 3000 }))[0];
-  }
-
-  #read(request: ConsoleRequest): Cookie | undefined {
-    const start = `${cookieName(request)}=`;
-    const cookie = readHeader(request, 'cookie')
-      ?.split(/; */)
-      .find((one) => one.startsWith(start));
-    const [, token, home = ''] = /^([\da-f]{64})\.(.+)$/.exec(cookie?.slice(start.length) ?? '') ?? [];
-    return token !== undefined && nodesOf(this.#parts.node.rpc, sessionsContract).includes(home)
-      ? { token, home }
-      : undefined;
   }
 }
 
@@ -149,6 +173,16 @@ export function createTokenNews({ rpc }: ConsoleNode, sessions: SessionTable): T
 interface Cookie {
   readonly token: string;
   readonly home: string;
+}
+
+/** Its parts are stored, and must not keep a long header alive. */
+function readCookie(request: ConsoleRequest): Cookie | undefined {
+  const start = `${cookieName(request)}=`;
+  const cookie = readHeader(request, 'cookie')
+    ?.split(/; */)
+    .find((one) => one.startsWith(start));
+  const [, token, home = ''] = /^([\da-f]{64})\.(.+)$/.exec(cookie?.slice(start.length) ?? '') ?? [];
+  return token === undefined ? undefined : { token: copyText(token), home: copyText(home) };
 }
 
 /** Browsers share cookies among the ports of a host. */

@@ -58,9 +58,9 @@ export class SessionTable {
     return this.#ends.listen(handle);
   }
 
-  /** Tells of the same end, from now on. */
+  /** Tells of the same end, also if it has come shortly before. */
   signalOf(token: string): RevokedSignal {
-    return this.#ends.signalOf(token);
+    return this.#ends.signalOf(token, 0);
   }
 
   end(token: string): void {
