@@ -105,6 +105,20 @@ describe('templates of Home Assistant', () => {
     ok(budget.steps < 6000, String(budget.steps));
   });
 
+  it('pay for each time that they read or write', () => {
+    for (const text of [
+      'now()',
+      '5 | as_timestamp',
+      '5 | timestamp_utc',
+      '5 | timestamp_custom',
+      'value.timestamp()',
+    ]) {
+      const budget = { steps: 1000 };
+      compileTemplate(`{{ ${text} }}`)({ value: '5', budget });
+      ok(budget.steps < 1000 - 16, text);
+    }
+  });
+
   it('add to a long integer as to a number', () => {
     equal(compileTemplate('{{ value_json.n + 1000 }}')({ value: '', json: { n: '10000000000000000' } }), 1e16 + 1000);
   });

@@ -224,8 +224,20 @@ function range(first: unknown, { run, list: [second, third = 1] }: Call): readon
   return Array.from({ length }, (_, at) => from + at * step);
 }
 
-const toTimeMs = (value: unknown): number => findIsoTimeMs(toText(value)) ?? toNumber(value) * 1000;
-const toTime: Callable = (value, call) => orDefault(timeToValue(toTimeMs(value)), call);
+/** Reading or writing a date takes as long as this many other steps. */
+const timeSteps = 16;
+
+function toTimeMs(value: unknown, run: Run): number {
+  run.pay(timeSteps);
+  return findIsoTimeMs(toText(value)) ?? toNumber(value) * 1000;
+}
+
+function writeTime(timeMs: number, run: Run): string | undefined {
+  run.pay(timeSteps);
+  return timeToValue(timeMs);
+}
+
+const toTime: Callable = (value, call) => orDefault(writeTime(toTimeMs(value, call.run), call.run), call);
 const capitalize = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1).toLowerCase();
 const sum = (items: readonly unknown[]): number => items.reduce((total: number, item) => total + toNumber(item), 0);
 const toJsonText: Callable = (value) => (value === undefined ? undefined : JSON.stringify(value));
@@ -258,7 +270,7 @@ const conversions: Readonly<Record<string, Callable>> = {
   iif: (value, { list: [chosen = true, otherwise = false] }) => (isTrue(value) ? chosen : otherwise),
   as_datetime: toTime,
   as_local: toTime,
-  as_timestamp: (value, call) => orDefault(findNumber(toTimeMs(value) / 1000), call),
+  as_timestamp: (value, call) => orDefault(findNumber(toTimeMs(value, call.run) / 1000), call),
 };
 
 /** The filters of Jinja and of Home Assistant that need no state of Home Assistant. */
@@ -304,7 +316,7 @@ export const filters: Readonly<Record<string, Callable>> = {
   timestamp_local: toTime,
   timestamp_custom: (value, { run, list: [form = '%Y-%m-%d %H:%M:%S'] }) => {
     run.pay(toText(form).length / 4);
-    const time = timeToValue(toTimeMs(value));
+    const time = writeTime(toTimeMs(value, run), run);
     return time && formatTime(time, toText(form));
   },
 };
@@ -331,10 +343,10 @@ export const methods: Readonly<Record<string, Callable>> = {
   format: ofCharacters((text, { run, list }) => formatWithBraces(run, text, list)),
   strftime: ofCharacters((time, { list }) => formatTime(time, toText(list[0]))),
   isoformat: (time) => time,
-  timestamp: (time) => findNumber(toTimeMs(time) / 1000),
+  timestamp: (time, { run }) => findNumber(toTimeMs(time, run) / 1000),
 };
 
-const now: Callable = (_value, { run }) => timeToValue(run.nowMs);
+const now: Callable = (_value, { run }) => writeTime(run.nowMs, run);
 
 /** The functions. */
 export const functions: Readonly<Record<string, Callable>> = {
