@@ -6,6 +6,8 @@ import { countSteps, type Sliced } from '../../core/time/slices.js';
 const stepsPerSlice = 16_384;
 const [nestedSteps, copySteps, bytesPerStep] = [3, 16, 256];
 
+type Fields = Readonly<Record<string, unknown>>;
+
 /**
  * Says later whether a value is still the same, several times faster than it can be encoded. It lists the parts in the order of a walk. Texts and objects
  * are compared by identity, so it holds no copy of them.
@@ -92,7 +94,8 @@ export class ValueSnapshot {
   #matches(part: unknown): boolean {
     const number = this.#numbers[this.#numberAt++];
     if (typeof part === 'number' && !Number.isNaN(part)) return Object.is(part, number);
-    if (!Number.isNaN(number) || !Object.is(part, this.#others[this.#otherAt++])) return false;
+    const other = this.#others[this.#otherAt++];
+    if (!Number.isNaN(number) || (part !== other && !Object.is(part, other))) return false;
     return typeof part !== 'object' || part === null || this.#matchesInside(part);
   }
 
@@ -101,12 +104,8 @@ export class ValueSnapshot {
     const first = this.#numbers[this.#numberAt++];
     let count = 0;
     if (Array.isArray(part)) return part.length === first && this.#matchesItems(part);
-    if (Object.getPrototypeOf(part) === Object.prototype) {
-      for (const key in part) {
-        if (!this.#matches(key) || !this.#matches(Reflect.get(part, key))) return false;
-        count += 2;
-      }
-    } else if (part instanceof Map) {
+    if (Object.getPrototypeOf(part) === Object.prototype) return this.#matchesFields(part as Fields, first);
+    if (part instanceof Map) {
       for (const [key, item] of part) if (!this.#matches(key) || !this.#matches(item)) return false;
       count = 2 * part.size;
     } else if (part instanceof Set) {
@@ -114,6 +113,20 @@ export class ValueSnapshot {
       count = part.size;
     } else return this.#matchesContent(part, first);
     return count === first;
+  }
+
+  /** In a loop of this form V8 reads each field without a search. */
+  #matchesFields(fields: Fields, partCount: number | undefined): boolean {
+    let count = 0;
+    for (const key in fields) {
+      if (key !== this.#others[this.#otherAt++]) return false;
+      this.#numberAt += 1;
+      count += 2;
+      const item = fields[key];
+      if (typeof item === 'number' && item !== 0 && item === this.#numbers[this.#numberAt]) this.#numberAt += 1;
+      else if (!this.#matches(item)) return false;
+    }
+    return count === partCount;
   }
 
   /** A loop of its own for this kind of list, see `isNumberList`. */
