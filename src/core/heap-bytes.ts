@@ -8,6 +8,8 @@ const weighed = new WeakMap<object, number>();
 const depthMax = 64;
 /** A number with its place in a list. */
 const numberBytes = 24;
+/** A walk that stops within this weight is shorter than the check of a whole list of numbers. */
+const shortWalkBytes = 4_194_304;
 /** An entry of a `Map` counts as a list of two. */
 const entryBytes = 72;
 
@@ -67,7 +69,7 @@ function addLive(value: unknown, depth: number, sum: LiveSum): void {
 function addLiveParts(value: object, depth: number, sum: LiveSum): void {
   const { most } = sum;
   if (Array.isArray(value)) {
-    if (isNumberList(value)) sum.bytes += value.length * numberBytes;
+    if (most - sum.bytes > shortWalkBytes && isNumberList(value)) sum.bytes += value.length * numberBytes;
     else for (let at = 0; at < value.length && sum.bytes <= most; at += 1) addLive(value[at], depth + 1, sum);
   } else if (isPlainObject(value)) {
     addLiveFields(value as Fields, depth + 1, sum);
