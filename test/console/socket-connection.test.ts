@@ -164,6 +164,21 @@ describe('the connection of a WebSocket client', () => {
     );
   });
 
+  it('gives a long event only to as many subscriptions of a client as fit into 16 MiB', async () => {
+    const { bus, socket, clock, say, parts } = await subscribed();
+    await say(...Array.from({ length: 29 }, (_, at) => ({ type: 'subscribe', id: at + 2, topic: '/a' })));
+    const lengths: number[] = [];
+    socket.send = ({ length }) => {
+      lengths.push(length);
+      socket.bufferedAmount += length;
+    };
+    const dropped = mock.method(parts.dropped, 'add');
+    bus.publish('/a', 'x'.repeat(2 ** 20));
+    await clock.runAsync(1);
+    deepEqual([lengths.length, lengths.filter((length) => length > 100).length], [30, 16]);
+    equal(dropped.mock.callCount(), 14);
+  });
+
   it('writes a long event of this process once for all subscriptions, and again after a change', async () => {
     const { bus, sent, say } = await subscribed();
     await say({ type: 'subscribe', id: 2, topic: '/{name}' }, { type: 'subscribe', id: 3, topic: '/a' });

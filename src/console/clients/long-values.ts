@@ -1,5 +1,5 @@
 import type { Clock } from '../../core/clock.js';
-import { readField } from '../../core/errors.js';
+import { ClusterError, readField } from '../../core/errors.js';
 import { toLiveBytes } from '../../core/heap-bytes.js';
 import { toJson } from '../../core/plain-json.js';
 import { textToBytes } from '../../core/text.js';
@@ -36,6 +36,11 @@ export function toEventEnds(id: number, { topic, headers, source, captures }: Bu
   return [before, `,${toJson({ headers, source, captures }).slice(1)}}`];
 }
 
+function* joinMessage(json: Uint8Array, [before, after]: JsonEnds, hasRoom: () => boolean): Sliced<Uint8Array> {
+  if (!hasRoom()) throw new ClusterError('overloaded', 'too much waits for the client');
+  return yield* joinInSlices([textToBytes(before), json, textToBytes(after)]);
+}
+
 interface Writing {
   readonly event: BusEvent;
   readonly json: Promise<Uint8Array>;
@@ -67,14 +72,20 @@ export class LongValues {
   }
 
   /**
-   * Resolves with the whole message, for one client in each turn. Returns `undefined` if the caller must write the value now: it is short, or a program
-   * in this process has made it and may change it.
+   * Resolves with the whole message, for one client in each turn. Each message is a copy, so it rejects if `hasRoom` says no in that turn.
+   * Returns `undefined` if the caller must write the value now: it is short, or a program in this process has made it and may change it.
    */
-  write(event: BusEvent, reader: object, id: number): Promise<Uint8Array> | typeof noRoom | undefined {
+  write(
+    event: BusEvent,
+    reader: object,
+    id: number,
+    hasRoom: () => boolean,
+  ): Promise<Uint8Array> | typeof noRoom | undefined {
     const { value } = event;
     const isLong = typeof value === 'string' ? value.length > longTextLength : findDecodedSize(value) !== undefined;
     const writing = isLong ? (this.#findWriting(event, reader) ?? this.#begin(event)) : undefined;
-    return writing === undefined || writing === noRoom ? writing : this.#read(writing, reader, toEventEnds(id, event));
+    if (writing === undefined || writing === noRoom) return writing;
+    return this.#read(writing, reader, toEventEnds(id, event), hasRoom);
   }
 
   /** Keeps the JSON of a value that a subscription has written itself, for the other subscriptions that get the event now. */
@@ -124,12 +135,12 @@ export class LongValues {
     return writing;
   }
 
-  async #read(writing: Writing, reader: object, [before, after]: JsonEnds): Promise<Uint8Array> {
+  async #read(writing: Writing, reader: object, ends: JsonEnds, hasRoom: () => boolean): Promise<Uint8Array> {
     writing.readers.add(reader);
     writing.waitingCount += 1;
     try {
       const json = await writing.json;
-      return await this.#queue.run(joinInSlices([textToBytes(before), json, textToBytes(after)]));
+      return await this.#queue.run(joinMessage(json, ends, hasRoom));
     } finally {
       writing.waitingCount -= 1;
       if (writing.waitingCount === 0) {

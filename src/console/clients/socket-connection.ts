@@ -199,6 +199,7 @@ export class SocketConnection {
       sendLater: (text, standIn) => this.#outbox.sendLater(text, toJson(standIn)),
       longValues: this.#parts.longMessages.values,
       isFull: () => (this.#wasFull ||= this.#waitingBytes > fullBytes),
+      hasRoom: () => this.#phase !== 'ended' && this.#waitingBytes <= waitingBytesMax,
     });
     this.#follow(first);
     this.#onAdmitted();

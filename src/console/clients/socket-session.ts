@@ -34,6 +34,8 @@ export interface SessionParts extends OperationCallParts {
   readonly longValues: LongValues;
   /** Too much waits for the client. */
   readonly isFull: () => boolean;
+  /** A long event that was accepted earlier still fits. Many subscriptions of a client accept one before any of it waits. */
+  readonly hasRoom: () => boolean;
 }
 
 /** A subscription, request, call or stream that has not ended. */
@@ -229,8 +231,8 @@ export class SocketSession {
   }
 
   #sendEvent(id: number, event: BusEvent, reader: object): void {
-    const { send, sendLater, longValues } = this.#parts;
-    const json = longValues.findWritten(event, reader) ?? longValues.write(event, reader, id);
+    const { send, sendLater, longValues, hasRoom, dropped } = this.#parts;
+    const json = longValues.findWritten(event, reader) ?? longValues.write(event, reader, id, hasRoom);
     if (json === noRoom) return this.#miss(id, 1);
     if (json === undefined) {
       const text = toJson({ type: 'event', id, value: toPlain(event) });
@@ -240,7 +242,10 @@ export class SocketSession {
       }
       return send(text);
     }
-    if (typeof json !== 'string') return sendLater(json, { type: 'gap', id, count: 1 });
+    if (typeof json !== 'string') {
+      json.catch(() => dropped.add(1));
+      return sendLater(json, { type: 'gap', id, count: 1 });
+    }
     const [before, after] = toEventEnds(id, event);
     send(before + json + after);
   }

@@ -194,6 +194,7 @@ describe('the administrators of tenants', () => {
       sendLater: () => assert.fail('no event is long'),
       longValues: new LongValues(node.parts.clock),
       isFull: () => false,
+      hasRoom: () => true,
     });
     const say = async (message: object): Promise<void> => {
       session.take(finishNow(SocketFrame.read(JSON.stringify(message))));
