@@ -5,14 +5,13 @@ import { sleep } from '../../../src/core/time/waiting.js';
 import { EdgeAgent, type EdgeAgentParts } from '../../../src/features/edge/edge-agent.js';
 import { Concerns } from '../../../src/host/concerns.js';
 import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
-import { SimCluster } from '../../../src/testing/sim-cluster.js';
+import { Simulator } from '../../../src/testing/simulator.js';
 
 const nothing = (): undefined => undefined;
 
 /** The pauses of an edge in two minutes. Its hub answers once on each connection, and drops it after `lifeMsOf` its number. */
 async function findPauses(lifeMsOf: (connection: number) => number): Promise<readonly number[]> {
-  const cluster = new SimCluster(1, []);
-  const clock = cluster.simulator;
+  const clock = new Simulator({ seed: 1 });
   const pauses: number[] = [];
   let lostAtMs: number | undefined;
   async function* plan(): AsyncGenerator<readonly never[]> {
@@ -33,7 +32,7 @@ async function findPauses(lifeMsOf: (connection: number) => number): Promise<rea
   };
   const agent = new EdgeAgent(parts as EdgeAgentParts);
   agent.start();
-  await cluster.pass(120_000);
+  await clock.runAsync(120_000);
   agent.stop();
   return pauses;
 }
