@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
+import { isDeepStrictEqual } from 'node:util';
 import { keptBytesMax } from '../../../../src/core/bytes.js';
 import { finishNow } from '../../../../src/core/time/slices.js';
 import { rememberBytes } from '../../../../src/io/codec/known-bytes.js';
 import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
+import type { Connection, Connections } from '../../../../src/io/transport/connections.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 
 describe('events that a lane sends without a copy', () => {
@@ -35,4 +37,57 @@ describe('events that a lane sends without a copy', () => {
     }
     for (const name of cluster.running) await cluster.settle(cluster.stop(name));
   });
+
+  for (const [kind, options] of [
+    ['a subscriber', {}],
+    ['a group', { group: { name: 'workers', strategy: 'oldest' } }],
+  ] as const) {
+    it(`are sent again after a lost link, and reach ${kind} once and in order`, async () => {
+      const cluster = new SimCluster(3, ['a', 'b']);
+      const dialed = recordConnections(cluster, ['a', 'b']);
+      await cluster.startAll({});
+      const { bus } = cluster.node('a');
+      const got: unknown[] = [];
+      cluster.node('b').bus.subscribe('/n', ({ value }) => void got.push(value), options);
+      await cluster.pass(2000);
+      const long = '0123456789a'.repeat(Math.ceil(keptBytesMax / 10));
+      const known = { long };
+      finishNow(rememberBytes(known, createMsgpackCodec().encode(known), false));
+      for (const [round, value] of [known, long].entries()) {
+        const values = ['before', value, 'after'];
+        cluster.network.faults.cutStreams('a');
+        for (const one of values) bus.publish('/n', one);
+        await cluster.pass(50);
+        for (const connection of dialed.splice(0)) connection.destroy();
+        cluster.network.faults.heal();
+        await cluster.pass(3000);
+        // A difference of such values takes long to print.
+        assert.ok(isDeepStrictEqual(got.splice(0), values), `round ${round}`);
+        // The long event has filled the link, so the last one had not left.
+        assert.deepEqual(
+          bus.links().map(({ resent, inFlight }) => ({ resent, inFlight })),
+          [{ resent: 2 * (round + 1), inFlight: 0 }],
+        );
+      }
+      for (const name of cluster.running) await cluster.settle(cluster.stop(name));
+    });
+  }
 });
+
+/** The list gets each connection that these machines dial. */
+function recordConnections(cluster: SimCluster, names: readonly string[]): Connection[] {
+  const dialed: Connection[] = [];
+  for (const name of names) {
+    const { connections } = cluster.network.machine(name);
+    const dial = connections.dial.bind(connections);
+    const recording: Pick<Connections, 'dial'> = {
+      dial: async (to, options) => {
+        const connection = await dial(to, options);
+        dialed.push(connection);
+        return connection;
+      },
+    };
+    Object.assign(connections, recording);
+  }
+  return dialed;
+}
