@@ -2,6 +2,7 @@ import type { Logger } from '../../core/logger.js';
 import { bytesToText, textToBytes } from '../../core/text.js';
 import { votersMax } from './machine/raft/raft-entry.js';
 import type { VoterStatus } from './machine/answers.js';
+import type { AddressOwners } from './embedded/address-owners.js';
 import { askVoters } from './embedded/ask-status.js';
 import { EmbeddedBackend } from './embedded/embedded-backend.js';
 import { acceptOverLink, dialOverLinks } from './embedded/link-channel.js';
@@ -60,7 +61,7 @@ export async function startEmbedded(host: FeatureHost<RegistryHostOptions>): Pro
     (status) => rows.announce(status),
   );
   await server.start();
-  noteOpening(host.startup, 'voter', () => server.awaitsVote(rows.currentLists(parts.membership)));
+  delayReadiness(host, server, rows);
   dataKeysOf(host).erasers.add(() => server.eraseHistory());
   const metrics = new CounterMetrics(environment, () => readMetrics(server));
   const voters = (): readonly string[] => server.status.voters;
@@ -88,6 +89,17 @@ export async function startEmbedded(host: FeatureHost<RegistryHostOptions>): Pro
     handOver: () => server.handOver(),
     stop: () => server.stop().finally(() => metrics.stop()),
   };
+}
+
+/** Keeps a voter that has lost its disk unready until it votes again. */
+function delayReadiness(host: FeatureHost<RegistryHostOptions>, server: RegistryServer, rows: VoterRows): void {
+  const { membership, registryTable } = host.clusterParts;
+  const check = (): void => {
+    if (server.mayAwaitVote) server.owners.check(rows.addresses(), membership.members());
+  };
+  registryTable.listen(check);
+  check();
+  noteOpening(host.startup, 'voter', () => server.awaitsVote(rows.currentLists(membership, server.owners)));
 }
 
 /** Each voter has one row in a shared table: the id of its registry, and the addresses of the voters. So other nodes need no option. */
@@ -122,13 +134,16 @@ class VoterRows {
 
   /**
    * The voters, as each other voter knows them. A removed voter keeps its last list, so only the nodes count that all lists name. If there
-   * is no such node, as when the lists have other addresses than the members, all count.
+   * is no such node, as when the lists have host names that are not dialed yet, all count.
    */
-  currentLists(membership: Pick<Membership, 'findMember'>): readonly (readonly string[])[] {
+  currentLists(
+    membership: Pick<Membership, 'findMember'>,
+    owners: Pick<AddressOwners, 'findNode'>,
+  ): readonly (readonly string[])[] {
     const all = this.#lists();
     const current = all.filter(({ node }) => {
       const address = membership.findMember(node)?.address;
-      return address !== undefined && all.every(({ voters }) => voters.includes(address));
+      return all.every(({ voters }) => voters.some((one) => one === address || owners.findNode(one) === node));
     });
     return (current.length > 0 ? current : all).map(({ voters }) => voters);
   }

@@ -3,6 +3,7 @@ import { ClusterError, type ErrorCode } from '../../../core/errors.js';
 import { entryBytesMax } from '../machine/raft/raft-entry.js';
 import type { VoterStatus } from '../machine/answers.js';
 import { decodeCommands, decodeQueries, messageKinds, type Query } from '../machine/requests.js';
+import { AddressOwners } from './address-owners.js';
 import { askStatus } from './ask-status.js';
 import { Caller } from './caller.js';
 import { type Channel, type ChannelListener, openLocalChannel } from './channel.js';
@@ -46,6 +47,7 @@ export class RegistryServer {
   #hasVoted = false;
 
   readonly dial: VoterDeps['dial'];
+  readonly owners: AddressOwners;
 
   constructor(deps: VoterDeps, onChange: (status: VoterStatus) => void) {
     this.#onChange = onChange;
@@ -64,6 +66,7 @@ export class RegistryServer {
       });
     };
     this.#deps = { ...deps, dial: this.dial };
+    this.owners = new AddressOwners(this.#deps);
   }
 
   get voter(): VoterDriver | undefined {
@@ -87,13 +90,22 @@ export class RegistryServer {
     return { ...status, voters: known.length > 0 ? [...new Set(known)] : this.#firstVoters };
   }
 
+  /** This node has a data folder, and has not been a voter since its start. */
+  get mayAwaitVote(): boolean {
+    return !this.#hasVoted && this.#deps.storage !== undefined;
+  }
+
   /**
    * The other voters count on this address, but it has lost its disk and has not been admitted again. Until then the registry cannot lose
    * a further voter. `lists` has the voters as each of the others knows them. All must agree, because one of them may be out of date.
    */
   awaitsVote(lists: readonly (readonly string[])[]): boolean {
-    if (this.#hasVoted || this.#fault !== undefined || this.#deps.storage === undefined) return false;
-    return lists.length > 0 && lists.every((list) => list.some((address) => this.#ownAddresses.has(address)));
+    if (!this.mayAwaitVote || this.#fault !== undefined) return false;
+    return lists.length > 0 && lists.every((list) => list.some((address) => this.#mayBeOwn(address)));
+  }
+
+  #mayBeOwn(address: string): boolean {
+    return this.#ownAddresses.has(address) || this.owners.isAwaited(address);
   }
 
   /** Starts the voter if the options or the data folder say that this node is one. */
@@ -117,6 +129,7 @@ export class RegistryServer {
 
   async stop(): Promise<void> {
     this.#isStopped = true;
+    this.owners.stop();
     this.#cancelFounding?.();
     this.#cancelReopening?.();
     await Promise.allSettled([this.#opening]);

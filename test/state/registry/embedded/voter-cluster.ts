@@ -20,8 +20,12 @@ export async function startVoters(count: number, more: NodeOptions = {}, seed = 
   const cluster = new SimCluster(seed, names);
   await cluster.settle(Promise.all(names.map((name) => cluster.start(name, options))));
   await cluster.until(() => names.every((name) => cluster.node(name).registry.state === 'connected'));
+  return { cluster, names, voters, options, guest: createGuest(cluster) };
+}
+
+/** A client of the voters that is no member. */
+export function createGuest(cluster: SimCluster): VoterLinks {
   const { clock, connections } = cluster.network.machine('guest');
   const secrets = seededSecrets(cluster.simulator.random.fork('guest'));
-  const guest = new VoterLinks({ clock, connections, secrets, logger: silentLogger, metrics: noMetrics });
-  return { cluster, names, voters, options, guest };
+  return new VoterLinks({ clock, connections, secrets, logger: silentLogger, metrics: noMetrics });
 }
