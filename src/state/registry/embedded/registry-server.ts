@@ -1,6 +1,6 @@
 import { after, type CancelTimer } from '../../../core/clock.js';
 import { ClusterError, type ErrorCode } from '../../../core/errors.js';
-import { entryBytesMax } from '../machine/raft/raft-entry.js';
+import { entryBytesMax, votersMax } from '../machine/raft/raft-entry.js';
 import type { VoterStatus } from '../machine/answers.js';
 import { decodeCommands, decodeQueries, messageKinds, type Query } from '../machine/requests.js';
 import { AddressOwners } from './address-owners.js';
@@ -8,6 +8,7 @@ import { askStatus } from './ask-status.js';
 import { Caller } from './caller.js';
 import { type Channel, type ChannelListener, openLocalChannel } from './channel.js';
 import { openVoter } from './open-voter.js';
+import { changeMsMax } from './voter-changes.js';
 import type { VoterDeps } from './voter-deps.js';
 import { probeDisk, readMark } from './voter-disk.js';
 import { VoterDriver } from './voter-driver.js';
@@ -45,6 +46,8 @@ export class RegistryServer {
   #fault: { readonly reason: ClusterError; readonly clear: () => void } | undefined;
   #isStopped = false;
   #hasVoted = false;
+  /** A full list loses the address of this node before it gets its new id. The node waits for that until this time. */
+  #replacedUntil = -Infinity;
 
   readonly dial: VoterDeps['dial'];
   readonly owners: AddressOwners;
@@ -101,6 +104,7 @@ export class RegistryServer {
    */
   awaitsVote(lists: readonly (readonly string[])[]): boolean {
     if (!this.mayAwaitVote || this.#fault !== undefined) return false;
+    if (this.#deps.clock.now() < this.#replacedUntil) return true;
     return lists.length > 0 && lists.every((list) => list.some((address) => this.#mayBeOwn(address)));
   }
 
@@ -297,6 +301,9 @@ export class RegistryServer {
     const own = log?.voters.find(({ id }) => id === self);
     // A voter that it replaces has the same address, and counts for the majority until it is removed.
     this.#hasVoted ||= log?.voters.filter(({ address }) => address === own?.address).length === 1;
+    if (log?.voters.length === votersMax && log.voters.some(({ address }) => this.#ownAddresses.has(address))) {
+      this.#replacedUntil = this.#deps.clock.now() + changeMsMax;
+    }
     for (const [caller, isClient] of this.#callers) {
       if (status.role !== 'leader') caller.unfollowAll();
       if (isClient) this.#sendStatus(caller);

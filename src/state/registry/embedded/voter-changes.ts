@@ -8,7 +8,12 @@ import type { VoterDeps } from './voter-deps.js';
 
 /** A voter that has not answered for this long counts as down. */
 const silentMs = 1000;
-const changeMsMax = 60_000;
+/** Time for one change of the list of voters. */
+export const changeMsMax = 60_000;
+
+/** A new voter has caught up if it lacks at most this many entries. Under load it never has all of them at a tick. */
+const lagMax = 1000;
+const replacedText = 'a voter had lost its data and has joined as a new voter';
 
 /** A change that is tried at each tick. It returns true when it is committed, and throws if it is refused. */
 type Step = () => boolean;
@@ -23,11 +28,15 @@ export class VoterChanges {
   /** They are dropped with the leadership: the client repeats its request at the next leader. */
   readonly #steps = new Set<() => void>();
   readonly #askedAt = new Map<string, number>();
+  /** The last leader may have removed this voter only to make room for its new id. It is asked until it answers, or until `untilMs`. */
+  #dropped: { readonly voter: Voter; readonly untilMs: number } | undefined;
 
   constructor(deps: VoterDeps, machine: RaftMachine, group: string) {
     this.#deps = deps;
     this.#machine = machine;
     this.#group = group;
+    const voter = findDropped(machine);
+    this.#dropped = voter && { voter, untilMs: deps.clock.now() + changeMsMax };
   }
 
   request(caller: Caller, { type, id, subject: address }: Query): void {
@@ -41,12 +50,22 @@ export class VoterChanges {
   tick(): void {
     for (const step of this.#steps) step();
     for (const voter of this.#machine.log.voters) {
-      const isDue = this.#deps.clock.now() - (this.#askedAt.get(voter.address) ?? -Infinity) >= silentMs;
-      if (isDue && !this.#isAlive(voter)) void this.#replace(voter);
+      if (this.#isDue(voter) && !this.#isAlive(voter)) void this.#replace(voter);
+    }
+    const dropped = this.#dropped;
+    if (dropped !== undefined && this.#deps.clock.now() < dropped.untilMs && this.#isDue(dropped.voter)) {
+      void this.#finishReplacing(dropped.voter);
     }
   }
 
-  /** The new voter is added before the old one is removed, so the next leader can finish what this one has begun. */
+  #isDue({ address }: Voter): boolean {
+    return this.#deps.clock.now() - (this.#askedAt.get(address) ?? -Infinity) >= silentMs;
+  }
+
+  /**
+   * The new voter is added before the old one is removed, so the next leader can finish what this one has begun. A full list has no room for
+   * both. There the new one gets the log, the old one is removed, and the new one is added. One entry for both changes would allow two majorities.
+   */
   async #replace({ id: oldId, address }: Voter): Promise<void> {
     const { clock, logger } = this.#deps;
     const isListed = (): boolean => this.#machine.log.voters.some((voter) => voter.id === oldId);
@@ -54,14 +73,59 @@ export class VoterChanges {
     try {
       const id = await this.#enlist(address);
       if (id === oldId) return;
-      await this.#repeat(() => !isListed() || this.#admit({ id, address }));
+      await this.#repeat(() => !isListed() || this.#admit({ id, address }) || this.#waitsForRoom(id));
+      const needsRoom = isListed() && this.#waitsForRoom(id);
       await this.#repeat(() => this.#remove(address, oldId));
-      logger.warn('a voter had lost its data and has joined as a new voter', { address });
+      if (needsRoom) await this.#admitDropped({ id, address });
+      logger.warn(replacedText, { address });
     } catch (error) {
       logger.debug('a voter does not answer', { address, error });
     } finally {
       this.#askedAt.set(address, clock.now());
     }
+  }
+
+  /** A node has the log of this registry under a new id only if a leader was admitting it. A voter that an operator has removed does not. */
+  async #finishReplacing({ id: oldId, address }: Voter): Promise<void> {
+    const { clock, logger } = this.#deps;
+    this.#askedAt.set(address, Infinity);
+    try {
+      const status = await askStatus(this.#deps, address);
+      if (status instanceof ClusterError) throw status;
+      this.#dropped = undefined;
+      if (status.group !== this.#group || status.voter === oldId) return;
+      await this.#admitDropped({ id: status.voter, address });
+      logger.warn(replacedText, { address });
+    } catch (error) {
+      logger.debug('a removed voter does not answer', { address, error });
+    } finally {
+      this.#askedAt.set(address, clock.now());
+    }
+  }
+
+  /** The list no longer has the address, so nobody tries again after a failure. */
+  async #admitDropped(voter: Voter): Promise<void> {
+    try {
+      await this.#repeat(() => !this.#hasAddressTwice() && this.#admit(voter));
+    } catch (error) {
+      const { address } = voter;
+      const text = `a voter had lost its data and has not joined again: run scalebus registry voters add ${address}`;
+      this.#deps.logger.warn(text, { address, error });
+      throw error;
+    }
+  }
+
+  /** Another voter is being replaced, and takes two places until its old id is removed. */
+  #hasAddressTwice(): boolean {
+    const { voters } = this.#machine.log;
+    return new Set(voters.map(({ address }) => address)).size < voters.length;
+  }
+
+  /** A new voter has the log, but the list is full. */
+  #waitsForRoom(id: string): boolean {
+    const { log, progress } = this.#machine;
+    if (log.voters.length < votersMax || log.voters.some((voter) => voter.id === id)) return false;
+    return (progress?.get(id)?.match ?? 0) >= Math.max(log.votersIndex, this.#machine.commit - lagMax);
   }
 
   async #add(address: string): Promise<void> {
@@ -130,6 +194,13 @@ export class VoterChanges {
       this.#steps.add(run);
     });
   }
+}
+
+/** The voter that the last change has removed from a full list, if no other voter has its address. */
+function findDropped({ log }: RaftMachine): Voter | undefined {
+  const before = log.votersIndex > log.start ? log.votersAt(log.votersIndex - 1) : [];
+  if (before.length < votersMax) return undefined;
+  return before.find(({ address }) => !log.voters.some((voter) => voter.address === address));
 }
 
 function refusal(message: string): ClusterError {

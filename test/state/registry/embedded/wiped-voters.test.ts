@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
+import { must } from '../../../../src/core/assert.js';
 import { findOpening } from '../../../../src/host/opening-ports.js';
 import type { Connections } from '../../../../src/io/transport/connections.js';
+import { RegistryLab } from '../../../../src/state/registry/sim/registry-lab.js';
 import { SimCluster } from '../../../../src/testing/index.js';
-import { createGuest } from './voter-cluster.js';
+import { createGuest, startVoters } from './voter-cluster.js';
 
 const hostName = (name: string): string => `${name}.example:7700`;
 
@@ -60,5 +62,91 @@ describe('registry/embedded: voters that are named by host names', () => {
     assert.equal(await cluster.simulator.runUntil(() => findOpening(startup) === undefined, 12_000), false);
     await cluster.settle(cluster.start('v2', options));
     await cluster.until(() => findOpening(startup) === undefined);
+  });
+});
+
+/** Nine voters. Those that are returned do not lead, and have started again with an empty disk. */
+async function wipeOfNine(count: number) {
+  const lab = new RegistryLab(1, 9);
+  await lab.startAll();
+  await lab.settle(lab.createClient('c').put('/k', 'kept'));
+  const leader = must(lab.leader, 'a leader');
+  const wiped = lab.firstVoters.filter((name) => name !== leader.status.node).slice(0, count);
+  for (const name of wiped) {
+    lab.kill(name, 'process');
+    lab.network.machine(name).disk.erase();
+    await lab.settle(lab.start(name));
+  }
+  return { lab, leader, wiped };
+}
+
+describe('registry/embedded: nine voters', () => {
+  for (const count of [1, 4]) {
+    it(`take back ${count} of them with an empty disk`, async () => {
+      const { lab } = await wipeOfNine(count);
+      await lab.until(() => lab.isSettled && lab.leader?.status.voters.length === 9);
+      assert.deepEqual([lab.leader?.state.store.keys, lab.faults], [1, []]);
+    });
+  }
+
+  it('take one back although the leader dies after the removal of its old id', async () => {
+    const { lab, leader, wiped } = await wipeOfNine(1);
+    const others = [...lab.servers.values()].flatMap(({ voter }) => voter ?? []);
+    const isRemoved = (): boolean => others.filter(({ machine }) => machine.log.voters.length === 8).length > 4;
+    assert.ok(await lab.simulator.runUntil(isRemoved, 20_000));
+    assert.equal(leader.machine.log.voters.length, 8);
+    lab.kill(leader.status.node, 'process');
+    const server = must(lab.servers.get(wiped[0] ?? ''), 'the wiped voter');
+    assert.equal(server.awaitsVote([leader.status.voters]), true);
+    await lab.settle(lab.start(leader.status.node));
+    await lab.until(() => lab.isSettled && lab.leader?.status.voters.length === 9);
+    assert.equal(server.awaitsVote([lab.firstVoters]), false);
+  });
+
+  it('take one back after the death of the leader, although another one gets the free place first', async () => {
+    const { lab, leader, wiped } = await wipeOfNine(2);
+    const others = [...lab.servers.values()].flatMap(({ voter }) => voter ?? []);
+    const isRemoved = (): boolean => others.filter(({ machine }) => machine.log.voters.length === 8).length > 4;
+    assert.ok(await lab.simulator.runUntil(isRemoved, 20_000));
+    const dropped = must(
+      wiped.find((name) => !leader.status.voters.includes(name)),
+      'a removed voter',
+    );
+    for (const name of lab.firstVoters) lab.network.faults.setEdge(dropped, name, { delayMinMs: 100, delayMaxMs: 100 });
+    lab.kill(leader.status.node, 'process');
+    await lab.settle(lab.start(leader.status.node));
+    await lab.until(() => lab.isSettled && lab.leader?.status.voters.length === 9);
+  });
+
+  for (const disk of ['its old', 'an empty']) {
+    it(`do not take back one that an operator has removed, and that has ${disk} disk`, async () => {
+      const { lab, leader } = await wipeOfNine(0);
+      const removed = must(
+        lab.firstVoters.find((name) => name !== leader.status.node),
+        'a follower',
+      );
+      await lab.settle(lab.createBackend('operator').changeVoters('remove', removed));
+      for (const name of [removed, leader.status.node]) lab.kill(name, 'process');
+      if (disk === 'an empty') lab.network.machine(removed).disk.erase();
+      for (const name of [removed, leader.status.node]) await lab.settle(lab.start(name));
+      await lab.simulator.runAsync(6000);
+      assert.equal(lab.leader?.status.voters.length, 8);
+    });
+  }
+
+  it('keep a wiped node unready until it is one of them again @slow', async () => {
+    const { cluster, voters, guest } = await startVoters(5);
+    const operator = guest.createBackend(voters, 20_000);
+    for (const name of ['v5', 'v6', 'v7', 'v8']) {
+      await cluster.settle(cluster.start(name, { data: 'data' }));
+      await cluster.settle(operator.changeVoters('add', `${name}:7700`));
+    }
+    cluster.kill('v8', 'reset');
+    cluster.disk('v8').erase();
+    const { startup } = await cluster.settle(cluster.start('v8', { data: 'data' }));
+    await cluster.until(() => findOpening(startup) === undefined, 15_000);
+    for (const name of ['v4', 'v5', 'v6', 'v7']) cluster.kill(name, 'reset');
+    await cluster.pass(3000);
+    await cluster.settle(cluster.node('v0').registry.put('/k', 'value'));
   });
 });

@@ -111,10 +111,11 @@ export class RaftLeader {
     return true;
   }
 
+  /** In a full list, a voter with the address of a listed one gets the log, and then waits until a voter is removed. */
   addVoter(voter: Voter, now: MonotonicMs): VoterChangeRefusal | undefined {
     const { voters } = this.#context.log;
     if (voters.some(({ id }) => id === voter.id)) return 'known';
-    if (voters.length >= votersMax) return 'full';
+    if (voters.length >= votersMax && !voters.some(({ address }) => address === voter.address)) return 'full';
     if (this.#newcomer !== undefined || !this.#mayChange()) return 'busy';
     this.#newcomer = { voter, untilMs: after(now, newcomerMs) };
     this.#refreshPeers(now);
@@ -279,6 +280,7 @@ export class RaftLeader {
     const voter = this.#newcomer?.voter;
     const { log, journal } = this.#context;
     if (voter === undefined || voter.id !== peer.id || peer.match < journal.commit || !this.#mayChange()) return;
+    if (log.voters.length >= votersMax) return;
     this.#newcomer = undefined;
     this.#context.append('voters', votersToBytes([...log.voters, voter]));
     this.#refreshPeers(now);
