@@ -92,6 +92,15 @@ describe(`${recordedRelease} and today`, function mixedCluster() {
         }
       });
 
+      it('keep no stream in a way that the old node cannot read', async () => {
+        const { streams } = isOldFirst ? plant.b : plant.a;
+        await streams.define('changed', { copies: 2 });
+        const refusal = { code: 'incompatible', message: /cannot change while node [ab] has an earlier release/ };
+        await assert.rejects(streams.update('changed', { strict: true }), refusal);
+        const three = await streams.define('three', { copies: 3 });
+        assert.equal((await three.append('one')).copies, 1);
+      });
+
       it('share objects, counters and devices', async () => {
         const keys = Array.from({ length: 24 }, (_, index) => String(index));
         for (const [round, node] of [plant.a, plant.b].entries()) {

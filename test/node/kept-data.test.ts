@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { must } from '../../src/core/assert.js';
 import { silentLogger } from '../../src/core/logger.js';
 import { findOpening } from '../../src/host/opening-ports.js';
+import { type SimDisk, soundDisk } from '../../src/io/storage/sim/sim-disk.js';
 import { type SimCluster, withCopies } from '../../src/testing/sim-cluster.js';
 import { Outage, timeToWork, startNodes } from './outages.js';
 
@@ -32,7 +33,41 @@ const cuts = {
   'no TCP': ({ network }: SimCluster) => network.faults.cutStreams('a'),
 };
 
+/** Each one harms a disk, and returns its repair. */
+const diskFaults: Readonly<Record<string, (disk: SimDisk) => () => void>> = {
+  fails({ faults }) {
+    Object.assign(faults, { writeFailPercent: 100, syncFailPercent: 100 });
+    return () => void Object.assign(faults, soundDisk());
+  },
+  hangs(disk) {
+    const perform = disk.perform.bind(disk);
+    const held: (() => void)[] = [];
+    disk.perform = (work) => new Promise<void>((resolve) => void held.push(resolve)).then(() => perform(work));
+    return () => {
+      disk.perform = perform;
+      for (const resume of held) resume();
+    };
+  },
+};
+
 describe('nodes with the switch copies', () => {
+  for (const [kind, harm] of Object.entries(diskFaults)) {
+    it(`go on while a disk ${kind}, and can lose another node 15 s after its repair @slow`, async () => {
+      const cluster = await begin(1);
+      const outages = await writeAll(cluster, 'b');
+      const repair = harm(cluster.disk('a'));
+      await cluster.pass(13_000);
+      for (const { longestMs } of outages) assert.ok(longestMs < 12_000, `${longestMs} ms`);
+      repair();
+      await cluster.pass(15_000);
+      cluster.kill('c', 'reset');
+      const later = await writeAll(cluster, 'a');
+      await cluster.pass(5000);
+      for (const { longestMs } of later) assert.ok(longestMs < 3000, `${longestMs} ms without c`);
+      assert.equal(await cluster.settle(cluster.node('a').shared.counter('n').get()), 3);
+    });
+  }
+
   for (const [kind, cut] of Object.entries(cuts)) {
     it(`go on within 10 s without a node that has gossip and no link (${kind}), each time @slow`, async () => {
       const cluster = await begin(1);

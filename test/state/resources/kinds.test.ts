@@ -45,6 +45,15 @@ describe('kinds of resources', function () {
     assert.deepEqual(topics, ['/one', '/two']);
   });
 
+  it('stream: is ready on all nodes that apply it at once as a strict one', async () => {
+    const plant = await Plant.of({ a: { data: 'data' }, b: { data: 'data' }, c: { data: 'data' } });
+    const files = [{ file: 'f', text: '{ kind: stream, name: s, strict: true }' }];
+    const nodes = plant.running.map((name) => plant.node(name));
+    for (const commit of nodes.map(({ resources }) => resources.apply(files))) await plant.done(commit);
+    const appending = nodes.map(async ({ streams }) => (await (await streams.open('s')).append(1)).sequence);
+    assert.deepEqual(new Set(await plant.settle(Promise.all(appending))), new Set([1, 2, 3]));
+  });
+
   it('stream: fails with advice if no node has a data folder', async () => {
     const plant = await Plant.of({ a: {} });
     const [report] = await plant.try('{ kind: stream, name: s }');
