@@ -14,7 +14,7 @@ const copies: readonly Copy[] = [
   { is: ts.isBinaryExpression, form: /^[\w.#]+\*2\*\*\D/, remedy: 'take retryDelayMs' },
   {
     is: ts.isCallExpression,
-    form: new RegExp(String.raw`^Math\.min\(([\w.#]+,)?(2\*${time}|${time}\*2)[,)]`),
+    form: new RegExp(String.raw`^Math\.min\(([\w.#]+,)?(Math\.max\(([\w.#]+,)?)?(2\*${time}|${time}\*2)[,)]`),
     remedy: 'take retryDelayMs',
   },
   {

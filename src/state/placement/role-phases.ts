@@ -1,5 +1,6 @@
 import type { MonotonicMs } from '../../core/clock.js';
 import type { Logger } from '../../core/logger.js';
+import { type Backoff, retryDelayMs } from '../../core/time/backoff.js';
 import { isComplete } from './machine/confirmations.js';
 import { noHistory } from './machine/history.js';
 import type { RoleContext } from './machine/role-context.js';
@@ -23,6 +24,7 @@ export class RolePhases {
   /** When this node last stood by with a failing disk, and how long it stays away after that. */
   #failedAt = Number.NEGATIVE_INFINITY;
   #pauseMs = 0;
+  #pauses = 0;
 
   /** `members` are the nodes that the data folder names. */
   constructor(context: RoleContext, view: RoleView, members: readonly string[], logger: Logger) {
@@ -61,8 +63,9 @@ export class RolePhases {
     if (!isFailing) return now - this.#failedAt < this.#pauseMs ? 'leaving' : 'new';
     if (phase !== 'leaving') {
       // A disk that is nearly full fails again when the slots return, and each round fails the changes that wait.
-      const isAgain = now - this.#failedAt < 2 * pauseMsMax;
-      this.#pauseMs = isAgain ? Math.min(Math.max(2 * this.#pauseMs, pauseMsMin), pauseMsMax) : 0;
+      const isAgain = now - this.#failedAt < 2 * backoff.backoffMaxMs;
+      this.#pauseMs = isAgain ? retryDelayMs(backoff, this.#pauses) : 0;
+      this.#pauses = isAgain ? this.#pauses + 1 : 0;
     }
     this.#failedAt = now;
     this.#servingSince = undefined;
@@ -129,5 +132,4 @@ export class RolePhases {
   }
 }
 
-const pauseMsMin = 30_000;
-const pauseMsMax = 600_000;
+const backoff: Backoff = { backoffMs: 30_000, backoffMaxMs: 600_000 };
