@@ -122,7 +122,7 @@ describe('scalebus check', () => {
     assert.match((await check({ 'a.yaml': 'logger: false' })).text, /logger: only a program can give this/);
   });
 
-  it('checks the files that a config file names', async () => {
+  it('checks the files that a config file names @slow', async () => {
     writeFileSync(join(folder, 'wrong.yaml'), 'name: w\nfrom: /a\nwhere: thrice(value) > 1\nto: /b');
     const cases = {
       'rules: [nope.yaml]': /nope\.yaml/,
@@ -167,7 +167,7 @@ describe('scalebus check', () => {
     assert.deepEqual(await check({ 'a.yaml': 'key: ${KEY}' }), { code: 0, text: 'a.yaml: ok (config)' });
   });
 
-  it('takes a bridge whose password is in a file with a name of digits', async () => {
+  it('takes a bridge whose password is in a file with a name of digits @slow', async () => {
     const bridge = 'kind: bridge\nname: b\nserver: http://127.0.0.1:1/\nforwards: [/a]\npassword: { file: 90 }';
     assert.deepEqual(await check({ 'a.yaml': bridge }), { code: 0, text: 'a.yaml: ok (resources)' });
   });

@@ -57,7 +57,7 @@ describe('the progress of readings', () => {
     assert.deepEqual(terminal.json, [{ file, readings: 10, devices: 5 }]);
   });
 
-  it('in an import has the stored readings and the share of the file', async () => {
+  it('in an import has the stored readings and the share of the file @slow', async () => {
     const { terminal, guest, run } = makeCommandLine();
     const stored: number[] = [];
     guest.invoke = async (_service, _method, input) => {

@@ -121,7 +121,7 @@ describe('the guide "Change a running cluster"', function () {
     await run(0, 'rollback', '--wait');
   });
 
-  it('takes a folder with accounts, settings and their files', async () => {
+  it('takes a folder with accounts, settings and their files @slow', async () => {
     const values: unknown[] = [];
     for (const name of ['limits', 'table']) core.config.watch(name, z.unknown(), (value) => values.push(value));
     write('a.yaml', accounts);
@@ -138,7 +138,7 @@ describe('the guide "Change a running cluster"', function () {
     assert.deepEqual([...(core.parts.access.keyOf('hall1') ?? [])], [...(access.keyOf('hall1') ?? [0])]);
   });
 
-  it('runs code only where sender and node have the same code key', async () => {
+  it('runs code only where sender and node have the same code key @slow', async () => {
     const decode = "() => ({ kind: 'report', device: { product: 'meter', id: 'm1' }, properties: { watts: 5 } })";
     write(
       'meter.js',

@@ -100,7 +100,7 @@ describe('scalebus rule', () => {
     assert.match(await run(0, 'try', save('name: r\nfrom: /b\nto: /c'), '--replay', file), /publish \/c "two"/);
   });
 
-  it('lists, shows, taps and pauses the rules of a node', async () => {
+  it('lists, shows, taps and pauses the rules of a node @slow', async () => {
     const node = createNode({ name: 'n', port: 0, seeds: [], logger: false });
     await node.start();
     const at = ['--node', node.address];

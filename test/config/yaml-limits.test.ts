@@ -29,7 +29,7 @@ describe('the limits of a YAML document', () => {
     it(`refuse ${name}`, () => assert.throws(() => read(text), { code: 'too-large', message }));
   }
 
-  it('hold for each document, and not for a text that is stored', () => {
+  it('hold for each document, and not for a text that is stored @slow', () => {
     assert.equal(read(lines(20, () => `---\n[${'1,'.repeat(400)}]`)).length, 20);
     assert.equal([...parseYaml(`[${'1,'.repeat(600)}]`)].length, 1);
   });

@@ -58,7 +58,7 @@ describe('YAML that is parsed in slices', function () {
     fc.assert(property, runs);
   });
 
-  it('finds a mistake and a repeated key in an early piece, at their places', () => {
+  it('finds a mistake and a repeated key in an early piece, at their places @slow', () => {
     for (const wrong of ['k0: 1\n', ' a: b: c\n', 'a: [1,,2]\n']) {
       const text = many(2000, (at) => (at === 700 ? wrong : `k${at}: 1\n`));
       const sliced = [...parseYamlInSlices(text)].find((step) => step !== undefined);

@@ -41,7 +41,7 @@ describe('the value of a YAML document', function () {
     }
   });
 
-  it('is what the library gives or throws, with aliases, merges and tags', () => {
+  it('is what the library gives or throws, with aliases, merges and tags @slow', () => {
     const { node } = fc.letrec<{ node: string }>((tie) => {
       const key = fc.constantFrom('a', 'b', '1', '~', '<<', '<<', '"<<"', '__proto__', '&x k', '*y ');
       const pairs = fc
@@ -75,7 +75,7 @@ describe('the value of a YAML document', function () {
     assert.equal(toJs.mock.callCount(), 0);
   });
 
-  it('is made in slices', () => {
+  it('is made in slices @slow', () => {
     const document = open(`a:\n${Array.from({ length: 5000 }, (_, at) => `  f${at}: 01\n`).join('')}`);
     assert.equal([...document.valuesInSlices()].length, 3);
   });

@@ -86,7 +86,7 @@ describe('the console before a login', () => {
     assert.match(String(await once(next, 'message')), /too-large/);
   });
 
-  it('believes X-Forwarded-For only as far as trusted proxies have written it', async () => {
+  it('believes X-Forwarded-For only as far as trusted proxies have written it @slow', async () => {
     const seen: string[] = [];
     const authenticate: ConsoleOptions['authenticate'] = ({ from }) => void seen.push(from);
     const ask = (header: string): Promise<unknown> =>

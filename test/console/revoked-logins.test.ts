@@ -120,7 +120,7 @@ describe('live data of the console', () => {
     ['is silent', 0],
     ['counts as failed', 60_000],
   ] as const) {
-    it(`stays ended after a logout while the node of its session ${when}, and the browser loses its cookie`, async () => {
+    it(`stays ended after a logout while the node of its session ${when}, and the browser loses its cookie @slow`, async () => {
       const { cluster, apps, send, logins, admit } = await start();
       const { login } = await logins.cookie();
       await admit(login);

@@ -337,7 +337,7 @@ describe('the connection of a WebSocket client', () => {
     deepEqual([bus.subscriptions().length, sent.flatMap(({ error }) => error?.code ?? [])], [1000, ['overloaded']]);
   });
 
-  it('answers any fields with a result or an error of the client', async () => {
+  it('answers any fields with a result or an error of the client @slow', async () => {
     const { sent, say } = await subscribed();
     const field = fc.oneof(fc.constant('/b'), fc.jsonValue());
     const fields = fc.dictionary(fc.constantFrom('topic', 'value', 'headers', 'key', 'timeoutMs'), field);

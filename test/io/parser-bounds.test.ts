@@ -78,7 +78,7 @@ describe(`the parsers on the ports (seed ${runs.seed})`, function suite() {
     assert.throws(() => assertLinear(100, () => void whole.map((_, at) => whole.slice(0, at).length)), /steps/);
   });
 
-  it('keep at most one MQTT packet, and make no more parts than it has bytes', () => {
+  it('keep at most one MQTT packet, and make no more parts than it has bytes @slow', () => {
     const packets = fc.oneof(
       fc
         .nat(3000)
@@ -117,7 +117,7 @@ describe(`the parsers on the ports (seed ${runs.seed})`, function suite() {
     fc.assert(property, runs);
   });
 
-  it('keep less than one frame of a device', () => {
+  it('keep less than one frame of a device @slow', () => {
     const framings = fc.constantFrom<Framing>(
       { delimiter: '\r\n' },
       { delimiter: 'aab' },

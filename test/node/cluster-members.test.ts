@@ -76,7 +76,7 @@ describe('the membership of a node', () => {
     assert.throws(() => cluster.node('n2').updateMetadata(new Uint8Array(65_537)), { code: 'too-large' });
   });
 
-  it('reports a partition: the current state first, then its begin and end', async () => {
+  it('reports a partition: the current state first, then its begin and end @slow', async () => {
     const cluster = await started(62);
     const told: string[] = [];
     const say = ({ partitioned, quorum }: PartitionState): void => {

@@ -116,7 +116,7 @@ for (const [kind, profile] of Object.entries(profiles)) {
 }
 
 describe('the time without a success', () => {
-  it('is the block itself for a blocked node, which keeps its links', async () => {
+  it('is the block itself for a blocked node, which keeps its links @slow', async () => {
     const metrics = new CountedMetrics();
     const { cluster } = await startNodes(1, three, () => ({ metrics }));
     const { calls, events } = useAll(cluster, 'a', 'b');
@@ -130,7 +130,7 @@ describe('the time without a success', () => {
     assert.deepEqual([...calls.failures, ...events.failures], []);
   });
 
-  it('drops no gossip of members that were all blocked', async () => {
+  it('drops no gossip of members that were all blocked @slow', async () => {
     const metrics = new CountedMetrics();
     const { cluster } = await startNodes(1, three, () => ({ metrics }));
     cluster.network.machine('b').loop.pause(3200);

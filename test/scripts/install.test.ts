@@ -40,7 +40,7 @@ describe('the step before npm start and npm test', () => {
     assert.equal(callsNpm(), false);
   });
 
-  it('leaves a linked node_modules alone', () => {
+  it('leaves a linked node_modules alone @slow', () => {
     folder.write('shared/file', '');
     symlinkSync('shared', join(folder.path, 'node_modules'));
     assert.equal(callsNpm(), false);

@@ -216,7 +216,7 @@ describe('the administrators of tenants', () => {
     assert.deepEqual(live, []);
   });
 
-  it('have passwords of their own, whether they or the operator wrote the account', async () => {
+  it('have passwords of their own, whether they or the operator wrote the account @slow', async () => {
     const rest = `kind: account, password: ${key}, view: [devices]`;
     await site.loading(site.node.resources.apply([{ file: 'f', text: `{ ${rest}, name: pia, tenant: acme }` }]));
     await site.apply('admin@zeta', `{ ${rest}, name: pia }`);

@@ -108,7 +108,7 @@ describe('MQTT clients of tenants', function suite() {
     assert.deepEqual([await isPresent('a'), await isPresent('b')], [true, false]);
   });
 
-  it('meet on another node, where the same device of another tenant takes nothing over', async () => {
+  it('meet on another node, where the same device of another tenant takes nothing over @slow', async () => {
     const two = await TenantSite.start();
     await two.addBroker('b');
     await two.plant.apply(

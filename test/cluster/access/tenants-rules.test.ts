@@ -58,7 +58,7 @@ describe('the rule of a tenant', () => {
       `each: '"one"', where: ${costly}, select: 'previous == -1 ? 0 : value', to: /out`,
     ],
   ]) {
-    it(`delays ${what} while its share is low, and keeps their order${what === 'events' ? '' : ' @slow'}`, async () => {
+    it(`delays ${what} while its share is low, and keeps their order${what === 'events' ? '' : ' @slow'} @slow`, async () => {
       const { plant, node } = await TenantSite.start({}, ['b', 'c']);
       await plant.apply(`{ kind: rule, name: r, tenant: acme, from: /in/*, ${fields} }`);
       await plant.pass(5000);
@@ -72,7 +72,7 @@ describe('the rule of a tenant', () => {
     });
   }
 
-  it('clears the alarm of its own removed device, and not for the same name of another owner', async () => {
+  it('clears the alarm of its own removed device, and not for the same name of another owner @slow', async () => {
     const { plant, node } = await TenantSite.start();
     const owners = [undefined, 'acme', 'zeta'];
     const fields = 'from: /device/boiler/*/message/property/report, each: value.device, alarm: { raise: true }';

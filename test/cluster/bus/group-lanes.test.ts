@@ -72,7 +72,7 @@ describe('bus/lossless groups', () => {
   });
 
   for (const strategy of ['random', 'local-first', 'least-pending'] as const) {
-    it(`pass a member by that stands still (${strategy})`, async () => {
+    it(`pass a member by that stands still (${strategy}) @slow`, async () => {
       const cluster = new TestCluster();
       await cluster.add('a', 'b', 'c');
       let got = 0;

@@ -59,7 +59,7 @@ describe('a member that stands still', () => {
     }
   });
 
-  it('is suspect within four seconds right after everybody has stood still again and again', async function often() {
+  it('is suspect within four seconds right after everybody has stood still again and again @slow', async function often() {
     this.timeout(120_000);
     for (const seed of [1, 3, 5, 11, 18]) {
       const sim = new SimMembers({ seed: 700 + seed });

@@ -38,7 +38,7 @@ describe('the delivery of a bridge', function () {
     assert.deepEqual([dropped.attempts, delivered], [1, 3]);
   });
 
-  it('waits alone when its password has expired, and shows it nowhere', async () => {
+  it('waits alone when its password has expired, and shows it nowhere @slow', async () => {
     const lab = await new BridgeLab().open();
     const { cluster, node } = lab;
     const link = { send: () => Promise.resolve([]), close: () => Promise.resolve() };
@@ -112,7 +112,7 @@ describe('the delivery of a bridge', function () {
   });
 
   for (const whenFull of ['drop-oldest', 'refuse']) {
-    it(`counts what a full queue loses: ${whenFull}`, async () => {
+    it(`counts what a full queue loses: ${whenFull} @slow`, async () => {
       const lab = await new BridgeLab().open({ queue: { messages: 10, whenFull } });
       await lab.cluster.settle(lab.node.bridges.pause('up'));
       for (let count = 0; count < 30; count += 1) {

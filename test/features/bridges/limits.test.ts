@@ -144,7 +144,7 @@ describe('the limits of a bridge', function () {
     assert.match((await lab.deadReasons()).join(), /^mapping: .*some headers are not kept$/s);
   });
 
-  it('skips and reports a record that cannot be decoded', async () => {
+  it('skips and reports a record that cannot be decoded @slow', async () => {
     const lab = await new BridgeLab().open();
     const { mock: decode } = mock.method(LayoutDecoder.prototype, 'decode');
     decode.mockImplementationOnce(() => assert.fail('bad bytes'), 1);

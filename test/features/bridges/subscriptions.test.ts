@@ -51,7 +51,7 @@ describe('the subscriptions of a bridge', function () {
     assert.equal((await lab.info()).received.published, 2);
   });
 
-  it('go on after messages that are too large for the dead letters', async () => {
+  it('go on after messages that are too large for the dead letters @slow', async () => {
     const { lab, deliver } = await openEcho({ subscription: [{ to: '/in', decode: 'json' }] });
     const headers = Object.fromEntries(Array.from({ length: 10 }, (_, n) => [`h${n}`, 'x'.repeat(8000)]));
     await lab.cluster.settle(

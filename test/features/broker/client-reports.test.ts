@@ -55,7 +55,7 @@ describe('what a broker drops or refuses', () => {
   });
 
   for (const p2p of [true, false]) {
-    it(`includes a message on {parent}/p2p/{clientId} that a subscriber misses (p2p: ${p2p})`, async () => {
+    it(`includes a message on {parent}/p2p/{clientId} that a subscriber misses (p2p: ${p2p}) @slow`, async () => {
       const { brokers, lines } = await start({ p2p });
       const reader = await connect(brokers, 'b', { clientId: 'reader', clean: true, filters: ['chat/#'] });
       const recipient = await connect(brokers, 'b', { clientId: '42', clean: true });

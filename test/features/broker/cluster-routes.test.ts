@@ -171,7 +171,7 @@ describe('MQTT messages in a cluster', function routes() {
   });
 
   for (const isOwnerLater of [true, false]) {
-    it(`that both halves retained leave the later one, of the ${isOwnerLater ? 'old' : 'new'} owner`, async () => {
+    it(`that both halves retained leave the later one, of the ${isOwnerLater ? 'old' : 'new'} owner @slow`, async () => {
       const brokers = await startBrokers();
       const { owner } = brokers.placeOf('t');
       await cutOff(brokers, owner);

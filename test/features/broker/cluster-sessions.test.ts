@@ -61,7 +61,7 @@ describe('MQTT sessions in a cluster', function sessions() {
     assert.equal((await connect(brokers, otherNode(owner), client)).newSessionCount, 2);
   });
 
-  it('return with the data folder of their owner if there is one copy', async () => {
+  it('return with the data folder of their owner if there is one copy @slow', async () => {
     const brokers = await startBrokers({ sessionCopies: 1 }, { data: '/data' });
     const client = await connect(brokers, 'a', me);
     client.drop();
@@ -73,7 +73,7 @@ describe('MQTT sessions in a cluster', function sessions() {
     assert.deepEqual((await connect(brokers, 'a', client)).payloads, ['kept']);
   });
 
-  it('survive if all nodes stop at the same moment, which takes no longer than three seconds', async () => {
+  it('survive if all nodes stop at the same moment, which takes no longer than three seconds @slow', async () => {
     const brokers = await startBrokers({}, { data: '/data' });
     const client = await connect(brokers, 'a', me);
     client.acknowledges = false;
@@ -83,7 +83,7 @@ describe('MQTT sessions in a cluster', function sessions() {
     assert.deepEqual((await connect(brokers, 'c', me)).payloads, ['kept']);
   });
 
-  it('count writes without a second copy, and survive a stop of all nodes', async () => {
+  it('count writes without a second copy, and survive a stop of all nodes @slow', async () => {
     const brokers = await startBrokers({}, { data: '/data' });
     const { cluster } = brokers;
     const client = await connect(brokers, 'a', me);
@@ -174,7 +174,7 @@ describe('MQTT sessions in a cluster', function sessions() {
   });
 
   for (const node of nodes) {
-    it(`keep the later connection after ${node} was cut off, and disconnect a client whose will was published`, async () => {
+    it(`keep the later connection after ${node} was cut off, and disconnect a client whose will was published @slow`, async () => {
       const brokers = await startBrokers();
       const other = otherNode(node);
       const reader = await connect(brokers, other, { clientId: 'reader', clean: true, filters: ['will'] });

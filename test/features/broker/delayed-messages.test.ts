@@ -142,7 +142,7 @@ describe('a delayed message', () => {
   });
 
   for (const failure of ['its owner', 'all nodes']) {
-    it(`survives the death of ${failure} right after its acknowledgement`, async () => {
+    it(`survives the death of ${failure} right after its acknowledgement @slow`, async () => {
       const brokers = await startBrokers({}, { data: 'data' });
       const { cluster } = brokers;
       const { owner } = brokers.placeOf('writer');

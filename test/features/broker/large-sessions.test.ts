@@ -92,7 +92,7 @@ describe('a stored session with many filters', () => {
     assert.deepEqual(await client.say(message('a/5099', 'x', 1)), ['puback 1 0x10']);
   });
 
-  it('leaves no filter behind when it ends', async () => {
+  it('leaves no filter behind when it ends @slow', async () => {
     const fixture = await storeSession();
     await fixture.connect('large', stored);
     const client = await fixture.connect('large');

@@ -93,7 +93,7 @@ describe('a broker that lacks stored sessions', function missing() {
   });
 
   for (const first of [['a'], ['a', 'b']]) {
-    it(`tells no client that it has no session while only ${first.join(' and ')} is back`, async () => {
+    it(`tells no client that it has no session while only ${first.join(' and ')} is back @slow`, async () => {
       const { brokers, clients } = await afterPowerCut(first, { sessionCopies: 1 });
       await connectAll(brokers, 'a', clients);
       const waiting = clients.filter(({ state }) => state === 'away');
@@ -119,7 +119,7 @@ describe('a broker that lacks stored sessions', function missing() {
     assert.deepEqual(concernKinds(brokers), []);
   });
 
-  it('goes on after restoreWait if the nodes are gone for good, and says what it gives up', async () => {
+  it('goes on after restoreWait if the nodes are gone for good, and says what it gives up @slow', async () => {
     const { brokers, clients } = await afterPowerCut(['a'], { missingQueueMax: 3, restoreWaitMs: 30_000 });
     await brokers.cluster.pass(30_000);
     assert.deepEqual(concernKinds(brokers), ['at-risk']);
@@ -131,7 +131,7 @@ describe('a broker that lacks stored sessions', function missing() {
   });
 
   for (const order of [[['a', 'b']], [['a'], ['b']]]) {
-    it(`holds nobody back if each slot has a holder again, after the start of ${order.join(' and then ')}`, async () => {
+    it(`holds nobody back if each slot has a holder again, after the start of ${order.join(' and then ')} @slow`, async () => {
       const [first = [], second = []] = order;
       const { brokers, clients } = await afterPowerCut(first, { missingQueueMax: 3 });
       await brokers.start(second);
@@ -183,7 +183,7 @@ describe('a broker that lacks stored sessions', function missing() {
     await assertWithheld(brokers, other);
   });
 
-  it('stops waiting for nodes that are declared lost, and says what it gives up', async () => {
+  it('stops waiting for nodes that are declared lost, and says what it gives up @slow', async () => {
     const { brokers, clients } = await afterPowerCut([]);
     const { cluster } = brokers;
     await brokers.start(['a'], '', { registry: { voters: ['a:7700'] } });
@@ -202,7 +202,7 @@ describe('a broker that lacks stored sessions', function missing() {
   });
 
   for (const stopped of [nodes, ['a']]) {
-    it(`does not wait for the earlier names of ${stopped.join(', ')}`, async () => {
+    it(`does not wait for the earlier names of ${stopped.join(', ')} @slow`, async () => {
       const brokers = await startBrokers({ missingQueueMax: 3 }, { data: '/data' });
       const known = await connect(brokers, 'a', { clientId: 'known', filters: ['t'] });
       known.drop();
@@ -225,7 +225,7 @@ describe('a broker that lacks stored sessions', function missing() {
     assert.deepEqual(concernKinds(brokers), ['stopped']);
   });
 
-  it('does not wait for a node that has left the running cluster', async () => {
+  it('does not wait for a node that has left the running cluster @slow', async () => {
     const brokers = await startBrokers({}, { data: '/data' });
     await brokers.cluster.settle(brokers.cluster.stop('a'));
     await brokers.cluster.settle(brokers.cluster.stop('c'));

@@ -178,7 +178,7 @@ describe('a broker without quotas', () => {
     );
   });
 
-  it('refuses the user whose stored sessions fill the heap, until they have ended', async () => {
+  it('refuses the user whose stored sessions fill the heap, until they have ended @slow', async () => {
     const fixture = await start({ readHeap: () => ({ liveBytes: 0, limitBytes: 1_000_000 }) });
     const filtersOf = (id: string): string[] =>
       Array.from({ length: 10 }, (_, at) => `${id}-${at}/${'a/'.repeat(28)}+`);

@@ -112,7 +112,7 @@ describe('WaitingEvents', () => {
     assert.deepEqual([await settle(both), waiting.mustWait(toEvent(1))], [['taken', 'taken'], false]);
   });
 
-  it('refuses an edge and no program when too many payloads wait, and counts each event once', async () => {
+  it('refuses an edge and no program when too many payloads wait, and counts each event once @slow', async () => {
     const refused = toEvent(1);
     const events = [toEvent(long), toEvent(new Uint8Array(2 ** 25)), refused, refused, toEvent(2, {})];
     assert.deepEqual(await settle(events.map(add)), ['taken', 'taken', 'overloaded', 'overloaded', 'taken']);

@@ -186,7 +186,7 @@ describe('the plan of an edge and its hub', () => {
     await pair.stop();
   });
 
-  it('loses nothing when the edge loses power, with any sync', async () => {
+  it('loses nothing when the edge loses power, with any sync @slow', async () => {
     for (const sync of ['interval', 'never'] as const) {
       const pair = new Pair(27);
       await pair.start();

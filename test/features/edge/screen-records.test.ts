@@ -101,7 +101,7 @@ describe('the records that an edge sends to its hub', () => {
     );
   });
 
-  it('reach a reader only if it can decode them, whatever their bytes are', () => {
+  it('reach a reader only if it can decode them, whatever their bytes are @slow', () => {
     const padding = fc.constantFrom('', '', '', 'x'.repeat(70_000));
     const sample = fc.anything({
       withDate: true,

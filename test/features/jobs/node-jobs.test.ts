@@ -103,7 +103,7 @@ describe('jobs that are started', () => {
     assert.equal(await start('later'), true);
   });
 
-  it('are forgotten after keepMs, and not before', async () => {
+  it('are forgotten after keepMs, and not before @slow', async () => {
     await startNodes('a');
     await define('a', { keepMs: 2_000_000 });
     await start('x');

@@ -30,7 +30,7 @@ describe('a concern of a node', () => {
     );
   });
 
-  it('is among the checks of the node, also without a registry', async () => {
+  it('is among the checks of the node, also without a registry @slow', async () => {
     const cluster = new SimCluster(1, ['n1']);
     const node = await cluster.settle(cluster.start('n1'));
     concernsOf(node).raise(concern);

@@ -43,7 +43,7 @@ describe('what one failure can lose', () => {
     assert.deepEqual(weakPointsToLines(waited), []);
   });
 
-  it('is nothing with the switch on three machines', async () => {
+  it('is nothing with the switch on three machines @slow', async () => {
     const cluster = await startAll(() => ({ copies: 3 }));
     await defineData(cluster);
     assert.deepEqual(await subjectsOf(cluster, cluster.node('b')), []);
@@ -107,7 +107,7 @@ describe('what one failure can lose', () => {
     assert.ok(isNamed());
   });
 
-  it('has nodes that disagree about the switch, in the status and in the log', async () => {
+  it('has nodes that disagree about the switch, in the status and in the log @slow', async () => {
     const warnings: string[] = [];
     const logger = { error() {}, info() {}, debug() {}, warn: (text: string) => void warnings.push(text) };
     const cluster = await startAll((name) => (name === 'c' ? {} : { copies: 3, logger }));

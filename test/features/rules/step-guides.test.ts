@@ -88,7 +88,7 @@ describe('the guides to steps, SQL and Node-RED', () => {
     }
   });
 
-  it('show windows that count their events', async () => {
+  it('show windows that count their events @slow', async () => {
     const events = Array.from({ length: 20 }, () => demo(1));
     const counts: number[] = [];
     for (const [, window = ''] of sql.matchAll(/`(window: [^`]+)`/g)) {

@@ -55,7 +55,7 @@ describe('stringifyInSlices', () => {
 });
 
 describe('toJsonInSlices', () => {
-  it('gives the text of toJson, wherever it cuts', () => {
+  it('gives the text of toJson, wherever it cuts @slow', () => {
     let seed = 1;
     const draw = (below: number): number => (seed = (seed * 48_271) % 2_147_483_647) % below;
     for (let run = 0; run < 400; run += 1) {

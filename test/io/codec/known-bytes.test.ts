@@ -153,7 +153,7 @@ function change(part: object, isRemoving: boolean): void {
 describe('a snapshot of a value', function () {
   this.timeout(600_000);
 
-  it('matches until a part is changed, added or removed', () => {
+  it('matches until a part is changed, added or removed @slow', () => {
     const anything = fc.anything({
       key: fc.string().filter((key) => key !== '__proto__'),
       withBigInt: true,

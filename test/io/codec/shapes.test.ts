@@ -28,7 +28,7 @@ describe('compiled shapes', () => {
     assert.ok(bytes.length < 100, String(bytes.length));
   });
 
-  it('carry random objects to receivers with and without generated code', () => {
+  it('carry random objects to receivers with and without generated code @slow', () => {
     fc.assert(
       fc.property(fc.array(anyObject, { minLength: 1, maxLength: 3 }), (objects) => {
         const lane = new Lane();
@@ -311,7 +311,7 @@ describe('shape definitions', () => {
     assert.equal(define(...deep, ...leafNode), false);
   });
 
-  it('refuse random bytes with invalid-value, in bounded time and memory', () => {
+  it('refuse random bytes with invalid-value, in bounded time and memory @slow', () => {
     const random = new SeededRandom(41);
     const sample = new Lane();
     for (let round = 0; round < 20; round += 1) sample.carry({ ...iot(round), list: [round], none: null });

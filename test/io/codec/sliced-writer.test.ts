@@ -65,14 +65,14 @@ describe('encoding in slices', function () {
     'characters, also if a piece ends inside one': () => `ä${'😀'.repeat(270_000)}`,
   };
   for (const [name, make] of Object.entries(values)) {
-    it(`pauses between many ${name}`, () => {
+    it(`pauses between many ${name} @slow`, () => {
       const value = make();
       assert.ok([...packInSlices(value)].length >= 2);
       assertSame(value);
     });
   }
 
-  it('gives RSocket clients what their codecs give in one step, and the same errors', () => {
+  it('gives RSocket clients what their codecs give in one step, and the same errors @slow', () => {
     const [plain, items] = [createPlainMsgpackCodec(), many(9000, (at) => ({ at: 2 ** 40 + at, id: 'b1' }))];
     for (const by of [plain, jsonCodec]) {
       assert.ok(assertSameBy(by, { items, no: undefined }) >= 3);
@@ -83,7 +83,7 @@ describe('encoding in slices', function () {
     assert.equal(Buffer.compare(finishNow(must(plain.encodeInSlices?.(rare), 'slices')), plain.encode(rare)), 0);
   });
 
-  it('gives whole MessagePack if a program adds or removes parts meanwhile', () => {
+  it('gives whole MessagePack if a program adds or removes parts meanwhile @slow', () => {
     const make = () => ({ list: many(17_000, (at) => at), map: new Map(many(9000, (at) => [`k${at}`, at])) });
     for (const by of [codec, createPlainMsgpackCodec()]) {
       const [grown, shrunk, wider] = [make().list, make().list, make().map];

@@ -22,7 +22,7 @@ describe('the lock of a data folder', () => {
     }
   });
 
-  it('is given to one at most of several that come at once', async () => {
+  it('is given to one at most of several that come at once @slow', async () => {
     const { path, remove } = makeFolder();
     try {
       const results = await Promise.allSettled([1, 2, 3].map(() => new NodeFiles(path).lock()));
@@ -36,7 +36,7 @@ describe('the lock of a data folder', () => {
     }
   });
 
-  it('does not count when its process was killed', async () => {
+  it('does not count when its process was killed @slow', async () => {
     const { path, remove } = makeFolder();
     try {
       const script = `
@@ -52,7 +52,7 @@ describe('the lock of a data folder', () => {
   });
 
   for (const system of ['linux', 'darwin'] as const) {
-    it(`works in a folder whose path is too long for a socket, as on ${system}`, async function long() {
+    it(`works in a folder whose path is too long for a socket, as on ${system} @slow`, async function long() {
       if (process.platform !== 'linux' && process.platform !== system) this.skip();
       const { path, remove } = makeFolder();
       const deep = join(path, 'd'.repeat(120));

@@ -67,7 +67,7 @@ describe('the limit for connections without a login', () => {
     assert.deepEqual([dropped, warned], [['10.0.0.1:2 late'], []]);
   });
 
-  it('never has too many, and always has a place for an address without one', () => {
+  it('never has too many, and always has a place for an address without one @slow', () => {
     const steps = fc.array(fc.tuple(fc.constantFrom('enter', 'enter', 'hear', 'leave'), fc.nat(4)), { size: 'large' });
     const property = fc.property(steps, (given) => {
       const { limit } = create({ connectionsMax: 3 });

@@ -159,7 +159,7 @@ describe('keys whose copy starts alone after a power failure', () => {
 });
 
 describe('strict keys of a node that knows of a loss', () => {
-  it('wait for the other holder, although what is left looks whole', async () => {
+  it('wait for the other holder, although what is left looks whole @slow', async () => {
     const { owner, copy, third } = await begin(true);
     await nodes.call('a', 'k', 'confirmed');
     const other = ['x', 'y', 'z', 'w'].find((key) => nodes.role('a').slotOf(key) !== nodes.role('a').slotOf('k'));
@@ -194,7 +194,7 @@ describe('keys that began empty', () => {
     assert.match(concerns('lost').join(), /were dropped. Records: 1\./);
   });
 
-  it('give way to records that began empty earlier', async () => {
+  it('give way to records that began empty earlier @slow', async () => {
     const { owner, copy, third } = await begin(false);
     kill(owner, copy);
     for (const name of [owner, copy]) nodes.cluster.disk(name).erase();
@@ -223,7 +223,7 @@ describe('strict keys after a new registry', () => {
     assert.ok(nodes.role(nodes.placesOf('k').owner).tokenOf(slot) > token);
   });
 
-  it('go on without a restart of their nodes when the only voter has lost its disk', async () => {
+  it('go on without a restart of their nodes when the only voter has lost its disk @slow', async () => {
     nodes = new PlacedNodes(1, [...names, 'v'], { strict: true, slots: 4 });
     options = { data: 'data', registry: { voters: ['v:7700'], sessionMs: 5000 } };
     await nodes.start('v', { ...options, joins: false });

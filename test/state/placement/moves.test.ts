@@ -51,7 +51,7 @@ describe('placement while nodes come and go', () => {
     assert.ok(nodes.info(third).incomplete > 0);
   });
 
-  it('confirms with another node within about a second when the copy is silent', async () => {
+  it('confirms with another node within about a second when the copy is silent @slow', async () => {
     const nodes = await startPlaced(names);
     const { owner, copy, third } = nodes.placesOf('k');
     nodes.kill(copy, 'silent');
@@ -59,7 +59,7 @@ describe('placement while nodes come and go', () => {
     assert.equal(nodes.placesOf('k').copy, third);
   });
 
-  it('takes over through a third node when a link is down', async () => {
+  it('takes over through a third node when a link is down @slow', async () => {
     const nodes = await startPlaced([...names, 'd']);
     await nodes.call('a', 'k', 'one');
     const { owner, copy, third } = nodes.placesOf('k');
@@ -69,7 +69,7 @@ describe('placement while nodes come and go', () => {
     assert.equal(await nodes.call(copy, 'k', 'two', { repeat: true, timeoutMs: 20_000 }), 'one two');
   });
 
-  it('says that a half lacks records, and merges what both halves changed', async () => {
+  it('says that a half lacks records, and merges what both halves changed @slow', async () => {
     const nodes = await startPlaced(names, {
       merge: (_key, sides) =>
         textToBytes(
@@ -107,7 +107,7 @@ describe('placement while nodes come and go', () => {
     }
   });
 
-  it('lets a change wait for a second node if the role asks for it, but not for ever', async () => {
+  it('lets a change wait for a second node if the role asks for it, but not for ever @slow', async () => {
     const nodes = await startPlaced(['a', 'b'], { confirmAlone: false });
     nodes.kill('b');
     await nodes.cluster.pass(20_000);

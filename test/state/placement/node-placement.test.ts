@@ -32,7 +32,7 @@ describe('placement on whole nodes', () => {
     await nodes.calm();
   });
 
-  it('hands slots over to a node that joins, and to the others when one stops', async () => {
+  it('hands slots over to a node that joins, and to the others when one stops @slow', async () => {
     const nodes = new PlacedNodes(3, names);
     for (const name of ['a', 'b']) await nodes.start(name);
     await nodes.calm();

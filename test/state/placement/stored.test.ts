@@ -102,7 +102,7 @@ describe('placement with data folders', () => {
     assert.equal(countShared(), 0);
   });
 
-  it('opens a folder of format 1, and refuses another number of slots', async () => {
+  it('opens a folder of format 1, and refuses another number of slots @slow', async () => {
     const { path, remove } = makeFolder();
     cpSync('test/fixtures/placement-format-1', path, { recursive: true });
     const node = createNode({ name: 'a', port: 0, seeds: [], data: path, logger: false });

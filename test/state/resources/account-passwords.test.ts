@@ -29,7 +29,7 @@ describe('the password of an account resource', () => {
     await assert.rejects(plant.commit('{ kind: account, name: x }'), /"password" or "key"/);
   });
 
-  it('can be set alone, and then takes the place of a key that was the password', async () => {
+  it('can be set alone, and then takes the place of a key that was the password @slow', async () => {
     const plant = await Plant.of({ a: {} });
     await plant.apply('kind: account\nname: ben\nkey: |\n  a long old password\nview: [devices]');
     const set = (account: string, password: string) =>

@@ -63,7 +63,7 @@ describe('the copies of a stream', () => {
     assert.ok(pauseMs < 1000, `${pauseMs} ms`);
   });
 
-  it('follow a resource file', async () => {
+  it('follow a resource file @slow', async () => {
     await begin(3);
     const { resources } = nodes.cluster.node('b');
     for (const [fields, copies] of [
@@ -87,7 +87,7 @@ describe('the copies of a stream', () => {
     assert.deepEqual((await nodes.info('c')).definition, { retention: { events: 5 }, copies: 3, strict: true });
   });
 
-  it('stay strict when a copy that missed the change has taken over', async () => {
+  it('stay strict when a copy that missed the change has taken over @slow', async () => {
     await begin();
     await nodes.define('a', { copies: 3 });
     await nodes.append('a', 'one');

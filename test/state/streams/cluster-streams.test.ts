@@ -76,7 +76,7 @@ describe('streams of a cluster', () => {
     for (const name of ['b', 'a']) await cluster.settle(cluster.stop(name), 60_000);
   });
 
-  it('share the work of a consumer between nodes, also when one of them dies', async () => {
+  it('share the work of a consumer between nodes, also when one of them dies @slow', async () => {
     const cluster = new SimCluster(3, ['a', 'b', 'c']);
     await cluster.settle(Promise.all([cluster.start('a', data), cluster.start('b'), cluster.start('c')]), 60_000);
     await cluster.pass(2000);

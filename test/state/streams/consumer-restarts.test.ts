@@ -37,7 +37,7 @@ describe('a consumer', () => {
     await stopAll(cluster);
   });
 
-  it('gets what comes after records that a power failure took', async () => {
+  it('gets what comes after records that a power failure took @slow', async () => {
     for (const seed of [42, 43, 44, 45]) {
       const [cluster, jobs] = await startHome(seed, 'never');
       const handled: unknown[] = [];

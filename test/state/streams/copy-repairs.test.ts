@@ -221,7 +221,7 @@ describe('the holders of a stream with copies', () => {
       replaceRegistry();
     }
 
-    it('enter a strict stream again when both are there', async () => {
+    it('enter a strict stream again when both are there @slow', async () => {
       await restartWithout([]);
       await start('b', 'c');
       await cluster.pass(15_000);
@@ -261,7 +261,7 @@ describe('the holders of a stream with copies', () => {
       assert.deepEqual([await read('a'), concerns('b')], [orders, []]);
     });
 
-    it('remove a strict stream that cannot go on', async () => {
+    it('remove a strict stream that cannot go on @slow', async () => {
       await restartWithout(['a']);
       await start('a', 'b');
       await cluster.settle(cluster.node('b').streams.remove('jobs'));
@@ -314,7 +314,7 @@ describe('the holders of a stream with copies', () => {
     assert.deepEqual(new Set(await cluster.settle(Promise.all(defining))), new Set([1, 2, 3]));
   });
 
-  it('keep at the copy what the home deletes for its full disk', async () => {
+  it('keep at the copy what the home deletes for its full disk @slow', async () => {
     const large = Array.from({ length: 12 }, () => new Uint8Array(8000));
     await begin({ copies: 2, retention: { bytes: 200_000 } }, large);
     const { faults } = cluster.disk('a');

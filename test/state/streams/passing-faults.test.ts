@@ -285,7 +285,7 @@ describe('streams with faults that pass', () => {
     assert.deepEqual([handled, concerns('a')], [[1], []]);
   });
 
-  it('names an event that is too large for a record, also after the next one', async () => {
+  it('names an event that is too large for a record, also after the next one @slow', async () => {
     await begin(['a'], { topics: ['/t'] });
     const handled: unknown[] = [];
     (await open('a')).consumer('billing').handle(({ value }) => void handled.push(value));

@@ -114,7 +114,7 @@ describe('a stream with copies', () => {
     assert.deepEqual(await values('writer'), written);
   });
 
-  it('merges both halves of a partition, each record once', async () => {
+  it('merges both halves of a partition, each record once @slow', async () => {
     await begin(['a', 'b']);
     await append('a', 'before');
     cluster.network.faults.isolate('b');

@@ -72,7 +72,7 @@ describe('a stream at its limits', () => {
     assert.deepEqual(seen, [...values, values[1]]);
   });
 
-  it('gives another stream only records that survive a power failure', async () => {
+  it('gives another stream only records that survive a power failure @slow', async () => {
     await define({ sync: 'never' });
     const all = await cluster.settle(cluster.node('b').streams.define('all', { sources: [{ stream: 'jobs' }] }));
     for (let round = 0; round < 4; round += 1) {

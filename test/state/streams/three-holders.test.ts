@@ -61,7 +61,7 @@ describe('a stream with three holders', () => {
     }
 
     for (const seeds of [['a'], ['a', 'b'], ['a', 'b', 'c', 'd']]) {
-      it(`does not go on with two old copies whose only link to the newest one is wiped, with the seeds ${seeds.join()}${seeds.length === 2 ? '' : ' @slow'}`, async () => {
+      it(`does not go on with two old copies whose only link to the newest one is wiped, with the seeds ${seeds.join()}${seeds.length === 2 ? '' : ' @slow'} @slow`, async () => {
         await restartWithOldCopies(seeds);
         await assert.rejects(nodes.read('c'), { code: 'unavailable' });
       });
@@ -100,7 +100,7 @@ describe('a stream with three holders', () => {
       await assert.rejects(nodes.define('c', { strict: true }), { code: 'unavailable' });
     });
 
-    it('says that it has trusted the seeds, and keeps the records of a node that they do not name', async () => {
+    it('says that it has trusted the seeds, and keeps the records of a node that they do not name @slow', async () => {
       await restartWithOldCopies(['a', 'b', 'c']);
       const concerns = concernsOf(nodes.cluster.node('c')).list();
       await nodes.append('c', 'later');
@@ -168,7 +168,7 @@ describe('a stream with three holders', () => {
     await assert.rejects(appending, { code: 'deadline-exceeded' });
   });
 
-  it('lets a restored holder wait for the other disk of the last receipts', async () => {
+  it('lets a restored holder wait for the other disk of the last receipts @slow', async () => {
     await begin(['a', 'b', 'c'], { copies: 3, strict: true });
     const backup = nodes.cluster.disk('b').backUp();
     await nodes.stop('c');
@@ -184,7 +184,7 @@ describe('a stream with three holders', () => {
     assert.deepEqual(concernsOf(nodes.cluster.node('b')).list(), []);
   });
 
-  it('lets the node that stopped last go on without the others', async () => {
+  it('lets the node that stopped last go on without the others @slow', async () => {
     await begin(['a', 'b', 'c'], { copies: 3, strict: true });
     for (const name of ['a', 'b']) await nodes.stop(name);
     await nodes.cluster.pass(500);
@@ -220,7 +220,7 @@ describe('a stream with three holders', () => {
     assert.equal(concernsOf(nodes.cluster.node('d')).list()[0]?.kind, 'lost');
   });
 
-  it('tells a reader of the half that gave way which records it has not seen', async () => {
+  it('tells a reader of the half that gave way which records it has not seen @slow', async () => {
     await begin(['a', 'b', 'c'], { copies: 3 });
     await nodes.start('d');
     nodes.cluster.network.faults.partition(['a', 'b'], ['c', 'd']);
@@ -237,7 +237,7 @@ describe('a stream with three holders', () => {
     assert.deepEqual(seen, [{ from: 2, to: 3, reason: 'merged' }, 'at a']);
   });
 
-  it('tells such a reader also at another node, if it names its last event', async () => {
+  it('tells such a reader also at another node, if it names its last event @slow', async () => {
     await begin(['a', 'b', 'c'], { copies: 3 });
     await nodes.start('d');
     const read = (node: string, options: ReadOptions): Promise<(StreamEvent | StreamGap)[]> =>

@@ -79,7 +79,7 @@ describe('takers that change or fail', function () {
     assert.equal((await cluster.settle(waiting)).kind, 'kept');
   });
 
-  it('forgets a listed stream that does not exist, when it is removed once more', async () => {
+  it('forgets a listed stream that does not exist, when it is removed once more @slow', async () => {
     const claim = takersOf('a').claim({ kind: 'stream', name: 'gone', patterns: ['/in/**'] });
     await cluster.settle(claim.known());
     claim.release();
@@ -216,7 +216,7 @@ describe('takers that change or fail', function () {
     assert.equal(takersOf('b').isNeeded('/in/x'), false);
   });
 
-  it('refuses a report for which the condition of a bridge fails', async () => {
+  it('refuses a report for which the condition of a bridge fails @slow', async () => {
     await apply(bridgeOn('a').replace('[/in/**]', "[{ from: /in/**, where: 'value.level > 1' }]"));
     assert.deepEqual([(await keep('b', { level: 2 })).kind, (await keep('b', 'text')).kind], ['kept', 'refused']);
   });

@@ -37,7 +37,7 @@ describe('state/takers', () => {
     assert.deepEqual(headers, [{}, {}, {}, {}, {}]);
   });
 
-  it('refuses for good what is no data, and what a handler throws for, but not what a full queue drops', async () => {
+  it('refuses for good what is no data, and what a handler throws for, but not what a full queue drops @slow', async () => {
     await cluster.settle(cluster.node('a').streams.define('s', { topics: ['/in/**'] }));
     assert.equal(await keep('b', { no: () => 'data' }), 'refused');
     const { bus } = cluster.node('c');
@@ -87,7 +87,7 @@ describe('state/takers', () => {
     assert.deepEqual(concerns(), []);
   });
 
-  it('does not wait for a paused rule, an ended rule or a removed stream', async () => {
+  it('does not wait for a paused rule, an ended rule or a removed stream @slow', async () => {
     const started = await cluster.settle(startRule('a', passOn));
     started.runner.pause('pass', true);
     assert.equal(await keep('b', 1), 'kept');
@@ -99,7 +99,7 @@ describe('state/takers', () => {
     assert.equal(keeperOf(cluster.node('b'))?.isNeeded('/in/x'), false);
   });
 
-  it('goes on with a full queue of a bridge whose server is away, and waits for a stream that refuses', async () => {
+  it('goes on with a full queue of a bridge whose server is away, and waits for a stream that refuses @slow', async () => {
     const fields = { server: 'tcp://nowhere', queue: { messages: 2 }, forwards: ['/in/**'] };
     await cluster.settle(Promise.all(names.map((name) => cluster.node(name).bridges.start('up', fields))));
     for (let value = 0; value < 6; value += 1) assert.equal(await keep('b', value), 'kept');

@@ -244,7 +244,7 @@ describe('rsocket engine', () => {
     assert.ok(carried > 50 * 200_000, 'the long ones go on meanwhile');
   });
 
-  it('carries any payloads, whatever the chunks of the connection', () => {
+  it('carries any payloads, whatever the chunks of the connection @slow', () => {
     check(
       property(
         array(record({ metadata: nat(40_000), data: nat(90_000) }), { minLength: 1, maxLength: 6 }),

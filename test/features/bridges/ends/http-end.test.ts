@@ -97,7 +97,7 @@ describe('the HTTP end', () => {
     await rig.settled(1, 1);
   });
 
-  it('waits at a redirect and at errors of the server', async () => {
+  it('waits at a redirect and at errors of the server @slow', async () => {
     const statuses = [307, 503];
     const seen = new Set<string>();
     const port = await serve((_, { url, headers }) => {
@@ -110,7 +110,7 @@ describe('the HTTP end', () => {
     assert.deepEqual([statuses, [...seen]], [[], ['/,k3y']]);
   });
 
-  it('gives up nothing while every request gets the status 400', async () => {
+  it('gives up nothing while every request gets the status 400 @slow', async () => {
     let refusals = Infinity;
     const port = await serve(() => ((refusals -= 1) < 0 ? [204] : [400, 'The plain HTTP request was sent to HTTPS']));
     await rig.start({ server: `http://127.0.0.1:${port}`, forwards, retry: { attempts: 1, backoff_max: '500ms' } });
@@ -122,7 +122,7 @@ describe('the HTTP end', () => {
     await rig.settled(3);
   });
 
-  it('finds the message at which the server drops the connection', async () => {
+  it('finds the message at which the server drops the connection @slow', async () => {
     const port = await serve((body, { socket }) => (body.includes('poison') ? void socket.destroy() : [204]));
     await rig.start({ server: `http://127.0.0.1:${port}`, forwards });
     await rig.node.bridges.pause('test');
@@ -146,7 +146,7 @@ describe('the HTTP end', () => {
     assert.equal((await rig.node.bridges.info('test')).counters.repeated, sendings - 8);
   });
 
-  it('reads the result of each document in a bulk answer', async () => {
+  it('reads the result of each document in a bulk answer @slow', async () => {
     const documents = new Map<string, string>();
     let isBusy = true;
     const store = (action: string, document: string): number => {
@@ -183,7 +183,7 @@ describe('the HTTP end', () => {
     [400, 'validation_exception'],
     [403, 'security_exception'],
   ] as const) {
-    it(`waits while each document of a bulk gets ${type}`, async () => {
+    it(`waits while each document of a bulk gets ${type} @slow`, async () => {
       let isWell = false;
       const port = await serve((body) => {
         const items = Array.from(body.matchAll(/.+\n.+\n/g), () => ({ create: { status, error: { type } } }));

@@ -49,7 +49,7 @@ describe('a line for InfluxDB', () => {
     assert.deepEqual(write({ a: flat }), [`m a="${JSON.stringify(flat).replaceAll('"', '\\"')}",${paths} 1`, true]);
   });
 
-  it('has only the JSON of a value whose paths would fill the heap', () => {
+  it('has only the JSON of a value whose paths would fill the heap @slow', () => {
     const name = 'n'.repeat(60_000);
     const inner = Object.fromEntries(readings.slice(0, 300).map(({ at }) => [at, at]));
     assert.equal(write({ [name]: inner })[0], write({ [name]: inner }, { paths: false })[0]);

@@ -55,13 +55,13 @@ describe('the SQL login of a broker', () => {
       await assertTls(queries.map((query) => `${address}?${query}`));
     });
 
-    it(`uses TLS for ${scheme} with the option tls and by default, and none if it is turned off`, async () => {
+    it(`uses TLS for ${scheme} with the option tls and by default, and none if it is turned off @slow`, async () => {
       const answers = [asksForTls(address, { tls: {} }), asksForTls(address), asksForTls(`${address}?sslmode=disable`)];
       assert.deepEqual(await Promise.all(answers), [true, true, false]);
     });
   }
 
-  it('takes the addresses of Java applications and of MariaDB', async () => {
+  it('takes the addresses of Java applications and of MariaDB @slow', async () => {
     await assertTls([
       'jdbc:mysql://127.0.0.1:PORT/users?user=u&useSSL=true&useUnicode=true',
       'jdbc:postgresql://127.0.0.1:PORT/users?user=u&sslmode=require',
@@ -69,7 +69,7 @@ describe('the SQL login of a broker', () => {
     ]);
   });
 
-  it('keeps what only its drivers read', async () => {
+  it('keeps what only its drivers read @slow', async () => {
     await assertTls([
       'mysql://u:p@127.0.0.1:PORT/users?ssl={"rejectUnauthorized":false}',
       'postgres://u:p@127.0.0.1:PORT/users?sslmode=prefer',

@@ -208,7 +208,7 @@ describe('a slot of the MQTT broker', () => {
     );
   });
 
-  it('has a short route that covers all its filters', () => {
+  it('has a short route that covers all its filters @slow', () => {
     const cars = Array.from({ length: 1000 }, (_, id) => `car/${id}/command`);
     assert.deepEqual(cars.reduce<readonly string[]>(cover, []), ['car/+/command']);
     fc.assert(
@@ -223,7 +223,7 @@ describe('a slot of the MQTT broker', () => {
     );
   });
 
-  it('reads a request as it was written, refuses a cut one, and survives a damaged one', () => {
+  it('reads a request as it was written, refuses a cut one, and survives a damaged one @slow', () => {
     const request = toRequest('source', sampleCommands);
     const bytes = encode(requestLayout, request);
     assert.deepEqual(decode(requestLayout, bytes), request);

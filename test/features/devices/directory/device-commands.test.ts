@@ -96,7 +96,7 @@ describe('commands from any node', () => {
     assert.deepEqual([fleet.received, results.length], [[2, 3], 4]);
   });
 
-  it('are kept in each half of a partition, so a device that visits both gets one twice', async () => {
+  it('are kept in each half of a partition, so a device that visits both gets one twice @slow', async () => {
     const { fleet, cluster, node, devices } = await startFleet();
     await cluster.settle(devices.command('p/a', 'fan', 1, { ifOffline: 'keep' }));
     const { owner = '' } = (await node.parts.placement()).explain('devices', 'p/a');

@@ -98,7 +98,7 @@ describe('the device directory', () => {
   });
 
   for (const ifUnreachable of ['refuse', 'accept'] as const) {
-    it(`lets known devices in without a majority; where the record is missing: ${ifUnreachable}`, async () => {
+    it(`lets known devices in without a majority; where the record is missing: ${ifUnreachable} @slow`, async () => {
       const { cluster, devices } = await startFleet({ policy: { ifUnknown: 'refuse', ifUnreachable } });
       const names = Array.from({ length: 40 }, (_, index) => `p/${index}`);
       const answers = async (user = ''): Promise<unknown> =>

@@ -14,7 +14,7 @@ describe('the number of fields for a device', () => {
     }
   });
 
-  it('lets one change replace all of a full entry', () => {
+  it('lets one change replace all of a full entry @slow', () => {
     const list = Array.from({ length: 8150 }, () => 0);
     const change = { labels: texts(1750, ''), settings: { list } };
     checkEntry('meter/1', change);

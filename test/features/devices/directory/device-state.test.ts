@@ -78,7 +78,7 @@ describe('the state of a device', () => {
     assert.deepEqual(seen, ['p/a online', 'p/a offline node-lost']);
   });
 
-  it('is offline for the other half of a partition, until the halves meet', async () => {
+  it('is offline for the other half of a partition, until the halves meet @slow', async () => {
     const { fleet, cluster, node } = await startFleet();
     const [far, near] = [watchStates(node), watchStates(cluster.node('n3'))];
     const raw = watchTopics(node, '/device/*/*/*');
@@ -154,7 +154,7 @@ describe('the state of a device', () => {
     assert.deepEqual(seen.slice(2), ['p/child offline parent-offline', 'p/own silent silent']);
   });
 
-  it('appears at the hub with the name of its edge, and is unknown while the edge is cut off', async () => {
+  it('appears at the hub with the name of its edge, and is unknown while the edge is cut off @slow', async () => {
     const pair = new EdgePair(3, { account: { prefix: '/hall', publish: ['/device/p/**'], answer: ['/device/**'] } });
     await pair.start();
     const { cluster } = pair;

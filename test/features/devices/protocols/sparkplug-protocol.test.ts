@@ -175,7 +175,7 @@ describe('Sparkplug B', () => {
     match(send(gzipSync(largeBirth(9)).subarray(0, 30)), /damaged/);
   });
 
-  it('answers a cut or changed payload with messages or a fault', async () => {
+  it('answers a cut or changed payload with messages or a fault @slow', async () => {
     const { hear } = await born();
     const place = fc.nat(tahu.dbirth.length / 2);
     fc.assert(

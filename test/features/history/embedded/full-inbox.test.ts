@@ -55,7 +55,7 @@ describe('the inbox of a history', () => {
     assert.deepEqual(listConcerns(history), []);
   });
 
-  it('is emptied before it is full, however much memory the keeper has', async () => {
+  it('is emptied before it is full, however much memory the keeper has @slow', async () => {
     const history = await new LoneHistory(settings).start();
     for (let n = 0; n < 100; n += 5) {
       assert.equal((await report(history, n, n + 5)).length, 5);
@@ -65,7 +65,7 @@ describe('the inbox of a history', () => {
     assert.equal((await listStored(history)).length, 100);
   });
 
-  it('takes several times its size within seconds if the keeper keeps pace', async () => {
+  it('takes several times its size within seconds if the keeper keeps pace @slow', async () => {
     const history = await new LoneHistory(settings).start();
     for (let n = 0; n < 100; n += 1) {
       await history.write({ device: 'pump/1', timeMs: history.todayMs + n, properties: { n, text } });

@@ -127,7 +127,7 @@ describe('the keeper of an embedded history', () => {
     assert.deepEqual((await totalOf(history)).slice(0, 2), [3, 103]);
   });
 
-  it('compacts for several callers while a writer keeps its memory full', async () => {
+  it('compacts for several callers while a writer keeps its memory full @slow', async () => {
     const history = await new LoneHistory().start();
     const { store, cluster, todayMs } = history;
     const properties = { text: 'x'.repeat(2 * smallSizes.freshBytes) };
@@ -259,7 +259,7 @@ describe('the keeper of an embedded history', () => {
     ['rebuilds its list of devices', 'young', 'pump/1', 0],
     ['keeps the note of lost readings', 'days', 'MARKED', 1],
   ] as const) {
-    it(`${title} if a move has left out a damaged page just before a kill`, async () => {
+    it(`${title} if a move has left out a damaged page just before a kill @slow`, async () => {
       const history = await new LoneHistory({ sizes: { ...smallSizes, cacheBytes: 0 } }).start();
       const { cluster, todayMs } = history;
       await history.write({ device: 'pump/1', timeMs: todayMs - dayMs, properties: { MARKED: 1 } });

@@ -187,7 +187,7 @@ describe('an embedded history on a tight disk', () => {
     assert.deepEqual([await history.recordsOf('inbox'), (await history.points([kept])).length], [0, 30]);
   });
 
-  it('does what a refused compact has asked for as soon as there is room', async () => {
+  it('does what a refused compact has asked for as soon as there is room @slow', async () => {
     const history = await new LoneHistory({ sizes }).start();
     const disk = history.cluster.disk('a');
     await history.write(...createPoints(history.todayMs - dayMs, 3, 10));

@@ -296,7 +296,7 @@ describe('the answers of histories', () => {
     assert.equal(await sums(answers, {}), 'boiler/b1=1');
   });
 
-  it('refuse more than 200,000 devices before they read a reading, and stop listing them', async () => {
+  it('refuse more than 200,000 devices before they read a reading, and stop listing them @slow', async () => {
     const { answers, stores } = await open(['all']);
     let listed = 0;
     stores.all.listDevices = async function* listDevices() {

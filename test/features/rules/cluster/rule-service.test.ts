@@ -88,7 +88,7 @@ describe('the service for rules', () => {
     assert.deepEqual([counters['paused'], counters['out']], [20, 5]);
   });
 
-  it('taps all nodes within a limit, outlives one of them, and leaves no watcher', async () => {
+  it('taps all nodes within a limit, outlives one of them, and leaves no watcher @slow', async () => {
     const seen: RuleActivity[] = [];
     const reading = (async (): Promise<void> => {
       for await (const entry of rules.tap({ name: 'hot' }, { node: 'a' })) {

@@ -155,7 +155,7 @@ describe('a device that is removed', () => {
     assert.deepEqual(await rule.changes(100), []);
   });
 
-  it('loses its alarm also if the rule has missed the event, and no other device does', async function () {
+  it('loses its alarm also if the rule has missed the event, and no other device does @slow', async function () {
     this.timeout(60_000);
     const text = `name: r\nfrom: ${reports}\neach: device\nalarm: { raise: true }`;
     const rules = new SimRules(1, ['a', 'b', 'c'], { rules: (clock) => textToRules(text, clock) });

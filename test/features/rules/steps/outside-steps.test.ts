@@ -141,7 +141,7 @@ describe('steps that reach other servers', () => {
     );
   });
 
-  it('give each step of one output its own id', async () => {
+  it('give each step of one output its own id @slow', async () => {
     const ids = new Set<string | undefined>();
     node.bus.respond('/device/p/d/command/*', ({ headers }) => ids.add(headers['rule-id']).size);
     const end = new Promise((resolve) =>
@@ -188,7 +188,7 @@ name: r\nfrom: /in/*\nnotify: { webhook: 'http://chat.test', text: '{value}', bo
     assert.deepEqual(sent, ['POST http://chat.test "121"']);
   });
 
-  it('counts only what was sent, and holds after the node has died', async () => {
+  it('counts only what was sent, and holds after the node has died @slow', async () => {
     const cluster = new SimCluster(1, ['a', 'b', 'c']);
     const sent: string[] = [];
     for (const node of (await cluster.startAll()).slice(0, 2)) {

@@ -91,7 +91,7 @@ describe('the MQTT client', () => {
     assert.deepEqual(seen, ['connected', 'failed silent']);
   });
 
-  it('reads bytes in any pieces, and does nothing after damaged ones have ended it', () => {
+  it('reads bytes in any pieces, and does nothing after damaged ones have ended it @slow', () => {
     const random = new SeededRandom(1);
     for (let round = 0; round < 2000; round += 1) {
       const { machine, seen } = open();

@@ -50,7 +50,7 @@ describe('a packet framer', () => {
     assert.equal(got.length, 1);
   });
 
-  it('gives the beginning of packets that are too large, without storing them, however the bytes are cut', () => {
+  it('gives the beginning of packets that are too large, without storing them, however the bytes are cut @slow', () => {
     const body = Uint8Array.from({ length: 9000 }, (_, index) => index % 251);
     const packets = [frame(1, Uint8Array.of(1)), frame(2, body), frame(3, body), frame(4, Uint8Array.of(4))];
     fc.assert(

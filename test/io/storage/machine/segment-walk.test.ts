@@ -34,7 +34,7 @@ describe('a segment of a log', () => {
     }
   });
 
-  it('never returns a wrong record, and reports each lost one, whichever bit is flipped', () => {
+  it('never returns a wrong record, and reports each lost one, whichever bit is flipped @slow', () => {
     for (let bit = 0; bit < image.bytes.length * 8; bit += 1) {
       const bytes = image.bytes.slice();
       bytes[bit >> 3] = (bytes[bit >> 3] ?? 0) ^ (1 << (bit & 7));

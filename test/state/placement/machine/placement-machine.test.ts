@@ -33,7 +33,7 @@ describe('placement of keys', () => {
     assert.ok(Math.max(...times) - Math.min(...times) < 10);
   });
 
-  it('takes its slots in steps too if it is alone', () => {
+  it('takes its slots in steps too if it is alone @slow', () => {
     const net = new PlacementNet(1, 1024);
     const { context } = net.start('a').role;
     const byTime = new Map<number, number>();

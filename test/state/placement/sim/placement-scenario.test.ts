@@ -21,7 +21,7 @@ describe('the scenario placement', function scenario() {
     assert.deepEqual((await placementScenario.run(7904)).faults, []);
   });
 
-  it('gives the same run for the same seed', async () => {
+  it('gives the same run for the same seed @slow', async () => {
     assert.deepEqual(await placementScenario.run(15), await placementScenario.run(15));
   });
 

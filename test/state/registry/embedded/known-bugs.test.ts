@@ -112,7 +112,7 @@ describe('registry/embedded: known bugs', function knownBugs() {
     });
   }
 
-  it('collects no writes without limit at a leader whose disk hangs, and takes it back later', async () => {
+  it('collects no writes without limit at a leader whose disk hangs, and takes it back later @slow', async () => {
     const { lab, client, leader } = await startLab(3);
     const { machine } = must(lab.leader, 'a leader');
     const { faults } = lab.network.machine(leader).disk;
@@ -160,7 +160,7 @@ describe('registry/embedded: known bugs', function knownBugs() {
     }
   });
 
-  it('keeps a write when the power of all voters fails directly after its answer', async () => {
+  it('keeps a write when the power of all voters fails directly after its answer @slow', async () => {
     for (let seed = 1; seed <= 12; seed += 1) {
       const { lab, client } = await startLab(seed % 2 === 0 ? 1 : 3, seed);
       for (const name of lab.firstVoters) lab.network.machine(name).disk.faults.delayMaxMs = 40;
@@ -242,7 +242,7 @@ describe('registry/embedded: known bugs', function knownBugs() {
     await assert.rejects(lab.settle(client.put('/k', 'late', { lock: old })), { code: 'conflict' });
   });
 
-  it('writes again within 2.5 s after the leader is killed, and keeps the locks', async () => {
+  it('writes again within 2.5 s after the leader is killed, and keeps the locks @slow', async () => {
     for (let seed = 1; seed <= 20; seed += 1) {
       const { lab, client, fill, leader } = await startLab(3, seed);
       const lock = await lab.settle(client.lock('job'));

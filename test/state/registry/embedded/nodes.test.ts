@@ -26,7 +26,7 @@ describe('registry/embedded: whole nodes', function nodes() {
     assert.equal((await cluster.settle(second.registry.get('/k')))?.value, 'one registry');
   });
 
-  it('works without gossip, and with voters that are named by another address', async () => {
+  it('works without gossip, and with voters that are named by another address @slow', async () => {
     const cluster = new SimCluster(1, []);
     const registry = { voters: ['a:7700', 'b:7700', 'c:7700'] };
     const warnings: string[] = [];
@@ -45,7 +45,7 @@ describe('registry/embedded: whole nodes', function nodes() {
   });
 
   for (const survivor of ['v0', 'v2']) {
-    it(`fails calls after an election timeout without a majority, then at once (${survivor} survives)`, async () => {
+    it(`fails calls after an election timeout without a majority, then at once (${survivor} survives) @slow`, async () => {
       const { cluster, names, options } = await startVoters(3);
       const { simulator } = cluster;
       const { registry, bus } = await cluster.settle(cluster.start('client'));
@@ -111,7 +111,7 @@ describe('registry/embedded: whole nodes', function nodes() {
     assert.equal(findOpening(startup), undefined);
   });
 
-  it('is not ready without its vote, although a voter that was removed earlier does not know it', async () => {
+  it('is not ready without its vote, although a voter that was removed earlier does not know it @slow', async () => {
     const { cluster, voters, options, guest } = await startVoters(3);
     const operator = guest.createBackend(voters, 20_000);
     await cluster.settle(operator.changeVoters('remove', 'v1:7700'));

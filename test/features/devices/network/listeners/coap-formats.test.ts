@@ -127,7 +127,7 @@ describe('formats and late answers of CoAP', function suite() {
     socket = await site.bind();
   };
 
-  it('let a device report in CBOR and SenML, and get commands as it accepts them', async () => {
+  it('let a device report in CBOR and SenML, and get commands as it accepts them @slow', async () => {
     await open();
     const post = async (payload: Uint8Array | string, format: number): Promise<string> =>
       (await ask(request('POST', 'room/r1/report', payload, inFormat(format)))).code;

@@ -78,7 +78,7 @@ describe('devices on CoAP', function suite() {
     assert.equal(await result(), 'done');
   });
 
-  it('are served after datagrams that are cut or damaged', async () => {
+  it('are served after datagrams that are cut or damaged @slow', async () => {
     const random = new SeededRandom(23);
     for (let round = 0; round < 1000; round += 1) {
       const bytes = request(

@@ -98,7 +98,7 @@ describe('devices of another MQTT broker', function suite() {
     assert.equal(log.filter(({ kind }) => kind === 'unreadable').length, 2);
   });
 
-  it('give the node a pause in a large birth, and between the messages that have waited for it', async () => {
+  it('give the node a pause in a large birth, and between the messages that have waited for it @slow', async () => {
     const [site, broker] = [await Site.open(), new TurnBroker()];
     await site.serve(1883, broker.accept);
     await site.listen({ connect: 'mqtt://field', protocol: await loadDeviceProtocol('sparkplug') });

@@ -72,7 +72,7 @@ describe('devices of JetLinks', function suite() {
 describe('devices of ThingsBoard', function suite() {
   this.timeout(120_000);
 
-  it('log in by a token on any node, and get only their own messages', async () => {
+  it('log in by a token on any node, and get only their own messages @slow', async () => {
     const site = await Site.open('b');
     for (const node of ['a', 'b']) {
       const devices = { protocol: await loadDeviceProtocol('thingsboard') };

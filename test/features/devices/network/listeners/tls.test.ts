@@ -52,7 +52,7 @@ describe('listeners with TLS', function suite() {
     assert.equal(devices.has('stranger'), false);
   });
 
-  it('serve HTTPS and secure WebSocket', async () => {
+  it('serve HTTPS and secure WebSocket @slow', async () => {
     const https = await startListener(node, { listen: 'https://127.0.0.1:0', tls });
     await once(
       request(`https://${https.address}/p/https/report`, { method: 'POST', agent: false, ...identity('node-b') }).end(
