@@ -43,6 +43,18 @@ describe('node configuration', () => {
     assert.throws(() => resolveNodeConfig({ history: '90' }, {}), /such as 90d/);
   });
 
+  it('takes the switch copies from a flag, a variable and a file', () => {
+    const config = join(folder, 'copies.yaml');
+    writeFileSync(config, 'copies: 3');
+    const data = folder;
+    const configs = [
+      resolveNodeConfig({ data, copies: '3' }, {}),
+      resolveNodeConfig({ data }, { SCALEBUS_COPIES: '3' }),
+      resolveNodeConfig({ data, config }, {}),
+    ];
+    for (const { node } of configs) assert.equal(read(nodeFields, node).copies, 3);
+  });
+
   it('is empty without flags, environment and file', () => {
     assert.deepEqual(resolveNodeConfig({}, {}), {
       node: {},

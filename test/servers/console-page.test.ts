@@ -4,6 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import axe from 'axe-core';
 import { chromium, type Locator, type Page } from 'playwright-core';
+import { concernsOf } from '../../src/host/concerns.js';
 import { eventually } from '../integration/process-fixture.js';
 import { type ConsoleCluster, password, startConsoleCluster } from './console-cluster.js';
 import { skipWithout } from './needs.js';
@@ -227,6 +228,17 @@ describe('the page of the console in Chromium', function inChromium() {
     await button('Delete', row('Resources', 'listener/taken')).click();
     await button('Delete', page.getByRole('dialog')).click();
     await row('State on each node', /hubready/).waitFor();
+    await page.reload();
+  });
+
+  inPage('names a concern and what one failure can lose in the overview, with their remedies', async () => {
+    const concern = { kind: 'stopped', subject: 'consumer c', message: 'it has ended', remedy: 'start it' } as const;
+    const clear = concernsOf(cluster.hub).raise(concern);
+    await open('overview');
+    await page.reload();
+    await see('hub, consumer c: it has ended (start it)');
+    await row('What one failure can lose', /registry.*its only voter is hub.*add two voters/).waitFor();
+    clear();
     await page.reload();
   });
 

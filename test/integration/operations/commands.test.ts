@@ -83,4 +83,13 @@ describe('the commands for operators', () => {
     await node.stop();
     assert.match(await scalebus(words, { SCALEBUS_KEY: key }), /ok +TCP to .*own address.*exit 0$/s);
   });
+
+  it('doctor names what one failure can lose in the cluster of its seed', async () => {
+    const { node } = await real.start({}, { data: real.file('weak') });
+    await node.streams.define('orders');
+    assert.match(
+      await scalebus(['doctor', '--seed', node.address]),
+      /warning +stream orders: it has one copy.*copies: 3/s,
+    );
+  });
 });
