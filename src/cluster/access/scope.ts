@@ -1,7 +1,7 @@
 import { readField } from '../../core/errors.js';
 import { segmentToText } from '../../core/topic.js';
 import type { Subjects } from './grants.js';
-import { findOwnName, findTenant, toOwnName } from '../../core/tenant-names.js';
+import { findOwnName, findTenant, toClusterName, toOwnName } from '../../core/tenant-names.js';
 import type { Tenant } from './tenant.js';
 
 /** The part of the cluster that a principal lives in. No right reaches beyond it. */
@@ -63,14 +63,20 @@ export function hasTopic({ devices, hasHistory }: Scope, topic: string, value?: 
   if (root === 'mqtt') return hasMqttLevels(devices, rest);
   if (root === 'history' && rest.length === 2) return devices.has(`${rest[0]}/${rest[1]}`) || hasHistory?.() === false;
   if (root === 'scalebus' && rest[0] === 'history') return devices.has(`${rest[1]}/${rest[2]}`);
-  if (root === 'alarm') return hasAlarm(devices, rest[1] ?? '', readField(value, 'value'));
+  if (root === 'alarm') {
+    return hasAlarm(devices, { rule: rest[0] ?? '', key: rest[1] ?? '', value: readField(value, 'value') });
+  }
   return (root !== 'device' && root !== 'device-state') || devices.has(`${rest[0]}/${rest[1]}`);
 }
 
-/** An alarm belongs to the device that its key names as `product/id`, or that its value names as a report does. */
-export function hasAlarm(devices: DeviceSet, key: string, value: unknown): boolean {
+/** An alarm belongs to the device that its key names as `product/id`, or that its value names as a report does. The rule of a tenant uses the tenant's names. */
+export function hasAlarm(
+  devices: DeviceSet,
+  { rule, key, value }: { readonly rule: string; readonly key: string; readonly value?: unknown },
+): boolean {
   const [product, id] = [readField(value, 'product'), readField(value, 'device')];
-  return devices.has(typeof product === 'string' && typeof id === 'string' ? `${product}/${id}` : key);
+  const device = typeof product === 'string' && typeof id === 'string' ? `${product}/${id}` : key;
+  return devices.has(toClusterName(findTenant(rule), device));
 }
 
 /** An MQTT topic as rights name it; `undefined` if it is outside of the scope. */

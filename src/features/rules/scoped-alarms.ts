@@ -14,7 +14,7 @@ export async function listInScope(query: AlarmQuery, { principal }: RightHolder,
   const own: Alarm[] = [];
   const state: { partial: boolean; moving?: true } = { partial: false };
   for await (const { alarms, partial, moving } of eachPage((from) => list({ rule, after: from, limit: 1000 }))) {
-    own.push(...alarms.filter(({ key, value }) => devices === undefined || hasAlarm(devices, key, value)));
+    own.push(...alarms.filter((alarm) => devices === undefined || hasAlarm(devices, alarm)));
     state.partial ||= partial;
     if (moving === true) state.moving = true;
   }

@@ -3,7 +3,7 @@ import { readField } from '../../../src/core/errors.js';
 import { toClusterName } from '../../../src/core/tenant-names.js';
 import { ProcessMetrics } from '../../../src/io/metrics/process-metrics.js';
 import { message } from '../../features/broker/broker-fixture.js';
-import { subscribe, TenantSite } from './tenant-site.js';
+import { key, subscribe, TenantSite } from './tenant-site.js';
 
 const numbers = (length: number): number[] => Array.from({ length }, (_, index) => index);
 
@@ -99,6 +99,30 @@ describe('the rule of a tenant', () => {
       '/$tenant/zeta/alarm/r/of-zeta',
       '/alarm/r/of-root',
     ]);
+  });
+
+  it('has its alarms outside the scope of an account with a device of the same name', async () => {
+    const site = await TenantSite.start();
+    const fields = 'from: /device/boiler/*/message/property/report, each: value.device, alarm: { raise: true }';
+    const account = (name: string, device: string): string =>
+      `{ kind: account, name: ${name}, key: ${key}, manage: [alarms], devices: [${device}] }`;
+    await site.plant.apply(
+      `{ kind: rule, name: r, ${fields} }`,
+      `{ kind: rule, name: r, tenant: acme, ${fields} }`,
+      account('plain', 'boiler/b1'),
+      account('helper', 'tenant--acme.boiler/b1'),
+    );
+    await site.plant.pass(5000);
+    for (const root of ['', '/$tenant/acme']) {
+      site.node.bus.publish(`${root}/device/boiler/b1/message/property/report`, { product: 'boiler', device: 'b1' });
+    }
+    await site.plant.pass(1000);
+    const listRules = async (user: string): Promise<unknown> =>
+      Array.from((await site.read(user, 'alarms')).matchAll(/"rule":"([^"]+)"/g), ([, rule]) => rule);
+    assert.deepEqual([await listRules('plain'), await listRules('helper')], [['r'], ['tenant--acme.r']]);
+    const clear = async (user: string): Promise<number> =>
+      (await site.ask(user, 'alarms/clear', { rule: 'tenant--acme.r', key: 'b1' })).status;
+    assert.deepEqual([await clear('plain'), await clear('helper')], [404, 200]);
   });
 
   describe('with little memory', () => {
