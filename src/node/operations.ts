@@ -20,7 +20,7 @@ import { recordEvents } from './commands/record-events.js';
 import { type GuestMessage, servedContract } from './guests/guest-contract.js';
 import type { NodeSummary, SummaryQuery } from './summary/api.js';
 import { explainReceivers } from './summary/explain-receivers.js';
-import { isSystemService, signRequest, withoutSystemHeaders } from '../cluster/access/system-names.js';
+import { isSystemService, signEvent, signRequest, withoutSystemHeaders } from '../cluster/access/system-names.js';
 import type { RightHolder } from '../host/operations/operation-request.js';
 import { unchanged } from '../host/operations/tenant-call.js';
 import { instancesOfTenant, publishOfTenant, requestOfTenant, subscribeOfTenant } from './tenant-calls.js';
@@ -123,15 +123,14 @@ export const operations = [
     }),
     wire: nodeWires.publish,
     tenants: publishOfTenant,
-    relay: (message, { call: send }) => send(fromClient(message)),
+    relay: (message, { call: send, caller }) => send(charged(message, caller)),
     http: 'POST /api/publish',
     audit: ['topic'],
     right: (input, caller) => caller.require('publish', normalizeTopic(input.topic)),
-    answer: ({ topic: name, value, headers, ...options }, { node }) =>
-      node.bus.publish(name, value, {
-        ...options,
-        ...(headers && { headers: withoutSystemHeaders(headers, 'client') }),
-      }),
+    answer: (message, { node, caller }) => {
+      const { topic: name, value, ...options } = charged(message, caller);
+      return node.bus.publish(name, value, options);
+    },
     commands: ['pub'],
   }),
   defineCommand({
@@ -310,6 +309,11 @@ function mayRequest(input: { readonly topic: string }, caller: RightHolder): voi
 
 function fromClient({ headers, ...message }: GuestMessage): GuestMessage {
   return { ...message, ...(headers && { headers: withoutSystemHeaders(headers, 'client') }) };
+}
+
+function charged(given: GuestMessage, { principal }: RightHolder): GuestMessage {
+  const message = fromClient(given);
+  return message.headers === undefined ? message : { ...message, headers: signEvent(message.headers, principal) };
 }
 
 function signed(message: GuestMessage, { name }: { readonly name: string }): GuestMessage {

@@ -1,5 +1,6 @@
 import { normalizeTopic } from '../../core/topic.js';
 import { isNoteTopic } from '../bus/followers.js';
+import type { Payer } from './machine/quotas.js';
 
 /** Says whether only nodes may write on a topic of the bus. */
 export function isSystemTopic(topic: string): boolean {
@@ -37,10 +38,10 @@ export function isSystemService(service: string): boolean {
 /** The headers that each kind of sender cannot set. */
 const systemHeaders = {
   /** Another cluster keeps the marks that end loops and find repetitions. */
-  edge: /^scalebus-(?:user|route|noted)$/,
+  edge: /^(?:scalebus-(?:user|route|noted)|mqtt-retainer)$/,
   /** A client may choose how MQTT delivers its message, and may be the bridge of another cluster. */
   client:
-    /^(?:scalebus-(?!(?:id|via|from)$)|dead-letter-|(?:via|trace-topic|rule-hops|rule-id|mqtt-id|mqtt-publisher)$)/,
+    /^(?:scalebus-(?!(?:id|via|from)$)|dead-letter-|(?:via|trace-topic|rule-hops|rule-id|mqtt-id|mqtt-publisher|mqtt-retainer)$)/,
   device: /^(?:scalebus-|dead-letter-|mqtt-|(?:via|trace-topic|rule-hops|rule-id)$)/,
 } as const;
 
@@ -76,4 +77,16 @@ export function signRequest(
 ): Readonly<Record<string, string>> {
   const isRecorded = /\/(?:alarm\/[^/]+\/[^/]+\/(?:acknowledge|clear)|device\/[^/]+\/[^/]+\/command\/[^/]+)$/;
   return isRecorded.test(normalizeTopic(topic)) ? { ...headers, [userHeader]: account } : headers;
+}
+
+/** The header with the account that pays for a retained message. Only nodes can set it. */
+export const retainerHeader = 'mqtt-retainer';
+
+/** Adds the account to the headers of an event that a broker would retain, if a quota limits what the account retains. */
+export function signEvent(
+  headers: Readonly<Record<string, string>>,
+  { name, quotas }: Pick<Payer, 'quotas'> & { readonly name: string },
+): Readonly<Record<string, string>> {
+  const isCharged = quotas.retainedBytesMax !== undefined && headers['mqtt-retain'] === '1';
+  return isCharged ? { ...headers, [retainerHeader]: name } : headers;
 }

@@ -13,7 +13,7 @@ import { type LongValues, noRoom, toEventEnds } from './long-values.js';
 import { findOperationCall, type OperationCallParts } from './operation-calls.js';
 import { allowCall, type AllowedCall } from './service-calls.js';
 import type { SocketFrame } from './socket-frame.js';
-import { signRequest, withoutSystemHeaders } from '../../cluster/access/system-names.js';
+import { signEvent, signRequest, withoutSystemHeaders } from '../../cluster/access/system-names.js';
 import { findFilterCost } from '../../cluster/access/machine/quotas.js';
 import { type Holding, throwRefusal } from '../../cluster/access/usage.js';
 import { toTenantBus } from '../../cluster/access/tenant-bus.js';
@@ -142,7 +142,7 @@ export class SocketSession {
     caller().require(type, topic);
     const value = frame.data('value');
     const given = withoutSystemHeaders(frame.headers(), 'client');
-    const headers = type === 'request' ? signRequest(topic, given, caller().name) : given;
+    const headers = type === 'request' ? signRequest(topic, given, caller().name) : signEvent(given, principal);
     const options = withoutUndefined({ headers, key: frame.findText('key') });
     if (type === 'publish') return this.#bus.publish(topic, value, options);
     const timeoutMs = frame.findCount('timeoutMs') ?? 10_000;

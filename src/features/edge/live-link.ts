@@ -6,7 +6,7 @@ import type { BusApi, BusEvent, BusSubscription } from '../../cluster/bus/api.js
 import type { Counter, Metrics } from '../../io/metrics/api.js';
 import { errorToRefusal, type Refusal, refusalToError } from './refusal.js';
 import type { Principal } from '../../cluster/access/principal.js';
-import { signRequest, withoutSystemHeaders } from '../../cluster/access/system-names.js';
+import { signEvent, signRequest, withoutSystemHeaders } from '../../cluster/access/system-names.js';
 import type { EdgeQuotas } from './edge-quotas.js';
 import { packedOption, type PackedPublishOptions } from '../../cluster/bus/publish-options.js';
 import { SharedEvent } from '../../cluster/bus/event.js';
@@ -162,8 +162,9 @@ export class LiveLink {
       const own = normalizeTopic(topic);
       principal?.require('publish', own);
       this.#parts.quotas?.takeMessage(value);
+      const passed = this.#withVia(headers);
       const options: PackedPublishOptions = {
-        headers: this.#withVia(headers),
+        headers: principal === undefined ? passed : signEvent(passed, principal),
         exceptGroups: groups,
         [packedOption]: packed,
       };

@@ -177,9 +177,9 @@ describe('the administrators of tenants', () => {
     assert.equal(live.filter((text) => text.includes('"topic"')).length, 1);
   });
 
-  it('have the same bus in the browser client, and call no service', async () => {
+  async function openBrowser(user: string) {
     const { node } = site;
-    const caller = new Caller({ name: acme, account: acme }, node.parts.access);
+    const caller = new Caller({ name: user, account: user }, node.parts.access);
     const sent: string[] = [];
     const session = new SocketSession({
       node,
@@ -200,6 +200,26 @@ describe('the administrators of tenants', () => {
       session.take(finishNow(SocketFrame.read(JSON.stringify(message))));
       await site.plant.pass(100);
     };
+    return { session, say, sent };
+  }
+
+  it('pay for what they retain in the browser client', async () => {
+    await site.plant.apply(`{ kind: account, name: page, tenant: acme, ${allRights}, quotas: { retainedMax: 200 } }`);
+    const { session, say } = await openBrowser('page@acme');
+    const event = { type: 'publish', value: 'x'.repeat(100), headers: { 'mqtt-retain': '1' } };
+    await say({ ...event, id: 1, topic: '/mqtt/page/a' });
+    await say({ ...event, id: 2, topic: '/mqtt/page/b' });
+    session.close();
+    const got = await subscribe(await site.connect('page@acme', 'page'), 'page/#');
+    assert.deepEqual(
+      got.map((text) => text.split(' ')[1]),
+      ['1', 'page/a'],
+    );
+  });
+
+  it('have the same bus in the browser client, and call no service', async () => {
+    const { node } = site;
+    const { session, say, sent } = await openBrowser(acme);
     const live = await site.follow('admin@zeta', 'live?topic=/page/**');
     await say({ type: 'subscribe', id: 1, topic: '/page/{name}' });
     await say({ type: 'publish', id: 2, topic: '/page/own', value: 1 });

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { noQuotas } from '../../../src/cluster/access/machine/quotas.js';
 import { Usage } from '../../../src/cluster/access/usage.js';
 import { readField } from '../../../src/core/errors.js';
+import { toLoginName } from '../../../src/core/tenant-names.js';
 import { UserQuotas } from '../../../src/features/broker/user-quotas.js';
 import { loadDevices } from '../../../src/features/devices/api/directory.js';
 import { concernsOf } from '../../../src/host/concerns.js';
@@ -44,6 +45,30 @@ describe('the share of a tenant', () => {
       ['1', 'a'],
     );
   });
+
+  for (const tenant of [undefined, 'acme']) {
+    for (const way of ['http', 'command'] as const) {
+      it(`counts what an account of ${tenant ?? 'no tenant'} retains by ${way} for that account`, async () => {
+        const owner = tenant === undefined ? '' : `tenant: ${tenant}, `;
+        await site.plant.apply(`{ kind: account, name: ${way}, ${owner}${allRights}, quotas: { retainedMax: 200 } }`);
+        const user = toLoginName(tenant, way);
+        for (const name of ['a', 'b']) {
+          const headers = { 'mqtt-retain': '1', 'mqtt-retainer': 'root' };
+          const event = { topic: `/mqtt/${way}/${name}`, value: 'x'.repeat(100), headers };
+          const reply = await (way === 'http'
+            ? site.ask(user, 'publish', event)
+            : site.relay(user, 'node/publish', event));
+          assert.equal(reply.status, 200, reply.text);
+          await site.plant.pass(100);
+        }
+        const got = await subscribe(await site.connect(user, way), `${way}/#`);
+        assert.deepEqual(
+          got.map((text) => text.split(' ')[1]),
+          ['1', `${way}/a`],
+        );
+      });
+    }
+  }
 
   it('counts the streams whose documents were deleted @slow', async () => {
     await addTenant('collector', '');

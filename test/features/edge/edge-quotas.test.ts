@@ -59,6 +59,20 @@ describe('the quotas of an edge', () => {
     assert.deepEqual(await pair.values('hub', 'all'), values);
   });
 
+  it('name the edge as the payer of what it retains, whomever it names itself', async () => {
+    const pair = await start({ retainedBytesMax: 100 });
+    const payers: unknown[] = [];
+    pair.cluster.node('hub').bus.subscribe('/live', ({ headers }) => void payers.push(headers['mqtt-retainer']));
+    await pair.cluster.pass(1000);
+    for (const retain of ['1', '0']) {
+      pair.cluster
+        .node('edge')
+        .bus.publish('/live', 1, { headers: { 'mqtt-retain': retain, 'mqtt-retainer': 'root' } });
+    }
+    await pair.cluster.pass(1000);
+    assert.deepEqual(payers, ['edge1', undefined]);
+  });
+
   it('leave out a record that is too large, and report it', async () => {
     const pair = await start({ messageBytesMax: 100 });
     const raise = mock.method(concernsOf(pair.cluster.node('hub')), 'raise');

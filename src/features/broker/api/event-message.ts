@@ -8,7 +8,7 @@ import { Message } from '../../../io/mqtt/machine/message.js';
 import type { MessageProperties, Qos, UserProperty } from '../../../io/mqtt/machine/packets.js';
 import type { BusEvent, PublishOptions } from '../../../cluster/bus/api.js';
 import { traceTopicHeader } from '../../../io/metrics/tracing.js';
-import { isSystemHeader } from '../../../cluster/access/system-names.js';
+import { isSystemHeader, retainerHeader } from '../../../cluster/access/system-names.js';
 
 /** The group by which one broker takes each message of a program. Messages of clients leave it out: their own broker has them. */
 export const intakeGroup = 'mqtt-intake';
@@ -89,6 +89,7 @@ export function eventToMessage(event: BusEvent, topic: string, now: MonotonicMs,
     properties: hasProperties(headers) ? headersToProperties(headers) : undefined,
     expiresAt: expiry >= 0 ? after(now, Math.min(expiry, expiryMaxMs)) : undefined,
     publisher: headers['mqtt-publisher'] ?? '',
+    retainer: retain ? headers[retainerHeader] : undefined,
   });
 }
 
