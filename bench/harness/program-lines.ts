@@ -6,6 +6,14 @@ import { Sheet } from './sheet.js';
 
 type Row = Readonly<Record<string, unknown>>;
 
+/** The limit for one figure of a case. */
+export interface ProgramGoal {
+  readonly name: string;
+  readonly metric: string;
+  readonly value: number;
+  readonly atMost: number;
+}
+
 /** Runs the program with `--json`. */
 export function measureProgram(bench: string, main: string, args: readonly string[]): Outcome {
   const sheet = new Sheet(bench);
@@ -20,12 +28,15 @@ export function measureProgram(bench: string, main: string, args: readonly strin
   return { lines: sheet.lines, isBroken: status !== 0, isFailed: status !== 0 };
 }
 
-/** A line of JSON is a row or has `rows`. The texts of a row name its case, and its numbers are the figures. */
+/** A line of JSON is a row or has `rows`. The texts of a row name its case, and its numbers are the figures. It may have `goals`. */
 export function addRows(sheet: Sheet, output: string): void {
   const printed = output.split('\n').flatMap((line) => (line.startsWith('{') ? [JSON.parse(line) as Row] : []));
   for (const row of printed.flatMap((one) => (one['rows'] as Row[] | undefined) ?? [one])) {
     const name = Object.values(row).filter((value) => typeof value === 'string');
     const figures = Object.entries(row).filter((field): field is [string, number] => typeof field[1] === 'number');
     if (name.length > 0) sheet.addFigures(name.join(': '), 'scalebus', Object.fromEntries(figures), 0);
+  }
+  for (const { name, metric, value, atMost } of printed.flatMap((one) => (one['goals'] ?? []) as ProgramGoal[])) {
+    sheet.addGoal(name, metric, value, { atMost });
   }
 }

@@ -9,11 +9,13 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import mqtt, { type MqttClient } from 'mqtt';
 import { createMqttBroker, createNode } from '../../src/index.js';
+import type { ProgramGoal } from '../harness/program-lines.js';
 
 const isSmoke = process.argv.includes('--smoke');
 const [phaseMs, rounds] = isSmoke ? [500, 1] : [5000, 5];
 const key = 'the key of both tenants';
 const quota = 1000;
+const timesUsualMax = 2;
 const cases = ['alone', 'flood with a quota', 'flood without a quota'] as const;
 
 const [role, url = ''] = process.argv.slice(2);
@@ -58,10 +60,18 @@ async function compare(): Promise<void> {
     p99Ms: Number(median(name, 'p99Ms').toFixed(2)),
     timesUsual: Number((median(name, 'p99Ms') / median('alone', 'p99Ms')).toFixed(2)),
   }));
-  if (process.argv.includes('--json')) console.log(JSON.stringify({ bench: 'tenants', quota, rows }));
-  else console.table(rows);
+  const value = median('flood with a quota', 'p99Ms') / median('alone', 'p99Ms');
+  show(rows, isSmoke ? [] : [{ name: 'flood with a quota', metric: 'timesUsual', value, atMost: timesUsualMax }]);
   await node.stop();
   rmSync(data, { recursive: true });
+}
+
+function show(rows: readonly object[], goals: readonly ProgramGoal[]): void {
+  if (process.argv.includes('--json')) return console.log(JSON.stringify({ bench: 'tenants', quota, rows, goals }));
+  console.table(rows);
+  for (const { name, metric, value, atMost } of goals) {
+    console.log(`${name}: ${metric} = ${value.toFixed(2)}, at most ${atMost}: ${value <= atMost ? 'met' : 'missed'}`);
+  }
 }
 
 function toDocuments(quotas: object): string {

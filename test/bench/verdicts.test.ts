@@ -54,6 +54,16 @@ describe('the output of a bench program', () => {
       ['move', { p99Ms: 3 }],
     ]);
   });
+
+  it('gives a verdict for each of its goals', () => {
+    const sheet = new Sheet('tenants');
+    const goals = [2, 2.001].map((value) => ({ name: 'flood', metric: 'timesUsual', value, atMost: 2 }));
+    addRows(sheet, JSON.stringify({ bench: 'tenants', rows: [], goals }));
+    assert.deepEqual(
+      sheet.lines.map((line) => line.kind === 'goal' && line.met),
+      [true, false],
+    );
+  });
 });
 
 function cost(peer: string, cpuUs: number, machine: Machine = someMachine): Line {
