@@ -1,4 +1,5 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
 import { CancelSource } from '../core/cancel.js';
 import type { Logger } from '../core/logger.js';
 import type { ConsoleApp } from './console-app.js';
@@ -7,6 +8,7 @@ import type { ConsoleRequest, LiveAnswer, PlainAnswer } from './http-message.js'
 import { emptyBytes } from '../core/bytes.js';
 import type { ConsolePort } from './access/console-port.js';
 import { RequestBody } from './request-body.js';
+import { SlowReader, type UnreadBytes } from '../io/transport/unread-bytes.js';
 
 /** Bytes that may wait for a slow viewer. */
 const waitingBytesMax = 1024 * 1024;
@@ -32,9 +34,12 @@ export class HttpListener {
   readonly #app: ConsoleApp;
   readonly #logger: Logger;
   readonly #port: ConsolePort;
+  readonly #unread: UnreadBytes;
+  readonly #readers = new WeakMap<Socket, SlowReader>();
   readonly #viewers = new Set<ServerResponse>();
 
-  constructor(app: ConsoleApp, logger: Logger, port: ConsolePort) {
+  constructor(app: ConsoleApp, logger: Logger, port: ConsolePort, unread: UnreadBytes) {
+    this.#unread = unread;
     this.#port = port;
     this.#logger = logger;
     this.#app = app;
@@ -72,7 +77,26 @@ export class HttpListener {
     if (gone.cancelled) return;
     if (!body.leavesConnectionUsable) response.setHeader('connection', 'close');
     if ('run' in answer) await this.#runLive(response, answer, gone);
-    else writePlain(response, answer, request.method === 'HEAD');
+    else this.#countAnswer(response, writePlain(response, answer, request.method === 'HEAD'));
+  }
+
+  /** The files of the page are the same bytes for all clients, so they count once. */
+  #countAnswer(response: ServerResponse, body: Uint8Array): void {
+    if (response.writableLength === 0) return;
+    const reader = this.#readerOf(response.req.socket);
+    response.once('close', () => reader.release(body));
+    reader.hold(body);
+  }
+
+  /** An answer that waits behind another one gets no `close`, so the count ends with the socket. */
+  #readerOf(socket: Socket): SlowReader {
+    const known = this.#readers.get(socket);
+    if (known !== undefined) return known;
+    const reader = new SlowReader(this.#unread, () => socket.destroy());
+    this.#readers.set(socket, reader);
+    if (socket.destroyed) reader.end();
+    else socket.once('close', () => reader.end());
+    return reader;
   }
 
   async #runLive(response: ServerResponse, { run }: LiveAnswer, gone: CancelSource): Promise<void> {
@@ -84,9 +108,13 @@ export class HttpListener {
     // The last one is for nginx, which would collect events before it passes them on.
     response.writeHead(200, { ...safety, 'content-type': 'text/event-stream', 'x-accel-buffering': 'no' });
     response.flushHeaders();
+    const reader = this.#readerOf(response.req.socket);
+    const count = (): void => reader.count(response.writableLength);
+    response.once('close', () => reader.count(0));
     await run((text) => {
       if (response.writableEnded || response.writableLength > waitingBytesMax) return false;
-      response.write(text);
+      response.write(text, count);
+      count();
       return true;
     }, gone);
     this.#viewers.delete(response);
@@ -116,9 +144,11 @@ export function toRequest(request: IncomingMessage, gone: CancelSource, from: st
   };
 }
 
-function writePlain(response: ServerResponse, answer: PlainAnswer, isHead: boolean): void {
+/** Returns the bytes that it has sent as the body. */
+function writePlain(response: ServerResponse, answer: PlainAnswer, isHead: boolean): Uint8Array {
   const { status, type, body, headers } = answer;
   const bytes = typeof body === 'string' ? new TextEncoder().encode(body) : body;
   response.writeHead(status, { ...safety, 'content-type': type, 'content-length': bytes.length, ...headers });
   response.end(isHead ? undefined : bytes);
+  return isHead ? emptyBytes : bytes;
 }

@@ -21,6 +21,7 @@ import { hostOf } from '../host/host-of.js';
 import { auditOf } from '../host/node-audit.js';
 import { watchCertificates } from '../io/tls/certificates.js';
 import { paceRequests } from '../io/transport/paced-requests.js';
+import { UnreadBytes } from '../io/transport/unread-bytes.js';
 import { proxiesToRanges } from '../io/transport/proxies-field.js';
 import { ConsolePort, requestMs } from './access/console-port.js';
 import { followLabels } from '../features/devices/api/follow-labels.js';
@@ -77,7 +78,8 @@ export async function openConsole(node: ClusterNode, options: ConsoleSettings): 
   });
   const { origins = [], socketsMax = 10_000, trustedProxies = [] } = options;
   const port = new ConsolePort(node.parts, proxiesToRanges(trustedProxies));
-  const listener = new HttpListener(app, logger, port);
+  const unread = node.parts.unread ?? new UnreadBytes(Infinity);
+  const listener = new HttpListener(app, logger, port, unread);
   const sockets = new SocketListener({
     operations: all,
     node,
@@ -87,6 +89,7 @@ export async function openConsole(node: ClusterNode, options: ConsoleSettings): 
     audit,
     guard: app.guard,
     usage: usageOf(node),
+    unread,
     port,
     origins,
     socketsMax,

@@ -6,6 +6,7 @@ import type { Random } from '../core/random.js';
 import type { Compressor } from '../io/codec/compressor.js';
 import type { Connections } from '../io/transport/connections.js';
 import type { Datagrams } from '../io/transport/datagrams.js';
+import type { UnreadBytes } from '../io/transport/unread-bytes.js';
 import type { ProcessUsage } from '../io/metrics/process-usage.js';
 import type { Metrics } from '../io/metrics/api.js';
 import type { ProcessFacts } from '../core/process-facts.js';
@@ -33,6 +34,8 @@ export interface NodeEnvironment {
   readonly deviceConnections: Connections;
   /** Default: `datagrams`. */
   readonly deviceDatagrams?: Datagrams;
+  /** Limits the bytes that wait for all clients together. Without it, only each connection has a limit. */
+  readonly unread?: UnreadBytes;
   readonly logger: Logger;
   readonly metrics: Metrics;
   /** Packs what an edge sends to its hub. Simulations give one that needs no real time. Default: deflate, on other threads. */

@@ -5,6 +5,7 @@ import type { Random } from '../core/random.js';
 import type { Access } from '../cluster/access/api.js';
 import type { Connections } from '../io/transport/connections.js';
 import type { Datagrams } from '../io/transport/datagrams.js';
+import type { UnreadBytes } from '../io/transport/unread-bytes.js';
 import type { Links } from '../cluster/link/api.js';
 import type { Metrics } from '../io/metrics/api.js';
 import type { NodeStorage } from '../io/storage/api.js';
@@ -21,6 +22,8 @@ export interface HostParts {
   readonly deviceConnections: Connections;
   /** UDP sockets for devices. */
   readonly deviceDatagrams: Datagrams;
+  /** Limits the bytes that wait for all clients together. */
+  readonly unread?: UnreadBytes | undefined;
   /** The accounts of this node, for whatever lets in others than members. */
   readonly access: Access;
   /** What survives a restart. `undefined` on a node without `data` and `storage`, and before `start()` has resolved. */

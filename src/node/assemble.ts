@@ -222,6 +222,7 @@ function createLinks(
       guesses,
       logger,
       metrics,
+      unread: environment.unread,
       createEngine,
     },
     withRing(membership.keyRing, {

@@ -24,13 +24,16 @@ import { ProcessMetrics } from '../io/metrics/process-metrics.js';
 import { findPublicHost, hostSources } from '../io/nodejs/public-host.js';
 import { deviceReading } from '../io/transport/transport-defaults.js';
 import { createLinkConnections } from '../io/tls/link-connections.js';
-import { readHeap } from '../io/nodejs/read-heap.js';
+import { findUnreadBytesMax, UnreadBytes } from '../io/transport/unread-bytes.js';
+import { LimitedLog } from '../core/limited-log.js';
+import { readHeap, readHeapLimit } from '../io/nodejs/read-heap.js';
 
 /** The environment of this process: real sockets, time and random numbers. */
 export function createNodeEnvironment(given: NodeOptions, options: ResolvedNodeOptions): NodeEnvironment {
   const clock = new NodeClock();
   const logger = new NodeLogger(chooseLogger(given.logger, options.name), options.name, clock);
   const metrics = chooseMetrics(given.metrics, logger);
+  const unread = createUnreadBytes(new LimitedLog(logger, clock), metrics);
   return {
     clock,
     callClock: holdProcess(clock),
@@ -49,7 +52,9 @@ export function createNodeEnvironment(given: NodeOptions, options: ResolvedNodeO
       ...deviceReading,
       writesAtOnce: true,
       isForClients: true,
+      unread,
     }),
+    unread,
     deviceDatagrams: new UdpDatagrams({
       clock,
       metrics,
@@ -66,6 +71,17 @@ export function createNodeEnvironment(given: NodeOptions, options: ResolvedNodeO
     ...chooseStorage(given, { clock, logger, metrics, nodeName: options.name }),
   };
 }
+
+function createUnreadBytes(log: LimitedLog, metrics: Metrics): UnreadBytes {
+  const bytesMax = findUnreadBytesMax(readHeapLimit());
+  return new UnreadBytes(bytesMax, (bytes) => {
+    metrics.counter('scalebus_slow_clients_closed_total', 'Clients closed because too much waited for all').add();
+    log.warn(slowClientText, { bytes, bytesMax });
+  });
+}
+
+const slowClientText =
+  'a client that reads slowly was closed, because too many bytes wait for all clients: send less, or raise --max-old-space-size';
 
 /** The module for files is loaded only by nodes that keep something. */
 function chooseStorage(

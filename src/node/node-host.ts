@@ -107,6 +107,7 @@ export class NodeHost implements FeatureHost<ResolvedNodeOptions> {
       metrics,
       deviceConnections,
       deviceDatagrams: this.environment.deviceDatagrams ?? datagrams,
+      unread: this.environment.unread,
       access: this.options.access,
       storage: this.#storage,
       links: () => this.running().links,

@@ -18,9 +18,10 @@ import { noteDecodedSize } from '../../src/io/codec/sliced-reader.js';
 import { Simulator } from '../../src/testing/simulator.js';
 import { fuzzRuns } from '../fuzz-runs.js';
 import { Usage } from '../../src/cluster/access/usage.js';
+import { UnreadBytes } from '../../src/io/transport/unread-bytes.js';
 import { sentToText } from './sent-text.js';
 
-function open() {
+function open(unread = new UnreadBytes(Infinity)) {
   const clock = new Simulator({ seed: 1 });
   const bus = createLocalBus({ clock, random: clock.random });
   const sent: { type: string; count?: number; error?: { code: string } }[] = [];
@@ -52,6 +53,7 @@ function open() {
     operations: [],
     logger: silentLogger,
     usage: new Usage({ clock, readHeap: () => ({ liveBytes: 0, limitBytes: 2 ** 28 }) }),
+    unread,
     longMessages: new LongMessages(clock),
     firstMessages: new TurnBudget(clock, 100_000),
     audit: { record: () => undefined },
@@ -66,8 +68,8 @@ function open() {
   return { clock, bus, sent, login, socket, say, connection, longMessages: parts.longMessages, parts };
 }
 
-async function subscribed() {
-  const opened = open();
+async function subscribed(unread?: UnreadBytes) {
+  const opened = open(unread);
   await opened.say({ type: 'hello', id: 0 });
   await opened.say({ type: 'subscribe', id: 1, topic: '/a' });
   deepEqual(
@@ -253,6 +255,27 @@ describe('the connection of a WebSocket client', () => {
     socket.bufferedAmount = 20_000_000;
     await say({ type: 'publish', id: 2, topic: '/b' });
     equal(socket.end, 'terminated');
+  });
+
+  it('gives gaps to the clients that are behind when much waits for all, and then closes the largest', async () => {
+    const unread = new UnreadBytes(2_000_000);
+    const [good, slow, worst] = [await subscribed(unread), await subscribed(unread), await subscribed(unread)];
+    const fallBehind = ({ socket, bus }: typeof good, bytes: number): void => {
+      socket.bufferedAmount = bytes;
+      bus.publish('/a', 1);
+    };
+    fallBehind(slow, 500_000);
+    fallBehind(worst, 900_000);
+    for (const { bus } of [good, slow, worst]) bus.publish('/a', 2);
+    deepEqual([good.sent.length, slow.sent.length, worst.sent.length], [1, 1, 1]);
+    worst.socket.bufferedAmount = 1_600_000;
+    await worst.say({ type: 'publish', id: 2, topic: '/b' });
+    deepEqual([good.socket.end, slow.socket.end, worst.socket.end, unread.bytes], ['', '', 'terminated', 500_000]);
+    slow.socket.bufferedAmount = 100;
+    slow.socket.written();
+    deepEqual(slow.sent.at(-1), { type: 'gap', id: 1, count: 1 });
+    slow.connection.onClosed();
+    equal(unread.bytes, 0);
   });
 
   it('reads a long message later, before those behind it, also if the client closes meanwhile', async () => {

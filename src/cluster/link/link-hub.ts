@@ -18,6 +18,7 @@ import {
   streamErrorCodes,
 } from './api.js';
 import type { Metrics } from '../../io/metrics/api.js';
+import type { UnreadBytes } from '../../io/transport/unread-bytes.js';
 import { SlabPool } from './machine/send-buffer.js';
 import type { Setup, SetupRefusal } from './machine/setup.js';
 import { createOwnEngine, type EngineFactory } from './link-engine.js';
@@ -89,6 +90,7 @@ export class LinkHub implements LinkOwner {
       owner: this,
       clock,
       pool: this.#pool,
+      unread: this.#deps.unread,
       options: this.#options,
       tickPhaseMs: hashText(this.self.name) % this.#options.keepAliveMs,
       createEngine: this.#deps.createEngine ?? createOwnEngine,
@@ -189,6 +191,7 @@ export interface LinkHubDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Metrics;
+  readonly unread?: UnreadBytes | undefined;
   /** The engine of each connection. @defaultValue our own */
   readonly createEngine?: EngineFactory;
 }

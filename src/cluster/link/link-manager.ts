@@ -11,6 +11,7 @@ import type { Connection, Connections, DialFault } from '../../io/transport/conn
 import type { ExchangeRequest, Link, LinkEnd, LinkEvent, LinkPeer, Links, StreamAcceptor, StreamKind } from './api.js';
 import type { LinkEvidence, Member, MemberEvent, Membership } from '../membership/api.js';
 import type { Metrics } from '../../io/metrics/api.js';
+import type { UnreadBytes } from '../../io/transport/unread-bytes.js';
 import type { Secrets } from '../../core/secrets.js';
 import type { DialDeps, DialOutcome } from './dial.js';
 import { DirectLinks } from './direct-links.js';
@@ -40,6 +41,7 @@ export interface LinkManagerDeps {
   readonly guesses: GuessLimit;
   readonly logger: Logger;
   readonly metrics: Metrics;
+  readonly unread?: UnreadBytes | undefined;
   /** Creates another engine than our own, such as `rsocketJsEngines`. */
   readonly createEngine?: EngineFactory;
 }

@@ -10,6 +10,7 @@ import type { LinkOptions } from './link-options.js';
 import { kindBytes, linkMime, bytesMime } from './stream-kinds.js';
 import { emptyBytes } from '../../core/bytes.js';
 import type { Stranger } from '../../io/transport/stranger-limit.js';
+import { SlowReader, type UnreadBytes } from '../../io/transport/unread-bytes.js';
 
 /** Runs one RSocket engine on one connection: passes bytes, flushes, sends keep-alives, and reports the end once. */
 export class RsocketLink implements Link, RsocketEffects {
@@ -23,6 +24,9 @@ export class RsocketLink implements Link, RsocketEffects {
   readonly #clock: Clock;
   readonly #options: LinkOptions;
   readonly #tickPhaseMs: number;
+  readonly #unread: UnreadBytes | undefined;
+  /** Only for an RSocket client or an account. Who has the cluster key is never closed to make room. */
+  #reader: SlowReader | undefined;
   #peer: LinkPeer;
   #state: 'hello' | 'up' | 'draining' | 'ended' = 'hello';
   #heardAt: MonotonicMs;
@@ -47,6 +51,7 @@ export class RsocketLink implements Link, RsocketEffects {
     this.#clock = deps.clock;
     this.#options = deps.options;
     this.#tickPhaseMs = deps.tickPhaseMs;
+    this.#unread = deps.unread;
     this.#peer = unknownPeer;
     this.#heardAt = deps.clock.now();
     this.#lifetimeMs = deps.options.lifetimeMs;
@@ -61,7 +66,10 @@ export class RsocketLink implements Link, RsocketEffects {
   start(mimes: SetupMimes = { metadataMime: linkMime, dataMime: bytesMime }): void {
     this.connection.listen({
       onBytes: (bytes) => this.#onBytes(bytes),
-      onDrain: () => this.engine.drained(),
+      onDrain: () => {
+        this.engine.drained();
+        this.#countUnread();
+      },
       onClosed: (reason) => this.#onClosed(reason),
     });
     if (this.isDialer) {
@@ -131,6 +139,9 @@ export class RsocketLink implements Link, RsocketEffects {
     if (this.#state !== 'hello') return;
     this.#peer = peer;
     this.#state = 'up';
+    if (this.#unread !== undefined && !this.isDialer && (peer.role === 'stock' || peer.account !== undefined)) {
+      this.#reader = new SlowReader(this.#unread, () => this.#finish('reset', true));
+    }
     this.engine.trust(peer.capabilities, peer.account === undefined ? undefined : this.#options.accountPayloadMaxBytes);
   }
 
@@ -245,7 +256,12 @@ export class RsocketLink implements Link, RsocketEffects {
     this.#onMoved();
   }
 
+  #countUnread(): void {
+    this.#reader?.count(this.engine.bufferedBytes);
+  }
+
   #onMoved(): void {
+    this.#countUnread();
     this.#closeIfDrained();
     this.#owner.onMoved();
   }
@@ -294,6 +310,7 @@ export class RsocketLink implements Link, RsocketEffects {
     if (this.#state === 'ended') return;
 
     this.#state = 'ended';
+    this.#reader?.end();
     this.#cancelTick?.();
     this.engine.freeze();
     if (isDead) this.connection.destroy();
@@ -314,6 +331,7 @@ export interface LinkDeps {
   readonly owner: LinkOwner;
   readonly clock: Clock;
   readonly pool: SlabPool;
+  readonly unread?: UnreadBytes | undefined;
   readonly options: LinkOptions;
   /** When in each keep-alive period the links of this node tick. It differs between nodes, so that they do not all send at once. */
   readonly tickPhaseMs: number;

@@ -17,6 +17,7 @@ import { SocketOutbox, type SocketText } from './socket-outbox.js';
 import { type SessionParts, SocketSession } from './socket-session.js';
 import { heapCosts } from '../../cluster/access/machine/quotas.js';
 import type { Holding, Usage } from '../../cluster/access/usage.js';
+import { SlowReader, type UnreadBytes } from '../../io/transport/unread-bytes.js';
 
 /** What a connection uses of its WebSocket. */
 export interface ClientSocket {
@@ -34,6 +35,7 @@ export interface ConnectionParts extends Pick<SessionParts, 'node' | 'operations
   readonly clock: Clock;
   readonly logger: Logger;
   readonly usage: Usage;
+  readonly unread: UnreadBytes;
   readonly longMessages: LongMessages;
   /** Counts the bytes of messages before a login, of which hundreds can arrive in one turn. */
   readonly firstMessages: TurnBudget;
@@ -50,6 +52,8 @@ const helloFirst = 'send {"type":"hello","id":0} first, and wait for its result'
 const firstMessageCost = 2000;
 /** Above it, events are dropped and streams wait. */
 const fullBytes = 1024 * 1024;
+/** The same while much waits for all clients of the node. */
+const crowdedFullBytes = 65_536;
 /** Answers are never dropped. A client that does not read them is disconnected. */
 const waitingBytesMax = 16 * 1024 * 1024;
 
@@ -58,7 +62,11 @@ export class SocketConnection {
   readonly #parts: ConnectionParts;
   readonly #socket: ClientSocket;
   readonly #onAdmitted: () => void;
-  readonly #outbox = new SocketOutbox((text) => this.#socket.send(text, asText, this.#onWritten));
+  readonly #reader: SlowReader;
+  readonly #outbox = new SocketOutbox((text) => {
+    this.#socket.send(text, asText, this.#onWritten);
+    this.countUnread();
+  });
   #request: ConsoleRequest;
   #phase: 'new' | 'greeted' | 'ended' = 'new';
   #caller: Caller | undefined;
@@ -71,6 +79,8 @@ export class SocketConnection {
   /** A long message, and those that came behind it. The socket is not read meanwhile. */
   #waitingCount = 0;
   #isClosed = false;
+  /** Nothing reaches the client any more. */
+  #isCut = false;
   #hasSpoken = false;
 
   constructor(parts: ConnectionParts, socket: ClientSocket, request: ConsoleRequest, onAdmitted: () => void) {
@@ -78,6 +88,7 @@ export class SocketConnection {
     this.#socket = socket;
     this.#request = request;
     this.#onAdmitted = onAdmitted;
+    this.#reader = new SlowReader(parts.unread, () => this.#terminate());
     this.#cancelTick = this.#startTicks();
   }
 
@@ -122,9 +133,16 @@ export class SocketConnection {
     this.#silentTicks = 0;
   }
 
+  /** Call it after the socket has written something by itself, such as a pong. */
+  countUnread(): void {
+    this.#reader.count(this.#waitingBytes);
+  }
+
   /** What the client has sent before is still carried out. */
   onClosed(): void {
     this.#isClosed = true;
+    this.#isCut = true;
+    this.#reader.end();
     if (this.#waitingCount === 0) this.#release();
   }
 
@@ -198,8 +216,8 @@ export class SocketConnection {
       send: (message) => this.#send(message),
       sendLater: (text, standIn) => this.#outbox.sendLater(text, toJson(standIn)),
       longValues: this.#parts.longMessages.values,
-      isFull: () => (this.#wasFull ||= this.#waitingBytes > fullBytes),
-      hasRoom: () => this.#phase !== 'ended' && this.#waitingBytes <= waitingBytesMax,
+      isFull: () => (this.#wasFull ||= this.#isCut || this.#waitingBytes > this.#fullBytes),
+      hasRoom: () => this.#hasRoom(),
     });
     this.#follow(first);
     this.#onAdmitted();
@@ -215,8 +233,25 @@ export class SocketConnection {
   }
 
   #send(message: object | string): void {
-    if (this.#waitingBytes > waitingBytesMax) this.#socket.terminate();
-    else this.#outbox.send(typeof message === 'string' || message instanceof Uint8Array ? message : toJson(message));
+    if (this.#isCut) return;
+    if (this.#waitingBytes > waitingBytesMax) return this.#terminate();
+    this.#outbox.send(typeof message === 'string' || message instanceof Uint8Array ? message : toJson(message));
+    this.countUnread();
+  }
+
+  #terminate(): void {
+    this.#isCut = true;
+    this.#reader.end();
+    this.#socket.terminate();
+  }
+
+  #hasRoom(): boolean {
+    const bytesMax = this.#parts.unread.isCrowded ? crowdedFullBytes : waitingBytesMax;
+    return this.#phase !== 'ended' && !this.#isCut && this.#waitingBytes <= bytesMax;
+  }
+
+  get #fullBytes(): number {
+    return this.#parts.unread.isCrowded ? crowdedFullBytes : fullBytes;
   }
 
   get #waitingBytes(): number {
@@ -224,7 +259,8 @@ export class SocketConnection {
   }
 
   readonly #onWritten = (): void => {
-    if (!this.#wasFull || this.#waitingBytes > fullBytes / 2) return;
+    this.countUnread();
+    if (!this.#wasFull || this.#waitingBytes > this.#fullBytes / 2) return;
     this.#wasFull = false;
     this.#session?.onRoom();
   };

@@ -110,6 +110,7 @@ export class SocketListener {
     const connection = new SocketConnection(this.#parts, client, request, () => stranger.leave());
     this.#gauge.set(this.#open.add(connection).size);
     client.on('message', (data: Uint8Array) => connection.onMessage(data));
+    client.on('ping', () => connection.countUnread());
     client.on('pong', () => connection.onPong());
     client.on('error', (error) => connection.end(ClusterError.from(error, 'protocol')));
     client.on('close', () => {

@@ -40,7 +40,7 @@ export function createMqttGateway(node: HostNode, options: MqttGatewayOptions = 
 }
 
 async function behindProxies(
-  { clock, logger, metrics }: HostParts,
+  { clock, logger, metrics, unread }: HostParts,
   proxies: readonly string[],
   { connectTimeoutMs, connectingMax }: Resolved<typeof mqttGatewayLimits>,
 ): Promise<Pick<Connections, 'listen'>> {
@@ -48,7 +48,7 @@ async function behindProxies(
   const ranges = proxiesToRanges(proxies);
   const layers = [createProxyLayer((remote) => ranges.some((range) => isInRange(findRemoteIp(remote), range)))];
   const handshakes = { layers, handshakeMs: connectTimeoutMs, handshakesMax: 5 * connectingMax };
-  return new LayeredListener({ clock, logger, metrics, port: 'mqtt', ...handshakes });
+  return new LayeredListener({ clock, logger, metrics, unread, port: 'mqtt', ...handshakes });
 }
 
 /** Checks the options of a gateway, and opens nothing. Throws `invalid-options` or `insecure-address`. */

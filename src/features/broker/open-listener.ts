@@ -40,12 +40,12 @@ export interface OpenListener {
 /** Starts one listener. Rejects with `address-in-use`, `unavailable` or `invalid-options`. */
 export async function openListener(listener: BrokerListener, deps: ListenerDeps): Promise<OpenListener> {
   const { parts, settings, packetBytesMax } = deps;
-  const { clock, random, logger, metrics, deviceConnections } = parts;
+  const { clock, random, logger, metrics, deviceConnections, unread } = parts;
   const { clientsMax, connectingMax, connectTimeoutMs, bufferedBytesMax, connectBytesMax } = settings.options;
   const { scheme } = listener;
   const layers = await createLayers(listener, deps);
   const handshakes = { layers, handshakeMs: connectTimeoutMs, handshakesMax: 5 * connectingMax };
-  const layered = new LayeredListener({ clock, logger, metrics, port: 'mqtt', ...handshakes });
+  const layered = new LayeredListener({ clock, logger, metrics, unread, port: 'mqtt', ...handshakes });
   const limits = { clientsMax, connectingMax, connectTimeoutMs, packetBytesMax, bufferedBytesMax, connectBytesMax };
   const server = new MqttServer(
     {

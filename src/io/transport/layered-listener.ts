@@ -12,6 +12,7 @@ import { SocketConnection } from './socket-connection.js';
 import { startListening } from './socket-listening.js';
 import { countAcceptFailures, remoteOf } from './tcp-connections.js';
 import { deviceReading, lingerDefaultMs } from './transport-defaults.js';
+import type { UnreadBytes } from './unread-bytes.js';
 import { type Stranger, type StrangerEnd, StrangerLimit, type StrangerOptions } from './stranger-limit.js';
 
 /** A connection on its way through the layers. */
@@ -35,6 +36,7 @@ export interface LayeredListenerOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Metrics;
+  readonly unread?: UnreadBytes | undefined;
   readonly layers: readonly Layer[];
   /** Time for all handshakes of a connection. */
   readonly handshakeMs: number;
@@ -124,6 +126,7 @@ export class LayeredListener implements Pick<Connections, 'listen'> {
       remote,
       certificate,
       countBytes: () => socket.bytesRead - handshakeBytes,
+      unread: this.#options.unread,
       reset: () => void stream.destroy(),
     });
     stream.on('data', (chunk: Buffer) => {

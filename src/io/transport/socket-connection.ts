@@ -5,6 +5,7 @@ import type { AwakeLoop } from './awake-loop.js';
 import { ByteQueue } from './byte-queue.js';
 import type { ReadingShare } from './reading-share.js';
 import { findSystemCode } from './transport-errors.js';
+import { SlowReader, type UnreadBytes } from './unread-bytes.js';
 import { writeAtOnce } from './write-at-once.js';
 
 /** What a connection over a Node socket needs. */
@@ -23,6 +24,8 @@ export interface SocketConnectionDeps {
   /** Tries each write without the stream of the socket first. MUST NOT be set with TLS. */
   readonly writesAtOnce?: boolean;
   readonly countBytes?: () => number;
+  /** Only for the connection of a client. */
+  readonly unread?: UnreadBytes | undefined;
   /** Closes the socket with a reset, if this kind of socket has one. */
   readonly reset: () => void;
 }
@@ -48,6 +51,11 @@ export class SocketConnection implements Connection {
   readonly #reset: () => void;
   readonly #writesAtOnce: boolean;
   readonly #held = new ByteQueue();
+  readonly #unread: UnreadBytes | undefined;
+  /** Made when the first bytes must wait. */
+  #reader: SlowReader | undefined;
+  /** The part of the waiting bytes that `#reader` holds as chunks. */
+  #sharedBytes = 0;
   #handlers: ConnectionHandlers | undefined;
   #state: 'open' | 'ending' | 'destroyed' | 'closed' | 'reported' = 'open';
   /** How it ended, from `closed` on. */
@@ -72,6 +80,7 @@ export class SocketConnection implements Connection {
     this.#heldBytesMax = deps.heldBytesMax;
     this.#awake = deps.awake;
     this.#reset = deps.reset;
+    this.#unread = deps.unread;
     this.#writesAtOnce = deps.writesAtOnce ?? false;
     deps.socket.on('error', (cause) => {
       this.#failure ??= cause;
@@ -91,9 +100,39 @@ export class SocketConnection implements Connection {
   write(bytes: Uint8Array): void {
     if (this.#state !== 'open' || bytes.length === 0) return;
     const taken = this.#writesAtOnce ? writeAtOnce(this.#socket, bytes) : 0;
-    if (taken < bytes.length) this.#socket.write(taken === 0 ? bytes : bytes.subarray(taken), this.#onWritten);
-    if (this.#socket.writableLength > 0) this.#isDrainOwed = true;
+    if (taken < bytes.length) this.#writeRest(bytes, taken);
+    if (this.#socket.writableLength > 0) {
+      this.#isDrainOwed = true;
+      this.#countUnread();
+    }
     this.#awake?.onSent();
+  }
+
+  /** A broker gives one long packet to all subscribers. Without TLS, nothing copies it. */
+  #writeRest(bytes: Uint8Array, taken: number): void {
+    const rest = taken === 0 ? bytes : bytes.subarray(taken);
+    const reader = this.#writesAtOnce && bytes.length > sharedBytesMin ? this.#findReader() : undefined;
+    if (reader === undefined) this.#socket.write(rest, this.#onWritten);
+    else this.#writeShared(reader, bytes, rest);
+  }
+
+  #writeShared(reader: SlowReader, bytes: Uint8Array, rest: Uint8Array): void {
+    this.#sharedBytes += rest.length;
+    this.#socket.write(rest, (failure) => {
+      this.#sharedBytes -= rest.length;
+      reader.release(bytes);
+      this.#onWritten(failure);
+    });
+    reader.hold(bytes);
+  }
+
+  #findReader(): SlowReader | undefined {
+    if (this.#unread !== undefined) this.#reader ??= new SlowReader(this.#unread, this.destroy.bind(this));
+    return this.#reader;
+  }
+
+  #countUnread(): void {
+    this.#findReader()?.count(Math.max(0, this.#socket.writableLength - this.#sharedBytes));
   }
 
   listen(handlers: ConnectionHandlers): void {
@@ -127,6 +166,7 @@ export class SocketConnection implements Connection {
     if (this.#isOver()) return;
     const isEnding = this.#state === 'ending';
     this.#state = 'destroyed';
+    this.#reader?.end();
     this.#held.clear();
     // A socket that is shutting down cannot be reset any more.
     if (isEnding) this.#socket.destroy();
@@ -187,6 +227,7 @@ export class SocketConnection implements Connection {
 
   readonly #onWritten = (failure?: Error | null): void => {
     if (!this.#isDrainOwed || this.#isOver() || (failure !== undefined && failure !== null)) return;
+    this.#countUnread();
     if (this.#socket.writableLength > 0) return;
     this.#isDrainOwed = false;
     this.#handlers?.onDrain();
@@ -194,6 +235,7 @@ export class SocketConnection implements Connection {
 
   #onClose(): void {
     this.#cancelLinger?.();
+    this.#reader?.end();
     this.#end = this.#state === 'destroyed' ? 'destroyed' : failureToEnd(this.#failure);
     this.#state = 'closed';
     if (this.#end !== 'ended') this.#held.clear();
@@ -207,6 +249,9 @@ export class SocketConnection implements Connection {
     this.#handlers.onClosed(this.#end);
   }
 }
+
+/** Shorter writes are copies for one connection. */
+const sharedBytesMin = 16_384;
 
 const resetCodes: ReadonlySet<string> = new Set(['ECONNRESET', 'EPIPE', 'ECONNABORTED']);
 

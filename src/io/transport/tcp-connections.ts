@@ -14,6 +14,7 @@ import { awaitDial } from './socket-dial.js';
 import { isLongPath, type ListenFailures, startListening } from './socket-listening.js';
 import { lingerDefaultMs, pausedBytesMax, readingMsMax, receiveBufferBytes } from './transport-defaults.js';
 import { dialError } from './transport-errors.js';
+import type { UnreadBytes } from './unread-bytes.js';
 
 /** Options of TCP connections and Unix sockets. */
 export interface TcpConnectionsOptions {
@@ -31,6 +32,8 @@ export interface TcpConnectionsOptions {
   readonly writesAtOnce?: boolean;
   /** The processes of one machine share such ports. @defaultValue false */
   readonly isForClients?: boolean;
+  /** Limits what waits for all accepted connections together. @defaultValue undefined: no limit */
+  readonly unread?: UnreadBytes | undefined;
   /** Keeps the event loop awake for answers. @defaultValue undefined: it may sleep */
   readonly awake?: AwakeLoop | undefined;
 }
@@ -46,6 +49,7 @@ export class TcpConnections implements Connections {
   readonly #failures: ListenFailures;
   readonly #writesAtOnce: boolean;
   readonly #isForClients: boolean;
+  readonly #unread: UnreadBytes | undefined;
   readonly #buffer: Uint8Array;
   readonly #reading: ReadingShare;
 
@@ -55,6 +59,7 @@ export class TcpConnections implements Connections {
     this.#awake = options.awake;
     this.#writesAtOnce = options.writesAtOnce ?? false;
     this.#isForClients = options.isForClients ?? false;
+    this.#unread = options.unread;
     const faults = new FaultLog(options.clock, options.logger ?? silentLogger);
     this.#failures = { counter: countAcceptFailures(options.metrics ?? noMetrics), faults };
     this.#buffer = new Uint8Array(options.receiveBytesMax ?? receiveBufferBytes);
@@ -66,7 +71,7 @@ export class TcpConnections implements Connections {
       // The port was closed while the connection waited for its batch.
       if (!server.listening) return void accepted.destroy();
       const intake = new Intake(this.#buffer);
-      return accept(this.#wrap(adopt(accepted, intake), intake, remote));
+      return accept(this.#wrap(adopt(accepted, intake), intake, remote, this.#unread));
     };
     const clock = this.#clock;
     // The clock has two rounds at the end of each turn.
@@ -97,7 +102,7 @@ export class TcpConnections implements Connections {
     });
   }
 
-  #wrap(socket: Socket, intake: Intake, remote: string): SocketConnection {
+  #wrap(socket: Socket, intake: Intake, remote: string, unread?: UnreadBytes): SocketConnection {
     const connection = new SocketConnection({
       socket,
       clock: this.#clock,
@@ -108,6 +113,7 @@ export class TcpConnections implements Connections {
       remote,
       certificate: undefined,
       writesAtOnce: this.#writesAtOnce,
+      unread,
       reset: () => resetSocket(socket),
     });
     intake.connection = connection;

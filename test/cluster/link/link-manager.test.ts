@@ -8,6 +8,7 @@ import { SeededRandom } from '../../../src/core/random.js';
 import { bytesToText, textToBytes } from '../../../src/core/text.js';
 import { silentLogger } from '../../../src/core/logger.js';
 import type { Connection, Connections } from '../../../src/io/transport/connections.js';
+import { UnreadBytes } from '../../../src/io/transport/unread-bytes.js';
 import type { Stream } from '../../../src/cluster/link/api.js';
 import { GuestLinks } from '../../../src/cluster/link/guest-links.js';
 import { createOwnEngine, type EngineFactory } from '../../../src/cluster/link/link-engine.js';
@@ -627,6 +628,31 @@ describe('RSocket clients', () => {
     await world.stop();
   });
 
+  it('lose the one with the most unread answers when too much waits for all', async () => {
+    const [names, length] = [['large', 'small'], 4_000_000];
+    const unread = new UnreadBytes(2.5 * length);
+    const { world, node, dial } = await withRawClients({ authenticate: async () => names.shift() }, unread);
+    node.links.serve('rpc', ({ stream }) => {
+      stream.nextAndComplete(emptyBytes, new Uint8Array(length));
+      return new RecordingSink();
+    });
+    const [large, small] = [await dial(), await dial()];
+    for (const [{ connection }, ids] of [
+      [large, [1, 3]],
+      [small, [1]],
+    ] as const) {
+      const before = unread.bytes;
+      connection.pause();
+      const calls = ids.flatMap((id) => [0, 0, 6, 0, 0, 0, id, 0x10, 0]);
+      connection.write(Uint8Array.from([...setupBytes('message/x.rsocket.composite-metadata.v0'), ...calls]));
+      await world.until(() => unread.bytes !== before);
+    }
+    small.connection.resume();
+    await world.until(() => small.bytes > length && large.closed);
+    assert.deepEqual([small.closed, unread.bytes], [false, 0]);
+    await world.stop();
+  });
+
   for (const [outcome, name, hookMs] of [
     ['are served', 'browser-1', 4000],
     ['are refused', undefined, 100],
@@ -764,12 +790,16 @@ interface RawClient {
 }
 
 /** One node, and a function that connects clients to it. */
-async function withRawClients(options: GivenLinkOptions = {}): Promise<{
+async function withRawClients(
+  options: GivenLinkOptions = {},
+  unread = new UnreadBytes(Infinity),
+): Promise<{
   world: LinkWorld;
   node: LinkNode;
   dial: () => Promise<RawClient>;
 }> {
   const world = new LinkWorld();
+  world.unread = unread;
   const node = await world.add('server', options);
   const dial = async (): Promise<RawClient> => {
     const { connections } = world.network.host('10.9.9.9');

@@ -11,6 +11,7 @@ import type { EngineFactory } from '../../../src/cluster/link/link-engine.js';
 import { LinkManager } from '../../../src/cluster/link/link-manager.js';
 import { type GivenLinkOptions, resolveLinkOptions } from '../../../src/cluster/link/link-options.js';
 import { MemoryNetwork } from '../../../src/io/transport/memory-network.js';
+import { UnreadBytes } from '../../../src/io/transport/unread-bytes.js';
 import { MemoryMembership, memoryMember } from '../../../src/testing/memory-membership.js';
 import { Simulator } from '../../../src/testing/simulator.js';
 import { CountedMetrics } from '../../testing/counted-metrics.js';
@@ -82,6 +83,7 @@ export interface NodeParts {
   readonly options?: GivenLinkOptions;
   readonly logger?: Logger;
   readonly createEngine?: EngineFactory;
+  readonly unread?: UnreadBytes;
 }
 
 /** Creates and starts a node's links. */
@@ -103,6 +105,7 @@ export function makeNode(parts: NodeParts): LinkNode {
       guesses: new GuessLimit({ clock, random, logger: silentLogger, metrics }),
       logger: parts.logger ?? silentLogger,
       metrics,
+      unread: parts.unread,
       ...(parts.createEngine === undefined ? {} : { createEngine: parts.createEngine }),
     },
     resolveLinkOptions(parts.options),
@@ -126,6 +129,8 @@ export class LinkWorld {
   readonly nodes: LinkNode[] = [];
   /** What the nodes logged as `warn`: node, text, and the node that it is about. */
   readonly warnings: string[] = [];
+  /** For the nodes that are added next. */
+  unread = new UnreadBytes(Infinity);
 
   constructor(seed = 1) {
     this.simulator = new Simulator({ seed });
@@ -142,7 +147,7 @@ export class LinkWorld {
       this.warnings.push(`${name}: ${text.replace(/[:,].*/, '')}${subject}`);
     };
     const logger = { ...silentLogger, warn };
-    const node = makeNode({ name, epoch, address, clock, connections, options, logger });
+    const node = makeNode({ name, epoch, address, clock, connections, options, logger, unread: this.unread });
     await this.simulator.settle(
       connections.listen(address, (connection) => node.links.accept(connection)),
       1000,

@@ -1,0 +1,86 @@
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { connect, type Socket } from 'node:net';
+import { NodeClock } from '../../../src/io/nodejs/node-clock.js';
+import type { Connection, Connections } from '../../../src/io/transport/connections.js';
+import { LayeredListener } from '../../../src/io/transport/layered-listener.js';
+import { TcpConnections } from '../../../src/io/transport/tcp-connections.js';
+import { SlowReader, UnreadBytes } from '../../../src/io/transport/unread-bytes.js';
+import { silentLogger } from '../../../src/core/logger.js';
+import { noMetrics } from '../../../src/io/metrics/no-metrics.js';
+
+describe('the bytes that wait for all clients', () => {
+  it('close the largest readers until a quarter is free, and count nothing more of them', () => {
+    const closed: number[] = [];
+    const unread = new UnreadBytes(100);
+    const readers = [5, 20, 24, 22, 19, 11].map((bytes) => {
+      const reader = new SlowReader(unread, () => closed.push(bytes));
+      reader.count(bytes);
+      return reader;
+    });
+    assert.deepEqual([closed, unread.bytes, unread.isCrowded], [[24, 22], 55, true]);
+    for (const reader of readers) reader.count(1);
+    assert.deepEqual([unread.bytes, unread.isCrowded], [4, false]);
+  });
+
+  it('count a shared chunk once, until its last reader has ended', () => {
+    const unread = new UnreadBytes(100);
+    const chunk = new Uint8Array(60);
+    const [first, last] = [new SlowReader(unread, () => assert.fail()), new SlowReader(unread, () => assert.fail())];
+    for (const reader of [first, last, last]) reader.hold(chunk);
+    first.release(chunk);
+    first.end();
+    assert.equal(unread.bytes, 60);
+    last.end();
+    last.hold(chunk);
+    assert.equal(unread.bytes, 0);
+  });
+});
+
+describe('accepted connections that are not read', () => {
+  /** More than the system takes. */
+  const length = 12 * 2 ** 20;
+  const clock = new NodeClock();
+  const layered = { clock, logger: silentLogger, metrics: noMetrics, layers: [], handshakeMs: 9000, handshakesMax: 9 };
+  const listeners: Record<string, (unread: UnreadBytes) => Pick<Connections, 'listen'>> = {
+    TCP: (unread) => new TcpConnections({ clock, unread, writesAtOnce: true }),
+    layers: (unread) => new LayeredListener({ ...layered, unread, port: 'mqtt' }),
+  };
+  const stops: (() => unknown)[] = [];
+  afterEach(() => Promise.all(stops.splice(0).map((stop) => stop())));
+
+  async function open(listener: Pick<Connections, 'listen'>) {
+    let accept: ((connection: Connection) => void) | undefined;
+    const server = await listener.listen({ host: '127.0.0.1', port: 0 }, (one) => accept?.(one));
+    const client: Socket = connect(server.local).on('error', () => client.destroy());
+    const connection = await new Promise<Connection>((resolve) => void (accept = resolve));
+    stops.push(() => [client.destroy(), connection.destroy(), server.close()]);
+    const next = new Promise((resolve) => {
+      connection.listen({ onBytes: () => undefined, onDrain: () => resolve('drained'), onClosed: resolve });
+    });
+    return { client, connection, next };
+  }
+
+  for (const [name, create] of Object.entries(listeners)) {
+    it(`lose the one with the most bytes, and the others go on: ${name}`, async () => {
+      const unread = new UnreadBytes(2.5 * length);
+      const listener = create(unread);
+      const [large, small] = [await open(listener), await open(listener)];
+      for (const { connection } of [large, large, small]) connection.write(new Uint8Array(length));
+      small.client.resume();
+      assert.deepEqual([await large.next, await small.next, unread.bytes], ['destroyed', 'drained', 0]);
+    });
+  }
+
+  it('all keep a packet that they share, and give it back when their clients leave', async () => {
+    const unread = new UnreadBytes(1.1 * length);
+    const listener = new TcpConnections({ clock, unread, writesAtOnce: true });
+    const all = [await open(listener), await open(listener), await open(listener)];
+    const packet = new Uint8Array(length);
+    for (const { connection } of all) connection.write(packet);
+    assert.equal(unread.bytes, length);
+    await Promise.all(all.map(({ client }) => once(client.resetAndDestroy(), 'close')));
+    const ends = await Promise.all(all.map(({ next }) => next));
+    assert.deepEqual([ends.includes('destroyed'), unread.bytes], [false, 0]);
+  });
+});
