@@ -1,8 +1,13 @@
 import { readField } from '../../core/errors.js';
-import { withoutUndefined } from '../../core/option-checks.js';
 import type { Logger } from '../../core/logger.js';
 import type { ConnectAttempt } from '../devices/api/device.js';
-import { type BrokerAdmission, type BrokerAuthExchange, type BrokerAuthStep, nextLogin } from './access.js';
+import {
+  type BrokerAdmission,
+  type BrokerAuthExchange,
+  type BrokerAuthStep,
+  type BrokerGrant,
+  nextLogin,
+} from './access.js';
 import type { Login, LoginAnswer } from './access/admitted.js';
 import { Principal } from '../../cluster/access/principal.js';
 
@@ -63,10 +68,10 @@ function guard(
   logger: Pick<Logger, 'error'>,
 ): BrokerAdmission {
   if (admission.kind === 'refused') return admission;
-  const protect = (name: (typeof rights)[number]): object => {
+  const protect = (name: (typeof rights)[number]): ((subject: unknown, group?: unknown) => boolean) | undefined => {
     const decide = admission[name];
-    if (decide === undefined) return {};
-    const safe = (subject: unknown, group?: unknown): boolean => {
+    if (decide === undefined) return undefined;
+    return (subject, group) => {
       try {
         const answer: unknown = Reflect.apply(decide, admission, [subject, group]);
         if (typeof answer === 'boolean') return answer;
@@ -77,18 +82,22 @@ function guard(
       }
       return false;
     };
-    return { [name]: safe };
   };
-  const { user, untilMs, packetsPerSecondMax, bytesPerSecondMax } = admission;
-  const facts = withoutUndefined({ user, untilMs, packetsPerSecondMax, bytesPerSecondMax });
-  return {
+  // A field that the hook has left out must stay out, because a default takes its place.
+  const guarded: { -readonly [Name in keyof BrokerGrant]: BrokerGrant[Name] } & { kind: 'admitted' } = {
     kind: 'admitted',
-    ...facts,
-    ...protect('mayPublish'),
-    ...protect('maySubscribe'),
-    ...protect('mayRead'),
-    ...protect('allows'),
   };
+  const { user } = admission;
+  if (user !== undefined) guarded.user = user;
+  for (const name of numbers) {
+    const amount = admission[name];
+    if (amount !== undefined) guarded[name] = amount;
+  }
+  for (const name of rights) {
+    const safe = protect(name);
+    if (safe !== undefined) guarded[name] = safe;
+  }
+  return guarded;
 }
 
 /** A hook in JavaScript can return anything, for example nothing for an unknown user. */

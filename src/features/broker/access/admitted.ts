@@ -24,8 +24,11 @@ export type LoginAnswer = BrokerLoginAnswer | Admitted;
 /** What the answer of a hook grants. A function that it leaves out allows everything. */
 export function admissionToGrants({ mayPublish, maySubscribe, mayRead, allows }: BrokerGrant): Grants {
   if ((mayPublish ?? maySubscribe ?? mayRead ?? allows) === undefined) return allGrants;
+  const { speak, 'take-over': takeOver } = deviceGrants(allows, mayPublish ?? always);
+  // No spread, which would give each client a hidden class of its own.
   return {
-    ...deviceGrants(allows, mayPublish ?? always),
+    speak,
+    'take-over': takeOver,
     'mqtt-session': always,
     'mqtt-publish': mayPublish ?? always,
     'mqtt-subscribe': maySubscribe === undefined ? always : ({ filter, group }) => maySubscribe(filter, group),
