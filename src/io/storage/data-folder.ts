@@ -10,10 +10,10 @@ import type { Metrics } from '../metrics/api.js';
 import type { Secrets } from '../../core/secrets.js';
 import { checkFolderSign } from './check-folder-sign.js';
 import { type DiskRoom, DiskWatch } from './disk-watch.js';
+import { LogCheck } from './log-check.js';
 import { LogStore } from './log-store.js';
 import { LengthMark, readLengthMark } from './state/length-mark.js';
 import { LogStateStore, stateFileBytes } from './state/log-state-store.js';
-import { StateCheck } from './state/state-check.js';
 import { type FolderPause, SnapshotFiles } from './snapshot-files.js';
 import { StorageMetrics } from './storage-metrics.js';
 import { SyncGate } from './sync-gate.js';
@@ -99,7 +99,7 @@ async function openState(
   logs: LogStore,
   { files, clock, logger }: DataFolderParts,
   renewFolder: () => Promise<void>,
-): Promise<{ readonly state: LogStateStore; readonly mark: LengthMark; readonly check: StateCheck }> {
+): Promise<{ readonly state: LogStateStore; readonly mark: LengthMark; readonly check: LogCheck }> {
   try {
     const log = await logs.open('$state', { damage: 'cut', fileBytes: stateFileBytes });
     const reached = await readLengthMark(files);
@@ -109,7 +109,16 @@ async function openState(
       logger.error('the stored state of this node is damaged: check the disk', { damage: state.loss });
       await mark.mark();
     }
-    return { state, mark, check: new StateCheck({ clock, logger, log, state, renewFolder }) };
+    const check = new LogCheck({
+      clock,
+      logger,
+      log,
+      subject: 'the stored state of this node',
+      rewrite: () => state.rewrite(),
+      isKnown: (gap) => state.hasLost(gap),
+      renewFolder,
+    });
+    return { state, mark, check };
   } catch (error) {
     await logs.close();
     throw error;

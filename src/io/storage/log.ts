@@ -130,6 +130,8 @@ export interface Log {
   trim(before: number): void;
   /** Optional. Call it when all records are stored. Later ones go to a new file, so that `trim` can remove all present records from the disk. */
   endFile?(): void;
+  /** Optional. The first sequence in the file that has this record. `trim` up to there frees as much space, and leaves no unread record on the disk. */
+  findFileStart?(sequence: number): number | undefined;
   /**
    * Optional. Deletes single records for which `isNeeded` returns false, and frees their space. Takes one file, or a few small ones, from `from` on, in short
    * steps, and resolves with where to go on; with `undefined` when the rest is still being written, held or not synced. Readers do not see these records any

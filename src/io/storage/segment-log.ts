@@ -218,6 +218,10 @@ export class SegmentLog implements Log, ReadableLog {
     this.#writer.endSegment();
   }
 
+  findFileStart(sequence: number): number | undefined {
+    return this.files.find(sequence)?.first;
+  }
+
   clean(from: number, isNeeded: RecordChoice): Promise<CleanedRecords | undefined> {
     if (this.#closing !== undefined) return Promise.reject(stoppedError(this.name));
     assert(this.#cleaning === undefined, 'one call of clean() at a time');

@@ -1,8 +1,11 @@
 import { ByteReader, ByteWriter, emptyBytes } from '../../../core/bytes.js';
 import { ClusterError } from '../../../core/errors.js';
+import { LogCheck, type LogCheckParts } from '../../../io/storage/log-check.js';
 import type { Log, LogRecord } from '../../../io/storage/log.js';
 import type { StateStore } from '../../../io/storage/state-store.js';
 import { checkpointRecords, type VoterData } from './voter-records.js';
+
+type VoterCheckParts = Pick<LogCheckParts, 'clock' | 'logger' | 'rewrite'>;
 
 /** Stores the records of a voter in order. After one failure, everything later fails too. */
 export interface VoterDisk {
@@ -12,8 +15,8 @@ export interface VoterDisk {
   checkpoint(data: VoterData, erases?: boolean): Promise<void>;
   /** Notes outside of the log how long the log is. */
   mark(voters: number): Promise<void>;
-  /** Calls the listener when files were deleted under the voter. */
-  listenMissing?(listener: () => void): void;
+  /** Begins to look for damage and for deleted files in the background. The caller stops the check. */
+  startCheck?(parts: VoterCheckParts): LogCheck;
   close(): Promise<void>;
 }
 
@@ -68,7 +71,8 @@ export class LogDisk implements VoterDisk {
 
   async checkpoint(data: VoterData, erases = false): Promise<void> {
     const [first] = await this.#store(checkpointRecords(data), erases);
-    this.#log.trim(first);
+    // A start reads whole files and refuses damage anywhere in them, so the check must see whole files too.
+    this.#log.trim(this.#log.findFileStart?.(first) ?? first);
   }
 
   async mark(voters: number): Promise<void> {
@@ -78,8 +82,8 @@ export class LogDisk implements VoterDisk {
     await this.#state.stored();
   }
 
-  listenMissing(listener: () => void): void {
-    this.#log.listenMissing?.(listener);
+  startCheck(parts: VoterCheckParts): LogCheck {
+    return new LogCheck({ ...parts, log: this.#log, subject: 'the log of this voter' });
   }
 
   async close(): Promise<void> {

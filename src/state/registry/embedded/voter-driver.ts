@@ -3,8 +3,9 @@ import { after, type CancelTimer, type MonotonicMs } from '../../../core/clock.j
 import { ClusterError } from '../../../core/errors.js';
 import { atGrid, nextOnGrid } from '../../../core/time/grid.js';
 import { sleep } from '../../../core/time/waiting.js';
-import { defaultRaftRules, type RaftEffects, type RaftSnapshot } from '../machine/raft/raft-effects.js';
-import { type RaftEntry, type Voter, votersToBytes } from '../machine/raft/raft-entry.js';
+import type { LogCheck } from '../../../io/storage/log-check.js';
+import { defaultRaftRules, type RaftEffects } from '../machine/raft/raft-effects.js';
+import { type Voter, votersToBytes } from '../machine/raft/raft-entry.js';
 import { RaftMachine } from '../machine/raft/raft-machine.js';
 import type { VoterStatus } from '../machine/answers.js';
 import { ReplicatedState } from '../machine/replicated-state.js';
@@ -41,6 +42,7 @@ export class VoterDriver {
   state: ReplicatedState;
   readonly #deps: VoterDeps;
   readonly #disk: VoterDisk;
+  readonly #check: LogCheck | undefined;
   readonly #peers: VoterPeers;
   readonly #listener: VoterListener;
   readonly #own: Pick<VoterData, 'id' | 'group' | 'vote'>;
@@ -59,7 +61,7 @@ export class VoterDriver {
 
   constructor(deps: VoterDeps, { data, disk }: OpenedVoter, listener: VoterListener) {
     const { id, group, vote, snapshot } = data;
-    const { random, clock } = deps;
+    const { random, clock, logger } = deps;
     this.#deps = deps;
     this.#disk = disk;
     this.#listener = listener;
@@ -74,7 +76,7 @@ export class VoterDriver {
     this.machine.resume(data.commit, clock.now());
     this.#setTimer();
     // The memory has everything. A failure stops this voter, which reports it.
-    disk.listenMissing?.(() => void Promise.allSettled([this.eraseHistory()]));
+    this.#check = disk.startCheck?.({ clock, logger, rewrite: () => this.eraseHistory() });
   }
 
   get isStopped(): boolean {
@@ -164,7 +166,10 @@ export class VoterDriver {
   /** Replaces the log by a snapshot, so that the disk has no value that was overwritten or deleted. */
   async eraseHistory(): Promise<void> {
     if (this.#isStopped) throw new ClusterError('unavailable', 'this voter of the registry has stopped');
-    if (this.machine.commit > 0) await this.#compact(true);
+    const { commit, log } = this.machine;
+    if (commit > 0) return this.#compact(true);
+    const entries = Array.from({ length: log.last }, (_, place) => log.entryAt(place + 1));
+    return this.#checkpoint({ snapshot: undefined, entries }, true);
   }
 
   #effects(): RaftEffects {
@@ -308,7 +313,7 @@ export class VoterDriver {
 
   /** A failure stops this voter, so the caller need not look at the result. */
   #checkpoint(
-    { snapshot, entries }: { snapshot: RaftSnapshot; entries: RaftEntry[] },
+    { snapshot, entries }: Pick<VoterData, 'snapshot' | 'entries'>,
     erases: boolean,
     step?: () => void,
   ): Promise<void> {
@@ -317,7 +322,7 @@ export class VoterDriver {
     if (this.#openCheckpoints === openCheckpointsMax) {
       this.#deps.logger.warn('this node does not vote in the registry until its disk has caught up: check the disk');
     }
-    const storing = this.#disk.checkpoint({ ...this.#own, snapshot, entries, commit: snapshot.index }, erases);
+    const storing = this.#disk.checkpoint({ ...this.#own, snapshot, entries, commit: snapshot?.index ?? 0 }, erases);
     this.#whenStored(storing, () => {
       this.#openCheckpoints -= 1;
       step?.();
@@ -340,6 +345,7 @@ export class VoterDriver {
   #halt(): void {
     this.#isStopped = true;
     this.#cancelTimer?.();
+    this.#check?.stop();
     this.#peers.close();
     this.#endService();
   }

@@ -26,6 +26,8 @@ export class RegistryLab {
   readonly faults: string[] = [];
   /** What the voters have logged as errors. */
   readonly errors: { readonly name: string; readonly message: string; readonly error: unknown }[] = [];
+  /** What the voters have logged as warnings. */
+  readonly warnings: string[] = [];
   /** The leader of each term. */
   readonly leaders: Map<number, string> = new Map();
   /** Of all voters together. */
@@ -66,6 +68,7 @@ export class RegistryLab {
     const random = this.simulator.random.fork(this.#createId());
     const logger: Logger = {
       ...silentLogger,
+      warn: (message) => void this.warnings.push(message),
       error: (message, fields) => void this.errors.push({ name, message, error: fields?.['error'] }),
     };
     const secrets = seededSecrets(random.fork('storage'));

@@ -1,17 +1,21 @@
-import { after, type CancelTimer, type Clock } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
-import type { Logger } from '../../../core/logger.js';
-import type { Log } from '../log.js';
-import type { LogStateStore } from './log-state-store.js';
+import { after, type CancelTimer, type Clock } from '../../core/clock.js';
+import { ClusterError } from '../../core/errors.js';
+import type { Logger } from '../../core/logger.js';
+import type { GapBatch, Log } from './log.js';
 
 /** What the check works with. */
-export interface StateCheckParts {
+export interface LogCheckParts {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly log: Log;
-  readonly state: LogStateStore;
+  /** What the log has, as the subject of a log line. */
+  readonly subject: string;
+  /** Writes everything from memory to new files, and deletes the old files. */
+  readonly rewrite: () => Promise<void>;
+  /** True for damage that the start has found and dealt with. */
+  readonly isKnown?: (gap: GapBatch) => boolean;
   /** Repairs what else the folder needs, after files of the log were deleted. */
-  readonly renewFolder: () => Promise<void>;
+  readonly renewFolder?: () => Promise<void>;
 }
 
 /** A node that has just started has read the whole log. */
@@ -22,9 +26,9 @@ const missingRetryMs = 5000;
 const stepMs = 250;
 const stepBytes = 256 * 1024;
 
-/** Reads the state log slowly, so that damage is repaired while the values are still in memory. Otherwise only the next start would read it. */
-export class StateCheck {
-  readonly #parts: StateCheckParts;
+/** Reads a log slowly, so that damage is repaired while its content is still in memory. Otherwise only the next start would read it. */
+export class LogCheck {
+  readonly #parts: LogCheckParts;
   /** What is left of the running check. */
   #left: { first: number; readonly next: number } | undefined;
   /** Stays true until a repair has succeeded. */
@@ -34,7 +38,7 @@ export class StateCheck {
   #isStepping = false;
   #cancelTimer: CancelTimer | undefined;
 
-  constructor(parts: StateCheckParts) {
+  constructor(parts: LogCheckParts) {
     this.#parts = parts;
     this.#stepLater(restMs);
     parts.log.listenMissing?.(() => {
@@ -45,7 +49,7 @@ export class StateCheck {
     });
   }
 
-  /** A step that is under way ends with the store. */
+  /** A step that is under way ends with the log. */
   stop(): void {
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;
@@ -66,35 +70,35 @@ export class StateCheck {
 
   /** Resolves with the time until the next step. Never rejects. */
   async #step(): Promise<number> {
-    const { log, state, logger } = this.#parts;
+    const { log, subject, logger } = this.#parts;
     try {
       const left = (this.#left ??= { first: log.first, next: log.end });
       const { found, repaired } = this.#missing;
-      if (repaired < found) await this.#parts.renewFolder();
+      if (repaired < found) await this.#parts.renewFolder?.();
       this.#isDamaged ||= repaired < found || (await this.#findDamage(left));
       if (this.#isDamaged) {
-        await state.rewrite();
+        await this.#parts.rewrite();
         this.#missing.repaired = found;
-        logger.warn('the stored state of this node was damaged, and is written again from memory: check the disk');
+        logger.warn(`${subject} was damaged, and is written again from memory: check the disk`);
       } else if (left.first < left.next) return stepMs;
       this.#isDamaged = false;
       this.#left = undefined;
       return restMs;
     } catch (cause) {
       const level = this.#cancelTimer === undefined ? 'debug' : 'error';
-      logger[level]('the stored state of this node could not be checked or repaired: check the disk', { cause });
+      logger[level](`${subject} could not be checked or repaired: check the disk`, { cause });
       return retryMs;
     }
   }
 
   async #findDamage(left: { first: number; readonly next: number }): Promise<boolean> {
-    const { log, state } = this.#parts;
+    const { log, isKnown } = this.#parts;
     if (left.first >= left.next) return false;
     const reader = log.read(left.first);
     try {
       const batches = await reader.next(stepBytes);
       left.first = reader.position;
-      return batches.some((batch) => batch.kind === 'gap' && batch.reason === 'damaged' && !state.hasLost(batch));
+      return batches.some((batch) => batch.kind === 'gap' && batch.reason === 'damaged' && isKnown?.(batch) !== true);
     } catch (error) {
       // A block that the disk cannot read.
       if (error instanceof ClusterError && error.code === 'disk-failed') return true;
