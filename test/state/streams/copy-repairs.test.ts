@@ -10,6 +10,8 @@ const orders = ['order 1', 'order 2', 'order 3', 'order 4', 'order 5'];
 let cluster: SimCluster;
 let registry: MemoryRegistry;
 let errors: string[];
+let warnings: string[];
+let onInfo: ((text: string) => void) | undefined;
 
 function replaceRegistry(): void {
   registry = new MemoryRegistry(cluster.network.machine('registry').clock);
@@ -17,7 +19,12 @@ function replaceRegistry(): void {
 
 async function start(...names: readonly string[]): Promise<void> {
   const ignore = (): void => undefined;
-  const logger = { error: (text: string) => void errors.push(text), warn: ignore, info: ignore, debug: ignore };
+  const logger = {
+    error: (text: string) => void errors.push(text),
+    warn: (text: string) => void warnings.push(text),
+    info: (text: string) => onInfo?.(text),
+    debug: ignore,
+  };
   await cluster.settle(Promise.all(names.map((name) => cluster.start(name, { data: 'data', registry, logger }))));
   await cluster.pass(1000);
 }
@@ -30,6 +37,8 @@ async function stop(...names: readonly string[]): Promise<void> {
 async function begin(definition: StreamDefinition, values: readonly unknown[] = orders): Promise<void> {
   cluster = new SimCluster(7, ['a', 'b', 'c']);
   errors = [];
+  warnings = [];
+  onInfo = undefined;
   replaceRegistry();
   await start('a', 'b');
   await define('a', definition);
@@ -52,6 +61,18 @@ function read(node: string): Promise<unknown[]> {
     for await (const { value } of stream.read({ untilNow: true, onGap: () => seen.push('gap') })) seen.push(value);
     return seen;
   });
+}
+
+/** Lets node a take over again, by a new definition, and calls `harm` before it has a complete copy. */
+async function harmNewHome(definition: StreamDefinition, harm: () => unknown): Promise<void> {
+  onInfo = (text) => {
+    if (!text.startsWith('this node is the home')) return;
+    onInfo = undefined;
+    harm();
+  };
+  // The change may fail for the disk.
+  void Promise.allSettled([cluster.node('a').streams.update('jobs', { ...definition, retention: { events: 100 } })]);
+  await cluster.until(() => onInfo === undefined);
 }
 
 function files(node: string): readonly string[] {
@@ -344,6 +365,33 @@ describe('the holders of a stream with copies', () => {
         cluster.kill('a', 'reset');
       });
     }
+  }
+
+  it('blame no other node for the full disk of a new home @slow', async () => {
+    await begin({ copies: 2, whenFull: 'refuse' });
+    await start('c');
+    const { faults } = cluster.disk('a');
+    await harmNewHome({ copies: 2, whenFull: 'refuse' }, () => (faults.totalBytes = 1));
+    await cluster.pass(3000);
+    Object.assign(faults, soundDisk());
+    await cluster.pass(8000);
+    const { home, copy } = await info('b');
+    assert.deepEqual([home, copy, files('c')], ['a', 'b', []]);
+    assert.doesNotMatch(warnings.join(), /goes on without its copy/);
+  });
+
+  for (const fault of [{ totalBytes: 1 }, { delayMaxMs: 3_600_000 }, { syncFailPercent: 100 }]) {
+    it(`leave a strict home whose disk has ${JSON.stringify(fault)} before its first receipt @slow`, async () => {
+      await begin({ strict: true });
+      await start('c');
+      await harmNewHome({ strict: true }, () => Object.assign(cluster.disk('a').faults, fault));
+      const appendOnce = () => use('b', (stream) => stream.append('later', { id: 'later' }));
+      await Promise.allSettled([appendOnce()]);
+      await cluster.pass(2000);
+      assert.equal((await appendOnce()).copies, 2);
+      assert.deepEqual([(await info('b')).home, await read('b')], ['b', [...orders, 'later']]);
+      cluster.kill('a', 'reset');
+    });
   }
 
   it('use the disk of the old home again when it has room @slow', async () => {

@@ -1,5 +1,5 @@
 import { ClusterError } from '../../../core/errors.js';
-import { findTerm, type Term } from '../machine/term-history.js';
+import { findTerm, holdersOfTerm, type Term } from '../machine/term-history.js';
 import type { HostedStream } from '../hosted-stream.js';
 import type { CopyNames } from '../stream-directory.js';
 import { Confirmations } from './confirmations.js';
@@ -67,7 +67,7 @@ export class CopiedHome {
   /** The disk here has failed, is full, hangs or has lost files, and a copy can go on. */
   get mustHandOver(): boolean {
     const hasFailed = this.#log?.hasFailed === true || this.#held.lacksFiles;
-    return this.copies.names.some((name) => hasFailed || name === this.#betterCopy);
+    return this.#heirs.some((name) => hasFailed || name === this.#betterCopy);
   }
 
   /** Another node is the home, or should be. */
@@ -173,6 +173,18 @@ export class CopiedHome {
     await this.copies.confirmMerged();
   }
 
+  /**
+   * The nodes that could take over. A new home needs its disk to complete a copy. Until its first confirmation, the earlier holders of a strict stream
+   * lack nothing, and the registry decides among them.
+   */
+  get #heirs(): readonly string[] {
+    const { names } = this.copies;
+    const { definition, terms } = this.#held.row;
+    if (names.length > 0 || definition.strict !== true || this.confirmations.next > 0) return names;
+    const last = terms.findLast(({ copy }) => copy !== undefined);
+    return last === undefined ? [] : holdersOfTerm(last).filter((name) => name !== this.#parts.self);
+  }
+
   /** If no copy has room either, the stream stays: without a home, nobody could read it. */
   async #tryCopy(): Promise<void> {
     const { stream, id } = this.#held.row;
@@ -195,11 +207,11 @@ export class CopiedHome {
   #findRefuges(): readonly string[] {
     const { directory, dataNodes } = this.#parts;
     const { stream } = this.#held.row;
-    if (this.#trouble.isHanging || !directory.hasWish(stream)) return this.copies.names;
+    if (this.#trouble.isHanging || !directory.hasWish(stream)) return this.#heirs;
     // A node of an earlier release does not say what work it has.
     const earlier = dataNodes().flatMap(({ name, isCurrent }) => (isCurrent ? [] : name));
     const able = new Set([...directory.findWishes(stream), ...earlier]);
-    return this.copies.names.filter((name) => able.has(name));
+    return this.#heirs.filter((name) => able.has(name));
   }
 
   /** A new registry must learn of the stream while its holders are there. After a failure, the others could not enter it. */

@@ -7,6 +7,7 @@ import type { ConfirmedState } from './confirmed-state.js';
 import { CopyChoice } from './copy-choice.js';
 import { type CopyParts, updateBytes } from './copy-context.js';
 import { CopySender } from './copy-sender.js';
+import { isDiskError } from './disk-trouble.js';
 import type { HeldStream } from './held-stream.js';
 import { HomeWishes } from './home-wishes.js';
 import type { StrictEntry } from './strict-entry.js';
@@ -252,8 +253,9 @@ export class CopySet {
 
   async #onFailure(copy: Copy, error: ClusterError): Promise<void> {
     if (this.#isOver || !this.#has(copy)) return;
-    // A complete copy is asked once more before all others.
-    if (copy.stage !== 'complete') this.#choice.noteFailure(copy.name, error.code);
+    // A complete copy is asked once more before all others. The same holds if the disk of this node is at fault.
+    const isOwnDisk = isDiskError(error) && error.node === undefined;
+    if (copy.stage !== 'complete' && !isOwnDisk) this.#choice.noteFailure(copy.name, error.code);
     this.#resting.add('adding');
     this.#lose(copy, error);
     this.#review();
