@@ -39,15 +39,7 @@ const diskFaults: Readonly<Record<string, (disk: SimDisk) => () => void>> = {
     Object.assign(faults, { writeFailPercent: 100, syncFailPercent: 100 });
     return () => void Object.assign(faults, soundDisk());
   },
-  hangs(disk) {
-    const perform = disk.perform.bind(disk);
-    const held: (() => void)[] = [];
-    disk.perform = (work) => new Promise<void>((resolve) => void held.push(resolve)).then(() => perform(work));
-    return () => {
-      disk.perform = perform;
-      for (const resume of held) resume();
-    };
-  },
+  hangs: (disk) => disk.hang(),
 };
 
 describe('nodes with the switch copies', () => {

@@ -50,6 +50,8 @@ export class SimDisk {
   /** Grows with each kill: calls of an older one are void. */
   #life = 0;
   #lockLife = -1;
+  /** The calls that wait while the disk hangs. */
+  #held: (() => void)[] | undefined;
 
   constructor(clock: Pick<Clock, 'now' | 'setTimer'>, random: Random) {
     this.#clock = clock;
@@ -87,6 +89,15 @@ export class SimDisk {
   erase(): void {
     this.kill();
     this.names.clear();
+  }
+
+  /** No call ends until the returned function is called, also none that is under way. Then they go on. */
+  hang(): () => void {
+    const held = (this.#held ??= []);
+    return () => {
+      if (this.#held === held) this.#held = undefined;
+      for (const resume of held.splice(0)) resume();
+    };
   }
 
   /** Somebody deletes the files and folders whose paths match. Processes go on, and keep the files that they have open. */
@@ -135,15 +146,18 @@ export class SimDisk {
     this.#calls.add(call);
     const delayMs = (this.#random.below(1000) / 1000) * this.faults.delayMaxMs;
     return new Promise((resolve, reject) => {
-      this.#clock.setTimer(after(this.#clock.now(), delayMs), () => {
+      const begin = (): void => void this.#clock.setTimer(after(this.#clock.now(), delayMs), end);
+      const end = (): void => {
         if (life !== this.#life) return;
+        if (this.#held !== undefined) return void this.#held.push(begin);
         this.#calls.delete(call);
         try {
           resolve(work(1));
         } catch (error) {
           reject(error instanceof Error ? error : new Error(String(error)));
         }
-      });
+      };
+      begin();
     });
   }
 }

@@ -33,6 +33,21 @@ describe('the disk of a simulated machine', () => {
     assert.ok(lostCount > 0, 'some writes are lost');
   });
 
+  it('ends no call while it hangs, also none that was under way, and goes on after that', async () => {
+    const { simulator, network } = machines(1);
+    const { disk } = network.machine('a');
+    let endedCount = 0;
+    const call = (): Promise<number> => disk.perform(() => (endedCount += 1));
+    const early = call();
+    const repair = disk.hang();
+    const late = call();
+    await simulator.runAsync(60_000);
+    assert.equal(endedCount, 0);
+    repair();
+    await simulator.settle(Promise.all([early, late, call()]), 10);
+    assert.equal(endedCount, 3);
+  });
+
   it('answers a blocked process when it runs again', async () => {
     const { simulator, network } = machines(3);
     let endedAt = 0;
