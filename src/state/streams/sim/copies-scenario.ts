@@ -1,6 +1,7 @@
 import { must } from '../../../core/assert.js';
 import { ClusterError } from '../../../core/errors.js';
 import { pickRandom } from '../../../core/random.js';
+import { beginDiskOutage, diskOutages } from '../../../io/storage/sim/disk-outages.js';
 import type { NodeOptions } from '../../../node/options/node-options.js';
 import type { EventStream, StreamEvent, StreamInfo, StreamSettings } from '../api.js';
 import { MemoryRegistry } from '../../registry/sim/memory-registry.js';
@@ -16,7 +17,7 @@ export const copiesScenario: SimScenario = {
   name: 'copies',
   weight: 3,
   summary:
-    'a stream with two or three holders: lost disks and files, kills, pauses, partitions, new settings; then every confirmed record once',
+    'a stream with two or three holders: lost, full and hanging disks, lost files, kills, pauses, partitions, new settings; then every confirmed record once',
   run: (seed) => new CopiesRun(seed).run(),
 };
 
@@ -49,6 +50,8 @@ const plans: readonly Plan[] = [
 ];
 const key = 'the secret key of the edge';
 const sources = [{ edge: '*', stream: 'jobs' }];
+/** With `drop-oldest`, a home whose disk is full may delete confirmed records. */
+const fixedSettings = { sources, whenFull: 'refuse' } as const;
 const calmMaxMs = 180_000;
 const consumerOptions = { ackWaitMs: 3000, retryMs: 100, retryMaxMs: 1000, attemptsMax: 1000 } as const;
 
@@ -78,6 +81,7 @@ class CopiesRun {
         'changes',
         'removals',
         'linkless',
+        ...diskOutages,
       ],
     );
     this.#registry = new MemoryRegistry(this.#run.cluster.network.machine('registry').clock);
@@ -102,7 +106,7 @@ class CopiesRun {
   async #begin(): Promise<void> {
     const { cluster } = this.#run;
     await this.#repair();
-    await cluster.settle(cluster.node('a').streams.define('jobs', { ...this.#plan.settings, sources }));
+    await cluster.settle(cluster.node('a').streams.define('jobs', { ...this.#plan.settings, ...fixedSettings }));
     const edge = { hub: this.#names.map((name) => `${name}:7700`), key };
     await cluster.settle(cluster.start('edge', { data: 'data', label: 'edge', seeds: [], edge }));
     await cluster.settle(cluster.node('edge').streams.define('jobs', { retention: { untilAcknowledged: true } }));
@@ -143,6 +147,7 @@ class CopiesRun {
       await this.#load();
       const left = holders.filter((name) => cluster.running.includes(name));
       const name = pickRandom(random, [...left.slice(0, 1), ...left]);
+      if (count === 1 && random.below(4) === 0) return this.#blockDisk(name);
       if (random.below(4) === 0) await this.#removeFiles(name);
       cluster.kill(name, random.below(3) === 0 ? 'silent' : 'reset');
       const fate = random.below(3);
@@ -171,6 +176,20 @@ class CopiesRun {
     }
   }
 
+  /** The disk of a running node is full or hangs, often for longer than the other holders wait. */
+  async #blockDisk(name: string): Promise<void> {
+    const { cluster, random } = this.#run;
+    const outage = pickRandom(random, diskOutages);
+    this.#run.count(outage);
+    const repair = beginDiskOutage(cluster.disk(name), outage, random);
+    for (let round = 0; round < 3; round += 1) {
+      await this.#load();
+      await cluster.pass(random.below(5000));
+    }
+    await this.#load();
+    repair();
+  }
+
   /** The power fails, and the nodes come back one after the other. */
   async #restartSlowly(): Promise<void> {
     const { cluster, random } = this.#run;
@@ -190,7 +209,7 @@ class CopiesRun {
     if (!cluster.running.includes(name)) return;
     cluster
       .node(name)
-      .streams.update('jobs', { ...settings, sources })
+      .streams.update('jobs', { ...settings, ...fixedSettings })
       .then(
         () => this.#run.count('changes'),
         (error: unknown) => this.#noteFailure(error),
@@ -226,8 +245,9 @@ class CopiesRun {
     if (this.#plan.changes !== undefined) await this.#change(pickRandom(random, this.#plan.changes));
     await this.#load();
     const name = pickRandom(random, names);
-    const fault = random.below(9);
+    const fault = random.below(11);
     if (!cluster.running.includes(name)) await cluster.settle(cluster.start(name, this.#options()));
+    else if (fault > 8) return this.#blockDisk(name);
     else if (fault === 0) cluster.kill(name, random.below(2) === 0 ? 'reset' : 'silent');
     else if (fault === 1) cluster.failPower(...(random.below(3) === 0 ? names : [name]));
     else if (fault === 2) cluster.network.machine(name).loop.stall(random.below(12_000), 'timer');
