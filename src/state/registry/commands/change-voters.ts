@@ -1,6 +1,7 @@
 import { addressToText, findAddress } from '../../../core/address.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { Work } from '../../../host/commands/command.js';
+import { slowVotersHint } from '../api/voters.js';
 import type { VoterStatus } from '../machine/answers.js';
 
 /** What these commands need of the voters. */
@@ -24,7 +25,7 @@ export async function showVoters({ print }: Work, voters: ShownVoters): Promise<
   if (!hasLeader) {
     throw new ClusterError(
       'quorum-lost',
-      'no voter leads: a majority must run, and the first start needs all voters with the same --registry',
+      `no voter leads: a majority must run, and the first start needs all voters with the same --registry. ${slowVotersHint}`,
     );
   }
 }

@@ -5,6 +5,7 @@ import { atGrid, nextOnGrid } from '../../../core/time/grid.js';
 import type { Answer, Result } from '../machine/answers.js';
 import { type Command, encodeCommands, encodeQueries, type Query } from '../machine/requests.js';
 import type { ChangeFollower } from '../api/registry-backend.js';
+import { slowVotersHint } from '../api/voters.js';
 import type { Channel } from './channel.js';
 import { type FinderDeps, LeaderFinder } from './leader-finder.js';
 
@@ -191,7 +192,7 @@ function isWrite(request: Command | Query): boolean {
 
 function outageError({ index, faults }: LeaderFinder, addresses: readonly string[], mayHaveRun: boolean): ClusterError {
   const guess = index === 0 ? 'their first start needs all of them' : 'start the voters that are down';
-  const todo = faults.length > 0 ? faults.join('; ') : guess;
+  const todo = faults.length > 0 ? faults.join('; ') : `${guess}. ${slowVotersHint}`;
   const text = `no majority of the voters answers (asked: ${addresses.join(', ')}); ${todo}`;
   if (mayHaveRun) return new ClusterError('link-lost', `the result of the write is unknown: ${text}`);
   return new ClusterError('quorum-lost', text);

@@ -37,7 +37,7 @@ describe('registry/embedded: whole nodes', function nodes() {
     const start = (name: string) =>
       cluster.settle(cluster.start(name, { seeds: [], advertise: `other-${name}:1`, data: 'data', registry, logger }));
     const [a, b] = [await start('a'), await start('b')];
-    await assert.rejects(cluster.settle(a.registry.put('/k', '')), /quorum-lost.*first start needs all/);
+    await assert.rejects(cluster.settle(a.registry.put('/k', '')), /quorum-lost.*first start needs all.*too slow/);
     await cluster.until(() => warnings.some((fields) => fields.includes('"missing":["c:7700"]')));
     await start('c');
     await cluster.until(() => b.registry.state === 'connected');
@@ -64,6 +64,15 @@ describe('registry/embedded: whole nodes', function nodes() {
       assert.equal((await cluster.settle(bus.request('/ping', 1))).value, 'pong');
     });
   }
+
+  it('names slow voters as a cause when all run and none leads @slow', async () => {
+    const { cluster, names } = await startVoters(3);
+    const { registry } = await cluster.settle(cluster.start('client'));
+    await cluster.settle(registry.put('/k', 'old'));
+    for (const name of names) cluster.network.machine(name).loop.pause(10_000);
+    await cluster.pass(3000);
+    await assert.rejects(cluster.settle(registry.get('/k')), /quorum-lost.*are down.*too slow.*CPU.*disks/);
+  });
 
   it('reports its states, lists itself again after a loss, or stops if onLost says so', async () => {
     const { cluster, options } = await startVoters(1);
