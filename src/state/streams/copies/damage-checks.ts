@@ -56,6 +56,8 @@ export class SuccessorCheck {
   #term: string | undefined;
   /** For each holder, the sequence before which it has everything. */
   readonly #checked = new Map<string, number>();
+  /** What the log last said about a holder of an earlier release. */
+  #told: string | undefined;
 
   constructor(held: HeldStream, parts: CopyParts) {
     this.#held = held;
@@ -75,11 +77,25 @@ export class SuccessorCheck {
     const { log, row } = this.#held;
     const first = this.#checked.get(node) ?? log.first;
     if (first >= log.end) return true;
+    if (this.#parts.dataNodes().some(({ name, isCurrent }) => name === node && !isCurrent)) {
+      this.#tellOfEarlier(node);
+      return false;
+    }
     const request = { stream: row.stream, id: row.id, first, next: log.end };
     const { next, damaged } = await this.#parts.peer(node).check(request);
     for (const range of damaged) if (await this.#hasRecords(range)) return false;
     this.#checked.set(node, next);
     return next >= log.end;
+  }
+
+  /** An earlier release cannot check its records, so the files stay. That harms only a node that must begin its copy again. */
+  #tellOfEarlier(holder: string): void {
+    const { lacksFiles, row } = this.#held;
+    const text = lacksFiles
+      ? 'a copy of a stream has lost files, and a home of an earlier release cannot fill it again: update the home'
+      : 'an old copy of a stream stays until its holders are updated';
+    if (text !== this.#told) this.#parts.logger[lacksFiles ? 'warn' : 'info'](text, { stream: row.stream, holder });
+    this.#told = text;
   }
 
   async #hasRecords({ first, next }: SequenceRange): Promise<boolean> {

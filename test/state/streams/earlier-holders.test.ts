@@ -1,0 +1,65 @@
+import assert from 'node:assert/strict';
+import { mock } from 'node:test';
+import { ClusterError } from '../../../src/core/errors.js';
+import { silentLogger } from '../../../src/core/logger.js';
+import { CopiedStreams } from '../../../src/state/streams/copies/copied-streams.js';
+import { StreamDirectory } from '../../../src/state/streams/stream-directory.js';
+import { HolderCluster } from './holder-cluster.js';
+
+describe('a stream whose home has an earlier release', () => {
+  let nodes: HolderCluster;
+  let lines: string[];
+
+  beforeEach(async () => {
+    lines = [];
+    const note = (level: string) => (text: string, fields?: object) => {
+      if (fields !== undefined && 'stream' in fields) lines.push(`${level}: ${text}`);
+    };
+    nodes = new HolderCluster(['a', 'b', 'c'], { logger: { ...silentLogger, warn: note('warn'), info: note('info') } });
+    await nodes.start('a', 'b');
+    await nodes.define('a', { copies: 2 });
+    await nodes.append('a', 'the first');
+  });
+
+  afterEach(() => {
+    mock.restoreAll();
+    nodes.killAll();
+  });
+
+  it('keeps an old copy without a warning, and deletes it after the update @slow', async () => {
+    await nodes.start('c');
+    nodes.cluster.kill('b', 'reset');
+    await nodes.cluster.pass(12_000);
+    assert.equal((await nodes.info('a')).copy, 'c');
+    pretendOnlyBIsUpdated();
+    await nodes.start('b');
+    await nodes.cluster.pass(2000);
+    assert.deepEqual(lines, ['info: an old copy of a stream stays until its holders are updated']);
+    assert.deepEqual(nodes.holders(), ['a', 'b', 'c']);
+    mock.restoreAll();
+    await nodes.cluster.pass(1000);
+    assert.deepEqual(nodes.holders(), ['a', 'c']);
+  });
+
+  it('warns that a copy with lost files waits for the update, and fills it then @slow', async () => {
+    pretendOnlyBIsUpdated();
+    nodes.cluster.disk('b').remove(/jobs.*\.segment$/);
+    await nodes.cluster.pass(20_000);
+    assert.equal(lines.filter((line) => /^warn: .*update the home/.test(line)).length, 1, lines.join('\n'));
+    assert.doesNotMatch(lines.join('\n'), /not agreed/);
+    mock.restoreAll();
+    await nodes.cluster.pass(10_000);
+    assert.equal((await nodes.append('a', 'the last')).copies, 2);
+  });
+
+  /** An earlier release offers its data folder without details, and serves no check. */
+  function pretendOnlyBIsUpdated(): void {
+    const dataNodes = Reflect.get(StreamDirectory.prototype, 'dataNodes');
+    mock.method(StreamDirectory.prototype, 'dataNodes', function earlier(this: StreamDirectory) {
+      return dataNodes.call(this).map((node) => Object.assign(node, { isCurrent: node.name === 'b' }));
+    });
+    const error = new ClusterError('incompatible', 'method check is not served');
+    mock.method(CopiedStreams.prototype, 'check', () => Promise.reject(error));
+    lines.length = 0;
+  }
+});
