@@ -1,9 +1,9 @@
-import type { Takers } from '../takers/api.js';
+import type { ServedStreams } from '../takers/api.js';
 import { AppendLine } from './append-line.js';
 import type { NodeStreamParts } from './stream-context.js';
 
 /** Appends the events that wait for their acknowledgement on this node. They become the same records as recorded ones, and have an id. */
-export function createKeptAppends(parts: NodeStreamParts): Parameters<Takers['serveStreams']>[0] {
+export function createKeptAppends(parts: NodeStreamParts): ServedStreams['append'] {
   const lines = new Map<string, AppendLine>();
   return (stream, { topic, value, headers, source, id }, isOnBeat) => {
     const line = lines.get(stream) ?? new AppendLine(stream, parts);

@@ -96,7 +96,10 @@ export class NodeStreams implements Streams {
       canMerge: (stream) => hasCopies(stream) && this.definitionOf(stream)?.strict !== true,
       hostOf: (stream) => this.hostOf(stream),
     };
-    parts.takers?.serveStreams(createKeptAppends(this.#streamParts));
+    parts.takers?.serveStreams({
+      append: createKeptAppends(this.#streamParts),
+      holdersOf: (stream) => parts.directory.holdersOf(stream),
+    });
   }
 
   /** All readers of the node share it. */
@@ -417,7 +420,8 @@ export class NodeStreams implements Streams {
     if (place === undefined) throw new ClusterError('not-found', `there is no stream ${name}`);
     const host = place.home === self ? local : findHost(place.home);
     if (host !== undefined && place.present) return host;
-    throw new ClusterError('unavailable', `node ${place.home}, the home of stream ${name}, is away`);
+    const state = host === undefined ? 'is away' : 'runs, but does not serve it now';
+    throw new ClusterError('unavailable', `node ${place.home}, the home of stream ${name}, ${state}`);
   }
 }
 

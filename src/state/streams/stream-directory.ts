@@ -98,6 +98,12 @@ export class StreamDirectory {
     return remembered === undefined ? undefined : { ...remembered, present: false };
   }
 
+  /** The home that `find` gives, and its copies. */
+  holdersOf(name: string): readonly string[] {
+    const place = this.find(name);
+    return place === undefined ? [] : [...new Set([place.home, place.copy ?? place.home, ...(place.copies ?? [])])];
+  }
+
   /** Every present node that says it is the home, this one included. */
   *present(name: string): Generator<StreamPlace> {
     for (const node of this.#table.nodes()) {

@@ -48,10 +48,18 @@ export interface Takers extends Keeper {
   mayBeListed(kind: TakerKind, name: string): boolean;
   /** Runs a function when the reports that wait now go to their takers, so that what it sends shares their writes. That is within one beat. */
   withReports(run: () => void): void;
-  /** Says how this node appends to any stream. `isOnBeat`: many reports come, and this one has waited for others. */
-  serveStreams(append: (stream: string, event: KeptEvent, isOnBeat: boolean) => Promise<unknown>): void;
+  /** Says how this node reaches any stream. */
+  serveStreams(streams: ServedStreams): void;
   /** Like `keep`, for an event that nobody sends again: it waits for the takers without a limit. Throws like `publish`. */
   keepOutput(topic: string, value: unknown, options: PublishOptions & { readonly id: string }): KeptOutput;
+}
+
+/** The streams of the cluster, as the keeper uses them. */
+export interface ServedStreams {
+  /** `isOnBeat`: many reports come, and this one has waited for others. */
+  append(stream: string, event: KeptEvent, isOnBeat: boolean): Promise<unknown>;
+  /** The home and the copies that this node last knew of, also those that are away. */
+  holdersOf(stream: string): readonly string[];
 }
 
 /** What became of an output. */

@@ -1,5 +1,6 @@
 import type { Concern } from '../../host/concerns.js';
 import { awaitedRoot, entryToPath, type TakerEntry, takerId } from './taker-entry.js';
+import type { Silence } from './taker-line.js';
 
 const namesMax = 5;
 
@@ -18,8 +19,27 @@ export function findAwaitedConcern(takers: Iterable<TakerEntry>): Concern | unde
   };
 }
 
-/** What an operator can do about a taker that takes nothing. */
-export function toRemedy(taker: TakerEntry): string {
+/** Explains a taker that takes nothing. `nodes` run it or keep its data. Nobody is told to give it up while one of them is a member. */
+export function explainSilence(
+  taker: TakerEntry,
+  nodes: readonly string[],
+  isMember: (node: string) => boolean,
+): Silence {
+  const running = nodes.filter(isMember);
+  if (running.length === 0 || taker.isAwaited === true) {
+    return { cause: 'it is away', remedy: toRemedy(taker), isAway: true };
+  }
+  const away = nodes.filter((node) => !running.includes(node));
+  const start = away.length === 0 ? '' : ` Start the nodes that are away (${away.join(', ')}).`;
+  return {
+    cause: 'it does not answer in time',
+    remedy: `Check the disk and the load of its running nodes (${running.join(', ')}), and whether the registry answers.${start} Reports then go on by themselves.`,
+    isAway: false,
+  };
+}
+
+/** What an operator can do about a taker that is away. */
+function toRemedy(taker: TakerEntry): string {
   const { kind, name, isAwaited } = taker;
   const path = entryToPath({ kind, name, isAwaited });
   return isAwaited === true

@@ -24,6 +24,7 @@ import type {
   KeepOutcome,
   KeptEvent,
   KeptOutput,
+  ServedStreams,
   Taker,
   TakerClaim,
   TakerDirectory,
@@ -31,12 +32,12 @@ import type {
   TakerRole,
   Takers,
 } from './api.js';
-import { findAwaitedConcern, toRemedy } from './awaited-concern.js';
+import { explainSilence, findAwaitedConcern } from './awaited-concern.js';
 import { Beat } from './beat.js';
 import { Keeping } from './keeping.js';
 import { OwnTakers } from './own-takers.js';
 import { awaitedRoot, entryToPath, type TakerEntry, takerId } from './taker-entry.js';
-import { type Delivery, TakerLine } from './taker-line.js';
+import { type Delivery, type Silence, TakerLine } from './taker-line.js';
 import { leaseMs, TakerList } from './taker-list.js';
 import { TakerMemory } from './taker-memory.js';
 import { takersContract } from './takers-contract.js';
@@ -72,7 +73,7 @@ export class NodeTakers implements Takers, TakerDirectory {
   readonly #idPrefix: string;
   #idCount = 0;
   #client: ServiceClient<typeof takersContract.methods> | undefined;
-  #append: Parameters<Takers['serveStreams']>[0] | undefined;
+  #streams: ServedStreams | undefined;
   #memory: TakerMemory | undefined;
   #clearAwaited: (() => void) | undefined;
   #freshMs = 0;
@@ -227,8 +228,8 @@ export class NodeTakers implements Takers, TakerDirectory {
     return !this.#list.isFresh || this.#list.newest.has(takerId({ kind, name }));
   }
 
-  serveStreams(append: Parameters<Takers['serveStreams']>[0]): void {
-    this.#append = append;
+  serveStreams(streams: ServedStreams): void {
+    this.#streams = streams;
   }
 
   /** The bus comes first, so that the outputs of a rule do not overtake their event. */
@@ -285,24 +286,32 @@ export class NodeTakers implements Takers, TakerDirectory {
     const id = takerId(taker);
     const known = this.#lines.get(id);
     if (known !== undefined) return known;
-    const [host, { newest }] = [this.#host, this.#list];
+    const host = this.#host;
     const line = new TakerLine({
       id,
       clock: host.environment.clock,
       concerns: concernsOf(host),
-      get remedy() {
-        return toRemedy(newest.get(id) ?? taker);
-      },
+      explain: () => this.#explain(this.#list.newest.get(id) ?? taker),
       send: (delivery, isFirst) => this.#send(id, delivery, isFirst),
     });
     this.#lines.set(id, line);
     return line;
   }
 
+  #explain(taker: TakerEntry): Silence {
+    const { name: self, clusterParts } = this.#host;
+    const nodes =
+      taker.kind === 'stream'
+        ? (this.#streams?.holdersOf(taker.name) ?? [])
+        : [...this.#list.entriesOf(takerId(taker))].flatMap(([, { node }]) => node ?? []);
+    const isMember = (node: string): boolean => node === self || clusterParts.membership.findMember(node) !== undefined;
+    return explainSilence(taker, nodes.toSorted(), isMember);
+  }
+
   #send(id: string, { event, key }: Delivery, isFirst: boolean): Promise<unknown> | undefined {
     const taker = this.#list.newest.get(id);
     if (taker === undefined) return Promise.resolve();
-    if (taker.group === undefined) return this.#append?.(taker.name, event, this.#beat.isOn);
+    if (taker.group === undefined) return this.#streams?.append(taker.name, event, this.#beat.isOn);
     const own = this.#own.find(id);
     const node = own?.isLocalFirst === true ? undefined : this.#findOther(taker, taker.group, event.topic, key);
     if (node !== undefined) return this.#client?.take({ taker: id, event }, { node, timeoutMs: takeMs });
@@ -405,7 +414,8 @@ export class NodeTakers implements Takers, TakerDirectory {
         subject: 'reports of devices',
         message:
           'This node acknowledges none, because it cannot ask the registry which streams, bridges and rules take them.',
-        remedy: 'Bring a majority of the voters back, or repair the network. The node goes on by itself.',
+        remedy:
+          'Bring a majority of the voters back, or repair the network. If all voters run, check their CPU load and their disks. The node goes on by itself.',
       });
     }
   }

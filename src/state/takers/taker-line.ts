@@ -14,10 +14,19 @@ export interface Delivery {
   readonly done: (error?: ClusterError) => void;
 }
 
+/** What is known of a taker that takes nothing. */
+export interface Silence {
+  /** It is shown if the taker has given no error. */
+  readonly cause: string;
+  readonly remedy: string;
+  /** None of its nodes is a member. */
+  readonly isAway: boolean;
+}
+
 /** What a line needs. */
 export interface TakerLineDeps {
   readonly id: string;
-  readonly remedy: string;
+  readonly explain: () => Silence;
   readonly clock: Clock;
   readonly concerns: Concerns;
   /** Gives the event to the taker. Returns `undefined` if no node runs it. Unless `isFirst`, an earlier attempt may still be on its way. */
@@ -37,6 +46,8 @@ const stuckPerMs = 5;
 const pauseMaxMs = 5000;
 /** Longer than a takeover. */
 const concernAfterMs = 10_000;
+/** Devices may have moved to other nodes, and then no success on this one shows that a running taker works again. */
+const idleConcernMs = 60_000;
 /** Further events with a deadline get `overloaded`. Their rules limit those without one. */
 const deliveriesMax = 100_000;
 
@@ -52,6 +63,8 @@ export class TakerLine {
   #lastError: ClusterError | undefined;
   /** Since when events wait, and none has succeeded. */
   #stuckSinceMs: number | undefined;
+  /** When a tick last saw an event that waits. */
+  #waitedAtMs = 0;
   #resendAtMs = 0;
   #clearConcern: (() => void) | undefined;
 
@@ -76,7 +89,7 @@ export class TakerLine {
   /** Ends all deliveries. Without an error, the taker was removed. */
   end(error?: ClusterError): void {
     this.#cancelTimer?.();
-    this.#clearConcern?.();
+    this.#endTrouble();
     for (const delivery of this.#open) this.#finish(delivery, error);
   }
 
@@ -102,12 +115,16 @@ export class TakerLine {
   }
 
   #succeed(delivery: Delivery): void {
+    this.#endTrouble();
+    this.#finish(delivery, undefined);
+  }
+
+  #endTrouble(): void {
     this.#stuckSinceMs = undefined;
     this.#resendAtMs = 0;
     this.#lastError = undefined;
     this.#clearConcern?.();
     this.#clearConcern = undefined;
-    this.#finish(delivery, undefined);
   }
 
   /** Returns true if the failure is final. */
@@ -127,25 +144,43 @@ export class TakerLine {
     if (this.#open.delete(delivery)) delivery.done(error);
   }
 
-  #tick(): void {
-    const { id, clock, concerns, remedy } = this.#deps;
-    if (this.#open.size === 0) {
+  #toCause({ cause }: Silence): string {
+    return this.#lastError === undefined ? cause : withoutCode(this.#lastError.message);
+  }
+
+  #raise(silence: Silence): void {
+    const { id, concerns } = this.#deps;
+    const message = `Reports on its topics are not acknowledged, because it does not take them: ${this.#toCause(silence)}`;
+    this.#clearConcern = concerns.raise({ kind: 'stopped', subject: id, message, remedy: silence.remedy });
+  }
+
+  /** An open concern follows the nodes of the taker also while no event waits. */
+  #tickIdle(nowMs: number): void {
+    if (this.#clearConcern === undefined) {
       this.#cancelTimer?.();
       this.#cancelTimer = undefined;
       return;
     }
+    const silence = this.#deps.explain();
+    if (silence.isAway || nowMs - this.#waitedAtMs < idleConcernMs) this.#raise(silence);
+    else this.#endTrouble();
+  }
+
+  #tick(): void {
+    const { id, clock, explain } = this.#deps;
     const nowMs = clock.now();
-    const why = this.#lastError === undefined ? 'it is away' : withoutCode(this.#lastError.message);
-    if (nowMs - (this.#stuckSinceMs ??= nowMs) >= concernAfterMs) {
-      const message = `Reports on its topics are not acknowledged, because it does not take them: ${why}`;
-      this.#clearConcern = concerns.raise({ kind: 'stopped', subject: id, message, remedy });
-    }
+    if (this.#open.size === 0) return this.#tickIdle(nowMs);
+    this.#waitedAtMs = nowMs;
+    if (nowMs - (this.#stuckSinceMs ??= nowMs) >= concernAfterMs) this.#raise(explain());
     let late: ClusterError | undefined;
     let isSending = nowMs >= this.#resendAtMs;
     let sentCount = 0;
     for (const delivery of this.#open) {
       if (nowMs >= delivery.untilMs) {
-        late ??= new ClusterError('deadline-exceeded', `${id} has not taken the event in time: ${why}`);
+        late ??= new ClusterError(
+          'deadline-exceeded',
+          `${id} has not taken the event in time: ${this.#toCause(explain())}`,
+        );
         this.#finish(delivery, late);
       } else if (isSending && this.#unsent.delete(delivery)) {
         isSending = this.#send(delivery, false);

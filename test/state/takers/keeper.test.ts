@@ -80,12 +80,35 @@ describe('state/takers', () => {
         .list()
         .filter(({ subject }) => subject === 'rule pass');
     assert.equal(concerns().length, 1);
+    assert.match(concernOf('b', 'rule pass'), /it is away Start its node.*registry delete/);
     await start('a');
+    assert.doesNotMatch(concernOf('b', 'rule pass'), /away|delete/);
     assert.equal(await keep('b', 1, { timeoutMs: 1000 }), 'retry');
     await cluster.pass(62_000);
     assert.equal(await keep('b', 1), 'kept');
     assert.deepEqual(concerns(), []);
   });
+
+  for (const [subject, node] of [
+    ['stream s', 'a'],
+    ['stream s', 'b'],
+    ['rule n', 'b'],
+  ] as const) {
+    it(`says on ${node} that ${subject} is slow while disks hang, until a report passes @slow`, async () => {
+      const rule = '{ name: n, from: /in/**, window: { count: 3 }, aggregate: { total: { sum: value } }, to: /out }';
+      await cluster.settle(cluster.node('a').streams.define('s', { topics: ['/in/**'] }));
+      await cluster.settle(Promise.all(names.map((name) => startRule(name, rule))));
+      assert.equal(await keep(node, 1), 'kept');
+      for (const name of names) cluster.disk(name).faults.delayMaxMs = 40_000;
+      assert.equal(await keep(node, 2, { timeoutMs: 30_000 }), 'retry');
+      assert.match(concernOf(node, subject), /disk.*load.*registry/);
+      assert.doesNotMatch(concernOf(node, subject), /away|Start|remove|delete/);
+      for (const name of names) cluster.disk(name).faults.delayMaxMs = 2;
+      await cluster.pass(45_000);
+      assert.equal(await keep(node, 3), 'kept');
+      assert.equal(concernOf(node, subject), '');
+    });
+  }
 
   it('does not wait for a paused rule, an ended rule or a removed stream @slow', async () => {
     const started = await cluster.settle(startRule('a', passOn));
@@ -132,6 +155,12 @@ describe('state/takers', () => {
 
   async function keep(name: string, value: unknown, options?: KeepOptions): Promise<string> {
     return (await cluster.settle(must(keeperOf(cluster.node(name)), 'a keeper').keep('/in/x', value, options))).kind;
+  }
+
+  function concernOf(name: string, subject: string): string {
+    const concerns = concernsOf(cluster.node(name)).list();
+    const found = concerns.find((one) => one.kind === 'stopped' && one.subject === subject);
+    return found === undefined ? '' : `${found.message} ${found.remedy}`;
   }
 
   function read(stream: string): Promise<unknown[]> {

@@ -14,7 +14,7 @@ describe('the line to a taker', () => {
     let isFull = true;
     const line = new TakerLine({
       id: 'stream s',
-      remedy: '',
+      explain: () => ({ cause: '', remedy: '', isAway: false }),
       clock,
       concerns: new Concerns(clock),
       send: ({ event }) => {
@@ -33,4 +33,32 @@ describe('the line to a taker', () => {
     await clock.runAsync(1000);
     assert.deepEqual(taken, ids);
   });
+
+  for (const [end, isAway, waitMs, count] of [
+    ['ends its concern with the next success', false, 0, 0],
+    ['ends the concern about a running taker when no event has waited for a minute', false, 61_000, 0],
+    ['keeps the concern about a taker that is away, although no event waits', true, 61_000, 1],
+  ] as const) {
+    it(end, async () => {
+      const clock = new Simulator({ seed: 1 });
+      const concerns = new Concerns(clock);
+      const line = new TakerLine({
+        id: 'stream s',
+        explain: () => ({ cause: '', remedy: '', isAway }),
+        clock,
+        concerns,
+        send: ({ event }) => (event.id === 'passes' ? Promise.resolve() : new Promise(() => undefined)),
+      });
+      const add = (id: string): void => {
+        const event = { topic: '/in', value: 0, headers: {}, source: 'a', id };
+        line.add({ event, key: undefined, untilMs: clock.now() + 20_000, done: () => undefined });
+      };
+      add('hangs');
+      await clock.runAsync(21_000);
+      assert.equal(concerns.list().length, 1);
+      if (waitMs === 0) add('passes');
+      await clock.runAsync(waitMs + 1);
+      assert.equal(concerns.list().length, count);
+    });
+  }
 });
