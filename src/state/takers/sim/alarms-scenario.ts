@@ -4,6 +4,7 @@ import { readField } from '../../../core/errors.js';
 import { pickRandom, type Random } from '../../../core/random.js';
 import { endsInTime, sleep } from '../../../core/time/waiting.js';
 import { SimRules, textToRules } from '../../../features/rules/sim/sim-rules.js';
+import { beginDiskOutage, diskOutages } from '../../../io/storage/sim/disk-outages.js';
 import { withCopies } from '../../../testing/sim-cluster.js';
 import { addCount, type SimOutcome, type SimScenario, toOutcome } from '../../../testing/sim-scenario.js';
 import { keeperOf } from '../api/keeper-of.js';
@@ -14,12 +15,12 @@ export const alarmsScenario: SimScenario = {
   name: 'alarms',
   weight: 25,
   summary:
-    'devices get hot and cool again, and repeat old reports through any node, while each node in turn is killed, paused, cut off or stopped: each alarm changes exactly when the reports of its device do',
+    'devices get hot and cool again, and repeat old reports through any node, while each node in turn is killed, paused, cut off or stopped, or has a full or hanging disk: each alarm changes exactly when the reports of its device do',
   run: (seed) => new AlarmsRun(seed).run(),
 };
 
 const names = ['a', 'b', 'c'];
-const faultKinds = ['reset', 'pause', 'cut', 'silent', 'stop'] as const;
+const faultKinds = ['reset', 'pause', 'cut', 'silent', 'stop', ...diskOutages] as const;
 const rule = "{ name: hot, from: '/in/{device}', each: device, alarm: { raise: value } }";
 const senders = 6;
 const patienceMs = 8000;
@@ -121,13 +122,19 @@ class AlarmsRun {
     const kind = faultKinds[number % faultKinds.length] ?? 'reset';
     const awayMs = pickRandom(this.#random, [1000, 7000]);
     addCount(this.#counts, kind);
-    // Devices still reach a node that is cut off.
+    let repairDisk: (() => void) | undefined;
+    // Devices still reach a node that is cut off or has no working disk.
     if (kind === 'cut') cluster.network.faults.isolate(name);
-    else this.#ready.delete(name);
-    if (kind === 'stop') await cluster.settle(cluster.stop(name));
-    else if (kind === 'pause') cluster.network.machine(name).loop.stall(awayMs, 'timer');
-    else if (kind !== 'cut') cluster.kill(name, kind);
+    else if (kind === 'full' || kind === 'hanging') {
+      repairDisk = beginDiskOutage(cluster.disk(name), kind, this.#random);
+    } else {
+      this.#ready.delete(name);
+      if (kind === 'stop') await cluster.settle(cluster.stop(name));
+      else if (kind === 'pause') cluster.network.machine(name).loop.stall(awayMs, 'timer');
+      else cluster.kill(name, kind);
+    }
     await cluster.pass(awayMs);
+    repairDisk?.();
     cluster.network.faults.heal();
     if (!cluster.running.includes(name)) await this.#rules.start(name);
     this.#ready.add(name);
