@@ -40,11 +40,17 @@ export class UnreadBytes {
     return before === 0 || count === 0 ? change * chunk.length : 0;
   }
 
+  /** For `SlowReader`. The bytes of a chunk, divided among its readers. */
+  partOf(chunk: Uint8Array): number {
+    return chunk.length / (this.#chunks.get(chunk) ?? 1);
+  }
+
   /** It frees a quarter, so that the readers are rarely sorted. */
   #closeLargest(): void {
     this.#isClosing = true;
     try {
-      for (const reader of [...this.#readers].toSorted((left, right) => right.bytes - left.bytes)) {
+      const weighed = Array.from(this.#readers, (reader) => ({ reader, weight: reader.weigh() }));
+      for (const { reader } of weighed.toSorted((left, right) => right.weight - left.weight)) {
         if (this.#bytes <= this.#bytesMax * 0.75) return;
         this.#onClosed(reader.bytes);
         reader.end();
@@ -73,6 +79,11 @@ export class SlowReader {
 
   get bytes(): number {
     return this.#ownBytes + this.#chunkBytes;
+  }
+
+  /** Its part of the memory. To close one of many readers of a chunk frees nothing, so each has only a part of it. */
+  weigh(): number {
+    return this.#chunks.reduce((sum, chunk) => sum + this.#all.partOf(chunk), this.#ownBytes);
   }
 
   /** Says how many bytes wait now, without those of `hold`. */

@@ -23,6 +23,15 @@ describe('the bytes that wait for all clients', () => {
     assert.deepEqual([unread.bytes, unread.isCrowded], [4, false]);
   });
 
+  it('spare the readers of a shared chunk, if closing another one frees more', () => {
+    const closed: string[] = [];
+    const unread = new UnreadBytes(100);
+    const chunk = new Uint8Array(40);
+    for (let count = 0; count < 10; count += 1) new SlowReader(unread, () => closed.push('shares')).hold(chunk);
+    for (const bytes of [31, 30]) new SlowReader(unread, () => closed.push(`owns ${bytes}`)).count(bytes);
+    assert.deepEqual([closed, unread.bytes], [['owns 31'], 70]);
+  });
+
   it('count a shared chunk once, until its last reader has ended', () => {
     const unread = new UnreadBytes(100);
     const chunk = new Uint8Array(60);
