@@ -140,7 +140,7 @@ export class RsocketLink implements Link, RsocketEffects {
     this.#peer = peer;
     this.#state = 'up';
     if (this.#unread !== undefined && !this.isDialer && (peer.role === 'stock' || peer.account !== undefined)) {
-      this.#reader = new SlowReader(this.#unread, () => this.#finish('reset', true));
+      this.#reader = new SlowReader(this.#unread, () => this.#cut());
     }
     this.engine.trust(peer.capabilities, peer.account === undefined ? undefined : this.#options.accountPayloadMaxBytes);
   }
@@ -256,8 +256,14 @@ export class RsocketLink implements Link, RsocketEffects {
     this.#onMoved();
   }
 
+  /** After an orderly end of the link, the connection still sends what it has. */
   #countUnread(): void {
-    this.#reader?.count(this.engine.bufferedBytes);
+    this.#reader?.count(this.#state === 'ended' ? this.connection.bufferedBytes : this.engine.bufferedBytes);
+  }
+
+  #cut(): void {
+    if (this.#state === 'ended') this.connection.destroy();
+    else this.#finish('reset', true);
   }
 
   #onMoved(): void {
@@ -271,6 +277,7 @@ export class RsocketLink implements Link, RsocketEffects {
   }
 
   #onClosed(reason: ConnectionEnd): void {
+    this.#reader?.end();
     this.#finish(reason === 'reset' || reason === 'failed' ? 'reset' : 'closed', true);
   }
 
@@ -310,7 +317,7 @@ export class RsocketLink implements Link, RsocketEffects {
     if (this.#state === 'ended') return;
 
     this.#state = 'ended';
-    this.#reader?.end();
+    if (isDead) this.#reader?.end();
     this.#cancelTick?.();
     this.engine.freeze();
     if (isDead) this.connection.destroy();

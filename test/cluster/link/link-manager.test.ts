@@ -653,6 +653,29 @@ describe('RSocket clients', () => {
     await world.stop();
   });
 
+  it('count their unread answers until the connection is closed, also after they have ended the link', async () => {
+    const unread = new UnreadBytes(Infinity);
+    const { world, node, dial } = await withRawClients({ authenticate: async () => 'reader' }, unread);
+    node.links.serve('rpc', ({ stream }) => {
+      stream.nextAndComplete(emptyBytes, new Uint8Array(4_000_000));
+      return new RecordingSink();
+    });
+    const ends: unknown[] = [];
+    const { connection } = await dial();
+    connection.pause();
+    connection.write(
+      Uint8Array.from([...setupBytes('message/x.rsocket.composite-metadata.v0'), 0, 0, 6, 0, 0, 0, 1, 0x10, 0]),
+    );
+    await world.until(() => unread.bytes > 0);
+    node.links.listen((event) => ends.push(event));
+    const connectionError = [0, 0, 10, 0, 0, 0, 0, 0x2c, 0, 0, 0, 1, 1];
+    connection.write(Uint8Array.from(connectionError));
+    await world.until(() => ends.length > 0);
+    assert.ok(unread.bytes > 0);
+    await world.until(() => unread.bytes === 0);
+    await world.stop();
+  });
+
   for (const [outcome, name, hookMs] of [
     ['are served', 'browser-1', 4000],
     ['are refused', undefined, 100],
