@@ -14,6 +14,7 @@ import { SlowReader, type UnreadBytes } from '../io/transport/unread-bytes.js';
 const waitingBytesMax = 1024 * 1024;
 /** Viewers of live data at a time. */
 const viewersMax = 100;
+const clientGone = 'the client has gone';
 
 /** Nothing of the page comes from another site, and no other site may show it in a frame. */
 const safety: Readonly<Record<string, string>> = {
@@ -36,6 +37,7 @@ export class HttpListener {
   readonly #port: ConsolePort;
   readonly #unread: UnreadBytes;
   readonly #readers = new WeakMap<Socket, SlowReader>();
+  readonly #closings = new WeakMap<Socket, CancelSource>();
   readonly #viewers = new Set<ServerResponse>();
 
   constructor(app: ConsoleApp, logger: Logger, port: ConsolePort, unread: UnreadBytes) {
@@ -61,7 +63,9 @@ export class HttpListener {
 
   async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const gone = new CancelSource();
-    response.on('close', () => gone.cancel('the client has gone'));
+    response.on('close', () => gone.cancel(clientGone));
+    // An answer that waits behind another one has no socket yet, and gets no `close` if the client leaves.
+    if (response.socket === null) gone.listen(this.#closingOf(request.socket).listen(() => gone.cancel(clientGone)));
     if ('encrypted' in request.socket) response.setHeader('strict-transport-security', 'max-age=86400');
     const folder = findFolderWithoutSlash(request);
     if (folder !== undefined) {
@@ -94,9 +98,19 @@ export class HttpListener {
     if (known !== undefined) return known;
     const reader = new SlowReader(this.#unread, () => socket.destroy());
     this.#readers.set(socket, reader);
-    if (socket.destroyed) reader.end();
-    else socket.once('close', () => reader.end());
+    this.#closingOf(socket).listen(() => reader.end());
     return reader;
+  }
+
+  /** One listener on the socket serves all its requests. */
+  #closingOf(socket: Socket): CancelSource {
+    const known = this.#closings.get(socket);
+    if (known !== undefined) return known;
+    const closing = new CancelSource();
+    this.#closings.set(socket, closing);
+    if (socket.destroyed) closing.cancel();
+    else socket.once('close', () => closing.cancel());
+    return closing;
   }
 
   async #runLive(response: ServerResponse, { run }: LiveAnswer, gone: CancelSource): Promise<void> {
@@ -108,9 +122,10 @@ export class HttpListener {
     // The last one is for nginx, which would collect events before it passes them on.
     response.writeHead(200, { ...safety, 'content-type': 'text/event-stream', 'x-accel-buffering': 'no' });
     response.flushHeaders();
-    const reader = this.#readerOf(response.req.socket);
+    // One connection can have several live answers, each with bytes of its own.
+    const reader = new SlowReader(this.#unread, () => response.req.socket.destroy());
     const count = (): void => reader.count(response.writableLength);
-    response.once('close', () => reader.count(0));
+    gone.listen(() => reader.end());
     await run((text) => {
       if (response.writableEnded || response.writableLength > waitingBytesMax) return false;
       response.write(text, count);

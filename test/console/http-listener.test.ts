@@ -44,4 +44,29 @@ describe('HTTP clients that do not read', () => {
       assert.deepEqual([closed, held, unread.bytes], [1, 2, 0]);
     });
   }
+
+  it('pay for each live answer that waits behind another one, and end them all when they leave', async () => {
+    let running = 0;
+    const unread = new UnreadBytes(Infinity);
+    const run: LiveAnswer['run'] = async (send, gone) => {
+      running += 1;
+      send('x'.repeat(length));
+      await new Promise((resolve) => gone.listen(resolve));
+      running -= 1;
+    };
+    const app = { answer: async () => ({ run }) } as unknown as ConsoleApp;
+    const port = { findClient: () => 'test' } as unknown as ConsolePort;
+    const server = createServer(new HttpListener(app, silentLogger, port, unread).handle).listen(0, '127.0.0.1');
+    const end = new Promise((resolve) => server.on('connection', (socket) => socket.once('close', resolve)));
+    await once(server, 'listening');
+    const client = connect((server.address() as AddressInfo).port, '127.0.0.1');
+    client.write('GET / HTTP/1.1\r\nhost: test\r\n\r\n'.repeat(3));
+    const areRunning = (): boolean => running === 3;
+    while (!areRunning()) await nextTurn();
+    const held = Math.round(unread.bytes / length);
+    client.destroy();
+    await Promise.all([once(server.close(), 'close'), end]);
+    await nextTurn();
+    assert.deepEqual([held, running, unread.bytes], [3, 0, 0]);
+  });
 });
