@@ -1,3 +1,4 @@
+import { retainerHeader } from '../../cluster/access/system-names.js';
 import { BoundedMap } from '../../core/collections/bounded-map.js';
 import { ClusterError } from '../../core/errors.js';
 import { headersBytesMax, headersMax } from '../../core/limits.js';
@@ -235,7 +236,10 @@ export class Receiver {
 }
 
 function headersOf({ id, headers }: ReceivedMessage): Record<string, string> {
-  return id === undefined ? { ...headers } : { [idHeader]: id, ...headers };
+  const all: Record<string, string> = id === undefined ? { ...headers } : { [idHeader]: id, ...headers };
+  // It would charge an account of this cluster for the message of another system.
+  if (all[retainerHeader] !== undefined) delete all[retainerHeader];
+  return all;
 }
 
 function fits(text: string): boolean {

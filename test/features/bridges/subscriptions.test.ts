@@ -51,6 +51,14 @@ describe('the subscriptions of a bridge', function () {
     assert.equal((await lab.info()).received.published, 2);
   });
 
+  it('let no message name the account that pays for it', async () => {
+    const { lab, deliver } = await openEcho({ subscription: [{ to: '/in' }] });
+    const got: unknown[] = [];
+    lab.node.bus.subscribe('/in', ({ headers }) => void got.push(headers['mqtt-retain'], headers['mqtt-retainer']));
+    await lab.cluster.settle(deliver([{ ...message('1'), headers: { 'mqtt-retain': '1', 'mqtt-retainer': 'anna' } }]));
+    assert.deepEqual(got, ['1', undefined]);
+  });
+
   it('go on after messages that are too large for the dead letters @slow', async () => {
     const { lab, deliver } = await openEcho({ subscription: [{ to: '/in', decode: 'json' }] });
     const headers = Object.fromEntries(Array.from({ length: 10 }, (_, n) => [`h${n}`, 'x'.repeat(8000)]));
