@@ -42,7 +42,8 @@ export function selects(selector: string, device: string, labels: Labels): boole
 
 function selectsOwn(selector: string, device: string, labels: Labels): boolean {
   const [, label, value] = labelSelector.exec(selector) ?? [];
-  if (label !== undefined) return labels[label] === value;
+  // A tenant chooses its labels, so they mean nothing outside of it.
+  if (label !== undefined) return labels[label] === value && findTenant(device) === undefined;
   return (
     selector === '*' || selector === device || (selector.endsWith('/*') && device.startsWith(selector.slice(0, -1)))
   );

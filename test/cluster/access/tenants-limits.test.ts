@@ -46,6 +46,51 @@ describe('the share of a tenant', () => {
     );
   });
 
+  it('counts the properties of its retained messages', async () => {
+    await addTenant('writer', 'retainedBytesMax: 200');
+    const client = await site.connect('admin@writer', 'c');
+    const long = 'x'.repeat(200);
+    const all = [
+      { userProperties: { name: long } },
+      { userProperties: { [long]: 'value' } },
+      { contentType: long },
+      { responseTopic: long },
+      { correlationData: Buffer.from(long) },
+      { contentType: 'short' },
+    ];
+    for (const [at, properties] of all.entries()) client.send({ ...message(`t${at}`, 'x', 0, true), properties });
+    await client.turn(100);
+    assert.deepEqual((await subscribe(client, '#')).join().match(/\bt\d/g), ['t5']);
+  });
+
+  it('has its devices outside the scope of another account that names the same label', async () => {
+    const rights = `key: ${key}, view: [devices], subscribe: ['/**']`;
+    await site.plant.apply(
+      `{ kind: account, name: north, ${rights}, devices: [site=north] }`,
+      `{ kind: account, name: helper, ${rights}, devices: [tenant--zeta.site=north] }`,
+      `{ kind: account, name: north, tenant: acme, ${rights}, devices: [site=north] }`,
+    );
+    for (const [user, device] of [
+      ['root', 'lamp/plain'],
+      ['admin@acme', 'lamp/acme'],
+      ['admin@zeta', 'lamp/zeta'],
+    ] as const) {
+      await site.read(user, 'devices/put', { device, entry: { labels: { site: 'north' } } });
+    }
+    await site.plant.pass(1000);
+    const list = async (user: string): Promise<unknown> => (await site.read(user, 'devices')).match(/lamp\/\w+/g);
+    assert.deepEqual(
+      [await list('north'), await list('helper'), await list('north@acme')],
+      [['lamp/plain'], ['lamp/zeta'], ['lamp/acme']],
+    );
+    const may = (user: string, topic: string): boolean =>
+      site.node.parts.access.principalOf(user, 'translates-tenants').allows('subscribe', topic);
+    assert.deepEqual(
+      [may('north', '/device-state/tenant--acme.lamp/acme'), may('north@acme', '/device/lamp/acme/online')],
+      [false, true],
+    );
+  });
+
   for (const tenant of [undefined, 'acme']) {
     for (const way of ['http', 'command'] as const) {
       it(`counts what an account of ${tenant ?? 'no tenant'} retains by ${way} for that account`, async () => {

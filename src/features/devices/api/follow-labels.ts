@@ -2,6 +2,7 @@ import { isLabelSelector, type Labels, selects } from '../../../cluster/access/s
 import type { BusEvent } from '../../../cluster/bus/api.js';
 import { readField } from '../../../core/errors.js';
 import type { Unlisten } from '../../../core/listeners.js';
+import { readLoginName, toClusterName } from '../../../core/tenant-names.js';
 import { every } from '../../../core/time/every.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { hostOf } from '../../../host/host-of.js';
@@ -34,7 +35,7 @@ function followerOf(node: HostNode): LabelFollower {
 class LabelFollower {
   isRead = true;
   readonly #node: HostNode;
-  /** The selectors of each account that has some. */
+  /** The selectors of each account that has some, by the names of the cluster. */
   readonly #byAccount = new Map<string, readonly string[]>();
   #selectors: readonly string[] = [];
   #stops: Unlisten[] = [];
@@ -54,7 +55,8 @@ class LabelFollower {
 
   #onAccount(account: string): void {
     const { devices, speak = [] } = this.#node.parts.access.rightsOf(account);
-    const own = [...devices, ...speak].filter(isLabelSelector);
+    const { tenant } = readLoginName(account);
+    const own = [...devices, ...speak].filter(isLabelSelector).map((selector) => toClusterName(tenant, selector));
     if (own.length > 0) this.#byAccount.set(account, own);
     else if (!this.#byAccount.delete(account)) return;
     const selectors = [...new Set([...this.#byAccount.values()].flat())].toSorted();
