@@ -19,54 +19,81 @@ const answers: Record<string, () => PlainAnswer | LiveAnswer> = {
   }),
 };
 
+/** Runs a server until `use` has ended and its clients have left. `ask` sends requests on a new connection, and waits for their answers to begin. */
+async function serve(
+  unread: UnreadBytes,
+  answer: () => PlainAnswer | LiveAnswer,
+  use: (ask: (count: number) => Promise<Socket>) => Promise<void>,
+): Promise<void> {
+  let open = 0;
+  const app = { answer: async () => ((open -= 1), answer()) } as unknown as ConsoleApp;
+  const port = { findClient: () => 'test' } as unknown as ConsolePort;
+  const server = createServer(new HttpListener(app, silentLogger, port, unread).handle).listen(0, '127.0.0.1');
+  const ends: Promise<unknown>[] = [];
+  server.on('connection', (socket) => ends.push(new Promise((resolve) => socket.once('close', resolve))));
+  await once(server, 'listening');
+  const clients: Socket[] = [];
+  const isAnswered = (): boolean => open === 0;
+  try {
+    await use(async (count) => {
+      const client: Socket = connect((server.address() as AddressInfo).port, '127.0.0.1');
+      clients.push(client);
+      open += count;
+      client.on('error', () => client.destroy()).write('GET / HTTP/1.1\r\nhost: test\r\n\r\n'.repeat(count));
+      while (!isAnswered()) await nextTurn();
+      return client;
+    });
+  } finally {
+    for (const client of clients) client.destroy();
+    await Promise.all([once(server.close(), 'close'), ...ends]);
+    await nextTurn();
+  }
+}
+
 describe('HTTP clients that do not read', () => {
   for (const [kind, answer] of Object.entries(answers)) {
     it(`are closed when too many ${kind} answers wait, and give their room back when they leave`, async () => {
-      let [answered, closed] = [0, 0];
+      let closed = 0;
       const unread = new UnreadBytes(2.9 * length, () => (closed += 1));
-      const app = { answer: async () => ((answered += 1), answer()) } as unknown as ConsoleApp;
-      const port = { findClient: () => 'test' } as unknown as ConsolePort;
-      const server = createServer(new HttpListener(app, silentLogger, port, unread).handle).listen(0, '127.0.0.1');
-      const ends: Promise<unknown>[] = [];
-      server.on('connection', (socket) => ends.push(new Promise((resolve) => socket.once('close', resolve))));
-      await once(server, 'listening');
-      const clients = [0, 1, 2].map(() => {
-        const client: Socket = connect((server.address() as AddressInfo).port, '127.0.0.1');
-        client.on('error', () => client.destroy()).write('GET / HTTP/1.1\r\nhost: test\r\n\r\n');
-        return client;
+      await serve(unread, answer, async (ask) => {
+        await Promise.all([ask(1), ask(1), ask(1)]);
+        assert.equal(Math.round(unread.bytes / length), 2);
       });
-      const isAnswered = (): boolean => answered === clients.length;
-      while (!isAnswered()) await nextTurn();
-      const held = Math.round(unread.bytes / length);
-      for (const client of clients) client.destroy();
-      await Promise.all([once(server.close(), 'close'), ...ends]);
-      await nextTurn();
-      assert.deepEqual([closed, held, unread.bytes], [1, 2, 0]);
+      assert.deepEqual([closed, unread.bytes], [1, 0]);
+    });
+
+    it(`pay for each ${kind} answer that waits behind another one, until they leave`, async () => {
+      const unread = new UnreadBytes(Infinity);
+      await serve(unread, answer, async (ask) => {
+        await ask(3);
+        assert.equal(Math.round(unread.bytes / length), 3);
+      });
+      assert.equal(unread.bytes, 0);
+    });
+
+    it(`give their room back when they have read a ${kind} answer`, async () => {
+      const unread = new UnreadBytes(Infinity);
+      await serve(unread, answer, async (ask) => {
+        const client = await ask(1);
+        while (client.bytesRead < length) await once(client.resume(), 'data');
+        // The server hears of its last write in one of these turns.
+        for (let turn = 0; turn < 3; turn += 1) await nextTurn();
+        assert.equal(unread.bytes, 0);
+      });
     });
   }
 
-  it('pay for each live answer that waits behind another one, and end them all when they leave', async () => {
-    let running = 0;
-    const unread = new UnreadBytes(Infinity);
-    const run: LiveAnswer['run'] = async (send, gone) => {
-      running += 1;
-      send('x'.repeat(length));
+  it('end the live answers that wait behind another one when they leave', async () => {
+    let ended = 0;
+    const run: LiveAnswer['run'] = async (_send, gone) => {
       await new Promise((resolve) => gone.listen(resolve));
-      running -= 1;
+      ended += 1;
     };
-    const app = { answer: async () => ({ run }) } as unknown as ConsoleApp;
-    const port = { findClient: () => 'test' } as unknown as ConsolePort;
-    const server = createServer(new HttpListener(app, silentLogger, port, unread).handle).listen(0, '127.0.0.1');
-    const end = new Promise((resolve) => server.on('connection', (socket) => socket.once('close', resolve)));
-    await once(server, 'listening');
-    const client = connect((server.address() as AddressInfo).port, '127.0.0.1');
-    client.write('GET / HTTP/1.1\r\nhost: test\r\n\r\n'.repeat(3));
-    const areRunning = (): boolean => running === 3;
-    while (!areRunning()) await nextTurn();
-    const held = Math.round(unread.bytes / length);
-    client.destroy();
-    await Promise.all([once(server.close(), 'close'), end]);
-    await nextTurn();
-    assert.deepEqual([held, running, unread.bytes], [3, 0, 0]);
+    await serve(
+      new UnreadBytes(Infinity),
+      () => ({ run }),
+      async (ask) => void (await ask(3)),
+    );
+    assert.equal(ended, 3);
   });
 });

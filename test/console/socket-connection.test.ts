@@ -274,6 +274,9 @@ describe('the connection of a WebSocket client', () => {
     slow.socket.bufferedAmount = 100;
     slow.socket.written();
     deepEqual(slow.sent.at(-1), { type: 'gap', id: 1, count: 1 });
+    slow.socket.bufferedAmount = 50;
+    slow.socket.written();
+    equal(unread.bytes, 50);
     slow.connection.onClosed();
     equal(unread.bytes, 0);
   });

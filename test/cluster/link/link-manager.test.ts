@@ -42,6 +42,29 @@ describe('link manager', () => {
     await world.stop();
   });
 
+  it('closes no link between nodes to make room for clients', async () => {
+    const world = new LinkWorld();
+    world.unread = new UnreadBytes(0);
+    const nodes = [await world.add('a'), await world.add('b')];
+    meet(nodes);
+    await world.until(() => nodes.every((node) => node.links.links().length === 1));
+    const calls = nodes.map((node) => {
+      node.links.serve('rpc', ({ stream }) => {
+        stream.nextAndComplete(emptyBytes, new Uint8Array(1_000_000));
+        return new RecordingSink();
+      });
+      const sink = new RecordingSink();
+      node.links.links()[0]?.open(request({ interaction: 'response' }), sink);
+      return sink;
+    });
+    await world.until(() => calls.every((sink) => sink.isOver));
+    assert.deepEqual(
+      nodes.map(({ events }) => events),
+      [['up b@1'], ['up a@1']],
+    );
+    await world.stop();
+  });
+
   it('keeps one link when both nodes dial at once, for any delays', async () => {
     let raced = 0;
     for (let seed = 1; seed <= 24; seed += 1) {

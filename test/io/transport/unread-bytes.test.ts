@@ -79,7 +79,27 @@ describe('accepted connections that are not read', () => {
       small.client.resume();
       assert.deepEqual([await large.next, await small.next, unread.bytes], ['destroyed', 'drained', 0]);
     });
+
+    it(`give their room back when their clients leave: ${name}`, async () => {
+      const unread = new UnreadBytes(Infinity);
+      const { client, connection, next } = await open(create(unread));
+      for (const bytes of [length, 100]) connection.write(new Uint8Array(bytes));
+      assert.equal(unread.bytes, length + 100);
+      client.resetAndDestroy();
+      await next;
+      assert.equal(unread.bytes, 0);
+    });
   }
+
+  it('do not include one that the node has dialed, as a bridge does', async () => {
+    const unread = new UnreadBytes(Infinity);
+    const connections = new TcpConnections({ clock, unread, writesAtOnce: true });
+    const server = await connections.listen({ host: '127.0.0.1', port: 0 }, (one) => stops.push(() => one.destroy()));
+    const dialed = await connections.dial(server.local, { timeoutMs: 9000 });
+    stops.push(() => [dialed.destroy(), server.close()]);
+    dialed.write(new Uint8Array(length));
+    assert.deepEqual([dialed.bufferedBytes > 0, unread.bytes], [true, 0]);
+  });
 
   it('all keep a packet that they share, and give it back when their clients leave', async () => {
     const unread = new UnreadBytes(1.1 * length);
