@@ -13,7 +13,7 @@ export const quotaFields = fields({
   devicesMax: count({ least: 0 }),
   /** Bytes of payloads that wait in MQTT sessions on one node. @defaultValue no limit */
   queuedBytesMax: size({ least: 0 }),
-  /** Bytes of topics and payloads of retained and delayed messages that one node owns. @defaultValue no limit */
+  /** Bytes of topics, payloads and properties of retained and delayed messages that one node owns. @defaultValue no limit */
   retainedBytesMax: size({ least: 0 }),
   /** Bytes of one message. @defaultValue the limit of the listener */
   messageBytesMax: size(),
