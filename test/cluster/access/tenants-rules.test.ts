@@ -58,7 +58,7 @@ describe('the rule of a tenant', () => {
       `each: '"one"', where: ${costly}, select: 'previous == -1 ? 0 : value', to: /out`,
     ],
   ]) {
-    it(`delays ${what} while its share is low, and keeps their order${what === 'events' ? '' : ' @slow'} @slow`, async () => {
+    it(`delays ${what} while its share is low, and keeps their order${what === 'events' ? '' : ' @slow'}`, async () => {
       const { plant, node } = await TenantSite.start({}, ['b', 'c']);
       await plant.apply(`{ kind: rule, name: r, tenant: acme, from: /in/*, ${fields} }`);
       await plant.pass(5000);

@@ -61,7 +61,7 @@ describe('a stream with three holders', () => {
     }
 
     for (const seeds of [['a'], ['a', 'b'], ['a', 'b', 'c', 'd']]) {
-      it(`does not go on with two old copies whose only link to the newest one is wiped, with the seeds ${seeds.join()}${seeds.length === 2 ? '' : ' @slow'} @slow`, async () => {
+      it(`does not go on with two old copies whose only link to the newest one is wiped, with the seeds ${seeds.join()}${seeds.length === 2 ? '' : ' @slow'}`, async () => {
         await restartWithOldCopies(seeds);
         await assert.rejects(nodes.read('c'), { code: 'unavailable' });
       });

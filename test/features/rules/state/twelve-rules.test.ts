@@ -55,7 +55,7 @@ describe('the rules of the guide', () => {
       compare(heard, rows, 0);
     });
 
-    it(`${title}: gives it also when the owner is killed before an effect${example === examples[0] ? '' : ' @slow'} @slow`, async () => {
+    it(`${title}: gives it also when the owner is killed before an effect${example === examples[0] ? '' : ' @slow'}`, async () => {
       for (const row of effects) await runInCluster(example, row, 'before');
     });
 
