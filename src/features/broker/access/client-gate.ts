@@ -176,6 +176,7 @@ export class ClientGate {
         : this.#toPrincipal({ ...asked?.rights, ...admission }, names, since);
     // Its login has changed during the check. The next attempt is checked against the new one.
     if (principal.revoked.cancelled) return { kind: 'refused', reason: 'unavailable' };
+    // Most logins add nothing, and the spread below is slow when thousands connect at once.
     if ((admission.user ?? untilMs ?? asked) === undefined) return { kind: 'admitted', principal };
     return { kind: 'admitted', principal, ...withoutUndefined({ user: admission.user, untilMs, asked }) };
   }

@@ -97,6 +97,6 @@ function createDeviceLogin(devices: Devices): BrokerAuthenticate {
     const isOwn = (topic: string): boolean => topic.startsWith(`${user}/`);
     return admission.kind === 'refused'
       ? admission
-      : { mayPublish: isOwn, maySubscribe: isOwn, mayRead: isOwn, ...admission };
+      : { ...admission, mayPublish: isOwn, maySubscribe: isOwn, mayRead: isOwn };
   };
 }
