@@ -123,12 +123,12 @@ export const operations = [
     }),
     wire: nodeWires.publish,
     tenants: publishOfTenant,
-    relay: (message, { call: send, caller }) => send(charged(message, caller)),
+    relay: (message, { call: send, caller }) => send(withRetainer(message, caller)),
     http: 'POST /api/publish',
     audit: ['topic'],
     right: (input, caller) => caller.require('publish', normalizeTopic(input.topic)),
     answer: (message, { node, caller }) => {
-      const { topic: name, value, ...options } = charged(message, caller);
+      const { topic: name, value, ...options } = withRetainer(message, caller);
       return node.bus.publish(name, value, options);
     },
     commands: ['pub'],
@@ -311,7 +311,7 @@ function fromClient({ headers, ...message }: GuestMessage): GuestMessage {
   return { ...message, ...(headers && { headers: withoutSystemHeaders(headers, 'client') }) };
 }
 
-function charged(given: GuestMessage, { principal }: RightHolder): GuestMessage {
+function withRetainer(given: GuestMessage, { principal }: RightHolder): GuestMessage {
   const message = fromClient(given);
   return message.headers === undefined ? message : { ...message, headers: signEvent(message.headers, principal) };
 }

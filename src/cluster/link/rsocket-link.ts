@@ -25,7 +25,7 @@ export class RsocketLink implements Link, RsocketEffects {
   readonly #options: LinkOptions;
   readonly #tickPhaseMs: number;
   readonly #unread: UnreadBytes | undefined;
-  /** Only for an RSocket client or an account. Who has the cluster key is never closed to make room. */
+  /** Only for an RSocket client or an account. A link that has proved the cluster key is never closed to make room. */
   #reader: SlowReader | undefined;
   #peer: LinkPeer;
   #state: 'hello' | 'up' | 'draining' | 'ended' = 'hello';

@@ -34,7 +34,7 @@ export interface SessionParts extends OperationCallParts {
   readonly longValues: LongValues;
   /** Too much waits for the client. */
   readonly isFull: () => boolean;
-  /** A long event that was accepted earlier still fits. Many subscriptions of a client accept one before any of it waits. */
+  /** Says whether a copy of a long event still fits. `isFull` is asked too early for that: all subscriptions accept the event before its first copy is made. */
   readonly hasRoom: () => boolean;
 }
 

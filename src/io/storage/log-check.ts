@@ -8,7 +8,7 @@ export interface LogCheckParts {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly log: Log;
-  /** What the log has, as the subject of a log line. */
+  /** Names the log in warnings, such as `the log of this voter`. */
   readonly subject: string;
   /** Writes everything from memory to new files, and deletes the old files. */
   readonly rewrite: () => Promise<void>;

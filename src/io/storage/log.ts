@@ -130,7 +130,7 @@ export interface Log {
   trim(before: number): void;
   /** Optional. Call it when all records are stored. Later ones go to a new file, so that `trim` can remove all present records from the disk. */
   endFile?(): void;
-  /** Optional. The first sequence in the file that has this record. `trim` up to there frees as much space, and leaves no unread record on the disk. */
+  /** Optional. The first sequence in the file that has this record. `trim` deletes only whole files, so after a `trim` up to there every record on the disk can be read. */
   findFileStart?(sequence: number): number | undefined;
   /**
    * Optional. Deletes single records for which `isNeeded` returns false, and frees their space. Takes one file, or a few small ones, from `from` on, in short

@@ -59,7 +59,7 @@ describe('the quotas of an edge', () => {
     assert.deepEqual(await pair.values('hub', 'all'), values);
   });
 
-  it('name the edge as the payer of what it retains, whomever it names itself', async () => {
+  it('name the edge as the payer of what it retains, even if it names another payer', async () => {
     const pair = await start({ retainedBytesMax: 100 });
     const payers: unknown[] = [];
     pair.cluster.node('hub').bus.subscribe('/live', ({ headers }) => void payers.push(headers['mqtt-retainer']));
