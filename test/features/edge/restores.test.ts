@@ -185,7 +185,7 @@ describe('two edges from one disk image', () => {
 describe('a hub of two nodes', () => {
   const accounts = { edge1: 'the key of the first edge' };
 
-  it('gets from a quiet edge what a restore of its other node has taken @slow', async () => {
+  it('gets from a quiet edge what a restore of its other node has taken', async () => {
     const pair = new EdgePair(86, { others: ['home'] });
     const startHome = (): Promise<unknown> =>
       pair.settle(pair.cluster.start('home', { data: 'data', accounts }), 60_000);

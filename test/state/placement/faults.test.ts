@@ -159,7 +159,7 @@ describe('keys whose copy starts alone after a power failure', () => {
 });
 
 describe('strict keys of a node that knows of a loss', () => {
-  it('wait for the other holder, although what is left looks whole @slow', async () => {
+  it('wait for the other holder, although what is left looks whole', async () => {
     const { owner, copy, third } = await begin(true);
     await nodes.call('a', 'k', 'confirmed');
     const other = ['x', 'y', 'z', 'w'].find((key) => nodes.role('a').slotOf(key) !== nodes.role('a').slotOf('k'));

@@ -166,7 +166,7 @@ describe('strict keys with a registry whose answers are lost', () => {
 });
 
 describe('a strict owner that is cut off but keeps its session', () => {
-  it('stops before the next owner begins @slow', async () => {
+  it('stops before the next owner begins', async () => {
     await begin(three, { strict: true }, { copies: 3 });
     const [owner, second] = ranked();
     const slot = nodes.role(owner).slotOf('k');
@@ -270,7 +270,7 @@ describe('strict keys whose holders are declared lost', () => {
 
 describe('default keys after a partition', () => {
   for (const place of [0, 1]) {
-    it(`have the state of the majority if ${place === 0 ? 'the owner' : 'the copy'} was cut off @slow`, async () => {
+    it(`have the state of the majority if ${place === 0 ? 'the owner' : 'the copy'} was cut off`, async () => {
       await begin(three, {});
       await nodes.cluster.pass(4000);
       const { [place]: lone = '', 2: other } = ranked();

@@ -64,7 +64,7 @@ describe('a client that only reports, while another node is slow', () => {
 });
 
 describe('a device that connects again at another node', () => {
-  it('stays online, however late its old node tells of the end @slow', async function () {
+  it('stays online, however late its old node tells of the end', async function () {
     this.timeout(60_000);
     const site = await new DeviceSite(['a', 'b']).start();
     const { cluster } = site;

@@ -37,7 +37,7 @@ describe('the owner of a rule that is killed', () => {
 });
 
 describe('the owner of a rule after a stall', () => {
-  it('takes the events that waited before it ends a timer @slow', async () => {
+  it('takes the events that waited before it ends a timer', async () => {
     for (const seed of [835, 2045]) assert.deepEqual((await rulesScenario.run(seed)).faults, []);
   });
 
