@@ -62,7 +62,8 @@ export class LogKeeper {
     // A hold may lie before the first record.
     const neededFrom = Math.max(this.#first, Math.min(from, state.heldFrom));
     // One file at a time: the next look at the disk says whether more has to go.
-    if (isSpaceShort && limits.whenFull === 'drop-oldest') from = Math.max(from, segments[1]?.first ?? from);
+    const second = segments[1]?.first ?? from;
+    if (isSpaceShort && second > from && this.#mayDrop(second)) from = second;
     if (from > neededFrom) this.#reportDropped(neededFrom, from);
     this.#moveTo(from);
     this.#isFull =
@@ -74,6 +75,11 @@ export class LogKeeper {
     let from = Number.POSITIVE_INFINITY;
     for (const hold of this.#holds ?? []) from = Math.min(from, hold.from);
     return from;
+  }
+
+  #mayDrop(next: number): boolean {
+    const { options, shared } = this.#log;
+    return this.#retention.whenFull === 'drop-oldest' && options.mayDrop?.(next, shared.disk.isFull) !== false;
   }
 
   #moveTo(first: number): void {

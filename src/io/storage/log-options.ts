@@ -16,6 +16,7 @@ export interface ResolvedLogOptions {
   readonly damage: 'skip' | 'cut' | 'refuse';
   readonly priority: 'high' | 'normal';
   readonly onDropped?: LogOptions['onDropped'];
+  readonly mayDrop?: LogOptions['mayDrop'];
   /** Where a new file begins. */
   readonly segmentBytes: number;
   /** Most bytes that may wait for the disk. */
@@ -31,8 +32,9 @@ export function resolveLogOptions(given: LogOptions): ResolvedLogOptions {
   checkWord('damage', options.damage, damages);
   checkWord('priority', options.priority, priorities);
   checkRetention(options.retention);
-  const { fileBytes = segmentBytesOf(options.retention), onDropped } = given;
+  const { fileBytes = segmentBytesOf(options.retention), onDropped, mayDrop } = given;
   if (onDropped !== undefined) checkFunction('onDropped', onDropped);
+  if (mayDrop !== undefined) checkFunction('mayDrop', mayDrop);
   checkInteger('fileBytes', fileBytes, segmentBytesMin, 0x4000_0000);
   const { durability, syncIntervalMs, retention, damage, priority } = options;
   return {
@@ -42,6 +44,7 @@ export function resolveLogOptions(given: LogOptions): ResolvedLogOptions {
     damage,
     priority,
     onDropped,
+    mayDrop,
     segmentBytes: fileBytes,
     waitingBytesMax,
   };
@@ -70,6 +73,7 @@ const optionNames = new Set([
   'fileBytes',
   'priority',
   'onDropped',
+  'mayDrop',
 ]);
 const retentionNames = new Set(['ageMs', 'bytes', 'records', 'bytesMax', 'whenFull']);
 const durabilities = new Set(['written', 'interval', 'synced']);

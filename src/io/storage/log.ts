@@ -57,6 +57,11 @@ export interface LogOptions {
   readonly priority?: 'high' | 'normal';
   /** Called when `drop-oldest` deletes records that a hold or the limits would keep: those from `from` to before `next`. It must not throw. */
   readonly onDropped?: (from: number, next: number) => void;
+  /**
+   * Asked before `drop-oldest` deletes the records before `next` for a disk that is nearly full, and again some seconds after a no. With `isFull`, the
+   * disk refuses records already. It must not throw. @defaultValue always yes
+   */
+  readonly mayDrop?: (next: number, isFull: boolean) => boolean;
 }
 
 /**

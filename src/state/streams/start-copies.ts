@@ -13,6 +13,7 @@ import type {
   CopyRequest,
   CopyStart,
   CopyUpdate,
+  DiskRequest,
   HeldRecords,
   HolderStatus,
   MergeOffer,
@@ -41,7 +42,7 @@ const copyContract = defineService('scalebus.stream-copies', {
     endRecording: call<RecordingEnd>(),
     read: call<RangeRequest, HeldRecords>(),
     check: call<RangeRequest, CheckedRange>(),
-    tryDisk: call<StreamIdentity>(),
+    tryDisk: call<DiskRequest>(),
     drop: call<StreamIdentity>(),
   },
 });
@@ -65,7 +66,7 @@ export async function startCopies({ rpc, membership, secrets, ...parts }: Copies
       endRecording: (end) => client.endRecording(end, options),
       read: (request) => client.read(request, options),
       check: (request) => client.check(request, options),
-      tryDisk: (identity) => client.tryDisk(identity, options),
+      tryDisk: (request) => client.tryDisk(request, options),
       drop: (identity) => client.drop(identity, options),
     };
   };
@@ -88,7 +89,7 @@ export async function startCopies({ rpc, membership, secrets, ...parts }: Copies
     endRecording: (end) => copies.endRecording(end),
     read: (request) => copies.read(request),
     check: (request) => copies.check(request),
-    tryDisk: (identity) => copies.tryDisk(identity),
+    tryDisk: (request) => copies.tryDisk(request),
     drop: (identity) => copies.drop(identity),
   };
   rpc.register(copyContract, handlers, { id: 'node' });

@@ -72,6 +72,7 @@ export async function start(host: FeatureHost<StreamsHostOptions>): Promise<Runn
           local,
           logs,
           store: storage.state,
+          readRoom: storage.readRoom,
         });
   await local?.findLostDefinitions();
   isStarting = false;

@@ -335,14 +335,16 @@ describe('the holders of a stream with copies', () => {
     assert.deepEqual(new Set(await cluster.settle(Promise.all(defining))), new Set([1, 2, 3]));
   });
 
-  it('keep at the copy what the home deletes for its full disk @slow', async () => {
+  it('keep at the copy what the home deleted for its full disk while the copy was away @slow', async () => {
     const large = Array.from({ length: 12 }, () => new Uint8Array(8000));
     await begin({ copies: 2, retention: { bytes: 200_000 } }, large);
     const { faults } = cluster.disk('a');
     const { totalBytes } = faults;
-    faults.totalBytes = Math.ceil(cluster.disk('a').names.usedBytes * 1.03);
+    await stop('b');
+    faults.totalBytes = Math.ceil(cluster.disk('a').names.usedBytes * 1.01);
     await cluster.pass(20_000);
     faults.totalBytes = totalBytes;
+    await start('b');
     await cluster.pass(20_000);
     assert.ok(((await info('a')).first ?? 0) > 1);
     await stop('a');

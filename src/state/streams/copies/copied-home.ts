@@ -12,6 +12,7 @@ import { DiskTrouble } from './disk-trouble.js';
 import type { HeldStream } from './held-stream.js';
 import { OwnLog } from './own-log.js';
 import { handOverRecording, type Standby } from './recording-handover.js';
+import { RoomSearch } from './room-search.js';
 import { StreamMerger } from './stream-merger.js';
 import type { StrictEntry } from './strict-entry.js';
 
@@ -26,6 +27,7 @@ const markMs = 5000;
 export class CopiedHome {
   readonly confirmations: Confirmations;
   readonly copies: CopySet;
+  readonly room: RoomSearch;
   readonly #held: HeldStream;
   readonly #parts: CopyParts;
   readonly #state: ConfirmedState;
@@ -49,6 +51,7 @@ export class CopiedHome {
     this.#state = new ConfirmedState(parts.store, this.confirmations, this.#trouble);
     const home = { held, firstTerm: term, strict, state: this.#state, confirmations: this.confirmations };
     this.copies = new CopySet({ ...home, onChange: () => this.#claim() }, parts);
+    this.room = new RoomSearch(held, parts, () => ({ complete: this.copies.names, able: this.#findRefuges() }));
     this.#entryCheckedAt = parts.clock.now();
     this.#markedAt = parts.clock.now();
   }
@@ -72,7 +75,7 @@ export class CopiedHome {
 
   /** Another node is the home, or should be. */
   get mustLeave(): boolean {
-    return this.copies.isReplaced || this.mustHandOver || this.copies.successor !== undefined;
+    return this.copies.isReplaced || this.mustHandOver || this.#successor !== undefined;
   }
 
   /** Serves the stream at once. Receipts and readers wait for the first confirmation. */
@@ -109,8 +112,7 @@ export class CopiedHome {
   }
 
   /** Lets the copy record the topics of the stream from now on. Never rejects. */
-  async handOverRecording(): Promise<void> {
-    const { copy } = this;
+  async handOverRecording(copy = this.copy): Promise<void> {
     if (this.#hosted === undefined || copy === undefined) return;
     try {
       await handOverRecording(this.#hosted, copy, this.#parts);
@@ -130,11 +132,16 @@ export class CopiedHome {
 
   /** Drains the stream if it should go to a certain copy, and resolves with that one. */
   async yieldToSuccessor(): Promise<string | undefined> {
-    const { successor, isReplaced } = this.copies;
-    const { self, directory } = this.#parts;
+    const successor = this.#successor;
+    const { isReplaced } = this.copies;
+    const { self, directory, logger } = this.#parts;
     const { stream } = this.#held.row;
     if (successor === undefined || isReplaced || this.mustHandOver || directory.find(stream)?.home !== self) {
       return undefined;
+    }
+    if (successor === this.room.refuge) {
+      logger.warn('the disk is nearly full, so a stream moves to a copy that has room', { stream, copy: successor });
+      await this.handOverRecording(successor);
     }
     await this.drain(this.#movedError());
     return successor;
@@ -171,6 +178,10 @@ export class CopiedHome {
       throw error;
     }
     await this.copies.confirmMerged();
+  }
+
+  get #successor(): string | undefined {
+    return this.room.refuge ?? this.copies.successor;
   }
 
   /**

@@ -16,6 +16,7 @@ import type {
   CopyRequest,
   CopyStart,
   CopyUpdate,
+  DiskRequest,
   HeldRecords,
   HolderStatus,
   MergeOffer,
@@ -181,8 +182,8 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     return this.#find(request.stream, request.id).check(request);
   }
 
-  async tryDisk({ stream, id }: StreamIdentity): Promise<void> {
-    await this.#find(stream, id).tryDisk();
+  async tryDisk({ stream, id, needsRoom }: DiskRequest): Promise<void> {
+    await this.#find(stream, id).tryDisk(needsRoom === true);
   }
 
   async drop({ stream, id }: StreamIdentity): Promise<void> {

@@ -1,5 +1,6 @@
 import type { Concerns } from '../../../host/concerns.js';
 import type { Copies } from '../../../host/copies.js';
+import type { DiskRoom } from '../../../io/storage/disk-watch.js';
 import type { Registry } from '../../registry/api.js';
 import type { LocalStreams } from '../local-streams.js';
 import type { LocalStreamsParts } from '../stream-context.js';
@@ -23,6 +24,8 @@ export interface CopyParts extends Pick<
   readonly hostOf: (node: string) => string | undefined;
   /** The option `copies` of this node. */
   readonly ownCopies: Copies | undefined;
+  /** Looks at the disk of this node. Only a data folder has it. */
+  readonly readRoom: (() => Promise<DiskRoom>) | undefined;
   readonly peer: (node: string) => CopyPeer;
   /** Lets each member publish an event on this topic. Resolves with their names. */
   readonly publishMarkers: (topic: string) => Promise<readonly string[]>;

@@ -17,6 +17,12 @@ export interface StatusRequest extends StreamIdentity {
   readonly resigning?: string | undefined;
 }
 
+/** Asks a node whether its disk could serve a stream. */
+export interface DiskRequest extends StreamIdentity {
+  /** The disk must not be nearly full either. */
+  readonly needsRoom?: true;
+}
+
 /** What all nodes that hold a stream know of it. */
 export interface StreamFacts extends StreamIdentity {
   readonly definition: StreamDefinition;
@@ -141,7 +147,7 @@ export interface CopyPeer {
   /** The node reads the beginning of a range, and repairs what it can. */
   check(request: RangeRequest): Promise<CheckedRange>;
   /** Resolves if the copy can store a change now. Nodes of earlier releases reject it. */
-  tryDisk(identity: StreamIdentity): Promise<void>;
+  tryDisk(request: DiskRequest): Promise<void>;
   /** The stream was removed. */
   drop(identity: StreamIdentity): Promise<void>;
 }

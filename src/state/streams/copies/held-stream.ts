@@ -17,6 +17,9 @@ import { type Repair, Repairs, repairsLogName } from './repairs.js';
 /** The table with a `HeldRow` for each stream; see docs/reference/formats.md. */
 export const heldTable = 'stream copies';
 
+/** So much free space is room for a stream of any size. */
+const regainedBytes = 0x4000_0000;
+
 /** What a node stores about a stream with copies. */
 export interface HeldRow extends StreamFacts {
   /** 2 once the stream is kept in a way that earlier releases do not know. They then get no copy, and do not open the folder. */
@@ -71,10 +74,17 @@ export class HeldStream {
   #writer: StreamHome | undefined;
   /** See `Log.missingFrom`. It outlasts an opening. */
   #missingFrom: number | undefined;
+  readonly #mayDropAlone: (isFull: boolean) => boolean;
+  /** The oldest record of the home, as its last update said. */
+  #homeFirst = 0;
+  /** This node has deleted records for its disk, and has had little room since. */
+  #hasDropped = false;
 
-  constructor(row: HeldRow, parts: CopyParts) {
+  /** `mayDropAlone` says whether a disk that is nearly full may take records that no other home has given up. */
+  constructor(row: HeldRow, parts: CopyParts, mayDropAlone: (isFull: boolean) => boolean) {
     this.#row = row;
     this.#parts = parts;
+    this.#mayDropAlone = mayDropAlone;
   }
 
   get row(): HeldRow {
@@ -124,10 +134,10 @@ export class HeldStream {
   async open(): Promise<void> {
     if (this.#log !== undefined) return;
     const { stream, definition } = this.#row;
-    this.#log = await this.#parts.logs.open(
-      logName(stream),
-      toLogOptions(definition, this.#parts.ownCopies !== undefined),
-    );
+    this.#log = await this.#parts.logs.open(logName(stream), {
+      ...toLogOptions(definition, this.#parts.ownCopies !== undefined),
+      mayDrop: (next, isFull) => this.#mayDrop(next, isFull),
+    });
     const log = this.#log;
     this.hasLostEnd ||= log.loss !== undefined;
     log.listenMissing?.(() => {
@@ -150,6 +160,18 @@ export class HeldStream {
     if (this.#missingFrom === missingFrom) this.#missingFrom = undefined;
   }
 
+  /** Rejects with `disk-full` if this node would have to delete records as the home. */
+  async checkRoom(): Promise<void> {
+    const { readRoom, self } = this.#parts;
+    const room = await readRoom?.();
+    // The room of one deleted file does not count. Otherwise two full holders would hand the stream back and forth.
+    const neededBytes = this.#hasDropped ? Math.min(this.log.bytes / 2, regainedBytes) : 0;
+    if (room !== undefined && room.untilShortBytes < neededBytes) {
+      throw new ClusterError('disk-full', `the disk of node ${self} is nearly full`);
+    }
+    this.#hasDropped = false;
+  }
+
   /** Retention may delete the records before this one. */
   keepFrom(sequence: number): void {
     this.#hold?.move(sequence);
@@ -162,6 +184,7 @@ export class HeldStream {
     this.#repairs = undefined;
     this.#hold = undefined;
     this.#writer = undefined;
+    this.#homeFirst = 0;
     const results = await Promise.allSettled([log?.close(), repairs?.close()]);
     for (const result of results) if (result.status === 'rejected') throw result.reason;
   }
@@ -229,6 +252,8 @@ export class HeldStream {
   async apply({ first, released = first, batches, changes, terms }: CopyUpdate, isFirst: boolean): Promise<void> {
     const { store, logger } = this.#parts;
     const { stream, definition } = this.#row;
+    // First, because a full disk refuses the rest until it has deleted these records.
+    this.#homeFirst = first;
     // Terms are safe before their records come, or these would count as records of the term before.
     if (terms !== undefined && isFirst) {
       await this.save({ terms, mended: store.damageId, isGrowing: undefined }, [...this.#stateDeletions(), ...changes]);
@@ -258,6 +283,13 @@ export class HeldStream {
     await logs.remove(logName(stream));
     store.write([...this.#stateDeletions(), { table: heldTable, key: stream }]);
     await store.stored();
+  }
+
+  /** A copy deletes only what its home has deleted. With less, it would lose the rest for all readers when it takes over. */
+  #mayDrop(next: number, isFull: boolean): boolean {
+    const mayDrop = next <= this.#homeFirst || this.#mayDropAlone(isFull);
+    this.#hasDropped ||= mayDrop;
+    return mayDrop;
   }
 
   #use(log: Log): void {

@@ -68,7 +68,7 @@ export class StreamHolder {
   #lastFault = '';
 
   constructor(row: HeldRow, parts: CopyParts, onDeleted: (isRemoved: boolean) => void) {
-    this.#held = new HeldStream(row, parts);
+    this.#held = new HeldStream(row, parts, (isFull) => this.#mayDrop(isFull));
     this.backgroundCheck = new BackgroundCheck(this.#held, parts);
     this.#successorCheck = new SuccessorCheck(this.#held, parts);
     this.#parts = parts;
@@ -212,8 +212,8 @@ export class StreamHolder {
   }
 
   /** See `CopyPeer.tryDisk`. */
-  tryDisk(): Promise<void> {
-    return this.#step(() => this.#held.save({}));
+  tryDisk(needsRoom: boolean): Promise<void> {
+    return this.#step(() => (needsRoom ? this.#held.checkRoom() : this.#held.save({})));
   }
 
   /** See `CopyPeer.standBy`. */
@@ -357,6 +357,12 @@ export class StreamHolder {
     return definition.strict !== true && (await this.#strict?.isListed(this.row)) === true;
   }
 
+  /** A holder with room takes over within its time to wait. If none does, only deleting gives the stream a home again. */
+  #mayDrop(isFull: boolean): boolean {
+    const vacantMs = this.#parts.clock.now() - (this.#vacantSinceMs ?? Infinity);
+    return this.#home?.room.mayDrop(isFull) ?? vacantMs > 2 * partnerWaitMs;
+  }
+
   #endVacancy(): void {
     this.#vacantSinceMs = this.#successor = undefined;
   }
@@ -432,7 +438,7 @@ export class StreamHolder {
 
   /** Makes the log here a beginning of the home's log. Resolves with `undefined` if that node is not the home, or if the files here were deleted. */
   async #align(home: string, found?: Promise<FoundEntry>): Promise<HomeStatus | undefined> {
-    const status = await this.#ask(home);
+    const status = await this.#parts.peer(home).status(this.#held.statusRequest);
     if (status.kind === 'removed') await this.#delete(true);
     if (status.kind !== 'home') return undefined;
     if (status.isStrict !== false) await this.#strict?.checkHome(home, status.terms, found);
@@ -463,10 +469,6 @@ export class StreamHolder {
     if (this.#isEnded) throw this.#refusal();
   }
 
-  #ask(node: string): Promise<HolderStatus> {
-    return this.#parts.peer(node).status(this.#held.statusRequest);
-  }
-
   async #delete(isRemoved: boolean): Promise<void> {
     this.#leave(new ClusterError('not-found', `stream ${this.row.stream} was removed`));
     if (isRemoved) this.#parts.directory.forgetHome(this.row.stream);
@@ -476,9 +478,7 @@ export class StreamHolder {
   }
 
   #refusal(): ClusterError {
-    return new ClusterError(
-      'unavailable',
-      `node ${this.#parts.self} cannot keep stream ${this.row.stream} for this home`,
-    );
+    const text = `node ${this.#parts.self} cannot keep stream ${this.row.stream} for this home`;
+    return new ClusterError('unavailable', text);
   }
 }

@@ -50,7 +50,7 @@ const plans: readonly Plan[] = [
 ];
 const key = 'the secret key of the edge';
 const sources = [{ edge: '*', stream: 'jobs' }];
-/** With `drop-oldest`, a home whose disk is full may delete confirmed records. */
+/** With `drop-oldest`, a home whose disk is full may delete confirmed records while its copy is away. So only plans with `losses` have it. */
 const fixedSettings = { sources, whenFull: 'refuse' } as const;
 const calmMaxMs = 180_000;
 const consumerOptions = { ackWaitMs: 3000, retryMs: 100, retryMaxMs: 1000, attemptsMax: 1000 } as const;
@@ -106,7 +106,9 @@ class CopiesRun {
   async #begin(): Promise<void> {
     const { cluster } = this.#run;
     await this.#repair();
-    await cluster.settle(cluster.node('a').streams.define('jobs', { ...this.#plan.settings, ...fixedSettings }));
+    const { settings, losses } = this.#plan;
+    const fixed = losses === undefined ? fixedSettings : { sources };
+    await cluster.settle(cluster.node('a').streams.define('jobs', { ...settings, ...fixed }));
     const edge = { hub: this.#names.map((name) => `${name}:7700`), key };
     await cluster.settle(cluster.start('edge', { data: 'data', label: 'edge', seeds: [], edge }));
     await cluster.settle(cluster.node('edge').streams.define('jobs', { retention: { untilAcknowledged: true } }));

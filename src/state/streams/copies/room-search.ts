@@ -1,0 +1,92 @@
+import { holdersOfTerm } from '../machine/term-history.js';
+import type { CopyParts } from './copy-context.js';
+import { isDiskError } from './disk-trouble.js';
+import type { HeldStream } from './held-stream.js';
+
+/** The log asks every 5 seconds while its disk is nearly full, so an answer serves the next two questions. */
+const answerAgeMaxMs = 12_000;
+/** How long a home with a nearly full disk keeps its records for a holder that is away or behind. */
+const patienceMs = 600_000;
+
+/** The complete copies, and those among them that may become the home. */
+interface Copies {
+  readonly complete: readonly string[];
+  readonly able: readonly string[];
+}
+
+/** What the other holders have said about their disks. */
+interface Answer {
+  readonly atMs: number;
+  /** A complete copy with room. */
+  readonly refuge: string | undefined;
+  /** A holder has not answered, or it has room and is not complete yet. */
+  readonly isOpen: boolean;
+}
+
+/**
+ * Looks for a copy with room before a home deletes records for its own disk. Readers get only what the home has, and so do new copies. So these
+ * records would be lost, although another disk still has them.
+ */
+export class RoomSearch {
+  readonly #held: HeldStream;
+  readonly #parts: CopyParts;
+  readonly #listCopies: () => Copies;
+  #answer: Answer | undefined;
+  #openSinceMs: number | undefined;
+  #isAsking = false;
+
+  constructor(held: HeldStream, parts: CopyParts, listCopies: () => Copies) {
+    this.#held = held;
+    this.#parts = parts;
+    this.#listCopies = listCopies;
+  }
+
+  /** The copy to which the home should hand over. */
+  get refuge(): string | undefined {
+    const refuge = this.#findAnswer()?.refuge;
+    return refuge !== undefined && this.#listCopies().able.includes(refuge) ? refuge : undefined;
+  }
+
+  /** See `LogOptions.mayDrop`. A disk that refuses records waits for no holder that is away. */
+  mayDrop(isFull: boolean): boolean {
+    const answer = this.#findAnswer();
+    if (!this.#isAsking) void this.#ask();
+    if (answer === undefined || answer.refuge !== undefined) return false;
+    const nowMs = this.#parts.clock.now();
+    this.#openSinceMs = answer.isOpen ? (this.#openSinceMs ?? nowMs) : undefined;
+    return this.#openSinceMs === undefined || isFull || nowMs - this.#openSinceMs >= patienceMs;
+  }
+
+  #findAnswer(): Answer | undefined {
+    const answer = this.#answer;
+    return answer !== undefined && this.#parts.clock.now() - answer.atMs < answerAgeMaxMs ? answer : undefined;
+  }
+
+  async #ask(): Promise<void> {
+    const { self, clock } = this.#parts;
+    const { complete, able } = this.#listCopies();
+    const last = this.#held.row.terms.findLast(({ copy }) => copy !== undefined);
+    const partners = last === undefined ? [] : holdersOfTerm(last);
+    const names = [...able, ...partners.filter((name) => name !== self && !complete.includes(name))];
+    this.#isAsking = true;
+    const rooms = await Promise.all(names.map((name) => this.#hasRoom(name)));
+    const refuge = able.find((_, index) => rooms[index] === true);
+    this.#answer = { atMs: clock.now(), refuge, isOpen: rooms.some((hasRoom) => hasRoom !== false) };
+    this.#isAsking = false;
+  }
+
+  /** Resolves with `undefined` if the node does not say. */
+  async #hasRoom(node: string): Promise<boolean | undefined> {
+    const { dataNodes, peer, logger } = this.#parts;
+    const { stream, id } = this.#held.row;
+    // An earlier release does not know the question.
+    if (dataNodes().some(({ name, isCurrent }) => name === node && !isCurrent)) return false;
+    try {
+      await peer(node).tryDisk({ stream, id, needsRoom: true });
+      return true;
+    } catch (error) {
+      logger.debug('a stream cannot move to its copy', { stream, error });
+      return isDiskError(error) ? false : undefined;
+    }
+  }
+}

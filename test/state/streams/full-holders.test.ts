@@ -1,0 +1,113 @@
+import assert from 'node:assert/strict';
+import { concernsOf } from '../../../src/host/concerns.js';
+import { soundDisk } from '../../../src/io/storage/sim/sim-disk.js';
+import type { StreamSettings } from '../../../src/state/streams/api.js';
+import { HolderCluster } from './holder-cluster.js';
+
+const count = 12;
+let nodes: HolderCluster;
+
+/** Node a is the home of a stream with `drop-oldest`, which has several files and is below its retention. */
+async function begin(names: readonly string[], settings: StreamSettings = {}): Promise<void> {
+  nodes = new HolderCluster(['a', 'b', 'c']);
+  await nodes.start(...names);
+  await nodes.define('a', { copies: 2, retention: { bytes: 200_000 }, ...settings });
+  for (let index = 0; index < count; index += 1) await appendLarge('a');
+}
+
+const appendLarge = (node: string) => nodes.use(node, (stream) => stream.append(new Uint8Array(8000)));
+
+/** Leaves a share of the disk free. Below 0.05 it is nearly full, and below 0.02 it refuses records. */
+function fill(node: string, freeShare: number): void {
+  const { faults, names } = nodes.cluster.disk(node);
+  faults.totalBytes = Math.ceil(names.usedBytes / (1 - freeShare));
+}
+
+function free(node: string): void {
+  Object.assign(nodes.cluster.disk(node).faults, soundDisk());
+}
+
+async function assertWhole(node: string): Promise<void> {
+  const values = await nodes.read(node);
+  assert.deepEqual([(await nodes.info(node)).first, values.length], [1, count]);
+}
+
+function hasLost(node: string): boolean {
+  return concernsOf(nodes.cluster.node(node))
+    .list()
+    .some(({ kind }) => kind === 'lost');
+}
+
+describe('a stream with copies and drop-oldest', () => {
+  afterEach(() => nodes.killAll());
+
+  for (const freeShare of [0.04, 0]) {
+    it(`loses nothing to a new copy after its home had ${freeShare} of its disk free @slow`, async () => {
+      await begin(['a', 'b']);
+      fill('a', freeShare);
+      await nodes.cluster.pass(20_000);
+      free('a');
+      await nodes.start('c');
+      await nodes.stop('b');
+      await nodes.cluster.pass(5000);
+      await nodes.start('b');
+      await nodes.cluster.pass(5000);
+      await assertWhole('c');
+    });
+  }
+
+  it('loses nothing when a copy takes over that was nearly full @slow', async () => {
+    await begin(['a', 'b']);
+    fill('b', 0.04);
+    await nodes.cluster.pass(20_000);
+    free('b');
+    await nodes.stop('a');
+    await assertWhole('b');
+  });
+
+  it('moves to the one of two copies that has room @slow', async () => {
+    await begin(['a', 'b', 'c'], { copies: 3 });
+    for (const name of ['a', 'b']) fill(name, 0.045);
+    await nodes.cluster.pass(20_000);
+    assert.equal((await nodes.info('c')).home, 'c');
+    await assertWhole('c');
+  });
+
+  it('keeps its records while the copy that has room restarts @slow', async () => {
+    await begin(['a', 'b']);
+    await nodes.stop('b');
+    fill('a', 0.04);
+    await nodes.cluster.pass(30_000);
+    await assertWhole('a');
+  });
+
+  it('drops when the disk is full and the copy is away @slow', async () => {
+    await begin(['a', 'b']);
+    await nodes.stop('b');
+    fill('a', 0.01);
+    await nodes.cluster.pass(20_000);
+    assert.deepEqual([hasLost('a'), (await nodes.append('a', 'later')).copies], [true, 1]);
+  });
+
+  it('drops on both holders when neither has room, and stays at its home @slow', async () => {
+    await begin(['a', 'b']);
+    for (const name of ['a', 'b']) fill(name, 0.04);
+    for (let round = 0; round < 6; round += 1) {
+      await nodes.cluster.pass(20_000);
+      assert.deepEqual(
+        [(await nodes.append('b', `${round}`.repeat(2000))).copies, (await nodes.info('b')).home],
+        [2, 'a'],
+      );
+    }
+    assert.deepEqual([hasLost('a'), hasLost('b')], [true, true]);
+  });
+
+  it('gets a home again when all its holders start with a full disk @slow', async () => {
+    await begin(['a', 'b']);
+    await nodes.stop('a', 'b');
+    for (const name of ['a', 'b']) fill(name, 0.01);
+    await nodes.start('a', 'b');
+    await nodes.cluster.pass(60_000);
+    assert.equal((await nodes.append('b', 'later')).copies, 2);
+  });
+});
