@@ -11,7 +11,7 @@ export const quotaFields = fields({
   filtersMax: count({ least: 0 }),
   /** Devices that are online at one node. @defaultValue no limit */
   devicesMax: count({ least: 0 }),
-  /** Bytes of payloads that wait in MQTT sessions on one node. @defaultValue no limit */
+  /** Bytes of topics, payloads and properties of messages that wait in MQTT sessions on one node. @defaultValue no limit */
   queuedBytesMax: size({ least: 0 }),
   /** Bytes of topics, payloads and properties of retained and delayed messages that one node owns. @defaultValue no limit */
   retainedBytesMax: size({ least: 0 }),

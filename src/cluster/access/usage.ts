@@ -42,8 +42,16 @@ interface Tally extends Record<Held, number> {
   bytes: number;
   /** The part of `bytes` that queued messages take. */
   queueBytes: number;
+  /** See `Holding.share`. */
+  shared?: Map<object, SharedMessage>;
   rate: RateLimit | undefined;
   perSecond: number;
+}
+
+/** A message, with the number of places where the sessions of one owner hold it. */
+interface SharedMessage {
+  readonly holding: Holding;
+  count: number;
 }
 
 const readPeriodMs = 100;
@@ -322,6 +330,8 @@ export class Holding {
   readonly payer: Payer;
   readonly #place: HoldingPlace;
   readonly #own: Record<Held, number> = { ...noCounts };
+  /** How often it holds each shared message. */
+  #shared: Map<object, number> | undefined;
   #tally: Tally | undefined;
   #bytes = 0;
   #queueBytes = 0;
@@ -350,6 +360,26 @@ export class Holding {
     this.#tally.queueBytes += bytes;
   }
 
+  /** Takes or gives back a message that other sessions may hold too. Its `bytes` of the heap count once for the queues of the owner. */
+  share(message: object, change: number, bytes: number): void {
+    if (this.#tally === undefined) return;
+    const own = (this.#shared ??= new Map<object, number>());
+    const all = (this.#tally.shared ??= new Map<object, SharedMessage>());
+    const count = (own.get(message) ?? 0) + change;
+    if (count > 0) own.set(message, count);
+    else own.delete(message);
+    let entry = all.get(message);
+    if (entry === undefined) {
+      entry = { holding: this.usage.open(this.payer, this.#place.isStored ? 'stored' : 'memory'), count: 0 };
+      entry.holding.add('queued', 0, bytes);
+      all.set(message, entry);
+    }
+    entry.count += change;
+    if (entry.count > 0) return;
+    entry.holding.close();
+    all.delete(message);
+  }
+
   /** Counts the record of a device, which outlives this holding. */
   leave(device: string, bytes: number): void {
     if (this.#tally !== undefined) this.usage.left.see(this.payer.owner, device, bytes);
@@ -359,6 +389,7 @@ export class Holding {
   close(): void {
     const tally = this.#tally;
     if (tally === undefined) return;
+    for (const [message, count] of this.#shared ?? []) this.share(message, -count, 0);
     this.#tally = undefined;
     this.#place.part?.close();
     tally.holdings -= 1;

@@ -57,6 +57,7 @@ describe('the share of a tenant', () => {
       { responseTopic: long },
       { correlationData: Buffer.from(long) },
       { contentType: 'short' },
+      { userProperties: { '': Array.from(long, () => '') } },
     ];
     for (const [at, properties] of all.entries()) client.send({ ...message(`t${at}`, 'x', 0, true), properties });
     await client.turn(100);

@@ -106,6 +106,26 @@ describe('the quotas of a broker', () => {
     assert.deepEqual((await fixture.connect('b', { ...ann, ...stored })).take(), ['publish b q1 kept']);
   });
 
+  it('count the topics and properties of queued messages, also of one that replaces another', async () => {
+    const long = 'x'.repeat(200);
+    const heavy = [
+      message(`a/${long}`, '', 1),
+      { ...message('a', '', 1), properties: { contentType: long } },
+      { ...message('a', '', 1), properties: { userProperties: { '': Array.from(long, () => '') } } },
+    ];
+    for (const queueMax of [1, 10]) {
+      const fixture = await start({ quotas: { queuedBytesMax: 100 }, queueMax });
+      await leave(await subscribed(fixture, 'away', { topic: 'a/#', qos: 1 }, { ...ann, ...stored }));
+      const sender = await fixture.connect('sender', bob);
+      for (const one of heavy) {
+        await sender.say(message('a', 'small', 1));
+        await sender.say(one);
+      }
+      const got = (await fixture.connect('away', { ...ann, ...stored })).take();
+      assert.deepEqual(got, queueMax === 1 ? [] : heavy.map(() => 'publish a q1 small'));
+    }
+  });
+
   it('limit retained bytes, and give back what is replaced or removed', async () => {
     const fixture = await start({ quotas: { retainedBytesMax: 10 } });
     const client = await fixture.connect('one', ann);
@@ -225,6 +245,37 @@ describe('a broker whose queues fill the heap', () => {
     assert.deepEqual([fixture.broker.counters.droppedFull, losses], [0, []]);
     assert.equal(await knock(fixture, 'away', { ...ann, ...stored }), 0);
   });
+
+  const ids = ['one', 'two', 'three'];
+
+  /** Counts the messages with many properties that Ann can publish to her sessions, which acknowledge nothing. */
+  async function countHeavy(fixture: BrokerFixture, isAway: boolean): Promise<number> {
+    for (const id of ids) {
+      const client = await subscribed(fixture, id, { topic: 'a', qos: 1 }, { ...ann, ...stored });
+      if (isAway) await leave(client);
+    }
+    const sender = await fixture.connect('sender', ann);
+    const properties = { userProperties: { name: Array.from({ length: 50 }, () => 'value') } };
+    let accepted = 0;
+    for (; accepted < 20; accepted += 1) {
+      await sender.say({ ...message('a', 'x', 1), properties });
+      if (!(await publish(sender, 'a', ''))) break;
+    }
+    return accepted;
+  }
+
+  for (const [state, isAway] of [
+    ['wait', true],
+    ['are in flight', false],
+  ] as const) {
+    it(`counts the properties of messages that ${state} once for a login, until its sessions have ended`, async () => {
+      const fixture = await start({ readHeap, inFlightMax: 1000 });
+      const accepted = await countHeavy(fixture, isAway);
+      assert.ok(accepted > 1 && accepted < 10, `${accepted} messages`);
+      for (const id of [...ids, 'sender']) await leave(await fixture.connect(id, ann));
+      assert.equal(await countHeavy(fixture, isAway), accepted);
+    });
+  }
 
   it('refuses another login later, only for the topics of these queues, and drops nothing', async () => {
     const { fixture, losses } = await fill();

@@ -43,3 +43,9 @@ export function findFilterCost(filter: string): number {
   for (let at = filter.indexOf('/'); at >= 0; at = filter.indexOf('/', at + 1)) levels += 1;
   return levels * 240 + filter.length * 3;
 }
+
+/** Rough bytes of the heap for the properties of an MQTT message with this many user properties. 0 for the usual few, which the heap guard can do without. */
+export function findPropertiesCost(bytes: number, pairs: number): number {
+  const cost = bytes + pairs * 112;
+  return cost > 1024 ? cost : 0;
+}

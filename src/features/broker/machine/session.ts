@@ -2,7 +2,7 @@ import type { MonotonicMs } from '../../../core/clock.js';
 import type { Delivery } from './delivery.js';
 import { HeldChanges } from './held-changes.js';
 import type { Qos } from '../../../io/mqtt/machine/packets.js';
-import { heapCosts } from '../../../cluster/access/machine/quotas.js';
+import { findPropertiesCost, heapCosts } from '../../../cluster/access/machine/quotas.js';
 import type { Holding, UsageRefusal } from '../../../cluster/access/usage.js';
 
 /** A subscription of a session. */
@@ -298,6 +298,7 @@ export class Session {
         this.#countQueued(delivery, 1);
       } else {
         this.#sent.set(delivery.packetId, delivery);
+        this.#countProperties(delivery, 1);
         this.#lastId = delivery.packetId;
       }
     }
@@ -328,6 +329,7 @@ export class Session {
   #send(delivery: Delivery, link: SessionLink): void {
     delivery.packetId = this.#nextId();
     this.#sent.set(delivery.packetId, delivery);
+    this.#countProperties(delivery, 1);
     this.#count(delivery);
     this.#keeper.onDelivery(this, delivery);
     if (link.publish(delivery, false)) return;
@@ -362,6 +364,7 @@ export class Session {
 
   #forget(delivery: Delivery): void {
     this.#sent.delete(delivery.packetId);
+    this.#countProperties(delivery, -1);
     if (delivery.isCounted && this.#link !== undefined) this.#unacknowledged -= 1;
     delivery.isCounted = false;
     this.#keeper.onEnded(this, delivery);
@@ -379,17 +382,18 @@ export class Session {
     const { queueMax, queueBytesMax } = this.#limits;
     const size = delivery.message.payload.length;
     const countBefore = this.queuedCount;
-    const bytesBefore = this.#queueBytes;
+    let freedBytes = 0;
     while (this.queuedCount >= queueMax || (this.#queueBytes + size > queueBytesMax && this.queuedCount > 0)) {
       const oldest = this.#mayReplaceOldest(delivery) ? this.#shift() : undefined;
       if (oldest === undefined) {
         this.#keeper.onDropped(this, delivery, 'queue-full');
         return;
       }
+      freedBytes += oldest.message.keptBytes;
       this.#drop(oldest, 'queue-full');
     }
     // A message that takes the place of a dropped one, and is no larger, needs no room.
-    const grows = this.queuedCount >= countBefore || this.#queueBytes + size > bytesBefore;
+    const grows = this.queuedCount >= countBefore || delivery.message.keptBytes > freedBytes;
     const refusal = grows ? this.#findRefusal(delivery) : undefined;
     if (refusal !== undefined) {
       this.#holding?.usage.reportLoss(refusal.why);
@@ -406,13 +410,13 @@ export class Session {
     this.#keeper.onDelivery(this, delivery);
   }
 
-  #findRefusal({ stored, qos, message: { publisher, payload } }: Delivery): UsageRefusal | undefined {
+  #findRefusal({ stored, qos, message: { publisher, keptBytes } }: Delivery): UsageRefusal | undefined {
     const holding = this.#holding;
-    if (stored === undefined || publisher === '') return holding?.findRefusal('queued', payload.length);
+    if (stored === undefined || publisher === '') return holding?.findRefusal('queued', keptBytes);
     if (qos > 0 && this.#keeper.isStrict === true) {
-      return holding?.usage.findStrictRefusal(holding.payer, payload.length);
+      return holding?.usage.findStrictRefusal(holding.payer, keptBytes);
     }
-    return holding?.usage.findLastRefusal(holding.payer, payload.length, isLossless(this.#limits));
+    return holding?.usage.findLastRefusal(holding.payer, keptBytes, isLossless(this.#limits));
   }
 
   /** A message at QoS 0 does not take the place of one that its publisher knows as kept. */
@@ -430,9 +434,18 @@ export class Session {
     return next;
   }
 
-  #countQueued({ message }: Delivery, sign: 1 | -1): void {
+  #countQueued(delivery: Delivery, sign: 1 | -1): void {
+    const { message } = delivery;
     this.#queueBytes += sign * message.payload.length;
-    this.#holding?.add('queued', sign * message.payload.length, sign * heapCosts.message);
+    this.#holding?.add('queued', sign * message.keptBytes, sign * heapCosts.message);
+    this.#countProperties(delivery, sign);
+  }
+
+  /** Many sessions can share a message, so its properties count once for their owner. */
+  #countProperties({ message }: Delivery, sign: 1 | -1): void {
+    if (message.propertyBytes === 0) return;
+    const bytes = findPropertiesCost(message.propertyBytes, message.properties?.userProperties?.length ?? 0);
+    if (bytes > 0) this.#holding?.share(message, sign, bytes);
   }
 
   #trim(): void {

@@ -24,6 +24,8 @@ export class Message {
   readonly qos: Qos;
   readonly retain: boolean;
   readonly properties: MessageProperties | undefined;
+  /** About their size in a packet. */
+  readonly propertyBytes: number;
   readonly expiresAt: MonotonicMs | undefined;
   readonly publisher: string;
   readonly retainer: string | undefined;
@@ -36,12 +38,27 @@ export class Message {
     this.qos = fields.qos;
     this.retain = fields.retain;
     this.properties = fields.properties;
+    this.propertyBytes = fields.properties === undefined ? 0 : countBytes(fields.properties);
     this.expiresAt = fields.expiresAt;
     this.publisher = fields.publisher ?? '';
     this.retainer = fields.retainer;
   }
 
+  /** What it counts for a quota while it is kept. */
+  get keptBytes(): number {
+    return this.topic.length + this.payload.length + this.propertyBytes;
+  }
+
   isExpired(now: MonotonicMs): boolean {
     return this.expiresAt !== undefined && now >= this.expiresAt;
   }
+}
+
+/** The identifier and the two lengths of a user property, so that an empty one counts too. */
+const pairBytes = 5;
+
+function countBytes({ contentType, responseTopic, correlationData, userProperties = [] }: MessageProperties): number {
+  let bytes = (contentType?.length ?? 0) + (responseTopic?.length ?? 0) + (correlationData?.length ?? 0);
+  for (const [name, value] of userProperties) bytes += pairBytes + name.length + value.length;
+  return bytes;
 }

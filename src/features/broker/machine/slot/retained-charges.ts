@@ -2,7 +2,6 @@ import type { Payer } from '../../../../cluster/access/machine/quotas.js';
 import type { Holding } from '../../../../cluster/access/usage.js';
 import { findMqttTenant } from '../../../../core/tenant-names.js';
 import type { Message } from '../../../../io/mqtt/machine/message.js';
-import type { MessageProperties } from '../../../../io/mqtt/machine/packets.js';
 import type { SlotUsage } from './slot-host.js';
 
 /** The name that a retained message of this user gets; `undefined` without a quota, so that such messages cost nothing more. */
@@ -21,16 +20,9 @@ export interface Charge {
 /** `undefined` if nobody pays. A tenant pays for all its topics, because its rules and its requests over HTTP retain messages too. */
 export function findCharge(message: Message | undefined): Charge | undefined {
   if (message === undefined) return undefined;
-  const { topic, payload, properties, retainer: user } = message;
+  const { topic, keptBytes, retainer: user } = message;
   const tenant = findMqttTenant(topic);
-  if ((user ?? tenant) === undefined) return undefined;
-  return { user, tenant, bytes: topic.length + payload.length + (properties === undefined ? 0 : lengthOf(properties)) };
-}
-
-function lengthOf({ contentType, responseTopic, correlationData, userProperties = [] }: MessageProperties): number {
-  let length = (contentType?.length ?? 0) + (responseTopic?.length ?? 0) + (correlationData?.length ?? 0);
-  for (const [name, value] of userProperties) length += name.length + value.length;
-  return length;
+  return (user ?? tenant) === undefined ? undefined : { user, tenant, bytes: keptBytes };
 }
 
 /**
