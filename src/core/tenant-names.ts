@@ -38,6 +38,11 @@ export function busRootOf(tenant: string | undefined): string {
   return tenant === undefined ? '' : `/$tenant/${tenant}`;
 }
 
+/** The tenant of a topic on the bus; `undefined` if it belongs to none. */
+export function findBusTenant(topic: string): string | undefined {
+  return topic.startsWith('/$tenant/') ? topic.split('/', 3)[2] : undefined;
+}
+
 /** What stands before all MQTT topics of tenants. No wildcard matches its `$`. */
 export const mqttTenantsRoot = '$tenant/';
 

@@ -316,8 +316,8 @@ function withRetainer(given: GuestMessage, { principal }: RightHolder): GuestMes
   return message.headers === undefined ? message : { ...message, headers: signEvent(message.headers, principal) };
 }
 
-function signed(message: GuestMessage, { name }: { readonly name: string }): GuestMessage {
-  return { ...message, headers: signRequest(message.topic, fromClient(message).headers ?? {}, name) };
+function signed(message: GuestMessage, { name, principal }: RightHolder): GuestMessage {
+  return { ...message, headers: signRequest(message.topic, fromClient(message).headers ?? {}, name, principal.scope) };
 }
 
 async function* onlyReceived(events: AsyncIterable<BusEvent>, caller: RightHolder): AsyncIterable<BusEvent> {

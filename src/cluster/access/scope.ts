@@ -57,27 +57,38 @@ export function isLabelSelector(selector: string): boolean {
 const labelSelector = /^([^/=]+)=(.*)$/s;
 
 /** False if a topic of the bus belongs to a device or an alarm outside of the scope. `value` is that of an event on it. */
-export function hasTopic({ devices, hasHistory }: Scope, topic: string, value?: unknown): boolean {
+export function hasTopic(scope: Scope, topic: string, value?: unknown): boolean {
+  const { devices, hasHistory } = scope;
   if (devices === undefined) return true;
   const [, root, ...rest] = topic.split('/').map(segmentToText);
   if (root === '$tenant') return false;
   if (root === 'mqtt') return hasMqttLevels(devices, rest);
   if (root === 'history' && rest.length === 2) return devices.has(`${rest[0]}/${rest[1]}`) || hasHistory?.() === false;
   if (root === 'scalebus' && rest[0] === 'history') return devices.has(`${rest[1]}/${rest[2]}`);
-  if (root === 'alarm') {
-    return hasAlarm(devices, { rule: rest[0] ?? '', key: rest[1] ?? '', value: readField(value, 'value') });
-  }
+  if (root === 'alarm') return hasAlarm(devices, eventToAlarm(scope, rest, value));
   return (root !== 'device' && root !== 'device-state') || devices.has(`${rest[0]}/${rest[1]}`);
 }
 
-/** An alarm belongs to the device that its key names as `product/id`, or that its value names as a report does. The rule of a tenant uses the tenant's names. */
-export function hasAlarm(
-  devices: DeviceSet,
-  { rule, key, value }: { readonly rule: string; readonly key: string; readonly value?: unknown },
-): boolean {
+/** What ties an alarm to a device. */
+interface AlarmNames {
+  readonly rule: string;
+  readonly key: string;
+  readonly value?: unknown;
+  readonly tenant?: unknown;
+}
+
+function eventToAlarm(scope: Scope, [rule = '', key = '']: readonly string[], alarm: unknown): AlarmNames {
+  // A tenant has no other names than its own.
+  const tenant = scope.tenant === undefined ? readField(alarm, 'tenant') : undefined;
+  return { rule, key, value: readField(alarm, 'value'), tenant };
+}
+
+/** An alarm belongs to the device that its key names as `product/id`, or that its value names as a report does. The rule of a tenant uses the tenant's names, and so does an event of `tenant`. */
+export function hasAlarm(devices: DeviceSet, { rule, key, value, tenant }: AlarmNames): boolean {
   const [product, id] = [readField(value, 'product'), readField(value, 'device')];
   const device = typeof product === 'string' && typeof id === 'string' ? `${product}/${id}` : key;
-  return devices.has(toClusterName(findTenant(rule), device));
+  if (typeof tenant !== 'string') return devices.has(toClusterName(findTenant(rule), device));
+  return devices.has(toClusterName(tenant, findOwnName(tenant, device) ?? device));
 }
 
 /** An MQTT topic as rights name it; `undefined` if it is outside of the scope. */

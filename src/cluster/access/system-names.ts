@@ -1,6 +1,7 @@
 import { normalizeTopic } from '../../core/topic.js';
 import { isNoteTopic } from '../bus/followers.js';
 import type { Payer } from './machine/quotas.js';
+import type { Scope } from './scope.js';
 
 /** Says whether only nodes may write on a topic of the bus. */
 export function isSystemTopic(topic: string): boolean {
@@ -69,14 +70,21 @@ function copyAllowed(headers: Readonly<Record<string, string>>, sender: Sender):
 /** The header with the account that a caller acts for. Only nodes can set it. */
 export const userHeader = 'scalebus-user';
 
+/** The header of a request for an alarm whose caller has only some devices. The way in has checked only that the key names one of them. */
+export const scopedHeader = 'scalebus-scoped';
+
 /** Adds the account to the headers of a request, if it is a command to a device or changes an alarm. A history says who did that. */
 export function signRequest(
   topic: string,
   headers: Readonly<Record<string, string>>,
   account: string,
+  scope: Scope,
 ): Readonly<Record<string, string>> {
   const isRecorded = /\/(?:alarm\/[^/]+\/[^/]+\/(?:acknowledge|clear)|device\/[^/]+\/[^/]+\/command\/[^/]+)$/;
-  return isRecorded.test(normalizeTopic(topic)) ? { ...headers, [userHeader]: account } : headers;
+  const normal = normalizeTopic(topic);
+  if (!isRecorded.test(normal)) return headers;
+  const isScoped = scope.devices !== undefined && normal.startsWith('/alarm/');
+  return { ...headers, [userHeader]: account, ...(isScoped && { [scopedHeader]: '1' }) };
 }
 
 /** The header with the account that pays for a retained message. Only nodes can set it. */

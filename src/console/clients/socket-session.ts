@@ -142,7 +142,8 @@ export class SocketSession {
     caller().require(type, topic);
     const value = frame.data('value');
     const given = withoutSystemHeaders(frame.headers(), 'client');
-    const headers = type === 'request' ? signRequest(topic, given, caller().name) : signEvent(given, principal);
+    const headers =
+      type === 'request' ? signRequest(topic, given, caller().name, principal.scope) : signEvent(given, principal);
     const options = withoutUndefined({ headers, key: frame.findText('key') });
     if (type === 'publish') return this.#bus.publish(topic, value, options);
     const timeoutMs = frame.findCount('timeoutMs') ?? 10_000;

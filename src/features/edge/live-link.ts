@@ -189,7 +189,7 @@ export class LiveLink {
       const passed = this.#withVia(event.headers);
       const options = {
         timeoutMs: Math.min(timeoutMs, requestMs),
-        headers: principal === undefined ? passed : signRequest(event.topic, passed, principal.name),
+        headers: principal === undefined ? passed : signRequest(event.topic, passed, principal.name, principal.scope),
         exceptGroups: event.groups,
         [packedOption]: takePackedPart(request),
       };

@@ -6,6 +6,7 @@ import { copyText } from '../../core/text.js';
 import { segmentToText } from '../../core/topic.js';
 import type { RuleEvent } from './machine/rule-effects.js';
 import { singleKey } from './machine/rule-plan.js';
+import { scopedHeader } from '../../cluster/access/system-names.js';
 import type { BusEvent, BusSubscription, SubscribeOptions } from '../../cluster/bus/api.js';
 import type { RuleMessage } from './api.js';
 import type { RunActions } from './flow/flow-runner.js';
@@ -19,7 +20,7 @@ import type { RuleRunnerDeps, RuleStats, RunnerSettings } from './runner-options
 import { Backlog } from './share/backlog.js';
 import { messageToHeapBytes } from './share/heap-bytes.js';
 import { TenantShare } from './share/tenant-share.js';
-import { inNameOfAccount, readAlarmRequest } from './state/alarm-requests.js';
+import { inNameOfAccount, readAlarmRequest, toCheckedRequest } from './state/alarm-requests.js';
 import { alarmTopic } from './state/alarm-topic.js';
 import { isAlarm, noteAlarm } from './state/note-alarm.js';
 import { KeyedRule, type KeyedRuleDeps } from './state/keyed-rule.js';
@@ -333,7 +334,9 @@ export class RunningRule {
     const answer = ({ topic, captures, value, headers }: BusEvent): unknown => {
       const given = readAlarmRequest(name, segmentToText(captures['key'] ?? ''), value);
       const request = this.#host().notes?.isOn === true ? inNameOfAccount(given, headers) : given;
-      return this.keyed?.request(topic.endsWith('/clear') ? 'clear' : 'acknowledge', request);
+      const [wish, { keyed }] = [topic.endsWith('/clear') ? 'clear' : 'acknowledge', this] as const;
+      if (headers[scopedHeader] === undefined) return keyed?.request(wish, request);
+      return keyed?.describe(request.key).then((info) => keyed.request(wish, toCheckedRequest(request, info?.alarm)));
     };
     const patterns = ['acknowledge', 'clear'].map((wish) => `/alarm/${toOwnName(name)}/{key}/${wish}`);
     return this.#deps.bus.respond(patterns, answer, {

@@ -125,6 +125,49 @@ describe('the rule of a tenant', () => {
     assert.deepEqual([await clear('plain'), await clear('helper')], [404, 200]);
   });
 
+  for (const [what, fields] of [
+    ['an event', 'alarm: { raise: true }'],
+    ['a window', 'window: 1s, alarm: { raise: count > 0, clear: false }'],
+    ['a window with held events', 'time: nowMs, late: 1s, window: 1s, alarm: { raise: count > 0, clear: false }'],
+  ]) {
+    it(`has its alarm on ${what} in a rule of the operator outside the scope of a namesake${what === 'an event' ? '' : ' @slow'}`, async () => {
+      const site = await TenantSite.start();
+      const rights = `key: ${key}, manage: [alarms], subscribe: ['/**'], request: ['/**']`;
+      await site.plant.apply(
+        `{ kind: rule, name: r, from: ['/$tenant/**', /report], each: 'value.product + "/" + value.device', ${fields} }`,
+        `{ kind: account, name: plain, ${rights}, devices: [boiler/b1] }`,
+        `{ kind: account, name: helper, ${rights}, devices: [tenant--acme.boiler/b1] }`,
+      );
+      await site.plant.pass(5000);
+      const taps = [
+        await site.follow('plain', 'live?topic=/alarm/**'),
+        await site.follow('helper', 'live?topic=/alarm/**'),
+      ];
+      site.node.bus.publish('/$tenant/acme/report', { product: 'boiler', device: 'b1' });
+      await site.plant.pass(4000);
+      const lists = [await site.read('plain', 'alarms'), await site.read('helper', 'alarms')];
+      const seen = [...lists, ...taps.map((texts) => texts.join())].map((text) => text.includes('raised'));
+      assert.deepEqual(seen, [false, true, false, true]);
+      const [request, wish] = [
+        { topic: '/alarm/r/boiler%2Fb1/acknowledge', value: {} },
+        { rule: 'r', key: 'boiler/b1' },
+      ];
+      const replies = [
+        await site.ask('plain', 'request', request),
+        await site.ask('root', 'request', request),
+        await site.ask('plain', 'alarms/clear', wish),
+        await site.ask('helper', 'alarms/clear', wish),
+      ];
+      assert.deepEqual(
+        replies.map(({ status }) => status),
+        [404, 200, 404, 200],
+      );
+      site.node.bus.publish('/report', { product: 'boiler', device: 'b1' });
+      await site.plant.pass(4000);
+      assert.match(await site.read('plain', 'request', request), /"seen":true/);
+    });
+  }
+
   describe('with little memory', () => {
     let site: TenantSite;
     const metrics = new ProcessMetrics();

@@ -52,6 +52,8 @@ export interface Alarm {
   readonly atMs: number;
   /** What `select` gave, or else the value of the event. */
   readonly value: unknown;
+  /** The tenant on whose topic the event of `value` was published. Only a rule without a tenant gives it. */
+  readonly tenant?: string;
   /** Who acknowledged it, or cleared it by hand. */
   readonly by?: string;
   readonly note?: string;

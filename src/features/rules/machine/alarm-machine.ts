@@ -1,4 +1,5 @@
 import { ClusterError } from '../../../core/errors.js';
+import { findBusTenant, findTenant } from '../../../core/tenant-names.js';
 import type { Alarm, AlarmRequest, RuleKeyInfo } from '../api/rule-state.js';
 import type { RuleMessage, RuleValue } from '../api.js';
 import { type KeyState, toKept, valueBytesMax, weigh } from './key-state.js';
@@ -38,7 +39,7 @@ export class AlarmMachine {
       return this.#isRaised(state, isHit, timeMs) ? this.#raise(state, message, nowMs) : undefined;
     }
     if (clear?.(message) ?? (!isHit && times === undefined)) {
-      return this.#clear(state, { ...alarm, value: this.#valueOf(message) }, message, nowMs);
+      return this.#clear(state, this.#withValue(alarm, message), message, nowMs);
     }
     return this.#judgeSeverity(state, alarm, message, nowMs);
   }
@@ -68,7 +69,7 @@ export class AlarmMachine {
     if (alarm?.active !== true) return undefined;
     // An action that names an average must not fail for the lack of one.
     const message = withResults(Object.fromEntries(Object.entries(results).filter(([, result]) => result !== null)));
-    return this.#clear(state, { ...alarm, value: this.#valueOf(message) }, message, nowMs);
+    return this.#clear(state, this.#withValue(alarm, message), message, nowMs);
   }
 
   /** When a timer ends, by the clock; `Infinity` if it does not run. */
@@ -133,7 +134,7 @@ export class AlarmMachine {
   #judgeSeverity(state: KeyState, alarm: Alarm, message: RuleMessage, nowMs: number): KeyOutput | undefined {
     const severity = this.#plan.severity(message);
     if (severity === alarm.severity) return undefined;
-    return change(state, { ...alarm, change: 'severity', severity, value: this.#valueOf(message) }, message, nowMs);
+    return change(state, this.#withValue({ ...alarm, change: 'severity', severity }, message), message, nowMs);
   }
 
   #raise(state: KeyState, message: RuleMessage, nowMs: number): KeyOutput {
@@ -141,12 +142,14 @@ export class AlarmMachine {
     const rule = this.#rule.name;
     const atMs = nextMs(state, nowMs);
     const severity = this.#attempt(this.#plan.severity, message) ?? 'warning';
-    const value = this.#valueOf(message);
     const id = `${rule}/${key}/${atMs}`;
     state.holdsMs = undefined;
     state.isQuiet = false;
     state.toldMs = nowMs;
-    state.alarm = { id, rule, key, change: 'raised', active: true, seen: false, severity, raisedMs: atMs, atMs, value };
+    state.alarm = this.#withValue(
+      { id, rule, key, change: 'raised', active: true, seen: false, severity, raisedMs: atMs, atMs },
+      message,
+    );
     return toOutput(state.alarm, message);
   }
 
@@ -160,6 +163,12 @@ export class AlarmMachine {
     const message = keyToMessage(this.#rule, state.key);
     this.#attempt(() => this.#effects.join(message, message.variables ?? {}), message);
     return message;
+  }
+
+  /** The key and the value have the names that the tenant of the event uses, so the alarm says which tenant that is. */
+  #withValue({ tenant: _earlier, ...alarm }: Omit<Alarm, 'value'>, message: RuleMessage): Alarm {
+    const [value, tenant] = [this.#valueOf(message), findEventTenant(this.#rule, message)];
+    return tenant === undefined ? { ...alarm, value } : { ...alarm, value, tenant };
   }
 
   #valueOf(message: RuleMessage): unknown {
@@ -178,6 +187,11 @@ export class AlarmMachine {
       return undefined;
     }
   }
+}
+
+/** See `Alarm.tenant`. The rule of a tenant sees only that tenant's own topics, whatever they begin with. */
+export function findEventTenant({ name }: RulePlan, { topic }: RuleMessage): string | undefined {
+  return findTenant(name) === undefined ? findBusTenant(topic) : undefined;
 }
 
 /** A condition that needs the average of an empty window gives nothing, and that is no mistake of the rule. */

@@ -2,7 +2,7 @@ import { ClusterError } from '../../../core/errors.js';
 import type { AlarmRequest, RuleKeyInfo, RuleOutcome } from '../api/rule-state.js';
 import type { RuleMessage } from '../api.js';
 import { readInputs, windowToResults } from './aggregates.js';
-import { AlarmMachine, alarmTimers } from './alarm-machine.js';
+import { AlarmMachine, alarmTimers, findEventTenant } from './alarm-machine.js';
 import { isUnset, newestMs, noteLate } from './device-clock.js';
 import { hold, oldestHeldMs, previewWindows, takeHeld } from './held-events.js';
 import { type HeldEvent, KeyState, type OpenWindow, toKept, valueBytesMax, weigh } from './key-state.js';
@@ -157,7 +157,7 @@ export class RuleMachine {
 
   /** With `time` an event is held for `late`, so that the windows get all events in the order of their times. */
   #collect(state: KeyState, plan: WindowPlan, event: RuleEvent, timeMs: number): RuleOutcome {
-    const { lateMs, keeps } = this.plan;
+    const { lateMs } = this.plan;
     const { usedMs: nowMs, skewMs = 0 } = state;
     // For `previous` the whole event is held. One that is too large for that goes in at once.
     if (lateMs === 0 || !this.#effects.mayHold() || (this.#needsOrder && weigh(event.value) > valueBytesMax)) {
@@ -168,7 +168,7 @@ export class RuleMachine {
     }
     if (this.#needsOrder) hold(state, timeMs, undefined, event);
     else if (!this.#passes(state, event, timeMs)) return 'filtered';
-    else hold(state, timeMs, readInputs(plan.aggregates, event), keeps.event ? toKept(event) : undefined);
+    else hold(state, timeMs, readInputs(plan.aggregates, event), this.#mustKeep(event) ? toKept(event) : undefined);
     this.#release(state, plan, nowMs + skewMs - lateMs, nowMs);
     return 'held';
   }
@@ -195,13 +195,18 @@ export class RuleMachine {
     const { 0: timeMs, 2: inputs = [], 3: event } = held;
     if (!addToWindows(plan, state, timeMs, inputs)) this.#effects.count('truncated');
     const isNewest = state.event === undefined || state.skewMs === undefined || timeMs === state.eventMs;
-    if (this.plan.keeps.event && event !== undefined && isNewest) state.event = toKept(event);
+    if (event !== undefined && isNewest && this.#mustKeep(event)) state.event = toKept(event);
     if (state.windows.length > windowsMax) this.#fireWindow(state, plan, nowMs);
     const full = plan.count === Infinity ? undefined : state.windows.find(({ count }) => count >= plan.count);
     if (full === undefined) return false;
     while (state.windows[0] !== full) this.#fireWindow(state, plan, nowMs);
     full.endMs = timeMs;
     return true;
+  }
+
+  /** The alarm of a window learns its tenant from the last event. */
+  #mustKeep(event: RuleMessage): boolean {
+    return this.plan.keeps.event || (this.#alarm !== undefined && findEventTenant(this.plan, event) !== undefined);
   }
 
   #windowDueMs(state: KeyState): number {

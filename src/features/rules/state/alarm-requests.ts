@@ -1,7 +1,8 @@
 import { userHeader } from '../../../cluster/access/system-names.js';
 import type { BusEvent } from '../../../cluster/bus/api.js';
 import { ClusterError, readField } from '../../../core/errors.js';
-import type { AlarmRequest } from '../api/rule-state.js';
+import { findTenant } from '../../../core/tenant-names.js';
+import type { Alarm, AlarmRequest } from '../api/rule-state.js';
 
 const byLengthMax = 256;
 
@@ -22,6 +23,15 @@ export function inNameOfAccount(request: AlarmRequest, headers: BusEvent['header
   if (account === undefined) return request;
   const { by = account } = request;
   return { ...request, by: by === account ? by : `${account} for ${by}`.slice(0, byLengthMax) };
+}
+
+/** Ties a request with `scopedHeader` to the present alarm of its key. Throws `not-found` if that is about a tenant which the key does not name. */
+export function toCheckedRequest(request: AlarmRequest, alarm: Alarm | undefined): AlarmRequest {
+  const { rule, key, id } = request;
+  if (alarm !== undefined && (alarm.tenant === undefined || alarm.tenant === findTenant(key))) {
+    return { ...request, id: id ?? alarm.id };
+  }
+  throw new ClusterError('not-found', `rule ${rule} has no alarm ${id ?? `for the key ${key}`}`);
 }
 
 /** A field that is a text or missing. Throws `invalid-value`. */

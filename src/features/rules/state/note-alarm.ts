@@ -16,7 +16,9 @@ export function noteAlarm(
   const { rule, key, change, severity, raisedMs, atMs, by, note } = alarm;
   // A reminder changes nothing.
   if (!notes.isOn || change === 'repeated') return;
-  const device = devices.findDevice({ key, cause }) ?? devices.findDeviceOfKey(key);
+  // The key of a tenant's event may also be that of a device without a tenant.
+  const device =
+    alarm.tenant === undefined ? (devices.findDevice({ key, cause }) ?? devices.findDeviceOfKey(key)) : undefined;
   const product = toClusterName(findTenant(rule), device?.product ?? '');
   if (!notes.isRecorded(product)) return;
   const value = withoutUndefined({ key, change, severity, raisedMs, by, note, value: alarm.value });
