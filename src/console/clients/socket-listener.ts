@@ -11,7 +11,9 @@ import { TurnBudget } from '../../core/time/turn-budget.js';
 import { LongMessages } from './long-messages.js';
 import { type ConnectionParts, SocketConnection } from './socket-connection.js';
 import { type Stranger, StrangerLimit } from '../../io/transport/stranger-limit.js';
-import { refuseTinyFragments } from '../../io/transport/tiny-fragments.js';
+import { ReadingShare } from '../../io/transport/reading-share.js';
+import { deviceReading } from '../../io/transport/transport-defaults.js';
+import { limitFrames } from '../../io/transport/websocket-limits.js';
 import type { ConsolePort } from '../access/console-port.js';
 
 /** What the listener is made from. */
@@ -32,12 +34,13 @@ export class SocketListener {
   readonly #open = new Set<SocketConnection>();
   readonly #strangers: StrangerLimit;
   readonly #gauge: Gauge;
+  readonly #reading: ReadingShare;
   /** One message for each turn of the event loop, so that a fast client does not hold up the others. */
   readonly #server = new WebSocketServer({
     noServer: true,
     clientTracking: false,
     maxPayload: 1024 * 1024,
-    // Fragments that follow a message are read a turn later, when `refuseTinyFragments` does not look.
+    // Fragments that follow a message are parsed a turn later, outside the share that `limitFrames` keeps.
     maxFragments: 1024,
     allowSynchronousEvents: false,
   });
@@ -50,6 +53,7 @@ export class SocketListener {
       firstMessages: new TurnBudget(parts.clock, 100_000),
       dropped: metrics.counter('scalebus_http_socket_dropped_total', 'Events that slow WebSocket clients have missed'),
     };
+    this.#reading = new ReadingShare(parts.clock, deviceReading.readingMsMax);
     this.#strangers = new StrangerLimit(parts, { port: 'console', connectionsMax: strangersMax });
     this.#gauge = metrics.gauge('scalebus_http_sockets', 'Connected WebSocket clients');
   }
@@ -64,7 +68,7 @@ export class SocketListener {
       // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- ws only gives these bytes back to the socket
       const rest = head as Parameters<WebSocketServer['handleUpgrade']>[2];
       this.#server.handleUpgrade(message, socket, rest, (client) => {
-        refuseTinyFragments(client, socket);
+        limitFrames(client, this.#reading);
         this.#accept(client, request, stranger);
       });
       return;

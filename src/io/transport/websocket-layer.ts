@@ -4,7 +4,9 @@ import { createWebSocketStream, type WebSocket, WebSocketServer } from 'ws';
 import type { Clock } from '../../core/clock.js';
 import type { Arrival, Layer, LayerExit } from './layered-listener.js';
 import { paceRequests } from './paced-requests.js';
-import { refuseTinyFragments } from './tiny-fragments.js';
+import { ReadingShare } from './reading-share.js';
+import { deviceReading } from './transport-defaults.js';
+import { answerPings, limitFrames } from './websocket-limits.js';
 
 /** Which WebSocket clients are accepted. */
 export interface WebSocketLayerOptions {
@@ -20,6 +22,7 @@ export interface WebSocketLayerOptions {
 /** Carries a stream of bytes in binary WebSocket frames. The borders of frames mean nothing. */
 export function createWebSocketLayer(clock: Clock, options: WebSocketLayerOptions): Layer {
   const waiting = new WeakMap<Duplex, { readonly arrival: Arrival; readonly exit: LayerExit }>();
+  const reading = new ReadingShare(clock, deviceReading.readingMsMax);
   const refuse = (stream: Duplex, status: string, reason: string): void => {
     const answer = `HTTP/1.1 ${status}\r\nConnection: close\r\nContent-Type: text/plain\r\n\r\n${reason}\n`;
     stream.end(answer, () => waiting.get(stream)?.exit.refuse(reason));
@@ -45,7 +48,8 @@ export function createWebSocketLayer(clock: Clock, options: WebSocketLayerOption
     const fault = findFault(request, options);
     if (fault !== undefined) return refuse(stream, '403 Forbidden', fault);
     upgrades.handleUpgrade(request, stream, head, (socket) => {
-      refuseTinyFragments(socket, stream);
+      limitFrames(socket, reading);
+      answerPings(socket);
       const found = waiting.get(stream);
       waiting.delete(stream);
       found?.exit.pass({ ...found.arrival, stream: toStream(socket) });
@@ -64,16 +68,10 @@ function findFault({ url = '', headers }: IncomingMessage, options: WebSocketLay
   return 'the origin of the page is not in the option origins';
 }
 
-const pongBytesMax = 65_536;
-
 function toStream(socket: WebSocket): Duplex {
   const stream = createWebSocketStream(socket);
   socket.prependListener('message', (_data: unknown, isBinary: boolean) => {
     if (!isBinary) stream.pause().destroy(new Error('a text frame'));
-  });
-  // Answers to a client that does not read would fill the memory.
-  socket.on('ping', (data) => {
-    if (socket.bufferedAmount < pongBytesMax) socket.pong(data);
   });
   return stream;
 }

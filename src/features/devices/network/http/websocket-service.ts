@@ -11,7 +11,9 @@ import type { ConnectionService } from '../clients/socket-component.js';
 import { ConnectionStream } from './connection-stream.js';
 import { HttpFront, readCredentials, turnAway } from './http-front.js';
 import type { Stranger } from '../../../../io/transport/stranger-limit.js';
-import { refuseTinyFragments } from '../../../../io/transport/tiny-fragments.js';
+import { ReadingShare } from '../../../../io/transport/reading-share.js';
+import { deviceReading } from '../../../../io/transport/transport-defaults.js';
+import { answerPings, limitFrames } from '../../../../io/transport/websocket-limits.js';
 
 /** Serves devices by WebSocket. One message is one frame; a device gets text if it sends text. */
 export class WebSocketService implements ConnectionService {
@@ -19,6 +21,7 @@ export class WebSocketService implements ConnectionService {
   readonly #accept: Accept;
   readonly #origins: readonly string[];
   readonly #front: HttpFront;
+  readonly #reading: ReadingShare;
   readonly #upgrades = new WebSocketServer({ noServer: true, clientTracking: false, autoPong: false });
   readonly #clients = new Set<FrameClient>();
 
@@ -26,6 +29,7 @@ export class WebSocketService implements ConnectionService {
     this.#context = context;
     this.#accept = accept;
     this.#origins = origins;
+    this.#reading = new ReadingShare(context.clock, deviceReading.readingMsMax);
     this.#front = new HttpFront(context);
     this.#front.server.on('request', (_request, response) => {
       response.writeHead(426, { connection: 'close', upgrade: 'websocket' }).end('connect with WebSocket\n');
@@ -65,7 +69,8 @@ export class WebSocketService implements ConnectionService {
     this.#upgrades.options.maxPayload = context.settings.messageBytesMax;
     this.#upgrades.handleUpgrade(request, stream, head, (socket) => {
       stream.deadline.stop();
-      refuseTinyFragments(socket, stream);
+      limitFrames(socket, this.#reading);
+      answerPings(socket);
       const client = this.#createClient(socket, stream, { ...credentials, user: admission.user ?? credentials.user });
       this.#clients.add(client);
       client.allows = admission.allows;
@@ -107,10 +112,7 @@ export class WebSocketService implements ConnectionService {
       client.onFrame(new Uint8Array(data.buffer, data.byteOffset, data.length));
       client.proceed();
     });
-    socket.on('ping', (data) => {
-      client.onAlive();
-      if (!isFull()) socket.pong(data);
-    });
+    socket.on('ping', () => client.onAlive());
     socket.on('error', (error) => {
       context.report('malformed', remote, error.message);
       client.onEnd('protocol');
