@@ -1,7 +1,10 @@
 import type { Address } from '../../../../core/address.js';
 import { sleep } from '../../../../core/time/waiting.js';
 import type { Connection, Connections } from '../../../../io/transport/connections.js';
-import type { Datagrams, DatagramSocket } from '../../../../io/transport/datagrams.js';
+import type { DatagramHandler, Datagrams, DatagramSocket } from '../../../../io/transport/datagrams.js';
+import { paceDatagrams } from '../../../../io/transport/paced-datagrams.js';
+import { ReadingShare } from '../../../../io/transport/reading-share.js';
+import { deviceReading } from '../../../../io/transport/transport-defaults.js';
 import type { DeviceClient, NetworkComponent } from '../../api/device.js';
 import type { Accept, ComponentContext } from './component-context.js';
 import type { Stranger } from '../../../../io/transport/stranger-limit.js';
@@ -55,7 +58,7 @@ export class SocketComponent implements NetworkComponent {
     if ('datagrams' in plan) {
       const socket = await plan.datagrams.bind(plan.address);
       const service = plan.receive(accept, socket);
-      socket.listen((from, bytes) => service.onDatagram(from, bytes));
+      socket.listen(this.#pace(service));
       [this.#socket, this.#service] = [socket, service];
       return;
     }
@@ -66,6 +69,17 @@ export class SocketComponent implements NetworkComponent {
       if (stranger === undefined) connection.destroy();
       else service.onConnection(connection, stranger);
     });
+  }
+
+  #pace(service: DatagramService): DatagramHandler {
+    const context = this.#context;
+    const handle: DatagramHandler = (from, bytes) => {
+      if (this.#service === service) service.onDatagram(from, bytes);
+      else context.reportDrop(from, 'the listener has stopped');
+    };
+    return paceDatagrams(new ReadingShare(context.clock, deviceReading.readingMsMax), handle, (from) =>
+      context.reportDrop(from, 'more datagrams come than the node can handle'),
+    );
   }
 
   async stop(): Promise<void> {

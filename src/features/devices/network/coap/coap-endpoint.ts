@@ -141,6 +141,7 @@ export class CoapEndpoint {
 const exchangeLifeMs = 247_000;
 /** A device repeats its request after two seconds at the earliest. */
 const piggybackMs = 1000;
+const headBytesMax = 1024;
 const emptyAck: CoapAnswer = { code: '0.00' };
 const noPayload = Buffer.alloc(0);
 
@@ -156,10 +157,14 @@ function toPacket({ code, options = [], payload }: CoapAnswer, token: Buffer, me
 
 function readPacket(bytes: Uint8Array): ParsedPacket | string {
   try {
-    const packet = parse(Buffer.from(bytes));
+    // Each byte can be an option of its own, so the parser gets only as many as options may have, and the first of the payload.
+    const head = bytes.subarray(0, headBytesMax + 1);
+    const packet = parse(Buffer.from(head));
     const { length } = packet.token;
     if (length > 8 || length !== ((bytes[0] ?? 0) & 15)) return 'the token has a wrong length';
-    return bytes.length - packet.payload.length > 1024 ? 'its options have more than 1024 bytes' : packet;
+    const payloadStart = head.length - packet.payload.length;
+    if (payloadStart > headBytesMax) return `its options have more than ${headBytesMax} bytes`;
+    return head.length === bytes.length ? packet : { ...packet, payload: Buffer.from(bytes.subarray(payloadStart)) };
   } catch (error) {
     return errorText(error);
   }

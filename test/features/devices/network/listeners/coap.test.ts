@@ -39,6 +39,17 @@ describe('devices on CoAP', function suite() {
     assert.deepEqual([first.code, first.ack, await ask(report), site.reports], ['2.04', true, first, ['r1 {}']]);
   });
 
+  it('may have 1,024 bytes before the body, and no more', async () => {
+    const body = JSON.stringify({ text: 'x'.repeat(30) });
+    const toReport = (headBytes: number): Buffer => {
+      const head = request('POST', 'room/r1/report', '', option('Location-Query'));
+      const filled = [head, Buffer.alloc(headBytes - head.length - 1), Buffer.of(0xff), Buffer.from(body)];
+      return Buffer.concat(filled);
+    };
+    for (const headBytes of [1024, 1025, 1300]) await socket.say(toReport(headBytes));
+    assert.deepEqual([site.reports, socket.got.length], [[`r1 ${body}`], 1]);
+  });
+
   it('send a body in blocks, without gaps and up to the limit', async () => {
     const block = async (value: number, text: string): Promise<string> =>
       (await ask(request('PUT', 'room/r1/report', text.padEnd(16), option('Block1', value)))).code;

@@ -1,0 +1,31 @@
+import assert from 'node:assert/strict';
+import { paceDatagrams } from '../../../src/io/transport/paced-datagrams.js';
+import { ReadingShare } from '../../../src/io/transport/reading-share.js';
+import { TurnClock } from './turn-clock.js';
+
+describe('datagrams that come together', () => {
+  it('are handled over several turns in their order, and each one that finds no room is reported', () => {
+    const clock = new TurnClock();
+    const handled: number[] = [];
+    const dropped: number[] = [];
+    const receive = paceDatagrams(
+      new ReadingShare(clock, 2),
+      (_from, [number = -1]) => {
+        handled.push(number);
+        clock.pass(1);
+      },
+      (from) => dropped.push(Number(from)),
+    );
+    const numbers = Array.from({ length: 100 }, (_, at) => at);
+    // A socket uses its buffer again.
+    const bytes = new Uint8Array(60_000);
+    for (const number of numbers) receive(String(number), bytes.fill(number));
+    assert.deepEqual(handled, [0, 1]);
+    clock.turn(0);
+    assert.deepEqual(handled, [0, 1, 2, 3]);
+    clock.turnsUntilAsleep(0);
+    assert.deepEqual([handled, dropped], [numbers.slice(0, 71), numbers.slice(71)]);
+    receive('100', bytes.fill(100));
+    assert.equal(handled.at(-1), 100);
+  });
+});
