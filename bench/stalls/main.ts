@@ -11,12 +11,13 @@ import { products, rules } from './resources.js';
 import { returned } from './returned.js';
 import { endIdleProcesses, Rig, type Row } from './rig.js';
 import { fullSlot, retained, sessions, slots } from './sessions.js';
-import { logins, ports } from './strangers.js';
+import { frames, logins, ports } from './strangers.js';
 
 const goalMs = 100;
 const withProgram = { readers, passed, returned, converted, cancels, applies };
 const groups = {
   ports,
+  frames,
   logins,
   edge,
   forwarded,

@@ -14,7 +14,7 @@ import { NodeProcess } from './node-process.js';
 /** Of all accounts. */
 export const key = 'the key of the bench of stalls';
 
-type BrokerStart = 'start broker' | 'start broker with one slot';
+type BrokerStart = 'start broker' | 'start broker with one slot' | 'start broker for WebSocket';
 
 /** A case with its longest turn, and the time until its last answer. */
 export interface Row {
@@ -29,7 +29,7 @@ const idleProcesses: NodeProcess[] = [];
 
 /** A process with a heap of 256 MB. */
 export interface MeasuredNode {
-  /** Its `address`, and the URLs `console`, `http`, `coap`, `tcp` and `udp`. */
+  /** Its `address`, and the URLs `console`, `http`, `coap`, `tcp`, `udp` and `ws`. */
   find(name: string): string;
   ask(order: BrokerStart | 'stop broker' | 'longest turn' | 'topics'): Promise<unknown>;
 }

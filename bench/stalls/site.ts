@@ -25,7 +25,7 @@ export async function startSite(plan: SitePlan): Promise<Site> {
   const httpConsole = createConsole(node, { listen: '127.0.0.1:0', accounts: true });
   await httpConsole.start();
   const addresses: Record<string, unknown> = { address: node.address, console: httpConsole.url };
-  for (const scheme of ['http', 'coap', 'tcp', 'udp']) {
+  for (const scheme of ['http', 'coap', 'tcp', 'udp', 'ws']) {
     addresses[scheme] = `${scheme}://${(await startListener(node, { listen: `${scheme}://127.0.0.1:0` })).address}`;
   }
   const topics = new Set<string>();
@@ -42,6 +42,10 @@ export async function startSite(plan: SitePlan): Promise<Site> {
         const slots = order === 'start broker' ? {} : { slots: 1 };
         const logins = [{ kind: 'accounts' } as const];
         broker = createMqttBroker(node, { listen: 'mqtt://127.0.0.1:0', logins, connectTimeout: '2m', ...slots });
+        await broker.start();
+      }
+      if (order === 'start broker for WebSocket') {
+        broker = createMqttBroker(node, { listen: 'ws://127.0.0.1:0', logins: [{ kind: 'accounts' }] });
         await broker.start();
       }
       if (order === 'stop broker') await broker?.stop();

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { createCipheriv } from 'node:crypto';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
+import { get } from 'node:http';
 import { createConnection, type Socket } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { WebSocket } from 'ws';
@@ -82,6 +83,78 @@ export async function ports(rig: Rig, node: MeasuredNode): Promise<void> {
   }
 }
 
+/** Frames and datagrams that cost much more than their bytes. */
+export async function frames(rig: Rig, node: MeasuredNode): Promise<void> {
+  const connect = await startBroker(node, 'start broker for WebSocket');
+  const first = await connect();
+  await first.endAsync();
+  const report = (device: string, send: (path: string) => unknown): Promise<void> =>
+    awaitTopic(node, `/meter/${device}/message/property`, () => send(`meter/${device}/report`));
+  const byListener = (device: string): Promise<void> =>
+    report(device, async (path) => {
+      const socket = new WebSocket(node.find('ws'));
+      await once(socket, 'open');
+      socket.send(`${path} {"a":1}`);
+      socket.close();
+    });
+  const sockets = [
+    ['MQTT', `ws://${first.options.host}:${first.options.port}`, async () => (await connect()).endAsync()],
+    ['WebSocket devices', node.find('ws'), byListener],
+    ['console', `${node.find('console').replace('http', 'ws')}api/socket`, () => askApi(node, 'clients')],
+  ] as const;
+  const toFrame = (head: number): Buffer => Buffer.of(head, 0x80, 0, 0, 0, 0);
+  const emptyMessage = Buffer.concat([toFrame(0x02), ...rig.list(1000, () => toFrame(0)), toFrame(0x80)]);
+  const floods = [
+    ['pings', Buffer.concat(rig.list(30_000, () => toFrame(0x89)))],
+    ['fragments', Buffer.concat(rig.list(30, () => emptyMessage))],
+  ] as const;
+  for (const [name, url, check] of sockets) {
+    for (const [kind, bytes] of floods) {
+      await rig.measure(`${name}: 30 connections with 30,000 empty ${kind}`, async () => {
+        await Promise.all(rig.list(30, () => sendFrames(url, bytes)));
+        await rig.awaitQuiet();
+        await check(kind);
+      });
+    }
+  }
+  await rig.measure('CoAP devices: 200 datagrams with 60,000 options', async () => {
+    const options = Buffer.concat([Buffer.of(0x40, 2, 0, 1, 0xb0), Buffer.alloc(60_000)]);
+    await sendDatagrams(
+      new URL(node.find('coap')),
+      rig.list(200, () => options),
+    );
+    await rig.awaitQuiet();
+    await report('options', (path) => postByCoap(node, [path], Buffer.from('{"a":1}')));
+  });
+  await rig.measure('UDP devices: 200 datagrams with 6,000 objects', async () => {
+    const url = new URL(node.find('udp'));
+    const heavy = Buffer.from(`meter/heavy/report ${JSON.stringify({ a: rig.list(6000, () => ({ abc: 1 })) })}`);
+    await sendDatagrams(
+      url,
+      rig.list(200, () => heavy),
+    );
+    await rig.awaitQuiet();
+    await report('light', (path) => sendDatagrams(url, [Buffer.from(`${path} {"a":1}`)]));
+  });
+}
+
+/** Writes below the WebSocket, because its library would take longer for each frame than the node. */
+async function sendFrames(url: string, bytes: Uint8Array): Promise<void> {
+  const headers = { connection: 'upgrade', upgrade: 'websocket', 'sec-websocket-version': '13' };
+  const asked = get(url.replace('ws', 'http'), {
+    headers: { ...headers, 'sec-websocket-key': noise.toString('base64', 0, 16), 'sec-websocket-protocol': 'mqtt' },
+  });
+  const [, socket] = (await once(asked, 'upgrade')) as [unknown, Socket];
+  await new Promise((resolve, reject) => {
+    socket.on('error', (error) => isDrop(error) || reject(error));
+    socket.on('close', resolve).resume().end(bytes);
+  });
+}
+
+function isDrop(error: unknown): boolean {
+  return /^(ECONNRESET|EPIPE)$/.test(String(readField(error, 'code')));
+}
+
 /** The largest logins that the ports read, all at once and all wrong. */
 export async function logins(rig: Rig, node: MeasuredNode): Promise<void> {
   const connect = await startBroker(node);
@@ -130,7 +203,7 @@ async function open({ hostname, port }: URL): Promise<Socket> {
   const socket = createConnection(Number(port), hostname).resume();
   await new Promise((resolve, reject) => {
     socket.on('connect', resolve).on('close', resolve);
-    socket.on('error', (error) => /^(ECONNRESET|EPIPE)$/.test(String(readField(error, 'code'))) || reject(error));
+    socket.on('error', (error) => isDrop(error) || reject(error));
   });
   return socket;
 }
