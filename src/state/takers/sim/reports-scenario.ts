@@ -198,9 +198,17 @@ class ReportsRun {
       records: await read('reports', '/**'),
       alarms: await read('alarms', '/alarm/**'),
       tickets: await read('alarms', '/ticket/**'),
-      bridged: [...new Map(this.#arrivals.map(({ id, text }) => [`${id} ${text}`, findName(text)])).values()],
+      bridged: [...new Map(this.#arrivals.map((arrival) => [identify(arrival), findName(arrival.text)])).values()],
     };
   }
+}
+
+/**
+ * A bridge may repeat a message under its id. A queue forgets the ids of delivered messages when its home changes, so the repetition can come from
+ * a report that the device has sent again. Only its time of arrival may differ then.
+ */
+function identify({ id, text }: Arrival): string {
+  return `${id} ${text.replace(/"timeMs":\d+/, '')}`;
 }
 
 /** The name of the report in a topic or a payload. */
