@@ -56,6 +56,7 @@ function open(unread = new UnreadBytes(Infinity)) {
     unread,
     longMessages: new LongMessages(clock),
     firstMessages: new TurnBudget(clock, 100_000),
+    streamItems: new TurnBudget(clock, 65_536),
     audit: { record: () => undefined },
     dropped: { add: () => undefined },
     guard: { findCaller, checkSource: () => undefined, follow: () => () => undefined },
@@ -106,6 +107,36 @@ describe('the connection of a WebSocket client', () => {
       [patient.sent, hasty.sent].map((sent) => sent.map(({ type }) => type)),
       [['result'], ['closed']],
     );
+  });
+
+  it('sends the ready items of many streams over several turns, each stream in its order', async () => {
+    const { clock, sent, say, parts, socket } = await subscribed();
+    const texts = ['a', 'b', 'c'].map((letter) => letter.repeat(20_000));
+    async function* invokeStream(): AsyncIterable<string> {
+      yield* await Promise.resolve(texts);
+    }
+    Object.assign(parts.node, { rpc: { instances: () => [], invokeStream } });
+    const ids = [2, 3, 4, 5, 6, 7, 8, 9];
+    const send = socket.send.bind(socket);
+    const itemsOfTurns: number[] = [];
+    let count = 0;
+    const endTurn = (): void => {
+      itemsOfTurns.push(count);
+      count = 0;
+    };
+    socket.send = (text, options, written) => {
+      if (text.length > 20_000 && (count += 1) === 1) clock.afterTurn(endTurn);
+      send(text, options, written);
+    };
+    await say(...ids.map((id) => ({ type: 'stream', id, service: 's', method: 'm' })));
+    ok(Math.max(...itemsOfTurns) <= 8, String(itemsOfTurns));
+    for (const id of ids) {
+      const items = sent.filter((one) => one.type === 'item' && readField(one, 'id') === id);
+      deepEqual(
+        items.map((one) => readField(one, 'value')),
+        texts,
+      );
+    }
   });
 
   it('writes a long event of another node later, and keeps the order', async () => {

@@ -31,7 +31,10 @@ export interface ClientSocket {
 }
 
 /** What all connections share. */
-export interface ConnectionParts extends Pick<SessionParts, 'node' | 'operations' | 'audit' | 'dropped'> {
+export interface ConnectionParts extends Pick<
+  SessionParts,
+  'node' | 'operations' | 'audit' | 'dropped' | 'streamItems'
+> {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly usage: Usage;

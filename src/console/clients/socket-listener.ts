@@ -17,7 +17,10 @@ import { limitFrames } from '../../io/transport/websocket-limits.js';
 import type { ConsolePort } from '../access/console-port.js';
 
 /** What the listener is made from. */
-export interface SocketParts extends Omit<ConnectionParts, 'dropped' | 'longMessages' | 'firstMessages'> {
+export interface SocketParts extends Omit<
+  ConnectionParts,
+  'dropped' | 'longMessages' | 'firstMessages' | 'streamItems'
+> {
   readonly metrics: Metrics;
   readonly port: Pick<ConsolePort, 'findClient'>;
   /** Other sites whose pages may connect. */
@@ -51,6 +54,7 @@ export class SocketListener {
       ...parts,
       longMessages: new LongMessages(parts.clock),
       firstMessages: new TurnBudget(parts.clock, 100_000),
+      streamItems: new TurnBudget(parts.clock, 65_536),
       dropped: metrics.counter('scalebus_http_socket_dropped_total', 'Events that slow WebSocket clients have missed'),
     };
     this.#reading = new ReadingShare(parts.clock, deviceReading.readingMsMax);

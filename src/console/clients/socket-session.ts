@@ -1,3 +1,4 @@
+import type { TurnBudget } from '../../core/time/turn-budget.js';
 import { CancelSource } from '../../core/cancel.js';
 import { ClusterError } from '../../core/errors.js';
 import { writeAnswerToSend, writeJsonToSend } from '../../io/codec/json-writer.js';
@@ -32,11 +33,16 @@ export interface SessionParts extends OperationCallParts {
   /** See `SocketOutbox.sendLater`. */
   readonly sendLater: (text: Promise<Uint8Array>, standIn: object) => void;
   readonly longValues: LongValues;
+  /** Counts the JSON of the items of all streams. Many may have items ready, and a socket takes a million characters before it is full. */
+  readonly streamItems: TurnBudget;
   /** Too much waits for the client. */
   readonly isFull: () => boolean;
   /** Says whether a copy of a long event still fits. `isFull` is asked too early for that: all subscriptions accept the event before its first copy is made. */
   readonly hasRoom: () => boolean;
 }
+
+/** A short item takes as long as so many characters. */
+const itemCostMin = 64;
 
 /** A subscription, request, call or stream that has not ended. */
 interface Operation {
@@ -168,13 +174,15 @@ export class SocketSession {
   }
 
   async #stream(frame: SocketFrame, operation: Operation): Promise<void> {
-    const { send, isFull, caller, clock } = this.#parts;
+    const { send, isFull, caller, clock, streamItems } = this.#parts;
     const { end } = operation;
     const call = this.#allow(frame, operation);
     for await (const value of call.items(end)) {
       // First, because the socket may fill meanwhile.
       const written = writeJsonToSend(clock, { type: 'item', id: frame.id, value });
       const json = typeof written === 'string' ? written : await written;
+      const cost = Math.max(json.length, itemCostMin);
+      if (!streamItems.take(cost)) await streamItems.runLater(cost, () => undefined);
       while (!end.cancelled && (operation.credit === 0 || isFull())) {
         await new Promise<void>((resolve) => void (operation.wake = resolve));
       }

@@ -10,6 +10,7 @@ import { must } from '../../../src/core/assert.js';
 import type { RawClient } from '../../features/broker/gateway/mqtt-fixture.js';
 import { allRights, key, publish, subscribe, TenantSite } from './tenant-site.js';
 import { finishNow } from '../../../src/core/time/slices.js';
+import { TurnBudget } from '../../../src/core/time/turn-budget.js';
 import { LongValues } from '../../../src/console/clients/long-values.js';
 import { SocketFrame } from '../../../src/console/clients/socket-frame.js';
 import { SocketSession } from '../../../src/console/clients/socket-session.js';
@@ -193,6 +194,7 @@ describe('the administrators of tenants', () => {
       send: (message) => void sent.push(typeof message === 'string' ? message : JSON.stringify(message)),
       sendLater: () => assert.fail('no event is long'),
       longValues: new LongValues(node.parts.clock),
+      streamItems: new TurnBudget(node.parts.clock, 65_536),
       isFull: () => false,
       hasRoom: () => true,
     });
