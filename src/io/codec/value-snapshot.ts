@@ -106,7 +106,7 @@ export class ValueSnapshot {
     if (Array.isArray(part)) return part.length === first && this.#matchesItems(part);
     if (Object.getPrototypeOf(part) === Object.prototype) return this.#matchesFields(part as Fields, first);
     if (part instanceof Map) {
-      for (const [key, item] of part) if (!this.#matches(key) || !this.#matches(item)) return false;
+      if (!this.#matchesEntries(part)) return false;
       count = 2 * part.size;
     } else if (part instanceof Set) {
       for (const item of part) if (!this.#matches(item)) return false;
@@ -115,18 +115,39 @@ export class ValueSnapshot {
     return count === first;
   }
 
-  /** In a loop of this form V8 reads each field without a search. */
+  /** In a loop of this form V8 reads each field without a search. Numbers and texts need no call, and their places stay in local variables. */
   #matchesFields(fields: Fields, partCount: number | undefined): boolean {
+    const numbers = this.#numbers;
+    const others = this.#others;
+    let numberAt = this.#numberAt;
+    let otherAt = this.#otherAt;
     let count = 0;
     for (const key in fields) {
-      if (key !== this.#others[this.#otherAt++]) return false;
-      this.#numberAt += 1;
+      if (key !== others[otherAt++]) return false;
       count += 2;
       const item = fields[key];
-      if (typeof item === 'number' && item !== 0 && item === this.#numbers[this.#numberAt]) this.#numberAt += 1;
-      else if (!this.#matches(item)) return false;
+      const number = numbers[numberAt + 1];
+      numberAt += 2;
+      if (typeof item === 'number' && item !== 0 && item === number) continue;
+      if (typeof item === 'string' && Number.isNaN(number) && item === others[otherAt]) otherAt += 1;
+      else {
+        this.#numberAt = numberAt - 1;
+        this.#otherAt = otherAt;
+        if (!this.#matches(item)) return false;
+        numberAt = this.#numberAt;
+        otherAt = this.#otherAt;
+      }
     }
+    this.#numberAt = numberAt;
+    this.#otherAt = otherAt;
     return count === partCount;
+  }
+
+  /** A loop over the entries makes two objects for each, and their collection would fall into this step. */
+  #matchesEntries(map: ReadonlyMap<unknown, unknown>): boolean {
+    let isSame = true;
+    map.forEach((item, key) => void (isSame &&= this.#matches(key) && this.#matches(item)));
+    return isSame;
   }
 
   /** A loop of its own for this kind of list, see `isNumberList`. */
