@@ -118,14 +118,15 @@ async function startNode(node: ClusterNode, signal: AbortSignal): Promise<boolea
 
 async function startModules(
   node: ClusterNode,
-  { rules: files, http, mqtt }: NodeConfig,
+  { rules: files, http, mqtt, node: options }: NodeConfig,
   { extensions, say }: { readonly extensions: NodeExtensions; readonly say: Say },
 ): Promise<void> {
   // A broker that cannot start ends the command.
   const onOpen = mqtt === undefined ? undefined : noteOpening(node.startup, 'mqtt broker');
   await extensions.start(node);
   const { steps, functions } = extensions;
-  const rules = files.length > 0 ? startRules(node, files, { steps, functions }) : undefined;
+  const expressionStepsMax = options.resources?.expressionStepsMax;
+  const rules = files.length > 0 ? startRules(node, files, { steps, functions, expressionStepsMax }) : undefined;
   if (rules !== undefined) node.startup.add('rule files', rules);
   if (http !== undefined) {
     const httpConsole = createConsole(node, http);

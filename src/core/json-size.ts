@@ -1,3 +1,5 @@
+import { finishNow, type Sliced } from './time/slices.js';
+
 /**
  * Says whether JSON would take far more memory than its text, before it is parsed. An object or a list costs about 64 bytes, but can be written
  * with three. A text may have 65,536 of them, and one more for every 8 characters.
@@ -28,10 +30,24 @@ export function findJsonHeapBytes(json: string | Uint8Array): number {
 
 /** Says whether the objects, lists, fields and items of JSON would take more than `bytesMax` of the heap. Its texts do not count. */
 export function hasHeavierParts(text: string, bytesMax: number): boolean {
-  if (text.length * 64 <= bytesMax) return false;
-  let left = bytesMax;
-  let isInText = false;
-  for (let at = 0; at < text.length && left >= 0; at += 1) {
+  return text.length * 64 > bytesMax && finishNow(weighInSlices(text, bytesMax));
+}
+
+/** `hasHeavierParts` with pauses. */
+export function* weighInSlices(text: string, bytesMax: number): Sliced<boolean> {
+  const scan = { at: 0, isInText: false, left: bytesMax };
+  while (scan.at < text.length && scan.left >= 0) {
+    weighPiece(text, scan, Math.min(text.length, scan.at + pieceLength));
+    yield;
+  }
+  return scan.left < 0;
+}
+
+const pieceLength = 262_144;
+
+function weighPiece(text: string, scan: { at: number; isInText: boolean; left: number }, end: number): void {
+  let { at, isInText, left } = scan;
+  for (; at < end; at += 1) {
     const code = text.charCodeAt(at);
     if (code === quote) isInText = !isInText;
     else if (isInText) at += code === backslash ? 1 : 0;
@@ -39,7 +55,7 @@ export function hasHeavierParts(text: string, bytesMax: number): boolean {
     else if (code === comma) left -= 16;
     else if (code === colon) left -= 48;
   }
-  return left < 0;
+  Object.assign(scan, { at, isInText, left });
 }
 
 /** What an error says about such a text. */

@@ -1,13 +1,15 @@
 import type { ASTNode, Environment } from '@marcbachmann/cel-js';
 import { ClusterError, withoutCode } from '../core/errors.js';
-import type { CompileLater, PlacedText, ReportFault, RuleFunctions, RuleMessage, RuleValue, WallClock } from './api.js';
+import type { CompileLater, PlacedText, ReportFault, RuleFunctions, RuleValue, WallClock } from './api.js';
 import { type Budget, errorSteps } from './budget.js';
-import { createEnvironment, firstLine } from './environment.js';
-import { collectNames, compileFast, type FastValue, isScalar } from './fast-expression.js';
-import { explainMistake, findDate, repairSpaces, runtimeHint } from './expression-mistakes.js';
-import { findUnmetered } from './metered-expression.js';
-import { toData, toReadable } from './plain-values.js';
-import { parseExpression } from './parse-expression.js';
+import { countExpression } from './counted-expression.js';
+import { createEnvironment } from './environment.js';
+import { collectNames, compileFast, type FastValue, isShort } from './fast-expression.js';
+import { explainMistake, findDate, repairSpaces } from './expression-mistakes.js';
+import { findUnmetered, meterExpression } from './metered-expression.js';
+import { type Instrument, parseExpression } from './parse-expression.js';
+import { runCounted, runInLibrary } from './run-expression.js';
+import type { WorkMeter } from './work-meter.js';
 
 /** What the expressions of one rule or bridge can use. */
 export interface ExpressionScope {
@@ -21,6 +23,8 @@ export interface ExpressionScope {
   readonly warn?: ((doubt: string) => void) | undefined;
   /** Limits the work of the expressions of a tenant. */
   readonly budget?: Budget | undefined;
+  /** Limits the work of the expressions of a rule of the operator. */
+  readonly meter?: WorkMeter | undefined;
   /** Without it, each expression is compiled and checked at once. */
   readonly later?: CompileLater | undefined;
 }
@@ -68,6 +72,11 @@ export class ExpressionCompiler {
   /** What limits the work of the expressions, if they belong to a tenant. */
   get budget(): Budget | undefined {
     return this.#scope.budget;
+  }
+
+  /** The same for a rule of the operator. */
+  get meter(): WorkMeter | undefined {
+    return this.#scope.meter;
   }
 
   /** A compiler that knows these names too. Their values are in `variables` of the message. */
@@ -147,17 +156,27 @@ export class ExpressionCompiler {
   }
 
   #run(text: string): RuleValue {
-    const { warn, budget } = this.#scope;
-    const run = parseExpression(this.#environment, text, warn, budget);
+    const { warn, budget, meter, functions, clock } = this.#scope;
+    const environment = this.#environment;
+    const run = parseExpression(environment, text, warn, this.#findInstrument());
     collectNames(run.ast, this.used);
     if (budget !== undefined) return this.#runInBudget(text, run, budget);
     const fast = compileFast(run.ast, (name) => this.#nameToValue(name));
-    const full = this.#runInLibrary(text, run);
+    const full =
+      meter === undefined
+        ? runInLibrary(text, run, clock)
+        : runCounted({ environment, functions, text, stepsMax: meter.stepsMax }, run, clock, meter);
     if (fast === undefined) return full;
     return (message) => {
       const result = fast(message);
-      return isScalar(result) ? result : full(message);
+      return isShort(result) ? result : full(message);
     };
+  }
+
+  #findInstrument(): Instrument | undefined {
+    const { budget, meter, functions } = this.#scope;
+    if (budget !== undefined) return (root) => meterExpression(root, budget);
+    return meter && ((root) => countExpression(root, meter, functions));
   }
 
   #nameToValue(name: string): FastValue {
@@ -171,11 +190,15 @@ export class ExpressionCompiler {
 
   #runInBudget(text: string, run: (context: Record<string, unknown>) => unknown, budget: Budget): RuleValue {
     const startSteps = 10 + this.#names.length;
-    const evaluate = this.#runInLibrary(text, (context) => {
+    const runPaid = (context: Record<string, unknown>): unknown => {
       budget.spend(startSteps);
       const result = run(context);
       budget.weigh(result);
       return result;
+    };
+    const evaluate = runInLibrary(text, runPaid, this.#clock, ({ value, variables }) => {
+      budget.spend(errorSteps + text.length);
+      budget.weigh([value, variables]);
     });
     return (message) => {
       budget.begin();
@@ -187,50 +210,7 @@ export class ExpressionCompiler {
       }
     };
   }
-
-  #runInLibrary(text: string, run: (context: Record<string, unknown>) => unknown): RuleValue {
-    const evaluate = (message: RuleMessage): unknown => toData(run(toContext(message, this.#clock)));
-    return (message) => {
-      try {
-        return evaluate(message);
-      } catch (error) {
-        // The search for what the language cannot read walks through all values.
-        this.budget?.spend(errorSteps + text.length);
-        this.budget?.weigh([message.value, message.variables]);
-        const value = toReadable(message.value);
-        const variables = Object.entries(message.variables ?? {}).map(
-          ([name, one]) => [name, toReadable(one)] as const,
-        );
-        if (value !== message.value || variables.some(([name, one]) => one !== message.variables?.[name])) {
-          return this.#retry(text, () => evaluate({ ...message, value, variables: Object.fromEntries(variables) }));
-        }
-        throw toFailure(text, error, value);
-      }
-    };
-  }
-
-  #retry(text: string, evaluate: () => unknown): unknown {
-    try {
-      return evaluate();
-    } catch (error) {
-      throw toFailure(text, error);
-    }
-  }
 }
 
 /** Names that a pattern may not capture, because expressions use them already. */
 export const builtInNames: readonly string[] = ['value', 'topic', 'headers', 'source', 'nowMs'];
-
-function toContext(message: RuleMessage, clock: WallClock): Record<string, unknown> {
-  const { value, topic, headers, source, captures } = message;
-  return { ...captures, ...message.variables, value, topic, headers, source, nowMs: clock.wallMs() };
-}
-
-function toFailure(text: string, cause: unknown, value?: unknown): ClusterError {
-  const why = firstLine(cause);
-  return new ClusterError(
-    'handler-failed',
-    `${text}: ${why}${runtimeHint(why, /\bvalue\b(?!\))/.test(text) ? value : undefined)}`,
-    { cause },
-  );
-}

@@ -102,7 +102,7 @@ function equal(wanted: boolean, left: FastValue, right: FastValue): FastValue {
     const isKnown =
       second === null
         ? first === null || isScalar(first) || isRecord(first)
-        : isScalar(first) && typeof first === typeof second;
+        : isShort(first) && typeof first === typeof second;
     return isKnown ? (first === second) === wanted : undefined;
   };
 }
@@ -132,7 +132,8 @@ function calculate(
     const first = left(message);
     const second = right(message);
     if (typeof first === 'number' && typeof second === 'number') return operator(first, second);
-    return sign === '+' && typeof first === 'string' && typeof second === 'string' ? first + second : undefined;
+    if (sign !== '+' || typeof first !== 'string' || typeof second !== 'string') return undefined;
+    return first.length + second.length <= shortLengthMax ? first + second : undefined;
   };
 }
 
@@ -141,8 +142,15 @@ function mayBeInteger({ op, args }: ASTNode): boolean {
   return op === '-_' ? mayBeInteger(args) : op === 'value' && typeof args === 'bigint';
 }
 
-/** True for a text, a number, true and false. */
-export function isScalar(value: unknown): boolean {
+/** Work with a longer text is left to the library, where it is counted. */
+const shortLengthMax = 4096;
+
+/** True for a short text, a number, true and false. */
+export function isShort(value: unknown): boolean {
+  return typeof value === 'string' ? value.length <= shortLengthMax : isScalar(value);
+}
+
+function isScalar(value: unknown): boolean {
   return typeof value === 'number' || typeof value === 'string' || typeof value === 'boolean';
 }
 

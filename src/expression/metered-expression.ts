@@ -126,7 +126,8 @@ function copyParts(value: unknown): unknown {
   return Array.isArray(value) ? value.map(copyParts) : value;
 }
 
-function listNodes(part: unknown, nodes: ASTNode[] = []): ASTNode[] {
+/** A node with all nodes below it. */
+export function listNodes(part: unknown, nodes: ASTNode[] = []): ASTNode[] {
   if (Array.isArray(part)) for (const one of part) listNodes(one, nodes);
   else if (isNode(part)) {
     nodes.push(part);

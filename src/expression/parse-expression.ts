@@ -1,9 +1,8 @@
 import type { ASTNode, Environment, ParseResult } from '@marcbachmann/cel-js';
 import { errorText } from '../core/errors.js';
 import { ownTimestamp } from './built-in-functions.js';
-import type { Budget } from './budget.js';
 import { withLongIntegers } from './long-integers.js';
-import { isNode, meterExpression } from './metered-expression.js';
+import { isNode } from './metered-expression.js';
 import { toPattern } from './patterns.js';
 
 /** The library does not let its own `matches` be replaced, so calls are renamed to this. */
@@ -21,22 +20,25 @@ export interface ParsedExpression {
   readonly ast: ASTNode;
 }
 
+/** Makes a parsed expression pay for its work. */
+export type Instrument = (root: ASTNode) => void;
+
 /** Parses an expression that has passed its check. `warn` is told of each pattern that is wrong, or whose time may have no limit. */
 export function parseExpression(
   environment: Environment,
   text: string,
   warn?: (doubt: string) => void,
-  budget?: Budget,
+  instrument?: Instrument,
 ): ParsedExpression {
-  const usual = parse(environment, text, warn, budget);
+  const usual = parseWith(environment, text, warn, instrument);
   let lenient: ParseResult | undefined;
   const run = (context: Record<string, unknown>): unknown => {
     try {
       return usual(context);
     } catch (error) {
-      if (!/^no such overload: .*string/.test(errorText(error))) throw error;
+      if (!mayNeedLongIntegers(error)) throw error;
       try {
-        return (lenient ??= parse(withLongIntegers(environment), text, undefined, budget))(context);
+        return (lenient ??= parseWith(withLongIntegers(environment), text, undefined, instrument))(context);
       } catch {
         // The text was no long integer, and the first error names the types.
         throw error;
@@ -46,7 +48,18 @@ export function parseExpression(
   return Object.assign(run, { ast: usual.ast });
 }
 
-function parse(environment: Environment, text: string, warn?: (doubt: string) => void, budget?: Budget): ParseResult {
+/** True for the error of an expression that may have calculated with an integer above 2^53. */
+export function mayNeedLongIntegers(error: unknown): boolean {
+  return /^no such overload: .*string/.test(errorText(error));
+}
+
+/** Like `parseExpression`, without a second try for long integers. */
+export function parseWith(
+  environment: Environment,
+  text: string,
+  warn?: (doubt: string) => void,
+  instrument?: Instrument,
+): ParseResult {
   const run = environment.parse(text);
   const visit = (node: unknown): void => {
     if (Array.isArray(node)) return node.forEach(visit);
@@ -60,7 +73,7 @@ function parse(environment: Environment, text: string, warn?: (doubt: string) =>
     visit(node.args);
   };
   visit(run.ast);
-  if (budget !== undefined) meterExpression(run.ast, budget);
+  instrument?.(run.ast);
   return run;
 }
 

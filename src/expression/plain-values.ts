@@ -2,6 +2,14 @@ import { Optional } from '@marcbachmann/cel-js';
 import { isDate, isMap, isPlainObject, isSet } from '../core/data.js';
 import { ClusterError } from '../core/errors.js';
 
+/** A plain object. */
+export type Fields = Readonly<Record<string, unknown>>;
+
+/** `isPlainObject` that tells the compiler. */
+export function isFields(value: object): value is Fields {
+  return isPlainObject(value);
+}
+
 /**
  * Converts a result of the expression language to plain data: integers, unsigned integers, maps and durations of the language are objects of
  * its own. Returns the same value, without a copy, if there is nothing to convert.
@@ -11,7 +19,7 @@ export function toData(value: unknown, depth = 0): unknown {
   if (typeof value !== 'object' || value === null) return value;
   if (depth > depthMax) throw new ClusterError('too-large', `a value nested deeper than ${depthMax}`);
   if (Array.isArray(value)) return mapItems(value, toData, depth + 1);
-  return isPlainObject(value) ? mapFields(value, toData, depth + 1) : instanceToData(value, depth);
+  return isFields(value) ? mapFields(value, toData, depth + 1) : instanceToData(value, depth);
 }
 
 /** Dates and bytes are data already. A duration becomes milliseconds, and a missing optional value `null`. */
@@ -36,14 +44,14 @@ export function toReadable(value: unknown, depth = 0): unknown {
     const items = mapItems(value, toReadable, depth + 1);
     return Object.getPrototypeOf(items) === Array.prototype ? items : [...items];
   }
-  if (isPlainObject(value)) return toReadableObject(value, depth);
+  if (isFields(value)) return toReadableObject(value, depth);
   const prototype: unknown = Object.getPrototypeOf(value);
   if (prototype === Map.prototype || isOpaque(value)) return value;
   if (isMap(value)) return new Map(value);
   return isSet(value) ? new Set(value) : value;
 }
 
-function toReadableObject(value: object, depth: number): unknown {
+function toReadableObject(value: Fields, depth: number): unknown {
   const fields = mapFields(value, toReadable, depth + 1);
   // The language reads a Map like an object, and the keys of a Map cannot hide its constructor.
   if (Object.hasOwn(value, 'constructor')) return new Map(Object.entries(fields));
@@ -71,10 +79,11 @@ function mapItems(items: readonly unknown[], convert: Convert, depth: number): r
 }
 
 /** The same for an object. */
-function mapFields(object: object, convert: Convert, depth: number): object {
+function mapFields(object: Fields, convert: Convert, depth: number): object {
   let copy: Map<string, unknown> | undefined;
   for (const name in object) {
-    const field: unknown = Reflect.get(object, name);
+    if (typeof object[name] === 'number') continue;
+    const field = object[name];
     const converted = convert(field, depth);
     if (!Object.is(converted, field)) (copy ??= new Map(Object.entries(object))).set(name, converted);
   }

@@ -169,4 +169,6 @@ export interface RuleExtensions {
   readonly steps?: RuleSteps;
   /** Functions for expressions. */
   readonly functions?: RuleFunctions;
+  /** The most work of expressions that cannot pause, in steps. The default, 2,000,000, takes up to about 100 ms. Work that can pause may take 100 times as much. */
+  readonly expressionStepsMax?: number | undefined;
 }

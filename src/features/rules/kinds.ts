@@ -61,14 +61,19 @@ export function createRuleKind(
   const { clock } = node.parts;
   const served = serveRules(node);
   served.extend(extensions);
-  const { steps = {}, functions = {} } = extensions;
+  const { steps = {}, functions = {}, expressionStepsMax } = extensions;
   const compiled = new WeakMap<ResourceDocument, CompiledRule>();
   const room = new CompiledRoom(clock, heapLimitBytes);
   function* compile(document: ResourceDocument): Sliced<CompiledRule> {
     const draft = document.isDraft === true ? room.open(document) : undefined;
     try {
       const limits = { reach: findReach(node, document), heap: draft?.heap };
-      const rule = yield* compileDocument(document, clock, { ...served.language, steps, functions }, limits);
+      const rule = yield* compileDocument(
+        document,
+        clock,
+        { ...served.language, steps, functions, expressionStepsMax },
+        limits,
+      );
       compiled.set(document, checkTables(document, rule));
       if (draft !== undefined) room.onChecked(document, rule.heapBytes);
       return rule;

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { ClusterError, readField } from '../../core/errors.js';
-import { callback, code, fields, list, map, text } from '../../config/kinds.js';
+import { callback, code, count, fields, list, map, text } from '../../config/kinds.js';
 import { read as readFields } from '../../config/read.js';
 import { decodeTextFile } from '../../config/text-file.js';
 import type { RuleExtensions } from './api.js';
@@ -22,6 +22,7 @@ const optionFields = fields({
   ...runnerFields.shape,
   steps: map(code('a rule step with read and compile', isStep)),
   functions: map(callback()),
+  expressionStepsMax: count({ least: 100_000 }),
 });
 const filesField = list(text(), { expected: "a list of texts, such as ['cool.yaml']" });
 

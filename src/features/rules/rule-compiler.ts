@@ -43,13 +43,14 @@ export function* compileRulesInSlices(
   clock: WallClock,
   language: RuleLanguage,
 ): Sliced<CompileResult> {
-  const { functions = {}, findModel, tenant } = language;
+  const { functions = {}, findModel, tenant, expressionStepsMax } = language;
   const scope = {
     clock,
     steps: tenant === undefined ? addSteps(language.steps ?? {}) : tenantSteps,
     functions: tenant === undefined ? functions : {},
     tenant,
     findModel,
+    expressionStepsMax,
     names: new Map<string, string>(),
   };
   const files = sources.map((source) => new RuleFile(source, scope));

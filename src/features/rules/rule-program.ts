@@ -1,37 +1,52 @@
 import { ClusterError } from '../../core/errors.js';
 import type { RuleContext, RuleMessage, RuleNode, RuleValue } from './api.js';
 import type { RunActions } from './flow/flow-runner.js';
+import type { RulePacer } from './pace/rule-pacer.js';
 import { createRuleCounters } from './rule-counters.js';
 import type { RuleMonitor } from './rule-monitor.js';
 import type { CompiledRule } from './rule-reader.js';
 
 /** What the steps of every rule on a node share. */
-export type ProgramParts = Pick<RuleContext, 'bus' | 'clock' | 'cancel' | 'services'>;
+export type ProgramParts = Pick<RuleContext, 'bus' | 'clock' | 'cancel' | 'services'> & {
+  readonly pacer?: RulePacer | undefined;
+};
 
 const outputOf: RuleValue = (message) => message.output;
 
 /** Makes what runs for each confirmed output of a rule with state: the filters of the program, and the actions. */
-export function buildForOutputs(rule: CompiledRule, parts: ProgramParts, monitor: RuleMonitor): RunActions {
+export function buildForOutputs(
+  rule: CompiledRule,
+  { pacer, ...parts }: ProgramParts,
+  monitor: RuleMonitor,
+): RunActions {
   const context = { ...parts, rule: rule.name, key: rule.key, select: outputOf, counters: monitor.counters };
-  const actions = rule.buildActions(context, (error, message) => monitor.outputFailed(error, message));
+  const actions = rule.buildActions(context, (error, message) => monitor.outputFailed(error, message), pacer);
   if (rule.filters.length === 0) return actions;
   const graph = chain(rule, { ...context, counters: createRuleCounters() }, actions);
   return (message) => runBranch(graph, message, (error) => monitor.outputFailed(error, message));
 }
 
 /** Makes what runs for each event that passed `where` in a rule without state. It counts the outcome. */
-export function buildForEvents(rule: CompiledRule, parts: ProgramParts, monitor: RuleMonitor): RunActions {
+export function buildForEvents(
+  rule: CompiledRule,
+  { pacer, ...parts }: ProgramParts,
+  monitor: RuleMonitor,
+): RunActions {
   const { counters } = monitor;
   const context = { ...parts, rule: rule.name, key: rule.key, select: rule.plan.select, counters };
   // Steps copy messages, but each event has captures of its own.
   const failed = new WeakSet<object>();
-  const actions = rule.buildActions(context, (error, message) => {
-    monitor.outputFailed(error, message);
-    if (failed.has(message.captures)) return;
-    failed.add(message.captures);
-    counters.out -= 1;
-    counters.failed += 1;
-  });
+  const actions = rule.buildActions(
+    context,
+    (error, message) => {
+      monitor.outputFailed(error, message);
+      if (failed.has(message.captures)) return;
+      failed.add(message.captures);
+      counters.out -= 1;
+      counters.failed += 1;
+    },
+    pacer,
+  );
   if (rule.filters.length > 0) return withFilters(rule, context, monitor, actions);
   return (message) => {
     monitor.ended('out', message);

@@ -12,6 +12,9 @@ import { buildFlow, type OnFailure, type RunActions } from './flow/flow-runner.j
 import { outlastsOutputs, waitOfStep } from './flow/flow-waits.js';
 import { meterFilter, meterFlow } from './flow/metered-steps.js';
 import { Budget } from '../../expression/budget.js';
+import { WorkMeter } from '../../expression/work-meter.js';
+import { paceFlow } from './pace/paced-steps.js';
+import type { RulePacer } from './pace/rule-pacer.js';
 import { builtInNames, ExpressionCompiler } from '../../expression/expression-compiler.js';
 import type { PlacedText, ReportFault, WallClock } from '../../expression/api.js';
 import { PlanReader, type RuleMap, type RuleMemory, stateFields } from './fields/plan-reader.js';
@@ -38,8 +41,10 @@ export interface CompiledRule extends RuleMemory {
   readonly mayWait: boolean;
   /** Only the rule of a tenant has one. */
   readonly budget: Budget | undefined;
+  /** Only a rule of the operator has one. */
+  readonly meter: WorkMeter | undefined;
   /** Makes all actions, with their conditions, retries and failure paths. */
-  buildActions(context: RuleContext, fail: OnFailure): RunActions;
+  buildActions(context: RuleContext, fail: OnFailure, pacer?: RulePacer): RunActions;
   /** An estimate of what it takes. */
   readonly heapBytes: number;
   /** The YAML of this rule. */
@@ -64,6 +69,7 @@ export interface RuleReaderDeps {
   readonly warn?: ((doubt: string) => void) | undefined;
   /** The rules get the names that they have in the cluster for this tenant. */
   readonly tenant?: string | undefined;
+  readonly expressionStepsMax?: number | undefined;
 }
 
 const stepsPerSlice = 25;
@@ -121,7 +127,7 @@ export class RuleReader {
     const actions =
       find('alarm') !== undefined && find('to') === undefined ? [publishAlarm(name), ...flow.actions] : flow.actions;
     if (actions.length === 0) rule.refuse('an action, such as "to", "command" or "steps"', 'none');
-    const { budget } = scope.expressions;
+    const { budget, meter } = scope.expressions;
     const running = budget === undefined ? { ...flow, actions } : meterFlow({ ...flow, actions }, budget);
     if (!weight.add(baseBytes + bytesPerCharacter * textOf(rule).length + later.heapBytes)) return undefined;
     yield* later.finish();
@@ -136,9 +142,11 @@ export class RuleReader {
       key: key ?? (hasEach ? stateKeyOf : undefined),
       filters: budget === undefined ? filters : filters.map((create) => meterFilter(create, budget)),
       budget,
+      meter,
       mayWait: outlastsOutputs(flow) || unplanned.some((one) => isUsed(one, field) && waitOfStep(one.step) !== 'none'),
       capturesOf: createCaptureReader(scope.patterns),
-      buildActions: (context, fail) => buildFlow(running, context, fail),
+      buildActions: (context, fail, pacer) =>
+        buildFlow(pacer && meter ? paceFlow(running, pacer, meter) : running, context, fail),
       heapBytes: weight.bytes,
       text: textOf(rule),
       explainWhere: explainCondition(find('where')?.node, reader.eventExpressions),
@@ -184,10 +192,11 @@ export class RuleReader {
     const patterns = from.flatMap((placed) => this.#parse(placed));
     const { report, clock, functions, warn, tenant } = this.#deps;
     const budget = tenant === undefined ? undefined : Budget.of(clock, tenant);
+    const meter = tenant === undefined ? new WorkMeter(this.#deps.expressionStepsMax) : undefined;
     // Without a correct pattern the names are unknown. Expressions then accept every name, because more faults would only hide the first one.
     const captures = patterns.length === 0 && !isTimed ? undefined : this.#readCaptures(patterns, from);
     return {
-      expressions: new ExpressionCompiler({ captures, functions, clock, warn, budget, later }, report),
+      expressions: new ExpressionCompiler({ captures, functions, clock, warn, budget, meter, later }, report),
       patterns,
     };
   }

@@ -2,15 +2,14 @@ import { must } from '../../core/assert.js';
 import { CancelSource } from '../../core/cancel.js';
 import { after } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
-import { copyText } from '../../core/text.js';
 import { segmentToText } from '../../core/topic.js';
 import type { RuleEvent } from './machine/rule-effects.js';
-import { singleKey } from './machine/rule-plan.js';
 import { scopedHeader } from '../../cluster/access/system-names.js';
 import type { BusEvent, BusSubscription, SubscribeOptions } from '../../cluster/bus/api.js';
-import type { RuleMessage } from './api.js';
+import { createJudge, type JudgeEvent, setVariables, type Verdict } from './event-judge.js';
 import type { RunActions } from './flow/flow-runner.js';
 import { KeptOutputs } from './kept-outputs.js';
+import { EventGate, type EventGateDeps } from './pace/event-gate.js';
 import { findFillMax } from './rule-hops.js';
 import { RuleMonitor } from './rule-monitor.js';
 import { buildForEvents, buildForOutputs } from './rule-program.js';
@@ -21,7 +20,7 @@ import { Backlog } from './share/backlog.js';
 import { messageToHeapBytes } from './share/heap-bytes.js';
 import { TenantShare } from './share/tenant-share.js';
 import { inNameOfAccount, readAlarmRequest, toCheckedRequest } from './state/alarm-requests.js';
-import { alarmTopic } from './state/alarm-topic.js';
+import { endAlarms } from './state/end-alarms.js';
 import { isAlarm, noteAlarm } from './state/note-alarm.js';
 import { KeyedRule, type KeyedRuleDeps } from './state/keyed-rule.js';
 import { LatestValues } from './state/latest-values.js';
@@ -31,6 +30,9 @@ import type { RuleCluster, RuleHost } from './state/rule-host.js';
 import { RuleJoins } from './state/rule-joins.js';
 import { WaitingEvents } from './state/waiting-events.js';
 import { toOwnName } from '../../core/tenant-names.js';
+
+/** An event as it came and as the rule sees it. */
+type TakenEvent = Readonly<{ given: BusEvent; event: RuleEvent; id: string | undefined; isOwn: boolean | undefined }>;
 
 /** One rule at this node, through all its versions. */
 export class RunningRule {
@@ -50,6 +52,9 @@ export class RunningRule {
   /** Both only for the rule of a tenant. Its events wait here, where their bytes are counted, and not in the bus. */
   readonly #share: TenantShare | undefined;
   readonly #backlog: Backlog<BusEvent> | undefined;
+  /** Only for a rule of the operator. */
+  readonly #gate: EventGate | undefined;
+  #judge: JudgeEvent = () => false;
   #unlisted: Promise<unknown> | undefined;
   /** Acknowledged events of a rule without state whose outputs are not kept yet. */
   #keepingCount = 0;
@@ -70,12 +75,16 @@ export class RunningRule {
     this.#share = rule.budget && TenantShare.of(rule.budget);
     this.monitor = new RuleMonitor(rule.name, deps, this.#share);
     this.#backlog = this.#share && this.#createBacklog(this.#share);
+    const take: EventGateDeps['take'] = (event, id, isOwn) => this.#onEvent(event, id, isOwn);
+    const isFull = (): boolean => this.keyed === undefined && this.#running.size >= options.concurrencyMax;
+    const gate = { clock, cancel: this.#cancel, monitor: this.monitor, isFull, take };
+    this.#gate = rule.meter && new EventGate(gate, rule.meter);
     if (takers === undefined) return;
     const refused = (error: ClusterError): void => this.monitor.outputFailed(error);
     this.#taker = new RuleTaker(
       takers,
       rule.name,
-      (event, id, isOwn) => this.#onEvent(event, id, isOwn),
+      this.#gate?.take.bind(this.#gate) ?? take,
       this.#share?.idTables.create(),
     );
     if (deps.isPlain === true) return;
@@ -87,7 +96,7 @@ export class RunningRule {
     const { bus, clock, services, logger } = this.#deps;
     for (const doubt of next.findDoubts()) logger.warn('a rule is doubtful', { file: next.file, doubt });
     const build = next.role === undefined ? buildForEvents : buildForOutputs;
-    const run = build(next, { bus, clock, services, cancel: this.#cancel }, this.monitor);
+    const run = build(next, { bus, clock, services, cancel: this.#cancel, pacer: this.#gate?.pacer }, this.monitor);
     const keepsEvents = this.#keepsEvents(next);
     const cluster = next.role === undefined && !keepsEvents ? undefined : await this.#host().cluster?.();
     const joins = next.role === undefined && next.joins.length === 0 ? undefined : await this.#openJoins(next);
@@ -117,6 +126,7 @@ export class RunningRule {
     if (!stays || next.plan.alarm === undefined) this.#clearAlarms(before);
     this.#closeJoins(joins);
     [this.rule, this.#run, this.#joins, this.#removed] = [next, run, joins, new RemovedDevices(next)];
+    this.#judge = createJudge(next, joins, this.#gate?.use(next));
     this.#useForWaiting(next, joins, run);
     this.monitor.lastError = undefined;
     this.monitor.note = undefined;
@@ -143,7 +153,7 @@ export class RunningRule {
     const { clock } = this.#deps;
     const { drainMs } = this.#options;
     this.unsubscribe(reason);
-    if (this.#backlog !== undefined) await this.#backlog.drain(isDeleted ? 0 : drainMs);
+    await (this.#backlog ?? this.#gate)?.drain(isDeleted ? 0 : drainMs);
     if (isDeleted) this.#clearAlarms(this.keyed);
     const roles = [this.keyed ?? [], this.#waiting?.keyed ?? []].flat();
     await Promise.all(roles.map((role) => (isDeleted ? role.erase() : role.leave(drainMs, reason === 'removed'))));
@@ -199,6 +209,7 @@ export class RunningRule {
       if (notes !== undefined && this.rule.plan.alarm !== undefined && isAlarm(message.output)) {
         noteAlarm(notes, this.#removed, message.output, message);
       }
+      this.#gate?.pacer.beginEvent();
       return this.#run(message);
     };
     const keyed = new KeyedRule({ ...deps, run }, plan, { name: role.name, strict });
@@ -225,7 +236,7 @@ export class RunningRule {
 
   #toParts(cluster: RuleCluster | undefined): Omit<KeyedRuleDeps, 'joins' | 'run'> {
     const parts = { ...this.#options, clock: this.#deps.clock, codec: this.#host().codec, monitor: this.monitor };
-    return { ...parts, cluster, share: this.#share, createOutputs: this.#createOutputs };
+    return { ...parts, cluster, share: this.#share, pacer: this.#gate?.pacer, createOutputs: this.#createOutputs };
   }
 
   #useForWaiting(rule: CompiledRule, joins: RuleJoins | undefined, run: RunActions): void {
@@ -244,25 +255,8 @@ export class RunningRule {
     };
   }
 
-  /** Those who show alarms must hear that these are over. No action runs, because the cause may still be there. */
   #clearAlarms(keyed: KeyedRule | undefined): void {
-    const { bus, clock, host } = this.#deps;
-    const end = {
-      change: 'cleared',
-      active: false,
-      atMs: Math.floor(clock.wallMs()),
-      note: 'the rule was changed or deleted',
-    } as const;
-    for (const alarm of keyed?.ownAlarms('', Infinity).alarms ?? []) {
-      if (host?.notes?.isOn === true) {
-        noteAlarm(host.notes, this.#removed, { ...alarm, ...end }, keyed?.findOwn(alarm.key)?.cause);
-      }
-      try {
-        bus.publish(alarmTopic(alarm.rule, alarm.key), { ...alarm, ...end });
-      } catch (error) {
-        this.monitor.outputFailed(error);
-      }
-    }
+    if (keyed !== undefined) endAlarms(keyed, this.#deps, this.#removed, this.monitor);
   }
 
   #subscribe(): void {
@@ -366,7 +360,10 @@ export class RunningRule {
     const wait = this.#run(outputs.attach(event));
     if (wait !== undefined) void this.#track(wait);
     this.#keepingCount += 1;
-    const isKept = await outputs.kept();
+    // Steps that pause have not sent all yet.
+    const hasPaused = this.#gate?.pacer.isPausing === true;
+    if (hasPaused) await wait;
+    const isKept = !(hasPaused && this.#cancel.cancelled) && (await outputs.kept());
     this.#keepingCount -= 1;
     if (!isKept) throw new ClusterError('stopped', 'the rule has stopped before its outputs were kept');
   }
@@ -380,7 +377,7 @@ export class RunningRule {
   }
 
   #onBusEvent(event: BusEvent): void | Promise<void> {
-    if (this.#backlog === undefined) return this.#onEvent(event);
+    if (this.#backlog === undefined) return this.#gate?.take(event);
     return this.#backlog.isBusy ? this.#backlog.add(event, messageToHeapBytes(event)) : void this.#onEvent(event);
   }
 
@@ -392,20 +389,41 @@ export class RunningRule {
   }
 
   #take(given: BusEvent, id: string | undefined, isOwn?: boolean): void | Promise<void> {
-    const { monitor, keyed } = this;
+    const { monitor, rule } = this;
     if (this.#isPaused) return void (monitor.counters.paused += 1);
     let event: RuleEvent | undefined;
+    let verdict: Verdict | Promise<Verdict>;
     try {
       // Most events fail `where`, and then cost no message of their own.
-      const isFirst = this.rule.isWhereFirst && monitor.watchers.size === 0;
-      if (isFirst && this.rule.plan.where?.(given) === false) return monitor.ended('filtered', given);
-      event = this.#toEvent(given);
-      if (keyed !== undefined) return keyed.take(keyOf(this.rule, event), event, id, isOwn);
-      if (!isFirst && !this.#passes(event)) return monitor.ended('filtered', event);
+      if (!rule.isWhereFirst || monitor.watchers.size > 0) event = this.#toEvent(given);
+      verdict = this.#judge(given, event);
+      if (verdict === false) return monitor.ended('filtered', event ?? given);
+      event ??= this.#toEvent(given);
     } catch (error) {
       return monitor.failed(error, event ?? given);
     }
-    return this.#act(event, id);
+    if (typeof verdict !== 'object') return this.#follow(verdict, event, id, isOwn);
+    return this.#followLater(verdict, { given, event, id, isOwn });
+  }
+
+  #followLater(verdict: Promise<Verdict>, { given, event, id, isOwn }: TakenEvent): Promise<void> {
+    const { rule } = this;
+    return verdict.then(
+      (known) => (this.rule === rule ? this.#follow(known, event, id, isOwn) : this.#take(given, id, isOwn)),
+      (error: unknown) => {
+        if (id !== undefined && this.#cancel.cancelled) throw new ClusterError('stopped', 'the rule has stopped');
+        this.monitor.failed(error, event);
+      },
+    );
+  }
+
+  #follow(verdict: Verdict, event: RuleEvent, id: string | undefined, isOwn?: boolean): void | Promise<void> {
+    if (typeof verdict === 'boolean') return verdict ? this.#act(event, id) : this.monitor.ended('filtered', event);
+    try {
+      return this.keyed?.take(verdict, event, id, isOwn);
+    } catch (error) {
+      return this.monitor.failed(error, event);
+    }
   }
 
   #act(event: RuleEvent, id: string | undefined): void | Promise<void> {
@@ -425,28 +443,12 @@ export class RunningRule {
     return { topic, value, headers, source, captures: this.rule.capturesOf(given), variables: undefined };
   }
 
-  #passes(event: RuleEvent): boolean {
-    const { where } = this.rule.plan;
-    setVariables(this.rule, this.#joins, event);
-    return where === undefined || where(event);
-  }
-
   /** The bus waits for it too, which limits their number. */
   #track(wait: Promise<void>): Promise<void> {
     this.#running.add(wait);
-    return wait.finally(() => this.#running.delete(wait));
+    return wait.finally(() => {
+      this.#running.delete(wait);
+      this.#gate?.wake();
+    });
   }
-}
-
-/** A key that is a part of the topic must not keep all of it in the memory of a tenant. */
-function keyOf({ each, budget }: CompiledRule, event: RuleMessage): string {
-  const key = each?.(event) ?? singleKey;
-  return budget === undefined ? key : copyText(key);
-}
-
-/** What the expressions of a rule without state know besides the event. */
-function setVariables(rule: CompiledRule, joins: RuleJoins | undefined, event: RuleEvent): void {
-  if (rule.each === undefined && joins === undefined) return;
-  event.variables = { key: keyOf(rule, event) };
-  joins?.join(event, event.variables);
 }

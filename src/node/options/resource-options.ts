@@ -1,5 +1,5 @@
 import type { Given } from '../../config/field.js';
-import { code, fields, secret } from '../../config/kinds.js';
+import { code, count, fields, secret } from '../../config/kinds.js';
 import type { DeviceProtocol } from '../../features/devices/api/device.js';
 import type { RuleFunctions, RuleSteps } from '../../features/rules/api.js';
 
@@ -14,6 +14,8 @@ export const resourceFields = fields(
     steps: code<RuleSteps>('an object', isObject),
     /** Functions for the expressions of rules. @defaultValue only the built-in functions */
     functions: code<RuleFunctions>('an object', isObject),
+    /** The most work of the expressions of a rule that cannot pause, in steps. A larger number lets one event hold up the node for longer. @defaultValue 2,000,000 */
+    expressionStepsMax: count({ least: 100_000 }),
     /** The protocol of gateways whose document names none. @defaultValue JSON */
     protocol: code<DeviceProtocol>('an object', isObject),
   },

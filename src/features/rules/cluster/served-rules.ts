@@ -49,12 +49,13 @@ export class ServedRules {
   }
 
   /** Checks and trials know all steps and functions that rules of this node have. */
-  extend({ steps, functions }: RuleExtensions): void {
+  extend({ steps, functions, expressionStepsMax }: RuleExtensions): void {
     const { language } = this;
     this.language = {
       ...language,
       steps: { ...language.steps, ...steps },
       functions: { ...language.functions, ...functions },
+      expressionStepsMax: expressionStepsMax ?? language.expressionStepsMax,
     };
   }
 

@@ -18,7 +18,8 @@ export interface StepPlan {
   readonly path: string;
   readonly work: StepWork;
   readonly name?: string | undefined;
-  readonly condition?: RuleValue<boolean> | undefined;
+  /** It and `items` give a promise if their work pauses. */
+  readonly condition?: RuleValue<boolean | Promise<boolean>> | undefined;
   readonly otherwise?: readonly StepPlan[] | undefined;
   readonly items?: RuleValue | undefined;
   readonly select?: RuleValue | undefined;
@@ -29,7 +30,13 @@ export interface StepPlan {
 
 /** What a step does. */
 export type StepWork =
-  | { readonly kind: 'action' | 'filter'; readonly create: CreateNode; readonly wait: StepWait }
+  | {
+      readonly kind: 'action' | 'filter';
+      readonly create: CreateNode;
+      readonly wait: StepWait;
+      /** It may have an effect before it evaluates an expression, so it is never repeated after a pause. */
+      readonly isOfProgram?: boolean;
+    }
   | { readonly kind: 'steps' | 'parallel'; readonly steps: readonly StepPlan[] };
 
 /** `none`: the step ends in the turn in which it begins. `kept`: it waits, and so does the acknowledgement of its event. `open`: only the step waits. */

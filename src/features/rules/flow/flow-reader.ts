@@ -1,12 +1,13 @@
 import { findSpelling } from '../../../config/similar-names.js';
 import type { Retry } from '../../../core/time/backoff.js';
 import type { Sliced } from '../../../core/time/slices.js';
-import type { RuleSteps } from '../api.js';
+import type { RuleStep, RuleSteps } from '../api.js';
 import type { FileField } from '../fields/file-field.js';
 import { retriesField, retryFields, stepFields, timesFields } from '../options.js';
+import { builtInSteps } from '../steps/built-in-steps.js';
 import { delay } from '../steps/delay.js';
 import { selectedValue } from '../steps/step-parts.js';
-import { type FlowPlan, readStep, type StepPlan, type StepWork } from './flow-plan.js';
+import { type FlowPlan, readStep, type StepPlan, type StepWait, type StepWork } from './flow-plan.js';
 import { waitOfStep } from './flow-waits.js';
 
 /** Finds a field of a rule or of a step. */
@@ -51,7 +52,7 @@ class FlowReader {
       }
       actions.push({
         path,
-        work: { kind: 'action', create: readStep(path, step, field), wait: waitOfStep(step) },
+        work: { kind: 'action', create: readStep(path, step, field), ...describeStep(step) },
         retry: this.#retry,
       });
     }
@@ -126,7 +127,7 @@ class FlowReader {
     const [field, step] = [find(kind), this.#steps[kind]];
     if (field === undefined) return computeValue;
     if (step !== undefined) {
-      return { kind: step.role ?? 'action', create: readStep(kind, step, field), wait: waitOfStep(step) };
+      return { kind: step.role ?? 'action', create: readStep(kind, step, field), ...describeStep(step) };
     }
     return { kind: kind === 'parallel' ? kind : 'steps', steps: yield* this.#readList(field, `${path}.${kind}`) };
   }
@@ -169,6 +170,10 @@ const computeValue: StepWork = {
     handle: (message, output) => output({ ...message, value: selectedValue(context, message) }),
   }),
 };
+
+function describeStep(step: RuleStep): { readonly wait: StepWait; readonly isOfProgram: boolean } {
+  return { wait: waitOfStep(step), isOfProgram: !Object.values(builtInSteps).includes(step) };
+}
 
 function readRetry(field: FileField | undefined): Retry | undefined {
   if (field === undefined) return undefined;

@@ -2,7 +2,7 @@ import { ClusterError, type ErrorCode, withoutCode } from '../../../core/errors.
 import { isThenable } from '../../../core/thenable.js';
 import { type Retry, retryDelayMs } from '../../../core/time/backoff.js';
 import type { StepReport } from '../api/rule-services.js';
-import type { RuleContext, RuleMessage, RuleNode } from '../api.js';
+import type { RuleContext, RuleMessage, RuleNode, RuleValue } from '../api.js';
 import { createRuleCounters } from '../rule-counters.js';
 import { ignoreOutput, wait } from '../steps/step-parts.js';
 import type { FlowPlan, StepPlan } from './flow-plan.js';
@@ -149,36 +149,32 @@ class FlowBuilder {
     const { condition } = plan;
     if (condition === undefined) return run;
     const otherwise = this.list(plan.otherwise) ?? goOn;
-    return (message) => {
-      try {
-        if (condition(message)) return run(message);
-      } catch (error) {
-        return this.#failed(plan, message, error);
-      }
+    const choose: Continue<boolean> = (message, holds) => {
+      if (holds) return run(message);
       this.#report(plan, conditionIsFalse);
       return otherwise(message);
     };
+    return withValue(condition, choose, (message, error) => this.#failed(plan, message, error));
   }
 
   /** The result of a step with `forEach` is the list of its results. */
   #withItems(plan: StepPlan, run: Run, guard: (run: Run) => Run): Run {
     const { items, name = '' } = plan;
     if (items === undefined) return run;
-    return (message) => {
-      try {
-        const messages = splitMessage(message, items(message));
-        return andThen(inOrder(messages.map((one) => () => run(one)))(message), (end) => {
-          setResult(
-            plan,
-            message,
-            messages.map(({ variables }) => variables?.[name]),
-          );
-          return end;
-        });
-      } catch (error) {
-        return guard(() => this.#failed(plan, message, error))(withVariables(message, { item: null }));
-      }
+    const runEach: Continue<unknown> = (message, list) => {
+      const messages = splitMessage(message, list);
+      return andThen(inOrder(messages.map((one) => () => run(one)))(message), (end) => {
+        setResult(
+          plan,
+          message,
+          messages.map(({ variables }) => variables?.[name]),
+        );
+        return end;
+      });
     };
+    return withValue(items, runEach, (message, error) =>
+      guard(() => this.#failed(plan, message, error))(withVariables(message, { item: null })),
+    );
   }
 
   #failed(plan: StepPlan, message: RuleMessage, thrown: unknown): Failure {
@@ -199,6 +195,26 @@ class FlowBuilder {
 }
 
 const conditionIsFalse = { outcome: 'skipped', why: 'if is false' } as const;
+
+type Continue<Value> = (message: RuleMessage, value: Value) => End | Promise<End>;
+
+/** Goes on with the value of an expression, which is a promise if its work has paused. `fail` gets the errors of both. */
+function withValue<Value>(
+  valueOf: RuleValue<Value | Promise<Value>>,
+  use: Continue<Value>,
+  fail: Continue<unknown>,
+): Run {
+  const useLater = (message: RuleMessage, value: Promise<Value>): Promise<End> =>
+    value.then((known) => use(message, known)).catch((error: unknown) => fail(message, error));
+  return (message) => {
+    try {
+      const value = valueOf(message);
+      return value instanceof Promise ? useLater(message, value) : use(message, value);
+    } catch (error) {
+      return fail(message, error);
+    }
+  };
+}
 
 function inOrder(steps: readonly Run[]): Run {
   const resume = async (message: RuleMessage, running: Promise<End>, next: number): Promise<End> => {

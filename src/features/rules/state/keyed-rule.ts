@@ -9,6 +9,7 @@ import { type RulePlan, singleKey } from '../machine/rule-plan.js';
 import type { CallResult, OwnedCall, PlacementRole } from '../../../state/placement/api.js';
 import type { TakerRole } from '../../../state/takers/api.js';
 import type { Alarm, AlarmRequest, RuleKeyInfo } from '../api/rule-state.js';
+import { WaitingLine } from '../pace/waiting-line.js';
 import { findFillMax } from '../rule-hops.js';
 import { Backlog } from '../share/backlog.js';
 import { messageToHeapBytes } from '../share/heap-bytes.js';
@@ -61,8 +62,8 @@ export class KeyedRule {
   /** A tenant would pay twice for the expressions of an event, so its rules ask nothing. */
   readonly #questions: ChangeQuestions | undefined;
   readonly #stopAnswers: Unlisten | undefined;
-  /** For the rule of a tenant: the events that have reached this node as the owner of their keys. */
-  readonly #backlog: Backlog<ForwardedEvent> | undefined;
+  /** The events that have reached this node as the owner of their keys, and wait for steps. */
+  readonly #backlog: Backlog<ForwardedEvent> | WaitingLine<ForwardedEvent>;
   readonly #keepsEvents: boolean;
   /** Slots that ended without a handover. */
   #lostCount = 0;
@@ -96,7 +97,11 @@ export class KeyedRule {
         ask: (owner, events) => peers.ask(owner, name, events),
       });
     const mayRun = (): boolean => share?.budget.isLowFor('work') !== true && this.state.store.memory?.isHeavy !== true;
-    this.#backlog = share && new Backlog({ ...deps, share, mayRun, run: (taken) => this.#takeDelayed(taken) });
+    const run = (taken: ForwardedEvent): void => this.#takeDelayed(taken);
+    this.#backlog =
+      share === undefined
+        ? new WaitingLine({ ...deps, isBlocked: () => false, run })
+        : new Backlog({ ...deps, share, mayRun, run });
   }
 
   /** Active alarms on this node. */
@@ -131,7 +136,9 @@ export class KeyedRule {
     if (id !== undefined || slot === undefined || this.#forwarder.isBusy(index) || !placed.isServing(index)) {
       return this.#forward(index, taken, id === undefined || isOwn);
     }
-    if (this.#backlog !== undefined && this.#backlog.size > 0) this.#backlog.add(taken, messageToHeapBytes(event));
+    // The events of a tenant have waited for its steps already.
+    const mustWait = this.#deps.share === undefined ? this.#backlog.isBusy : this.#backlog.size > 0;
+    if (mustWait) this.#backlog.add(taken, messageToHeapBytes(event));
     else state.take(slot, taken);
     state.writeIfMany();
     return undefined;
@@ -205,11 +212,11 @@ export class KeyedRule {
     const { state } = this;
     const untilMs = after(clock.now(), drainMs);
     const isIdle = (): boolean => this.#forwarder.isIdle && this.#questions?.isIdle !== false;
-    while ((!isIdle() || state.outbox.size + (this.#backlog?.size ?? 0) > 0) && clock.now() < untilMs) {
+    while ((!isIdle() || state.outbox.size + this.#backlog.size > 0) && clock.now() < untilMs) {
       await sleep(clock, 10);
     }
     this.#stopAnswers?.();
-    this.#backlog?.drop();
+    this.#backlog.drop();
     state.outbox.stop();
     state.time.stop();
     for (const index of this.#slots.keys()) this.#flush(index);
@@ -221,7 +228,7 @@ export class KeyedRule {
   /** Deletes all that this node has of the rule. */
   erase(): Promise<void> {
     this.#stopAnswers?.();
-    this.#backlog?.drop();
+    this.#backlog.drop();
     this.state.outbox.stop();
     this.state.time.stop();
     return this.#role.placed.erase();
@@ -308,7 +315,7 @@ export class KeyedRule {
    * Their senders repeat them, so a busy rule drops none. Nobody repeats the other events, so it takes these in any case.
    */
   #takeForwarded(slot: OwnedSlot, clockId: number, bytes: Uint8Array): string | undefined {
-    const { codec, cluster, share } = this.#deps;
+    const { codec, cluster, share, pacer } = this.#deps;
     const nowMs = this.state.time.now();
     const aheadMs = cluster?.aheadOf(clockId) ?? 0;
     const events = readEvents(codec, bytes);
@@ -320,8 +327,8 @@ export class KeyedRule {
     for (const { key, event, id, takenMs } of events) {
       if (id !== undefined) {
         if (ids.has(id) || isStored(id)) continue;
-        // The share of a tenant can run low within one call.
-        if (ids.size === 0 || share !== undefined) refusal ??= this.#findRefusal(fillMax);
+        // The share of a tenant, and the steps of a turn, can run low within one call.
+        if (ids.size === 0 || share !== undefined || pacer?.mustYield === true) refusal ??= this.#findRefusal(fillMax);
         if (refusal !== undefined) continue;
         ids.add(id);
       }
@@ -334,7 +341,7 @@ export class KeyedRule {
 
   #takeOne(slot: OwnedSlot, taken: ForwardedEvent): void {
     const { event, id } = taken;
-    if (id === undefined && this.#backlog?.isBusy === true) this.#backlog.add(taken, messageToHeapBytes(event));
+    if (id === undefined && this.#backlog.isBusy) this.#backlog.add(taken, messageToHeapBytes(event));
     else if (this.#keepsEvents && id !== undefined) this.state.keep(slot, { ...event, id });
     else this.state.take(slot, taken);
   }
@@ -351,6 +358,7 @@ export class KeyedRule {
     try {
       this.state.checkRoom(fillMax);
       this.#deps.share?.budget.checkRoom('work');
+      if (this.#deps.pacer?.mustYield === true) return 'the rules of the node are busy';
       return this.state.store.memory?.isHeavy === true ? 'the keys of the rule wait for their write' : undefined;
     } catch (error) {
       if (readField(error, 'code') !== 'overloaded') throw error;
@@ -371,7 +379,7 @@ export class KeyedRule {
     };
   }
 
-  /** An event that has waited for the steps of its tenant counts at the present time, because the timers of its key have gone on. */
+  /** An event that has waited for steps counts at the present time, because the timers of its key have gone on. */
   #takeDelayed({ key, event }: ForwardedEvent): void {
     const { state } = this;
     const { placed } = this.#role;

@@ -4,6 +4,7 @@ import { shareRetryMs } from '../../../expression/budget.js';
 import type { KeyOutput } from '../machine/rule-effects.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { KeptOutputs } from '../kept-outputs.js';
+import type { RulePacer } from '../pace/rule-pacer.js';
 import { messageToHeapBytes } from '../share/heap-bytes.js';
 import type { TenantShare } from '../share/tenant-share.js';
 import type { OwnedSlot, PendingOutput } from './owned-slot.js';
@@ -15,6 +16,8 @@ export interface OutboxDeps {
   readonly codec: Codec;
   /** The share of a tenant. Outputs and timers wait while it is low. */
   readonly share?: TenantShare | undefined;
+  /** That of a rule of the operator. Outputs wait while an earlier one pauses. */
+  readonly pacer?: RulePacer | undefined;
   readonly concurrencyMax: number;
   /** Runs the actions. It never throws or rejects. */
   run(output: KeyOutput): Promise<void> | undefined;
@@ -24,6 +27,7 @@ export interface OutboxDeps {
   finished(): void;
 }
 
+const pauseRetryMs = 2;
 const pendingMax = 100_000;
 const pendingBytesMax = 128 * 1024 * 1024;
 
@@ -118,7 +122,8 @@ export class Outbox {
   }
 
   #mustWait(): boolean {
-    const { share } = this.#deps;
+    const { share, pacer } = this.#deps;
+    if (pacer !== undefined) return pacer.isPausing;
     return share !== undefined && (share.budget.isLowFor('work') || (this.#runningCount > 0 && share.hasBusySteps));
   }
 
@@ -137,9 +142,9 @@ export class Outbox {
 
   #runLater(): void {
     if (this.#isRetryPlanned) return;
-    const { clock } = this.#deps;
+    const { clock, pacer } = this.#deps;
     this.#isRetryPlanned = true;
-    clock.setTimer(after(clock.now(), shareRetryMs), () => {
+    clock.setTimer(after(clock.now(), pacer === undefined ? shareRetryMs : pauseRetryMs), () => {
       this.#isRetryPlanned = false;
       this.#runNext();
     });

@@ -17,7 +17,8 @@ import { RuleTime } from './rule-time.js';
 import { SeenIds } from './seen-ids.js';
 
 /** What the state of a rule needs. */
-export interface RuleStateDeps extends KeyStoreDeps, Pick<OutboxDeps, 'run' | 'createOutputs' | 'concurrencyMax'> {
+export interface RuleStateDeps
+  extends KeyStoreDeps, Pick<OutboxDeps, 'run' | 'createOutputs' | 'concurrencyMax' | 'pacer'> {
   readonly clock: Clock;
   joins(): RuleJoins;
 }
@@ -85,7 +86,7 @@ export class RuleState {
   /** Takes an event that reached the rule at `takenMs`. For one with an id, the caller MUST have used `checkRoom`. */
   take(slot: OwnedSlot, { key, event, takenMs, id }: ForwardedEvent): void {
     const { store } = this;
-    const { monitor, codec } = this.#deps;
+    const { monitor, codec, pacer } = this.#deps;
     let state: KeyState | undefined;
     let before: object | undefined;
     try {
@@ -93,9 +94,12 @@ export class RuleState {
       state = store.open(slot, key, takenMs);
       if (this.#mayStay(slot, state)) before = Object.assign({}, state);
       store.memory?.hold(slot, messageToHeapBytes(event));
+      pacer?.open();
       const outcome = store.machine.take(state, event, Math.max(takenMs, Math.min(state.usedMs, takenMs + 60_000)));
+      pacer?.close();
       monitor.ended(outcome, outcome === 'out' ? (this.#lastOutput ?? event) : event);
     } catch (error) {
+      pacer?.close();
       monitor.failed(error, event);
     }
     if (state !== undefined && before !== undefined && isSameState(before, state, codec)) {
@@ -108,12 +112,15 @@ export class RuleState {
   judge({ key, event }: ForwardedEvent): QuietOutcome | null {
     const { store } = this;
     const { plan } = store.machine;
+    const { pacer } = this.#deps;
     const slot = this.mayJudge && this.outbox.fill < 1 ? this.#findConfirmed(key) : undefined;
     if (slot === undefined) return null;
     const state = store.find(slot, key) ?? new KeyState(key);
     if (state.isStored && !store.mayOmitUse(state)) return null;
     if (this.#dryRun?.plan !== plan) this.#dryRun = new DryRun(plan, this.#effects, this.#deps.codec);
+    pacer?.open();
     const outcome = this.#dryRun.judge(state, event, this.time.now());
+    pacer?.close();
     if (outcome !== undefined && state.isStored) slot.usedMs.set(key, state.usedMs);
     return outcome ?? null;
   }
@@ -206,11 +213,11 @@ export class RuleState {
     if (!isPaused) this.reload(this.store.machine.plan, nowMs - sinceMs);
   }
 
-  /** The slot of a key, if every later owner finds the key as it is here now. */
+  /** The slot of a key, if every later owner finds the key as it is here now, and this turn has steps for a question. */
   #findConfirmed(key: string): OwnedSlot | undefined {
-    const { placed } = this.#deps;
+    const { placed, pacer } = this.#deps;
     const slot = this.slot(placed.slotOf(key));
-    if (slot === undefined || !placed.isServing(slot.index)) return undefined;
+    if (slot === undefined || !placed.isServing(slot.index) || pacer?.mustYield === true) return undefined;
     return slot.changed.has(key) || slot.unconfirmedKeys.has(key) ? undefined : slot;
   }
 
@@ -321,7 +328,7 @@ export class RuleState {
 
   #wakeKey(key: string, nowMs: number): void {
     const { store } = this;
-    const { placed, slots, share } = this.#deps;
+    const { placed, slots, pacer } = this.#deps;
     const slot = slots.get(placed.slotOf(key));
     if (slot?.phase !== 'loaded') return;
     if (!placed.isServing(slot.index)) {
@@ -330,16 +337,24 @@ export class RuleState {
       return void store.wakes.add(key, nowMs + quietMs / 2);
     }
     if (nowMs < slot.quietUntilMs) return void store.wakes.add(key, slot.quietUntilMs);
-    if (share !== undefined && (share.budget.isLowFor('work') || share.outputs.fill >= 0.5)) {
-      return void store.wakes.add(key, nowMs + shareRetryMs);
-    }
+    const waitMs = this.#findWaitMs();
+    if (waitMs > 0) return void store.wakes.add(key, nowMs + waitMs);
     const state = store.find(slot, key);
     if (state?.wakeMs === undefined || state.wakeMs > nowMs) return;
     state.wakeMs = undefined;
+    pacer?.open();
     store.machine.advance(state, nowMs);
+    pacer?.close();
     store.save(slot, state);
     this.#writeMs = Math.min(this.#writeMs, nowMs + writeAfterMs);
     if (store.memory?.isHeavy === true) this.writeAll();
+  }
+
+  /** How long a timer must wait for steps. */
+  #findWaitMs(): number {
+    const { share, pacer } = this.#deps;
+    if (share === undefined) return pacer?.mustYield === true ? 1 : 0;
+    return share.budget.isLowFor('work') || share.outputs.fill >= 0.5 ? shareRetryMs : 0;
   }
 
   /** Timers use half of the outbox at most, so that events still fit. */

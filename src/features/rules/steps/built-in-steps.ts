@@ -15,7 +15,7 @@ export const fixedSteps: RuleSteps = { where, everyMs, to, command };
 
 /**
  * The steps that every rule can have, by the name of their field. A new step needs one file and one name here. A program's own step of that
- * name wins, so a new step breaks no program.
+ * name wins, so a new step breaks no program. Until a step first waits, it MUST evaluate its expressions before it has any effect: see `paceFlow`.
  */
 export const builtInSteps: RuleSteps = { ...fixedSteps, call, http, notify, stream, bridge, set, delay };
 

@@ -1,0 +1,150 @@
+/** Makes the expressions of the operator pay for their work. The library has no hook for this, so it uses parts that are not in the library's types. */
+import type { ASTNode } from '@marcbachmann/cel-js';
+import { assert } from '../core/assert.js';
+import { isPlainObject } from '../core/data.js';
+import { errorText, readField } from '../core/errors.js';
+import type { RuleFunctions } from './api.js';
+import { isNode, listNodes } from './metered-expression.js';
+import {
+  countListing,
+  failureSteps,
+  findCallCost,
+  narrowFieldsMax,
+  nodeSteps,
+  operatorCosts,
+  wideFieldSteps,
+} from './work-costs.js';
+import { halt, type StepCounter } from './work-meter.js';
+
+/** The evaluator of the library. Each environment has its own, and each part of an expression passes it. */
+export interface Evaluator {
+  run(node: ASTNode, context: unknown): unknown;
+  tryEval(node: ASTNode, context: unknown): unknown;
+  debugTypeDeep(value: unknown): unknown;
+}
+
+interface Runnable {
+  evaluate(evaluator: Evaluator, node: ASTNode, context: unknown): unknown;
+}
+
+/** What the library does for each part of an expression. */
+export function evaluateNode(evaluator: Evaluator, node: ASTNode, context: unknown): unknown {
+  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- every node has this method
+  return (node as unknown as Runnable).evaluate(evaluator, node, context);
+}
+
+/** Does the work of a node, when its operands are known. No handler of the library takes more arguments. */
+export type Handler<First = unknown, Second = unknown> = (
+  first: First,
+  second: Second,
+  third: unknown,
+  fourth: unknown,
+) => unknown;
+
+/** Runs `prepare` once, just before the first evaluation, because the library chooses the handlers of the nodes only then. */
+export function beforeFirstRun(root: ASTNode, prepare: (evaluator: Evaluator) => void): void {
+  Reflect.set(root, 'evaluate', (evaluator: Evaluator, _root: ASTNode, context: unknown): unknown => {
+    Reflect.deleteProperty(root, 'evaluate');
+    prepare(evaluator);
+    return evaluator.run(root, context);
+  });
+}
+
+/** Replaces the handler of a node, if it has one. */
+export function wrapHandler<First, Second>(
+  node: ASTNode,
+  wrap: (handle: Handler<First, Second>) => Handler<First, Second>,
+): void {
+  const handle: unknown = Reflect.get(node, 'handle');
+  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the caller knows the kind of the node
+  if (typeof handle === 'function') Reflect.set(node, 'handle', wrap(handle as Handler<First, Second>));
+}
+
+/** The loop that the library has made of a macro such as `map`. */
+export function findLoop(node: ASTNode): ASTNode | undefined {
+  const alternate = readField(readField(node, 'meta'), 'alternate');
+  return node.op === 'rcall' && isNode(alternate) ? alternate : undefined;
+}
+
+/** Makes a parsed expression pay. All expressions of its environment MUST have the same counter, and the caller pays for the result. */
+export function countExpression(root: ASTNode, counter: StepCounter, functions: RuleFunctions): void {
+  beforeFirstRun(root, (evaluator) => {
+    countOperations(root, counter, functions);
+    if (!prepareEvaluator(evaluator, counter)) return;
+    evaluator.run = (node, context) => {
+      counter.pay(nodeSteps);
+      return evaluateNode(evaluator, node, context);
+    };
+  });
+}
+
+/** Makes the calls, operators and loops pay for the size of their operands. */
+export function countOperations(root: ASTNode, counter: StepCounter, functions: RuleFunctions): void {
+  for (const node of listNodes(root)) {
+    const loop = findLoop(node);
+    const operatorCost = operatorCosts.get(node.op);
+    if (loop !== undefined) {
+      wrapHandler(loop, (handle) => (items, second, third, fourth) => {
+        if (!Array.isArray(items)) counter.pay(countListing(items));
+        return handle(items, second, third, fourth);
+      });
+    } else if (operatorCost !== undefined) {
+      wrapHandler(node, (handle) => (left, right, third, fourth) => {
+        if (typeof left !== 'number' || typeof right === 'object') counter.pay(operatorCost(left, right, counter.room));
+        return handle(left, right, third, fourth);
+      });
+    } else if (node.op === 'call' || node.op === 'rcall') {
+      const cost = findCallCost(node.args[0], node.op === 'call' && Object.hasOwn(functions, node.args[0]));
+      wrapHandler<readonly unknown[], unknown>(node, (handle) => (values, second, third, fourth) => {
+        counter.pay(cost(values, counter.room));
+        return handle(values, second, third, fourth);
+      });
+    } else if (node.op === 'map') countMap(node, node.args.length, counter);
+  }
+}
+
+/** A map has no handler, and takes longer than its parts. */
+function countMap(node: ASTNode, fieldCount: number, counter: StepCounter): void {
+  const evaluate = readField(readField(node, 'meta'), 'evaluate');
+  assert(typeof evaluate === 'function', 'the function of a map');
+  Reflect.set(node, 'evaluate', (evaluator: Evaluator, _node: ASTNode, context: unknown): unknown => {
+    counter.pay(15 + 3 * fieldCount);
+    return Reflect.apply(evaluate, node, [evaluator, node, context]);
+  });
+}
+
+const preparedEvaluators = new WeakSet<Evaluator>();
+/** An evaluation in slices meets an error again in each of them. */
+const paidErrors = new WeakSet<Error>();
+
+/** Makes errors and the types of wide objects pay. Returns false if that was done before. */
+export function prepareEvaluator(evaluator: Evaluator, counter: StepCounter): boolean {
+  if (preparedEvaluators.has(evaluator)) return false;
+  preparedEvaluators.add(evaluator);
+  const [tryEval, findType] = [evaluator.tryEval.bind(evaluator), evaluator.debugTypeDeep.bind(evaluator)];
+  evaluator.tryEval = (node, context) => {
+    const value = tryEval(node, context);
+    if (!(value instanceof Error)) return value;
+    if (value === halt) throw halt;
+    if (!paidErrors.has(value)) counter.pay(failureSteps + errorText(value).length / 16);
+    paidErrors.add(value);
+    return value;
+  };
+  evaluator.debugTypeDeep = (value) =>
+    findType(typeof value === 'object' && value !== null && isPlainObject(value) ? toNarrow(value, counter) : value);
+  return true;
+}
+
+const firstNames = new WeakMap<object, string>();
+
+/** The type of an object is that of its first field. To find that field, V8 lists all of them, which a loop would repeat for each item. */
+function toNarrow(fields: object, counter: StepCounter): object {
+  const known = firstNames.get(fields);
+  if (known !== undefined && Object.hasOwn(fields, known)) return { [known]: Reflect.get(fields, known) as unknown };
+  const names = Object.keys(fields);
+  const first = names[0];
+  counter.pay(names.length > narrowFieldsMax ? names.length * wideFieldSteps : 8);
+  if (first === undefined || names.length <= narrowFieldsMax || Object.hasOwn(fields, 'constructor')) return fields;
+  firstNames.set(fields, first);
+  return toNarrow(fields, counter);
+}

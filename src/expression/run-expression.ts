@@ -1,0 +1,132 @@
+/** Runs a parsed expression for a message: gives it its names, converts its result, and finds the words for its error. */
+import { ClusterError } from '../core/errors.js';
+import type { Sliced } from '../core/time/slices.js';
+import type { RuleMessage, RuleValue, WallClock } from './api.js';
+import { firstLine } from './environment.js';
+import { runtimeHint } from './expression-mistakes.js';
+import { toData, toReadable } from './plain-values.js';
+import { SlicedEvaluation, type SlicedExpression } from './sliced-evaluation.js';
+import { countParts, failureSteps } from './work-costs.js';
+import type { StepCounter, WorkMeter } from './work-meter.js';
+
+type Run = (context: Record<string, unknown>) => unknown;
+
+/** `payForSearch` runs after an error, because the search for what the language cannot read walks through all values. */
+export function runInLibrary(
+  text: string,
+  run: Run,
+  clock: WallClock,
+  payForSearch?: (message: RuleMessage) => void,
+): RuleValue {
+  const evaluate = (message: RuleMessage): unknown => toData(run(toContext(message, clock)));
+  return (message) => {
+    try {
+      return evaluate(message);
+    } catch (error) {
+      payForSearch?.(message);
+      const readable = toReadableMessage(message);
+      if (readable === message) throw toFailure(text, error, message.value);
+      try {
+        return evaluate(readable);
+      } catch (again) {
+        throw toFailure(text, again);
+      }
+    }
+  };
+}
+
+/** The same for a rule of the operator. `run` MUST pay to the meter. */
+export function runCounted(expression: SlicedExpression, run: Run, clock: WallClock, meter: WorkMeter): RuleValue {
+  const { text } = expression;
+  const evaluate = runInLibrary(
+    text,
+    (context) => payForResult(run(context), meter),
+    clock,
+    (message) => meter.pay(countSearch(message, meter.room)),
+  );
+  return (message) => {
+    const known = meter.known?.get(expression);
+    if (known !== undefined) return known();
+    meter.begin();
+    try {
+      return evaluate(message);
+    } catch (error) {
+      if (!meter.isOver) throw error;
+      throw meter.toError(text, { expression, finish: () => finishInSlices(expression, message, clock) });
+    }
+  };
+}
+
+function* finishInSlices(expression: SlicedExpression, message: RuleMessage, clock: WallClock): Sliced<() => unknown> {
+  const evaluation = new SlicedEvaluation(expression);
+  try {
+    const value = yield* runInSlices(expression.text, evaluation, message, clock);
+    return () => value;
+  } catch (error) {
+    return () => {
+      throw evaluation.refusal ?? error;
+    };
+  }
+}
+
+/** Like `runInLibrary`. */
+function* runInSlices(
+  text: string,
+  evaluation: SlicedEvaluation,
+  message: RuleMessage,
+  clock: WallClock,
+): Sliced<unknown> {
+  function* evaluate(one: RuleMessage): Sliced<unknown> {
+    const result = yield* evaluation.run(toContext(one, clock));
+    yield;
+    payForResult(result, evaluation);
+    yield;
+    return toData(result);
+  }
+  try {
+    return yield* evaluate(message);
+  } catch (error) {
+    yield;
+    const maySearch = evaluation.refusal === undefined && countSearch(message, evaluation.room) <= evaluation.room;
+    yield;
+    const readable = maySearch ? toReadableMessage(message) : message;
+    if (readable === message) throw toFailure(text, error, message.value);
+    yield;
+    try {
+      return yield* evaluate(readable);
+    } catch (again) {
+      throw toFailure(text, again);
+    }
+  }
+}
+
+function payForResult(result: unknown, counter: StepCounter): unknown {
+  counter.pay(countParts(result, counter.room));
+  return result;
+}
+
+function countSearch({ value, variables }: RuleMessage, most: number): number {
+  return failureSteps + countParts([value, variables], most);
+}
+
+/** The same message if the language can read all of it. */
+function toReadableMessage(message: RuleMessage): RuleMessage {
+  const value = toReadable(message.value);
+  const variables = Object.entries(message.variables ?? {}).map(([name, one]) => [name, toReadable(one)] as const);
+  const isSame = value === message.value && variables.every(([name, one]) => one === message.variables?.[name]);
+  return isSame ? message : { ...message, value, variables: Object.fromEntries(variables) };
+}
+
+function toContext(message: RuleMessage, clock: WallClock): Record<string, unknown> {
+  const { value, topic, headers, source, captures } = message;
+  return { ...captures, ...message.variables, value, topic, headers, source, nowMs: clock.wallMs() };
+}
+
+function toFailure(text: string, cause: unknown, value?: unknown): ClusterError {
+  const why = firstLine(cause);
+  return new ClusterError(
+    'handler-failed',
+    `${text}: ${why}${runtimeHint(why, /\bvalue\b(?!\))/.test(text) ? value : undefined)}`,
+    { cause },
+  );
+}

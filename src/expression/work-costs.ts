@@ -1,0 +1,163 @@
+/** The steps for the work of an expression of the operator. They follow the usual time. Those of a tenant, in `function-costs.ts`, follow the worst one. */
+import { Optional } from '@marcbachmann/cel-js';
+import { must } from '../core/assert.js';
+import { functionCosts } from './function-costs.js';
+import { type Fields, isFields } from './plain-values.js';
+
+/** The steps of a call or an operator. It may stop counting above `most`. A receiver is the first value. */
+export type CallCost = (values: readonly unknown[], most: number) => number;
+/** The same for the two operands of an operator. */
+export type OperatorCost = (left: unknown, right: unknown, most: number) => number;
+
+/** A name, a constant or an operator. */
+export const nodeSteps = 3;
+
+/** An error records its stack. */
+export const failureSteps = 400;
+
+/** Of copying or comparing a text or bytes. */
+export const copiedPerStep = 64;
+
+/** V8 keeps the fields of a wider object in a table, and sorts them whenever they are listed. */
+export const narrowFieldsMax = 128;
+/** For each field of such an object. */
+export const wideFieldSteps = 10;
+
+const depthMax = 64;
+
+/** The steps for visiting all parts of a value. A part that it has twice counts twice. It stops counting soon after `most`. */
+export function countParts(value: unknown, most: number, depth = 0): number {
+  if (typeof value === 'string') return 0.25 + value.length / copiedPerStep;
+  if (typeof value !== 'object' || value === null || depth > depthMax) return 0.25;
+  if (Array.isArray(value)) return 2 + countItems(value, most, depth + 1);
+  if (isFields(value)) return 2 + countFields(value, most, depth + 1);
+  if (ArrayBuffer.isView(value)) return 2 + value.byteLength / copiedPerStep;
+  if (value instanceof Optional) return 2 + countParts(value.orValue(null), most, depth + 1);
+  if (!(value instanceof Map || value instanceof Set)) return 10;
+  // A `Map` becomes an object.
+  const own = value.size * (value instanceof Map ? 25 : 1);
+  return own > most ? own : 2 + own + countItems([...value.values()], most - own, depth + 1);
+}
+
+function countItems(items: readonly unknown[], most: number, depth: number): number {
+  let steps = items.length / 4;
+  for (let at = 0; at < items.length && steps <= most; at += 1) {
+    const item = items[at];
+    if (typeof item !== 'number') steps += countParts(item, most - steps, depth);
+  }
+  return steps;
+}
+
+/** In a loop of this form V8 reads each field without a search. */
+function countFields(fields: Fields, most: number, depth: number): number {
+  let steps = 0;
+  let count = 0;
+  for (const name in fields) {
+    count += 1;
+    steps += count > narrowFieldsMax ? 1.5 * wideFieldSteps : 1.25;
+    if (typeof fields[name] !== 'number') steps += countParts(fields[name], most - steps, depth);
+    if (steps > most) break;
+  }
+  return steps;
+}
+
+/** The steps for listing the items or names of a collection, without their parts. */
+export function countListing(value: unknown): number {
+  if (value instanceof Map || value instanceof Set) return value.size;
+  return typeof value === 'object' && value !== null && isFields(value) ? countWide(value) * wideFieldSteps : 0;
+}
+
+/** Counting takes as long as the work itself. A program may change the object, which only makes the estimate wrong. */
+const widths = new WeakMap<object, number>();
+
+/** The number of fields of a wide object, and 0 for any other. */
+function countWide(fields: object): number {
+  const count = widths.get(fields) ?? Object.keys(fields).length;
+  if (count <= narrowFieldsMax) return 0;
+  widths.set(fields, count);
+  return count;
+}
+
+function lengthOf(value: unknown): number {
+  if (typeof value === 'string' || Array.isArray(value) || value instanceof Uint8Array) return value.length;
+  return value instanceof Set ? value.size : 0;
+}
+
+const countLinear = (value: unknown): number =>
+  typeof value === 'string' || value instanceof Uint8Array ? value.length / copiedPerStep : lengthOf(value);
+
+/** A comparison ends with the smaller value, so the larger one is not counted to its end. */
+function countEquality(left: unknown, right: unknown, most: number): number {
+  if (typeof left !== 'object' || typeof right !== 'object') return countOrder(left, right);
+  if (left === null || right === null || left === right) return 0;
+  for (let bound = 1000; ; bound = Math.min(most, bound * 32)) {
+    const steps = Math.min(countParts(left, bound), countParts(right, bound));
+    if (steps <= bound || bound >= most) return 2 * steps + countListing(left) + countListing(right);
+  }
+}
+
+function countOrder(left: unknown, right: unknown): number {
+  return typeof left === 'string' && typeof right === 'string'
+    ? Math.min(left.length, right.length) / copiedPerStep
+    : 0;
+}
+
+/** The operators whose work grows with their operands. */
+export const operatorCosts: ReadonlyMap<string, OperatorCost> = new Map<string, OperatorCost>([
+  ['==', countEquality],
+  ['!=', countEquality],
+  ...['<', '<=', '>', '>='].map((sign) => [sign, countOrder] as const),
+  ['+', (left, right) => countLinear(left) + countLinear(right)],
+  ['in', (item, list, most) => (lengthOf(list) === 0 ? 0 : lengthOf(list) * (0.25 + countParts(item, most)))],
+  ['[]', (list) => (list instanceof Set ? list.size : 0)],
+]);
+
+const callSteps = 12;
+
+/** A function that gets plain data visits its arguments. So do those of the program, whose own time is not known. */
+const visitAll: CallCost = (values, most) => callSteps + countItems(values, most, 0);
+
+const forEachPart =
+  (steps: number): CallCost =>
+  (values, most) =>
+    visitAll(values, most) + lengthOf(values[0]) * steps;
+
+const asForTenant = (name: string, times: number): CallCost => {
+  const cost = must(functionCosts.get(name), 'the cost of a function');
+  return (values, most) => visitAll(values, most) + cost(values) * times;
+};
+
+const named = (names: string, cost: CallCost): [string, CallCost][] => names.split(' ').map((name) => [name, cost]);
+
+const callCosts: ReadonlyMap<string, CallCost> = new Map<string, CallCost>([
+  ...named('dyn type hasValue value of at substring', () => callSteps),
+  ...named('int8 uint8 int16 uint16 int32 uint32 float32 float64', () => callSteps),
+  ...named('int8le uint8le int16le uint16le int32le uint32le float32le float64le', () => callSteps),
+  ...named('startsWith endsWith', ([text, part]) => callSteps + countOrder(text, part)),
+  [
+    'size',
+    ([one]) =>
+      callSteps +
+      (typeof one === 'string' ? one.length / 3 : one instanceof Map || one instanceof Set ? 0 : countListing(one)),
+  ],
+  ...named('string bytes', forEachPart(0.03)),
+  ...named('hex base64', forEachPart(0.1)),
+  ...named('lowerAscii upperAscii fromBase64 double', forEachPart(0.2)),
+  ['split', forEachPart(0.5)],
+  ['json', forEachPart(1)],
+  ['matchesPattern', forEachPart(4)],
+  ['fromHex', forEachPart(6)],
+  ['inPolygon', (values, most) => visitAll(values, most) + lengthOf(values[2]) * 15],
+  ['toMap', ([names]) => callSteps + lengthOf(names) * (lengthOf(names) > narrowFieldsMax ? 100 : 10)],
+  ...named('merge without', ([left, right]) => 100 + 6 * (countListing(left) + countListing(right))),
+  ['lastIndexOf', ([text, part]) => callSteps + lengthOf(text) * (0.1 + lengthOf(part) / 200)],
+  ['join', (values, most) => asForTenant('join', 1)(values, most) + 3 * lengthOf(values[0])],
+  ...['valueAt', 'duration', 'timestampOfAnyForm'].map((name) => [name, asForTenant(name, 1)] as const),
+  ...named('getDate getDayOfMonth getDayOfWeek getDayOfYear getFullYear getMonth', asForTenant('getDate', 3)),
+  ...named('getHours getMinutes getSeconds getMilliseconds', asForTenant('getDate', 3)),
+]);
+
+/** The cost of a function. `isOwn`: the program has replaced it. */
+export function findCallCost(name: string, isOwn: boolean): CallCost {
+  return (isOwn ? undefined : callCosts.get(name)) ?? visitAll;
+}

@@ -1,0 +1,102 @@
+import { ClusterError } from '../core/errors.js';
+import type { Sliced } from '../core/time/slices.js';
+
+/** What an expression of the operator pays its work to. `work-costs.ts` has the prices. */
+export interface StepCounter {
+  /** Work above this number of steps cannot be done now, so nobody needs its exact cost. */
+  readonly room: number;
+  /** Pays for work that cannot pause, before it is done. Throws if it must not be done now. */
+  pay(steps: number): void;
+}
+
+/** Evaluates an expression again, in slices. Its result gives the value of the expression, or throws its error. */
+export interface Unfinished {
+  readonly expression: object;
+  readonly finish: () => Sliced<() => unknown>;
+}
+
+/** The results of `Unfinished`, by their expressions. */
+export type KnownResults = ReadonlyMap<object, () => unknown>;
+
+/** The default of `expressionStepsMax`. */
+export const usualStepsMax = 2_000_000;
+
+/** Ends an evaluation. It is made once, because an error records its stack. */
+export const halt = new ClusterError('too-large', 'the expression goes on in slices');
+
+/**
+ * Counts the work of the expressions of one rule of the operator. Between `open` and `close` its evaluations share their steps. Otherwise each
+ * has `stepsMax`. Nothing waits in between, so all runners of the rule can use one meter.
+ */
+export class WorkMeter implements StepCounter {
+  /** The most work without a pause. */
+  readonly stepsMax: number;
+  used = 0;
+  /** The first evaluation that has used up the steps of `open`. */
+  unfinished: Unfinished | undefined = undefined;
+  known: KnownResults | undefined = undefined;
+  #limit: number;
+  #span: 'one' | 'shared' | 'repeatable' = 'one';
+
+  constructor(stepsMax: number = usualStepsMax) {
+    this.stepsMax = stepsMax;
+    this.#limit = stepsMax;
+  }
+
+  get room(): number {
+    return this.#limit - this.used;
+  }
+
+  /** The language can catch an error, so each later step throws again. */
+  get isOver(): boolean {
+    return this.used > this.#limit;
+  }
+
+  pay(steps: number): void {
+    if ((this.used += steps) > this.#limit) throw halt;
+  }
+
+  /** Begins work that fails above `stepsMax`. */
+  open(): void {
+    this.#reset('shared', this.stepsMax);
+  }
+
+  /** Begins work that the caller can repeat when `unfinished` is done. It then passes the result in `known`. */
+  openRepeatable(steps: number, known: KnownResults | undefined): void {
+    this.#reset('repeatable', Math.min(steps, this.stepsMax));
+    this.known = known;
+  }
+
+  /** Returns the steps that were done since `open`. Idempotent. */
+  close(): number {
+    const steps = this.#span === 'one' ? 0 : Math.min(this.used, this.#limit);
+    this.#reset('one', this.stepsMax);
+    return steps;
+  }
+
+  /** Begins an evaluation. */
+  begin(): void {
+    if (this.#span === 'one') this.used = 0;
+  }
+
+  /** The error of an evaluation that has used up the steps. */
+  toError(text: string, unfinished: Unfinished): ClusterError {
+    if (this.#span !== 'repeatable') return toTooLarge(text, `more than ${this.stepsMax} steps without a pause`);
+    this.unfinished ??= unfinished;
+    return halt;
+  }
+
+  #reset(span: 'one' | 'shared' | 'repeatable', limit: number): void {
+    this.#span = span;
+    this.#limit = limit;
+    this.used = 0;
+    this.unfinished = undefined;
+    this.known = undefined;
+  }
+}
+
+/** The error of an expression that `needs` too much. */
+export function toTooLarge(text: string, needs: string): ClusterError {
+  const advice = 'use smaller values or fewer loops, or raise expressionStepsMax';
+  return new ClusterError('too-large', `${text.slice(0, 80)}: the expression needs ${needs}; ${advice}`);
+}

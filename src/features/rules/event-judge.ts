@@ -1,0 +1,39 @@
+import { copyText } from '../../core/text.js';
+import type { RuleMessage } from './api.js';
+import type { RuleEvent } from './machine/rule-effects.js';
+import { singleKey } from './machine/rule-plan.js';
+import type { RulePacer } from './pace/rule-pacer.js';
+import type { CompiledRule } from './rule-reader.js';
+import type { RuleJoins } from './state/rule-joins.js';
+
+/** For a rule with state, the key of an event. For another rule, whether the event passes `where`. */
+export type Verdict = string | boolean;
+
+/** Evaluates what a rule needs before it takes an event. Without `event` it asks only `where`, see `isWhereFirst`. It gives a promise if its work pauses. */
+export type JudgeEvent = (given: RuleMessage, event: RuleEvent | undefined) => Verdict | Promise<Verdict>;
+
+/** Makes that for one version of a rule. */
+export function createJudge(rule: CompiledRule, joins: RuleJoins | undefined, pacer?: RulePacer): JudgeEvent {
+  const { where } = rule.plan;
+  const run = (given: RuleMessage, event: RuleEvent | undefined): Verdict => {
+    if (event !== undefined) {
+      if (rule.role !== undefined) return keyOf(rule, event);
+      setVariables(rule, joins, event);
+    }
+    return where === undefined || where(event ?? given);
+  };
+  return pacer === undefined || rule.meter === undefined ? run : pacer.pace(rule.meter, { steps: 0, run });
+}
+
+/** What the expressions of a rule without state know besides the event. */
+export function setVariables(rule: CompiledRule, joins: RuleJoins | undefined, event: RuleEvent): void {
+  if (rule.each === undefined && joins === undefined) return;
+  event.variables = { key: keyOf(rule, event) };
+  joins?.join(event, event.variables);
+}
+
+/** A key that is a part of the topic must not keep all of it in the memory of a tenant. */
+function keyOf({ each, budget }: CompiledRule, event: RuleMessage): string {
+  const key = each?.(event) ?? singleKey;
+  return budget === undefined ? key : copyText(key);
+}

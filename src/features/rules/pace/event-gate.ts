@@ -1,0 +1,81 @@
+import type { BusEvent } from '../../../cluster/bus/api.js';
+import { must } from '../../../core/assert.js';
+import type { CancelToken } from '../../../core/cancel.js';
+import type { Clock } from '../../../core/clock.js';
+import type { WorkMeter } from '../../../expression/work-meter.js';
+import type { RuleMonitor } from '../rule-monitor.js';
+import { messageToHeapBytes } from '../share/heap-bytes.js';
+import { RulePacer } from './rule-pacer.js';
+import { WaitingLine } from './waiting-line.js';
+
+/** What a gate needs. */
+export interface EventGateDeps {
+  readonly clock: Clock;
+  readonly cancel: CancelToken;
+  readonly monitor: RuleMonitor;
+  /** True if the rule handles as many events as it may. Call `wake` when that ends. */
+  isFull(): boolean;
+  /** Only an event with an id makes it throw or reject. */
+  take(event: BusEvent, id?: string, isOwn?: boolean): void | Promise<void>;
+}
+
+interface Waiting {
+  readonly run: () => void;
+  /** Only for an event whose sender waits. */
+  readonly reject?: (error: unknown) => void;
+}
+
+/** Keeps the order of the events of a rule of the operator, while the work for one of them pauses. */
+export class EventGate {
+  readonly pacer: RulePacer;
+  readonly #deps: EventGateDeps;
+  readonly #line: WaitingLine<Waiting>;
+
+  constructor(deps: EventGateDeps, meter: WorkMeter) {
+    this.#deps = deps;
+    this.pacer = new RulePacer({ ...deps, resumed: () => this.wake() }, meter);
+    this.#line = new WaitingLine({
+      ...deps,
+      isBlocked: () => this.pacer.isPausing || deps.isFull(),
+      run: ({ run }) => run(),
+      refuse: ({ reject }, error) => {
+        reject?.(error);
+        return reject !== undefined;
+      },
+    });
+  }
+
+  /** Gives an event to the rule, now or when its turn comes. */
+  take(event: BusEvent, id?: string, isOwn?: boolean): void | Promise<void> {
+    if (this.#line.size === 0 && !this.pacer.isPausing) return this.#takeNow(event, id, isOwn);
+    return this.#takeLater(event, id, isOwn);
+  }
+
+  /** Returns the pacer, which counts for this version of the rule from now on. */
+  use({ meter }: { readonly meter: WorkMeter | undefined }): RulePacer {
+    this.pacer.meter = must(meter, 'the meter of a rule');
+    return this.pacer;
+  }
+
+  wake(): void {
+    this.#line.wake();
+  }
+
+  /** Waits up to this time for the events and the work that pauses, and drops the other events. */
+  drain(waitMs: number): Promise<void> {
+    return this.#line.drain(waitMs, () => this.pacer.isPausing);
+  }
+
+  #takeNow(event: BusEvent, id: string | undefined, isOwn: boolean | undefined): void | Promise<void> {
+    this.pacer.beginEvent();
+    return this.#deps.take(event, id, isOwn);
+  }
+
+  /** The bus does not wait for such an event, because only the line knows its bytes. */
+  #takeLater(event: BusEvent, id: string | undefined, isOwn: boolean | undefined): void | Promise<void> {
+    const bytes = messageToHeapBytes(event);
+    const take = async (): Promise<void> => this.#takeNow(event, id, isOwn);
+    if (id === undefined) return this.#line.add({ run: () => void take() }, bytes);
+    return new Promise((resolve, reject) => this.#line.add({ run: () => resolve(take()), reject }, bytes));
+  }
+}

@@ -1,0 +1,45 @@
+import type { Clock } from '../../../core/clock.js';
+import { endTurnWith, SliceQueue } from '../../../core/time/slices.js';
+
+/** The steps that the rules of the operator may take together in one turn of the event loop, before their work pauses. */
+export const turnSteps = 200_000;
+
+/** What the rules of the operator share on one node. */
+export class NodeTurn {
+  static readonly #byClock = new WeakMap<Clock, NodeTurn>();
+  /** Work that has paused. Only one has unfinished results in memory. */
+  readonly slices: SliceQueue;
+  /** Of the events that wait in all lines. */
+  waitingBytes = 0;
+  readonly #clock: Clock;
+  #used = 0;
+
+  private constructor(clock: Clock) {
+    this.#clock = clock;
+    this.slices = new SliceQueue(clock);
+  }
+
+  static of(clock: Clock): NodeTurn {
+    const turn = this.#byClock.get(clock) ?? new NodeTurn(clock);
+    this.#byClock.set(clock, turn);
+    return turn;
+  }
+
+  get stepsLeft(): number {
+    return Math.max(0, turnSteps - this.#used);
+  }
+
+  /** Work that cannot pause, and whose refusal or delay has a price, goes on until this is true. */
+  get isOverdue(): boolean {
+    return this.#used >= 2 * turnSteps;
+  }
+
+  spend(steps: number): void {
+    if (this.#used === 0) endTurnWith(this.#clock, this.#renew);
+    this.#used += steps;
+  }
+
+  readonly #renew = (): void => {
+    this.#used = 0;
+  };
+}

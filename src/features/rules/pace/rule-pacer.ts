@@ -1,0 +1,174 @@
+import type { CancelToken } from '../../../core/cancel.js';
+import type { Clock } from '../../../core/clock.js';
+import { ClusterError } from '../../../core/errors.js';
+import { endTurnWith, type Sliced } from '../../../core/time/slices.js';
+import type { KnownResults, Unfinished, WorkMeter } from '../../../expression/work-meter.js';
+import { NodeTurn, turnSteps } from './node-turn.js';
+
+/** The steps that each event has for itself. So a usual event never waits, however many arrive in one turn. */
+const eventSteps = 5000;
+
+/** What a pacer needs. */
+export interface RulePacerDeps {
+  readonly clock: Clock;
+  readonly cancel: CancelToken;
+  /** No work of the rule pauses any more. */
+  readonly resumed: () => void;
+}
+
+/** Work that evaluates its expressions before it has any effect, so that it can be repeated. */
+export interface Repeatable<First, Second, Result> {
+  /** What it costs besides its expressions. */
+  readonly steps: number;
+  readonly run: (first: First, second: Second) => Result | Promise<Result>;
+}
+
+/** An attempt that has used up its steps. */
+class Paused {
+  readonly unfinished: Unfinished | undefined;
+
+  constructor(unfinished: Unfinished | undefined) {
+    this.unfinished = unfinished;
+  }
+}
+
+type Attempt<Result> = Result | Promise<Result> | Paused;
+
+/** Spreads the work of one rule of the operator over the turns of the event loop. */
+export class RulePacer {
+  readonly turn: NodeTurn;
+  /** That of the version which runs. */
+  meter: WorkMeter;
+  readonly #deps: RulePacerDeps;
+  #ownSteps = eventSteps;
+  #pausedCount = 0;
+  #isHeavy = false;
+
+  constructor(deps: RulePacerDeps, meter: WorkMeter) {
+    this.#deps = deps;
+    this.meter = meter;
+    this.turn = NodeTurn.of(deps.clock);
+  }
+
+  /** Later events and outputs of the rule must wait, or they would overtake. */
+  get isPausing(): boolean {
+    return this.#pausedCount > 0;
+  }
+
+  /** True if this turn has had far more than its steps, and this rule is one that has ever used some. */
+  get mustYield(): boolean {
+    return this.#isHeavy && this.turn.isOverdue;
+  }
+
+  beginEvent(): void {
+    this.#ownSteps = eventSteps;
+  }
+
+  /** Begins the work for one event or timer that changes a state, and so cannot be repeated. The caller MUST call `close`. */
+  open(): void {
+    this.beginEvent();
+    this.meter.open();
+  }
+
+  close(): void {
+    this.#spend(this.meter.close());
+  }
+
+  /** Returns the work, which gives a promise if it must pause. `meter` is that of its expressions. */
+  pace<First, Second, Result>(
+    meter: WorkMeter,
+    work: Repeatable<First, Second, Result>,
+  ): (first: First, second: Second) => Result | Promise<Result> {
+    const attempt = (first: First, second: Second, known?: KnownResults): Attempt<Result> => {
+      const steps = this.#ownSteps + this.turn.stepsLeft - work.steps;
+      if (steps < 0) return new Paused(undefined);
+      meter.openRepeatable(steps, known);
+      try {
+        const result = work.run(first, second);
+        if (meter.unfinished === undefined) return result;
+        // An async function has turned the end of its evaluation into a rejection. The repetition reports a real error again.
+        if (result instanceof Promise) void Promise.allSettled([result]);
+        return new Paused(meter.unfinished);
+      } catch (error) {
+        if (meter.unfinished === undefined) throw error;
+        return new Paused(meter.unfinished);
+      } finally {
+        this.#spend(work.steps + meter.close());
+      }
+    };
+    return (first, second) => {
+      const result = attempt(first, second);
+      return result instanceof Paused ? this.#resume(result, attempt.bind(undefined, first, second)) : result;
+    };
+  }
+
+  /** Counts the work of a step of the program, whose expressions cannot pause. Use it inside `pace`. */
+  runOnce<Result>(meter: WorkMeter, run: () => Result): Result {
+    meter.open();
+    try {
+      return run();
+    } finally {
+      this.#spend(meter.close());
+    }
+  }
+
+  #spend(steps: number): void {
+    this.#ownSteps -= steps;
+    if (this.#ownSteps >= 0) return;
+    this.turn.spend(-this.#ownSteps);
+    this.#ownSteps = 0;
+    this.#isHeavy = true;
+  }
+
+  #resume<Result>(paused: Paused, attempt: (known: KnownResults) => Attempt<Result>): Promise<Result> {
+    const { clock, cancel, resumed } = this.#deps;
+    if (cancel.cancelled) return Promise.reject(toStopped());
+    this.#pausedCount += 1;
+    return new Promise((resolve, reject) => {
+      const end = (): void => {
+        unlisten();
+        // The next step follows in a microtask, and may pause again. No later event may run in between.
+        endTurnWith(clock, () => ((this.#pausedCount -= 1) === 0 ? resumed() : undefined));
+      };
+      const drop = this.turn.slices.add(this.#finish(paused, attempt, { resolve, reject, end }));
+      const unlisten = cancel.listen(() => {
+        drop();
+        reject(toStopped());
+        end();
+      });
+    });
+  }
+
+  *#finish<Result>(
+    paused: Paused,
+    attempt: (known: KnownResults) => Attempt<Result>,
+    {
+      resolve,
+      reject,
+      end,
+    }: { resolve: (result: Result | Promise<Result>) => void; reject: (error: unknown) => void; end: () => void },
+  ): Sliced<void> {
+    const known = new Map<object, () => unknown>();
+    try {
+      let result: Attempt<Result> = paused;
+      while (result instanceof Paused) {
+        const { unfinished } = result;
+        if (unfinished !== undefined) {
+          known.set(unfinished.expression, yield* unfinished.finish());
+          yield;
+        }
+        // The repetition must get past the place of the pause, also in a turn that is used up.
+        this.#ownSteps = turnSteps / 4;
+        result = attempt(known);
+      }
+      resolve(result);
+    } catch (error) {
+      reject(error);
+    }
+    end();
+  }
+}
+
+function toStopped(): ClusterError {
+  return new ClusterError('cancelled', 'the rule stopped while its work paused');
+}

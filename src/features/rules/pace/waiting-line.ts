@@ -1,0 +1,105 @@
+import { after, type Clock } from '../../../core/clock.js';
+import { BoundedQueue } from '../../../core/collections/bounded-queue.js';
+import { ClusterError } from '../../../core/errors.js';
+import { findAccountValueHeapMax } from '../../../core/limits.js';
+import { endTurnWith } from '../../../core/time/slices.js';
+import { sleep } from '../../../core/time/waiting.js';
+import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
+import type { RuleMonitor } from '../rule-monitor.js';
+import { NodeTurn } from './node-turn.js';
+
+/** What a line needs. */
+export interface WaitingLineDeps<Item> {
+  readonly clock: Clock;
+  readonly monitor: RuleMonitor;
+  /** Says whether the next item must wait for a call of `wake`. */
+  isBlocked(): boolean;
+  /** It never throws. */
+  run(item: Item): void;
+  /** Returns true if the sender of the item hears the error. Other items count as lost. */
+  refuse?(item: Item, error: ClusterError): boolean;
+}
+
+const turnItemsMax = 1000;
+const drainEveryMs = 10;
+
+/** The events that wait, in their order, while a rule of the operator has long work. */
+export class WaitingLine<Item> {
+  readonly #deps: WaitingLineDeps<Item>;
+  readonly #turn: NodeTurn;
+  readonly #queue = new BoundedQueue<readonly [item: Item, bytes: number]>(2 ** 30);
+  #bytes = 0;
+  #isPlanned = false;
+
+  constructor(deps: WaitingLineDeps<Item>) {
+    this.#deps = deps;
+    this.#turn = NodeTurn.of(deps.clock);
+  }
+
+  get size(): number {
+    return this.#queue.size;
+  }
+
+  /** True if items wait, or the steps of this turn are used up. */
+  get isBusy(): boolean {
+    return this.#queue.size > 0 || this.#turn.stepsLeft === 0;
+  }
+
+  /** The first item always fits. Without room for a further one, the rule reports that. */
+  add(item: Item, bytes: number): void {
+    const bytesMax = findAccountValueHeapMax(readHeapLimit());
+    if (this.#queue.size > 0 && (this.#bytes > bytesMax || this.#turn.waitingBytes > 2 * bytesMax)) {
+      const error = new ClusterError('overloaded', 'too many events wait for the long work of the rule');
+      this.#refuse(item, error);
+      return this.#deps.monitor.report(error);
+    }
+    this.#count(bytes);
+    this.#queue.push([item, bytes]);
+    return this.wake();
+  }
+
+  /** Runs the items in the next turns, unless they are blocked. */
+  wake(): void {
+    if (this.#isPlanned || this.#queue.size === 0 || this.#deps.isBlocked()) return;
+    this.#isPlanned = true;
+    endTurnWith(this.#deps.clock, () => this.#runSome());
+  }
+
+  /** Waits up to this time for its items and for `isBusy`, and drops the rest. */
+  async drain(waitMs: number, isBusy: () => boolean): Promise<void> {
+    const { clock } = this.#deps;
+    const untilMs = after(clock.now(), waitMs);
+    while ((this.size > 0 || isBusy()) && clock.now() < untilMs) await sleep(clock, drainEveryMs);
+    this.drop();
+  }
+
+  /** Gives up all items. */
+  drop(): void {
+    if (this.#queue.size === 0) return;
+    const error = new ClusterError('stopped', 'the rule has stopped before it took the event');
+    for (let next = this.#queue.shift(); next !== undefined; next = this.#queue.shift()) {
+      this.#count(-next[1]);
+      this.#refuse(next[0], error);
+    }
+  }
+
+  #runSome(): void {
+    for (let left = turnItemsMax; left > 0 && !this.#deps.isBlocked(); left -= 1) {
+      const next = this.#turn.stepsLeft === 0 ? undefined : this.#queue.shift();
+      if (next === undefined) break;
+      this.#count(-next[1]);
+      this.#deps.run(next[0]);
+    }
+    this.#isPlanned = false;
+    this.wake();
+  }
+
+  #refuse(item: Item, error: ClusterError): void {
+    if (this.#deps.refuse?.(item, error) !== true) this.#deps.monitor.counters.lost += 1;
+  }
+
+  #count(bytes: number): void {
+    this.#bytes += bytes;
+    this.#turn.waitingBytes += bytes;
+  }
+}
