@@ -59,7 +59,10 @@ export function readTopic(reader: ByteReader): string {
 }
 
 function bytesToStrictText(bytes: Uint8Array, reader: ByteReader): string {
-  if (bytes.length <= shortTextBytes) {
+  if (bytes.length > joinedTextBytes && bytes.length <= shortTextBytes && isPlainAscii(bytes)) {
+    return String(Reflect.apply(String.fromCharCode, undefined, bytes));
+  }
+  if (bytes.length <= joinedTextBytes) {
     let text = '';
     let index = 0;
     for (; index < bytes.length; index += 1) {
@@ -84,6 +87,16 @@ function bytesToStrictText(bytes: Uint8Array, reader: ByteReader): string {
 
 /** Shorter texts are faster to read without the decoder. */
 const shortTextBytes = 40;
+/** V8 keeps a longer text that grows by characters as a chain, with 32 bytes for each of them. */
+const joinedTextBytes = 12;
+
+function isPlainAscii(bytes: Uint8Array): boolean {
+  for (let index = 0; index < bytes.length; index += 1) {
+    const code = bytes[index] ?? 0;
+    if (code === 0 || code > 0x7f) return false;
+  }
+  return true;
+}
 
 /** Whether everything so far could be read. Reading changes that, which TypeScript cannot see. */
 export function isIntact(reader: ByteReader): boolean {
