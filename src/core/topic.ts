@@ -63,6 +63,40 @@ export function findTopicFault(topic: string): string | undefined {
 export function parsePattern(text: string): readonly TopicPattern[] {
   assertText('a pattern', text);
   if (findTopicFault(text) === undefined) return [new PlainPattern(addSlash(text))];
+  const { choices, captures } = readChoices(text);
+  return expand(choices).map((segments) => {
+    const whole = `/${segments.join('/')}`;
+    // A capture is a wildcard.
+    return captures.length === 0 ? new PlainPattern(whole) : { segments, captures, text: whole, exact: false };
+  });
+}
+
+/** The alternatives of each segment of a pattern. A wildcard is the only one of its segment. */
+export type PatternChoices = readonly (readonly string[])[];
+
+/** Like `parsePattern`, but it does not expand, so the result is about as small as the text. */
+export function parseChoices(text: string): PatternChoices {
+  assertText('a pattern', text);
+  if (findTopicFault(text) !== undefined) return readChoices(text).choices;
+  return topicToSegments(addSlash(text)).map((segment) => [segment]);
+}
+
+/** Says whether `matchesSegments` holds for one of the patterns that the choices expand to. */
+export function matchesChoices(choices: PatternChoices, topic: readonly string[], choiceAt = 0, topicAt = 0): boolean {
+  const choice = choices[choiceAt];
+  if (choice === undefined) return topicAt === topic.length;
+  if (choice[0] === '**') {
+    for (let skip = topicAt; skip <= topic.length; skip += 1) {
+      if (matchesChoices(choices, topic, choiceAt + 1, skip)) return true;
+    }
+    return false;
+  }
+  const segment = topic[topicAt];
+  if (segment === undefined || (choice[0] !== '*' && !choice.includes(segment))) return false;
+  return matchesChoices(choices, topic, choiceAt + 1, topicAt + 1);
+}
+
+function readChoices(text: string): { readonly choices: PatternChoices; readonly captures: readonly TopicCapture[] } {
   const fail = (why: string): never => {
     throw new ClusterError('invalid-topic', `pattern ${JSON.stringify(text.slice(0, 120))}: ${why}`);
   };
@@ -79,11 +113,7 @@ export function parsePattern(text: string): readonly TopicPattern[] {
   if (doubles > topicDoubleStarsMax) fail(`it has more than ${topicDoubleStarsMax} times **`);
   const count = choices.reduce((product, choice) => product * choice.length, 1);
   if (count > topicAlternativesMax) fail(`its alternatives make more than ${topicAlternativesMax} patterns`);
-  return expand(choices).map((segments) => {
-    const whole = `/${segments.join('/')}`;
-    // A capture is a wildcard.
-    return captures.length === 0 ? new PlainPattern(whole) : { segments, captures, text: whole, exact: false };
-  });
+  return { choices, captures };
 }
 
 /** A pattern without `{name}`. A node may have a million of them, so each keeps only its text. */

@@ -1,8 +1,9 @@
 import {
   findTopicFault,
-  matchesSegments,
+  matchesChoices,
   normalizeTopic,
-  parsePattern,
+  parseChoices,
+  type PatternChoices,
   segmentToText,
   topicToSegments,
 } from '../../core/topic.js';
@@ -18,7 +19,9 @@ export function rightsToGrants(rights: Rights, labelsOf: (device: string) => Lab
   const subscribe = findTopicGrant(rights.subscribe);
   const mqttPublish = publish && overMqtt(publish);
   const readable = toLevels(rights.subscribe);
-  const usesMqtt = [...readable, ...toLevels(rights.publish)].some((levels) => levelsOverlap(levels, ['mqtt', '#']));
+  const usesMqtt = [...readable, ...toLevels(rights.publish)].some((levels) =>
+    levelsOverlap(toNearest(levels, anyMqtt), anyMqtt),
+  );
   const spoken = rights.speak && createDeviceSet(rights.speak, labelsOf);
   return {
     publish,
@@ -39,7 +42,9 @@ export function rightsToGrants(rights: Rights, labelsOf: (device: string) => Lab
     // A filter is granted if some of its topics are allowed. A shared one needs all of them.
     'mqtt-subscribe': ({ filter, group }) => {
       const wanted = ['mqtt', ...filter.split('/')];
-      return readable.some((levels) => (group === undefined ? levelsOverlap : levelsCover)(levels, wanted));
+      return readable.some((levels) =>
+        (group === undefined ? levelsOverlap : levelsCover)(toNearest(levels, wanted), wanted),
+      );
     },
     'mqtt-read': subscribe && overMqtt(subscribe),
   };
@@ -75,11 +80,11 @@ function findNameGrant(names: readonly string[]): ((name: string) => boolean) | 
 
 function findTopicGrant(patterns: readonly string[]): ((topic: string) => boolean) | undefined {
   if (patterns.length === 0) return undefined;
-  const allowed = toSegments(patterns);
+  const allowed = patterns.map((pattern) => parseChoices(pattern));
   return (topic) => {
     if (findTopicFault(topic) !== undefined) return false;
     const segments = topicToSegments(normalizeTopic(topic));
-    for (const pattern of allowed) if (matchesSegments(pattern, segments)) return true;
+    for (const pattern of allowed) if (matchesChoices(pattern, segments)) return true;
     return false;
   };
 }
@@ -91,13 +96,17 @@ function overMqtt(grant: (topic: string) => boolean): (topic: string) => boolean
   };
 }
 
-function toSegments(patterns: readonly string[]): readonly (readonly string[])[] {
-  return patterns.flatMap((pattern) => parsePattern(pattern)).map(({ segments }) => segments);
+/** The alternatives stay together. Expanded, the rights that one tenant may store would take more than 256 MB. */
+function toLevels(patterns: readonly string[]): readonly PatternChoices[] {
+  return patterns.map((pattern) => parseChoices(pattern).map((choice) => choice.map(toLevel)));
 }
 
-function toLevels(patterns: readonly string[]): readonly (readonly string[])[] {
-  return toSegments(patterns).map((segments) => segments.map(toLevel));
+/** Of the filters that the levels expand to, one that fits `wanted` if any does. */
+function toNearest(levels: PatternChoices, wanted: readonly string[]): readonly string[] {
+  return levels.map((choice, at) => choice.find((level) => level === wanted[at]) ?? choice[0] ?? '');
 }
+
+const anyMqtt = ['mqtt', '#'];
 
 function toLevel(segment: string): string {
   if (segment === '**') return '#';

@@ -1,0 +1,34 @@
+import assert from 'node:assert/strict';
+import * as fc from 'fast-check';
+import { noRights } from '../../../src/cluster/access/account-access.js';
+import { rightsToGrants } from '../../../src/cluster/access/account-grants.js';
+import { matchesSegments, parsePattern } from '../../../src/core/topic.js';
+
+const toPath = (...parts: string[]): fc.Arbitrary<string[]> =>
+  fc.array(fc.constantFrom(...parts), { minLength: 1, maxLength: 3 });
+const grantsOf = (subscribe: readonly string[]) => rightsToGrants({ ...noRights, subscribe }, () => ({}));
+
+describe('a right with alternatives', () => {
+  it('grants what the patterns grant that it expands to', () => {
+    const first = fc.constantFrom('mqtt', 'a,mqtt', 'a,b', '*');
+    const cases = [
+      first,
+      toPath('a', 'a,b', 'c,b', '*', '**'),
+      toPath('a', 'b', 'c'),
+      toPath('a', 'b', '+', '#'),
+    ] as const;
+    const property = fc.property(...cases, (root, segments, levels, wanted) => {
+      const pattern = `/${root}/${segments.join('/')}`;
+      const expanded = parsePattern(pattern);
+      const [whole, parts] = [grantsOf([pattern]), grantsOf(expanded.map(({ text }) => text))];
+      const matches = expanded.some((one) => matchesSegments(one.segments, ['mqtt', ...levels]));
+      assert.equal(whole.subscribe?.(`/mqtt/${levels.join('/')}`), matches);
+      assert.equal(whole['mqtt-session'], parts['mqtt-session']);
+      for (const group of [undefined, 'g']) {
+        const wish = { filter: wanted.join('/'), group };
+        assert.equal(whole['mqtt-subscribe']?.(wish), parts['mqtt-subscribe']?.(wish));
+      }
+    });
+    fc.assert(property, { seed: 1, numRuns: 300 });
+  });
+});
