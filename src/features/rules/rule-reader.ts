@@ -112,6 +112,7 @@ export class RuleReader {
     const later = new LaterExpressions();
     const weight = new RuleWeight(rule.scope.secrets.heap, (expected, found) => rule.refuse(expected, found));
     const scope = { ...this.#createScope(from, isTimed, later), weight };
+    weight.addPatterns(from.map(({ text }) => text));
     // A step of the program wins over a newer field of the same name.
     const planned = given.map((one, of) =>
       stateFields.includes(of) && Object.hasOwn(steps, of) ? undefined : one.with(scope),

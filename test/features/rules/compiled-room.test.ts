@@ -67,6 +67,12 @@ describe('the room for compiled rules', () => {
     match(result.faults[0]?.expected ?? '', /fits into 1000 kB of the heap/);
   });
 
+  it('counts each alternative of its patterns', () => {
+    const compile = (segment: string): string =>
+      compileWithin(600_000, `name: r\nfrom: ${`/${segment}`.repeat(4)}${'/x'.repeat(20)}\nto: /out\n`).kind;
+    deepEqual([compile('a'), compile('a,b,c,d')], ['rules', 'faulty']);
+  });
+
   it('counts each name with those that it can use, in steps and in with', () => {
     const repeat = (make: (at: number) => string): string => Array.from({ length: 100 }, (_, at) => make(at)).join('');
     const steps = repeat((at) => `  - { name: n${at}, select: 1 }\n`);

@@ -45,6 +45,11 @@ describe('the streams of a node', () => {
     assert.equal(await define('last'), 'overloaded');
   });
 
+  it('count with the segments of their patterns', async () => {
+    const { define } = await start(['a']);
+    assert.equal(await define('deep', { topics: [`/a,b,c,d/a,b,c,d/a,b${'/x'.repeat(25)}`] }), 'overloaded');
+  });
+
   it('share the room with the program and with the copies of other nodes', async () => {
     const { cluster, heap, define } = await start(['a', 'b']);
     for (const name of ['s0', 's1', 's2']) await define(name, { copies: 2 }, 'b');

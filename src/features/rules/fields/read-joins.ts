@@ -62,6 +62,7 @@ function readJoin(name: string, field: FileField, watched: readonly string[]): J
     const pattern = source
       .replaceAll(/\{[^{}]*\}/g, '*')
       .replaceAll(/[^/]+/g, (segment) => (segment.includes('*') ? '*' : segment));
+    field.scope.weight?.addPatterns([pattern]);
     const keyOf: RuleValue<string> = source.startsWith('/') ? topicOf : (message) => `/${topicOf(message)}`;
     return { name, kind, source: pattern, keyOf, isWatched: false };
   }

@@ -1,4 +1,5 @@
 import { findHeapShares, nearShare } from '../../../cluster/access/heap-guard.js';
+import { findFilterCost } from '../../../cluster/access/machine/quotas.js';
 import { tableLimits } from '../../../cluster/table/machine/table-limits.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { Unlisten } from '../../../core/listeners.js';
@@ -85,7 +86,8 @@ export class StreamRoom {
 function weigh({ topics = [], sources = [] }: StreamDefinition, isHere: boolean): number {
   let bytes = isHere ? costs.stream : costs.known;
   for (const topic of [...topics, ...sources.flatMap((source) => source.topics ?? [])]) {
-    bytes += (isHere ? parsePattern(topic).length : 1) * (costs.pattern + topic.length);
+    const patternBytes = costs.pattern + topic.length;
+    bytes += isHere ? parsePattern(topic).length * Math.max(patternBytes, findFilterCost(topic)) : patternBytes;
   }
   for (const { edge } of sources) bytes += isHere && edge === undefined ? costs.source : costs.edgeSource;
   return bytes;
