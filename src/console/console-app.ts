@@ -1,6 +1,7 @@
 import { CancelSource } from '../core/cancel.js';
 import { after } from '../core/clock.js';
 import { ClusterError, errorText } from '../core/errors.js';
+import { toObjectBytes } from '../core/heap-bytes.js';
 import { findJsonHeapBytes } from '../core/json-size.js';
 import { waitMaxMs } from '../core/limits.js';
 import type { Logger } from '../core/logger.js';
@@ -271,7 +272,8 @@ export class ConsoleApp {
         gone.listen((reason) => end.cancel(reason));
         this.#viewers.add(caller);
         const holding = usage.open(caller.principal);
-        holding.add('connections', 1, heapCosts.connection);
+        holding.add('connections', 1, heapCosts.connection + toObjectBytes(request.headers));
+        holding.allowClosing(fail);
         try {
           await run(send, end);
         } catch (error) {

@@ -54,6 +54,8 @@ export interface NodeEnvironment {
   readonly processUsage?: () => ProcessUsage;
   /** Reads the heap of this process. Without it a node refuses nothing for its heap. */
   readonly readHeap?: () => HeapReading;
+  /** Tells of each full collection of garbage. Without it a node closes no connection for its heap. */
+  readonly watchHeap?: (listener: (reading: HeapReading) => void) => () => void;
   /** Finds the address by which others reach this machine. Used when a node listens on every address and has no `advertise`. */
   readonly publicHost: (seeds: readonly string[]) => string | Promise<string>;
 }

@@ -1,4 +1,4 @@
-import { Usage, type UsageRefusal } from '../cluster/access/usage.js';
+import { nameOf, Usage, type UsageRefusal } from '../cluster/access/usage.js';
 import { after } from '../core/clock.js';
 import { LimitedLog } from '../core/limited-log.js';
 import { concernsOf } from './concerns.js';
@@ -6,11 +6,12 @@ import { perNode } from './host-of.js';
 
 const recheckMs = 1000;
 const remedy = 'give that owner quotas, end its sessions, or raise --max-old-space-size';
+const closedText = 'a connection was closed, because the heap stays near its limit';
 const lossRemedy = 'raise the limit that the log names, or let the subscribers fetch their messages';
 
 /** The one count of what principals use on a node. It reports refusals, and keeps a concern open while the heap is the reason. */
 export const usageOf = perNode('usage', (host): Usage => {
-  const { clock, logger, metrics, readHeap } = host.environment;
+  const { clock, logger, metrics, readHeap, watchHeap } = host.environment;
   const log = new LimitedLog(logger, clock);
   let hasConcern = false;
   const raise = ({ owner, why }: UsageRefusal): void => {
@@ -35,6 +36,16 @@ export const usageOf = perNode('usage', (host): Usage => {
     const message = `acknowledged messages were dropped, ${lostCount} so far; the last one because ${why}`;
     concernsOf(host).raise({ kind: 'lost', subject: 'MQTT messages above a limit', message, remedy: lossRemedy });
   };
-  const usage = new Usage({ clock, readHeap, onRefusal, onLoss });
+  // Refusals must not use up the lines for this.
+  const closedLog = new LimitedLog(logger, clock, 5);
+  const onClosed = (owner: string): void => {
+    metrics
+      .counter('scalebus_heap_connections_closed_total', 'Connections closed because the heap was nearly full')
+      .add();
+    closedLog.warn(closedText, { login: nameOf(owner), remedy });
+    const why = `the node is near its heap limit, and closes connections of ${nameOf(owner)}`;
+    if (!hasConcern) raise({ owner, limit: 'heap', why });
+  };
+  const usage = new Usage({ clock, readHeap, watchHeap, onRefusal, onLoss, onClosed });
   return usage;
 });

@@ -17,6 +17,7 @@ import type { Access } from '../../src/cluster/access/api.js';
 import { noteDecodedSize } from '../../src/io/codec/sliced-reader.js';
 import { Simulator } from '../../src/testing/simulator.js';
 import { fuzzRuns } from '../fuzz-runs.js';
+import type { HeapReading } from '../../src/cluster/access/heap-guard.js';
 import { Usage } from '../../src/cluster/access/usage.js';
 import { UnreadBytes } from '../../src/io/transport/unread-bytes.js';
 import { sentToText } from './sent-text.js';
@@ -43,6 +44,13 @@ function open(unread = new UnreadBytes(Infinity)) {
   };
   const findCaller = async () =>
     login.isValid ? new Caller({ name: 'ann', mayChange: true }, {} as Access) : undefined;
+  const limitBytes = 2 ** 28;
+  let onCollected: ((reading: HeapReading) => void) | undefined;
+  const watchHeap = (listener: typeof onCollected) => {
+    onCollected = listener;
+    return () => undefined;
+  };
+  const collect = (share: number): void => onCollected?.({ liveBytes: share * limitBytes, limitBytes });
   const parts = {
     node: {
       name: 'n',
@@ -52,7 +60,7 @@ function open(unread = new UnreadBytes(Infinity)) {
     clock,
     operations: [],
     logger: silentLogger,
-    usage: new Usage({ clock, readHeap: () => ({ liveBytes: 0, limitBytes: 2 ** 28 }) }),
+    usage: new Usage({ clock, readHeap: () => ({ liveBytes: 0, limitBytes }), watchHeap }),
     unread,
     longMessages: new LongMessages(clock),
     firstMessages: new TurnBudget(clock, 100_000),
@@ -61,12 +69,17 @@ function open(unread = new UnreadBytes(Infinity)) {
     dropped: { add: () => undefined },
     guard: { findCaller, checkSource: () => undefined, follow: () => () => undefined },
   };
-  const connection = new SocketConnection(parts, socket, { from: 'test' } as ConsoleRequest, () => undefined);
+  const connection = new SocketConnection(
+    parts,
+    socket,
+    { from: 'test', headers: {} } as ConsoleRequest,
+    () => undefined,
+  );
   const say = async (...messages: object[]) => {
     for (const message of messages) connection.onMessage(textToBytes(JSON.stringify(message)));
     await clock.runAsync(1);
   };
-  return { clock, bus, sent, login, socket, say, connection, longMessages: parts.longMessages, parts };
+  return { clock, bus, sent, login, socket, say, collect, connection, longMessages: parts.longMessages, parts };
 }
 
 async function subscribed(unread?: UnreadBytes) {
@@ -95,6 +108,25 @@ describe('the connection of a WebSocket client', () => {
     await say({ type: 'cancel', id: 2 });
     await say({ ...request, id: 13 });
     deepEqual(sent, []);
+  });
+
+  it('counts the heap of each short message that waits in its socket', async () => {
+    const unread = new UnreadBytes(50_000);
+    const { bus, clock, socket } = await subscribed(unread);
+    socket.bufferedAmount = 100;
+    bus.publish('/a', 1);
+    await clock.runAsync(1);
+    socket.written();
+    equal(unread.bytes, 100);
+    for (let at = 0; at < 200; at += 1) bus.publish('/a', 1);
+    await clock.runAsync(1);
+    equal(socket.end, 'terminated');
+  });
+
+  it('is closed with a reason when the heap stays full', async () => {
+    const { collect, sent, socket } = await subscribed();
+    collect(0.96);
+    deepEqual([sent.map(({ error }) => error?.code), socket.end], [['overloaded'], 'overloaded']);
   });
 
   it('reads its first message in a later turn if others have used up this one', async () => {
@@ -301,7 +333,7 @@ describe('the connection of a WebSocket client', () => {
     deepEqual([good.sent.length, slow.sent.length, worst.sent.length], [1, 1, 1]);
     worst.socket.bufferedAmount = 1_600_000;
     await worst.say({ type: 'publish', id: 2, topic: '/b' });
-    deepEqual([good.socket.end, slow.socket.end, worst.socket.end, unread.bytes], ['', '', 'terminated', 500_000]);
+    deepEqual([good.socket.end, slow.socket.end, worst.socket.end, unread.bytes], ['', '', 'terminated', 500_512]);
     slow.socket.bufferedAmount = 100;
     slow.socket.written();
     deepEqual(slow.sent.at(-1), { type: 'gap', id: 1, count: 1 });

@@ -1,6 +1,7 @@
 import type { Clock } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
 import { RateLimit } from '../../core/time/rate-limit.js';
+import { HeapBackstop, type WatchHeap } from './heap-backstop.js';
 import {
   findHeapShares,
   fullShare,
@@ -28,9 +29,13 @@ export type QueueState = 'light' | 'heavy' | 'full';
 
 /** What the counts of a node need. */
 export interface UsageDeps {
-  readonly clock: Pick<Clock, 'now'>;
+  readonly clock: Clock;
   /** Without it only quotas refuse. */
   readonly readHeap?: (() => HeapReading) | undefined;
+  /** Without it the node closes no connection for its heap. */
+  readonly watchHeap?: WatchHeap | undefined;
+  /** A connection of this owner was closed for the heap. */
+  readonly onClosed?: (owner: string) => void;
   readonly onRefusal?: (refusal: UsageRefusal) => void;
   /** A message was dropped although its publisher gets an acknowledgement. */
   readonly onLoss?: ((why: string) => void) | undefined;
@@ -42,6 +47,8 @@ interface Tally extends Record<Held, number> {
   bytes: number;
   /** The part of `bytes` that queued messages take. */
   queueBytes: number;
+  /** The part of `bytes` that stays without connections. */
+  storedBytes: number;
   /** See `Holding.share`. */
   shared?: Map<object, SharedMessage>;
   rate: RateLimit | undefined;
@@ -62,6 +69,8 @@ const holdMs = 30_000;
 const holdPauseMs = 600_000;
 /** A stream with so little goes on while a heavy one of its owner takes the room. */
 const lightItemsBytes = 65_536;
+/** A connection may keep so much beside its fixed cost, also while its owner gets nothing new. */
+const freeKeptBytes = 4096;
 const noShares: HeapShares = { used: 0, withCopies: 0 };
 
 /** What each owner uses on this node. It decides by the quotas and by the heap. See docs/decisions/0052-quotas.md. */
@@ -71,6 +80,7 @@ export class Usage {
   readonly left = new LeftDevices();
   readonly #limitBytes: number | undefined;
   readonly #deps: UsageDeps;
+  readonly #backstop: HeapBackstop | undefined;
   readonly #tallies = new Map<string, Tally>();
   readonly #held = { all: 0, stored: 0, left: 0 };
   readonly #requests = new OpenRequests();
@@ -88,6 +98,13 @@ export class Usage {
     this.#limitBytes = deps.readHeap?.().limitBytes;
     const onRefusal = (owner: string, why: string): void => void this.#report({ owner, limit: 'heap', why });
     this.late = this.#limitBytes === undefined ? undefined : new LateHandlers(this.#limitBytes, onRefusal);
+    const { clock, watchHeap, onClosed } = deps;
+    const weigh = (owner: string): number => {
+      const tally = this.#tallies.get(owner);
+      return tally === undefined ? 0 : tally.bytes - tally.storedBytes;
+    };
+    const findStoredBytes = (): number => this.#held.stored;
+    this.#backstop = watchHeap && new HeapBackstop({ clock, watchHeap, onClosed, weigh, findStoredBytes });
   }
 
   #readShares(): HeapShares {
@@ -108,7 +125,8 @@ export class Usage {
     const tally = this.#tallyOf(payer.owner);
     tally.holdings += 1;
     const part = payer.part && this.open(payer.part, place);
-    return new Holding(this, payer, tally, { held: this.#held, isStored: place === 'stored', part });
+    const isStored = place === 'stored';
+    return new Holding(this, payer, tally, { held: this.#held, isStored, part, backstop: this.#backstop });
   }
 
   /** Counts a request with its estimated bytes of the heap, until the returned function is called once. Throws `overloaded`. */
@@ -177,6 +195,11 @@ export class Usage {
     return this.#isShortFor(owner, 'sessions');
   }
 
+  /** Says whether the connections of an owner may keep more than they do. That ends when it gets no new ones. */
+  hasRoomToKeep(owner: string): boolean {
+    return !this.#isShortFor(owner, 'connections');
+  }
+
   /** Says whether the queues of an owner press on the heap. Its publishers are refused then, before any message must be dropped. */
   hasHeavyQueues(owner: string, share: number = nearShare): boolean {
     const queueBytes = this.#tallies.get(owner)?.queueBytes ?? 0;
@@ -229,6 +252,7 @@ export class Usage {
   #isShortFor(owner: string, kind: Held): boolean {
     // A refused message is lost, so that comes last, and only where it helps.
     if (kind === 'queued') return this.hasFullQueues(owner);
+    if (this.#backstop?.refuses(owner) === true) return true;
     const { used, withCopies } = this.#readShares();
     // Only a client that connects can empty or end its stored session.
     return used >= fullShare || ((kind === 'connections' ? used : withCopies) >= nearShare && this.#isLarge(owner));
@@ -289,7 +313,7 @@ export class Usage {
     const known = this.#tallies.get(owner);
     if (known !== undefined) return known;
     this.#sweep();
-    const tally = { holdings: 0, bytes: 0, queueBytes: 0, rate: undefined, perSecond: 0, ...noCounts };
+    const tally = { holdings: 0, bytes: 0, queueBytes: 0, storedBytes: 0, rate: undefined, perSecond: 0, ...noCounts };
     this.#tallies.set(owner, tally);
     return tally;
   }
@@ -322,6 +346,7 @@ interface HoldingPlace {
   readonly isStored: boolean;
   /** That of `Payer.part`. */
   readonly part: Holding | undefined;
+  readonly backstop: HeapBackstop | undefined;
 }
 
 /** What one connection or session adds to the counts of its owner. */
@@ -335,12 +360,32 @@ export class Holding {
   #tally: Tally | undefined;
   #bytes = 0;
   #queueBytes = 0;
+  #keptBytes = 0;
 
   constructor(usage: Usage, payer: Payer, tally: Tally, place: HoldingPlace) {
     this.usage = usage;
     this.payer = payer;
     this.#tally = tally;
     this.#place = place;
+  }
+
+  /** Its estimated bytes of the heap. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** Says how the node closes this connection from outside when nothing else saves its heap. `close` MUST NOT wait for the client. */
+  allowClosing(close: (why: string) => void): void {
+    if (this.#tally !== undefined) this.#place.backstop?.add(this, close);
+  }
+
+  /** Counts bytes of the heap by which a connection grows or shrinks. Returns false, and counts nothing, if there is no room for them. */
+  keep(bytes: number): boolean {
+    const needsRoom = bytes > 0 && this.#keptBytes + bytes > freeKeptBytes;
+    if (needsRoom && !this.usage.hasRoomToKeep(this.payer.owner)) return false;
+    this.#keptBytes += bytes;
+    this.add('connections', 0, bytes);
+    return true;
   }
 
   /** See `Usage.findRefusal`. */
@@ -392,6 +437,7 @@ export class Holding {
     for (const [message, count] of this.#shared ?? []) this.share(message, -count, 0);
     this.#tally = undefined;
     this.#place.part?.close();
+    this.#place.backstop?.remove(this);
     tally.holdings -= 1;
     tally.queueBytes -= this.#queueBytes;
     for (const kind of kinds) tally[kind] -= this.#own[kind];
@@ -403,7 +449,9 @@ export class Holding {
     this.#bytes += bytes;
     tally.bytes += bytes;
     held.all += bytes;
-    if (isStored) held.stored += bytes;
+    if (!isStored) return;
+    held.stored += bytes;
+    tally.storedBytes += bytes;
   }
 }
 
@@ -416,6 +464,7 @@ export function throwRefusal(refusal: UsageRefusal | undefined): void {
 const kinds: readonly Held[] = ['connections', 'sessions', 'filters', 'devices', 'queued', 'retained'];
 const noCounts: Record<Held, number> = { connections: 0, sessions: 0, filters: 0, devices: 0, queued: 0, retained: 0 };
 
-function nameOf(owner: string): string {
+/** An owner as messages name it. */
+export function nameOf(owner: string): string {
   return owner === '' ? 'clients without a name' : owner.slice(0, 100);
 }

@@ -86,7 +86,7 @@ export class ForeignSetup {
     try {
       this.#releases.set(
         link,
-        connectAccount(account, () => link.close('closed')),
+        connectAccount(account, (why) => link.close('closed', why)),
       );
       return undefined;
     } catch (error) {

@@ -55,10 +55,10 @@ export interface LinkOptions {
   /** Decides which RSocket clients may connect. @defaultValue undefined: none */
   readonly authenticate: RsocketAccountAuthenticator | undefined;
   /**
-   * Counts the connection of an RSocket client that acts as an account, until the result is called. It calls `end` when the account changes, and throws to
-   * refuse the client. @defaultValue undefined: no accounts
+   * Counts the connection of an RSocket client that acts as an account, until the result is called. It calls `end` when the account changes or the heap is full,
+   * and throws to refuse the client. @defaultValue undefined: no accounts
    */
-  readonly connectAccount: ((account: string, end: () => void) => Unlisten) | undefined;
+  readonly connectAccount: ((account: string, end: (why?: string) => void) => Unlisten) | undefined;
   /** Says whether the certificate of the other side belongs to the node of this name. @defaultValue undefined: any certificate does */
   readonly checkCertificate: CertificateCheck | undefined;
   /** Limits of each connection. */

@@ -162,7 +162,8 @@ export class RsocketLink implements Link, RsocketEffects {
     this.#closeIfDrained();
   }
 
-  close(reason: LinkEnd): void {
+  /** The peer gets `why` in place of the reason. */
+  close(reason: LinkEnd, why?: string): void {
     if (this.#state === 'ended') return;
     if (reason === 'silent' || reason === 'reset') {
       this.#finish(reason, true);
@@ -172,7 +173,7 @@ export class RsocketLink implements Link, RsocketEffects {
     const { connectionError, connectionClose } = connectionErrorCodes;
     // CONNECTION_CLOSE promises other RSocket peers that open streams may end first (Error Codes).
     const isCut = this.#peer.role === 'stock' && this.engine.streamCount > 0;
-    this.engine.shut(reason === 'protocol' || isCut ? connectionError : connectionClose, reason);
+    this.engine.shut(reason === 'protocol' || isCut ? connectionError : connectionClose, why ?? reason);
   }
 
   // RsocketEffects.

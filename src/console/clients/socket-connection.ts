@@ -1,6 +1,7 @@
 import type { TurnBudget } from '../../core/time/turn-budget.js';
 import { after, type CancelTimer, type Clock } from '../../core/clock.js';
 import { ClusterError, errorText } from '../../core/errors.js';
+import { toObjectBytes } from '../../core/heap-bytes.js';
 import type { Unlisten } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
 import { toJson } from '../../core/plain-json.js';
@@ -57,6 +58,8 @@ const firstMessageCost = 2000;
 const fullBytes = 1024 * 1024;
 /** The same while much waits for all clients of the node. */
 const crowdedFullBytes = 65_536;
+/** The heap that a socket takes for each message that waits, however short that is. */
+const queuedCost = 512;
 /** Answers are never dropped. A client that does not read them is disconnected. */
 const waitingBytesMax = 16 * 1024 * 1024;
 
@@ -67,7 +70,9 @@ export class SocketConnection {
   readonly #onAdmitted: () => void;
   readonly #reader: SlowReader;
   readonly #outbox = new SocketOutbox((text) => {
-    this.#socket.send(text, asText, this.#onWritten);
+    const isBehind = this.#socket.bufferedAmount > 0;
+    if (isBehind) this.#countQueued(1);
+    this.#socket.send(text, asText, isBehind ? this.#onQueuedWritten : this.#onWritten);
     this.countUnread();
   });
   #request: ConsoleRequest;
@@ -77,6 +82,8 @@ export class SocketConnection {
   #session: SocketSession | undefined;
   #cancelTick: CancelTimer;
   #unlisten: Unlisten | undefined;
+  /** Messages that wait in the socket behind others. */
+  #queuedCount = 0;
   #silentTicks = 0;
   #wasFull = false;
   /** A long message, and those that came behind it. The socket is not read meanwhile. */
@@ -138,7 +145,12 @@ export class SocketConnection {
 
   /** Call it after the socket has written something by itself, such as a pong. */
   countUnread(): void {
-    this.#reader.count(this.#waitingBytes);
+    this.#reader.count(this.#waitingBytes + this.#queuedCount * queuedCost);
+  }
+
+  #countQueued(change: 1 | -1): void {
+    this.#queuedCount += change;
+    this.#holding?.add('connections', 0, change * queuedCost);
   }
 
   /** What the client has sent before is still carried out. */
@@ -210,7 +222,8 @@ export class SocketConnection {
     const refusal = usage.findRefusal(first.principal, 'connections');
     if (refusal !== undefined) return this.end(new ClusterError('overloaded', refusal.why));
     this.#holding = usage.open(first.principal);
-    this.#holding.add('connections', 1, heapCosts.connection);
+    this.#holding.add('connections', 1, heapCosts.connection + toObjectBytes(this.#request.headers));
+    this.#holding.allowClosing((why) => this.#closeForHeap(why));
     this.#session = new SocketSession({
       ...this.#parts,
       holding: this.#holding,
@@ -225,6 +238,12 @@ export class SocketConnection {
     this.#follow(first);
     this.#onAdmitted();
     this.#send({ type: 'result', id, value: { version: 1, node: this.#parts.node.name, user: first.name } });
+  }
+
+  /** A client that is behind would not get the reason, and what waits for it must be freed now. */
+  #closeForHeap(why: string): void {
+    if (this.#socket.bufferedAmount > 0) this.#terminate();
+    this.end(new ClusterError('overloaded', why));
   }
 
   #follow(caller: Caller): void {
@@ -266,6 +285,11 @@ export class SocketConnection {
     if (!this.#wasFull || this.#waitingBytes > this.#fullBytes / 2) return;
     this.#wasFull = false;
     this.#session?.onRoom();
+  };
+
+  readonly #onQueuedWritten = (): void => {
+    this.#countQueued(-1);
+    this.#onWritten();
   };
 
   #startTicks(): CancelTimer {

@@ -15,20 +15,23 @@ import type { Revocation } from '../../cluster/access/revocations.js';
 import type { Unlisten } from '../../core/listeners.js';
 import { AuthExchange } from './auth-exchange.js';
 import type { BrokerContext, ConnectedClient } from './broker-context.js';
-import { type ClientTerms, expiryToMs } from './client-terms.js';
+import { type ClientTerms, expiryToMs, writeDisconnect } from './client-terms.js';
 import { type ClientPartDeps, IncomingMessages } from './incoming-messages.js';
 import { findPacketFiltersMax, SubscriptionRequests } from './subscription-requests.js';
 import type { SessionClient, SessionEntry } from './session-entry.js';
 import { DeviceView } from './devices/device-view.js';
 import { denied } from './access/deny-list.js';
 import type { Holding } from '../../cluster/access/usage.js';
+import { type PackedPairs, toWholeWill } from './kept-connect.js';
 import type { TopicMount } from './topic-mount.js';
 
 /** What an admitted client needs. */
 export interface BrokerClientDeps {
   readonly context: BrokerContext;
   readonly connection: PacketConnection;
+  /** Without user properties. */
   readonly connect: ConnectPacket;
+  readonly willPairs: PackedPairs | undefined;
   readonly terms: ClientTerms;
   readonly principal: Principal;
   /** When its login expires, as wall time. */
@@ -38,6 +41,8 @@ export interface BrokerClientDeps {
   readonly mount: TopicMount | undefined;
 }
 
+/** Time for the DISCONNECT of a client that is closed for the heap. */
+const lastPacketMs = 50;
 const joinedPausesMax = 16;
 /** A pause of this length is never put off. */
 const joinedPauseMs = 100;
@@ -70,7 +75,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     this.user = connect.user;
     this.remote = connection.remote;
     this.level = connect.level;
-    this.#aliases = terms.topicAliasMax > 0 ? new OutgoingAliases(terms.topicAliasMax) : undefined;
+    this.#aliases = terms.topicAliasMax > 0 ? new OutgoingAliases(terms.topicAliasMax, deps.holding) : undefined;
     // The messages of a client that can be no device are plain ones.
     const devices = principal.scope.prefix === undefined ? context.devices : undefined;
     this.#device = devices && new DeviceView(this, principal, devices, context.reports);
@@ -119,6 +124,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     this.#unlisten = principal.revoked.listen((revocation) => this.revoke(revocation));
     if (context.gate.denyList.denies(this)) this.revoke(denied);
     if (this.#isOver) return;
+    this.holding.allowClosing((why) => this.#closeForHeap(why));
     // A client that finds its session does not subscribe again.
     for (const { text, qos } of session.subscriptions.values()) this.#device?.onSubscribe(text, qos);
     this.#expireAt(untilMs);
@@ -261,6 +267,15 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
       this.#deps.context.reports.add('evicted', this.clientId, why);
     }
     this.#end({ code, why, how: 'end', properties });
+  }
+
+  /** Its stored session stays. An orderly end would keep the memory for as long as the client likes. */
+  #closeForHeap(why: string): void {
+    const { willPairs, connection, context, connect } = this.#deps;
+    const dropsWill = willPairs?.isHeavy === true && connect.will !== undefined && !this.#isOver;
+    if (dropsWill) context.reports.add('willsDropped', this.clientId, `its will is heavy, and ${why}`);
+    this.#end({ code: codes.quota, why, how: 'end', dropsWill });
+    context.clock.setTimer(after(context.clock.now(), lastPacketMs), () => connection.destroy());
   }
 
   revoke({ why, keepsSessions, late }: Revocation): void {
@@ -413,27 +428,23 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     return 'stop';
   }
 
-  #sendDisconnect(code: number, why: string, properties: Properties): void {
-    const { connection, terms } = this.#deps;
-    if (terms.level !== 5) return;
-    const reason = terms.wantsReasons ? { ...properties, reasonString: why } : properties;
-    const packets = [writeReason('disconnect', code, reason), writeReason('disconnect', code)];
-    const packet = packets.find(({ length }) => length <= terms.packetBytesMax);
-    if (packet !== undefined) connection.send(packet);
-  }
-
   #end({ code, why, how, properties = {}, dropsWill = false }: ClientEnd): void {
     if (this.#isOver) return;
     this.#isOver = true;
-    const { connection, context } = this.#deps;
-    if (code !== undefined) this.#sendDisconnect(code, why, properties);
+    const { connection, context, connect, willPairs, terms } = this.#deps;
+    const last = writeDisconnect(terms, code, why, properties);
+    if (last !== undefined) connection.send(last);
     if (how === 'end') connection.end();
     else if (how === 'destroy') connection.destroy();
     this.#requests?.end();
     this.#cancelPause?.();
     this.#cancelExpiry?.();
     this.#unlisten?.();
-    this.#device?.end(code, dropsWill && code === undefined, dropsWill ? undefined : this.#deps.connect.will);
+    this.#device?.end(
+      code,
+      dropsWill && code === undefined,
+      dropsWill ? undefined : toWholeWill(connect.will, willPairs),
+    );
     context.onClient('disconnected', this);
     if (this.#entry !== undefined) context.leaveSession(this.#entry, why, !dropsWill);
   }

@@ -61,7 +61,7 @@ export class BrokerSessions {
    */
   open(client: SessionClient, wish: SessionWish, account: string | undefined, onOpened: OnOpened): () => void {
     const { cluster, clock } = this.#deps;
-    const { clientId, user, remote, level, receiveMax, expiryMs } = wish;
+    const { clientId, user, remote, level, receiveMax, expiryMs, asked } = wish;
     const id = cluster.nextId();
     const opening: OpenCommand = {
       kind: 'open',
@@ -79,8 +79,8 @@ export class BrokerSessions {
     cluster.outbox.post([slot], opening, (answer) => {
       const proceed = (isAnswered: boolean): void =>
         this.#awaitWill(connection, isAnswered ? answer : { kind: 'done', code: codes.unavailable }, onOpened);
-      if (wish.asked === undefined || answer.kind !== 'opened') proceed(true);
-      else void wish.asked.prepareFilters(answer.subscriptions, []).then(proceed);
+      if (asked === undefined || answer.kind !== 'opened') proceed(true);
+      else void asked.prepareFilters(answer.subscriptions, []).then(proceed);
     });
     return () => {
       connection.isAbandoned = true;

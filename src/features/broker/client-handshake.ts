@@ -15,6 +15,7 @@ import { findWillFault, judgeWill } from './client-offer.js';
 import { connackProperties, findConnectFault, findTerms } from './client-terms.js';
 import { findDelayedTopic, isDelayedTopic } from './machine/delayed-topic.js';
 import { isPassing } from './gateway/mqtt-reasons.js';
+import { findConnectCost, type PackedPairs, packWillPairs, toWholeWill, withoutPairs } from './kept-connect.js';
 import type { SessionEntry } from './session-entry.js';
 import { findPacketFiltersMax } from './subscription-requests.js';
 import type { Subjects } from '../../cluster/access/grants.js';
@@ -28,6 +29,7 @@ export class ClientHandshake implements PacketHandlers {
   readonly #context: BrokerContext;
   readonly #connection: PacketConnection;
   #clientId = '';
+  #willPairs: PackedPairs | undefined;
   #mount: TopicMount | undefined;
   #exchange: AuthExchange | undefined;
   #client: BrokerClient | undefined;
@@ -46,7 +48,11 @@ export class ClientHandshake implements PacketHandlers {
     const packet = readConnect(bytes);
     if (packet.kind !== 'connect') {
       this.#refuse({ ...packet, clientId: '' }, toCode(packet), 'its CONNECT is not valid');
-    } else this.#judge(this.#context.gate.ignoresNames ? { ...packet, user: undefined, password: undefined } : packet);
+      return;
+    }
+    this.#willPairs = packWillPairs(packet);
+    const connect = withoutPairs(packet);
+    this.#judge(this.#context.gate.ignoresNames ? { ...connect, user: undefined, password: undefined } : connect);
   }
 
   onPacket(packet: Uint8Array): 'more' | 'wait' | 'stop' {
@@ -213,11 +219,12 @@ export class ClientHandshake implements PacketHandlers {
     }
     const holding = this.#count(connect, tenant);
     if (holding === undefined) return;
-    const asking = asked && this.#createAsking(asked, level);
+    const asking = asked && this.#createAsking(asked, level, holding);
     const client = new BrokerClient({
       context,
       connection: asking ?? connection,
       connect,
+      willPairs: this.#willPairs,
       terms,
       principal,
       untilMs,
@@ -225,14 +232,14 @@ export class ClientHandshake implements PacketHandlers {
       holding,
       mount: this.#mount,
     });
-    const { user, will, cleanStart: isClean } = connect;
+    const { user, cleanStart: isClean } = connect;
     const { expiryMs, receiveMax } = terms;
     const sessionId = hasSession ? clientId : toClusterName(tenant, context.drawClientId());
     const wish = {
       clientId: sessionId,
       isClean,
       user,
-      will,
+      will: toWholeWill(connect.will, this.#willPairs),
       level,
       expiryMs,
       receiveMax,
@@ -258,7 +265,9 @@ export class ClientHandshake implements PacketHandlers {
     });
   }
 
-  #createAsking(asked: AskedRights, level: MqttLevel): AskingConnection {
+  #createAsking(asked: AskedRights, level: MqttLevel, holding: Holding): AskingConnection {
+    const count = (bytes: number): void => holding.add('connections', 0, bytes);
+    asked.countWith(count);
     const { limits, clock } = this.#context;
     const toRealTopic = (topic: string): string =>
       (limits.delayed && isDelayedTopic(topic) ? findDelayedTopic(topic, clock.wallMs())?.topic : undefined) ?? topic;
@@ -271,6 +280,7 @@ export class ClientHandshake implements PacketHandlers {
       topicAliasMax,
       filtersMax,
       toRealTopic,
+      count,
       mount: this.#mount,
     });
   }
@@ -313,6 +323,7 @@ export class ClientHandshake implements PacketHandlers {
       return undefined;
     }
     this.#endCount = () => counted.end();
+    counted.holding.add('connections', 0, findConnectCost(connect));
     return counted.holding;
   }
 

@@ -98,7 +98,7 @@ const texts: Readonly<Partial<Record<Counter, string>>> = {
   unconfirmed: 'an MQTT message may not have reached all its subscribers',
   throttled: 'an MQTT client is read more slowly',
   retainRefused: 'a message of an MQTT client was not retained',
-  willsDropped: 'an MQTT client is connected without its will',
+  willsDropped: 'the will of an MQTT client was dropped',
   evicted: 'an MQTT client was disconnected',
   hidden: 'a message of an MQTT client was hidden from the subscribers of its topic',
   sessionsExpired: 'the session of an MQTT client has expired',

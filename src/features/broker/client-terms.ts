@@ -5,7 +5,7 @@ import { findTopicFault } from '../../io/mqtt/machine/topic-filter.js';
 import { offerToProperties } from './client-offer.js';
 import type { ResolvedBrokerLimits } from './options.js';
 import { findBusTopic } from '../../io/mqtt/machine/topic-map.js';
-import { variableLength } from '../../io/mqtt/machine/write-packet.js';
+import { variableLength, writeReason } from '../../io/mqtt/machine/write-packet.js';
 
 /** What a client and the broker agreed on for one connection. */
 export interface ClientTerms {
@@ -110,4 +110,17 @@ export function withReason(
   if (reason === undefined) return write();
   const packet = write(reason);
   return packet.length <= packetBytesMax ? packet : write();
+}
+
+/** Writes DISCONNECT, with the reason if the client wants it and takes a packet of that size. `undefined` without a code, or if the client can get none. */
+export function writeDisconnect(
+  terms: ClientTerms,
+  code: number | undefined,
+  why: string,
+  properties: Properties,
+): Uint8Array | undefined {
+  if (terms.level !== 5 || code === undefined) return undefined;
+  const reason = terms.wantsReasons ? { ...properties, reasonString: why } : properties;
+  const packets = [writeReason('disconnect', code, reason), writeReason('disconnect', code)];
+  return packets.find(({ length }) => length <= terms.packetBytesMax);
 }

@@ -63,7 +63,7 @@ export class IncomingMessages {
 
   constructor(deps: ClientPartDeps) {
     this.#deps = deps;
-    this.#aliases = new IncomingAliases(deps.terms.level === 5 ? deps.context.limits.topicAliasMax : 0);
+    this.#aliases = new IncomingAliases(deps.terms.level === 5 ? deps.context.limits.topicAliasMax : 0, deps.holding);
   }
 
   /** Nothing more may be read now. Common clients ignore their quota at QoS 1, so they are read more slowly instead. */
@@ -84,17 +84,34 @@ export class IncomingMessages {
     if (qos > 0 && terms.level === 5 && this.#open >= context.limits.inFlightMax) {
       return violate(codes.receiveMaximum, 'it sent more messages than it may without an acknowledgement');
     }
-    if (qos === 2) {
-      this.#open += 1;
-      session.openIncoming(packetId);
-    }
+    if (qos === 2 && !this.#openIncoming(packetId)) return 'stop';
     context.counters.messagesIn += 1;
     context.traffic.payloadIn += packet.payload.length;
-    if (fault !== undefined) return this.#refuse(packet, codes.topicInvalid, topic);
-    if (context.limits.delayed && isDelayedTopic(topic)) return this.#delay(packet, topic);
+    return fault === undefined ? this.#take(packet, topic) : this.#refuse(packet, codes.topicInvalid, topic);
+  }
+
+  #take(packet: PublishPacket, topic: string): 'more' | 'wait' {
+    if (this.#deps.context.limits.delayed && isDelayedTopic(topic)) return this.#delay(packet, topic);
     const refusal = this.#findRefusal(packet, topic);
     if (refusal !== undefined) return this.#refuse(packet, refusal, topic);
     return this.#accept(packet, topic);
+  }
+
+  /** A client of MQTT 3.1.1 may leave any number of QoS 2 messages open. Returns false if it was disconnected. */
+  #openIncoming(packetId: number): boolean {
+    const { session, context, holding } = this.#deps;
+    if (this.#open >= context.limits.inFlightMax && !holding.usage.hasRoomToKeep(holding.payer.owner)) {
+      this.#closeForHeap();
+      return false;
+    }
+    this.#open += 1;
+    session.openIncoming(packetId);
+    return true;
+  }
+
+  #closeForHeap(): void {
+    const { holding, close } = this.#deps;
+    close(codes.quota, holding.usage.refuseByHeap(holding.payer).why);
   }
 
   #accept(packet: PublishPacket, topic: string): 'more' | 'wait' {
@@ -182,8 +199,7 @@ export class IncomingMessages {
     if (publish === undefined) return violate(codes.tooLarge, 'a packet is too large');
     const { topic, qos, packetId } = publish;
     context.counters.messagesIn += 1;
-    if (qos === 2) this.#open += 1;
-    if (qos === 2 && !session.hasIncoming(packetId)) session.openIncoming(packetId);
+    if (qos === 2 && !session.hasIncoming(packetId) && !this.#openIncoming(packetId)) return 'stop';
     this.#report(topic, codes.tooLarge);
     this.#answer(qos, packetId, 0);
     return 'more';
@@ -195,6 +211,7 @@ export class IncomingMessages {
     const resolved = this.#aliases.resolve(packet);
     if (resolved === 'alias') violate(codes.topicAlias, 'a topic alias is not allowed');
     else if (resolved === 'unknown') violate(codes.protocolError, 'a message has no topic and no known alias');
+    else if (resolved === 'full') this.#closeForHeap();
     else return resolved.topic;
     return undefined;
   }

@@ -10,8 +10,8 @@ const requestBytes = 2048;
 
 /** The quotas of one edge at its hub. Its records are slowed down instead, because they must arrive. */
 export interface EdgeQuotas {
-  /** Counts a live link until the returned function is called. Throws `overloaded`. */
-  readonly connect: () => () => void;
+  /** Counts a live link until the returned function is called. It calls `close` when the heap is full. Throws `overloaded`. */
+  readonly connect: (close: (why: string) => void) => () => void;
   /** Counts an event, a request or a call. Throws `too-large` or `overloaded`. */
   readonly takeMessage: (value: unknown) => void;
   /** Counts the memory of a request or call until the returned function is called, once. Throws `overloaded`. */
@@ -26,10 +26,11 @@ export function createEdgeQuotas(usage: Usage, payer: Payer): EdgeQuotas {
   const sizeOf = (value: unknown): number =>
     codec === undefined ? 0 : (findDecodedSize(value) ?? codec.encode(value).length);
   return {
-    connect: () => {
+    connect: (close) => {
       throwRefusal(usage.findRefusal(payer, 'connections'));
       const holding = usage.open(payer);
       holding.add('connections', 1, heapCosts.connection);
+      holding.allowClosing(close);
       return () => holding.close();
     },
     takeMessage: (value) => throwRefusal(usage.takeMessage(payer, sizeOf(value))),

@@ -3,6 +3,7 @@ import type { ServiceClient } from '../../cluster/rpc/service-types.js';
 import { type Outbox, receiveMessages, sendMessages } from './carry-messages.js';
 import { LiveLink, type LiveLinkParts, type LiveMessage } from './live-link.js';
 import type { EdgeMethods, LiveStart } from './edge-contract.js';
+import { ClusterError } from '../../core/errors.js';
 import { PushQueue } from '../../core/collections/push-queue.js';
 
 /** Messages that wait for a slow other side. Further events are dropped, because they are of the moment; streams keep what must arrive. */
@@ -48,8 +49,13 @@ function openLive(
   access: Access,
 ): Outbox<LiveMessage | LiveStart> {
   const { publish, subscribe, answer, request } = access.rightsOf(parts.edge);
-  const disconnect = parts.quotas?.connect();
   const queue = new PushQueue<LiveMessage | LiveStart>();
+  // An edge that does not read would never get to the error, so the link lets go of everything at once.
+  const disconnect = parts.quotas?.connect((why) => {
+    link.stop();
+    queue.clear();
+    queue.fail(new ClusterError('overloaded', why));
+  });
   queue.push({ kind: 'start', patterns: { sent: publish, asked: request, accepted: subscribe, answered: answer } });
   const link = new LiveLink({
     ...parts,

@@ -1,7 +1,11 @@
 import { constants, performance, PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
 import { readField } from '../../core/errors.js';
+import type { Unlisten } from '../../core/listeners.js';
 
+type Reading = { readonly liveBytes: number; readonly limitBytes: number; readonly isOld: boolean };
+
+const listeners = new Set<(reading: Reading) => void>();
 let knownLimitBytes: number | undefined;
 let isObserving = false;
 let survivedBytes = 0;
@@ -10,7 +14,7 @@ let collectedAtMs = 0;
 const freshMs = 10_000;
 
 /** Reads the old part of this process's heap. Its present size includes garbage, so the size after the last full collection bounds it. */
-export function readHeap(): { readonly liveBytes: number; readonly limitBytes: number; readonly isOld: boolean } {
+export function readHeap(): Reading {
   if (!isObserving) {
     isObserving = true;
     new PerformanceObserver((list) => {
@@ -18,6 +22,7 @@ export function readHeap(): { readonly liveBytes: number; readonly limitBytes: n
       if (!kinds.includes(constants.NODE_PERFORMANCE_GC_MAJOR)) return;
       survivedBytes = readOldBytes();
       collectedAtMs = performance.now();
+      for (const listener of listeners) listener(readHeap());
     }).observe({ entryTypes: ['gc'] });
   }
   return {
@@ -25,6 +30,13 @@ export function readHeap(): { readonly liveBytes: number; readonly limitBytes: n
     limitBytes: readHeapLimit(),
     isOld: performance.now() - collectedAtMs > freshMs,
   };
+}
+
+/** Calls the listener after each full collection of garbage. */
+export function watchHeap(listener: (reading: Reading) => void): Unlisten {
+  readHeap();
+  listeners.add(listener);
+  return () => void listeners.delete(listener);
 }
 
 /** The bytes of the heap at which this process ends. */

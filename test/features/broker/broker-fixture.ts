@@ -18,7 +18,7 @@ import { createBrokerCounters } from '../../../src/features/broker/broker-counte
 import { read } from '../../../src/config/read.js';
 import { withoutUndefined } from '../../../src/core/option-checks.js';
 import type { HeapReading } from '../../../src/cluster/access/heap-guard.js';
-import { Usage } from '../../../src/cluster/access/usage.js';
+import { Usage, type UsageDeps } from '../../../src/cluster/access/usage.js';
 import { UserQuotas } from '../../../src/features/broker/user-quotas.js';
 
 /** What a test can choose. */
@@ -30,6 +30,8 @@ export interface BrokerFixtureOptions extends BrokerLimits {
   readonly packetBytesMax?: number;
   readonly copies?: 2 | 3;
   readonly readHeap?: () => HeapReading;
+  /** Only with `readHeap`. */
+  readonly watchHeap?: UsageDeps['watchHeap'];
   /** Only with `readHeap`. */
   readonly onLoss?: (why: string) => void;
 }
@@ -51,6 +53,7 @@ export class BrokerFixture {
     devices,
     packetBytesMax = 100_000,
     readHeap,
+    watchHeap,
     onLoss,
     copies,
     ...limits
@@ -82,7 +85,7 @@ export class BrokerFixture {
       otherNodes: { lacksSeeds: () => false, watchLost: () => () => undefined },
       gate: this.gate,
       ...(readHeap && {
-        users: new UserQuotas(new Usage({ clock: simulator, readHeap, onLoss }), {
+        users: new UserQuotas(new Usage({ clock: simulator, readHeap, watchHeap, onLoss }), {
           verifiesUsers: true,
           usual: read(brokerLimits, limits).quotas,
         }),

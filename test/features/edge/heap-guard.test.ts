@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
+import type { HeapReading } from '../../../src/cluster/access/heap-guard.js';
 import { Usage } from '../../../src/cluster/access/usage.js';
 import { PushQueue } from '../../../src/core/collections/push-queue.js';
 import { readField } from '../../../src/core/errors.js';
@@ -16,7 +17,13 @@ async function start(limitBytes: number, hubNode: NodeOptions = {}) {
   const opened = mock.method(HubPort.prototype, 'open');
   const pair = new EdgePair(1, { hubNode, account: { publish: ['/device/**'] } });
   await pair.startHub();
+  const listeners: ((reading: HeapReading) => void)[] = [];
+  const collect = (share: number): void => listeners.at(-1)?.({ liveBytes: share * limitBytes, limitBytes });
   const small = new Usage({
+    watchHeap: (listener) => {
+      listeners.push(listener);
+      return () => undefined;
+    },
     clock: pair.cluster.simulator,
     readHeap: () => ({ liveBytes: limitBytes, limitBytes, isOld: true }),
   });
@@ -28,7 +35,7 @@ async function start(limitBytes: number, hubNode: NodeOptions = {}) {
   await pair.cluster.pass(3000);
   const client: ServiceClient<EdgeMethods> | undefined = opened.mock.calls[0]?.arguments[0];
   assert.ok(client !== undefined);
-  return { pair, client };
+  return { pair, client, collect };
 }
 
 /** `open` for an answer that begins, or else the code of the error. */
@@ -51,6 +58,22 @@ describe('what an edge makes its hub hold', () => {
     );
     const count = outcomes.filter((outcome) => outcome === 'open').length;
     assert.ok(count > 0 && count <= 20, `${count} calls`);
+  });
+
+  it('is freed when the heap stays full, and the edge opens its live link again later', async () => {
+    const { pair, collect } = await start(1e9);
+    const values: unknown[] = [];
+    pair.cluster.node('hub').bus.subscribe('/device/**', ({ value }) => void values.push(value));
+    const publish = async (value: string, waitMs: number): Promise<void> => {
+      await pair.cluster.pass(waitMs);
+      pair.cluster.node('edge').bus.publish('/device/p/d/x', value);
+      await pair.cluster.pass(500);
+    };
+    await publish('before', 500);
+    collect(0.96);
+    await publish('closed', 2000);
+    await publish('after', 40_000);
+    assert.deepEqual(values, ['before', 'after']);
   });
 
   it('counts with the inputs of its open calls', async () => {

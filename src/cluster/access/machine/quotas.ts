@@ -35,7 +35,25 @@ export const quotaNames = {
 export type Held = keyof typeof quotaNames;
 
 /** Rough bytes of the heap that one thing takes. Payloads lie outside of the heap, and so does most of the record of a device. */
-export const heapCosts = { connection: 2048, session: 1024, device: 4096, record: 1024, message: 400 } as const;
+export const heapCosts = {
+  connection: 2048,
+  session: 1024,
+  device: 4096,
+  record: 1024,
+  message: 400,
+  packetId: 48,
+} as const;
+
+/** Rough bytes of the heap for a text in a table. One character that is not Latin makes all of them take two bytes. */
+export function findEntryCost(text: string): number {
+  return 64 + 2 * text.length;
+}
+
+/** Rough bytes of the heap for the names of a connection or session. 0 for those of the usual length, which `heapCosts` includes. */
+export function findTextCost(...texts: readonly (string | undefined)[]): number {
+  const length = texts.reduce((sum, text) => sum + (text?.length ?? 0), 0);
+  return length > 256 ? 2 * length : 0;
+}
 
 /** Rough bytes of the heap for a filter or pattern. Each level can be a node of a tree. */
 export function findFilterCost(filter: string): number {

@@ -38,14 +38,15 @@ export class LinkAccounts {
     this.#usage = usage;
   }
 
-  /** Counts the connection of an RSocket client until the returned function is called, and calls `end` when its account changes. Throws `unauthorized` or `overloaded`. */
-  connect(account: string, end: () => void): Unlisten {
+  /** Counts the connection of an RSocket client until the returned function is called, and calls `end` when its account changes or the heap is full. Throws `unauthorized` or `overloaded`. */
+  connect(account: string, end: (why?: string) => void): Unlisten {
     const principal = this.#access.principalOf(account);
     if (!principal.hasAny('call')) throw new ClusterError('unauthorized', `account ${account} may call no service`);
     throwRefusal(this.#usage.findRefusal(principal, 'connections'));
     const holding = this.#usage.open(principal);
     holding.add('connections', 1, heapCosts.connection);
-    const unlisten = principal.revoked.listen(end);
+    holding.allowClosing(end);
+    const unlisten = principal.revoked.listen(() => end());
     return () => {
       unlisten();
       holding.close();

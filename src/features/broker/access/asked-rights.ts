@@ -1,5 +1,6 @@
 import { after, type Clock, type MonotonicMs } from '../../../core/clock.js';
 import { BoundedMap } from '../../../core/collections/bounded-map.js';
+import { findEntryCost } from '../../../cluster/access/machine/quotas.js';
 import type { Qos } from '../../../io/mqtt/machine/packets.js';
 import { matchesFilter } from '../../../io/mqtt/machine/topic-filter.js';
 import type { BrokerRights } from '../access.js';
@@ -55,9 +56,27 @@ export class AskedRights {
   #prepared: { readonly topic: string; readonly ruling: Ruling } | undefined;
   /** For the subscriptions of the session, and for the filters of the last request. */
   #filters = new Map<string, { readonly filter: string; readonly ruling: Ruling }>();
+  #count: ((bytes: number) => void) | undefined;
+  #countedBytes = 0;
+  #filterBytes = 0;
+  /** That of the longest key which the cache has had. */
+  #keyBytes = 0;
 
   constructor(deps: AskedRightsDeps) {
     this.#deps = deps;
+  }
+
+  /** From now on, `count` gets the bytes of the heap by which the answers grow or shrink. */
+  countWith(count: (bytes: number) => void): void {
+    this.#count = count;
+    this.#recount();
+  }
+
+  #recount(): void {
+    if (this.#count === undefined) return;
+    const bytes = this.#filterBytes + (this.#cache?.size ?? 0) * this.#keyBytes;
+    this.#count(bytes - this.#countedBytes);
+    this.#countedBytes = bytes;
   }
 
   get rights(): Required<BrokerRights> {
@@ -88,6 +107,8 @@ export class AskedRights {
       if (ruling === undefined) return false;
       this.#prepared = { topic, ruling };
       cache.set(key, { ruling, until: after(clock.now(), authorizer.cacheMs) });
+      this.#keyBytes = Math.max(this.#keyBytes, findEntryCost(key));
+      this.#recount();
       return true;
     });
   }
@@ -106,6 +127,9 @@ export class AskedRights {
       if ((await Promise.all(asked)).includes(undefined)) return false;
     }
     this.#filters = filters;
+    this.#filterBytes = 0;
+    for (const key of filters.keys()) this.#filterBytes += 2 * findEntryCost(key);
+    this.#recount();
     return true;
   }
 

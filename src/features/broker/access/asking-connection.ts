@@ -16,6 +16,8 @@ export interface AskingDeps {
   readonly filtersMax: number;
   /** The topic whose right a message needs. It differs for a delayed one. */
   readonly toRealTopic: (topic: string) => string;
+  /** Counts the bytes of the heap by which it grows or shrinks. */
+  readonly count: (bytes: number) => void;
   readonly mount?: TopicMount | undefined;
 }
 
@@ -53,7 +55,12 @@ export class AskingConnection implements PacketConnection {
   constructor(deps: AskingDeps) {
     this.#deps = deps;
     ({ remote: this.remote, scheme: this.scheme, certificate: this.certificate } = deps.connection);
-    this.#aliases = new IncomingAliases(deps.topicAliasMax);
+    // The client has the same aliases, and decides whether there is room for them.
+    const keep = (bytes: number): boolean => {
+      deps.count(bytes);
+      return true;
+    };
+    this.#aliases = new IncomingAliases(deps.topicAliasMax, { keep });
   }
 
   get closed(): boolean {
@@ -73,6 +80,7 @@ export class AskingConnection implements PacketConnection {
     if (this.#state === 'over') return 'stop';
     this.#held.push({ bytes: Uint8Array.from(bytes), isLarge, isPrepared: isLarge });
     this.#heldBytes += bytes.length;
+    this.#deps.count(heldCost);
     this.#passOn();
     return this.#hasRoom ? 'more' : 'wait';
   }
@@ -111,6 +119,7 @@ export class AskingConnection implements PacketConnection {
 
   #stop(): void {
     this.#state = 'over';
+    this.#deps.count(-heldCost * this.#held.length);
     this.#held.length = 0;
     this.#settle();
   }
@@ -145,6 +154,7 @@ export class AskingConnection implements PacketConnection {
         return;
       }
       this.#held.shift();
+      this.#deps.count(-heldCost);
       this.#heldBytes -= next.bytes.length;
       const answer = next.isLarge ? client.handlers.onLarge(next.bytes) : client.handlers.onPacket(next.bytes);
       if (answer === 'stop') this.#stop();
@@ -183,5 +193,7 @@ export class AskingConnection implements PacketConnection {
   }
 }
 
+/** The heap of a packet that waits, without its bytes. */
+const heldCost = 256;
 const heldMax = 1000;
 const heldBytesMax = 262_144;

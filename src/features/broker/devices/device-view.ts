@@ -15,6 +15,8 @@ import type {
   MessageOutcome,
   TransportMessage,
 } from '../../devices/api/device.js';
+import { findEntryCost } from '../../../cluster/access/machine/quotas.js';
+import type { Holding } from '../../../cluster/access/usage.js';
 import type { Principal } from '../../../cluster/access/principal.js';
 import { copierIdStart } from '../../../cluster/access/system-names.js';
 import type { ClientReports } from '../client-reports.js';
@@ -34,6 +36,7 @@ export interface BrokerDevices {
 
 interface ViewedClient extends SessionLink, Pick<DeviceClient, 'clientId' | 'remote' | 'user'> {
   readonly commandsMax: number;
+  readonly holding: Pick<Holding, 'keep'>;
   close(code: number, why: string): void;
 }
 
@@ -237,7 +240,8 @@ export class DeviceView implements DeviceClient {
     const isDevice = kind === 'report' || this.#hasGotCommand || this.#handlers?.isDevice?.({ product, id }) === true;
     if (!isDevice) return;
     this.#echoes ??= new Set();
-    if (this.#echoes.size < echoesMax) this.#echoes.add(topic);
+    if (this.#echoes.size >= echoesMax || this.#echoes.has(topic)) return;
+    if (this.#client.holding.keep(findEntryCost(topic))) this.#echoes.add(topic);
   }
 }
 

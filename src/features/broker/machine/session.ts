@@ -239,6 +239,7 @@ export class Session {
 
   /** Remembers a QoS 2 message of the client until PUBREL. */
   openIncoming(packetId: number): void {
+    if (!this.hasIncoming(packetId)) this.#countIncoming(1);
     (this.#incoming ??= new Set()).add(packetId);
     this.#keeper.onIncoming(this, packetId, true);
   }
@@ -246,6 +247,7 @@ export class Session {
   /** PUBREL, or a refused message. Returns false for an unknown packet identifier. */
   closeIncoming(packetId: number): boolean {
     if (this.#incoming?.delete(packetId) !== true) return false;
+    this.#countIncoming(-1);
     this.#keeper.onIncoming(this, packetId, false);
     return true;
   }
@@ -302,7 +304,13 @@ export class Session {
         this.#lastId = delivery.packetId;
       }
     }
-    if (incomingIds.length > 0) this.#incoming = new Set(incomingIds);
+    if (incomingIds.length === 0) return;
+    this.#countIncoming(incomingIds.length - this.incomingCount);
+    this.#incoming = new Set(incomingIds);
+  }
+
+  #countIncoming(change: number): void {
+    this.#holding?.add('sessions', 0, change * heapCosts.packetId);
   }
 
   #takeWaiting(isMeant: (delivery: Delivery) => boolean): readonly Delivery[] {
@@ -441,10 +449,10 @@ export class Session {
     this.#countProperties(delivery, sign);
   }
 
-  /** Many sessions can share a message, so its properties count once for their owner. */
+  /** Many sessions can share a message, so its properties and a long topic count once for their owner. */
   #countProperties({ message }: Delivery, sign: 1 | -1): void {
-    if (message.propertyBytes === 0) return;
-    const bytes = findPropertiesCost(message.propertyBytes, message.properties?.userProperties?.length ?? 0);
+    const textBytes = message.propertyBytes + 2 * message.topic.length;
+    const bytes = findPropertiesCost(textBytes, message.properties?.userProperties?.length ?? 0);
     if (bytes > 0) this.#holding?.share(message, sign, bytes);
   }
 

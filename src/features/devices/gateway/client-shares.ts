@@ -1,4 +1,4 @@
-import { heapCosts, type Payer } from '../../../cluster/access/machine/quotas.js';
+import { findTextCost, heapCosts, type Payer } from '../../../cluster/access/machine/quotas.js';
 import type { Holding, Usage, UsageRefusal } from '../../../cluster/access/usage.js';
 import type { DeviceClient, DeviceSession, Sessions } from '../api/device.js';
 
@@ -33,8 +33,10 @@ export class ClientShares {
     const [product = '', id = ''] = user.split('/');
     // The old connection of a device may be dead, so one more may come to take the device over.
     const refusal = holding.findRefusal('connections', sessions.find({ product, id }) === undefined ? 1 : 0);
-    if (refusal === undefined) holding.add('connections', 1, heapCosts.connection);
-    return refusal;
+    if (refusal !== undefined) return refusal;
+    holding.add('connections', 1, heapCosts.connection + findTextCost(client.clientId, client.user));
+    holding.allowClosing(() => client.close('overloaded'));
+    return undefined;
   }
 
   leave(client: DeviceClient): void {

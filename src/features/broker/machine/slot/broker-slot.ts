@@ -169,7 +169,7 @@ export class BrokerSlot {
     const envelope = findEnvelope(message);
     if (envelope !== undefined) return this.#receiveDelayed(session, packetId, envelope);
     if (isRepeated || session.hasIncoming(packetId)) return codes.success;
-    if (this.journal.isBusy) {
+    if (this.journal.isBusy || !hasRoomForIncoming(client, session)) {
       // The connection ends here, so that a repetition of this command is refused too.
       this.clients.close(client);
       return codes.busy;
@@ -272,3 +272,10 @@ function acknowledge(
   else if (packet === 'pubrec') session.onPubrec(packetId, code, now);
   else session.onPubcomp(packetId, now);
 }
+
+/** A stored session keeps the QoS 2 messages that are not released over all its connections. */
+function hasRoomForIncoming({ holding }: SlotClient, session: Session): boolean {
+  return session.incomingCount < fewIncomingMax || holding?.usage.hasRoomToKeep(holding.payer.owner) !== false;
+}
+
+const fewIncomingMax = 64;

@@ -12,7 +12,7 @@ import { findClientOf, isOtherAccount, type SlotClient, SlotQueues } from './slo
 import type { SlotRecords } from './slot-records.js';
 import { SlotSubscriptions } from './slot-subscriptions.js';
 import { bytesToMessage, messageToBytes, withUserProperty } from './stored-message.js';
-import { heapCosts, type Payer, type Quotas } from '../../../../cluster/access/machine/quotas.js';
+import { findTextCost, heapCosts, type Payer, type Quotas } from '../../../../cluster/access/machine/quotas.js';
 import { findTenant } from '../../../../core/tenant-names.js';
 import type { SlotUsage } from './slot-host.js';
 
@@ -284,7 +284,9 @@ export class SlotClients {
       new SessionPayer(users, record.account, findTenant(clientId)),
       record.isStored ? 'stored' : 'memory',
     );
-    holding?.add('sessions', record.isStored ? 1 : 0, heapCosts.session);
+    // The client id is also in the keys of its records.
+    const textBytes = findTextCost(clientId, clientId, record.connection.user);
+    holding?.add('sessions', record.isStored ? 1 : 0, heapCosts.session + textBytes);
     const client: SlotClient = { clientId, record, session: undefined, holding };
     if (record.isStored) this.sessionOf(client);
     this.all.set(clientId, client);
