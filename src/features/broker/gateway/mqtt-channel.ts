@@ -6,6 +6,7 @@ import { atGridBefore } from '../../../core/time/grid.js';
 import { whenOverdue } from '../../../core/time/when-overdue.js';
 import { writeJoined } from './write-joined.js';
 import type { Stranger } from '../../../io/transport/stranger-limit.js';
+import { findWritingShare, type WritingShare } from '../../../io/transport/writing-share.js';
 
 /** Handles what a channel receives. */
 export interface ChannelOwner {
@@ -50,7 +51,9 @@ export class MqttChannel implements ConnectionHandlers {
   readonly #deps: ChannelDeps;
   readonly #framer: PacketFramer;
   readonly #take = (packet: Uint8Array): FrameAnswer => this.#onFrame(packet);
-  readonly #flush = (): void => this.#write();
+  readonly #share: WritingShare;
+  readonly #writeNow = (): void => this.#write();
+  readonly #flush = (): void => this.#share.write(this.#writeNow);
   #owner: ChannelOwner | undefined;
   #stranger: Stranger | undefined;
   #waiting: Uint8Array[] = [];
@@ -58,6 +61,11 @@ export class MqttChannel implements ConnectionHandlers {
   #flushDue = false;
   #hasFirstByte = false;
   #isOwnerWaiting = false;
+  /** Reading waits until the messages for other clients are written. `last`: the connection has ended meanwhile. */
+  #rest: 'no' | 'yes' | 'last' = 'no';
+  /** The bytes of a read that came while it had to wait. */
+  #unread: Uint8Array | undefined;
+  #readingAt: MonotonicMs;
   /** Too many bytes wait to be sent. */
   #isFull = false;
   #isPaused = false;
@@ -73,7 +81,9 @@ export class MqttChannel implements ConnectionHandlers {
     this.#deps = deps;
     this.#stranger = deps.stranger;
     this.#framer = new PacketFramer(packetBytesMax);
+    this.#share = findWritingShare(deps.clock);
     this.#heardAt = deps.clock.now();
+    this.#readingAt = this.#heardAt;
   }
 
   /** True when nothing can be sent any more. */
@@ -115,6 +125,7 @@ export class MqttChannel implements ConnectionHandlers {
   proceed(): void {
     if (this.closed || !this.#isOwnerWaiting) return;
     this.#isOwnerWaiting = false;
+    this.#readingAt = this.#deps.clock.now();
     this.#settle(this.#framer.proceed(this.#take));
   }
 
@@ -123,6 +134,7 @@ export class MqttChannel implements ConnectionHandlers {
     if (this.closed) return;
     this.#waiting.push(bytes);
     this.#waitingBytes += bytes.length;
+    this.#share.count(bytes.length);
     if (this.#flushDue) return;
     this.#flushDue = true;
     this.#deps.clock.afterTurn(this.#flush);
@@ -159,18 +171,41 @@ export class MqttChannel implements ConnectionHandlers {
         return;
       }
     }
-    this.#settle(this.#framer.push(bytes, this.#take));
+    this.#readingAt = this.#heardAt;
+    if (!this.#share.isBehind) return this.#settle(this.#framer.push(bytes, this.#take));
+    this.#unread = new Uint8Array(bytes);
+    this.#beginRest();
+    this.#pauseIfDue();
+  }
+
+  #beginRest(): void {
+    this.#rest = 'yes';
+    this.#share.readLater(() => this.#endRest());
+  }
+
+  #endRest(): void {
+    const [isLast, bytes] = [this.#rest === 'last', this.#unread];
+    this.#rest = 'no';
+    this.#unread = undefined;
+    this.#heardAt = this.#deps.clock.now();
+    this.#readingAt = this.#heardAt;
+    if (this.closed) this.#pauseIfDue();
+    else this.#settle(bytes === undefined ? this.#framer.proceed(this.#take) : this.#framer.push(bytes, this.#take));
+    if (isLast) this.onClosed();
   }
 
   #onFrame(bytes: Uint8Array): FrameAnswer {
     const answer = this.#owner?.onFrame(bytes) ?? 'stop';
-    return this.closed ? 'stop' : answer;
+    if (this.closed) return 'stop';
+    if (answer !== 'more' || !this.#share.mustWait(this.#readingAt)) return answer;
+    this.#beginRest();
+    return 'wait';
   }
 
   #settle(outcome: ReturnType<PacketFramer['push']>): void {
     if (outcome === 'malformed' || outcome === 'too-large') this.#owner?.onGarbage(outcome);
     if (this.closed) return;
-    this.#isOwnerWaiting = outcome === 'waiting';
+    this.#isOwnerWaiting = outcome === 'waiting' && this.#rest === 'no';
     // No drain follows for bytes that the system takes at once, so only the others may stop the reading.
     if (this.bufferedBytes > this.#deps.bufferedBytesMax) this.#write();
     this.#isFull = this.bufferedBytes > this.#deps.bufferedBytesMax;
@@ -178,7 +213,7 @@ export class MqttChannel implements ConnectionHandlers {
   }
 
   #pauseIfDue(): void {
-    const isDue = this.#isOwnerWaiting || this.#isFull;
+    const isDue = this.#isOwnerWaiting || this.#isFull || this.#rest !== 'no';
     if (isDue === this.#isPaused) return;
     this.#isPaused = isDue;
     if (isDue) this.#deps.connection.pause();
@@ -206,6 +241,11 @@ export class MqttChannel implements ConnectionHandlers {
   }
 
   onClosed(): void {
+    // Many clients publish and close at once.
+    if (this.#rest !== 'no' && !this.closed) {
+      this.#rest = 'last';
+      return;
+    }
     this.#state = 'closed';
     this.#waiting = [];
     this.#stranger?.leave();
@@ -225,7 +265,7 @@ export class MqttChannel implements ConnectionHandlers {
   #judgeSilence(): void {
     if (this.closed) return;
     // While the owner waits, nothing is read, so silence means nothing. A client that does not read its messages does count as silent.
-    if (this.#isOwnerWaiting) this.#heardAt = this.#deps.clock.now();
+    if (this.#isOwnerWaiting || this.#rest !== 'no') this.#heardAt = this.#deps.clock.now();
     if (this.#deps.clock.now() - this.#heardAt >= this.#silenceMs) this.#owner?.onSilence();
     else this.#arm();
   }

@@ -1,0 +1,139 @@
+import type { Clock, MonotonicMs } from '../../core/clock.js';
+import { endTurnWith } from '../../core/time/slices.js';
+
+/** Writes some bytes to one client. Returns true if it must be called again. */
+export type ClientWrite = () => boolean | void;
+
+const writingMsMax = 15;
+/** How long the packets of one read may make messages for others. */
+const makingMsMax = 25;
+const messagesPerLook = 256;
+/** After this many bytes of messages, senders wait until those are written. */
+const madeBytesMax = 16 * 1024 * 1024;
+/** Programs and other nodes do not wait, and no limit for slow clients counts what waits here. Beyond this it is written in one step. */
+const waitingBytesMax = 64 * 1024 * 1024;
+
+const shares = new WeakMap<Clock, WritingShare>();
+
+/** One message can go to MQTT clients, browsers and edges, so they have one share. */
+export function findWritingShare(clock: Clock): WritingShare {
+  const share = shares.get(clock) ?? new WritingShare(clock);
+  shares.set(clock, share);
+  return share;
+}
+
+/**
+ * Limits the time that writing to clients takes in one turn of the event loop. One message for thousands of them takes as many system calls.
+ * Time and bytes add up over turns until a limit is reached, so light traffic plans no end of a turn.
+ */
+export class WritingShare {
+  readonly #clock: Clock;
+  readonly #waiting = new Set<ClientWrite>();
+  readonly #senders = new Set<() => void>();
+  #isBehind = false;
+  #spentMs = 0;
+  #isPlanned = false;
+  #madeBytes = 0;
+  #messagesToLook = messagesPerLook;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Senders must wait. */
+  get isBehind(): boolean {
+    return this.#isBehind;
+  }
+
+  /** Calls `write` now if the turn has time for it, and otherwise after the writes that wait. */
+  write(write: ClientWrite): void {
+    let hasMore = true;
+    while (hasMore && !this.#isPlanned) hasMore = this.#run(write);
+    if (hasMore) this.#waiting.add(write);
+  }
+
+  /** Calls `write` after the writes that wait, and never inside this call. */
+  writeLater(write: ClientWrite): void {
+    this.#waiting.add(write);
+    this.#plan();
+  }
+
+  /** Counts a message for a client. */
+  count(bytes: number): void {
+    this.#messagesToLook -= 1;
+    this.#madeBytes += bytes;
+    if (this.#madeBytes > madeBytesMax) this.#holdSenders();
+  }
+
+  /** Says whether a sender must wait after a packet. It has been reading since `begunAt`. */
+  mustWait(begunAt: MonotonicMs): boolean {
+    if (this.#messagesToLook <= 0) {
+      this.#messagesToLook = messagesPerLook;
+      if (this.#clock.now() - begunAt >= makingMsMax) this.#holdSenders();
+    }
+    return this.#isBehind;
+  }
+
+  /** Calls `read` when senders may go on, in the order of these calls. Only while `isBehind`. */
+  readLater(read: () => void): void {
+    this.#senders.add(read);
+  }
+
+  #holdSenders(): void {
+    if (this.#isBehind) return;
+    this.#isBehind = true;
+    const release = (): void => {
+      this.#isBehind = false;
+      this.#madeBytes = 0;
+      // The first one goes on at once, so that new senders cannot always be faster.
+      if (this.#serveSender()) this.#waiting.add(this.#serveSender);
+    };
+    // By then the writes of this turn are done, or have their places.
+    endTurnWith(this.#clock, () => {
+      this.#waiting.add(release);
+      if (!this.#isPlanned) this.#runWaiting();
+    });
+  }
+
+  readonly #serveSender = (): boolean => {
+    const [read] = this.#senders;
+    if (read === undefined || this.#isBehind) return false;
+    this.#senders.delete(read);
+    read();
+    return true;
+  };
+
+  #run(write: ClientWrite): boolean {
+    const begunAt = this.#clock.now();
+    const hasMore = write() === true;
+    this.#spentMs += this.#clock.now() - begunAt;
+    if (this.#spentMs >= writingMsMax) this.#plan();
+    return hasMore;
+  }
+
+  #plan(): void {
+    if (!this.#isPlanned) endTurnWith(this.#clock, this.#runWaiting);
+    this.#isPlanned = true;
+  }
+
+  readonly #runWaiting = (): void => {
+    this.#spentMs = 0;
+    // New writes go behind those that wait.
+    this.#isPlanned = true;
+    try {
+      this.#runFirst();
+    } finally {
+      this.#isPlanned = false;
+      if (this.#waiting.size > 0 || this.#spentMs >= writingMsMax) this.#plan();
+    }
+  };
+
+  #runFirst(): void {
+    for (const write of this.#waiting) {
+      do {
+        if (this.#spentMs >= writingMsMax && this.#madeBytes <= waitingBytesMax) return;
+      } while (this.#run(write));
+      this.#waiting.delete(write);
+    }
+  }
+}

@@ -1,0 +1,59 @@
+import assert from 'node:assert/strict';
+import { type ChannelOwner, MqttChannel } from '../../../../src/features/broker/gateway/mqtt-channel.js';
+import type { Connection } from '../../../../src/io/transport/connections.js';
+import { SpentClock } from '../../../spent-clock.js';
+
+function open(clock: SpentClock, log: string[], onFrame: (bytes: Uint8Array) => void = () => undefined): MqttChannel {
+  const connection: Connection = {
+    remote: '',
+    certificate: undefined,
+    bufferedBytes: 0,
+    write: () => {
+      clock.spend(1);
+      log.push('write');
+    },
+    listen: () => undefined,
+    pause: () => void log.push('pause'),
+    resume: () => void log.push('resume'),
+    end: () => undefined,
+    destroy: () => undefined,
+  };
+  const channel = new MqttChannel({ connection, clock, bufferedBytesMax: 2 ** 30, onGone: () => undefined }, 100);
+  const owner: ChannelOwner = {
+    onFrame: (bytes) => {
+      log.push(`packet ${bytes[2]}`);
+      onFrame(bytes);
+      return 'more';
+    },
+    onGarbage: () => assert.fail('garbage'),
+    onSilence: () => assert.fail('silence'),
+    onClosed: () => void log.push('closed'),
+  };
+  channel.open(owner);
+  return channel;
+}
+
+describe('MQTT channels', () => {
+  it('spread one message for many clients over turns', () => {
+    const [clock, log] = [new SpentClock(), new Array<string>()];
+    for (let count = 0; count < 50; count += 1) open(clock, log).send(Uint8Array.of(0xd0, 0));
+    assert.deepEqual(
+      clock.countTurns(() => log.length),
+      [15, 15, 15, 5],
+    );
+  });
+
+  it('read on when large messages are written, and lose nothing that came before the end of a connection', () => {
+    const [clock, log] = [new SpentClock(), new Array<string>()];
+    const [reader, large] = [open(clock, log), new Uint8Array(17 * 2 ** 20)];
+    const [sender, other] = [open(clock, log, () => reader.send(large)), open(clock, log)];
+    const buffer = Uint8Array.of(0x30, 1, 1, 0x30, 1, 2);
+    sender.onBytes(buffer);
+    other.onBytes(buffer.fill(3, 2).subarray(0, 3));
+    buffer.fill(0);
+    sender.onClosed();
+    assert.deepEqual(log.splice(0), ['packet 1', 'pause', 'pause']);
+    clock.countTurns(() => 0);
+    assert.deepEqual(log, ['write', 'packet 2', 'write', 'packet 3', 'resume', 'resume', 'closed']);
+  });
+});

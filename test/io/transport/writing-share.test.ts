@@ -1,0 +1,66 @@
+import assert from 'node:assert/strict';
+import { WritingShare } from '../../../src/io/transport/writing-share.js';
+import { SpentClock } from '../../spent-clock.js';
+
+function write(share: WritingShare, clock: SpentClock, ms: number, onWritten: () => void): void {
+  share.write(() => {
+    clock.spend(ms);
+    onWritten();
+  });
+}
+
+describe('the share of writing to clients', () => {
+  it('writes for 15 ms in a turn, in order', () => {
+    const clock = new SpentClock();
+    const share = new WritingShare(clock);
+    const written: number[] = [];
+    const all = Array.from({ length: 50 }, (_, at) => at);
+    for (const at of all) write(share, clock, 1, () => written.push(at));
+    assert.deepEqual(
+      clock.countTurns(() => written.length),
+      [15, 15, 15, 5],
+    );
+    assert.deepEqual(written, all);
+  });
+
+  it('holds senders after 16 MiB until that is written, and then lets them take turns', () => {
+    const clock = new SpentClock();
+    const share = new WritingShare(clock);
+    const log: string[] = [];
+    const send = (name: string, left: number): void => {
+      log.push(name);
+      share.count(17 * 2 ** 20);
+      for (let count = 0; count < 2; count += 1) write(share, clock, 20, () => log.push('w'));
+      if (left > 0 && share.mustWait(clock.now())) share.readLater(() => send(name, left - 1));
+    };
+    send('a', 2);
+    share.readLater(() => send('b', 0));
+    clock.countTurns(() => 0);
+    assert.equal(log.join(' '), 'a w w a w w b w w a w w');
+    assert.ok(!share.isBehind);
+  });
+
+  it('holds a sender that has made messages for 25 ms', () => {
+    const clock = new SpentClock();
+    const share = new WritingShare(clock);
+    const begunAt = clock.now();
+    const answers = [24, 1].map((ms) => {
+      for (let count = 0; count < 400; count += 1) share.count(10);
+      clock.spend(ms);
+      return share.mustWait(begunAt);
+    });
+    assert.deepEqual(answers, [false, true]);
+  });
+
+  it('writes all in one step when more than 64 MiB wait', () => {
+    const clock = new SpentClock();
+    const share = new WritingShare(clock);
+    let written = 0;
+    share.count(65 * 2 ** 20);
+    for (let count = 0; count < 50; count += 1) write(share, clock, 1, () => (written += 1));
+    assert.deepEqual(
+      clock.countTurns(() => written),
+      [15, 35],
+    );
+  });
+});
