@@ -29,8 +29,9 @@ export function writeErrorBody(error: ClusterError, origin: ErrorOrigin): Uint8A
   };
   const details = toJson(error.details);
   if (details !== undefined) body['details'] = details;
-  const stack = toText(readField(error, 'stack'));
-  if (origin.exposeStacks && stack !== '') body['stack'] = stack;
+  // The engine writes a stack when it is first read, which takes longer than a call.
+  const stack = origin.exposeStacks ? toText(readField(error, 'stack')) : '';
+  if (stack !== '') body['stack'] = stack;
   const causes = readCauses(error.cause, origin.exposeStacks);
   if (causes.length > 0) body['causes'] = causes;
   return textToBytes(JSON.stringify(body));

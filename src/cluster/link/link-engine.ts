@@ -1,4 +1,5 @@
 import type { MonotonicMs } from '../../core/clock.js';
+import type { Sliced } from '../../core/time/slices.js';
 import type { IncomingStream, LinkEnd, Stream, StreamRequest, StreamSink } from './api.js';
 import { longCapability, RsocketEngine, type EngineDeps } from './machine/rsocket-engine.js';
 import type { EngineOptions } from './machine/rsocket-options.js';
@@ -27,7 +28,8 @@ export interface LinkEngine {
   keepAlive(): void;
   shut(code: number, text: string): void;
   freeze(): void;
-  ended(reason: LinkEnd): void;
+  /** Yields after each stream. */
+  endStreams(reason: LinkEnd): Sliced<void>;
 }
 
 /** Creates the engine of one connection. */

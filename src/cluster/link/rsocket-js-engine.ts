@@ -10,6 +10,7 @@
  */
 import { emptyBytes } from '../../core/bytes.js';
 import type { MonotonicMs } from '../../core/clock.js';
+import type { Sliced } from '../../core/time/slices.js';
 import { plainErrorBody } from '../../core/error-body.js';
 import { frameBytesMax } from '../../core/limits.js';
 import { PayloadView } from '../../core/payload-view.js';
@@ -88,7 +89,7 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
   }
 
   get isChoked(): boolean {
-    return this.bufferedBytes > this.#options.highWaterBytes;
+    return this.bufferedBytes > this.#options.highWaterBytes || this.#state === 'closed';
   }
 
   get streamCount(): number {
@@ -202,10 +203,11 @@ class RsocketJsEngine implements LinkEngine, RsocketJsHost, FrameTarget {
     this.#pending = [];
   }
 
-  ended(reason: LinkEnd): void {
+  *endStreams(reason: LinkEnd): Sliced<void> {
     this.freeze();
     for (const stream of this.#streams) {
       stream.onLinkEnd(reason, !stream.isRequester || stream.requestEnd <= this.#handedBytes);
+      yield;
     }
     // Last, so that the streams know the reason before the library reports its own. This also stops the library's timers.
     this.#wire.close();

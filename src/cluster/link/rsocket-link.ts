@@ -1,6 +1,9 @@
 import { type CancelTimer, type Clock, after, type MonotonicMs } from '../../core/clock.js';
+import { finishNow, type Sliced } from '../../core/time/slices.js';
 import type { Connection, ConnectionEnd } from '../../io/transport/connections.js';
 import type { IncomingStream, Link, LinkEnd, LinkPeer, Stream, StreamRequest, StreamSink } from './api.js';
+import type { ClientShare } from './client-share.js';
+import { FrameIntake } from './frame-intake.js';
 import type { EngineEnd, RsocketEffects } from './machine/rsocket-effects.js';
 import { connectionErrorCodes } from './machine/frame.js';
 import type { SlabPool } from './machine/send-buffer.js';
@@ -11,6 +14,7 @@ import { kindBytes, linkMime, bytesMime } from './stream-kinds.js';
 import { emptyBytes } from '../../core/bytes.js';
 import type { Stranger } from '../../io/transport/stranger-limit.js';
 import { SlowReader, type UnreadBytes } from '../../io/transport/unread-bytes.js';
+import { findWritingShare } from '../../io/transport/writing-share.js';
 
 /** Runs one RSocket engine on one connection: passes bytes, flushes, sends keep-alives, and reports the end once. */
 export class RsocketLink implements Link, RsocketEffects {
@@ -27,6 +31,9 @@ export class RsocketLink implements Link, RsocketEffects {
   readonly #unread: UnreadBytes | undefined;
   /** Only for an RSocket client or an account. A link that has proved the cluster key is never closed to make room. */
   #reader: SlowReader | undefined;
+  readonly #share: ClientShare;
+  /** Only for an accepted connection, and no longer once it has proved the cluster key. */
+  #intake: FrameIntake | undefined;
   #peer: LinkPeer;
   #state: 'hello' | 'up' | 'draining' | 'ended' = 'hello';
   #heardAt: MonotonicMs;
@@ -52,6 +59,9 @@ export class RsocketLink implements Link, RsocketEffects {
     this.#options = deps.options;
     this.#tickPhaseMs = deps.tickPhaseMs;
     this.#unread = deps.unread;
+    this.#share = deps.share;
+    const receive = (bytes: Uint8Array): void => this.#read(deps.clock.now(), bytes);
+    if (!deps.isDialer) this.#intake = new FrameIntake(deps.share, { connection: deps.connection, receive });
     this.#peer = unknownPeer;
     this.#heardAt = deps.clock.now();
     this.#lifetimeMs = deps.options.lifetimeMs;
@@ -81,6 +91,12 @@ export class RsocketLink implements Link, RsocketEffects {
 
   get peer(): LinkPeer {
     return this.#peer;
+  }
+
+  /** The peer is an RSocket client or an account, and has logged in. */
+  get #isClient(): boolean {
+    const peer = this.#peer;
+    return !this.isDialer && peer !== unknownPeer && (peer.role === 'stock' || peer.account !== undefined);
   }
 
   get up(): boolean {
@@ -139,9 +155,10 @@ export class RsocketLink implements Link, RsocketEffects {
     if (this.#state !== 'hello') return;
     this.#peer = peer;
     this.#state = 'up';
-    if (this.#unread !== undefined && !this.isDialer && (peer.role === 'stock' || peer.account !== undefined)) {
-      this.#reader = new SlowReader(this.#unread, () => this.#cut());
-    }
+    if (this.#isClient) {
+      this.#intake?.pace(peer.account ?? peer.name);
+      if (this.#unread !== undefined) this.#reader = new SlowReader(this.#unread, () => this.#cut());
+    } else this.#intake = undefined;
     this.engine.trust(peer.capabilities, peer.account === undefined ? undefined : this.#options.accountPayloadMaxBytes);
   }
 
@@ -151,6 +168,7 @@ export class RsocketLink implements Link, RsocketEffects {
     this.engine.acceptSetup();
     const excess = this.#resume();
     if (excess !== undefined) this.#receive(this.#clock.now(), excess);
+    this.#intake?.proceed();
   }
 
   /** Opens no more streams and refuses those of the peer. Open streams continue; after the last one the link closes. */
@@ -179,13 +197,14 @@ export class RsocketLink implements Link, RsocketEffects {
   // RsocketEffects.
 
   flushSoon(): void {
-    this.#clock.afterTurn(this.#flush);
+    this.#clock.afterTurn(this.#isClient ? this.#flushInTurn : this.#flush);
   }
 
   onSetup(setup: Setup): 'accept' | 'wait' | SetupRefusal {
     this.#lifetimeMs = Math.max(this.#options.lifetimeMs, setup.lifetimeMs);
     const answer = this.#owner.onSetup(this, setup);
     this.#awaitsLogin = answer === 'wait';
+    if (this.#awaitsLogin) this.#intake?.hold();
     return answer;
   }
 
@@ -217,6 +236,8 @@ export class RsocketLink implements Link, RsocketEffects {
     this.engine.flush(this.#clock.now());
     this.#onMoved();
   };
+
+  readonly #flushInTurn = (): void => findWritingShare(this.#clock).write(this.#flush);
 
   #onBytes(bytes: Uint8Array): void {
     const now = this.#clock.now();
@@ -253,6 +274,11 @@ export class RsocketLink implements Link, RsocketEffects {
   }
 
   #receive(now: MonotonicMs, bytes: Uint8Array): void {
+    if (this.#intake === undefined) this.#read(now, bytes);
+    else if (this.#state !== 'ended') this.#intake.add(bytes);
+  }
+
+  #read(now: MonotonicMs, bytes: Uint8Array): void {
     this.engine.receive(now, bytes);
     this.#onMoved();
   }
@@ -279,7 +305,9 @@ export class RsocketLink implements Link, RsocketEffects {
 
   #onClosed(reason: ConnectionEnd): void {
     this.#reader?.end();
-    this.#finish(reason === 'reset' || reason === 'failed' ? 'reset' : 'closed', true);
+    const finish = (): void => this.#finish(reason === 'reset' || reason === 'failed' ? 'reset' : 'closed', true);
+    if (this.#intake === undefined) finish();
+    else this.#intake.afterWaiting(finish);
   }
 
   /** All links of a node tick at the same moments, so that an idle node wakes up once for all of them. */
@@ -299,7 +327,7 @@ export class RsocketLink implements Link, RsocketEffects {
     const now = this.#clock.now();
     this.#heardAt = after(this.#heardAt, Math.min(now - due, now - this.#heardAt));
     // A peer that is not read is not silent.
-    if (this.#excess !== undefined) this.#heardAt = now;
+    if (this.#excess !== undefined || this.#intake?.isWaiting === true) this.#heardAt = now;
     const lastHeard = this.#heardAt;
     if (now - lastHeard > this.#lifetimeMs) {
       this.#clock.afterTurn(() => {
@@ -324,10 +352,17 @@ export class RsocketLink implements Link, RsocketEffects {
     if (isDead) this.connection.destroy();
     // The end of the connection lies behind its unread bytes.
     this.#resume();
+    this.#intake?.clear();
     this.#clock.afterTurn(() => {
-      this.engine.ended(reason);
-      this.#owner.onEnded(this, reason);
+      const ending = this.#tellEnd(reason);
+      if (this.#isClient) this.#share.runSliced(this.#peer.account ?? this.#peer.name, ending);
+      else finishNow(ending);
     });
+  }
+
+  *#tellEnd(reason: LinkEnd): Sliced<void> {
+    yield* this.engine.endStreams(reason);
+    this.#owner.onEnded(this, reason);
   }
 }
 
@@ -339,6 +374,7 @@ export interface LinkDeps {
   readonly owner: LinkOwner;
   readonly clock: Clock;
   readonly pool: SlabPool;
+  readonly share: ClientShare;
   readonly unread?: UnreadBytes | undefined;
   readonly options: LinkOptions;
   /** When in each keep-alive period the links of this node tick. It differs between nodes, so that they do not all send at once. */

@@ -27,6 +27,7 @@ import { emptyBytes } from '../../../core/bytes.js';
 import type { MonotonicMs } from '../../../core/clock.js';
 import { PayloadView } from '../../../core/payload-view.js';
 import { textToBytes } from '../../../core/text.js';
+import { finishNow, type Sliced } from '../../../core/time/slices.js';
 import type { Link, LinkEnd, Stream, StreamRequest, StreamSink } from '../api.js';
 import { ConnectionFrames, type ConnectionHost } from './connection-frames.js';
 import type { EngineEnd, RsocketEffects } from './rsocket-effects.js';
@@ -77,8 +78,9 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
     this.#ended = new RsocketStream(this, 0, 'fire-and-forget', true);
   }
 
+  /** Also after `freeze`: nothing is sent then, so a source with much credit would never stop. */
   get isChoked(): boolean {
-    return this.#out.isChoked;
+    return this.#out.isChoked || this.#state === 'closed';
   }
 
   /** Bytes that the operating system has not taken. */
@@ -219,9 +221,15 @@ export class RsocketEngine implements IncomingHost, ConnectionHost, PendingReque
 
   /** The connection has ended: every open stream fails with this reason. Idempotent. */
   ended(reason: LinkEnd): void {
+    finishNow(this.endStreams(reason));
+  }
+
+  /** The same with a pause after each stream. */
+  *endStreams(reason: LinkEnd): Sliced<void> {
     this.freeze();
     for (const stream of this.#streams.all()) {
       if (stream.isListed) stream.onLinkEnd(reason, !stream.isRequester || this.#out.wasWritten(stream));
+      yield;
     }
     this.#out.close();
   }

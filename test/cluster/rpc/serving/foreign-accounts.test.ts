@@ -18,6 +18,7 @@ import { createPlainMsgpackCodec } from '../../../../src/io/codec/plain-msgpack-
 import { noMetrics } from '../../../../src/io/metrics/no-metrics.js';
 import { NodeSecrets } from '../../../../src/io/nodejs/node-secrets.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
+import { TurnCounter } from '../../../turn-counter.js';
 
 const shop = defineService('shop', {
   version: '1.0.0',
@@ -45,14 +46,14 @@ describe('an RSocket client of another library', () => {
     });
   });
 
-  async function connect(as: typeof answer): Promise<Link> {
+  async function connect(as: typeof answer, loginMs = 100): Promise<Link> {
     answer = as;
     const { clock, connections } = cluster.network.machine('java');
     const parts = { clock, connections, secrets: new NodeSecrets(), logger: silentLogger, metrics: noMetrics };
     const links = new GuestLinks({ ...parts, self: { name: 'java', epoch: 1 } }, resolveLinkOptions());
     const connection = await cluster.settle(connections.dial({ host: 'a', port: 7700 }, { timeoutMs: 1000 }));
     const link = links.linkRsocket(connection, 'a', 'application/json');
-    await cluster.pass(100);
+    if (loginMs > 0) await cluster.pass(loginMs);
     return link;
   }
 
@@ -117,6 +118,37 @@ describe('an RSocket client of another library', () => {
       [1, 2],
     );
   });
+
+  function serveWaiting(): { readonly begun: TurnCounter; readonly aborted: TurnCounter; readonly inputs: unknown[] } {
+    const { clock } = cluster.network.machine('a');
+    const served = { begun: new TurnCounter(clock), aborted: new TurnCounter(clock), inputs: new Array<unknown>() };
+    node.rpc.register(defineService('slow', { version: '1.0.0', methods: { wait: call() } }), {
+      wait: (input, { signal }) => {
+        served.begun.add();
+        served.inputs.push(input);
+        signal.addEventListener('abort', () => served.aborted.add());
+        return new Promise(() => undefined);
+      },
+    });
+    return served;
+  }
+
+  for (const [when, loginMs] of [
+    ['after', 100],
+    ['before', 0],
+  ] as const) {
+    it(`has a few hundred calls begun and ended in one turn, in order, if it sends them ${when} its login and closes`, async () => {
+      const { begun, aborted, inputs } = serveWaiting();
+      const link = await connect({ account: 'java' }, loginMs);
+      const sent = Array.from({ length: 1000 }, (_, at) => at);
+      for (const at of sent) open(link, 'slow/wait', { data: textToBytes(String(at)), headers: {} });
+      if (loginMs === 0) await cluster.until(() => inputs.length > 0);
+      link.close('closed');
+      await cluster.until(() => aborted.total === sent.length);
+      assert.deepEqual(inputs, sent);
+      assert.ok(begun.most <= 600 && aborted.most <= 600, `${begun.most} begun, ${aborted.most} ended`);
+    });
+  }
 
   it('is refused for an account that is unknown or may call nothing, and above its connections', async () => {
     const links: Link[] = [];

@@ -1,0 +1,66 @@
+import assert from 'node:assert/strict';
+import * as fc from 'fast-check';
+import { ClientShare } from '../../../src/cluster/link/client-share.js';
+import { FrameIntake } from '../../../src/cluster/link/frame-intake.js';
+import { Simulator } from '../../../src/testing/simulator.js';
+import { fuzzRuns } from '../../fuzz-runs.js';
+
+function toFrames(lengths: readonly number[]): Uint8Array {
+  return Uint8Array.from(lengths.flatMap((length, at) => [0, length >> 8, length, ...Array(length).fill(at)]));
+}
+
+function open(share: ClientShare, login: string, onBytes?: () => void) {
+  const side = { got: new Array<number>(), isPaused: false };
+  const intake = new FrameIntake(share, {
+    connection: { pause: () => (side.isPaused = true), resume: () => (side.isPaused = false) },
+    receive: (bytes) => {
+      side.got.push(...bytes);
+      onBytes?.();
+    },
+  });
+  intake.pace(login);
+  return { side, intake };
+}
+
+describe('the intake of a link', () => {
+  const flood = toFrames(Array(2000).fill(1));
+
+  it('passes all bytes in order, however they are cut, although their buffer is used again @slow', () => {
+    const lengths = fc.array(fc.constantFrom(0, 1, 6, 6, 6, 6, 257), { minLength: 300, maxLength: 400 });
+    const property = fc.property(lengths, fc.integer({ min: 1, max: 20_000 }), (all, chunkBytes) => {
+      const clock = new Simulator({ seed: 1 });
+      const { side, intake } = open(new ClientShare(clock), 'a');
+      const bytes = toFrames(all);
+      for (let at = 0; at < bytes.length; at += chunkBytes) {
+        const chunk = bytes.slice(at, at + chunkBytes);
+        intake.add(chunk);
+        chunk.fill(255);
+      }
+      const wasPaused = side.isPaused;
+      clock.run(1);
+      assert.ok(wasPaused && !side.isPaused && Buffer.from(side.got).equals(bytes));
+    });
+    fc.assert(property, fuzzRuns(10));
+  });
+
+  it('serves another login before the many links of one have had their turn', () => {
+    const clock = new Simulator({ seed: 1 });
+    const share = new ClientShare(clock);
+    const order: string[] = [];
+    for (let count = 0; count < 10; count += 1) open(share, 'many', () => order.push('many')).intake.add(flood);
+    order.length = 0;
+    open(share, 'one', () => order.push('one')).intake.add(toFrames([6]));
+    clock.run(1);
+    assert.equal(order.indexOf('one'), 1);
+  });
+
+  it('reports the end of its connection after the frames that wait', () => {
+    const clock = new Simulator({ seed: 1 });
+    const { side, intake } = open(new ClientShare(clock), 'a');
+    let bytesAtEnd = 0;
+    intake.add(flood);
+    intake.afterWaiting(() => (bytesAtEnd = side.got.length));
+    clock.run(1);
+    assert.equal(bytesAtEnd, flood.length);
+  });
+});
