@@ -8,6 +8,8 @@ import { writeSuback, writeUnsuback } from '../../io/mqtt/machine/write-packet.j
 import { withReason } from './client-terms.js';
 import type { ClientPartDeps } from './incoming-messages.js';
 import { RetainedSender } from './retained-sender.js';
+import type { Clock } from '../../core/clock.js';
+import { SliceQueue } from '../../core/time/slices.js';
 import { sleep } from '../../core/time/waiting.js';
 
 /** A SUBSCRIBE, with the results for its first filters. */
@@ -23,6 +25,16 @@ const pieceRefusalsMax = 10_000;
 const pieceLookupsMax = 5000;
 /** A connection that ends announces the rest in one step. So a very long request announces filters before its SUBACK, once they get messages. */
 const unannouncedMax = 2000;
+
+const pieceQueues = new WeakMap<Clock, SliceQueue>();
+
+/** All clients of a node together get one piece in a turn of the event loop. */
+async function awaitPiece(clock: Clock): Promise<void> {
+  const queue = pieceQueues.get(clock) ?? new SliceQueue(clock);
+  pieceQueues.set(clock, queue);
+  await sleep(clock, 1);
+  await queue.awaitTurn();
+}
 
 /** The filters of one SUBSCRIBE that are carried out, whether they differ or not. */
 export function findPacketFiltersMax({ subscriptionsMax }: { readonly subscriptionsMax: number }): number {
@@ -62,7 +74,8 @@ export class SubscriptionRequests {
     this.isWaiting = true;
     let waits: readonly Promise<unknown>[] | 'stop' = [];
     while (request.granted.length < request.packet.filters.length) {
-      await Promise.all([...waits, sleep(clock, 1)]);
+      await Promise.all(waits);
+      await awaitPiece(clock);
       if (entry.unannouncedCount > unannouncedMax) entry.announce(pieceFiltersMax);
       waits = this.#deps.isOpen() ? this.#takePiece(request) : 'stop';
       if (waits === 'stop') return;
@@ -70,7 +83,7 @@ export class SubscriptionRequests {
     await Promise.all(waits);
     if (this.#deps.isOpen()) this.#answer(request);
     while (entry.unannouncedCount > 0 && this.#deps.isOpen()) {
-      await sleep(clock, 1);
+      await awaitPiece(clock);
       entry.announce(pieceFiltersMax);
     }
     this.isWaiting = false;
@@ -134,11 +147,12 @@ export class SubscriptionRequests {
   async #endInPieces(filters: readonly string[], answers: number[]): Promise<void> {
     const { context, isOpen } = this.#deps;
     while (answers.length < filters.length && isOpen()) {
-      await sleep(context.clock, 1);
+      await awaitPiece(context.clock);
       answers.push(...this.#findEndCodes(filters.slice(answers.length, answers.length + pieceLookupsMax)));
     }
     for (let start = 0; start < filters.length && isOpen(); start += pieceFiltersMax) {
-      await Promise.all([...this.#endFilters(filters.slice(start, start + pieceFiltersMax)), sleep(context.clock, 1)]);
+      await awaitPiece(context.clock);
+      if (isOpen()) await Promise.all(this.#endFilters(filters.slice(start, start + pieceFiltersMax)));
     }
   }
 

@@ -1,6 +1,25 @@
 import assert from 'node:assert/strict';
 import { SubscriptionRequests } from '../../../src/features/broker/subscription-requests.js';
 import { Simulator } from '../../../src/testing/simulator.js';
+import { TurnCounter } from '../../turn-counter.js';
+import { BrokerFixture } from './broker-fixture.js';
+
+describe('long SUBSCRIBEs of several clients', () => {
+  it('are carried out one piece in a turn', async () => {
+    const fixture = await new BrokerFixture().start();
+    const checked = new TurnCounter(fixture.simulator);
+    fixture.gate.mayJoin = () => {
+      checked.add();
+      return true;
+    };
+    const clients = [await fixture.connect('a'), await fixture.connect('b'), await fixture.connect('c')];
+    const subscriptions = Array.from({ length: 201 }, (_, at) => ({ topic: `t/${at}`, qos: 0 as const }));
+    for (const client of clients) client.send({ cmd: 'subscribe', messageId: 1, subscriptions });
+    await fixture.simulator.runAsync(50);
+    assert.deepEqual([checked.total, clients.map(({ packets }) => packets.length)], [603, [1, 1, 1]]);
+    assert.ok(checked.most <= 400, `${checked.most} filters in a turn`);
+  });
+});
 
 describe('a long UNSUBSCRIBE', () => {
   it('is looked up in pieces before a filter ends, and has an answer for each', async () => {

@@ -81,7 +81,7 @@ export class PatternSummary {
 
   #findWildcardPlace(pattern: string, segments: readonly string[]): Place | undefined {
     // Older nodes ignore a row of hashes if its pattern has a Unicode line separator.
-    const templates = /[\u2028\u2029]/.test(pattern) ? [] : toTemplates(segments);
+    const templates = /[\u2028\u2029]/.test(pattern) ? [] : toTemplates(pattern, segments);
     let found = templates.find(({ text }) => this.#usedTemplates.has(text));
     if (found === undefined && this.#wildcardRows + this.#usedTemplates.size >= wildcardsMax) return undefined;
     found ??= templates.find(({ text }) => this.#templates.has(text));
@@ -110,7 +110,7 @@ export class PatternSummary {
     if (key.kind !== 'events') return;
     if (key.pattern.includes('*')) {
       this.#wildcardRows += by;
-      for (const { text } of toTemplates(topicToSegments(key.pattern))) count(this.#templates, text, by);
+      for (const { text } of toTemplates(key.pattern, topicToSegments(key.pattern))) count(this.#templates, text, by);
     } else this.#topicRows += by;
   }
 }
@@ -141,10 +141,18 @@ const rowsMax = 16_384;
 const rowHashesMax = 2048;
 
 /** A segment after `**` has no fixed index, so it cannot be a hash. */
-function toTemplates(segments: readonly string[]): { readonly index: number; readonly text: string }[] {
+function toTemplates(
+  pattern: string,
+  segments: readonly string[],
+): { readonly index: number; readonly text: string }[] {
   const templates = [];
-  for (let index = 0; index < segments.length && segments[index] !== '**'; index += 1) {
-    if (segments[index] !== '*') templates.push({ index, text: replace(segments, index, '{}') });
+  let start = 1;
+  for (const [index, segment] of segments.entries()) {
+    if (segment === '**') break;
+    const end = start + segment.length;
+    // Joining the segments for each template would take several times as long.
+    if (segment !== '*') templates.push({ index, text: `${pattern.slice(0, start)}{}${pattern.slice(end)}` });
+    start = end + 1;
   }
   return templates;
 }
