@@ -81,3 +81,6 @@ export interface WireVersions {
 
 /** Time that a change must last before stored data ends for it. A file is rewritten, and a revision applied or taken back, in less. */
 export const settleMs = 30_000;
+
+/** Segments of all patterns of a new rule or stream of a tenant, with their alternatives expanded. A node subscribes to them in one step. */
+export const tenantSegmentsMax = 4096;

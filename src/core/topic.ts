@@ -81,6 +81,12 @@ export function parseChoices(text: string): PatternChoices {
   return topicToSegments(addSlash(text)).map((segment) => [segment]);
 }
 
+/** The segments of all patterns that a pattern expands to. It throws like `parsePattern`, but expands nothing. */
+export function countPatternSegments(text: string): number {
+  const choices = parseChoices(text);
+  return countPatterns(choices) * choices.length;
+}
+
 /** Says whether `matchesSegments` holds for one of the patterns that the choices expand to. */
 export function matchesChoices(choices: PatternChoices, topic: readonly string[], choiceAt = 0, topicAt = 0): boolean {
   const choice = choices[choiceAt];
@@ -111,7 +117,7 @@ function readChoices(text: string): { readonly choices: PatternChoices; readonly
   if (new Set(captures.map((capture) => capture.name)).size !== captures.length) fail('two captures share one name');
   const doubles = choices.filter((choice) => choice[0] === '**').length;
   if (doubles > topicDoubleStarsMax) fail(`it has more than ${topicDoubleStarsMax} times **`);
-  const count = choices.reduce((product, choice) => product * choice.length, 1);
+  const count = countPatterns(choices);
   if (count > topicAlternativesMax) fail(`its alternatives make more than ${topicAlternativesMax} patterns`);
   return { choices, captures };
 }
@@ -289,11 +295,20 @@ function parseSegment(segment: string, context: SegmentContext): readonly string
   return [...new Set(choices)];
 }
 
-function expand(choices: readonly (readonly string[])[]): string[][] {
-  return choices.reduce<string[][]>(
-    (paths, choice) => paths.flatMap((path) => choice.map((segment) => [...path, segment])),
-    [[]],
-  );
+function countPatterns(choices: PatternChoices): number {
+  return choices.reduce((product, choice) => product * choice.length, 1);
+}
+
+/** The alternatives of the last segment change fastest. */
+function expand(choices: PatternChoices): string[][] {
+  const count = countPatterns(choices);
+  return Array.from({ length: count }, (_, index) => {
+    let run = count;
+    return choices.map((choice) => {
+      run /= choice.length;
+      return choice[Math.floor(index / run) % choice.length] ?? '';
+    });
+  });
 }
 
 /** The index at which each pattern segment matches, or `undefined`. `**` matches as few segments as possible. */

@@ -24,6 +24,7 @@ import type { FieldScope, FileField } from './fields/file-field.js';
 import { LaterExpressions } from './fields/later-expressions.js';
 import { RuleWeight } from './fields/rule-weight.js';
 import { ruleFields } from './options.js';
+import { tenantSegmentsMax } from '../../core/limits.js';
 import { toClusterName } from '../../core/tenant-names.js';
 
 /** A rule that has been read and checked completely. */
@@ -111,7 +112,7 @@ export class RuleReader {
     const from = isTimed ? [] : readFrom(given.required('from'));
     const later = new LaterExpressions();
     const weight = new RuleWeight(rule.scope.secrets.heap, (expected, found) => rule.refuse(expected, found));
-    const scope = { ...this.#createScope(from, isTimed, later), weight };
+    const scope = { ...this.#createScope(rule, from, isTimed, later), weight };
     weight.addPatterns(from.map(({ text }) => text));
     // A step of the program wins over a newer field of the same name.
     const planned = given.map((one, of) =>
@@ -174,6 +175,23 @@ export class RuleReader {
     return text;
   }
 
+  /** A few characters with alternatives can be hundreds of patterns. */
+  #readPatterns(from: readonly PlacedText[], segmentsMax: number): readonly TopicPattern[] {
+    const all: TopicPattern[] = [];
+    let segments = 0;
+    for (const placed of from) {
+      const patterns = this.#parse(placed);
+      segments += patterns.length * (patterns[0]?.segments.length ?? 0);
+      if (segments > segmentsMax) {
+        const expected = `patterns with at most ${segmentsMax} segments, with all alternatives; use wildcards`;
+        this.#deps.report(placed.place(0), expected, `${segments} or more`);
+        return [];
+      }
+      all.push(...patterns);
+    }
+    return all;
+  }
+
   #parse(placed: PlacedText): readonly TopicPattern[] {
     try {
       return parsePattern(placed.text);
@@ -186,11 +204,12 @@ export class RuleReader {
   }
 
   #createScope(
+    rule: FileField,
     from: readonly PlacedText[],
     isTimed: boolean,
     later: LaterExpressions,
   ): Pick<FieldScope, 'expressions' | 'patterns'> {
-    const patterns = from.flatMap((placed) => this.#parse(placed));
+    const patterns = this.#readPatterns(from, rule.scope.secrets.reach === undefined ? Infinity : tenantSegmentsMax);
     const { report, clock, functions, warn, tenant } = this.#deps;
     const budget = tenant === undefined ? undefined : Budget.of(clock, tenant);
     const meter = tenant === undefined ? new WorkMeter(this.#deps.expressionStepsMax) : undefined;

@@ -5,7 +5,7 @@ import type { FeatureHost, FeatureRef } from '../../host/feature.js';
 import { readDocument } from '../../config/read.js';
 import type { NodeStreams } from './node-streams.js';
 import { streamFields, type StreamSettings } from './options.js';
-import { checkTenantStream, checkTenantStreamCount, toClusterStream } from './tenant-calls.js';
+import { checkTenantPatterns, checkTenantStream, checkTenantStreamCount, toClusterStream } from './tenant-calls.js';
 
 const streamsRef: FeatureRef<{ readonly streams: NodeStreams }, unknown> = { name: 'streams' };
 
@@ -36,6 +36,7 @@ function createStreamKind(host: FeatureHost): ResourceKind {
       checkStream(document);
       const { name, tenant, isDraft } = document;
       if (tenant === undefined || isDraft !== true) return;
+      checkTenantPatterns(readDocument(streamFields, document).topics);
       checkTenantStreamCount(name, tenant, (await host.use(streamsRef)).streams.parts.directory.names());
     },
     start: async (document) => {

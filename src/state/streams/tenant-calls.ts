@@ -1,7 +1,9 @@
 import type { Tenant } from '../../cluster/access/tenant.js';
 import { findOwnTopic, toClusterPatterns, toClusterTopic } from '../../cluster/access/tenant-bus.js';
 import { ClusterError } from '../../core/errors.js';
+import { tenantSegmentsMax } from '../../core/limits.js';
 import { findOwnName, findTenant } from '../../core/tenant-names.js';
+import { countPatternSegments } from '../../core/topic.js';
 import { readName, type TenantCall, unchanged } from '../../host/operations/tenant-call.js';
 import type { AppendReceipt, StreamInfo } from './api.js';
 import type { StreamSettings } from './options.js';
@@ -10,6 +12,13 @@ import { type AppendRequest, checkPatternCount, type StreamItem, type StreamQuer
 /** Throws `invalid-options` for what the stream of a tenant cannot have. */
 export function checkTenantStream({ sources = [] }: StreamSettings): void {
   if (sources.length > 0) throw new ClusterError('invalid-options', 'sources: the stream of a tenant has only topics');
+}
+
+/** Throws `too-large` if a new definition or a query of a tenant has too many patterns. */
+export function checkTenantPatterns(topics: readonly string[] = []): void {
+  if (topics.reduce((sum, topic) => sum + countPatternSegments(topic), 0) <= tenantSegmentsMax) return;
+  const text = `topics: with all alternatives, the patterns of a tenant can have ${tenantSegmentsMax} segments: use wildcards`;
+  throw new ClusterError('too-large', text);
 }
 
 const streamsMax = 200;
@@ -60,6 +69,7 @@ export const appendOfTenant: TenantCall<AppendRequest, AppendReceipt> = {
 export const readOfTenant: TenantCall<StreamQuery, StreamItem> = {
   input: ({ topics, ...input }, tenant) => {
     checkPatternCount({ topics });
+    checkTenantPatterns(topics);
     return {
       ...toClusterStreamName(input, tenant),
       ...(topics !== undefined && { topics: toClusterPatterns(tenant, topics) }),

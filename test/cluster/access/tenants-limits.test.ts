@@ -130,6 +130,16 @@ describe('the share of a tenant', () => {
     assert.equal(await isRefused('admin@collector', 'new'), false);
   });
 
+  it('has 4,096 segments in the patterns of a rule or a stream, with their alternatives', async () => {
+    const toPatterns = (levels: number): string => `["/${'a,b,c,d/'.repeat(4)}${'x/'.repeat(levels - 5)}y"]`;
+    for (const start of ['kind: stream, topics', 'kind: rule, to: /out, from']) {
+      const diff = async (levels: number): Promise<string> =>
+        (await site.ask('admin@acme', 'resources/diff', { text: `{ name: w, ${start}: ${toPatterns(levels)} }` })).text;
+      assert.doesNotMatch(await diff(16), /4096 segments/);
+      assert.match(await diff(17), /4096 segments/);
+    }
+  });
+
   it('counts its delayed messages until they are published', async () => {
     await addTenant('waiter', 'retainedBytesMax: 2KiB');
     const [own, other] = [await site.connect('admin@waiter', 'c'), await site.connect('admin@acme', 'c')];
