@@ -1,14 +1,16 @@
 import type { CancelToken } from '../core/cancel.js';
 import type { Clock } from '../core/clock.js';
 import { errorText } from '../core/errors.js';
+import { toJson } from '../core/plain-json.js';
 import { every } from '../core/time/every.js';
 import { jsonToMessage, toMessage } from '../host/operations/live.js';
 import { finishSoon } from '../io/codec/codec-queue.js';
-import { writeAnswerJson } from '../io/codec/json-writer.js';
+import { type JsonEnds, writeAnswerJson } from '../io/codec/json-writer.js';
 import { textToBytesInSlices } from '../io/codec/text-bytes.js';
 import type { BusApi, BusEvent } from '../cluster/bus/api.js';
 import type { Caller } from './access/caller.js';
 import type { ClusterSample } from './cluster-sample.js';
+import { WrittenValue } from './written-value.js';
 
 /** What a viewer wants to see. */
 export interface FeedRequest {
@@ -34,6 +36,22 @@ export interface FeedParts {
 const bytesPerSecond = 1_000_000;
 /** Proxies close connections on which nothing happens. */
 const quietMaxMs = 15_000;
+
+/** The value of a longer event is written once for all viewers. */
+const sharedTextLength = 512;
+
+const writtenValues = new WeakMap<Clock, WrittenValue>();
+
+function findWritten(clock: Clock): WrittenValue {
+  const written = writtenValues.get(clock) ?? new WrittenValue();
+  writtenValues.set(clock, written);
+  return written;
+}
+
+/** The JSON of an event before and after its value. */
+function toEventEnds(atMs: number, { topic, headers, source }: BusEvent): JsonEnds {
+  return [`{"atMs":${atMs},"topic":${toJson(topic)},"value":`, `,${toJson({ headers, source }).slice(1)}`];
+}
 
 /** Returns false when too much waits for a slow viewer. */
 type Send = (text: string | Uint8Array) => boolean;
@@ -87,7 +105,18 @@ export class LiveFeed {
     }
     const { clock } = this.#parts;
     const { topic, value, headers, source } = event;
-    const json = writeAnswerJson(clock, { atMs: clock.wallMs(), topic, value, headers, source });
+    const atMs = clock.wallMs();
+    const written = findWritten(clock);
+    const known = written.find(event, this);
+    const json =
+      known === undefined
+        ? writeAnswerJson(clock, { atMs, topic, value, headers, source })
+        : toEventEnds(atMs, event).join(known);
+    if (known === undefined && typeof json === 'string' && json.length > sharedTextLength) {
+      const [before, after] = toEventEnds(atMs, event);
+      // A value that has no JSON is left out.
+      if (json.startsWith(before)) written.keep(event, this, json.slice(before.length, -after.length));
+    }
     if (typeof json === 'string') this.#sendEvent(this.#toWanted(json));
     else void this.#sendLong(json);
   }

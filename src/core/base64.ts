@@ -13,7 +13,8 @@ export function base64ToBytes(base64: string): Uint8Array {
 export function bytesToBase64(bytes: Uint8Array): string {
   let binary = '';
   for (let start = 0; start < bytes.length; start += 4096) {
-    binary += String.fromCharCode(...bytes.subarray(start, start + 4096));
+    // A spread would read the bytes through an iterator, which takes several times as long.
+    binary += String(Reflect.apply(String.fromCharCode, undefined, bytes.subarray(start, start + 4096)));
   }
   return btoa(binary);
 }

@@ -1,0 +1,28 @@
+import assert from 'node:assert/strict';
+import type { Access } from '../../src/cluster/access/api.js';
+import { Caller } from '../../src/console/access/caller.js';
+import type { ClusterSample } from '../../src/console/cluster-sample.js';
+import { LiveFeed } from '../../src/console/live-feed.js';
+import { CancelSource } from '../../src/core/cancel.js';
+import { createLocalBus } from '../../src/index.js';
+import { Simulator } from '../../src/testing/simulator.js';
+
+describe('the live feeds of several viewers', () => {
+  it('write the value of an event once, and again after a change', () => {
+    const clock = new Simulator({ seed: 1 });
+    const bus = createLocalBus({ clock, random: clock.random });
+    const caller = new Caller({ name: 'ann', mayChange: true }, {} as Access);
+    const request = { topics: ['/a'], sample: false, eventsPerSecond: 10, search: '', caller };
+    const sent: unknown[] = [];
+    for (let count = 0; count < 3; count += 1) {
+      const feed = new LiveFeed({ bus, clock, sample: {} as ClusterSample }, request, (text) => sent.push(text) > 0);
+      void feed.run(new CancelSource());
+    }
+    let writings = 0;
+    const value = { toJSON: () => ['x'.repeat(2000), (writings += 1)] };
+    bus.publish('/a', value, { headers: { unit: 'K' } });
+    bus.publish('/a', value);
+    assert.equal(writings, 2);
+    assert.deepEqual(sent, [sent[0], sent[0], sent[0], sent[3], sent[3], sent[3]]);
+  });
+});
