@@ -111,14 +111,14 @@ describe('the connection of a WebSocket client', () => {
   });
 
   it('counts the heap of each short message that waits in its socket', async () => {
-    const unread = new UnreadBytes(50_000);
+    const unread = new UnreadBytes(6000);
     const { bus, clock, socket } = await subscribed(unread);
     socket.bufferedAmount = 100;
     bus.publish('/a', 1);
     await clock.runAsync(1);
     socket.written();
     equal(unread.bytes, 100);
-    for (let at = 0; at < 200; at += 1) bus.publish('/a', 1);
+    for (let at = 0; at < 20; at += 1) bus.publish('/a', 1);
     await clock.runAsync(1);
     equal(socket.end, 'terminated');
   });
@@ -259,6 +259,17 @@ describe('the connection of a WebSocket client', () => {
     );
     const captured = sent.find((message) => readField(message, 'id') === 2);
     deepEqual(readField(readField(captured, 'value'), 'captures'), { name: 'a' });
+  });
+
+  it('writes an event of a few kilobytes once too, and one without a value for each', async () => {
+    const { bus, sent, say } = await subscribed();
+    await say({ type: 'subscribe', id: 2, topic: '/a' });
+    sent.length = 0;
+    let writings = 0;
+    bus.publish('/a', { toJSON: () => ['x'.repeat(2000), (writings += 1)] });
+    bus.publish('/a', undefined, { headers: { long: 'x'.repeat(2000) } });
+    const events = sent.map((message) => readField(message, 'value'));
+    deepEqual([writings, events[1], events[3]], [1, events[0], events[2]]);
   });
 
   it('writes a long event of a client later too', async () => {

@@ -10,6 +10,7 @@ import { rememberBytes } from '../../io/codec/known-bytes.js';
 import { findDecodedSize, noteDecodedSize } from '../../io/codec/sliced-reader.js';
 import { packPlainInSlices } from '../../io/codec/sliced-writer.js';
 import { joinInSlices } from '../../io/codec/text-bytes.js';
+import { WrittenValue } from '../written-value.js';
 
 /** Each can take an eighth of the heap. */
 const valuesMax = 2;
@@ -52,18 +53,12 @@ interface Writing {
   hasBegun: boolean;
 }
 
-interface Written {
-  readonly event: BusEvent;
-  readonly json: string;
-  readonly readers: Set<object>;
-}
-
 /** Writes the long values of events as JSON in slices, once for all WebSocket clients. */
 export class LongValues {
+  readonly written: WrittenValue = new WrittenValue();
   readonly #queue: SliceQueue;
   readonly #writings: Writing[] = [];
   #furtherBytes = 0;
-  #written: Written | undefined;
   /** The values for which there was no room, so that each is weighed only once. */
   readonly #refused = new WeakSet<object>();
 
@@ -86,24 +81,6 @@ export class LongValues {
     const writing = isLong ? (this.#findWriting(event, reader) ?? this.#begin(event)) : undefined;
     if (writing === undefined || writing === noRoom) return writing;
     return this.#read(writing, reader, toEventEnds(id, event), hasRoom);
-  }
-
-  /** Keeps the JSON of a value that a subscription has written itself, for the other subscriptions that get the event now. */
-  keepWritten(event: BusEvent, reader: object, json: string): void {
-    if (this.#written === undefined) void Promise.resolve().then(() => (this.#written = undefined));
-    this.#written = { event, json, readers: new Set([reader]) };
-  }
-
-  /** If a subscription comes again, the value was published again and may have changed. */
-  findWritten({ topic, value }: BusEvent, reader: object): string | undefined {
-    const written = this.#written;
-    if (written?.event.topic !== topic || written.event.value !== value) return undefined;
-    if (written.readers.has(reader)) {
-      this.#written = undefined;
-      return undefined;
-    }
-    written.readers.add(reader);
-    return written.json;
   }
 
   /** A value that is published again may have changed, so only its first event can use a text that has been begun. */

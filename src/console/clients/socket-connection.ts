@@ -19,6 +19,7 @@ import { type SessionParts, SocketSession } from './socket-session.js';
 import { heapCosts } from '../../cluster/access/machine/quotas.js';
 import type { Holding, Usage } from '../../cluster/access/usage.js';
 import { SlowReader, type UnreadBytes } from '../../io/transport/unread-bytes.js';
+import { findWritingShare } from '../../io/transport/writing-share.js';
 
 /** What a connection uses of its WebSocket. */
 export interface ClientSocket {
@@ -69,12 +70,7 @@ export class SocketConnection {
   readonly #socket: ClientSocket;
   readonly #onAdmitted: () => void;
   readonly #reader: SlowReader;
-  readonly #outbox = new SocketOutbox((text) => {
-    const isBehind = this.#socket.bufferedAmount > 0;
-    if (isBehind) this.#countQueued(1);
-    this.#socket.send(text, asText, isBehind ? this.#onQueuedWritten : this.#onWritten);
-    this.countUnread();
-  });
+  readonly #outbox: SocketOutbox;
   #request: ConsoleRequest;
   #phase: 'new' | 'greeted' | 'ended' = 'new';
   #caller: Caller | undefined;
@@ -99,6 +95,16 @@ export class SocketConnection {
     this.#request = request;
     this.#onAdmitted = onAdmitted;
     this.#reader = new SlowReader(parts.unread, () => this.#terminate());
+    this.#outbox = new SocketOutbox(findWritingShare(parts.clock), {
+      write: (text) => {
+        const isBehind = socket.bufferedAmount > 0;
+        if (isBehind) this.#countQueued(1);
+        socket.send(text, asText, isBehind ? this.#onQueuedWritten : this.#onWritten);
+        this.countUnread();
+      },
+      isBehind: () => socket.bufferedAmount > 0,
+      waitingMax: () => this.#fullBytes / 2,
+    });
     this.#cancelTick = this.#startTicks();
   }
 
@@ -157,6 +163,7 @@ export class SocketConnection {
   onClosed(): void {
     this.#isClosed = true;
     this.#isCut = true;
+    this.#outbox.clear();
     this.#reader.end();
     if (this.#waitingCount === 0) this.#release();
   }
@@ -187,10 +194,9 @@ export class SocketConnection {
   end(cause: unknown): void {
     if (this.#phase === 'ended') return;
     const error = errorToBody(cause);
-    this.#outbox.flush();
     this.#send({ type: 'closed', error });
     this.#release();
-    this.#socket.close(error.code === 'stopped' ? 1001 : 1008, error.code);
+    this.#outbox.finish(() => this.#socket.close(error.code === 'stopped' ? 1001 : 1008, error.code));
     const { clock } = this.#parts;
     this.#cancelTick = clock.setTimer(after(clock.now(), 1000), () => this.#socket.terminate());
   }
@@ -263,6 +269,7 @@ export class SocketConnection {
 
   #terminate(): void {
     this.#isCut = true;
+    this.#outbox.clear();
     this.#reader.end();
     this.#socket.terminate();
   }
@@ -281,6 +288,7 @@ export class SocketConnection {
   }
 
   readonly #onWritten = (): void => {
+    this.#outbox.onWritten();
     this.countUnread();
     if (!this.#wasFull || this.#waitingBytes > this.#fullBytes / 2) return;
     this.#wasFull = false;

@@ -1,60 +1,180 @@
+import { textToBytes } from '../../core/text.js';
+import type { WritingShare } from '../../io/transport/writing-share.js';
+
 /** The JSON of a message. A long one is UTF-8 already. */
 export type SocketText = string | Uint8Array;
 
-interface Place {
-  text: SocketText;
-  isReady: boolean;
+/** The socket behind an outbox. */
+export interface OutboxSocket {
+  /** `SocketOutbox.onWritten` MUST follow for each. */
+  write(text: SocketText): void;
+  /** The system has not taken all that was written. */
+  isBehind(): boolean;
+  /** More characters than this do not wait for a later turn, because the client would then count as slow. */
+  waitingMax(): number;
 }
 
-/** Keeps the messages of one WebSocket in their order while the text of one of them is being written. */
-export class SocketOutbox {
-  readonly #write: (text: SocketText) => void;
-  readonly #places = new Set<Place>();
-  #waitingLength = 0;
+interface Place {
+  text: SocketText;
+  /** `lines`: short messages as UTF-8, each with a line feed behind it. JSON has none inside. */
+  state: 'due' | 'ready' | 'lines';
+}
 
-  constructor(write: (text: SocketText) => void) {
-    this.#write = write;
+const shortLength = 1024;
+const linesPerPlace = 32;
+/** Short messages that a socket gets while it is behind. Each takes some objects of the heap there, and a callback. */
+const [windowMin, windowMax] = [16, 4096];
+const lineFeed = 10;
+
+/** Keeps the messages of one WebSocket in their order while they wait: for the text of an earlier one, for their turn, or for the client. */
+export class SocketOutbox {
+  readonly #share: WritingShare;
+  readonly #socket: OutboxSocket;
+  readonly #places = new Set<Place>();
+  /** Short messages behind all places. */
+  #lines: string[] = [];
+  #waitingLength = 0;
+  /** Short messages that were written since the socket last had nothing. */
+  #unwritten = 0;
+  /** Grows while the client takes all of it. A socket with TLS is behind until the end of each turn. */
+  #window = windowMin;
+  #openWrites = 0;
+  #afterLast: (() => void) | undefined;
+  #hasTurnPlanned = false;
+  /** What a running turn still writes. Later messages wait for the next one, so that other clients are served. */
+  #stepsLeft = 0;
+
+  constructor(share: WritingShare, socket: OutboxSocket) {
+    this.#share = share;
+    this.#socket = socket;
   }
 
-  /** The characters or bytes that wait for an earlier message. */
+  /** The characters or bytes that wait here. */
   get waitingLength(): number {
     return this.#waitingLength;
   }
 
   send(text: SocketText): void {
-    if (this.#places.size === 0) this.#write(text);
-    else this.#add({ text, isReady: true });
+    this.#share.count(text.length);
+    if (typeof text === 'string' && text.length <= shortLength) this.#addLine(text);
+    else this.#add({ text, state: 'ready' });
+    this.#proceed();
   }
 
-  /** Keeps a place for a message. `standIn` is sent there if the promise rejects, or if `flush` comes first. */
+  /** Keeps a place for a message. `standIn` is sent there if the promise rejects, or if `finish` comes first. */
   sendLater(text: Promise<SocketText>, standIn: string): void {
-    const place: Place = { text: standIn, isReady: false };
+    const place: Place = { text: standIn, state: 'due' };
     const fill = (given: SocketText): void => {
-      if (!this.#places.has(place)) return;
+      if (place.state !== 'due' || !this.#places.has(place)) return;
       this.#waitingLength += given.length - standIn.length;
-      [place.text, place.isReady] = [given, true];
-      this.#sendWhile(({ isReady }) => isReady);
+      [place.text, place.state] = [given, 'ready'];
+      this.#proceed();
     };
     this.#add(place);
     text.then(fill, () => fill(standIn));
   }
 
-  /** Sends all that waits, before the socket closes. */
-  flush(): void {
-    this.#sendWhile(() => true);
+  onWritten(): void {
+    this.#openWrites -= 1;
+    this.#proceed();
+  }
+
+  /** Sends what can be sent, now or in a later turn. */
+  readonly #proceed = (): void => {
+    if (!this.#hasTurnPlanned && this.#canWrite()) {
+      this.#hasTurnPlanned = true;
+      this.#share.write(this.#takeTurn);
+    }
+    while (this.#waitingLength > this.#socket.waitingMax() && this.#canWrite()) this.#writeNext();
+  };
+
+  /** Waits for no further text, and calls `afterLast` when the socket has got all messages. */
+  finish(afterLast: () => void): void {
+    if (this.#waitingLength === 0) return afterLast();
+    this.#afterLast = afterLast;
+    for (const place of this.#places) if (place.state === 'due') place.state = 'ready';
+    this.#proceed();
+  }
+
+  /** Drops all that waits. */
+  clear(): void {
+    this.#places.clear();
+    this.#lines = [];
+    this.#waitingLength = 0;
+  }
+
+  readonly #takeTurn = (): boolean => {
+    if (this.#stepsLeft === 0) this.#stepsLeft = this.#places.size + 1;
+    if (this.#canWrite()) this.#writeNext();
+    this.#stepsLeft = this.#canWrite() ? this.#stepsLeft - 1 : 0;
+    if (this.#stepsLeft > 0) return true;
+    this.#hasTurnPlanned = false;
+    if (this.#canWrite()) this.#share.writeLater(this.#proceed);
+    return false;
+  };
+
+  #canWrite(): boolean {
+    if (this.#waitingLength === 0) return false;
+    if (this.#unwritten >= this.#window && this.#openWrites > 0 && this.#socket.isBehind()) return false;
+    const [first] = this.#places;
+    return first?.state !== 'due';
+  }
+
+  #addLine(text: string): void {
+    this.#lines.push(text);
+    this.#waitingLength += text.length;
+    if (this.#lines.length >= linesPerPlace) this.#packLines();
+  }
+
+  /** As bytes they wait outside the heap. */
+  #packLines(): void {
+    if (this.#lines.length === 0) return;
+    const text = textToBytes(`${this.#lines.join('\n')}\n`);
+    for (const { length } of this.#lines) this.#waitingLength -= length;
+    this.#lines = [];
+    this.#add({ text, state: 'lines' });
   }
 
   #add(place: Place): void {
+    this.#packLines();
     this.#places.add(place);
     this.#waitingLength += place.text.length;
   }
 
-  #sendWhile(isDue: (place: Place) => boolean): void {
-    for (const place of this.#places) {
-      if (!isDue(place)) return;
-      this.#places.delete(place);
-      this.#waitingLength -= place.text.length;
-      this.#write(place.text);
+  #writeNext(): void {
+    this.#writeFirst();
+    if (this.#waitingLength > 0) return;
+    const afterLast = this.#afterLast;
+    this.#afterLast = undefined;
+    afterLast?.();
+  }
+
+  #writeFirst(): void {
+    const [place] = this.#places;
+    if (place === undefined) {
+      const lines = this.#lines;
+      this.#lines = [];
+      this.#waitingLength = 0;
+      for (const line of lines) this.#write(line);
+      return;
     }
+    const { text, state } = place;
+    this.#places.delete(place);
+    this.#waitingLength -= text.length;
+    if (state !== 'lines' || typeof text === 'string') return this.#write(text);
+    for (let from = 0, end = 0; from < text.length; from = end + 1) {
+      end = text.indexOf(lineFeed, from);
+      this.#write(text.subarray(from, end));
+    }
+  }
+
+  #write(text: SocketText): void {
+    if (!this.#socket.isBehind()) {
+      if (this.#unwritten >= this.#window) this.#window = Math.min(2 * this.#window, windowMax);
+      this.#unwritten = 0;
+    }
+    if (text.length <= shortLength) this.#unwritten += 1;
+    this.#openWrites += 1;
+    this.#socket.write(text);
   }
 }

@@ -55,8 +55,8 @@ interface Operation {
 const operationsMax = 1000;
 const patternsMax = 1000;
 const firstCredit = 64;
-/** More than an event without a value can have. The value of a longer one is written once for all clients. */
-const sharedTextLength = 65_536;
+/** The value of a longer event is written once for all clients. */
+const sharedTextLength = 512;
 
 /** What one WebSocket client does after its login. It knows no socket. */
 export class SocketSession {
@@ -241,13 +241,14 @@ export class SocketSession {
 
   #sendEvent(id: number, event: BusEvent, reader: object): void {
     const { send, sendLater, longValues, hasRoom, dropped } = this.#parts;
-    const json = longValues.findWritten(event, reader) ?? longValues.write(event, reader, id, hasRoom);
+    const json = longValues.written.find(event, reader) ?? longValues.write(event, reader, id, hasRoom);
     if (json === noRoom) return this.#miss(id, 1);
     if (json === undefined) {
       const text = toJson({ type: 'event', id, value: toPlain(event) });
       if (text.length > sharedTextLength) {
         const [before, after] = toEventEnds(id, event);
-        longValues.keepWritten(event, reader, text.slice(before.length, -after.length));
+        // A value that has no JSON is left out.
+        if (text.startsWith(before)) longValues.written.keep(event, reader, text.slice(before.length, -after.length));
       }
       return send(text);
     }

@@ -1,0 +1,59 @@
+import assert from 'node:assert/strict';
+import { SocketOutbox } from '../../src/console/clients/socket-outbox.js';
+import { WritingShare } from '../../src/io/transport/writing-share.js';
+import { SpentClock } from '../spent-clock.js';
+import { sentToText } from './sent-text.js';
+
+function open(clock: SpentClock, share: WritingShare, writeMs: number) {
+  const socket = { sent: new Array<string>(), isBehind: false, waitingMax: Infinity };
+  const outbox = new SocketOutbox(share, {
+    write: (text) => {
+      clock.spend(writeMs);
+      socket.sent.push(sentToText(text));
+    },
+    isBehind: () => socket.isBehind,
+    waitingMax: () => socket.waitingMax,
+  });
+  return { socket, outbox };
+}
+
+describe('the outbox of a WebSocket client', () => {
+  const texts = Array.from({ length: 100 }, (_, at) => JSON.stringify(at % 40 === 39 ? 'x'.repeat(2000) : `ä\n${at}`));
+
+  it('spreads one event for many clients over turns', () => {
+    const clock = new SpentClock();
+    const share = new WritingShare(clock);
+    const clients = Array.from({ length: 50 }, () => open(clock, share, 1));
+    for (const { outbox } of clients) outbox.send('1');
+    const turns = clock.countTurns(() => clients.flatMap(({ socket }) => socket.sent).length);
+    assert.deepEqual(turns, [15, 15, 15, 5]);
+  });
+
+  it('keeps the order of what waits, and closes after it', () => {
+    const clock = new SpentClock();
+    const { socket, outbox } = open(clock, new WritingShare(clock), 1);
+    for (const text of texts) outbox.send(text);
+    outbox.finish(() => socket.sent.push('close'));
+    assert.ok(Math.max(...clock.countTurns(() => socket.sent.length)) < 50);
+    assert.deepEqual([socket.sent, outbox.waitingLength], [[...texts, 'close'], 0]);
+  });
+
+  it('does not let a client count as slow because others took the turn', () => {
+    const clock = new SpentClock();
+    const { socket, outbox } = open(clock, new WritingShare(clock), 20);
+    socket.waitingMax = 100;
+    for (const text of texts) outbox.send(text);
+    assert.ok(outbox.waitingLength <= 100);
+  });
+
+  it('gives a socket that is behind only a few messages, and the rest when it has sent them', () => {
+    const clock = new SpentClock();
+    const { socket, outbox } = open(clock, new WritingShare(clock), 0);
+    socket.isBehind = true;
+    for (const text of texts) outbox.send(text);
+    assert.equal(socket.sent.length, 16);
+    socket.isBehind = false;
+    outbox.onWritten();
+    assert.deepEqual(socket.sent, texts);
+  });
+});
