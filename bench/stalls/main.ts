@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict';
 import { api, browsers, edge, forwarded, templates, yaml } from './accounts.js';
 import { converted } from './converted.js';
+import { crowds } from './crowds.js';
 import { expressions } from './expressions.js';
 import { applies, cancels, readers } from './heap.js';
 import { passed } from './passed.js';
@@ -15,7 +16,7 @@ import { fullSlot, retained, sessions, slots } from './sessions.js';
 import { frames, logins, ports } from './strangers.js';
 
 const goalMs = 100;
-const withProgram = { readers, passed, returned, converted, expressions, cancels, applies };
+const withProgram = { readers, passed, returned, converted, expressions, cancels, applies, crowds };
 const groups = {
   ports,
   frames,
