@@ -10,7 +10,7 @@ export type CallCost = (values: readonly unknown[], most: number) => number;
 export type OperatorCost = (left: unknown, right: unknown, most: number) => number;
 
 /** A name, a constant or an operator. */
-export const nodeSteps = 3;
+export const nodeSteps = 4;
 
 /** An error records its stack. */
 export const failureSteps = 400;

@@ -113,7 +113,7 @@ describe('long work of a rule of the operator', () => {
   it('fails an event whose state needs too many steps, also in several expressions together', async () => {
     const rule = `{ name: r, from: /in, each: topic, window: 1s, aggregate: { a: { max: ${count} }, b: { min: ${count} } }, to: /out }`;
     const { bus, stats, settle } = await startRules(rule);
-    for (const length of [130, 260]) bus.publish('/in', numbers(length));
+    for (const length of [80, 160]) bus.publish('/in', numbers(length));
     await settle();
     assert.deepEqual([stats().counters.held, stats().counters.failed], [1, 1]);
     assert.match(stats().lastError?.message ?? '', /more than 5000 steps without a pause/);
