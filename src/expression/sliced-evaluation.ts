@@ -86,7 +86,7 @@ export class SlicedEvaluation implements StepCounter {
   readonly #loops = new Map<Loop, LoopState>();
   #refusal: ClusterError | undefined;
   #used = 0;
-  #sliceEnd = 0;
+  #sliceEnd: number | undefined;
   #lastCost = 0;
   /** An estimate of the heap for the values that it has made and may still hold. */
   #bytes = 0;
@@ -132,7 +132,7 @@ export class SlicedEvaluation implements StepCounter {
     const { text, stepsMax } = this.#expression;
     const parsed = parseWith(environment, text, undefined, (root) => this.#prepare(root));
     for (;;) {
-      this.#sliceEnd = this.#used + stepsMax / slicesInStepsMax;
+      this.#sliceEnd = undefined;
       try {
         return parsed(context);
       } catch (error) {
@@ -171,11 +171,13 @@ export class SlicedEvaluation implements StepCounter {
     // These give the same again.
     if (op === 'id' || op === 'value' || op === 'accuValue') return evaluateNode(evaluator, node, context);
     if (this.#left.size > 0) return this.#resumeNode(evaluator, node, context);
+    // A slice begins at its first new node, because the way down to it may take more steps than a slice has.
+    this.#sliceEnd ??= this.#used + this.#expression.stepsMax / slicesInStepsMax;
     if (this.#used > this.#sliceEnd) throw halt;
     return this.#evaluate(evaluator, node, context, this.#bytes);
   }
 
-  /** The way down to the place of the pause has no pause, so each slice gets further. */
+  /** The way down to the place of the last pause. */
   #resumeNode(evaluator: Evaluator, node: ASTNode, context: unknown): unknown {
     const left = this.#left.get(node) ?? { startBytes: this.#bytes };
     this.#left.delete(node);
