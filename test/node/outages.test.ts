@@ -116,6 +116,15 @@ for (const [kind, profile] of Object.entries(profiles)) {
 }
 
 describe('the time without a success', () => {
+  it('has no long suspicion when two of five nodes are killed, and a refusal reaches only some members @slow', async () => {
+    const cluster = new SimCluster(4, five);
+    await cluster.settle(Promise.all(five.map((name) => cluster.start(name))));
+    await cluster.pass(3508);
+    for (const name of ['e', 'b']) cluster.kill(name, 'reset');
+    const removedMs = await timeUntil(cluster, () => isRemoved(cluster, 'e') && isRemoved(cluster, 'b'));
+    assert.ok(removedMs < 1500, `removed after ${removedMs} ms`);
+  });
+
   it('is the block itself for a blocked node, which keeps its links @slow', async () => {
     const metrics = new CountedMetrics();
     const { cluster } = await startNodes(1, three, () => ({ metrics }));

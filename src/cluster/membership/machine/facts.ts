@@ -88,7 +88,9 @@ export class Facts {
     if (table.isLive(slot)) {
       this.#accuse(now, slot, { kind: 'suspect', ...report, refused }, out);
       const suspicion = this.#parts.suspicions.find(slot);
-      if (suspicion !== undefined) suspicion.own = true;
+      if (suspicion === undefined) return;
+      suspicion.own = true;
+      this.#parts.suspicions.countRemover(suspicion, self.life.name);
     } else if (table.findStatus(slot) === 'failed') {
       // Nodes that still count on the member then start their own suspicion.
       this.#parts.gossip.add(slot, partToBytes({ kind: 'suspect', ...report, refused }));
@@ -113,7 +115,7 @@ export class Facts {
   failed(now: MonotonicMs, report: Accusation, out: SwimEffects): void {
     const slot = this.#findSubject(now, 'failed', report, out);
     if (slot < 0) return;
-    const { options, suspicions, counts } = this.#parts;
+    const { options, suspicions, counts, table, self } = this.#parts;
     if (!options.confirmDeath) {
       counts['failed-by-others'] += 1;
       this.#remove(now, slot, { kind: 'failed', ...report }, out);
@@ -122,6 +124,8 @@ export class Facts {
     this.#accuse(now, slot, { kind: 'suspect', ...report, refused: false }, out);
     const suspicion = suspicions.find(slot);
     if (suspicion === undefined) return;
+    if (table.findSlot(report.from) >= 0) suspicion.remover = report.from;
+    suspicions.countRemover(suspicion, self.life.name);
     if (isConfirmed(now, suspicion, this.#parts)) {
       counts['failed-by-others'] += 1;
       this.#remove(now, slot, { kind: 'failed', ...report }, out);

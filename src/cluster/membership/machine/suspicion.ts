@@ -41,6 +41,8 @@ export interface Suspicion {
   readonly refusers: string[];
   /** Refusers that shorten the suspicion: two, or one if there is no other member. */
   readonly refusersNeeded: number;
+  /** A member that has removed the suspect already. */
+  remover: string | undefined;
   /** True if this node's own probe failed too. */
   own: boolean;
   /** True if other nodes were not told: see `PrivateSuspicions`. */
@@ -96,7 +98,8 @@ export class Suspicions {
       extendedMs: 0,
       lastExtendedMs: 0,
     };
-    const made = { slot, incarnation, ...when, accusers: [], refusers: [], own: false, isPrivate: false };
+    const voices = { accusers: [], refusers: [], remover: undefined, own: false };
+    const made = { slot, incarnation, ...when, ...voices, isPrivate: false };
     this.#open.set(slot, made);
     this.#nextAt = Math.min(this.#nextAt, dueAt);
     return made;
@@ -111,6 +114,15 @@ export class Suspicions {
     if (counts) accusers.push(accuser);
     if (refuses || counts) this.#recompute(suspicion);
     return counts || refuses;
+  }
+
+  /**
+   * Lets the verdict of another member count as the second refusal beside that of this node. The refusal of that member may never arrive: it goes to
+   * only some members, which may be dead too, and then the verdict replaces it.
+   */
+  countRemover(suspicion: Suspicion, self: string): void {
+    const { remover, refusers } = suspicion;
+    if (remover !== undefined && refusers.includes(self)) this.confirm(suspicion, remover, true);
   }
 
   /** Shortens a suspicion to its minimum, because another node has waited already. */

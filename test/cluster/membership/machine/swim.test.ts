@@ -206,6 +206,23 @@ describe('the SWIM state machine', function machine() {
       assert.ok(bench.events.includes('failed b@100/0'));
     });
 
+    for (const first of ['refusal', 'verdict']) {
+      it(`removes at half a second what it saw refused and another member has removed, the ${first} first`, () => {
+        const bench = Bench.up(others, { streamPing: false });
+        const evidence = { node: { name: 'b', epoch: 100 }, address: 'b:1', kind: 'refused' } as const;
+        const steps = [
+          () => bench.machine.report(bench.now, evidence, bench.out),
+          () => bench.receive('c', [{ kind: 'failed', name: 'b', epoch: 100, incarnation: 0, from: 'c' }]),
+        ];
+        for (const step of first === 'refusal' ? steps : steps.toReversed()) {
+          assert.ok(!bench.events.includes('failed b@100/0'));
+          step();
+          bench.run(600, () => answerPings(bench, ['b']));
+        }
+        assert.ok(bench.events.includes('failed b@100/0'));
+      });
+    }
+
     for (const [when, heardMs] of [
       ['its own verdict follows at once', 600],
       ['the other refusal follows at once', undefined],
