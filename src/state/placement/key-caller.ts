@@ -2,6 +2,7 @@ import type { Clock, MonotonicMs } from '../../core/clock.js';
 import type { NodeId } from '../../core/ids.js';
 import { TimerWheel } from '../../core/time/timer-wheel.js';
 import { keyToSlot } from './machine/key-slot.js';
+import { unpacedSlotsMax } from './machine/slot-pace.js';
 import type { Link, Links } from '../../cluster/link/api.js';
 import type { KeyCall as KeyCallRequest } from './api.js';
 import { CallLine, CallLines } from './call-line.js';
@@ -17,6 +18,8 @@ export interface KeyCallerDeps {
   readonly links: Links;
   readonly findHome: (role: string) => RoleHome | undefined;
   readonly findView: (role: string) => RoleView | undefined;
+  /** Tells the next owner of a slot that a call waits for it. */
+  readonly want: (node: string, role: string, slot: number) => void;
 }
 
 /** Makes calls to the owners of keys. While a key has no owner, its calls wait here. */
@@ -91,7 +94,10 @@ export class KeyCaller implements KeyCallOwner {
     }
     // Calls that must wait longer are added again.
     const roles = [...this.#waiting.keys()];
-    for (const role of roles) this.#retry(role);
+    for (const role of roles) {
+      this.#tellWanted(role);
+      this.#retry(role);
+    }
   }
 
   stop(): void {
@@ -142,6 +148,20 @@ export class KeyCaller implements KeyCallOwner {
     if (turn === 0) return undefined;
     const links = [...view.nodes.keys()].flatMap((node) => this.#deps.links.findLink(node) ?? []);
     return links[turn % links.length];
+  }
+
+  /** The slots of a large role get their owners in turns. An earlier release takes them all at once, and does not know the message. */
+  #tellWanted(role: string): void {
+    const { findHome, findView, want } = this.#deps;
+    const view = findView(role);
+    if (view === undefined || view.slots <= unpacedSlotsMax) return;
+    const slots = new Set(Array.from(this.#waiting.get(role) ?? [], ({ hash }) => hash & (view.slots - 1)));
+    for (const slot of slots) {
+      if (view.directory.ownerOf(slot) !== undefined) continue;
+      const [next = ''] = (findHome(role) ?? view).rankedFor(slot);
+      const row = view.nodes.get(next);
+      if (row?.strict === true && row.stance !== undefined) want(next, role, slot);
+    }
   }
 
   #retry(role: string): void {

@@ -116,6 +116,7 @@ export class NodePlacement implements Placement {
       links,
       findHome: (role) => this.#homes.get(role),
       findView: (role) => this.#findView(role),
+      want: (node, role, slot) => this.#channels.sendSlot(node, role, { kind: 'want', slot }),
     });
     const serving: ArrivingCallsDeps = {
       clock,

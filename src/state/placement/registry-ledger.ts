@@ -34,6 +34,8 @@ export class RegistryLedger implements StrictLedger {
   readonly #deps: RegistryLedgerDeps;
   readonly #path: string;
   readonly #entries = new Map<string, LedgerEntry>();
+  /** A new text would have to be hashed for each look-up. */
+  readonly #slotPaths: string[] = [];
   readonly #sessions = new Set<string>();
   readonly #deleted = new Set<string>();
   readonly #wasPlain: boolean;
@@ -271,7 +273,7 @@ export class RegistryLedger implements StrictLedger {
   }
 
   #slotPath(slot: number): string {
-    return `${this.#path}/slots/${slot}`;
+    return (this.#slotPaths[slot] ??= `${this.#path}/slots/${slot}`);
   }
 
   #sessionPath(session: string): string {

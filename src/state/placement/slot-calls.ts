@@ -94,6 +94,7 @@ export class SlotCalls {
   #hold(slot: number, call: ArrivedCall): void {
     const held = this.#held.get(slot);
     if (held === undefined) {
+      this.#parts.machine.context.pace.want(slot);
       this.#held.set(slot, [call]);
       return;
     }

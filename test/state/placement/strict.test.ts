@@ -102,3 +102,28 @@ describe('the claim of a strict slot', () => {
     for (const one of wrong) assert.equal(textToClaim(one), undefined);
   });
 });
+
+describe('a strict role with many slots', () => {
+  it('takes over the slots that calls wait for before the others, also for a caller without the role @slow', async () => {
+    const slots = 2048;
+    const nodes = new PlacedNodes(1, [...names, 'd'], { strict: true, slots });
+    const { cluster } = nodes;
+    const registry = new MemoryRegistry(cluster.simulator);
+    for (const name of names) await nodes.start(name, { registry, joins: false });
+    for (const name of names) nodes.join(name);
+    await nodes.start('d', { joins: false });
+    await cluster.pass(6000);
+    await nodes.calm();
+    // Without a call, these slots would come last.
+    const keys = Array.from({ length: 400 }, (_, index) => `k${index}`).filter(
+      (key) => nodes.role('a').slotOf(key) > 0.95 * slots,
+    );
+    assert.ok(keys.some((key) => nodes.role('a').owns(key)));
+    nodes.kill('a');
+    await cluster.pass(100);
+    const callers = ['b', 'c', 'd'];
+    await cluster.settle(Promise.all(keys.map((key, index) => nodes.send(callers[index % 3] ?? '', key, 'one'))), 1900);
+    assert.ok(nodes.info('b').owned + nodes.info('c').owned < slots);
+    await cluster.until(() => nodes.info('b').owned + nodes.info('c').owned === slots, 3000);
+  });
+});

@@ -97,7 +97,10 @@ export class PlacementMachine {
     if (view.isReady && view.present.size === 0) lease.setAlone(true, now);
     // A timer is never exact, and the question must not slip to the next tick.
     if (this.roles.size > 0 && now - this.#leaseAskedAt >= leaseAskMs - tickMs / 2) this.#askLeases(now);
-    for (const role of this.roles.values()) role.tick(now);
+    for (const role of this.roles.values()) {
+      role.context.pace.beginTick(now);
+      role.tick(now);
+    }
   }
 
   /**

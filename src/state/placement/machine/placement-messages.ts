@@ -20,6 +20,8 @@ export type SlotMessage =
   | { readonly kind: 'ousted'; readonly slot: number; readonly term: Term }
   /** You should own the slot: ask everybody. */
   | { readonly kind: 'take'; readonly slot: number }
+  /** A call waits for the slot, which has no owner. If you are the next one, take it before the others. */
+  | { readonly kind: 'want'; readonly slot: number }
   /** Send me all that you have. */
   | { readonly kind: 'collect'; readonly slot: number; readonly attempt: number }
   /** Keep the copy. */

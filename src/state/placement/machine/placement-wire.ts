@@ -16,7 +16,8 @@
  *     21 held     varint slot, varint attempt, varint number
  *     22 got      varint slot, varint attempt, varint index
  *     23 forget   varint slot, term, varint attempt, history
- *     24 oust     varint slot, term, term of the owner   25 ousted   varint slot, term; both only for nodes whose role row has a stance
+ *     24 oust     varint slot, term, term of the owner   25 ousted   varint slot, term
+ *     26 want     varint slot; 24 to 26 only for nodes whose role row has a stance
  *     term        varint counter, text node, varint epoch
  *     history     varint count, then for each: term, varint last
  */
@@ -56,6 +57,7 @@ const slotTags = {
   forget: 23,
   oust: 24,
   ousted: 25,
+  want: 26,
 } as const;
 
 /** Adds a message about a node to an item. */
@@ -189,6 +191,8 @@ function readSlotMessage(reader: ByteReader, tag: number): SlotMessage | undefin
       return { kind: 'ousted', slot, term: readTerm(reader) };
     case slotTags.take:
       return { kind: 'take', slot };
+    case slotTags.want:
+      return { kind: 'want', slot };
     case slotTags.follow:
       return { kind: 'follow', slot, term: readTerm(reader), attempt: reader.varint() };
     case slotTags.forget:

@@ -11,6 +11,7 @@ import type { Ranking } from './ranking.js';
 import { RecordMemory } from './record-memory.js';
 import type { MergeRecords, Standing } from './record-union.js';
 import type { SlotContents } from './slot-contents.js';
+import { SlotPace, unpacedSlotsMax } from './slot-pace.js';
 import { type Follower, type Ownership, SlotState } from './slot-state.js';
 import type { StrictLedger } from './strict-ledger.js';
 
@@ -64,6 +65,7 @@ export class RoleContext {
   /** Set while the role is strict. */
   ledger: StrictLedger | undefined;
   readonly memory: RecordMemory;
+  readonly pace: SlotPace = new SlotPace();
   ranking: Ranking;
   /** The time of the current input. */
   now: MonotonicMs;
@@ -130,6 +132,11 @@ export class RoleContext {
   get isStale(): boolean {
     const state = this.settings.lease ? this.lease.stateAt(this.now) : 'valid';
     return state === 'stale' || state === 'over';
+  }
+
+  /** True if the work for this slot takes turns with that for the others; see `SlotPace`. */
+  isPaced(slot: number): boolean {
+    return this.ledger !== undefined && this.slots.length > unpacedSlotsMax && !this.pace.isWanted(slot);
   }
 
   /** True if no other node can have taken an owned slot, as far as the role asks for that. */

@@ -91,14 +91,8 @@ export class RoleMachine {
     context.idleUntil = now + context.limits.copyOfferMs / 2;
     // After a node has joined, thousands of slots need new copies. Calls would wait if all of them began in one tick.
     // A node that leaves has no time for that.
-    const startsMax = context.ranking.has(context.self) ? copiesMax : context.slots.length;
-    let starts = 0;
-    for (const slot of context.slots) {
-      const mayWait = this.#mayStartLater(slot);
-      if (mayWait && starts >= startsMax) context.idleUntil = 0;
-      else if (!this.#care(slot)) this.#lookAgain(slot);
-      if (mayWait && slot.ownership?.quietSince === undefined) starts += 1;
-    }
+    if (context.ranking.has(context.self)) this.#careInTurns(copiesMax);
+    else for (const slot of context.slots) if (!this.#care(slot)) this.#lookAgain(slot);
     if (context.memory.compact(context.slots)) context.idleUntil = 0;
   }
 
@@ -272,14 +266,16 @@ export class RoleMachine {
         this.#onRefused(slot, message.term);
         return;
       case 'oust':
-        if (!this.context.view.hasOusted(message.owner, this.context.now)) return;
-        this.context.effects.send(from, { kind: 'ousted', slot: slot.index, term: message.term });
+        this.#takeovers.onOust(slot, from, message);
         return;
       case 'ousted':
         this.#takeovers.onOusted(slot, message.term);
         return;
       case 'take':
         this.#onTake(slot);
+        return;
+      case 'want':
+        this.context.pace.want(slot.index);
         return;
       case 'collect':
         this.#onCollect(slot, from, message.attempt);
@@ -304,6 +300,20 @@ export class RoleMachine {
     return slot.ownership === undefined ? this.#careUnowned(slot) : isQuiet;
   }
 
+  #careInTurns(startsMax: number): void {
+    const { context } = this;
+    let starts = 0;
+    for (const slot of context.slots) {
+      const mayWait = this.#mayStartLater(slot);
+      const isPaced = mayWait && context.isPaced(slot.index);
+      if (isPaced ? !context.pace.mayStart() : mayWait && starts >= startsMax) context.idleUntil = 0;
+      else if (!this.#care(slot)) this.#lookAgain(slot);
+      if (!mayWait || slot.ownership?.quietSince !== undefined) continue;
+      if (isPaced) context.pace.started();
+      else starts += 1;
+    }
+  }
+
   #careChanged(): void {
     if (this.#changed.size === 0) return;
     const slots = [...this.#changed];
@@ -322,7 +332,8 @@ export class RoleMachine {
   #mayStartLater(slot: SlotState): boolean {
     const { ownership } = slot;
     if (ownership?.quietSince === undefined || ownership.quietSince === this.context.revision) return false;
-    if (ownership.strict !== undefined && !this.context.isSure(ownership, this.context.now)) return false;
+    const mustServe = ownership.strict !== undefined && !this.context.isPaced(slot.index);
+    if (mustServe && !this.context.isSure(ownership, this.context.now)) return false;
     return ownership.waiting.length === 0 && !this.#isReplaced(slot, ownership);
   }
 
@@ -392,11 +403,15 @@ export class RoleMachine {
 
   /** Handovers have a limit of their own. */
   #takeOver(slot: SlotState): void {
-    if (!this.#takeovers.mayBegin(slot)) return;
+    const { pace, directory, view } = this.context;
+    // At the first start, nobody is served yet.
+    const isPaced = !slot.isOffered && directory.highestOf(slot.index) > 0 && this.context.isPaced(slot.index);
+    if ((isPaced && !pace.mayStart()) || !this.#takeovers.mayBegin(slot)) return;
     if (!slot.isOffered) {
       if (!this.#step.mayWork()) return;
-      this.#step.spend(this.context.view.present.size > 0 ? takeoverRecords : loneTakeoverRecords);
+      this.#step.spend(view.present.size > 0 ? takeoverRecords : loneTakeoverRecords);
     }
+    if (isPaced) pace.started();
     this.#takeovers.begin(slot);
   }
 

@@ -101,6 +101,12 @@ export class Takeovers {
     this.check(slot);
   }
 
+  /** A new owner asks whether the old one has lost the lease of this node. */
+  onOust({ index }: SlotState, from: string, { term, owner }: { readonly term: Term; readonly owner: Term }): void {
+    const { view, effects, now } = this.#context;
+    if (view.hasOusted(owner, now)) effects.send(from, { kind: 'ousted', slot: index, term });
+  }
+
   /** A holder says that the old owner has lost its lease. */
   onOusted(slot: SlotState, term: Term): void {
     const { question } = slot;

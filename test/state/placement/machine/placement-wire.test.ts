@@ -51,6 +51,7 @@ function drawMessages(random: Random): readonly SlotMessage[] {
     ...(['ask', 'mine', 'wait', 'refused'] as const).map((kind) => ({ kind, slot, term })),
     { kind: 'promise', slot, term, history },
     { kind: 'take', slot },
+    { kind: 'want', slot },
     { kind: 'collect', slot, attempt },
     { kind: 'follow', slot, term, attempt },
     { kind: 'holding', slot, attempt, history },
