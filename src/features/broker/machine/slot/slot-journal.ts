@@ -15,7 +15,7 @@ import {
 } from './records.js';
 import type { SlotHost } from './slot-host.js';
 import { recordSteps, type SlotRecords } from './slot-records.js';
-import { bytesToMessage } from './stored-message.js';
+import { findPublisher } from './stored-message.js';
 
 /** What a slot has done. The driver MUST store the changes in one step, and act on the rest only when they are confirmed. */
 export interface SlotEffects {
@@ -242,12 +242,12 @@ export function serialToText({ source, number }: Serial): string {
 /** The client id, if the job tells of the end of a connection. */
 export function findEndedClient(job: Job): string | undefined {
   if (job.kind === 'offline') return job.clientId;
-  return job.kind === 'publish' && job.willId !== undefined ? bytesToMessage(job.message, 0)?.publisher : undefined;
+  return job.kind === 'publish' && job.willId !== undefined ? findPublisher(job.message) : undefined;
 }
 
 /** The client id, if the job is a QoS 2 message of a client. */
 export function findSender(job: Job): string | undefined {
-  return job.kind === 'publish' && job.willId === undefined ? bytesToMessage(job.message, 0)?.publisher : undefined;
+  return job.kind === 'publish' && job.willId === undefined ? findPublisher(job.message) : undefined;
 }
 
 /** How long a repeated command is recognised. */

@@ -1,3 +1,4 @@
+import { assert } from '../../../../core/assert.js';
 import { toMonotonicMs } from '../../../../core/clock.js';
 import { Message, type MessageFields } from '../../../../io/mqtt/machine/message.js';
 import { noProperties, type Qos } from '../../../../io/mqtt/machine/packets.js';
@@ -57,6 +58,24 @@ export function messageToBytes(message: MessageFields, offsetMs: number): Uint8A
 export function bytesToMessage(bytes: Uint8Array, offsetMs: number): Message | undefined {
   const fields = decode(layout, bytes);
   return fields === undefined ? undefined : new Message(shift(fields, -offsetMs));
+}
+
+const publisherLayout: Layout<string> = {
+  write: () => assert(false, 'a whole message to write'),
+  read: (reader) => {
+    text.read(reader);
+    view.read(reader);
+    qosLayout.read(reader);
+    flag.read(reader);
+    const publisher = text.read(reader);
+    reader.rest();
+    return publisher;
+  },
+};
+
+/** Reads only the publisher, because a will can have thousands of properties. */
+export function findPublisher(bytes: Uint8Array): string | undefined {
+  return decode(publisherLayout, bytes);
 }
 
 /** The message with a user property of the broker. A property of this name that the client wrote is removed. */
