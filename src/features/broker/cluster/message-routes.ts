@@ -58,24 +58,33 @@ export class MessageRoutes {
   }
 
   async runJob({ serial, job }: JobRecord): Promise<void> {
-    const { cluster, shared, events, counters } = this.#deps;
+    const { events, counters } = this.#deps;
     if (job.kind === 'offline') {
       counters.clientsLost += 1;
       events.publish('offline', job, { reason: 'its node was lost' });
       await events.whenArrived();
       return;
     }
-    const message = cluster.toMessage(job.message, 'a will or another message that waits to be published');
-    if (message === undefined) return;
-    if (job.kind === 'share') await shared.give(job.clientId, job.shared, message, serial);
-    else {
-      if (job.willId !== undefined) counters.wills += 1;
-      const code = await this.#route(message, serial, job.willId);
-      this.#report('a will or a QoS 2 message did not reach all of its takers', message, code);
-    }
+    const begun = this.#beginJob(job, serial);
+    if (begun === undefined) return;
+    const code = await begun.outcome;
+    if (job.kind === 'publish') this.#report('a will or a QoS 2 message did not reach all of its takers', begun, code);
   }
 
-  #report(text: string, { topic, publisher }: Message, code: number): void {
+  /** The result does not keep the message. Thousands of wills can begin in one turn, each with thousands of properties. */
+  #beginJob(job: Exclude<JobRecord['job'], { kind: 'offline' }>, serial: Serial): BegunJob | undefined {
+    const { cluster, shared, counters } = this.#deps;
+    const message = cluster.toMessage(job.message, 'a will or another message that waits to be published');
+    if (message === undefined) return undefined;
+    const { topic, publisher } = message;
+    if (job.kind === 'share') {
+      return { topic, publisher, outcome: shared.give(job.clientId, job.shared, message, serial) };
+    }
+    if (job.willId !== undefined) counters.wills += 1;
+    return { topic, publisher, outcome: this.#route(message, serial, job.willId) };
+  }
+
+  #report(text: string, { topic, publisher }: Pick<Message, 'topic' | 'publisher'>, code: number): void {
     if (code < 0x80) return;
     this.#deps.counters.messagesRefused += 1;
     this.#deps.log.warn(text, { topic, code: `0x${code.toString(16)}`, ...(publisher ? { clientId: publisher } : {}) });
@@ -159,3 +168,7 @@ export class MessageRoutes {
 /** A job that gave up its place in the line of a taker would be overtaken by later ones. */
 const jobWaitMs = 3_600_000;
 const none: readonly never[] = [];
+
+interface BegunJob extends Pick<Message, 'topic' | 'publisher'> {
+  readonly outcome: Outcome;
+}
