@@ -7,7 +7,6 @@ import { programService } from './program.js';
 import { type MeasuredNode, type Rig, startBroker } from './rig.js';
 
 export async function crowds(rig: Rig, node: MeasuredNode): Promise<void> {
-  await sendSmallCalls(rig, node);
   const connect = await startBroker(node);
   const sender = await connect();
   const publish = async (topic: string, bytes: number, count: number): Promise<void> => {
@@ -29,8 +28,14 @@ export async function crowds(rig: Rig, node: MeasuredNode): Promise<void> {
     await rig.measure(`${name} for 400 browsers`, () => Promise.all([publish('browsers', bytes, count), ...read]));
   }
   for (const socket of browsers) socket.close();
-  const viewers = await Promise.all(rig.list(100, () => send(node, 'live?topic=/mqtt/viewers')));
-  await rig.measure('a message of 100 kB for 100 live answers', () =>
+  // The most that one login may have.
+  const viewers: Response[] = [];
+  for (let left = rig.count(25); left > 0; left -= 1) {
+    const answer = await send(node, 'live?topic=/mqtt/viewers');
+    if (!answer.ok) assert.fail(await answer.text());
+    viewers.push(answer);
+  }
+  await rig.measure('a message of 100 kB for 25 live answers', () =>
     Promise.all([publish('viewers', 100_000, 1), ...viewers.map(readLiveEvent)]),
   );
   const clients = await Promise.all(rig.list(400, () => connect({}, 3)));
@@ -47,6 +52,8 @@ export async function crowds(rig: Rig, node: MeasuredNode): Promise<void> {
     ),
   );
   await Promise.all([sender, ...clients].map((client) => client.endAsync()));
+  // Last, because their handlers go on, and leave the account no room for requests.
+  await sendSmallCalls(rig, node);
 }
 
 async function sendSmallCalls(rig: Rig, node: MeasuredNode): Promise<void> {
