@@ -9,7 +9,7 @@ import { crowds } from './crowds.js';
 import { expressions } from './expressions.js';
 import { applies, cancels, readers } from './heap.js';
 import { passed } from './passed.js';
-import { products, rules } from './resources.js';
+import { patterns, products, rules } from './resources.js';
 import { returned } from './returned.js';
 import { endIdleProcesses, Rig, type Row } from './rig.js';
 import { fullSlot, retained, sessions, slots } from './sessions.js';
@@ -26,6 +26,7 @@ const groups = {
   yaml,
   rules,
   products,
+  patterns,
   sessions,
   retained,
   slots,

@@ -1,7 +1,7 @@
-/** Rules and products at the limits of an operator. */
+/** Rules, products and patterns at their limits. */
 import assert from 'node:assert/strict';
 import { readField } from '../../src/core/errors.js';
-import { askApi, awaitTopic, type MeasuredNode, type Rig } from './rig.js';
+import { askApi, awaitTopic, key, type MeasuredNode, type Rig } from './rig.js';
 
 export async function rules(rig: Rig, node: MeasuredNode): Promise<void> {
   const rule = (name: string, rest: string): string => `kind: rule\nname: ${name}\nfrom: /in/${name}\n${rest}`;
@@ -62,4 +62,33 @@ export async function products(rig: Rig, node: MeasuredNode): Promise<void> {
   for (const [name, body] of Object.entries(bodies)) {
     await rig.measure(`apply ${name}`, () => askApi(node, 'resources/apply', { text: head + body }));
   }
+}
+
+/** Each pattern has 256 alternatives. A document of a tenant can have three with five segments, and none with 27. */
+export async function patterns(rig: Rig, node: MeasuredNode): Promise<void> {
+  const wide = (name: string, length: number): string[] => {
+    const rest = length > 3 ? `/*${'/level'.repeat(21)}` : '';
+    return Array.from({ length }, (_, at) => `/${name}${at}${'/a,b,c,d'.repeat(4)}${rest}`);
+  };
+  const apply = (documents: readonly object[], status?: number): Promise<string> =>
+    askApi(node, 'resources/apply', { text: documents.map((one) => JSON.stringify(one)).join('\n---\n') }, status);
+  const tenant = 'acme';
+  const rule = (name: string, length: number): object => ({ kind: 'rule', name, from: wide(name, length), to: '/out' });
+  const stream = (name: string, length: number): object => ({ kind: 'stream', name, topics: wide(name, length) });
+  await apply([{ kind: 'tenant', name: tenant }]);
+  for (const [kind, make] of Object.entries({ rule, stream })) {
+    await rig.measure(`apply ${kind}s of a tenant with 768 patterns each`, () =>
+      apply(rig.list(4, (at) => ({ ...make(`${kind}${at}x`, 3), tenant }))),
+    );
+    await rig.measure(`refuse a ${kind} of a tenant with 15,360`, async () => {
+      assert.match(await apply([{ ...make('wide', 60), tenant }], 400), /use wildcards/);
+    });
+    await rig.measure(`apply a ${kind} of an operator with 2,560`, () => apply([make(`own${kind}`, rig.count(10))]));
+  }
+  await rig.measure('change a role of 100 accounts that has 25,600', async () => {
+    const role = (name: string): object => ({ kind: 'role', name: 'r', tenant, subscribe: wide(name, rig.count(100)) });
+    const accounts = rig.list(100, (at) => ({ kind: 'account', name: `u${at}`, tenant, key, roles: ['r'] }));
+    await apply([role('before'), ...accounts]);
+    await apply([role('after')]);
+  });
 }

@@ -1,3 +1,4 @@
+import { limitPatterns, weighPatterns } from '../cluster/access/pattern-size.js';
 import type { BusEvent } from '../cluster/bus/api.js';
 import { boolean, duration, fields } from '../config/kinds.js';
 import { ClusterError } from '../core/errors.js';
@@ -33,11 +34,13 @@ export const operations = [
     events: 'The events `event`, `sample`, `left-out` and `failed`',
     right: ({ topic: topics = [], sample = false }, caller) => {
       if (sample) caller.require('view', 'cluster');
+      limitPatterns(topics);
       for (const pattern of topics) caller.principal.requirePattern(pattern);
     },
     answer: ({ topic: topics = [], search = '', sample = false, limit = Infinity }, request: OwnRequest) => {
       const { node, caller } = request;
       if (topics.length === 0 && !sample) throw new ClusterError('invalid-options', 'give topic, sample, or both');
+      request.hold(weighPatterns(topics));
       const wanted = { topics, search, sample, eventsPerSecond: limit, caller };
       return new Live<Omit<BusEvent, 'captures'> & { atMs: number }>((send, end) =>
         new LiveFeed({ ...request, bus: node.bus }, wanted, send).run(end),

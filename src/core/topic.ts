@@ -64,45 +64,51 @@ export function parsePattern(text: string): readonly TopicPattern[] {
   assertText('a pattern', text);
   if (findTopicFault(text) === undefined) return [new PlainPattern(addSlash(text))];
   const { choices, captures } = readChoices(text);
-  return expand(choices).map((segments) => {
-    const whole = `/${segments.join('/')}`;
+  return expand(choices).map((whole, number) =>
     // A capture is a wildcard.
-    return captures.length === 0 ? new PlainPattern(whole) : { segments, captures, text: whole, exact: false };
-  });
+    captures.length === 0
+      ? new PlainPattern(whole)
+      : { segments: pickSegments(choices, number), captures, text: whole, exact: false },
+  );
 }
 
-/** The alternatives of each segment of a pattern. A wildcard is the only one of its segment. */
-export type PatternChoices = readonly (readonly string[])[];
+/** What `parsePattern` would make of a text. */
+export interface PatternSize {
+  /** The number of patterns. */
+  readonly count: number;
+  /** The characters of the longest one. */
+  readonly length: number;
+  readonly segments: number;
+  /** See `TopicPattern`. */
+  readonly exact: boolean;
+}
 
-/** Like `parsePattern`, but it does not expand, so the result is about as small as the text. */
-export function parseChoices(text: string): PatternChoices {
+/** Checks a pattern like `parsePattern`, and does not expand it. */
+export function measurePattern(text: string): PatternSize {
   assertText('a pattern', text);
-  if (findTopicFault(text) !== undefined) return readChoices(text).choices;
-  return topicToSegments(addSlash(text)).map((segment) => [segment]);
+  if (findTopicFault(text) === undefined) {
+    const topic = addSlash(text);
+    return { count: 1, length: topic.length, segments: topicToSegments(topic).length, exact: true };
+  }
+  const { choices, count } = readChoices(text);
+  const length = choices.reduce((sum, choice) => sum + 1 + Math.max(...choice.map((one) => one.length)), 0);
+  return { count, length, segments: choices.length, exact: !/[*+#{]/.test(text) };
 }
 
 /** The segments of all patterns that a pattern expands to. It throws like `parsePattern`, but expands nothing. */
 export function countPatternSegments(text: string): number {
-  const choices = parseChoices(text);
-  return countPatterns(choices) * choices.length;
+  const { count, segments } = measurePattern(text);
+  return count * segments;
 }
 
-/** Says whether `matchesSegments` holds for one of the patterns that the choices expand to. */
-export function matchesChoices(choices: PatternChoices, topic: readonly string[], choiceAt = 0, topicAt = 0): boolean {
-  const choice = choices[choiceAt];
-  if (choice === undefined) return topicAt === topic.length;
-  if (choice[0] === '**') {
-    for (let skip = topicAt; skip <= topic.length; skip += 1) {
-      if (matchesChoices(choices, topic, choiceAt + 1, skip)) return true;
-    }
-    return false;
-  }
-  const segment = topic[topicAt];
-  if (segment === undefined || (choice[0] !== '*' && !choice.includes(segment))) return false;
-  return matchesChoices(choices, topic, choiceAt + 1, topicAt + 1);
+/** A pattern with the alternatives of each segment. */
+interface Choices {
+  readonly choices: readonly (readonly string[])[];
+  readonly captures: readonly TopicCapture[];
+  readonly count: number;
 }
 
-function readChoices(text: string): { readonly choices: PatternChoices; readonly captures: readonly TopicCapture[] } {
+function readChoices(text: string): Choices {
   const fail = (why: string): never => {
     throw new ClusterError('invalid-topic', `pattern ${JSON.stringify(text.slice(0, 120))}: ${why}`);
   };
@@ -117,9 +123,9 @@ function readChoices(text: string): { readonly choices: PatternChoices; readonly
   if (new Set(captures.map((capture) => capture.name)).size !== captures.length) fail('two captures share one name');
   const doubles = choices.filter((choice) => choice[0] === '**').length;
   if (doubles > topicDoubleStarsMax) fail(`it has more than ${topicDoubleStarsMax} times **`);
-  const count = countPatterns(choices);
+  const count = choices.reduce((product, choice) => product * choice.length, 1);
   if (count > topicAlternativesMax) fail(`its alternatives make more than ${topicAlternativesMax} patterns`);
-  return { choices, captures };
+  return { choices, captures, count };
 }
 
 /** A pattern without `{name}`. A node may have a million of them, so each keeps only its text. */
@@ -166,6 +172,65 @@ export function matchesSegments(
   return (segment === '*' || segment === topic[topicAt]) && matchesSegments(pattern, topic, patternAt + 1, topicAt + 1);
 }
 
+/**
+ * Says whether a topic matches some alternative of a pattern as it was written, which MUST be valid. It expands and allocates nothing, and
+ * reads the pattern at most once for each segment of the topic.
+ */
+export function matchesPattern(pattern: string, topic: readonly string[]): boolean {
+  const end = findPatternEnd(pattern);
+  let at = pattern.charCodeAt(0) === slash ? 1 : 0;
+  let index = 0;
+  // After a mismatch, the last `**` takes one more segment.
+  let retryAt = -1;
+  let retryIndex = 0;
+  for (;;) {
+    if (at < end && isDoubleAt(pattern, at)) {
+      retryAt = findNextSegment(pattern, at);
+      if (retryAt >= end) return true;
+      at = retryAt;
+      retryIndex = index;
+    } else if (at < end && index < topic.length && takesSegment(pattern, at, topic[index] ?? '')) {
+      at = findNextSegment(pattern, at);
+      index += 1;
+    } else {
+      if (at >= end && index === topic.length) return true;
+      if (retryAt < 0 || retryIndex === topic.length) return false;
+      at = retryAt;
+      retryIndex += 1;
+      index = retryIndex;
+    }
+  }
+}
+
+/** The place behind the last segment of a written pattern. */
+export function findPatternEnd(pattern: string): number {
+  return pattern.charCodeAt(pattern.length - 1) === slash ? pattern.length - 1 : pattern.length;
+}
+
+/** The place of the segment after the one at `at` of a written pattern; its length after the last one. */
+export function findNextSegment(pattern: string, at: number): number {
+  const slashAt = pattern.indexOf('/', at);
+  return slashAt < 0 ? pattern.length : slashAt + 1;
+}
+
+/** Says whether the segment at `at` of a written pattern is `**` or `#`. */
+export function isDoubleAt(pattern: string, at: number): boolean {
+  return pattern.charCodeAt(at) === 0x23 || pattern.startsWith('**', at);
+}
+
+/** Says whether the segment at `at` of a written pattern is a wildcard, or has `segment` among its alternatives. */
+export function takesSegment(pattern: string, at: number, segment: string): boolean {
+  if (isWildcardCode(pattern.charCodeAt(at))) return true;
+  let start = at;
+  for (let index = at; ; index += 1) {
+    const code = index < pattern.length ? pattern.charCodeAt(index) : slash;
+    if (code !== slash && code !== comma) continue;
+    if (index - start === segment.length && pattern.startsWith(segment, start)) return true;
+    if (code === slash) return false;
+    start = index + 1;
+  }
+}
+
 /** Splits a normal-form topic or pattern into its segments. */
 export function topicToSegments(topic: string): string[] {
   return topic.slice(1).split('/');
@@ -208,7 +273,8 @@ function findSegmentEnd(topic: string, start: number, segment: string): number {
 
 function searchCaptures(pattern: TopicPattern, topic: string): Readonly<Record<string, string>> {
   const segments = topicToSegments(topic);
-  const places = placeSegments(pattern.segments, segments, 0, 0);
+  // The search is slowest where it finds nothing.
+  const places = matchesPattern(pattern.text, segments) ? placeSegments(pattern.segments, segments, 0, 0) : undefined;
   if (places === undefined) return {};
   return Object.fromEntries(
     pattern.captures.map((capture) => [capture.name, segments[places[capture.index] ?? -1] ?? '']),
@@ -244,6 +310,7 @@ function assertText(what: string, given: unknown): void {
 }
 
 const slash = 0x2f;
+const comma = 0x2c;
 
 function isWildcardCode(code: number): boolean {
   // * + # { } ,
@@ -274,8 +341,11 @@ function isDouble(segment: string, index: number, all: readonly string[]): boole
   return segment === '**' || (segment === '#' && index === all.length - 1);
 }
 
+const plainSegment = /^[\w.:$%-]+$/;
+
 function parseSegment(segment: string, context: SegmentContext): readonly string[] {
   const { index, last, captures, fail } = context;
+  if (plainSegment.test(segment)) return [segment];
   const at = `segment ${index + 1}`;
   if (segment === '') return fail(`${at} is empty`);
   if (segment === '*' || segment === '+') return ['*'];
@@ -295,20 +365,32 @@ function parseSegment(segment: string, context: SegmentContext): readonly string
   return [...new Set(choices)];
 }
 
-function countPatterns(choices: PatternChoices): number {
-  return choices.reduce((product, choice) => product * choice.length, 1);
+/** Segments without alternatives are joined once for all texts. */
+function expand(choices: readonly (readonly string[])[]): string[] {
+  let texts = [''];
+  let fixed = '';
+  for (const choice of choices) {
+    if (choice.length === 1) {
+      fixed += `/${choice[0]}`;
+      continue;
+    }
+    const parts = choice.map((segment) => `${fixed}/${segment}`);
+    texts = texts.flatMap((text) => parts.map((part) => text + part));
+    fixed = '';
+  }
+  // `join` makes a flat text, which needs less of the heap than a chain of parts.
+  return texts.map((text) => [text, fixed].join(''));
 }
 
-/** The alternatives of the last segment change fastest. */
-function expand(choices: PatternChoices): string[][] {
-  const count = countPatterns(choices);
-  return Array.from({ length: count }, (_, index) => {
-    let run = count;
-    return choices.map((choice) => {
-      run /= choice.length;
-      return choice[Math.floor(index / run) % choice.length] ?? '';
-    });
+/** The segments of the text that `expand` gives at this place. All patterns share their texts. */
+function pickSegments(choices: readonly (readonly string[])[], number: number): string[] {
+  let rest = number;
+  const picked = choices.toReversed().map((choice) => {
+    const segment = choice[rest % choice.length] ?? '';
+    rest = Math.floor(rest / choice.length);
+    return segment;
   });
+  return picked.toReversed();
 }
 
 /** The index at which each pattern segment matches, or `undefined`. `**` matches as few segments as possible. */

@@ -1,3 +1,4 @@
+import { limitPatterns, weighPatterns } from '../cluster/access/pattern-size.js';
 import type { BusEvent } from '../cluster/bus/api.js';
 import type { ServiceInstance } from '../cluster/rpc/api.js';
 import { call } from '../cluster/rpc/contract.js';
@@ -21,7 +22,7 @@ import { type GuestMessage, servedContract } from './guests/guest-contract.js';
 import type { NodeSummary, SummaryQuery } from './summary/api.js';
 import { explainReceivers } from './summary/explain-receivers.js';
 import { isSystemService, signEvent, signRequest, withoutSystemHeaders } from '../cluster/access/system-names.js';
-import type { RightHolder } from '../host/operations/operation-request.js';
+import type { OperationRequest, RightHolder } from '../host/operations/operation-request.js';
 import { unchanged } from '../host/operations/tenant-call.js';
 import { instancesOfTenant, publishOfTenant, requestOfTenant, subscribeOfTenant } from './tenant-calls.js';
 
@@ -71,10 +72,13 @@ export const operations = [
     input: fields({ patterns: required('patterns of topics', names) }),
     wire: nodeWires.subscribe,
     tenants: subscribeOfTenant,
-    right: ({ patterns }, { principal }) => patterns.forEach((pattern) => principal.requirePattern(pattern)),
-    relay: (interest, { items, caller }) => {
-      if (interest.group !== undefined) requireGroup(interest.patterns, caller);
-      return onlyReceived(items(interest), caller);
+    right: ({ patterns }, { principal }) => {
+      limitPatterns(patterns);
+      for (const pattern of patterns) principal.requirePattern(pattern);
+    },
+    relay: (interest, relayed) => {
+      if (interest.group !== undefined) requireGroup(interest.patterns, relayed.caller);
+      return onlyReceived(() => relayed.items(interest), interest.patterns, relayed);
     },
   }),
   defineOperation({
@@ -82,7 +86,7 @@ export const operations = [
     input: fields({ pattern: required('a pattern of topics'), sample: optional('the share', share) }),
     wire: nodeWires.tap,
     right: ({ pattern }, { principal }) => principal.requirePattern(pattern),
-    relay: (tap, { items, caller }) => onlyReceived(items(tap), caller),
+    relay: (tap, relayed) => onlyReceived(() => relayed.items(tap), [tap.pattern], relayed),
   }),
   defineCommand({
     usage: 'sub <pattern...>',
@@ -320,8 +324,18 @@ function signed(message: GuestMessage, { name, principal }: RightHolder): GuestM
   return { ...message, headers: signRequest(message.topic, fromClient(message).headers ?? {}, name, principal.scope) };
 }
 
-async function* onlyReceived(events: AsyncIterable<BusEvent>, caller: RightHolder): AsyncIterable<BusEvent> {
-  for await (const one of events) if (caller.principal.allows('receive', one)) yield one;
+/** The patterns count for the caller while it reads. */
+async function* onlyReceived(
+  open: () => AsyncIterable<BusEvent>,
+  patterns: readonly string[],
+  { caller, usage }: OperationRequest,
+): AsyncIterable<BusEvent> {
+  const release = usage?.openRequest(caller.principal, weighPatterns(patterns));
+  try {
+    for await (const one of open()) if (caller.principal.allows('receive', one)) yield one;
+  } finally {
+    release?.();
+  }
 }
 
 /** A member takes events from the other members, and one that it may not read would be lost. */

@@ -65,6 +65,7 @@ function open(unread = new UnreadBytes(Infinity)) {
     longMessages: new LongMessages(clock),
     firstMessages: new TurnBudget(clock, 100_000),
     streamItems: new TurnBudget(clock, 65_536),
+    pause: async () => undefined,
     audit: { record: () => undefined },
     dropped: { add: () => undefined },
     guard: { findCaller, checkSource: () => undefined, follow: () => () => undefined },

@@ -3,7 +3,9 @@ import * as fc from 'fast-check';
 import { ClusterError } from '../../src/core/errors.js';
 import {
   findTopicFault,
+  matchesPattern,
   matchesSegments,
+  measurePattern,
   normalizeTopic,
   parsePattern,
   readCaptures,
@@ -14,6 +16,28 @@ import {
 import { fuzzRuns } from '../fuzz-runs.js';
 
 describe('core/topic', () => {
+  it('matches and measures a written pattern like its expansion', () => {
+    const parts = fc.constantFrom('a', 'ab', 'a,b', 'b,ab', '*', '+', '**', '{x}');
+    const written = fc
+      .tuple(fc.constantFrom('', '/'), fc.array(parts, { minLength: 1, maxLength: 4 }), fc.constantFrom('', '/', '/#'))
+      .map(([start, all, end]) => start + all.map((part, at) => part.replace('x', `x${at}`)).join('/') + end);
+    const topics = fc.array(fc.array(fc.constantFrom('a', 'b', 'ab'), { maxLength: 5 }), { minLength: 5 });
+    const property = fc.property(written, topics, (text, all) => {
+      const expanded = parsePattern(text);
+      const { count, length, exact } = measurePattern(text);
+      const longest = Math.max(...expanded.map((one) => one.text.length));
+      assert.deepEqual([count, length, exact], [expanded.length, longest, expanded[0]?.exact]);
+      for (const one of expanded) assert.deepEqual(one.segments, topicToSegments(one.text));
+      for (const topic of all) {
+        assert.equal(
+          matchesPattern(text, topic),
+          expanded.some(({ segments }) => matchesSegments(segments, topic)),
+        );
+      }
+    });
+    fc.assert(property, fuzzRuns());
+  });
+
   it('adds the leading slash and drops one trailing slash', () => {
     assert.equal(normalizeTopic('a/b'), '/a/b');
     assert.equal(normalizeTopic('/a/b/'), '/a/b');

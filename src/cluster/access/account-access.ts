@@ -1,4 +1,4 @@
-import { parseChoices } from '../../core/topic.js';
+import { measurePattern } from '../../core/topic.js';
 import type { FixedAccess, Rights } from './api.js';
 
 /** An account with everything that it may do. */
@@ -36,7 +36,7 @@ export class AccountAccess implements FixedAccess {
     this.#accounts = accounts;
     this.accounts = new Set(accounts.keys());
     for (const { rights } of accounts.values()) {
-      for (const right of topicRights) for (const pattern of rights[right]) parseChoices(pattern);
+      for (const right of topicRights) for (const pattern of rights[right]) measurePattern(pattern);
     }
   }
 

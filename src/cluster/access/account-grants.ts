@@ -1,27 +1,26 @@
 import {
+  findNextSegment,
+  findPatternEnd,
   findTopicFault,
-  matchesChoices,
+  isDoubleAt,
+  matchesPattern,
+  measurePattern,
   normalizeTopic,
-  parseChoices,
-  type PatternChoices,
-  segmentToText,
+  takesSegment,
+  topicSegment,
   topicToSegments,
 } from '../../core/topic.js';
-import { levelsCover, levelsOverlap } from '../../io/mqtt/machine/topic-filter.js';
 import { findBusTopic } from '../../io/mqtt/machine/topic-map.js';
 import type { Rights } from './api.js';
 import { always, deviceGrants, type Grants } from './grants.js';
 import { createDeviceSet, type Labels } from './scope.js';
 
-/** What the rights of an account grant. Over MQTT they name bus topics too: `/mqtt/room/**` is `room/#`. */
+/** What the rights of an account grant. Over MQTT they name bus topics too: `/mqtt/room/**` is `room/#`. Throws `invalid-topic`. */
 export function rightsToGrants(rights: Rights, labelsOf: (device: string) => Labels): Grants {
   const publish = findTopicGrant(rights.publish);
   const subscribe = findTopicGrant(rights.subscribe);
   const mqttPublish = publish && overMqtt(publish);
-  const readable = toLevels(rights.subscribe);
-  const usesMqtt = [...readable, ...toLevels(rights.publish)].some((levels) =>
-    levelsOverlap(toNearest(levels, anyMqtt), anyMqtt),
-  );
+  const usesMqtt = [...rights.subscribe, ...rights.publish].some((one) => reachesFilter(one, ['mqtt', '#'], 'some'));
   const spoken = rights.speak && createDeviceSet(rights.speak, labelsOf);
   return {
     publish,
@@ -41,10 +40,8 @@ export function rightsToGrants(rights: Rights, labelsOf: (device: string) => Lab
     'mqtt-publish': mqttPublish,
     // A filter is granted if some of its topics are allowed. A shared one needs all of them.
     'mqtt-subscribe': ({ filter, group }) => {
-      const wanted = ['mqtt', ...filter.split('/')];
-      return readable.some((levels) =>
-        (group === undefined ? levelsOverlap : levelsCover)(toNearest(levels, wanted), wanted),
-      );
+      const wanted = ['mqtt', ...filter.split('/').map(toSegment)];
+      return rights.subscribe.some((pattern) => reachesFilter(pattern, wanted, group === undefined ? 'some' : 'all'));
     },
     'mqtt-read': subscribe && overMqtt(subscribe),
   };
@@ -70,7 +67,8 @@ function mayBeEdge(rights: Rights): boolean {
 }
 
 function includesAll(wide: readonly string[], narrow: readonly string[]): boolean {
-  return narrow.every((name) => wide.includes(name));
+  const names = new Set(wide);
+  return narrow.every((name) => names.has(name));
 }
 
 function findNameGrant(names: readonly string[]): ((name: string) => boolean) | undefined {
@@ -78,13 +76,14 @@ function findNameGrant(names: readonly string[]): ((name: string) => boolean) | 
   return names.includes('*') ? always : (name) => names.includes(name);
 }
 
+/** The patterns stay as they were written, so all accounts of a role share them. */
 function findTopicGrant(patterns: readonly string[]): ((topic: string) => boolean) | undefined {
   if (patterns.length === 0) return undefined;
-  const allowed = patterns.map((pattern) => parseChoices(pattern));
+  for (const pattern of patterns) measurePattern(pattern);
   return (topic) => {
     if (findTopicFault(topic) !== undefined) return false;
     const segments = topicToSegments(normalizeTopic(topic));
-    for (const pattern of allowed) if (matchesChoices(pattern, segments)) return true;
+    for (const pattern of patterns) if (matchesPattern(pattern, segments)) return true;
     return false;
   };
 }
@@ -96,19 +95,20 @@ function overMqtt(grant: (topic: string) => boolean): (topic: string) => boolean
   };
 }
 
-/** The alternatives stay together. Expanded, the rights that one tenant may store would take more than 256 MB. */
-function toLevels(patterns: readonly string[]): readonly PatternChoices[] {
-  return patterns.map((pattern) => parseChoices(pattern).map((choice) => choice.map(toLevel)));
+/** Says whether some alternative of a pattern has some or all topics of an MQTT filter. Whatever follows a `**` is not compared. */
+function reachesFilter(pattern: string, filter: readonly string[], share: 'some' | 'all'): boolean {
+  const end = findPatternEnd(pattern);
+  let at = pattern.startsWith('/') ? 1 : 0;
+  for (const level of filter) {
+    if (at < end && isDoubleAt(pattern, at)) return true;
+    if (level === '#') return share === 'some';
+    // No alternative is `+`, so only a wildcard takes it.
+    if (at >= end || !((level === '+' && share === 'some') || takesSegment(pattern, at, level))) return false;
+    at = findNextSegment(pattern, at);
+  }
+  return at >= end || isDoubleAt(pattern, at);
 }
 
-/** Of the filters that the levels expand to, one that fits `wanted` if any does. */
-function toNearest(levels: PatternChoices, wanted: readonly string[]): readonly string[] {
-  return levels.map((choice, at) => choice.find((level) => level === wanted[at]) ?? choice[0] ?? '');
-}
-
-const anyMqtt = ['mqtt', '#'];
-
-function toLevel(segment: string): string {
-  if (segment === '**') return '#';
-  return segment === '*' ? '+' : segmentToText(segment);
+function toSegment(level: string): string {
+  return level === '+' || level === '#' ? level : topicSegment(level);
 }

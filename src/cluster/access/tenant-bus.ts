@@ -1,6 +1,6 @@
 import { ClusterError } from '../../core/errors.js';
 import { busRootOf } from '../../core/tenant-names.js';
-import { countPatternSegments, normalizeTopic } from '../../core/topic.js';
+import { measurePattern, normalizeTopic } from '../../core/topic.js';
 import type { BusApi, BusEvent, BusSubscription } from '../bus/api.js';
 import { isNoteTopic } from '../bus/followers.js';
 
@@ -27,7 +27,7 @@ export function isOnlineTopic(topic: string): boolean {
 /** Patterns of a tenant on the bus. They match no topic of anybody else. Throws `invalid-topic`. */
 export function toClusterPatterns(tenant: string, patterns: string | readonly string[]): string[] {
   return [patterns].flat().map((pattern) => {
-    countPatternSegments(pattern);
+    measurePattern(pattern);
     return `${busRootOf(tenant)}${pattern.startsWith('/') ? '' : '/'}${pattern}`;
   });
 }

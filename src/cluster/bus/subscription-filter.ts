@@ -1,6 +1,6 @@
 import { ClusterError } from '../../core/errors.js';
 import { checkOptionNames, optionError } from '../../core/option-checks.js';
-import { matchesSegments, parsePattern, PlainPattern, topicToSegments, type TopicPattern } from '../../core/topic.js';
+import { matchesPattern, parsePattern, PlainPattern, topicToSegments, type TopicPattern } from '../../core/topic.js';
 import type { OnlyValues } from './api.js';
 
 /** Which topics a subscription gets: its patterns, and the set in `only`. Immutable; an update creates a new one. */
@@ -66,7 +66,7 @@ class OnePattern implements SubscriptionFilter {
   }
 
   wants(topic: string): boolean {
-    return topic === this.#text || matchesSegments(topicToSegments(this.#text), topicToSegments(topic));
+    return topic === this.#text || matchesPattern(this.#text, topicToSegments(topic));
   }
 }
 
@@ -85,14 +85,14 @@ class Patterns implements SubscriptionFilter {
 
   matching(topic: string): readonly string[] {
     const segments = topicToSegments(topic);
-    return this.patterns.filter((pattern) => matchesSegments(pattern.segments, segments)).map(({ text }) => text);
+    return this.patterns.filter((pattern) => matchesPattern(pattern.text, segments)).map(({ text }) => text);
   }
 
   wants(topic: string): boolean {
     const segments = topicToSegments(topic);
     const only = this.only;
     for (const pattern of this.patterns) {
-      if (!matchesSegments(pattern.segments, segments)) continue;
+      if (!matchesPattern(pattern.text, segments)) continue;
       if (only === undefined) return true;
       if (only.values.has(segments[captureIndexOf(pattern, only.capture)] ?? '')) return true;
     }

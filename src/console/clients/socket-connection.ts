@@ -35,7 +35,7 @@ export interface ClientSocket {
 /** What all connections share. */
 export interface ConnectionParts extends Pick<
   SessionParts,
-  'node' | 'operations' | 'audit' | 'dropped' | 'streamItems'
+  'node' | 'operations' | 'audit' | 'dropped' | 'streamItems' | 'pause'
 > {
   readonly clock: Clock;
   readonly logger: Logger;

@@ -4,7 +4,7 @@ import { ClusterError } from '../../core/errors.js';
 import { writeAnswerToSend, writeJsonToSend } from '../../io/codec/json-writer.js';
 import { optionError, withoutUndefined } from '../../core/option-checks.js';
 import { toJson } from '../../core/plain-json.js';
-import { normalizeTopic, parsePattern } from '../../core/topic.js';
+import { normalizeTopic } from '../../core/topic.js';
 import type { BusApi, BusEvent } from '../../cluster/bus/api.js';
 import type { Counter } from '../../io/metrics/api.js';
 import type { AuditLog } from '../../host/audit-log.js';
@@ -15,7 +15,7 @@ import { findOperationCall, type OperationCallParts } from './operation-calls.js
 import { allowCall, type AllowedCall } from './service-calls.js';
 import type { SocketFrame } from './socket-frame.js';
 import { signEvent, signRequest, withoutSystemHeaders } from '../../cluster/access/system-names.js';
-import { findFilterCost } from '../../cluster/access/machine/quotas.js';
+import { countPatterns, patternsMax, weighPatterns } from '../../cluster/access/pattern-size.js';
 import { type Holding, throwRefusal } from '../../cluster/access/usage.js';
 import { toTenantBus } from '../../cluster/access/tenant-bus.js';
 
@@ -24,6 +24,8 @@ export interface SessionParts extends OperationCallParts {
   readonly audit: Pick<AuditLog, 'record'>;
   readonly dropped: Counter;
   readonly from: string;
+  /** Spreads the expansion of patterns over turns, for all connections. */
+  readonly pause: () => Promise<void>;
   /** What the connection costs its user. */
   readonly holding: Holding;
   /** The user, as the last check of the login has found it. */
@@ -53,7 +55,8 @@ interface Operation {
 }
 
 const operationsMax = 1000;
-const patternsMax = 1000;
+/** A subscription with more alternatives for each pattern may wait for a later turn. */
+const promptAlternativesMax = 8;
 const firstCredit = 64;
 /** The value of a longer event is written once for all clients. */
 const sharedTextLength = 512;
@@ -195,30 +198,27 @@ export class SocketSession {
 
   async #subscribe(frame: SocketFrame, { end }: Operation): Promise<void> {
     const { id } = frame;
-    const caller = this.#parts.caller();
     const patterns = frame.texts('topic');
-    const { holding } = this.#parts;
-    let count = 0;
-    let bytes = 0;
-    for (const pattern of patterns) {
-      const expanded = parsePattern(pattern);
-      count += expanded.length;
-      for (const { text } of expanded) bytes += findFilterCost(text);
-      if (this.#patterns + count > patternsMax) throw tooMany(`${patternsMax} patterns`);
-      caller.principal.requirePattern(pattern);
-    }
-    throwRefusal(holding.usage.findRefusal(caller.principal, 'filters', count));
-    const subscription = this.#bus.subscribe(patterns, (event) => this.#deliver(id, event, end), {
-      onGap: () => this.#miss(id, undefined),
-      onDropped: (dropped) => this.#miss(id, dropped),
-    });
+    const { holding, caller, pause } = this.#parts;
+    const count = patterns.length > patternsMax ? patterns.length : countPatterns(patterns);
+    if (this.#patterns + count > patternsMax) throw tooMany(`${patternsMax} patterns`);
+    const bytes = weighPatterns(patterns);
+    throwRefusal(holding.usage.findRefusal(caller().principal, 'filters', count));
     this.#patterns += count;
     holding.add('filters', count, bytes);
     end.listen(() => {
       this.#patterns -= count;
       holding.add('filters', -count, -bytes);
-      subscription.stop();
     });
+    // Hundreds of short messages can arrive in one turn, each with its cancellation.
+    if (count > patterns.length * promptAlternativesMax) await pause();
+    if (end.cancelled) return;
+    for (const pattern of patterns) caller().principal.requirePattern(pattern);
+    const subscription = this.#bus.subscribe(patterns, (event) => this.#deliver(id, event, end), {
+      onGap: () => this.#miss(id, undefined),
+      onDropped: (dropped) => this.#miss(id, dropped),
+    });
+    end.listen(() => subscription.stop());
     // One slow node must not cost the events of the others.
     await subscription.ready({ scope: 'cluster', timeoutMs: 3000 }).catch(() => this.#miss(id, undefined));
   }

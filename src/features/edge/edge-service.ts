@@ -1,4 +1,5 @@
 import type { CallContext, ServiceHandlers } from '../../cluster/rpc/service-types.js';
+import { tableLimits } from '../../cluster/table/machine/table-limits.js';
 import { onAbort } from '../../core/abort-listener.js';
 import type { CancelToken } from '../../core/cancel.js';
 import type { Clock } from '../../core/clock.js';
@@ -131,6 +132,7 @@ function followHandlers(
     },
     follow: async ({ stream, log, from: sequence, topics: patterns }, context) => {
       checkFollow(stream, context);
+      checkFollowedPatterns(patterns);
       const from = { kind: 'sequence', sequence } as const;
       const request = { stream, log, from, patterns, untilNow: false, tellsProgress: true };
       return chunksOf(await streams.hostOf(stream).read(request));
@@ -274,4 +276,11 @@ async function* planFor(
     unlisten();
     signal.removeEventListener('abort', end);
   }
+}
+
+/** The patterns come from the definition of a stream of the edge, which cannot be longer. */
+function checkFollowedPatterns(patterns: readonly string[] = []): void {
+  const { valueBytesMax: most } = tableLimits;
+  if (patterns.length <= most && patterns.reduce((sum, { length }) => sum + length, 0) <= most) return;
+  throw new ClusterError('too-large', `the patterns of a source may have ${most} characters`, { ran: false });
 }

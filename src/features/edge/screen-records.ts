@@ -3,7 +3,7 @@ import { withoutSystemHeaders } from '../../cluster/access/system-names.js';
 import { ByteWriter } from '../../core/bytes.js';
 import { ClusterError, errorText, withoutCode } from '../../core/errors.js';
 import { countSteps, type Sliced } from '../../core/time/slices.js';
-import { matchesSegments, parsePattern, topicToSegments } from '../../core/topic.js';
+import { matchesPattern, topicToSegments } from '../../core/topic.js';
 import type { LogBatch, RecordBatch } from '../../io/storage/log.js';
 import { hasRecords, RecordCursor } from '../../io/storage/machine/record-cursor.js';
 import { RecordWriter } from '../../io/storage/machine/record-writer.js';
@@ -94,7 +94,7 @@ class Screen {
   readonly #edge: Principal;
   readonly #decoders: ScreenDecoders;
   /** The patterns of the sources that do not begin with a wildcard. */
-  readonly #named: readonly (readonly string[])[];
+  readonly #named: readonly string[];
   readonly #verdicts = new Map<string, boolean>();
   readonly #cursor = new RecordCursor();
   readonly #heads = new RecordHeadReader();
@@ -102,10 +102,7 @@ class Screen {
   constructor(edge: Principal, sources: readonly StreamSource[], decoders: ScreenDecoders) {
     this.#decoders = decoders;
     this.#edge = edge;
-    this.#named = sources
-      .flatMap(({ topics = [] }) => topics.flatMap(parsePattern))
-      .map(({ segments }) => segments)
-      .filter(([first]) => first !== '*' && first !== '**');
+    this.#named = sources.flatMap(({ topics = [] }) => topics).filter((pattern) => !/^\/?[*+#{]/.test(pattern));
   }
 
   /** Decodes each value once, because only that shows that every reader can. Returns why some cannot be read, by their sequences. */
@@ -211,7 +208,7 @@ class Screen {
   #isNamed(topic: string): boolean {
     if (this.#named.length === 0) return false;
     const segments = topicToSegments(topic);
-    return this.#named.some((pattern) => matchesSegments(pattern, segments));
+    return this.#named.some((pattern) => matchesPattern(pattern, segments));
   }
 
   /** `undefined` if the head of the cursor's record can stay. Readers take one that cannot be read for damage. */

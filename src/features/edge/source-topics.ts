@@ -1,5 +1,5 @@
 import { ClusterError } from '../../core/errors.js';
-import { matchesSegments, parsePattern, topicToSegments } from '../../core/topic.js';
+import { matchesPattern, topicToSegments } from '../../core/topic.js';
 import { hasRecords, RecordCursor } from '../../io/storage/machine/record-cursor.js';
 import type { StreamSource } from '../../state/streams/api.js';
 import type { Transfer } from '../../state/streams/api/engine.js';
@@ -12,7 +12,7 @@ const knownMax = 10_000;
  */
 export function checkSourceTopics({ batches }: Transfer, target: string, sources: readonly StreamSource[]): void {
   if (sources.some(({ topics }) => topics === undefined)) return;
-  const patterns = sources.flatMap(({ topics = [] }) => topics.flatMap(parsePattern)).map(({ segments }) => segments);
+  const patterns = sources.flatMap(({ topics = [] }) => topics);
   const known = new Set<string>();
   const cursor = new RecordCursor();
   for (const batch of batches) {
@@ -26,7 +26,7 @@ export function checkSourceTopics({ batches }: Transfer, target: string, sources
       // A record without a topic reports a gap.
       if (topic === '' || known.has(topic)) continue;
       const segments = topicToSegments(topic);
-      if (!patterns.some((pattern) => matchesSegments(pattern, segments))) {
+      if (!patterns.some((pattern) => matchesPattern(pattern, segments))) {
         throw new ClusterError(
           'unauthorized',
           `stream ${target} does not collect ${topic.slice(0, 200)} from this edge`,

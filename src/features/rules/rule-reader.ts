@@ -1,7 +1,8 @@
+import { countPatterns, patternsAdvice, patternsMax, weighPatterns } from '../../cluster/access/pattern-size.js';
 import { expectedOf } from '../../config/faults.js';
 import { ClusterError } from '../../core/errors.js';
 import { joinSteps, type Sliced } from '../../core/time/slices.js';
-import { parsePattern, type TopicPattern } from '../../core/topic.js';
+import { countPatternSegments, measurePattern, parsePattern, type TopicPattern } from '../../core/topic.js';
 import type { RuleContext, RuleFunctions, RuleMessage, RuleStep, RuleSteps, RuleValue } from './api.js';
 import { type CaptureReader, createCaptureReader } from './rule-captures.js';
 import { type ExplainCondition, explainCondition } from './check/explain-condition.js';
@@ -20,7 +21,7 @@ import type { PlacedText, ReportFault, WallClock } from '../../expression/api.js
 import { PlanReader, type RuleMap, type RuleMemory, stateFields } from './fields/plan-reader.js';
 import { alarmTopic, stateKeyOf } from './state/alarm-topic.js';
 import { to } from './steps/to.js';
-import type { FieldScope, FileField } from './fields/file-field.js';
+import type { FileField } from './fields/file-field.js';
 import { LaterExpressions } from './fields/later-expressions.js';
 import { RuleWeight } from './fields/rule-weight.js';
 import { ruleFields } from './options.js';
@@ -77,6 +78,8 @@ const stepsPerSlice = 25;
 /** The heap of a rule without its expressions and names: a fixed part, and its tree of YAML. */
 const baseBytes = 10_000;
 const bytesPerCharacter = 50;
+/** A rule subscribes in a group, for which each pattern has a row of its own. */
+const bytesPerRow = 1000;
 
 /** Reads the rules of one file. */
 export class RuleReader {
@@ -112,8 +115,10 @@ export class RuleReader {
     const from = isTimed ? [] : readFrom(given.required('from'));
     const later = new LaterExpressions();
     const weight = new RuleWeight(rule.scope.secrets.heap, (expected, found) => rule.refuse(expected, found));
-    const scope = { ...this.#createScope(rule, from, isTimed, later), weight };
-    weight.addPatterns(from.map(({ text }) => text));
+    const written = this.#admitPatterns(rule, from, weight);
+    if (written === undefined) return undefined;
+    const patterns = written.flatMap((text) => parsePattern(text));
+    const scope = { expressions: this.#createCompiler(from, patterns, isTimed, later), patterns: written, weight };
     // A step of the program wins over a newer field of the same name.
     const planned = given.map((one, of) =>
       stateFields.includes(of) && Object.hasOwn(steps, of) ? undefined : one.with(scope),
@@ -134,19 +139,19 @@ export class RuleReader {
     if (!weight.add(baseBytes + bytesPerCharacter * textOf(rule).length + later.heapBytes)) return undefined;
     yield* later.finish();
     const memory = reader.finish(name);
-    const read = { node: rule.node, patterns: scope.patterns, plan: memory.plan };
+    const read = { node: rule.node, patterns, plan: memory.plan };
     return {
       ...memory,
       name,
       file,
       from: from.map(({ text }) => text),
       placement: fields.get('placement'),
-      key: key ?? (hasEach ? stateKeyOf : undefined),
+      key: key ?? usualKeyOf(hasEach),
       filters: budget === undefined ? filters : filters.map((create) => meterFilter(create, budget)),
       budget,
       meter,
       mayWait: outlastsOutputs(flow) || unplanned.some((one) => isUsed(one, field) && waitOfStep(one.step) !== 'none'),
-      capturesOf: createCaptureReader(scope.patterns),
+      capturesOf: createCaptureReader(patterns),
       buildActions: (context, fail, pacer) =>
         buildFlow(pacer && meter ? paceFlow(running, pacer, meter) : running, context, fail),
       heapBytes: weight.bytes,
@@ -175,50 +180,45 @@ export class RuleReader {
     return text;
   }
 
-  /** A few characters with alternatives can be hundreds of patterns. */
-  #readPatterns(from: readonly PlacedText[], segmentsMax: number): readonly TopicPattern[] {
-    const all: TopicPattern[] = [];
+  /** The valid patterns; `undefined` if they are too large. A few characters with alternatives can be hundreds of patterns. */
+  #admitPatterns(rule: FileField, from: readonly PlacedText[], weight: RuleWeight): readonly string[] | undefined {
+    const valid = from.filter((placed) => this.#isPattern(placed));
     let segments = 0;
-    for (const placed of from) {
-      const patterns = this.#parse(placed);
-      segments += patterns.length * (patterns[0]?.segments.length ?? 0);
-      if (segments > segmentsMax) {
-        const expected = `patterns with at most ${segmentsMax} segments, with all alternatives; use wildcards`;
-        this.#deps.report(placed.place(0), expected, `${segments} or more`);
-        return [];
-      }
-      all.push(...patterns);
+    for (const placed of rule.scope.secrets.reach === undefined ? [] : valid) {
+      segments += countPatternSegments(placed.text);
+      if (segments <= tenantSegmentsMax) continue;
+      const expected = `patterns with at most ${tenantSegmentsMax} segments, with all alternatives; use wildcards`;
+      this.#deps.report(placed.place(0), expected, `${segments} or more`);
+      return undefined;
     }
-    return all;
+    const written = valid.map(({ text }) => text);
+    return takeRoom(rule, weight, written) ? written : undefined;
   }
 
-  #parse(placed: PlacedText): readonly TopicPattern[] {
+  #isPattern(placed: PlacedText): boolean {
     try {
-      return parsePattern(placed.text);
+      measurePattern(placed.text);
+      return true;
     } catch (error) {
       // The parser throws for callers. Here the pattern is a fault of the file.
       const found = error instanceof ClusterError ? error.message.replace(/^\[[\w-]+\] /, '') : String(error);
       this.#deps.report(placed.place(0), 'a topic pattern', found);
-      return [];
+      return false;
     }
   }
 
-  #createScope(
-    rule: FileField,
+  #createCompiler(
     from: readonly PlacedText[],
+    patterns: readonly TopicPattern[],
     isTimed: boolean,
     later: LaterExpressions,
-  ): Pick<FieldScope, 'expressions' | 'patterns'> {
-    const patterns = this.#readPatterns(from, rule.scope.secrets.reach === undefined ? Infinity : tenantSegmentsMax);
+  ): ExpressionCompiler {
     const { report, clock, functions, warn, tenant } = this.#deps;
     const budget = tenant === undefined ? undefined : Budget.of(clock, tenant);
     const meter = tenant === undefined ? new WorkMeter(this.#deps.expressionStepsMax) : undefined;
     // Without a correct pattern the names are unknown. Expressions then accept every name, because more faults would only hide the first one.
     const captures = patterns.length === 0 && !isTimed ? undefined : this.#readCaptures(patterns, from);
-    return {
-      expressions: new ExpressionCompiler({ captures, functions, clock, warn, budget, meter, later }, report),
-      patterns,
-    };
+    return new ExpressionCompiler({ captures, functions, clock, warn, budget, meter, later }, report);
   }
 
   /** The names that every pattern captures. */
@@ -232,6 +232,20 @@ export class RuleReader {
     }
     return names.filter((name) => !taken.includes(name));
   }
+}
+
+/** Counts the patterns before they are expanded. Returns false if they are too many, which it reports. */
+function takeRoom(rule: FileField, weight: RuleWeight, patterns: readonly string[]): boolean {
+  const count = countPatterns(patterns);
+  if (rule.scope.secrets.reach === undefined || count <= patternsMax) {
+    return weight.add(weighPatterns(patterns) + count * bytesPerRow);
+  }
+  rule.refuse(patternsAdvice, String(count));
+  return false;
+}
+
+function usualKeyOf(hasEach: boolean): RuleValue<string> | undefined {
+  return hasEach ? stateKeyOf : undefined;
 }
 
 function toText(valueOf: RuleValue | undefined): RuleValue<string> | undefined {

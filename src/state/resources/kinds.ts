@@ -17,6 +17,7 @@ import { namesVariables } from './stored-resource.js';
 import { findConfigFault } from './resource-checker.js';
 import { AccountAccess } from '../../cluster/access/account-access.js';
 import { type Tenant, tenantFields } from '../../cluster/access/tenant.js';
+import { createYield } from '../../core/time/turns.js';
 import { optionError } from '../../core/option-checks.js';
 import {
   findTenant,
@@ -48,13 +49,16 @@ export function createKinds(
     access.set(user, toAccess(user, given, roles));
     accounts.set(user, given);
   };
-  const setRole = (name: string, rights: Role | undefined): void => {
+  const setRole = async (name: string, rights: Role | undefined): Promise<void> => {
     if (rights === undefined) roles.delete(name);
     else roles.set(name, rights);
     // Outside of its tenant, such a role would have its rights in the whole cluster.
     if (findTenant(name) === undefined) access.setRole(name, rights);
+    const pause = createYield(host.parts.clock);
     for (const [user, given] of accounts) {
-      if (given.roles?.includes(name)) access.set(user, toAccess(user, given, roles));
+      if (given.roles?.includes(name) !== true) continue;
+      access.set(user, toAccess(user, given, roles));
+      await pause();
     }
   };
   const account: ResourceKind = {
@@ -86,15 +90,14 @@ export function createKinds(
   const role: ResourceKind = {
     stage: 'settings',
     check: checkRole,
-    start: (first) => {
-      const update = (document: ResourceDocument): void => setRole(first.name, readDocument(roleFields, document));
-      update(first);
+    start: async (first) => {
+      const update = (document: ResourceDocument): Promise<void> =>
+        setRole(first.name, readDocument(roleFields, document));
+      await update(first);
       return {
         update,
         // A lost right ends the stored sessions of an account, and a node that stops takes no right away.
-        stop: (reason) => {
-          if (reason !== 'node-stops') setRole(first.name, undefined);
-        },
+        stop: (reason) => (reason === 'node-stops' ? undefined : setRole(first.name, undefined)),
       };
     },
   };

@@ -1,3 +1,5 @@
+import { limitPatterns } from '../../cluster/access/pattern-size.js';
+import { toClusterPatterns } from '../../cluster/access/tenant-bus.js';
 import { ClusterError, readField } from '../../core/errors.js';
 import type { DocumentKind, ResourceDocument, ResourceKind } from '../../host/resource-kind.js';
 import { checkDefinition, checkStreamName } from './definition.js';
@@ -5,6 +7,7 @@ import type { FeatureHost, FeatureRef } from '../../host/feature.js';
 import { readDocument } from '../../config/read.js';
 import type { NodeStreams } from './node-streams.js';
 import { streamFields, type StreamSettings } from './options.js';
+import { checkTenantRoom } from './room/tenant-room.js';
 import { checkTenantPatterns, checkTenantStream, checkTenantStreamCount, toClusterStream } from './tenant-calls.js';
 
 const streamsRef: FeatureRef<{ readonly streams: NodeStreams }, unknown> = { name: 'streams' };
@@ -36,8 +39,12 @@ function createStreamKind(host: FeatureHost): ResourceKind {
       checkStream(document);
       const { name, tenant, isDraft } = document;
       if (tenant === undefined || isDraft !== true) return;
-      checkTenantPatterns(readDocument(streamFields, document).topics);
-      checkTenantStreamCount(name, tenant, (await host.use(streamsRef)).streams.parts.directory.names());
+      const { topics = [] } = readDocument(streamFields, document);
+      checkTenantPatterns(topics);
+      limitPatterns(topics);
+      const { directory, heapLimitBytes = Infinity } = (await host.use(streamsRef)).streams.parts;
+      checkTenantStreamCount(name, tenant, directory.names());
+      checkTenantRoom(directory, { name, topics: toClusterPatterns(tenant, topics) }, heapLimitBytes);
     },
     start: async (document) => {
       await define(document);

@@ -1,4 +1,4 @@
-import { countPatternSegments } from '../../core/topic.js';
+import { measurePattern } from '../../core/topic.js';
 import type { Given } from '../../config/field.js';
 import {
   boolean,
@@ -19,7 +19,7 @@ import { retry } from '../../config/retry-field.js';
 export const streamName = { pattern: /^\w[\w.-]{0,99}$/, expected: '1 to 100 letters, digits, ".", "_" or "-"' };
 
 const pattern = converted(text({ expected: 'a pattern, such as /device/**' }), (given) => {
-  countPatternSegments(given);
+  measurePattern(given);
   return given;
 });
 const patterns = list(pattern, { expected: 'a list of patterns, such as ["/device/**"]' });

@@ -1,3 +1,4 @@
+import { limitPatterns, patternsMax } from '../../cluster/access/pattern-size.js';
 import { call, defineService, stream } from '../../cluster/rpc/contract.js';
 import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
 import { ClusterError, readField } from '../../core/errors.js';
@@ -66,14 +67,14 @@ export function streamAccessHandlers(streams: Streams): ServiceHandlers<typeof s
   };
 }
 
-const patternsMax = 1000;
-
-/** Throws `too-large` if a definition or a query from outside has too many patterns and sources. Stored definitions have no such limit. */
+/** Throws `too-large` if a definition or a query from outside has too many patterns and sources, and `invalid-topic`. Stored definitions have no such limit. */
 export function checkPatternCount(given: unknown): void {
   const sources = listIn(given, 'sources');
   const own = listIn(given, 'topics').length + sources.length;
   const count = own > patternsMax ? own : sources.reduce((sum: number, one) => sum + listIn(one, 'topics').length, own);
   if (count > patternsMax) throw new ClusterError('too-large', `give at most ${patternsMax} patterns and sources`);
+  const patterns = [given, ...sources].flatMap((one) => [readField(one, 'topics')].flat());
+  limitPatterns(patterns.filter((pattern) => typeof pattern === 'string'));
 }
 
 function listIn(value: unknown, name: string): readonly unknown[] {

@@ -1,4 +1,4 @@
-import { matchesSegments, parsePattern, topicToSegments } from '../../core/topic.js';
+import { matchesPattern, measurePattern, topicToSegments } from '../../core/topic.js';
 import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
 import type { NewestPerTopic } from './reading/newest-per-topic.js';
 import type { LogBatch, RecordBatch } from '../../io/storage/log.js';
@@ -8,7 +8,7 @@ const topicsMax = 10_000;
 
 /** Chooses the records of some patterns, and of those only the newest of each topic if the stream keeps no others. */
 export class TopicFilter {
-  readonly #patterns: readonly (readonly string[])[];
+  readonly #patterns: readonly string[];
   readonly #newest: NewestPerTopic | undefined;
   readonly #cursor = new RecordCursor();
   readonly #known = new Map<string, boolean>();
@@ -16,7 +16,8 @@ export class TopicFilter {
   /** Throws `invalid-topic`. */
   constructor(patterns: readonly string[], newest?: NewestPerTopic) {
     this.#newest = newest;
-    this.#patterns = patterns.flatMap(parsePattern).map(({ segments }) => segments);
+    for (const pattern of patterns) measurePattern(pattern);
+    this.#patterns = [...patterns];
   }
 
   matches(topic: string, sequence: number): boolean {
@@ -28,7 +29,7 @@ export class TopicFilter {
     const known = this.#known.get(topic);
     if (known !== undefined) return known;
     const segments = topicToSegments(topic);
-    const isMatch = this.#patterns.some((pattern) => matchesSegments(pattern, segments));
+    const isMatch = this.#patterns.some((pattern) => matchesPattern(pattern, segments));
     if (this.#known.size >= topicsMax) this.#known.clear();
     this.#known.set(topic, isMatch);
     return isMatch;

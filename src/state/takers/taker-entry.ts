@@ -1,5 +1,5 @@
 import { readField } from '../../core/errors.js';
-import { parsePattern } from '../../core/topic.js';
+import { measurePattern } from '../../core/topic.js';
 import { nameToPath } from '../registry/api/registry-checks.js';
 import type { Taker, TakerRole } from './api.js';
 
@@ -51,7 +51,7 @@ export function entryToText({ kind, name, patterns, group, node, roles, isPlain,
 export function textToEntry(text: string): TakerEntry {
   const entry: unknown = JSON.parse(text);
   if (!isEntry(entry)) throw new TypeError('it is no stream, bridge or rule with patterns');
-  for (const pattern of entry.patterns) parsePattern(pattern);
+  for (const pattern of entry.patterns) measurePattern(pattern);
   return entry;
 }
 

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import type { IConnectPacket } from 'mqtt-packet';
+import type { HeapReading } from '../../../src/cluster/access/heap-guard.js';
 import type { ConsoleApp } from '../../../src/console/console-app.js';
 import type { Answer } from '../../../src/console/http-message.js';
 import { openConsole } from '../../../src/console/open-console.js';
@@ -34,8 +35,13 @@ export class TenantSite {
   readonly #app: ConsoleApp;
 
   /** Each of the `others` has a broker too. */
-  static async start(options: NodeOptions = {}, others: readonly string[] = []): Promise<TenantSite> {
+  static async start(
+    options: NodeOptions = {},
+    others: readonly string[] = [],
+    heap?: HeapReading,
+  ): Promise<TenantSite> {
     const plant = new Plant(1, ['a', 'b', 'c']);
+    if (heap !== undefined) plant.readHeap = () => heap;
     const node = await plant.add('a', { data: 'data', ...options });
     for (const name of others) await plant.add(name, { data: 'data', ...options });
     await plant.pass(1000);

@@ -69,7 +69,7 @@ describe('the room for compiled rules', () => {
 
   it('counts each alternative of its patterns', () => {
     const compile = (segment: string): string =>
-      compileWithin(600_000, `name: r\nfrom: ${`/${segment}`.repeat(4)}${'/x'.repeat(20)}\nto: /out\n`).kind;
+      compileWithin(600_000, `name: r\nfrom: ${`/${segment}`.repeat(4)}${'/x'.repeat(19)}/*\nto: /out\n`).kind;
     deepEqual([compile('a'), compile('a,b,c,d')], ['rules', 'faulty']);
   });
 

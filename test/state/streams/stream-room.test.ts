@@ -47,7 +47,7 @@ describe('the streams of a node', () => {
 
   it('count with the segments of their patterns', async () => {
     const { define } = await start(['a']);
-    assert.equal(await define('deep', { topics: [`/a,b,c,d/a,b,c,d/a,b${'/x'.repeat(25)}`] }), 'overloaded');
+    assert.equal(await define('deep', { topics: [`/a,b,c,d/a,b,c,d/a,b${'/x'.repeat(24)}/*`] }), 'overloaded');
   });
 
   it('share the room with the program and with the copies of other nodes', async () => {

@@ -4,7 +4,7 @@ import { reportTopic } from '../api/device-topic.js';
 import { ClusterError, readField } from '../../../core/errors.js';
 import { checkOptionNames, optionError } from '../../../core/option-checks.js';
 import { findTenant, toOwnName } from '../../../core/tenant-names.js';
-import { matchesSegments, parsePattern, topicToSegments } from '../../../core/topic.js';
+import { matchesPattern, topicToSegments } from '../../../core/topic.js';
 import { hasFields } from '../../../core/value-paths.js';
 import type { DeviceHistoryOptions, DevicePoint, DeviceStatus, ReadDeviceHistory } from '../api.js';
 import type { StreamInfo, Streams } from '../../../state/streams/api.js';
@@ -135,7 +135,7 @@ async function listRecording(streams: Streams, topic: string): Promise<readonly 
   const segments = topicToSegments(topic);
   return (await streams.list()).filter(
     ({ name, definition: { topics = [] } }) =>
-      !isHistoryStream(name) && topics.flatMap(parsePattern).some((one) => matchesSegments(one.segments, segments)),
+      !isHistoryStream(name) && topics.some((one) => matchesPattern(one, segments)),
   );
 }
 

@@ -25,7 +25,7 @@ export function findRuleDoubts(rule: ReadRule): string[] {
 /** An id is unique only within its product. */
 function findSharedKey(rule: ReadRule): string[] {
   const each = findChild(rule.node, 'each');
-  const sources = rule.patterns.filter(({ segments }) => segments[0] === 'device');
+  const sources = rule.patterns.filter(({ text }) => /^\/device(?:\/|$)/.test(text));
   const products = new Set(sources.map(({ segments }) => segments[1]));
   if (each === undefined || !rule.hasKeys || !(products.has('*') || products.has('**'))) return [];
   const names = new Set<string>();

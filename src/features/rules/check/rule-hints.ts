@@ -1,4 +1,4 @@
-import { matchesSegments, parsePattern, topicToSegments } from '../../../core/topic.js';
+import { matchesPattern, topicToSegments } from '../../../core/topic.js';
 
 /** Says why a rule may have done nothing so far. `topics` are some that were published. */
 export function findHint(
@@ -27,29 +27,39 @@ function explainSilence(from: readonly string[], topics: readonly string[]): str
   if (from.some((text) => text !== text.normalize())) {
     return '; an accent in it is a separate character: type the topic again';
   }
-  const patterns = from.flatMap((text) => parsePattern(text)).map(({ segments }) => segments);
+  const patterns = from.map((text) => text.replaceAll(/^\/|\/$/g, ''));
   for (const [why, isNear] of nearMisses) {
-    const topic = topics.find((one) => patterns.some((pattern) => isNear(pattern, topicToSegments(one))));
+    const topic = topics.find((one) => isNear(patterns, topicToSegments(one)));
     if (topic !== undefined) return `; but one came on ${topic}, ${why}`;
   }
   return '; scalebus top shows the topics in use';
 }
 
-type Segments = readonly string[];
+type Texts = readonly string[];
 
-const nearMisses: readonly (readonly [string, (pattern: Segments, topic: Segments) => boolean])[] = [
+const nearMisses: readonly (readonly [string, (patterns: Texts, topic: Texts) => boolean])[] = [
   [
     'which differs in letter case or in the form of an accent',
-    (pattern, topic) => matchesSegments(fold(pattern), fold(topic)),
+    (patterns, topic) => matchesSome(patterns.map(fold), topic.map(fold)),
   ],
-  ['which begins with /mqtt', (pattern, topic) => matchesSegments(['mqtt', ...pattern], topic)],
-  ['which is longer: end the pattern with /**', (pattern, topic) => matchesSegments([...pattern, '**'], topic)],
+  ['which begins with /mqtt', (patterns, [first, ...rest]) => first === 'mqtt' && matchesSome(patterns, rest)],
+  [
+    'which is longer: end the pattern with /**',
+    (patterns, topic) => patterns.some((pattern) => matchesPattern(`${pattern}/**`, topic)),
+  ],
   [
     'which differs in one segment',
-    (pattern, topic) => pattern.some((_, at) => matchesSegments(pattern.with(at, '*'), topic)),
+    (patterns, topic) =>
+      patterns.some((pattern) =>
+        pattern.split('/').some((_, at, all) => matchesPattern(all.with(at, '*').join('/'), topic)),
+      ),
   ],
 ];
 
-function fold(segments: Segments): Segments {
-  return segments.map((segment) => segment.normalize().toLowerCase());
+function matchesSome(patterns: Texts, topic: Texts): boolean {
+  return patterns.some((pattern) => matchesPattern(pattern, topic));
+}
+
+function fold(text: string): string {
+  return text.normalize().toLowerCase();
 }

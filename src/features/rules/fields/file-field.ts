@@ -14,7 +14,7 @@ import { readValue } from '../../../config/read.js';
 import { findMeant, findSpelling, suggestName } from '../../../config/similar-names.js';
 import { durationToText } from '../../../config/units.js';
 import type { YamlDocument } from '../../../config/yaml.js';
-import { matchesSegments, type TopicPattern, topicToSegments } from '../../../core/topic.js';
+import { matchesPattern, topicToSegments } from '../../../core/topic.js';
 import type { PlacedText, ReportFault, TextPlace } from '../../../expression/api.js';
 import type { ExpressionCompiler } from '../../../expression/expression-compiler.js';
 import { TemplateCompiler } from '../../../expression/template-compiler.js';
@@ -46,8 +46,8 @@ export interface FieldScope {
   readonly document: YamlDocument;
   readonly report: ReportFault;
   readonly expressions: ExpressionCompiler;
-  /** The topics that the rule subscribes to. */
-  readonly patterns: readonly TopicPattern[];
+  /** The valid patterns of `from`, as they were written. */
+  readonly patterns: readonly string[];
   readonly secrets: SecretSource;
   readonly weight?: RuleWeight;
 }
@@ -283,7 +283,7 @@ export class FileField implements RuleField {
     const topic = this.templates.compileTopic(placed);
     if (topic === undefined || text.includes('{')) return topic;
     const segments = topicToSegments(text.startsWith('/') ? text : `/${text}`);
-    if (patterns.some((pattern) => matchesSegments(pattern.segments, segments))) {
+    if (patterns.some((pattern) => matchesPattern(pattern, segments))) {
       this.scope.report(placed.place(0), 'a topic that the rule does not listen to itself', text);
     }
     return topic;

@@ -1,3 +1,4 @@
+import { findFilterCost } from '../../../cluster/access/machine/quotas.js';
 import { expectedOf } from '../../../config/faults.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { RuleValue } from '../api.js';
@@ -62,7 +63,7 @@ function readJoin(name: string, field: FileField, watched: readonly string[]): J
     const pattern = source
       .replaceAll(/\{[^{}]*\}/g, '*')
       .replaceAll(/[^/]+/g, (segment) => (segment.includes('*') ? '*' : segment));
-    field.scope.weight?.addPatterns([pattern]);
+    field.scope.weight?.add(findFilterCost(pattern));
     const keyOf: RuleValue<string> = source.startsWith('/') ? topicOf : (message) => `/${topicOf(message)}`;
     return { name, kind, source: pattern, keyOf, isWatched: false };
   }

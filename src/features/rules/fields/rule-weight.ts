@@ -1,6 +1,3 @@
-import { findFilterCost } from '../../../cluster/access/machine/quotas.js';
-import { topicAlternativesMax } from '../../../core/limits.js';
-
 /** Heap from which one rule takes its share, or several at once. */
 export interface HeapPool {
   freeBytes: number;
@@ -44,14 +41,6 @@ export class RuleWeight {
   constructor(share: HeapShare | undefined, refuse: Refuse) {
     this.#share = share;
     this.#refuse = refuse;
-  }
-
-  /** Adds patterns that the rule subscribes to. The bus keeps each of their alternatives. */
-  addPatterns(texts: readonly string[]): void {
-    for (const text of texts) {
-      const count = text.split('/').reduce((product, segment) => product * segment.split(',').length, 1);
-      this.add(Math.min(count, topicAlternativesMax) * findFilterCost(text));
-    }
   }
 
   /** Returns false once the rule is too large, which it reports the first time. */

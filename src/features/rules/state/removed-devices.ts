@@ -1,5 +1,5 @@
 import {
-  matchesSegments,
+  matchesPattern,
   parsePattern,
   segmentToText,
   type TopicPattern,
@@ -25,17 +25,24 @@ export class RemovedDevices {
   /** The topics of the removals that concern the rule. */
   readonly topics: readonly string[];
   readonly #rule: CompiledRule;
-  readonly #patterns: readonly TopicPattern[];
-  readonly #onDevices: readonly TopicPattern[];
+  /** The patterns below `/device` by `product/id`, where each may be `*`. */
+  readonly #byDevice = new Map<string, TopicPattern[]>();
+  readonly #patternCount: number;
 
   constructor(rule: CompiledRule) {
     this.#rule = rule;
-    this.#patterns = rule.from.flatMap((text) => parsePattern(text));
+    const patterns = rule.plan.alarm === undefined ? [] : rule.from.flatMap((text) => parsePattern(text));
+    this.#patternCount = patterns.length;
     // A rule that names the removal has its own use for it.
-    const isNamed = this.#patterns.some(({ segments }) => segments.at(-1) === removal);
-    this.#onDevices =
-      rule.plan.alarm === undefined || isNamed ? [] : this.#patterns.filter(({ segments }) => segments[0] === 'device');
-    this.topics = [...new Set(this.#onDevices.map((pattern) => `/${deviceOf(pattern).join('/')}/${removal}`))];
+    const isNamed = patterns.some(({ text }) => text.endsWith(`/${removal}`));
+    for (const pattern of isNamed ? [] : patterns) {
+      const name = findDeviceName(pattern);
+      if (name === undefined) continue;
+      const known = this.#byDevice.get(name) ?? [];
+      known.push(pattern);
+      this.#byDevice.set(name, known);
+    }
+    this.topics = Array.from(this.#byDevice.keys(), (name) => `/device/${name}/${removal}`);
   }
 
   /** True for a removal that the rule also gets as an event. */
@@ -43,18 +50,21 @@ export class RemovedDevices {
     if (this.topics.length === 0 || !topic.endsWith(removal)) return false;
     const given = topicToSegments(topic);
     const isRemoval = given.length === 4 && given[0] === 'device' && given[3] === removal;
-    return isRemoval && this.#patterns.some(({ segments }) => matchesSegments(segments, given));
+    return isRemoval && this.#rule.from.some((pattern) => matchesPattern(pattern, given));
   }
 
   /** The keys that belong to the device of a removal alone. */
   findKeys(topic: string): readonly string[] {
     const device = topicToSegments(topic).slice(0, 3);
     const [, product = '', id = ''] = device.map((segment) => segmentToText(segment));
-    const own = this.#onDevices.filter((pattern) => matchesSegments(deviceOf(pattern), device));
+    const [, ofProduct, ofId] = device;
+    const name = `${ofProduct}/${ofId}`;
     if (this.#rule.each === undefined) {
-      const isOnly = this.#patterns.every((pattern) => own.includes(pattern) && !deviceOf(pattern).includes('*'));
+      const isOnly = !name.includes('*') && this.#byDevice.get(name)?.length === this.#patternCount;
       return isOnly ? [singleKey] : [];
     }
+    const names = new Set([name, `${ofProduct}/*`, `*/${ofId}`, '*/*']);
+    const own = [...names].flatMap((one) => this.#byDevice.get(one) ?? []);
     const keys = own.flatMap((pattern) => {
       const key = this.#keyOf(pattern, product, id);
       const hasId = key !== undefined && (key.includes(id) || key.includes(topicSegment(id)));
@@ -76,10 +86,10 @@ export class RemovedDevices {
 
   /** The device of a key without an event, as after a window. The key must be `product/id`, or the id if the rule names one product. */
   findDeviceOfKey(key: string): Omit<RemovedDevice, 'topic'> | undefined {
-    const named = this.#onDevices.map((pattern) => deviceOf(pattern));
+    const named = Array.from(this.#byDevice.keys(), (name) => name.split('/'));
     const [, before = '*', behind = ''] = /^([^/]+)\/(.+)$/s.exec(key) ?? [];
     const candidates = [
-      ...named.map(([, product = '*', id = '*']) => `${product}/${id === '*' ? topicSegment(key) : id}`),
+      ...named.map(([product = '*', id = '*']) => `${product}/${id === '*' ? topicSegment(key) : id}`),
       `${before === '*' ? before : topicSegment(before)}/${topicSegment(behind)}`,
     ];
     const found = [...new Set(candidates)].filter((name) => this.findKeys(`/device/${name}/${removal}`).includes(key));
@@ -110,8 +120,9 @@ export function isOfOtherProduct({ cause }: KeyState, removalTopic: string): boo
   return root === 'device' && causeId === id && causeProduct !== product;
 }
 
-/** The first three segments, with `*` for each product or device. */
-function deviceOf({ segments }: TopicPattern): readonly string[] {
-  const [, product = '*', device = '*'] = segments;
-  return ['device', product === '**' ? '*' : product, product === '**' || device === '**' ? '*' : device];
+/** `product/id` of a pattern below `/device`, with `*` for each product or device. */
+function findDeviceName({ text }: TopicPattern): string | undefined {
+  const [, root, product = '*', device = '*'] = text.split('/', 4);
+  if (root !== 'device') return undefined;
+  return product === '**' ? '*/*' : `${product}/${device === '**' ? '*' : device}`;
 }

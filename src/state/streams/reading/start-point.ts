@@ -1,5 +1,5 @@
 import { checkObject, optionError } from '../../../core/option-checks.js';
-import { parsePattern } from '../../../core/topic.js';
+import { measurePattern } from '../../../core/topic.js';
 import type { ReadOptions } from '../api.js';
 
 /** Where reading begins, in a form that can be sent. */
@@ -31,6 +31,6 @@ export function toStartPoint(from: NonNullable<ReadOptions['from']>): StartPoint
 export function toPatterns(topics: ReadOptions['topics']): readonly string[] | undefined {
   if (topics === undefined) return undefined;
   const patterns = typeof topics === 'string' ? [topics] : topics;
-  for (const pattern of patterns) parsePattern(pattern);
+  for (const pattern of patterns) measurePattern(pattern);
   return patterns;
 }

@@ -1,16 +1,16 @@
 import { findHeapShares, nearShare } from '../../../cluster/access/heap-guard.js';
-import { findFilterCost } from '../../../cluster/access/machine/quotas.js';
+import { countPatterns, weighPatterns } from '../../../cluster/access/pattern-size.js';
 import { tableLimits } from '../../../cluster/table/machine/table-limits.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { Unlisten } from '../../../core/listeners.js';
-import { parsePattern } from '../../../core/topic.js';
 import type { StreamDefinition } from '../api.js';
 import type { LocalStreamsParts } from '../stream-context.js';
 import { countPlaceBytes } from '../stream-directory.js';
+import { checkTenantRoom } from './tenant-room.js';
 
 type RoomParts = Pick<LocalStreamsParts, 'self' | 'directory' | 'clock' | 'readHeap'>;
 
-/** Rough bytes of the heap. Of a stream that lives elsewhere, a node keeps only the definition. */
+/** Rough bytes of the heap. Of a stream that lives elsewhere, a node keeps only the definition and the routes. */
 const costs = { stream: 24_576, known: 2048, pattern: 500, source: 16_384, edgeSource: 200 };
 /** The row of a stream with copies also names their nodes. */
 const copyNamesBytes = 512;
@@ -34,6 +34,8 @@ export class StreamRoom {
     this.#checkLength(name, definition);
     const heap = this.#parts.readHeap?.();
     if (heap === undefined) return store();
+    // The documents of one `apply` were checked before the first of them was stored.
+    checkTenantRoom(this.#parts.directory, { name, topics: definition.topics ?? [] }, heap.limitBytes);
     this.#unlisten ??= this.#follow();
     const more = Math.max(0, weigh(definition, true) - (this.#weights.get(name) ?? 0));
     if (more > 0 && findHeapShares(heap, { all: this.#bytes + more, stored: 0, left: 0 }).used >= nearShare) {
@@ -84,11 +86,9 @@ export class StreamRoom {
 
 /** A copy weighs as much as its home, which it may become. */
 function weigh({ topics = [], sources = [] }: StreamDefinition, isHere: boolean): number {
-  let bytes = isHere ? costs.stream : costs.known;
-  for (const topic of [...topics, ...sources.flatMap((source) => source.topics ?? [])]) {
-    const patternBytes = costs.pattern + topic.length;
-    bytes += isHere ? parsePattern(topic).length * Math.max(patternBytes, findFilterCost(topic)) : patternBytes;
-  }
+  let bytes = isHere ? costs.stream + weighPatterns(topics) : costs.known + costs.pattern * countPatterns(topics);
+  // The patterns of sources are not expanded.
+  for (const topic of sources.flatMap((source) => source.topics ?? [])) bytes += costs.pattern + topic.length;
   for (const { edge } of sources) bytes += isHere && edge === undefined ? costs.source : costs.edgeSource;
   return bytes;
 }

@@ -1,0 +1,42 @@
+import { weighPatterns } from '../../../cluster/access/pattern-size.js';
+import { ClusterError } from '../../../core/errors.js';
+import { findTenant } from '../../../core/tenant-names.js';
+import type { StreamDefinition } from '../api.js';
+import type { StreamDirectory } from '../stream-directory.js';
+
+/** The part of the heap limit for the patterns of one tenant's streams. */
+const tenantShare = 1 / 16;
+
+const weights = new WeakMap<StreamDefinition, number>();
+
+/** A stream with the patterns that it shall have. */
+interface WantedStream {
+  readonly name: string;
+  readonly topics: readonly string[];
+}
+
+/**
+ * Throws `too-large` if the patterns of a tenant's streams would pass their share of the heap. Those of all nodes count, because each node routes
+ * by them. A stream may always keep its size.
+ */
+export function checkTenantRoom(directory: StreamDirectory, { name, topics }: WantedStream, limitBytes: number): void {
+  const tenant = findTenant(name);
+  if (tenant === undefined) return;
+  let bytes = weighPatterns(topics);
+  if (bytes <= weighStream(directory, name)) return;
+  for (const other of directory.names()) {
+    if (other !== name && findTenant(other) === tenant) bytes += weighStream(directory, other);
+  }
+  if (bytes <= limitBytes * tenantShare) return;
+  const [most, needed] = [limitBytes * tenantShare, bytes].map((one) => Math.round(one / 1000));
+  const text = `topics: the patterns of the streams of a tenant may take ${most} kB of the heap, and would take ${needed} kB`;
+  throw new ClusterError('too-large', `${text}: use wildcards for alternatives, or remove streams`, { ran: false });
+}
+
+function weighStream(directory: StreamDirectory, name: string): number {
+  const definition = directory.find(name)?.definition;
+  if (definition === undefined) return 0;
+  const bytes = weights.get(definition) ?? weighPatterns(definition.topics ?? []);
+  weights.set(definition, bytes);
+  return bytes;
+}
