@@ -85,6 +85,7 @@ function createOwnNode({ name, data, key, hasProgram, seeds }: SitePlan): Cluste
     registry: seeds.length === 0,
     data,
     logger: false,
+    resources: { expressionStepsMax: 2_000_000 },
     accounts,
     ...(hasProgram && { authenticate: async () => ({ account: 'admin' }) }),
   });

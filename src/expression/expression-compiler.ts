@@ -165,7 +165,7 @@ export class ExpressionCompiler {
     const full =
       meter === undefined
         ? runInLibrary(text, run, clock)
-        : runCounted({ environment, functions, text, stepsMax: meter.stepsMax }, run, clock, meter);
+        : runCounted({ environment, functions, text, meter }, run, clock, meter);
     if (fast === undefined) return full;
     return (message) => {
       const result = fast(message);

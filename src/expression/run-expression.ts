@@ -60,7 +60,7 @@ export function runCounted(expression: SlicedExpression, run: Run, clock: WallCl
 function* finishInSlices(expression: SlicedExpression, message: RuleMessage, clock: WallClock): Sliced<() => unknown> {
   const evaluation = new SlicedEvaluation(expression);
   try {
-    const value = yield* runInSlices(expression.text, evaluation, message, clock);
+    const value = yield* runInSlices(expression, evaluation, message, clock);
     return () => value;
   } catch (error) {
     return () => {
@@ -71,7 +71,7 @@ function* finishInSlices(expression: SlicedExpression, message: RuleMessage, clo
 
 /** Like `runInLibrary`. */
 function* runInSlices(
-  text: string,
+  { text, meter }: SlicedExpression,
   evaluation: SlicedEvaluation,
   message: RuleMessage,
   clock: WallClock,
@@ -87,7 +87,9 @@ function* runInSlices(
     return yield* evaluate(message);
   } catch (error) {
     yield;
-    const maySearch = evaluation.refusal === undefined && countSearch(message, evaluation.room) <= evaluation.room;
+    const isLong = evaluation.refusal === undefined && countSearch(message, evaluation.room) > evaluation.room;
+    if (isLong && !meter.isHard) meter.warn?.();
+    const maySearch = evaluation.refusal === undefined && !(isLong && meter.isHard);
     yield;
     const readable = maySearch ? toReadableMessage(message) : message;
     if (readable === message) throw toFailure(text, error, message.value);

@@ -19,18 +19,18 @@ import { withLongIntegers } from './long-integers.js';
 import { listNodes } from './metered-expression.js';
 import { mayNeedLongIntegers, parseWith } from './parse-expression.js';
 import { countListing, nodeSteps } from './work-costs.js';
-import { halt, type StepCounter, toTooLarge } from './work-meter.js';
+import { halt, type StepCounter, toTooLarge, type WorkMeter } from './work-meter.js';
 
 /** An expression with what it needs to run. */
 export interface SlicedExpression {
   readonly environment: Environment;
   readonly functions: RuleFunctions;
   readonly text: string;
-  /** The most work without a pause. The other limits follow from it. */
-  readonly stepsMax: number;
+  /** The size of a slice and the limit of all slices follow from its `stepsMax`. */
+  readonly meter: Pick<WorkMeter, 'stepsMax' | 'isHard' | 'warn'>;
 }
 
-/** An evaluation ends after this many times `stepsMax`. */
+/** Under a hard limit, an evaluation ends after this many times `stepsMax`. */
 const totalTimes = 100;
 const slicesInStepsMax = 20;
 
@@ -97,7 +97,7 @@ export class SlicedEvaluation implements StepCounter {
   }
 
   get room(): number {
-    return this.#expression.stepsMax;
+    return this.#expression.meter.stepsMax;
   }
 
   /** The limit that has ended the evaluation. Other errors follow from it. */
@@ -106,7 +106,11 @@ export class SlicedEvaluation implements StepCounter {
   }
 
   pay(steps: number): void {
-    if (steps > this.room) this.#refuse(`more than ${this.room} steps for one function, operator or result`);
+    if (steps > this.room) {
+      const { meter } = this.#expression;
+      if (meter.isHard) this.#refuse(`more than ${this.room} steps for one function, operator or result`);
+      meter.warn?.();
+    }
     this.#used += steps;
     this.#lastCost = steps;
   }
@@ -129,7 +133,8 @@ export class SlicedEvaluation implements StepCounter {
   }
 
   *#runIn(environment: Environment, context: Record<string, unknown>): Sliced<unknown> {
-    const { text, stepsMax } = this.#expression;
+    const { text, meter } = this.#expression;
+    const totalMax = meter.isHard ? meter.stepsMax * totalTimes : Infinity;
     const parsed = parseWith(environment, text, undefined, (root) => this.#prepare(root));
     for (;;) {
       this.#sliceEnd = undefined;
@@ -144,7 +149,7 @@ export class SlicedEvaluation implements StepCounter {
       } finally {
         this.#endedCount = 0;
       }
-      if (this.#used > stepsMax * totalTimes) this.#refuse(`more than ${stepsMax * totalTimes} steps`);
+      if (this.#used > totalMax) this.#refuse(`more than ${totalMax} steps`);
       yield;
     }
   }
@@ -172,7 +177,7 @@ export class SlicedEvaluation implements StepCounter {
     if (op === 'id' || op === 'value' || op === 'accuValue') return evaluateNode(evaluator, node, context);
     if (this.#left.size > 0) return this.#resumeNode(evaluator, node, context);
     // A slice begins at its first new node, because the way down to it may take more steps than a slice has.
-    this.#sliceEnd ??= this.#used + this.#expression.stepsMax / slicesInStepsMax;
+    this.#sliceEnd ??= this.#used + this.room / slicesInStepsMax;
     if (this.#used > this.#sliceEnd) throw halt;
     return this.#evaluate(evaluator, node, context, this.#bytes);
   }
@@ -221,7 +226,7 @@ export class SlicedEvaluation implements StepCounter {
       const length = typeof value === 'string' ? 2 * value.length : value instanceof Uint8Array ? value.length : 0;
       this.#bytes += 32 + Math.max(length, typeof value === 'string' ? 0 : this.#lastCost * 4);
     }
-    if (this.#bytes > this.#bytesMax) this.#refuse(`more than ${this.#bytesMax} bytes of memory`);
+    if (this.#bytes > this.#bytesMax) this.#refuse(`more than ${this.#bytesMax} bytes of memory`, 'the heap limit');
   }
 
   #toLoop(evaluator: Evaluator, handle: Handler<unknown, Loop>): Handler<unknown, Loop> {
@@ -281,8 +286,8 @@ export class SlicedEvaluation implements StepCounter {
     };
   }
 
-  #refuse(needs: string): never {
-    this.#refusal ??= toTooLarge(this.#expression.text, needs);
+  #refuse(needs: string, limit?: string): never {
+    this.#refusal ??= toTooLarge(this.#expression.text, needs, limit);
     throw halt;
   }
 }

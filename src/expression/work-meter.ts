@@ -3,7 +3,7 @@ import type { Sliced } from '../core/time/slices.js';
 
 /** What an expression of the operator pays its work to. `work-costs.ts` has the prices. */
 export interface StepCounter {
-  /** Work above this number of steps cannot be done now, so nobody needs its exact cost. */
+  /** Nobody needs the exact cost of work above this number of steps. It is finite, because shared parts count each time. */
   readonly room: number;
   /** Pays for work that cannot pause, before it is done. Throws if it must not be done now. */
   pay(steps: number): void;
@@ -18,8 +18,8 @@ export interface Unfinished {
 /** The results of `Unfinished`, by their expressions. */
 export type KnownResults = ReadonlyMap<object, () => unknown>;
 
-/** The default of `expressionStepsMax`. */
-export const usualStepsMax = 2_000_000;
+/** Without `expressionStepsMax`, more work than this without a pause gives a warning. */
+export const warnedSteps = 2_000_000;
 
 /** Ends an evaluation. It is made once, because an error records its stack. */
 export const halt = new ClusterError('too-large', 'the expression goes on in slices');
@@ -31,6 +31,10 @@ export const halt = new ClusterError('too-large', 'the expression goes on in sli
 export class WorkMeter implements StepCounter {
   /** The most work without a pause. */
   readonly stepsMax: number;
+  /** True if more work fails. Otherwise it goes on, after a call of `warn`. */
+  readonly isHard: boolean;
+  /** The runner of the rule sets it. */
+  warn: (() => void) | undefined = undefined;
   used = 0;
   /** The first evaluation that has used up the steps of `open`. */
   unfinished: Unfinished | undefined = undefined;
@@ -38,13 +42,14 @@ export class WorkMeter implements StepCounter {
   #limit: number;
   #span: 'one' | 'shared' | 'repeatable' = 'one';
 
-  constructor(stepsMax: number = usualStepsMax) {
-    this.stepsMax = stepsMax;
-    this.#limit = stepsMax;
+  constructor(stepsMax?: number) {
+    this.stepsMax = stepsMax ?? warnedSteps;
+    this.isHard = stepsMax !== undefined;
+    this.#limit = this.stepsMax;
   }
 
   get room(): number {
-    return this.#limit - this.used;
+    return Math.min(this.#limit - this.used, this.stepsMax);
   }
 
   /** The language can catch an error, so each later step throws again. */
@@ -53,10 +58,13 @@ export class WorkMeter implements StepCounter {
   }
 
   pay(steps: number): void {
-    if ((this.used += steps) > this.#limit) throw halt;
+    if ((this.used += steps) <= this.#limit) return;
+    if (this.isHard || this.#span === 'repeatable') throw halt;
+    this.#limit = Infinity;
+    this.warn?.();
   }
 
-  /** Begins work that fails above `stepsMax`. */
+  /** Begins work that cannot pause. */
   open(): void {
     this.#reset('shared', this.stepsMax);
   }
@@ -76,7 +84,7 @@ export class WorkMeter implements StepCounter {
 
   /** Begins an evaluation. */
   begin(): void {
-    if (this.#span === 'one') this.used = 0;
+    if (this.#span === 'one') this.#reset('one', this.stepsMax);
   }
 
   /** The error of an evaluation that has used up the steps. */
@@ -96,7 +104,7 @@ export class WorkMeter implements StepCounter {
 }
 
 /** The error of an expression that `needs` too much. */
-export function toTooLarge(text: string, needs: string): ClusterError {
-  const advice = 'use smaller values or fewer loops, or raise expressionStepsMax';
+export function toTooLarge(text: string, needs: string, limit: string = 'expressionStepsMax'): ClusterError {
+  const advice = `use smaller values or fewer loops, or raise ${limit}`;
   return new ClusterError('too-large', `${text.slice(0, 80)}: the expression needs ${needs}; ${advice}`);
 }

@@ -55,6 +55,15 @@ describe('node configuration', () => {
     for (const { node } of configs) assert.equal(read(nodeFields, node).copies, 3);
   });
 
+  it('takes the limit of expressions from a variable and a file', () => {
+    const config = join(folder, 'steps.yaml');
+    writeFileSync(config, 'resources: { expressionStepsMax: 2000000 }');
+    const variables = { SCALEBUS_EXPRESSION_STEPS_MAX: '2000000' };
+    for (const { node } of [resolveNodeConfig({}, variables), resolveNodeConfig({ config }, {})]) {
+      assert.equal(node.resources?.expressionStepsMax, 2_000_000);
+    }
+  });
+
   it('is empty without flags, environment and file', () => {
     assert.deepEqual(resolveNodeConfig({}, {}), {
       node: {},

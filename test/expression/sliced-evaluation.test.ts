@@ -28,8 +28,8 @@ function outcomeOf(run: () => unknown): unknown {
 }
 
 /** Leaves the first attempt no steps. */
-function inSlices(text: string, value: unknown, stepsMax: number, functions = {}) {
-  const meter = new WorkMeter(stepsMax);
+function inSlices(text: string, value: unknown, limit: number | WorkMeter, functions = {}) {
+  const meter = typeof limit === 'number' ? new WorkMeter(limit) : limit;
   const run = compile(text, meter, functions);
   meter.openRepeatable(0, undefined);
   assert.throws(() => run(value), /goes on in slices/);
@@ -125,10 +125,30 @@ describe('an evaluation in slices', () => {
     });
   }
 
+  it('has no limit of steps unless one is set, and warns of a long call', () => {
+    let warnings = 0;
+    const meter = Object.assign(new WorkMeter(), { warn: () => void (warnings += 1) });
+    // Each search is priced as if it passed the whole list, and ends at its first item.
+    const many = 'value.short.all(x, 0.0 in value.long)';
+    const lists = { short: numbers(5000), long: numbers(100_000) };
+    assert.deepEqual([inSlices(many, lists, meter).outcome, warnings], [{ value: true }, 0]);
+    assert.match(JSON.stringify(inSlices(many, lists, 2_000_000).outcome), /more than 200000000 steps/);
+    const text = 'a'.repeat(600_000);
+    assert.deepEqual([inSlices('value.matches("^a")', text, meter).outcome, warnings], [{ value: true }, 1]);
+    for (const expected of [2, 3]) {
+      assert.deepEqual([compile('value.matches("^a")', meter)(text), warnings], [true, expected]);
+    }
+  });
+
+  it('ends its count of shared references, also without a limit', () => {
+    const [pair, triple] = [doubled('1', '[x, x]', 40), doubled('1', '[x, x, x]', 40)];
+    assert.equal(compile(`${pair} == ${triple}`, new WorkMeter())(1), false);
+  });
+
   it('counts the memory that it holds, and not its garbage', () => {
     const environment = createEnvironment({ arithmetic: 'rules' }).registerVariable('value', 'dyn');
     const run = (text: string): unknown => {
-      const evaluation = new SlicedEvaluation({ environment, functions: {}, text, stepsMax: 1000 }, 10_000);
+      const evaluation = new SlicedEvaluation({ environment, functions: {}, text, meter: new WorkMeter() }, 10_000);
       const outcome = outcomeOf(() => finishNow(evaluation.run({ value: numbers(50) })));
       return evaluation.refusal?.message ?? outcome;
     };

@@ -169,6 +169,6 @@ export interface RuleExtensions {
   readonly steps?: RuleSteps;
   /** Functions for expressions. */
   readonly functions?: RuleFunctions;
-  /** The most work of expressions that cannot pause, in steps. The default, 2,000,000, takes up to about 100 ms. Work that can pause may take 100 times as much. */
+  /** An event fails if its expressions need more steps without a pause, or 100 times as many with pauses. 2,000,000 take up to about 100 ms. By default there is no limit, and the rule warns above 2,000,000. */
   readonly expressionStepsMax?: number | undefined;
 }

@@ -34,6 +34,7 @@ export class RuleMonitor {
   readonly #rule: string;
   #resetClocks: { readonly keys: KeyLimit; readonly log: LimitedLog } | undefined;
   #forgottenLog: LimitedLog | undefined;
+  #longWorkLog: LimitedLog | undefined;
   readonly #deps: { readonly clock: Clock; readonly logger: Logger };
   readonly #share: TenantShare | undefined;
 
@@ -105,6 +106,16 @@ export class RuleMonitor {
       rule: this.#rule,
       key,
     });
+  }
+
+  /** Expressions that cannot pause have passed these steps, and go on. */
+  warnOfLongWork(steps: number): void {
+    const { clock, logger } = this.#deps;
+    this.#longWorkLog ??= new LimitedLog(logger, clock, 1);
+    this.#longWorkLog.warn(
+      'a rule holds up the node with work that cannot pause: use smaller values or fewer loops, or set expressionStepsMax to fail such events',
+      { rule: this.#rule, steps },
+    );
   }
 
   /** Makes an error the last failure. */

@@ -53,7 +53,10 @@ export class EventGate {
 
   /** Returns the pacer, which counts for this version of the rule from now on. */
   use({ meter }: { readonly meter: WorkMeter | undefined }): RulePacer {
-    this.pacer.meter = must(meter, 'the meter of a rule');
+    const used = must(meter, 'the meter of a rule');
+    const { monitor } = this.#deps;
+    used.warn = () => monitor.warnOfLongWork(used.stepsMax);
+    this.pacer.meter = used;
     return this.pacer;
   }
 

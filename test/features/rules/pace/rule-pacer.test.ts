@@ -8,6 +8,7 @@ import { compileRules } from '../../../../src/features/rules/rule-compiler.js';
 import { RuleRunner } from '../../../../src/features/rules/rule-runner.js';
 import type { TakerClaim, Takers } from '../../../../src/state/takers/api.js';
 import { Simulator } from '../../../../src/testing/simulator.js';
+import { head, LocalRule } from '../state/local-rule.js';
 import { outputsOf } from '../trial-fixture.js';
 
 const numbers = (length: number): number[] => Array.from({ length }, (_, index) => index);
@@ -117,6 +118,19 @@ describe('long work of a rule of the operator', () => {
     await settle();
     assert.deepEqual([stats().counters.held, stats().counters.failed], [1, 1]);
     assert.match(stats().lastError?.message ?? '', /more than 5000 steps without a pause/);
+  });
+
+  it('raises an alarm that needs very many steps if no limit is set, and warns once a minute', async () => {
+    const rule = await LocalRule.start(`${head}alarm: { raise: 'value.matches("^a")' }`);
+    const text = 'a'.repeat(600_000);
+    for (const device of ['a', 'b']) rule.send(device, text);
+    assert.deepEqual(await rule.changes(60_000), ['a raised', 'b raised']);
+    rule.send('c', text);
+    assert.deepEqual(await rule.changes(10), ['c raised']);
+    assert.deepEqual(
+      rule.warnings.map((line) => line.includes('expressionStepsMax')),
+      [true, true],
+    );
   });
 
   it('never repeats a step of the program', async () => {
