@@ -96,6 +96,13 @@ export class MqttChannel implements ConnectionHandlers {
     return this.#waitingBytes + this.#deps.connection.bufferedBytes;
   }
 
+  /** Says whether the client has left more bytes unread. Packets that only wait for their turn are written first. */
+  holdsMoreThan(bytesMax: number): boolean {
+    if (this.bufferedBytes <= bytesMax) return false;
+    this.#write();
+    return this.bufferedBytes > bytesMax;
+  }
+
   /** Begins to read. */
   open(owner: ChannelOwner): void {
     this.#owner = owner;
@@ -138,11 +145,6 @@ export class MqttChannel implements ConnectionHandlers {
     if (this.#flushDue) return;
     this.#flushDue = true;
     this.#deps.clock.afterTurn(this.#flush);
-  }
-
-  /** Gives all waiting packets to the connection now. */
-  flush(): void {
-    this.#write();
   }
 
   /** Sends all waiting packets, then closes the connection. */
@@ -207,8 +209,7 @@ export class MqttChannel implements ConnectionHandlers {
     if (this.closed) return;
     this.#isOwnerWaiting = outcome === 'waiting' && this.#rest === 'no';
     // No drain follows for bytes that the system takes at once, so only the others may stop the reading.
-    if (this.bufferedBytes > this.#deps.bufferedBytesMax) this.#write();
-    this.#isFull = this.bufferedBytes > this.#deps.bufferedBytesMax;
+    this.#isFull = this.holdsMoreThan(this.#deps.bufferedBytesMax);
     this.#pauseIfDue();
   }
 

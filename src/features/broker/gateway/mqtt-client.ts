@@ -216,7 +216,7 @@ export class MqttClient implements DeviceClient, ChannelOwner {
       const why = `client ${this.clientId} accepts packets of up to ${request.packetBytesMax} bytes`;
       return new ClusterError('too-large', why);
     }
-    if (channel.bufferedBytes <= options.bufferedBytesMax) return undefined;
+    if (!channel.holdsMoreThan(options.bufferedBytesMax)) return undefined;
     counters.outgoingDropped += 1;
     return new ClusterError('overloaded', `client ${this.clientId} does not read its messages`);
   }

@@ -57,10 +57,7 @@ export class PacketPort implements PacketConnection, ChannelOwner {
 
   get isFull(): boolean {
     const { channel, bufferedBytesMax } = this.#deps;
-    if (channel.bufferedBytes <= bufferedBytesMax) return false;
-    // Packets of this turn may only wait for its end.
-    channel.flush();
-    return channel.bufferedBytes > bufferedBytesMax;
+    return channel.holdsMoreThan(bufferedBytesMax);
   }
 
   admit({ silenceMs, keepsLarge }: PacketLimits): void {

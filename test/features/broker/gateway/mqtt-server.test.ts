@@ -680,6 +680,22 @@ describe('an MQTT listener', () => {
       };
       await assert.rejects(flood(), { code: 'overloaded' });
     });
+
+    it('are not refused for bytes that only wait for their turn to be written', async () => {
+      const fixture = new MqttFixture({ bufferedBytesMax: 10_000 });
+      const { connections } = fixture.network.host('127.0.0.1');
+      const listen = connections.listen.bind(connections);
+      // The system takes all bytes at once.
+      connections.listen = (address, accept) =>
+        listen(address, (connection) => accept(Object.defineProperty(connection, 'bufferedBytes', { value: 0 })));
+      await fixture.start();
+      const client = await fixture.connect({ clientId: 'c1' });
+      await client.say(subscribe('#', 0));
+      const [device] = fixture.owner.clients;
+      assert.ok(device !== undefined);
+      await Promise.all([1, 2, 3].map(() => device.send(command({ payload: new Uint8Array(9000) }))));
+      assert.equal(fixture.server.counters.outgoingDropped, 0);
+    });
   });
 
   describe('filters', () => {
