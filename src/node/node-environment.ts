@@ -63,7 +63,7 @@ export function createNodeEnvironment(given: NodeOptions, options: ResolvedNodeO
     }),
     hostTags: readHostTags(),
     readHeap,
-    watchHeap,
+    ...(options.closeNearHeapLimit && { watchHeap }),
     processUsage: () => {
       const { user, system } = process.cpuUsage();
       return { memoryBytes: process.memoryUsage.rss(), cpuMs: (user + system) / 1000, upMs: process.uptime() * 1000 };

@@ -280,6 +280,11 @@ export const nodeFields = fields({
    * call waits for are not held back.
    */
   transferBytesPerSecond: size({ usual: 32_000_000, least: 1000, most: 1e11 }),
+  /**
+   * Refuses and then closes the connections of the largest logins while the measured heap grows above 85 % of its limit. Give `false` if your
+   * program fills the heap so far by itself. Quotas and the estimates of the heap guard still apply.
+   */
+  closeNearHeapLimit: boolean({ usual: true }),
   /** Sends the stack of a handler's error to its caller. Useful in development; it shows your code to callers. */
   exposeStacks: boolean({ usual: false }),
   /** How calls behave: deadlines, selection, retries, interceptors, limits. */

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { memberMetadataBytesMax } from '../../../src/core/limits.js';
+import { createNodeEnvironment } from '../../../src/node/node-environment.js';
 import { type NodeOptions, resolveNodeOptions, type TlsOptions } from '../../../src/node/options/node-options.js';
 import { nodeFields } from '../../../src/node/options/node-fields.js';
 import { lan, local, localPortsMax, wan } from '../../../src/cluster/membership/node-profiles.js';
@@ -8,6 +9,14 @@ const key = 'sixteen letters!';
 const pem = { key: '-----BEGIN KEY', cert: '-----BEGIN CERTIFICATE', ca: '-----BEGIN CERTIFICATE' };
 
 describe('node options', () => {
+  it('can switch off the closing of clients near the heap limit, and keep the heap guard', () => {
+    const [usual, off] = [{}, { closeNearHeapLimit: false }].map((given) => createNodeEnvironment({}, resolve(given)));
+    assert.deepEqual(
+      [typeof usual?.watchHeap, off?.watchHeap, typeof off?.readHeap],
+      ['function', undefined, 'function'],
+    );
+  });
+
   it('are all optional', () => {
     const options = resolve({});
     assert.equal(options.name, 'node-drawn');
