@@ -36,6 +36,8 @@ export class CopiedHome {
   #hosted: HostedStream | undefined;
   #merger: StreamMerger | undefined;
   #mergedAt = 0;
+  /** Merged records before this sequence count as confirmed; see `keepMerged`. */
+  #mergedEnd = 0;
   #entryCheckedAt: number;
   #markedAt: number;
   #isTryingCopy = false;
@@ -161,12 +163,13 @@ export class CopiedHome {
     if (hosted === undefined || !row.terms.some(({ id }) => id === term)) throw this.#movedError();
     this.#mergedAt = this.#parts.clock.now();
     const known = this.#merger;
-    const merger = known !== undefined && known.fork <= fork ? known : new StreamMerger(log, row.terms, fork);
+    const merger = known !== undefined && known.fork <= fork ? known : new StreamMerger(log, fork);
     this.#useMerger(merger);
     try {
       await merger.ready;
       if (this.#merger !== merger) throw new ClusterError('overloaded', `stream ${row.stream} runs another merge`);
       for (const [name, settings] of consumers) await hosted.adoptConsumer(name, settings);
+      merger.addTerms(this.#held.row.terms, log.next);
       for (const batch of batches) {
         if (batch.kind === 'records') for (const part of merger.select(batch, terms)) hosted.writeMerged(part);
         else if (batch.reason === 'damaged') hosted.writeLost(row.id, batch.next - batch.first);
@@ -177,7 +180,19 @@ export class CopiedHome {
       if (this.#merger === merger) this.#useMerger(undefined);
       throw error;
     }
+    const { end } = log;
     await this.copies.confirmMerged();
+    if (this.confirmations.next < end) await this.#keepMerged(end);
+  }
+
+  /**
+   * The sender deletes its records now, although no copy has them yet. If this home is replaced before one has, it must hand them in again. Without
+   * the mark, the holder of a strict stream would take them for records that never got a receipt.
+   */
+  async #keepMerged(end: number): Promise<void> {
+    const next = (this.#mergedEnd = Math.max(this.#mergedEnd, end));
+    const term = findTerm(this.#held.row.terms, next - 1)?.id;
+    if (term !== undefined) await this.#held.save({ confirmed: { term, next } });
   }
 
   get #successor(): string | undefined {
@@ -236,7 +251,8 @@ export class CopiedHome {
     const { next, isEnded } = this.confirmations;
     const { terms, confirmed } = this.#held.row;
     const term = findTerm(terms, next - 1)?.id;
-    if (isEnded || term === undefined || (term === confirmed?.term && next === confirmed.next)) return;
+    const isMarked = next < this.#mergedEnd || (term === confirmed?.term && next === confirmed?.next);
+    if (isEnded || term === undefined || isMarked) return;
     void this.#held.markConfirmed({ term, next });
   }
 

@@ -29,7 +29,7 @@ export interface HeldRow extends StreamFacts {
   readonly terms: readonly Term[];
   /** Set from the first repair on. */
   readonly repairs?: readonly Repair[];
-  /** A home notes it from time to time, and its copies too. A successor that lacks such records has lost them, for example through a restore. */
+  /** A home notes it from time to time and after a merge, and its copies too. A successor that lacks such records has lost them, for example through a restore. */
   readonly confirmed?: ConfirmedMark;
   /** The stream had one holder, and its first copy is not complete yet. */
   readonly isGrowing?: true | undefined;

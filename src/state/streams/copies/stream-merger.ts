@@ -22,13 +22,17 @@ export class StreamMerger {
   readonly ready: Promise<unknown>;
   readonly #known = new Map<string, Run[]>();
 
-  constructor(log: Log, terms: readonly Term[], fork: number) {
+  constructor(log: Log, fork: number) {
     this.fork = fork;
     this.ids = new RecentIds(log);
-    for (const [index, { id, first }] of terms.entries()) {
-      this.addOrigin({ log: id, life: 0, first, next: terms[index + 1]?.first ?? log.next });
-    }
     this.ready = Promise.all([this.ids.ready, this.#scan(log)]);
+  }
+
+  /** Notes the records that were written in the terms of this home. Call it before each `select`, because a merger serves several merges. */
+  addTerms(terms: readonly Term[], end: number): void {
+    for (const [index, { id, first }] of terms.entries()) {
+      this.addOrigin({ log: id, life: 0, first, next: terms[index + 1]?.first ?? end });
+    }
   }
 
   addOrigin({ log, first, next }: BatchOrigin): void {

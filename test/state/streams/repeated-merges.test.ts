@@ -1,0 +1,57 @@
+import assert from 'node:assert/strict';
+import { HolderCluster } from './holder-cluster.js';
+
+describe('a holder that gives its records to another home', () => {
+  const names = ['a', 'b', 'c'];
+  let nodes: HolderCluster;
+  const cutOff = (name: string): Promise<unknown> => {
+    const others = names.filter((other) => other !== name);
+    nodes.cluster.network.faults.partition([name], others);
+    return nodes.cluster.pass(8000);
+  };
+  const heal = (): Promise<unknown> => {
+    nodes.cluster.network.faults.heal();
+    return nodes.cluster.pass(4000);
+  };
+
+  beforeEach(() => {
+    nodes = new HolderCluster(names);
+    return nodes.start(...names);
+  });
+  afterEach(() => nodes.killAll());
+
+  it('brings none back that this home has written since an earlier merge @slow', async () => {
+    await nodes.define('a', { copies: 3 });
+    await nodes.append('a', 'at the start');
+    await cutOff('c');
+    await nodes.cluster.pass(25_000);
+    await nodes.append('c', 'first of c');
+    await heal();
+    await cutOff('c');
+    await nodes.cluster.pass(25_000);
+    await nodes.append('c', 'second of c');
+    await nodes.use('a', (stream) => stream.append('without an id'));
+    await cutOff('a');
+    assert.ok((await nodes.read('c')).includes('without an id'));
+    await heal();
+    assert.deepEqual(await nodes.read('a'), ['at the start', 'first of c', 'without an id', 'second of c']);
+  });
+
+  it('loses none at a strict home that has no copy and is replaced @slow', async () => {
+    const { faults } = nodes.cluster.network;
+    await nodes.define('a', { copies: 3, strict: true });
+    // Both halves enter a home in turn, and the first one does not learn of the second.
+    nodes.cluster.kill('a', 'reset');
+    await cutOff('c');
+    await nodes.cluster.pass(30_000);
+    await nodes.start('a');
+    await nodes.append('b', 'on two disks');
+    faults.partition(['a'], ['b'], ['c']);
+    await nodes.define('b', { copies: 1, strict: false });
+    await nodes.append('b', 'on one disk');
+    await cutOff('a');
+    await heal();
+    await nodes.cluster.pass(15_000);
+    assert.deepEqual(await nodes.read('a'), ['on two disks', 'on one disk']);
+  });
+});
