@@ -2,9 +2,7 @@ import { must } from '../../core/assert.js';
 import { CancelSource } from '../../core/cancel.js';
 import { after } from '../../core/clock.js';
 import { ClusterError } from '../../core/errors.js';
-import { segmentToText } from '../../core/topic.js';
 import type { RuleEvent } from './machine/rule-effects.js';
-import { scopedHeader } from '../../cluster/access/system-names.js';
 import type { BusEvent, BusSubscription, SubscribeOptions } from '../../cluster/bus/api.js';
 import { createJudge, type JudgeEvent, setVariables, type Verdict } from './event-judge.js';
 import type { RunActions } from './flow/flow-runner.js';
@@ -19,7 +17,7 @@ import type { RuleRunnerDeps, RuleStats, RunnerSettings } from './runner-options
 import { Backlog } from './share/backlog.js';
 import { messageToHeapBytes } from './share/heap-bytes.js';
 import { TenantShare } from './share/tenant-share.js';
-import { inNameOfAccount, readAlarmRequest, toCheckedRequest } from './state/alarm-requests.js';
+import { answerAlarmRequests } from './state/answer-alarm-requests.js';
 import { endAlarms } from './state/end-alarms.js';
 import { isAlarm, noteAlarm } from './state/note-alarm.js';
 import { KeyedRule, type KeyedRuleDeps } from './state/keyed-rule.js';
@@ -29,7 +27,6 @@ import { RemovedDevices } from './state/removed-devices.js';
 import type { RuleCluster, RuleHost } from './state/rule-host.js';
 import { RuleJoins } from './state/rule-joins.js';
 import { WaitingEvents } from './state/waiting-events.js';
-import { toOwnName } from '../../core/tenant-names.js';
 
 /** An event as it came and as the rule sees it. */
 type TakenEvent = Readonly<{ given: BusEvent; event: RuleEvent; id: string | undefined; isOwn: boolean | undefined }>;
@@ -93,19 +90,30 @@ export class RunningRule {
 
   /** Runs a version of the rule. Each event meets one of the versions. If it rejects, the version before goes on. */
   async run(next: CompiledRule): Promise<void> {
-    const { bus, clock, services, logger } = this.#deps;
+    const { logger } = this.#deps;
     for (const doubt of next.findDoubts()) logger.warn('a rule is doubtful', { file: next.file, doubt });
-    const build = next.role === undefined ? buildForEvents : buildForOutputs;
-    const run = build(next, { bus, clock, services, cancel: this.#cancel, pacer: this.#gate?.pacer }, this.monitor);
+    const run = this.#build(next);
     const keepsEvents = this.#keepsEvents(next);
     const cluster = next.role === undefined && !keepsEvents ? undefined : await this.#host().cluster?.();
     const joins = next.role === undefined && next.joins.length === 0 ? undefined : await this.#openJoins(next);
+    if (this.#mustDrainFor(next)) await this.#gate?.drain(this.#options.drainMs);
     await this.#switchTo(next, run, joins, cluster);
     const roles = this.#createOutputs === undefined ? [] : [this.keyed ?? [], this.#waiting?.keyed ?? []].flat();
     await this.#taker?.use(
       next,
       roles.map(({ role }) => role),
     );
+  }
+
+  #build(next: CompiledRule): RunActions {
+    const { bus, clock, services } = this.#deps;
+    const parts = { bus, clock, services, cancel: this.#cancel };
+    if (next.role === undefined) return buildForEvents(next, { ...parts, pacer: this.#gate?.pacer }, this.monitor);
+    return buildForOutputs(next, { ...parts, pacer: this.#gate?.outputPacer }, this.monitor);
+  }
+
+  #mustDrainFor(next: CompiledRule): boolean {
+    return this.#gate?.isBusy === true && !hasSameTopics(this.rule, next);
   }
 
   async #switchTo(
@@ -203,13 +211,12 @@ export class RunningRule {
     if (role === undefined) return undefined;
     const joins = (): RuleJoins => must(this.#joins, 'the joins of a rule with state');
     const strict = role.strict ?? this.#createOutputs !== undefined;
-    const deps = { ...this.#toParts(cluster), joins };
+    const deps = { ...this.#toParts(cluster), joins, outputPacer: this.#gate?.outputPacer };
     const run: KeyedRuleDeps['run'] = (message) => {
       const { notes } = this.#host();
       if (notes !== undefined && this.rule.plan.alarm !== undefined && isAlarm(message.output)) {
         noteAlarm(notes, this.#removed, message.output, message);
       }
-      this.#gate?.pacer.beginEvent();
       return this.#run(message);
     };
     const keyed = new KeyedRule({ ...deps, run }, plan, { name: role.name, strict });
@@ -229,7 +236,7 @@ export class RunningRule {
   #openWaiting(next: CompiledRule, cluster: RuleCluster | undefined): void {
     if (this.#waiting !== undefined || !this.#keepsEvents(next)) return;
     this.#waiting = new WaitingEvents(
-      { ...this.#toParts(cluster), run: (event) => this.#runWaiting(event) },
+      { ...this.#toParts(cluster), outputPacer: this.#gate?.pacer, run: (event) => this.#runWaiting(event) },
       next.plan,
     );
   }
@@ -285,7 +292,7 @@ export class RunningRule {
         bus.subscribe(from, (event) => this.#onBusEvent(event), { ...options, group }),
       );
     }
-    if (plan.alarm !== undefined) wanted.set('alarm', () => this.#respond());
+    if (plan.alarm !== undefined) wanted.set('alarm', () => answerAlarmRequests(name, this.#deps, () => this.keyed));
     const { topics } = this.#removed;
     if (topics.length > 0) wanted.set(['removals', ...topics].join('\n'), () => this.#subscribeRemovals(topics));
     for (const [id, subscription] of this.#subscriptions) {
@@ -321,22 +328,6 @@ export class RunningRule {
     for (const key of this.#removed.findKeys(topic)) {
       this.keyed?.forget(key, topic).catch((error: unknown) => this.monitor.outputFailed(error));
     }
-  }
-
-  #respond(): BusSubscription {
-    const { name } = this.rule;
-    const answer = ({ topic, captures, value, headers }: BusEvent): unknown => {
-      const given = readAlarmRequest(name, segmentToText(captures['key'] ?? ''), value);
-      const request = this.#host().notes?.isOn === true ? inNameOfAccount(given, headers) : given;
-      const [wish, { keyed }] = [topic.endsWith('/clear') ? 'clear' : 'acknowledge', this] as const;
-      if (headers[scopedHeader] === undefined) return keyed?.request(wish, request);
-      return keyed?.describe(request.key).then((info) => keyed.request(wish, toCheckedRequest(request, info?.alarm)));
-    };
-    const patterns = ['acknowledge', 'clear'].map((wish) => `/alarm/${toOwnName(name)}/{key}/${wish}`);
-    return this.#deps.bus.respond(patterns, answer, {
-      id: `rule ${name} alarms`,
-      group: { name: `alarm/${name}`, strategy: 'local-first' },
-    });
   }
 
   #onLatest({ topic, value }: BusEvent): void {
@@ -409,7 +400,12 @@ export class RunningRule {
   #followLater(verdict: Promise<Verdict>, { given, event, id, isOwn }: TakenEvent): Promise<void> {
     const { rule } = this;
     return verdict.then(
-      (known) => (this.rule === rule ? this.#follow(known, event, id, isOwn) : this.#take(given, id, isOwn)),
+      (known) => {
+        if (this.rule === rule) return this.#follow(known, event, id, isOwn);
+        if (hasSameTopics(this.rule, rule)) return this.#take(given, id, isOwn);
+        if (id !== undefined) throw new ClusterError('stopped', 'the rule has changed before it took the event');
+        return void (this.monitor.counters.lost += 1);
+      },
       (error: unknown) => {
         if (id !== undefined && this.#cancel.cancelled) throw new ClusterError('stopped', 'the rule has stopped');
         this.monitor.failed(error, event);
@@ -451,4 +447,9 @@ export class RunningRule {
       this.#gate?.wake();
     });
   }
+}
+
+/** Otherwise one version must not get the events that wait for the other one. */
+function hasSameTopics(left: CompiledRule, right: CompiledRule): boolean {
+  return left.from.join('\n') === right.from.join('\n');
 }

@@ -28,12 +28,15 @@ interface Waiting {
 /** Keeps the order of the events of a rule of the operator, while the work for one of them pauses. */
 export class EventGate {
   readonly pacer: RulePacer;
+  /** For the outputs of a rule with state. Its outbox keeps their order, so no event waits for them. */
+  readonly outputPacer: RulePacer;
   readonly #deps: EventGateDeps;
   readonly #line: WaitingLine<Waiting>;
 
   constructor(deps: EventGateDeps, meter: WorkMeter) {
     this.#deps = deps;
     this.pacer = new RulePacer({ ...deps, resumed: () => this.wake() }, meter);
+    this.outputPacer = new RulePacer({ ...deps, resumed: () => undefined }, meter);
     this.#line = new WaitingLine({
       ...deps,
       isBlocked: () => this.pacer.isPausing || deps.isFull(),
@@ -45,10 +48,14 @@ export class EventGate {
     });
   }
 
+  /** True if the rule has events that it has not finished, because work pauses. */
+  get isBusy(): boolean {
+    return this.#line.size > 0 || this.pacer.isPausing;
+  }
+
   /** Gives an event to the rule, now or when its turn comes. */
   take(event: BusEvent, id?: string, isOwn?: boolean): void | Promise<void> {
-    if (this.#line.size === 0 && !this.pacer.isPausing) return this.#takeNow(event, id, isOwn);
-    return this.#takeLater(event, id, isOwn);
+    return this.isBusy ? this.#takeLater(event, id, isOwn) : this.#takeNow(event, id, isOwn);
   }
 
   /** Returns the pacer, which counts for this version of the rule from now on. */
@@ -78,7 +85,7 @@ export class EventGate {
   #takeLater(event: BusEvent, id: string | undefined, isOwn: boolean | undefined): void | Promise<void> {
     const bytes = messageToHeapBytes(event);
     const take = async (): Promise<void> => this.#takeNow(event, id, isOwn);
-    if (id === undefined) return this.#line.add({ run: () => void take() }, bytes);
-    return new Promise((resolve, reject) => this.#line.add({ run: () => resolve(take()), reject }, bytes));
+    if (id === undefined) return void this.#line.add({ run: () => void take() }, bytes);
+    return new Promise((resolve, reject) => void this.#line.add({ run: () => resolve(take()), reject }, bytes));
   }
 }

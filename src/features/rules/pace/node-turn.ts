@@ -12,6 +12,10 @@ export class NodeTurn {
   /** Of the events that wait in all lines. */
   waitingBytes = 0;
   readonly #clock: Clock;
+  /** In the order in which they get steps. */
+  readonly #lines = new Set<() => void>();
+  #isPlanned = false;
+  #hasSkipped = false;
   #used = 0;
 
   private constructor(clock: Clock) {
@@ -37,6 +41,33 @@ export class NodeTurn {
   spend(steps: number): void {
     if (this.#used === 0) endTurnWith(this.#clock, this.#renew);
     this.#used += steps;
+  }
+
+  /** Runs a line once in a later turn, after the lines that have waited longer. Idempotent until then. */
+  plan(runLine: () => void): void {
+    this.#lines.add(runLine);
+    this.#planLines();
+  }
+
+  #planLines(): void {
+    if (this.#isPlanned || this.#lines.size === 0) return;
+    this.#isPlanned = true;
+    endTurnWith(this.#clock, () => this.#runLines());
+  }
+
+  /** New events may use up every turn, so the first line is skipped only once. */
+  #runLines(): void {
+    this.#hasSkipped = this.stepsLeft === 0 && !this.#hasSkipped;
+    try {
+      for (const runLine of this.#hasSkipped ? [] : [...this.#lines]) {
+        this.#lines.delete(runLine);
+        runLine();
+        if (this.stepsLeft === 0) break;
+      }
+    } finally {
+      this.#isPlanned = false;
+      this.#planLines();
+    }
   }
 
   readonly #renew = (): void => {

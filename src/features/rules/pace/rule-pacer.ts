@@ -42,7 +42,7 @@ export class RulePacer {
   readonly #deps: RulePacerDeps;
   #ownSteps = eventSteps;
   #pausedCount = 0;
-  #isHeavy = false;
+  #sharedSteps = 0;
 
   constructor(deps: RulePacerDeps, meter: WorkMeter) {
     this.#deps = deps;
@@ -55,9 +55,19 @@ export class RulePacer {
     return this.#pausedCount > 0;
   }
 
-  /** True if this turn has had far more than its steps, and this rule is one that has ever used some. */
+  /** All that the rule has used of the steps of turns. */
+  get sharedSteps(): number {
+    return this.#sharedSteps;
+  }
+
+  /** True if an event has ever needed more than its own steps. */
+  get isHeavy(): boolean {
+    return this.#sharedSteps > 0;
+  }
+
+  /** True for a heavy rule if this turn has had far more than its steps. */
   get mustYield(): boolean {
-    return this.#isHeavy && this.turn.isOverdue;
+    return this.isHeavy && this.turn.isOverdue;
   }
 
   beginEvent(): void {
@@ -116,8 +126,8 @@ export class RulePacer {
     this.#ownSteps -= steps;
     if (this.#ownSteps >= 0) return;
     this.turn.spend(-this.#ownSteps);
+    this.#sharedSteps -= this.#ownSteps;
     this.#ownSteps = 0;
-    this.#isHeavy = true;
   }
 
   #resume<Result>(paused: Paused, attempt: (known: KnownResults) => Attempt<Result>): Promise<Result> {

@@ -2,7 +2,6 @@ import { after, type Clock } from '../../../core/clock.js';
 import { BoundedQueue } from '../../../core/collections/bounded-queue.js';
 import { ClusterError } from '../../../core/errors.js';
 import { findAccountValueHeapMax } from '../../../core/limits.js';
-import { endTurnWith } from '../../../core/time/slices.js';
 import { sleep } from '../../../core/time/waiting.js';
 import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
 import type { RuleMonitor } from '../rule-monitor.js';
@@ -29,7 +28,6 @@ export class WaitingLine<Item> {
   readonly #turn: NodeTurn;
   readonly #queue = new BoundedQueue<readonly [item: Item, bytes: number]>(2 ** 30);
   #bytes = 0;
-  #isPlanned = false;
 
   constructor(deps: WaitingLineDeps<Item>) {
     this.#deps = deps;
@@ -40,29 +38,28 @@ export class WaitingLine<Item> {
     return this.#queue.size;
   }
 
-  /** True if items wait, or the steps of this turn are used up. */
-  get isBusy(): boolean {
-    return this.#queue.size > 0 || this.#turn.stepsLeft === 0;
+  get first(): Item | undefined {
+    return this.#queue.peek()?.[0];
   }
 
-  /** The first item always fits. Without room for a further one, the rule reports that. */
-  add(item: Item, bytes: number): void {
+  /** The first item always fits. Without room for a further one, the rule reports that, and the result is false. */
+  add(item: Item, bytes: number): boolean {
     const bytesMax = findAccountValueHeapMax(readHeapLimit());
     if (this.#queue.size > 0 && (this.#bytes > bytesMax || this.#turn.waitingBytes > 2 * bytesMax)) {
       const error = new ClusterError('overloaded', 'too many events wait for the long work of the rule');
       this.#refuse(item, error);
-      return this.#deps.monitor.report(error);
+      this.#deps.monitor.report(error);
+      return false;
     }
     this.#count(bytes);
     this.#queue.push([item, bytes]);
-    return this.wake();
+    this.wake();
+    return true;
   }
 
   /** Runs the items in the next turns, unless they are blocked. */
   wake(): void {
-    if (this.#isPlanned || this.#queue.size === 0 || this.#deps.isBlocked()) return;
-    this.#isPlanned = true;
-    endTurnWith(this.#deps.clock, () => this.#runSome());
+    if (this.#queue.size > 0 && !this.#deps.isBlocked()) this.#turn.plan(this.#runSome);
   }
 
   /** Waits up to this time for its items and for `isBusy`, and drops the rest. */
@@ -83,16 +80,17 @@ export class WaitingLine<Item> {
     }
   }
 
-  #runSome(): void {
+  /** The first item runs also without steps. */
+  readonly #runSome = (): void => {
     for (let left = turnItemsMax; left > 0 && !this.#deps.isBlocked(); left -= 1) {
-      const next = this.#turn.stepsLeft === 0 ? undefined : this.#queue.shift();
+      const next = this.#queue.shift();
       if (next === undefined) break;
       this.#count(-next[1]);
       this.#deps.run(next[0]);
+      if (this.#turn.stepsLeft === 0) break;
     }
-    this.#isPlanned = false;
     this.wake();
-  }
+  };
 
   #refuse(item: Item, error: ClusterError): void {
     if (this.#deps.refuse?.(item, error) !== true) this.#deps.monitor.counters.lost += 1;

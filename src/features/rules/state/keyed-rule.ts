@@ -9,7 +9,7 @@ import { type RulePlan, singleKey } from '../machine/rule-plan.js';
 import type { CallResult, OwnedCall, PlacementRole } from '../../../state/placement/api.js';
 import type { TakerRole } from '../../../state/takers/api.js';
 import type { Alarm, AlarmRequest, RuleKeyInfo } from '../api/rule-state.js';
-import { WaitingLine } from '../pace/waiting-line.js';
+import { KeyLine } from '../pace/key-line.js';
 import { findFillMax } from '../rule-hops.js';
 import { Backlog } from '../share/backlog.js';
 import { messageToHeapBytes } from '../share/heap-bytes.js';
@@ -22,7 +22,7 @@ import { RuleState, type RuleStateDeps } from './rule-state.js';
 import { SeenIds } from './seen-ids.js';
 
 /** What a rule with state needs. */
-export type KeyedRuleDeps = Omit<RuleStateDeps, 'placed' | 'slots'>;
+export type KeyedRuleDeps = Omit<RuleStateDeps, 'placed' | 'slots' | 'line'>;
 
 /** The role of a rule in placement. */
 export interface KeyedRole extends Pick<PlacementRole, 'name' | 'strict' | 'isLossless'> {
@@ -63,7 +63,9 @@ export class KeyedRule {
   readonly #questions: ChangeQuestions | undefined;
   readonly #stopAnswers: Unlisten | undefined;
   /** The events that have reached this node as the owner of their keys, and wait for steps. */
-  readonly #backlog: Backlog<ForwardedEvent> | WaitingLine<ForwardedEvent>;
+  readonly #backlog: Backlog<ForwardedEvent> | KeyLine;
+  /** The same for a rule of the operator. */
+  readonly #line: KeyLine | undefined;
   readonly #keepsEvents: boolean;
   /** Slots that ended without a handover. */
   #lostCount = 0;
@@ -73,6 +75,8 @@ export class KeyedRule {
     const { name } = given;
     this.#deps = deps;
     this.#keepsEvents = keepsEvents;
+    this.#backlog = this.#createBacklog();
+    this.#line = this.#backlog instanceof KeyLine ? this.#backlog : undefined;
     const role = { ...this.#callbacks(), ...given, slots: plan.nextAt === undefined ? (cluster?.slots ?? 1) : 1 };
     this.role = { name, slots: role.slots, strict: given.strict === true };
     this.#role =
@@ -82,7 +86,7 @@ export class KeyedRule {
             placed: cluster.placement.join(role),
             call: (request) => cluster.placement.call({ role: name, ...request }),
           };
-    this.state = new RuleState({ ...deps, placed: this.#role.placed, slots: this.#slots }, plan);
+    this.state = new RuleState({ ...deps, placed: this.#role.placed, slots: this.#slots, line: this.#line }, plan);
     this.#forwarder = new EventForwarder({ ...deps, role: this.#role, clockId: cluster?.clockId ?? 0 });
     const peers = share === undefined && !keepsEvents ? cluster?.questions : undefined;
     this.#stopAnswers = peers?.serve(name, (bytes) =>
@@ -96,12 +100,6 @@ export class KeyedRule {
         findOwner: (key) => peers.findOwner(name, key),
         ask: (owner, events) => peers.ask(owner, name, events),
       });
-    const mayRun = (): boolean => share?.budget.isLowFor('work') !== true && this.state.store.memory?.isHeavy !== true;
-    const run = (taken: ForwardedEvent): void => this.#takeDelayed(taken);
-    this.#backlog =
-      share === undefined
-        ? new WaitingLine({ ...deps, isBlocked: () => false, run })
-        : new Backlog({ ...deps, share, mayRun, run });
   }
 
   /** Active alarms on this node. */
@@ -133,11 +131,13 @@ export class KeyedRule {
     const slot = state.slot(index);
     const taken = { key, event, takenMs: state.time.now(), id };
     if (id === undefined && slot !== undefined) this.#questions?.giveUp(key);
-    if (id !== undefined || slot === undefined || this.#forwarder.isBusy(index) || !placed.isServing(index)) {
+    const isAway = slot === undefined || !placed.isServing(index);
+    if (isAway) this.#line?.take(key);
+    if (isAway || id !== undefined || this.#forwarder.isBusy(index)) {
       return this.#forward(index, taken, id === undefined || isOwn);
     }
     // The events of a tenant have waited for its steps already.
-    const mustWait = this.#deps.share === undefined ? this.#backlog.isBusy : this.#backlog.size > 0;
+    const mustWait = this.#line?.mustWait(taken) ?? this.#backlog.size > 0;
     if (mustWait) this.#backlog.add(taken, messageToHeapBytes(event));
     else state.take(slot, taken);
     state.writeIfMany();
@@ -234,6 +234,14 @@ export class KeyedRule {
     return this.#role.placed.erase();
   }
 
+  #createBacklog(): Backlog<ForwardedEvent> | KeyLine {
+    const { share } = this.#deps;
+    const run = (taken: ForwardedEvent, owned?: OwnedSlot): void => this.#takeDelayed(taken, owned);
+    if (share === undefined) return new KeyLine({ ...this.#deps, run, moved: () => this.state.planWrite() });
+    const mayRun = (): boolean => !share.budget.isLowFor('work') && this.state.store.memory?.isHeavy !== true;
+    return new Backlog({ ...this.#deps, share, mayRun, run });
+  }
+
   #forward(index: number, taken: ForwardedEvent, mayAsk: boolean): Promise<void> | undefined {
     if (mayAsk && this.state.mayJudge && this.#questions !== undefined) return this.#questions.add(index, taken);
     this.#questions?.giveUp(taken.key);
@@ -262,6 +270,8 @@ export class KeyedRule {
     const slot = this.state.slot(index);
     if (this.state.outbox.sweep()) this.state.outbox.sweep();
     if (slot === undefined) return;
+    // Later events go to the next owner at once, and would overtake these.
+    this.#line?.takeAll((key) => this.#role.placed.slotOf(key) === index, slot);
     this.state.releaseHeld(slot);
     this.state.write(slot);
   }
@@ -295,6 +305,7 @@ export class KeyedRule {
         ([name]) => name.startsWith(latestMark) && !name.startsWith(seenMark),
       );
     }
+    if (request[0] !== 'describe') this.#line?.take(key, slot);
     const known = store.find(slot, key);
     if (request[0] === 'describe') {
       const pending = [...slot.pending].filter((one) => one.key === key).length;
@@ -315,7 +326,7 @@ export class KeyedRule {
    * Their senders repeat them, so a busy rule drops none. Nobody repeats the other events, so it takes these in any case.
    */
   #takeForwarded(slot: OwnedSlot, clockId: number, bytes: Uint8Array): string | undefined {
-    const { codec, cluster, share, pacer } = this.#deps;
+    const { codec, cluster } = this.#deps;
     const nowMs = this.state.time.now();
     const aheadMs = cluster?.aheadOf(clockId) ?? 0;
     const events = readEvents(codec, bytes);
@@ -327,8 +338,7 @@ export class KeyedRule {
     for (const { key, event, id, takenMs } of events) {
       if (id !== undefined) {
         if (ids.has(id) || isStored(id)) continue;
-        // The share of a tenant, and the steps of a turn, can run low within one call.
-        if (ids.size === 0 || share !== undefined || pacer?.mustYield === true) refusal ??= this.#findRefusal(fillMax);
+        refusal ??= this.#prepareReport(slot, key, ids.size === 0, fillMax);
         if (refusal !== undefined) continue;
         ids.add(id);
       }
@@ -339,9 +349,20 @@ export class KeyedRule {
     return refusal;
   }
 
+  /** Takes the events that came before an event with an id. Returns why that must be refused. */
+  #prepareReport(slot: OwnedSlot, key: string, isFirst: boolean, fillMax: number): string | undefined {
+    const { share, pacer } = this.#deps;
+    // If events of the key are left, the rule must yield.
+    this.#line?.takeSome(key, slot);
+    // The share of a tenant, and the steps of a turn, can run low within one call.
+    return isFirst || share !== undefined || pacer?.mustYield === true ? this.#findRefusal(fillMax) : undefined;
+  }
+
   #takeOne(slot: OwnedSlot, taken: ForwardedEvent): void {
     const { event, id } = taken;
-    if (id === undefined && this.#backlog.isBusy) this.#backlog.add(taken, messageToHeapBytes(event));
+    const backlog = this.#backlog;
+    const mustWait = id === undefined && (backlog instanceof KeyLine ? backlog.mustWait(taken) : backlog.isBusy);
+    if (mustWait) backlog.add(taken, messageToHeapBytes(event));
     else if (this.#keepsEvents && id !== undefined) this.state.keep(slot, { ...event, id });
     else this.state.take(slot, taken);
   }
@@ -379,13 +400,17 @@ export class KeyedRule {
     };
   }
 
-  /** An event that has waited for steps counts at the present time, because the timers of its key have gone on. */
-  #takeDelayed({ key, event }: ForwardedEvent): void {
+  /** An event of a tenant counts at the present time, because the timers of its key have gone on. Those of the operator have waited. */
+  #takeDelayed({ key, event, takenMs }: ForwardedEvent, owned: OwnedSlot | undefined): void {
     const { state } = this;
     const { placed } = this.#role;
     const index = placed.slotOf(key);
     const slot = state.slot(index);
-    const taken = { key, event, takenMs: state.time.now(), id: undefined };
+    const nowMs = state.time.now();
+    const keepsTime = this.#line !== undefined && takenMs <= nowMs && nowMs - takenMs <= forwardMsMax;
+    const taken = { key, event, takenMs: keepsTime ? takenMs : nowMs, id: undefined };
+    // The caller writes the changes, perhaps together with its answer.
+    if (owned !== undefined) return state.take(owned, taken);
     if (slot === undefined || !placed.isServing(index)) return void this.#forwarder.add(index, taken);
     state.take(slot, taken);
     return state.writeIfMany();

@@ -17,7 +17,7 @@ export interface OutboxDeps {
   /** The share of a tenant. Outputs and timers wait while it is low. */
   readonly share?: TenantShare | undefined;
   /** That of a rule of the operator. Outputs wait while an earlier one pauses. */
-  readonly pacer?: RulePacer | undefined;
+  readonly outputPacer?: RulePacer | undefined;
   readonly concurrencyMax: number;
   /** Runs the actions. It never throws or rejects. */
   run(output: KeyOutput): Promise<void> | undefined;
@@ -122,8 +122,8 @@ export class Outbox {
   }
 
   #mustWait(): boolean {
-    const { share, pacer } = this.#deps;
-    if (pacer !== undefined) return pacer.isPausing;
+    const { share, outputPacer } = this.#deps;
+    if (outputPacer !== undefined) return outputPacer.isPausing;
     return share !== undefined && (share.budget.isLowFor('work') || (this.#runningCount > 0 && share.hasBusySteps));
   }
 
@@ -133,6 +133,7 @@ export class Outbox {
       const pending = this.#queue.shift();
       if (pending === undefined) return;
       if (pending.slot.phase === 'released') continue;
+      this.#deps.outputPacer?.beginEvent();
       const outputs = this.#deps.createOutputs?.();
       const running = this.#deps.run(outputs?.attach(pending.output) ?? pending.output);
       if (running === undefined) this.#finishWhenKept(pending, outputs);
@@ -142,9 +143,9 @@ export class Outbox {
 
   #runLater(): void {
     if (this.#isRetryPlanned) return;
-    const { clock, pacer } = this.#deps;
+    const { clock, outputPacer } = this.#deps;
     this.#isRetryPlanned = true;
-    clock.setTimer(after(clock.now(), pacer === undefined ? shareRetryMs : pauseRetryMs), () => {
+    clock.setTimer(after(clock.now(), outputPacer === undefined ? shareRetryMs : pauseRetryMs), () => {
       this.#isRetryPlanned = false;
       this.#runNext();
     });

@@ -5,6 +5,8 @@ import { KeyState } from '../machine/key-state.js';
 import type { KeyOutput, RuleEffects } from '../machine/rule-effects.js';
 import { RuleMachine } from '../machine/rule-machine.js';
 import { type RulePlan, singleKey } from '../machine/rule-plan.js';
+import type { KeyLine } from '../pace/key-line.js';
+import type { RulePacer } from '../pace/rule-pacer.js';
 import { messageToHeapBytes } from '../share/heap-bytes.js';
 import { DryRun, isSameState, mayStayUnchanged, type QuietOutcome } from './dry-run.js';
 import type { ForwardedEvent } from './event-forwarder.js';
@@ -18,8 +20,11 @@ import { SeenIds } from './seen-ids.js';
 
 /** What the state of a rule needs. */
 export interface RuleStateDeps
-  extends KeyStoreDeps, Pick<OutboxDeps, 'run' | 'createOutputs' | 'concurrencyMax' | 'pacer'> {
+  extends KeyStoreDeps, Pick<OutboxDeps, 'run' | 'createOutputs' | 'concurrencyMax' | 'outputPacer'> {
   readonly clock: Clock;
+  /** Both only for a rule of the operator. */
+  readonly pacer?: RulePacer | undefined;
+  readonly line?: Pick<KeyLine, 'has' | 'oldestMs'> | undefined;
   joins(): RuleJoins;
 }
 
@@ -30,6 +35,8 @@ const changedMax = 1024;
 /** Keys whose timers end in one turn of the event loop. */
 const wakesMax = 1000;
 const quietMs = 100;
+/** Timers that have waited this long for steps go on, until one of them has long work. */
+const yieldMsMax = 100;
 const writeBytesMax = 8 * 1024 * 1024;
 
 /** Runs the state machine of a rule for the slots that this node owns, with one timer. */
@@ -43,6 +50,8 @@ export class RuleState {
   #writeMs = Infinity;
   #isCommitPlanned = false;
   #pausedMs: number | undefined;
+  /** Since when a timer waits for the steps of a turn. */
+  #yieldedMs = Infinity;
   /** The output of the event that is being taken, for those who watch. */
   #lastOutput: KeyOutput | undefined;
 
@@ -215,8 +224,8 @@ export class RuleState {
 
   /** The slot of a key, if every later owner finds the key as it is here now, and this turn has steps for a question. */
   #findConfirmed(key: string): OwnedSlot | undefined {
-    const { placed, pacer } = this.#deps;
-    const slot = this.slot(placed.slotOf(key));
+    const { placed, pacer, line } = this.#deps;
+    const slot = line?.has(key) === true ? undefined : this.slot(placed.slotOf(key));
     if (slot === undefined || !placed.isServing(slot.index) || pacer?.mustYield === true) return undefined;
     return slot.changed.has(key) || slot.unconfirmedKeys.has(key) ? undefined : slot;
   }
@@ -314,9 +323,12 @@ export class RuleState {
     this.#followClock();
     this.#loadSome();
     const nowMs = this.time.now();
+    const { pacer } = this.#deps;
+    const lateSteps = nowMs - this.#yieldedMs >= yieldMsMax ? pacer?.sharedSteps : undefined;
+    if (lateSteps !== undefined) this.#yieldedMs = Infinity;
     for (let left = wakesMax; left > 0 && this.#nextWakeMs() <= nowMs;) {
       const keys = this.store.wakes.take(left);
-      for (const key of keys) this.#wakeKey(key, nowMs);
+      for (const key of keys) this.#wakeKey(key, nowMs, lateSteps !== pacer?.sharedSteps);
       left -= keys.length;
     }
     if (this.#writeMs <= nowMs) {
@@ -326,7 +338,7 @@ export class RuleState {
     this.#arm();
   }
 
-  #wakeKey(key: string, nowMs: number): void {
+  #wakeKey(key: string, nowMs: number, mayYield: boolean): void {
     const { store } = this;
     const { placed, slots, pacer } = this.#deps;
     const slot = slots.get(placed.slotOf(key));
@@ -337,13 +349,13 @@ export class RuleState {
       return void store.wakes.add(key, nowMs + quietMs / 2);
     }
     if (nowMs < slot.quietUntilMs) return void store.wakes.add(key, slot.quietUntilMs);
-    const waitMs = this.#findWaitMs();
+    const waitMs = this.#findWaitMs(nowMs, mayYield);
     if (waitMs > 0) return void store.wakes.add(key, nowMs + waitMs);
     const state = store.find(slot, key);
     if (state?.wakeMs === undefined || state.wakeMs > nowMs) return;
     state.wakeMs = undefined;
     pacer?.open();
-    store.machine.advance(state, nowMs);
+    store.machine.advance(state, Math.min(nowMs, this.#oldestEventMs()));
     pacer?.close();
     store.save(slot, state);
     this.#writeMs = Math.min(this.#writeMs, nowMs + writeAfterMs);
@@ -351,15 +363,24 @@ export class RuleState {
   }
 
   /** How long a timer must wait for steps. */
-  #findWaitMs(): number {
+  #findWaitMs(nowMs: number, mayYield: boolean): number {
     const { share, pacer } = this.#deps;
-    if (share === undefined) return pacer?.mustYield === true ? 1 : 0;
-    return share.budget.isLowFor('work') || share.outputs.fill >= 0.5 ? shareRetryMs : 0;
+    if (share !== undefined) return share.budget.isLowFor('work') || share.outputs.fill >= 0.5 ? shareRetryMs : 0;
+    if (!mayYield || pacer?.mustYield !== true) return 0;
+    this.#yieldedMs = Math.min(this.#yieldedMs, nowMs);
+    return 1;
   }
 
-  /** Timers use half of the outbox at most, so that events still fit. */
+  #oldestEventMs(): number {
+    return this.#deps.line?.oldestMs ?? Infinity;
+  }
+
+  /** Timers use half of the outbox at most, so that events still fit. They wait for earlier events, which may stop them. */
   #nextWakeMs(): number {
-    return this.#pausedMs !== undefined || this.outbox.fill >= 0.5 ? Infinity : this.store.wakes.nextMs;
+    const { nextMs } = this.store.wakes;
+    return this.#pausedMs !== undefined || this.outbox.fill >= 0.5 || nextMs > this.#oldestEventMs()
+      ? Infinity
+      : nextMs;
   }
 
   #arm(): void {

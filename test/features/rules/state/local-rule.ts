@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { type Clock, toWallMs } from '../../../../src/core/clock.js';
+import { after, type Clock, toWallMs } from '../../../../src/core/clock.js';
 import { silentLogger } from '../../../../src/core/logger.js';
 import { RuleRunner } from '../../../../src/features/rules/rule-runner.js';
 import type { RuleRunnerOptions, RuleStats } from '../../../../src/features/rules/runner-options.js';
@@ -24,6 +24,8 @@ interface LocalOptions extends RuleRunnerOptions, Pick<RuleHost, 'findRemovals'>
   readonly startsAt?: string;
   readonly cluster?: RuleCluster;
   readonly table?: string;
+  /** The time of a turn of the event loop. Without it turns take none. */
+  readonly turnMs?: number;
 }
 
 /** A rule without a cluster, on a simulated clock. */
@@ -38,14 +40,15 @@ export class LocalRule {
 
   private constructor(
     text: string,
-    { startsAt = '2026-01-05T10:00:00Z', table = 'id', cluster, findRemovals, ...options }: LocalOptions,
+    { startsAt = '2026-01-05T10:00:00Z', table = 'id', cluster, findRemovals, turnMs, ...options }: LocalOptions,
   ) {
     const simulator = new Simulator({ seed: 1, wallStartMs: Date.parse(startsAt) });
     const clock: Clock = {
       now: () => simulator.now(),
       wallMs: () => toWallMs(simulator.wallMs() + this.stepMs),
       setTimer: (at, fire) => simulator.setTimer(at, fire),
-      afterTurn: (run) => simulator.afterTurn(run),
+      afterTurn: (run) =>
+        turnMs === undefined ? simulator.afterTurn(run) : void simulator.setTimer(after(simulator.now(), turnMs), run),
     };
     const parts = { clock, logger: { ...silentLogger, warn: (line: string) => void this.warnings.push(line) } };
     this.simulator = simulator;

@@ -1,0 +1,106 @@
+import type { Clock } from '../../../core/clock.js';
+import { BoundedQueue } from '../../../core/collections/bounded-queue.js';
+import type { RuleMonitor } from '../rule-monitor.js';
+import { messageToHeapBytes } from '../share/heap-bytes.js';
+import type { ForwardedEvent } from '../state/event-forwarder.js';
+import type { OwnedSlot } from '../state/owned-slot.js';
+import type { RulePacer } from './rule-pacer.js';
+import { WaitingLine } from './waiting-line.js';
+
+/** What the line of a rule with state needs. */
+export interface KeyLineDeps {
+  readonly clock: Clock;
+  readonly monitor: RuleMonitor;
+  readonly pacer?: RulePacer | undefined;
+  /** It never throws. It gets a slot during a call or a handover, when the slot may be changed also if it does not serve. */
+  run(taken: ForwardedEvent, slot?: OwnedSlot): void;
+  /** `oldestMs` has changed. */
+  moved(): void;
+}
+
+interface Entry {
+  readonly taken: ForwardedEvent;
+  /** An event that was taken ahead of its turn keeps its place until then. */
+  isTaken: boolean;
+}
+
+/** A larger event waits also in a rule that has had no long work yet. */
+const smallBytesMax = 4096;
+
+/** The events of a rule of the operator that wait for steps at the owner of their keys. Nothing else for a key may overtake them. */
+export class KeyLine {
+  readonly #deps: KeyLineDeps;
+  readonly #line: WaitingLine<Entry>;
+  readonly #byKey = new Map<string, BoundedQueue<Entry>>();
+
+  constructor(deps: KeyLineDeps) {
+    this.#deps = deps;
+    this.#line = new WaitingLine({
+      ...deps,
+      isBlocked: () => false,
+      run: ({ taken, isTaken }) => {
+        if (!isTaken) this.#takeNext(taken.key);
+        deps.moved();
+      },
+      refuse: ({ isTaken }) => isTaken,
+    });
+  }
+
+  get size(): number {
+    return this.#line.size;
+  }
+
+  /** When the first event came; `Infinity` without one. Later timers must wait for it. */
+  get oldestMs(): number {
+    return this.#line.first?.taken.takenMs ?? Infinity;
+  }
+
+  has(key: string): boolean {
+    return this.#byKey.has(key);
+  }
+
+  /** True if an event must be given to `add`. A small event of a rule without long work never waits for other rules. */
+  mustWait({ event }: ForwardedEvent): boolean {
+    const { pacer } = this.#deps;
+    if (this.#line.size > 0) return true;
+    return pacer?.turn.stepsLeft === 0 && (pacer.isHeavy || messageToHeapBytes(event) > smallBytesMax);
+  }
+
+  add(taken: ForwardedEvent, bytes: number): void {
+    const entry = { taken, isTaken: false };
+    if (!this.#line.add(entry, bytes)) return;
+    const entries = this.#byKey.get(taken.key) ?? new BoundedQueue<Entry>(2 ** 30);
+    this.#byKey.set(taken.key, entries);
+    entries.push(entry);
+  }
+
+  /** Takes the events of a key now. */
+  take(key: string, slot?: OwnedSlot): void {
+    while (this.has(key)) this.#takeNext(key, slot);
+  }
+
+  /** The same until the rule must yield. */
+  takeSome(key: string, slot: OwnedSlot): void {
+    while (this.has(key) && this.#deps.pacer?.mustYield !== true) this.#takeNext(key, slot);
+  }
+
+  /** Takes the events of all keys that pass this test now. */
+  takeAll(isChosen: (key: string) => boolean, slot: OwnedSlot): void {
+    for (const key of this.#byKey.keys()) if (isChosen(key)) this.take(key, slot);
+  }
+
+  /** Gives up all events, and counts them as lost. */
+  drop(): void {
+    this.#line.drop();
+    this.#byKey.clear();
+  }
+
+  #takeNext(key: string, slot?: OwnedSlot): void {
+    const entries = this.#byKey.get(key);
+    const entry = entries?.shift();
+    if (entries?.size === 0) this.#byKey.delete(key);
+    if (entry === undefined) return;
+    entry.isTaken = true;
+    this.#deps.run(entry.taken, slot);
+  }
+}

@@ -1,0 +1,27 @@
+import { scopedHeader } from '../../../cluster/access/system-names.js';
+import type { BusEvent, BusSubscription } from '../../../cluster/bus/api.js';
+import { toOwnName } from '../../../core/tenant-names.js';
+import { segmentToText } from '../../../core/topic.js';
+import type { RuleRunnerDeps } from '../runner-options.js';
+import { inNameOfAccount, readAlarmRequest, toCheckedRequest } from './alarm-requests.js';
+import type { KeyedRule } from './keyed-rule.js';
+
+/** Answers the requests to acknowledge or clear an alarm of a rule. `findKeyed` gives the version that runs. */
+export function answerAlarmRequests(
+  name: string,
+  { bus, host }: RuleRunnerDeps,
+  findKeyed: () => KeyedRule | undefined,
+): BusSubscription {
+  const answer = ({ topic, captures, value, headers }: BusEvent): unknown => {
+    const given = readAlarmRequest(name, segmentToText(captures['key'] ?? ''), value);
+    const request = host?.notes?.isOn === true ? inNameOfAccount(given, headers) : given;
+    const [wish, keyed] = [topic.endsWith('/clear') ? 'clear' : 'acknowledge', findKeyed()] as const;
+    if (headers[scopedHeader] === undefined) return keyed?.request(wish, request);
+    return keyed?.describe(request.key).then((info) => keyed.request(wish, toCheckedRequest(request, info?.alarm)));
+  };
+  const patterns = ['acknowledge', 'clear'].map((wish) => `/alarm/${toOwnName(name)}/{key}/${wish}`);
+  return bus.respond(patterns, answer, {
+    id: `rule ${name} alarms`,
+    group: { name: `alarm/${name}`, strategy: 'local-first' },
+  });
+}
