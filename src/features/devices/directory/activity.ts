@@ -83,6 +83,13 @@ export function isSmall(name: string, value: unknown): boolean {
   return name.length + sizeOf(value, 0) <= valueSizeMax;
 }
 
+/** About the heap that a value takes with its place in a map. An empty object, which has the size 8, takes 64 bytes. */
+export function weighValue(last: LastValue | undefined): number {
+  if (last === undefined) return 0;
+  const [name, , value] = last;
+  return 128 + 2 * name.length + (typeof value === 'object' ? 8 : 2) * sizeOf(value, 0);
+}
+
 /** About the bytes that a value takes. It stops counting above the limit. */
 function sizeOf(value: unknown, depth: number): number {
   if (typeof value === 'string' || value instanceof Uint8Array) return value.length + 1;

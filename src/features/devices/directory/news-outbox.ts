@@ -4,6 +4,7 @@ import { isData } from '../../../core/data.js';
 import { readField } from '../../../core/errors.js';
 import { sleep, waitFor } from '../../../core/time/waiting.js';
 import { hasFields } from '../../../core/value-paths.js';
+import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
 import type { Claim } from '../machine/presence.js';
 import {
   type Activity,
@@ -17,16 +18,18 @@ import {
   noActivity,
   propertiesMax,
   tooManyText,
+  weighValue,
 } from './activity.js';
 import { DeferredSlots } from './deferred-slots.js';
 import { DelayedNames } from './delayed-names.js';
 import type { DeviceNews, Eviction, Owners } from './directory-calls.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
+import { OutboxRoom, type Weighed } from './outbox-room.js';
 import { devicesPerTurn } from './pacer.js';
 import type { ValueBackups } from './backups/value-backups.js';
 
 /** What the owner of a device's record has not confirmed yet. */
-interface Unsent {
+interface Unsent extends Weighed {
   /** See `DeviceNews.since`. */
   readonly since: number;
   /** The newest connection that was claimed, or 0. */
@@ -71,11 +74,18 @@ export class NewsOutbox {
   readonly #leaving: DelayedNames;
   readonly #active: DelayedNames;
   readonly #deferred: DeferredSlots;
+  readonly #room: OutboxRoom;
   #onIdle: (() => void) | undefined;
   #isStopped = false;
 
-  constructor(context: DirectoryContext, owners: Owners, handlers: OutboxHandlers) {
+  constructor(
+    context: DirectoryContext,
+    owners: Owners,
+    handlers: OutboxHandlers,
+    heapLimitBytes: number = readHeapLimit(),
+  ) {
     this.#context = context;
+    this.#room = new OutboxRoom(heapLimitBytes);
     this.#owners = owners;
     this.#handlers = handlers;
     this.#leaving = new DelayedNames(context.clock, reconnectMs, 5, (name) => this.#send(name));
@@ -114,17 +124,16 @@ export class NewsOutbox {
     const values = (unsent.values ??= new Map<string, LastValue>());
     for (const property in properties) {
       const given = properties[property];
-      // A value that is too large still ends the one before it.
-      const value = typeof given === 'number' || isSmall(property, given) ? given : undefined;
+      const value = typeof given === 'number' ? given : this.#keepSmall(name, property, given);
       const last = values.get(property);
-      if (value !== given) this.#handlers.reportDrop(name, `${property.slice(0, 64)} is too large for a latest value`);
       if (last === undefined && (values.size >= propertiesMax || property.length > 256)) {
         this.#handlers.reportDrop(name, tooManyText);
-      } else if (isPartial && hasFields(value)) this.#join(name, values, [property, timeMs, value, true]);
-      else if (last?.length === 3) replaceValue(last, timeMs, value);
-      else this.#join(name, values, [property, timeMs, value]);
+      } else if (isPartial && hasFields(value)) this.#join(name, unsent, [property, timeMs, value, true]);
+      else if (isNumber(last) && typeof value === 'number') replaceValue(last, timeMs, value);
+      else this.#join(name, unsent, [property, timeMs, value]);
     }
     this.#markChanged(name, unsent);
+    if (this.#room.isUrgent(unsent)) this.#send(name);
   }
 
   /**
@@ -169,6 +178,8 @@ export class NewsOutbox {
   }
 
   forget(name: string): void {
+    const unsent = this.#unsent.get(name);
+    if (unsent !== undefined) this.#room.release(unsent);
     this.#unsent.delete(name);
     this.backups?.release(name);
   }
@@ -208,9 +219,18 @@ export class NewsOutbox {
     this.#isStopped = true;
   }
 
-  #join(name: string, values: Map<string, LastValue>, next: LastValue): void {
-    const joined = joinValues(values.get(next[0]), next, (why) => this.#handlers.reportDrop(name, why));
-    values.set(next[0], joined);
+  /** A value that is too large still ends the one before it. */
+  #keepSmall(name: string, property: string, given: unknown): unknown {
+    if (isSmall(property, given)) return given;
+    this.#handlers.reportDrop(name, `${property.slice(0, 64)} is too large for a latest value`);
+    return undefined;
+  }
+
+  #join(name: string, unsent: Unsent, next: LastValue): void {
+    const last = unsent.values?.get(next[0]);
+    const joined = joinValues(last, next, (why) => this.#handlers.reportDrop(name, why));
+    if (this.#room.change(unsent, weighValue(joined) - weighValue(last))) unsent.values?.set(next[0], joined);
+    else this.#handlers.reportDrop(name, 'large latest values come faster than their records can take them');
   }
 
   #open(name: string, sizeMax: number): Unsent | undefined {
@@ -225,6 +245,7 @@ export class NewsOutbox {
         claim: undefined,
         earlier: undefined,
         values: undefined,
+        heapBytes: 0,
         log: [],
         isChanged: false,
         hasNewLines: false,
@@ -290,9 +311,10 @@ export class NewsOutbox {
 
   #dropValues(news: readonly DeviceNews[]): void {
     for (const { name } of news) {
-      const values = this.#unsent.get(name)?.values;
-      if (values === undefined || values.size === 0) continue;
-      values.clear();
+      const unsent = this.#unsent.get(name);
+      if (unsent?.values === undefined || unsent.values.size === 0) continue;
+      unsent.values.clear();
+      this.#room.release(unsent);
       this.#handlers.reportDrop(name, 'its latest values were sent with one that cannot be stored');
     }
   }
@@ -312,8 +334,12 @@ function valuesOf({ values }: Unsent): readonly LastValue[] {
   return isWithinLimits(data) ? data : mergeActivity(noActivity, { values: data, log: [] }).values;
 }
 
+function isNumber(last: LastValue | undefined): last is LastValue {
+  return last?.length === 3 && typeof last[2] === 'number';
+}
+
 /** The usual report makes no new objects. */
-function replaceValue(last: LastValue, timeMs: number, value: unknown): void {
+function replaceValue(last: LastValue, timeMs: number, value: number): void {
   if (timeMs < last[1]) return;
   last[1] = timeMs;
   last[2] = value;

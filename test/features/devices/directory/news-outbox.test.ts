@@ -1,0 +1,32 @@
+import assert from 'node:assert/strict';
+import type { DeviceNews, Owners } from '../../../../src/features/devices/directory/directory-calls.js';
+import type { DirectoryContext } from '../../../../src/features/devices/directory/directory-context.js';
+import { NewsOutbox } from '../../../../src/features/devices/directory/news-outbox.js';
+import { Simulator } from '../../../../src/testing/simulator.js';
+
+describe('heavy latest values that wait for their records', () => {
+  it('go first and have a limit, which leaves usual reports alone and frees itself', async () => {
+    const clock = new Simulator({ seed: 1 });
+    const told: string[] = [];
+    const dropped = new Set<string>();
+    const call = async (_slot: number, _method: string, news: readonly DeviceNews[]): Promise<[]> => {
+      told.push(...news.map(({ name, activity }) => `${name} ${activity?.values.length}`));
+      return [];
+    };
+    const outbox = new NewsOutbox(
+      { clock, pacer: { take: async () => undefined } } as unknown as DirectoryContext,
+      { slotOf: () => 0, call } as unknown as Owners,
+      { evict: () => undefined, findSince: () => 0, reportDrop: (name) => dropped.add(name) },
+      640_000,
+    );
+    // Each takes about 22 kB, and the room is 80 kB.
+    const reportHeavy = (name: string): void => outbox.report(name, 1, { a: Array.from({ length: 256 }, () => ({})) });
+    for (const name of ['h1', 'h2', 'h3', 'h4', 'h5', 'h6']) reportHeavy(name);
+    outbox.report('usual', 1, { temperature: 20, state: 'on' });
+    await clock.runAsync(10);
+    assert.deepEqual([[...dropped], told], [['h6'], ['h2 1', 'h3 1', 'h4 1', 'h5 1']]);
+    reportHeavy('h6');
+    await clock.runAsync(2000);
+    assert.deepEqual(told.slice(4).toSorted(), ['h1 1', 'h6 1', 'usual 2']);
+  });
+});
