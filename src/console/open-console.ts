@@ -20,6 +20,7 @@ import { readPackedPage } from './packed-page.js';
 import { hostOf } from '../host/host-of.js';
 import { auditOf } from '../host/node-audit.js';
 import { watchCertificates } from '../io/tls/certificates.js';
+import { paceHandshakes } from '../io/transport/paced-handshakes.js';
 import { paceRequests } from '../io/transport/paced-requests.js';
 import { UnreadBytes } from '../io/transport/unread-bytes.js';
 import { proxiesToRanges } from '../io/transport/proxies-field.js';
@@ -101,6 +102,7 @@ export async function openConsole(node: ClusterNode, options: ConsoleSettings): 
     sockets,
     createServer: async () => {
       const server = await createServer(options.tls, files);
+      if (options.tls !== undefined) paceHandshakes(server, clock);
       paceRequests(server, clock, pipelinedMax);
       port.watch(server, connectionsMax + socketsMax);
       return server;

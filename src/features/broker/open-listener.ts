@@ -86,7 +86,7 @@ export async function openListener(listener: BrokerListener, deps: ListenerDeps)
 }
 
 async function createLayers(listener: BrokerListener, deps: ListenerDeps): Promise<Layer[]> {
-  const { files, packetBytesMax } = deps;
+  const { packetBytesMax } = deps;
   const { scheme, proxies, tls, path, origins } = listener;
   const layers: Layer[] = [];
   if (proxies !== undefined) {
@@ -96,7 +96,7 @@ async function createLayers(listener: BrokerListener, deps: ListenerDeps): Promi
       ),
     );
   }
-  if (tls !== undefined) layers.push(await createTlsLayer(tls, files));
+  if (tls !== undefined) layers.push(await createTlsLayer(tls, deps));
   if (!scheme.startsWith('ws')) return layers;
   const { createWebSocketLayer } = await import('../../io/transport/websocket-layer.js');
   // Any page that a person opens can reach a loopback address.
@@ -109,8 +109,8 @@ async function createLayers(listener: BrokerListener, deps: ListenerDeps): Promi
   return [...layers, createWebSocketLayer(deps.parts.clock, options)];
 }
 
-async function createTlsLayer(tls: MqttTls, files: WatchedFiles): Promise<Layer> {
-  const secure = new TlsLayer(clientCertificates(tls));
+async function createTlsLayer(tls: MqttTls, { files, parts }: ListenerDeps): Promise<Layer> {
+  const secure = new TlsLayer(clientCertificates(tls), parts.clock);
   await watchCertificates(files, tls, (certificates) => secure.use(certificates));
   return secure.layer;
 }

@@ -1,5 +1,7 @@
 import { createServer, type SecureContextOptions, type Server, type TLSSocket } from 'node:tls';
+import type { Clock } from '../../core/clock.js';
 import type { Arrival, Layer, LayerExit } from './layered-listener.js';
+import { paceHandshakes } from './paced-handshakes.js';
 import { toCertificate } from './tls-connections.js';
 import { findSystemCode } from './transport-errors.js';
 
@@ -10,7 +12,7 @@ export class TlsLayer {
   readonly #waiting = new WeakMap<object, { readonly arrival: Arrival; readonly exit: LayerExit }>();
 
   /** `clients` says whether clients present a certificate. */
-  constructor(clients: 'none' | 'optional' | 'required') {
+  constructor(clients: 'none' | 'optional' | 'required', clock: Clock) {
     this.#server = createServer({ requestCert: clients !== 'none', rejectUnauthorized: false }, (socket) => {
       const waiting = this.#take(socket);
       socket.on('error', () => socket.destroy());
@@ -18,6 +20,7 @@ export class TlsLayer {
         waiting?.exit.refuse(`it has no valid certificate of tls.ca: ${String(socket.authorizationError)}`);
       } else waiting?.exit.pass({ ...waiting.arrival, stream: socket, certificate: toCertificate(socket) });
     });
+    paceHandshakes(this.#server, clock);
     this.#server.on('tlsClientError', (error, socket) => {
       const code = findSystemCode(error) ?? error.message;
       // Probes of load balancers connect and close.

@@ -42,7 +42,7 @@ export class ListenerSockets implements Connections {
       });
     } else {
       this.#server = await watchCertificates(files, tls, (certificates) => {
-        const layer = new TlsLayer(clientCertificates(tls));
+        const layer = new TlsLayer(clientCertificates(tls), clock);
         layer.use(certificates);
         return layer;
       });
