@@ -42,7 +42,9 @@ export function findPacketFiltersMax({ subscriptionsMax }: { readonly subscripti
 }
 
 function findRefusalText(code: number): string {
-  if (code === codes.quota) return 'it has too many subscriptions; see subscriptionsMax and the quota filtersMax';
+  if (code === codes.quota) {
+    return 'it is at subscriptionsMax or the quota filtersMax, or the heap of the node is short';
+  }
   return findReasonText(code) ?? `0x${code.toString(16)}`;
 }
 
