@@ -41,8 +41,7 @@ export function paceHandshakes(server: EventEmitter, clock: Clock): void {
     socket.once('close', () => leave(socket));
     if (reading.size < readingMax) return void reading.add(socket);
     waiting.add(socket);
-    // oxlint-disable-next-line no-restricted-properties -- Node begins to read in a tick of its own, and this must follow it before the next poll
-    process.nextTick(() => setReading(socket, !waiting.has(socket)));
+    setReading(socket, false);
     return fill();
   });
   server.prependListener('secureConnection', (secure) => leave(readField(secure, '_parent')));
@@ -52,5 +51,8 @@ export function paceHandshakes(server: EventEmitter, clock: Clock): void {
 function setReading(socket: unknown, isReading: boolean): void {
   const handle = readField(socket, '_handle');
   const change = readField(handle, isReading ? 'readStart' : 'readStop');
-  if (typeof change === 'function') change.call(handle);
+  if (typeof change !== 'function') return;
+  change.call(handle);
+  // Node starts a handle that does not have this mark.
+  Object.assign(Object(handle), { reading: true });
 }
