@@ -29,7 +29,7 @@ interface Runnable {
 
 /** What the library does for each part of an expression. */
 export function evaluateNode(evaluator: Evaluator, node: ASTNode, context: unknown): unknown {
-  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- every node has this method
+  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the library gives every node this method and leaves it out of its types; a check would run for each step
   return (node as unknown as Runnable).evaluate(evaluator, node, context);
 }
 
@@ -56,7 +56,7 @@ export function wrapHandler<First, Second>(
   wrap: (handle: Handler<First, Second>) => Handler<First, Second>,
 ): void {
   const handle: unknown = Reflect.get(node, 'handle');
-  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the caller knows the kind of the node
+  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the library has no types for its handlers, and only the caller knows which arguments this one gets
   if (typeof handle === 'function') Reflect.set(node, 'handle', wrap(handle as Handler<First, Second>));
 }
 

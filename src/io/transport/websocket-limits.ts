@@ -1,5 +1,5 @@
 /** What keeps a WebSocket client from holding the event loop with frames that carry little or nothing. */
-import { Writable } from 'node:stream';
+import type { Writable } from 'node:stream';
 import type { WebSocket } from 'ws';
 import { assert } from '../../core/assert.js';
 import { readField } from '../../core/errors.js';
@@ -16,21 +16,20 @@ const bytesLeast = 64;
  */
 export function limitFrames(socket: Pick<WebSocket, 'terminate'>, reading: ReadingShare): void {
   const receiver = readField(socket, '_receiver');
-  assert(receiver instanceof Writable, 'a WebSocket with a receiver');
-  // oxlint-disable-next-line no-underscore-dangle -- the name is that of Node's streams
-  const parse = receiver._write.bind(receiver);
-  const write: typeof parse = (chunk, encoding, done) => {
+  const parse = readField(receiver, '_write');
+  assert(typeof parse === 'function', 'a WebSocket with a receiver');
+  const write: Writable['_write'] = (chunk, encoding, done) => {
     if (!reading.mayRead()) return reading.readLater(() => write(chunk, encoding, done));
-    parse(chunk, encoding, (error) => {
+    parse.call(receiver, chunk, encoding, (error?: Error | null) => {
       if (hasTinyFragments(receiver)) socket.terminate();
       done(error);
     });
     return void reading.mayReadMore();
   };
-  Object.assign(receiver, { _write: write });
+  Object.assign(Object(receiver), { _write: write });
 }
 
-function hasTinyFragments(receiver: Writable): boolean {
+function hasTinyFragments(receiver: unknown): boolean {
   const count = Number(readField(readField(receiver, '_fragments'), 'length'));
   return count > freeFragments && Number(readField(receiver, '_messageLength')) < count * bytesLeast;
 }
