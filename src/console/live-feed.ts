@@ -1,5 +1,6 @@
 import type { CancelToken } from '../core/cancel.js';
 import type { Clock } from '../core/clock.js';
+import { perClock } from '../core/time/per-clock.js';
 import { errorText } from '../core/errors.js';
 import { toJson } from '../core/plain-json.js';
 import { every } from '../core/time/every.js';
@@ -40,13 +41,7 @@ const quietMaxMs = 15_000;
 /** The value of a longer event is written once for all viewers. */
 const sharedTextLength = 512;
 
-const writtenValues = new WeakMap<Clock, WrittenValue>();
-
-function findWritten(clock: Clock): WrittenValue {
-  const written = writtenValues.get(clock) ?? new WrittenValue();
-  writtenValues.set(clock, written);
-  return written;
-}
+const findWritten = perClock(() => new WrittenValue());
 
 /** The JSON of an event before and after its value. */
 function toEventEnds(atMs: number, { topic, headers, source }: BusEvent): JsonEnds {

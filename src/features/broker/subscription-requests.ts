@@ -9,6 +9,7 @@ import { withReason } from './client-terms.js';
 import type { ClientPartDeps } from './incoming-messages.js';
 import { RetainedSender } from './retained-sender.js';
 import type { Clock } from '../../core/clock.js';
+import { perClock } from '../../core/time/per-clock.js';
 import { SliceQueue } from '../../core/time/slices.js';
 import { sleep } from '../../core/time/waiting.js';
 
@@ -26,14 +27,12 @@ const pieceLookupsMax = 5000;
 /** A connection that ends announces the rest in one step. So a very long request announces filters before its SUBACK, once they get messages. */
 const unannouncedMax = 2000;
 
-const pieceQueues = new WeakMap<Clock, SliceQueue>();
+const findPieceQueue = perClock((clock) => new SliceQueue(clock));
 
 /** All clients of a node together get one piece in a turn of the event loop. */
 async function awaitPiece(clock: Clock): Promise<void> {
-  const queue = pieceQueues.get(clock) ?? new SliceQueue(clock);
-  pieceQueues.set(clock, queue);
   await sleep(clock, 1);
-  await queue.awaitTurn();
+  await findPieceQueue(clock).awaitTurn();
 }
 
 /** The filters of one SUBSCRIBE that are carried out, whether they differ or not. */

@@ -1,16 +1,11 @@
 import type { Clock } from '../../core/clock.js';
+import { perClock } from '../../core/time/per-clock.js';
 import { type Sliced, SliceQueue } from '../../core/time/slices.js';
 import type { Codec } from './api.js';
 import { isHeavy } from './known-bytes.js';
 
-const queues = new WeakMap<Clock, SliceQueue>();
-
 /** The long values of one node are written and read one after the other, so only one has an unfinished result in memory. */
-export function findCodecQueue(clock: Clock): SliceQueue {
-  const queue = queues.get(clock) ?? new SliceQueue(clock);
-  queues.set(clock, queue);
-  return queue;
-}
+export const findCodecQueue: (clock: Clock) => SliceQueue = perClock((clock) => new SliceQueue(clock));
 
 /** Runs the first slice of a work now, and the others in that queue. So a short work needs no promise. */
 export function finishSoon<Result>(clock: Clock, work: Sliced<Result>): Result | Promise<Result> {

@@ -1,4 +1,5 @@
 import type { Clock, MonotonicMs } from '../../core/clock.js';
+import { perClock } from '../../core/time/per-clock.js';
 import { endTurnWith } from '../../core/time/slices.js';
 
 /** Writes some bytes to one client. Returns true if it must be called again. */
@@ -13,14 +14,8 @@ const madeBytesMax = 16 * 1024 * 1024;
 /** Programs and other nodes do not wait, and no limit for slow clients counts what waits here. Beyond this it is written in one step. */
 const waitingBytesMax = 64 * 1024 * 1024;
 
-const shares = new WeakMap<Clock, WritingShare>();
-
 /** One message can go to MQTT clients, browsers and edges, so they have one share. */
-export function findWritingShare(clock: Clock): WritingShare {
-  const share = shares.get(clock) ?? new WritingShare(clock);
-  shares.set(clock, share);
-  return share;
-}
+export const findWritingShare: (clock: Clock) => WritingShare = perClock((clock) => new WritingShare(clock));
 
 /**
  * Limits the time that writing to clients takes in one turn of the event loop. One message for thousands of them takes as many system calls.
