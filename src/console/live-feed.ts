@@ -38,9 +38,6 @@ const bytesPerSecond = 1_000_000;
 /** Proxies close connections on which nothing happens. */
 const quietMaxMs = 15_000;
 
-/** The value of a longer event is written once for all viewers. */
-const sharedTextLength = 512;
-
 const findWritten = perClock(() => new WrittenValue());
 
 /** The JSON of an event before and after its value. */
@@ -107,10 +104,8 @@ export class LiveFeed {
       known === undefined
         ? writeAnswerJson(clock, { atMs, topic, value, headers, source })
         : toEventEnds(atMs, event).join(known);
-    if (known === undefined && typeof json === 'string' && json.length > sharedTextLength) {
-      const [before, after] = toEventEnds(atMs, event);
-      // A value that has no JSON is left out.
-      if (json.startsWith(before)) written.keep(event, this, json.slice(before.length, -after.length));
+    if (known === undefined && typeof json === 'string') {
+      written.keep(event, this, json, () => toEventEnds(atMs, event));
     }
     if (typeof json === 'string') this.#sendEvent(this.#toWanted(json));
     else void this.#sendLong(json);

@@ -1,4 +1,8 @@
 import type { BusEvent } from '../cluster/bus/api.js';
+import type { JsonEnds } from '../io/codec/json-writer.js';
+
+/** A shorter message is written anew for each subscription. */
+const sharedTextLength = 512;
 
 interface Written {
   readonly event: BusEvent;
@@ -10,9 +14,14 @@ interface Written {
 export class WrittenValue {
   #written: Written | undefined;
 
-  keep(event: BusEvent, reader: object, json: string): void {
+  /** Keeps the value from the text of a whole message. `toEnds` gives what stands before and after the value there. */
+  keep(event: BusEvent, reader: object, text: string, toEnds: () => JsonEnds): void {
+    if (text.length <= sharedTextLength) return;
+    const [before, after] = toEnds();
+    // A value that has no JSON is left out.
+    if (!text.startsWith(before)) return;
     if (this.#written === undefined) void Promise.resolve().then(() => (this.#written = undefined));
-    this.#written = { event, json, readers: new Set([reader]) };
+    this.#written = { event, json: text.slice(before.length, -after.length), readers: new Set([reader]) };
   }
 
   /** If a subscription comes again, the value was published again and may have changed. */

@@ -58,8 +58,6 @@ const operationsMax = 1000;
 /** A subscription with more alternatives for each pattern may wait for a later turn. */
 const promptAlternativesMax = 8;
 const firstCredit = 64;
-/** The value of a longer event is written once for all clients. */
-const sharedTextLength = 512;
 
 /** What one WebSocket client does after its login. It knows no socket. */
 export class SocketSession {
@@ -245,11 +243,7 @@ export class SocketSession {
     if (json === noRoom) return this.#miss(id, 1);
     if (json === undefined) {
       const text = toJson({ type: 'event', id, value: toPlain(event) });
-      if (text.length > sharedTextLength) {
-        const [before, after] = toEventEnds(id, event);
-        // A value that has no JSON is left out.
-        if (text.startsWith(before)) longValues.written.keep(event, reader, text.slice(before.length, -after.length));
-      }
+      longValues.written.keep(event, reader, text, () => toEventEnds(id, event));
       return send(text);
     }
     if (typeof json !== 'string') {
