@@ -87,7 +87,9 @@ export function isSmall(name: string, value: unknown): boolean {
 export function weighValue(last: LastValue | undefined): number {
   if (last === undefined) return 0;
   const [name, , value] = last;
-  return 128 + 2 * name.length + (typeof value === 'object' ? 8 : 2) * sizeOf(value, 0);
+  // A program may have changed the value since it was checked, and an infinite size would spoil every later sum.
+  const size = Math.min(sizeOf(value, 0), valueSizeMax);
+  return 128 + 2 * name.length + (typeof value === 'object' ? 8 : 2) * size;
 }
 
 /** About the bytes that a value takes. It stops counting above the limit. */

@@ -21,6 +21,11 @@ describe('heavy latest values that wait for their records', () => {
     );
     // Each takes about 22 kB, and the room is 80 kB.
     const reportHeavy = (name: string): void => outbox.report(name, 1, { a: Array.from({ length: 256 }, () => ({})) });
+    const changed = { more: {} };
+    outbox.report('changed', 1, { a: changed });
+    changed.more = new Map();
+    outbox.report('changed', 2, { a: 'plain' });
+    outbox.forget('changed');
     for (const name of ['h1', 'h2', 'h3', 'h4', 'h5', 'h6']) reportHeavy(name);
     outbox.report('usual', 1, { temperature: 20, state: 'on' });
     await clock.runAsync(10);
