@@ -82,10 +82,10 @@ export const permits: readonly Permit[] = [
   { name: /^mqtt-packet$/, files: /\/sim\// },
   { name: /^(jose|bcryptjs)$/, files: /^features\/broker\/logins\// },
   { name: /^(jose|openid-client)$/, files: /^console\/access\/oidc-provider\.ts$/ },
-  { name: /^(mysql2\/promise|pg)$/, files: /^(io|features\/bridges\/ends)\/sql\//, dynamic: true },
+  { name: /^(mysql2(\/promise)?|pg)$/, files: /^(io|features\/bridges\/ends)\/sql\//, dynamic: true },
   { name: /^pg-connection-string$/, files: /^io\/sql\/(database-url|postgresql-client)\.ts$/ },
   {
-    name: /^(pg|mysql2\/promise|nodemailer|serialport|rsocket-(core|flowable)|@(platformatic|nats-io|redis)\/.+|(rocketmq-client-nodejs|google-protobuf)\/.+)$/,
+    name: /^(pg|mysql2|nodemailer|serialport|rsocket-(core|flowable)|@(platformatic|nats-io|redis)\/.+|(rocketmq-client-nodejs|google-protobuf)\/.+)$/,
     files: /^io\/nodejs\/optional-peers\.ts$/,
     dynamic: true,
   },

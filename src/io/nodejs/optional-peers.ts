@@ -10,7 +10,7 @@ import type * as Nats from '@nats-io/transport-node';
 import type * as Kafka from '@platformatic/kafka';
 import type * as Redis from '@redis/client';
 import type Times from 'google-protobuf/google/protobuf/timestamp_pb.js';
-import type * as Mysql from 'mysql2/promise';
+import type * as Mysql from 'mysql2';
 import type * as Nodemailer from 'nodemailer';
 import type Pg from 'pg';
 import type Definitions from 'rocketmq-client-nodejs/proto/apache/rocketmq/v2/definition_pb.js';
@@ -23,7 +23,7 @@ import { ClusterError, errorText, readField } from '../../core/errors.js';
 /** What `loadPeer` gives for each name. */
 export interface Peers {
   readonly kafka: typeof Kafka;
-  readonly mysql: typeof Mysql;
+  readonly mysql: Pick<typeof Mysql, 'createConnection'>;
   readonly nats: { readonly nats: typeof Nats; readonly jetstream: typeof Jetstream };
   readonly nodemailer: Pick<typeof Nodemailer, 'createTransport'>;
   readonly pg: typeof Pg;
@@ -55,7 +55,7 @@ const peers: { readonly [Name in keyof Peers]: Peer<Peers[Name]> } = {
   mysql: {
     install: 'mysql2@3',
     versions: { mysql2: ['3.9.0'] },
-    load: (fail) => import('mysql2/promise').catch(fail),
+    load: (fail) => import('mysql2').catch(fail),
   },
   nats: {
     install: '@nats-io/transport-node@3.4 @nats-io/jetstream@3.4',

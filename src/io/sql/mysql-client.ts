@@ -1,5 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { isIP, type Socket } from 'node:net';
+import type { Connection as CallbackConnection } from 'mysql2';
 import type { Connection, ConnectionOptions, FieldPacket, RowDataPacket } from 'mysql2/promise';
 import { readField } from '../../core/errors.js';
 import { withoutUndefined } from '../../core/option-checks.js';
@@ -51,10 +52,18 @@ export async function connectMysql(
   };
 }
 
+/**
+ * Its listener for errors stays, because a login that ends during the TLS handshake gives several. `mysql2/promise` listens only for the
+ * first one, so the second would end the process.
+ */
+export function waitForLogin(connection: CallbackConnection): Promise<Connection> {
+  return new Promise((resolve, reject) => {
+    connection.on('error', reject).once('connect', () => resolve(connection.promise()));
+  });
+}
+
 /** A user needs no right to see and end its own connections. */
 async function killTagged(client: Connection, id: number, tag: string): Promise<void> {
-  // The statements below reject with the same error.
-  client.on('error', () => undefined);
   const sql = 'SELECT id AS id FROM information_schema.processlist WHERE info LIKE ?';
   const [rows] = await client.query<RowDataPacket[]>({ sql, rowsAsArray: false }, [`${tag}%`]);
   // If the numbers differ, a proxy is in between. ProxySQL would read the number of the server as that of another of its clients.

@@ -5,7 +5,7 @@ import { loadPeer } from '../nodejs/optional-peers.js';
 import { type ConnectionHandle, DatabaseLine, type DatabaseLogin, databasePorts } from './database-line.js';
 import type { DatabaseKind } from './database-kind.js';
 import type { PooledConnection } from './database-pool.js';
-import { connectMysql, type MysqlClient } from './mysql-client.js';
+import { connectMysql, type MysqlClient, waitForLogin } from './mysql-client.js';
 import { connectPostgresql, type PostgresqlClient } from './postgresql-client.js';
 
 export { type DatabaseLogin, databasePorts };
@@ -21,8 +21,10 @@ export type Connect<Options, Result> = (
 /** Loads `mysql2`. Rejects with `invalid-options`, which names `user`, if it is not installed. */
 export async function loadMysqlDriver(user: string): Promise<Connect<ConnectionOptions, MysqlClient>> {
   const { createConnection } = await loadPeer('mysql', user);
-  return (login, handle, onError, options) =>
-    connectMysql((own) => createConnection({ ...own, ...options }), new DatabaseLine(handle, login), login, onError);
+  return (login, handle, onError, options) => {
+    const line = new DatabaseLine(handle, login);
+    return connectMysql((own) => waitForLogin(createConnection({ ...own, ...options })), line, login, onError);
+  };
 }
 
 /** Loads `pg`. Rejects with `invalid-options`, which names `user`, if it is not installed. */

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, Socket } from 'node:net';
+import { setImmediate } from 'node:timers/promises';
 import { createServer as createTlsServer } from 'node:tls';
 import { defaults } from 'pg';
 import { readDatabaseUrl, readPoolUrl } from '../../../src/io/sql/database-url.js';
@@ -83,7 +84,42 @@ function fakePostgresql(code: string, start: 'direct' | 'on request'): Server {
   });
 }
 
+/** The ways in which a connection ends while its server has not answered the first packet of TLS. */
+const handshakeEnds: Record<string, (handle: Socket, atServer: Socket) => void> = {
+  'its owner gives up': (handle) => handle.destroy(),
+  'the server resets it': (_, atServer) => atServer.resetAndDestroy(),
+  'the server closes it': (_, atServer) => atServer.end(),
+};
+
 describe('a connection to a database', () => {
+  for (const kind of ['mysql', 'postgresql'] as const) {
+    for (const [how, end] of Object.entries(handshakeEnds)) {
+      it(`fails only its login if ${how} during the TLS handshake of ${kind}`, async () => {
+        const handle = new Socket();
+        const server = createServer((socket) => {
+          if (kind === 'mysql') socket.write(mysqlGreeting(true));
+          else socket.once('data', () => socket.write('S'));
+          socket.on('error', () => socket.destroy());
+          socket.on('data', (packet: Buffer) => {
+            if (packet.includes('160301', 0, 'hex')) end(handle, socket);
+          });
+        });
+        await once(server.listen(0, '127.0.0.1'), 'listening');
+        const { port } = server.address() as AddressInfo;
+        const address = readDatabaseUrl({ url: `${kind}://u:p@127.0.0.1:${port}/shop` });
+        const connect = await loadPoolDriver(kind, 'a test');
+        try {
+          await assert.rejects(connect({ ...address, optionalTls: undefined, tls: {} }, handle, assert.ifError));
+        } finally {
+          handle.destroy();
+          await once(server.close(), 'close');
+        }
+        // The driver reports further errors while its sockets close. Without a listener, they would end the process.
+        await setImmediate();
+      });
+    }
+  }
+
   for (const [kind, mode, serverTls, attempts] of [
     ['postgresql', 'prefer', 'none', 'tls,plain'],
     ['postgresql', 'prefer', 'broken', 'tls,plain'],
