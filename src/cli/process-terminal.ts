@@ -1,4 +1,3 @@
-import { createLogUpdate } from 'log-update';
 import { NodeClock } from '../io/nodejs/node-clock.js';
 import { isSupervised } from '../io/transport/socket-listening.js';
 import { exitCodes } from '../host/commands/exit-code.js';
@@ -8,7 +7,6 @@ import { escapeForTerminal } from '../core/log-text.js';
 /** The terminal of this process. Its signal aborts at SIGINT and SIGTERM, and at a SIGHUP that nobody else handles. */
 export function createProcessTerminal(): Terminal {
   const abort = new AbortController();
-  const update = createLogUpdate(process.stdout);
   const stop = (): void => {
     // The second signal ends the process at once. A supervised process gets one from the terminal and one from its supervisor.
     if (abort.signal.aborted && !isSupervised()) process.exit(exitCodes.interrupted);
@@ -33,7 +31,9 @@ export function createProcessTerminal(): Terminal {
     note: (text) => {
       process.stderr.write(`${escapeForTerminal(text)}\n`);
     },
-    show: (lines) => {
+    show: async (lines) => {
+      // Loading it would take a fifth of the start of every other command.
+      const { default: update } = await import('log-update');
       hasScreen = true;
       // Clear everything first, because a partial update leaves the ends of longer lines behind.
       update.clear();

@@ -21,7 +21,7 @@ export async function showTop({ guest, terminal, json }: GuestWork, once: boolea
     const isShown = !once || before !== undefined;
     if (isShown && json) terminal.line(toJson(sample.stats));
     else if (isShown && once) for (const line of topLines(sample, before)) terminal.line(line);
-    else if (isShown) terminal.show(topLines(sample, before));
+    else if (isShown) await terminal.show(topLines(sample, before));
     before = sample;
     if (once && isShown) return;
     await waitFor(clock, topPeriodMs, (done) => onAbort(signal, done));

@@ -7,7 +7,7 @@ export interface Terminal {
   /** Writes a line about the command itself on standard error. */
   note(text: string): void;
   /** Shows lines in place of the lines that the previous call showed. */
-  show(lines: readonly string[]): void;
+  show(lines: readonly string[]): Promise<void> | void;
   /** Asks for a line that is not shown, or takes the next line of standard input if that is no terminal. A person types a new secret twice. */
   readSecret(prompt: string, kind?: 'new'): Promise<string>;
   /** Aborts at Ctrl-C and at SIGTERM. */
