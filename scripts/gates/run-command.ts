@@ -3,7 +3,8 @@ import { closeSync, openSync } from 'node:fs';
 
 /** The line for the shell that runs a command in a network namespace of its own, with only a loopback interface. */
 export function inNamespace(command: string): string {
-  return `unshare --net ${inShell(`ip link set lo up && ${command}`)}`;
+  // No server in there needs the machine's own authorities. With them, Node.js 20 reads all certificates at each start, for 100 ms.
+  return `unshare --net ${inShell(`unset NODE_EXTRA_CA_CERTS; ip link set lo up && ${command}`)}`;
 }
 
 /** Namespaces need Linux, the rights of root, and the programs `unshare` and `ip`. */

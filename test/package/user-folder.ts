@@ -19,7 +19,9 @@ export class UserFolder {
 
   /** Starts what a person types in a terminal. */
   start(line: string): Program {
-    const program = new Program(line, [line], { cwd: this.path, terminal: true, env });
+    // Only npm may need the machine's own authorities, and they slow down each start of Node.js 20.
+    const own = /\bnpm /.test(line) ? env : { ...env, NODE_EXTRA_CA_CERTS: '' };
+    const program = new Program(line, [line], { cwd: this.path, terminal: true, env: own });
     this.#running.push(program);
     return program;
   }
