@@ -153,6 +153,7 @@ export class MqttChannel implements ConnectionHandlers {
     this.#write();
     this.#state = 'ending';
     this.#deps.connection.end();
+    this.#pauseIfDue();
   }
 
   /** Closes the connection at once. */
@@ -160,6 +161,7 @@ export class MqttChannel implements ConnectionHandlers {
     if (this.#state === 'closed') return;
     this.#state = 'ending';
     this.#deps.connection.destroy();
+    this.#pauseIfDue();
   }
 
   onBytes(bytes: Uint8Array): void {
@@ -191,8 +193,9 @@ export class MqttChannel implements ConnectionHandlers {
     this.#unread = undefined;
     this.#heardAt = this.#deps.clock.now();
     this.#readingAt = this.#heardAt;
-    if (this.closed) this.#pauseIfDue();
-    else this.#settle(bytes === undefined ? this.#framer.proceed(this.#take) : this.#framer.push(bytes, this.#take));
+    if (!this.closed) {
+      this.#settle(bytes === undefined ? this.#framer.proceed(this.#take) : this.#framer.push(bytes, this.#take));
+    }
     if (isLast) this.onClosed();
   }
 
@@ -213,8 +216,9 @@ export class MqttChannel implements ConnectionHandlers {
     this.#pauseIfDue();
   }
 
+  /** A closed channel reads on, because a connection reports its end only behind its unread bytes. */
   #pauseIfDue(): void {
-    const isDue = this.#isOwnerWaiting || this.#isFull || this.#rest !== 'no';
+    const isDue = !this.closed && (this.#isOwnerWaiting || this.#isFull || this.#rest !== 'no');
     if (isDue === this.#isPaused) return;
     this.#isPaused = isDue;
     if (isDue) this.#deps.connection.pause();
