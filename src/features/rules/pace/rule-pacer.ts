@@ -42,6 +42,8 @@ export class RulePacer {
   readonly #deps: RulePacerDeps;
   #ownSteps = eventSteps;
   #pausedCount = 0;
+  /** Paused works that have no result yet. */
+  #unfinishedCount = 0;
   #sharedSteps = 0;
 
   constructor(deps: RulePacerDeps, meter: WorkMeter) {
@@ -107,7 +109,8 @@ export class RulePacer {
       }
     };
     return (first, second) => {
-      const result = attempt(first, second);
+      // An event that has waited in an earlier step is past the gate, and would overtake.
+      const result = this.#unfinishedCount > 0 ? new Paused(undefined) : attempt(first, second);
       return result instanceof Paused ? this.#resume(result, attempt.bind(undefined, first, second)) : result;
     };
   }
@@ -134,9 +137,11 @@ export class RulePacer {
     const { clock, cancel, resumed } = this.#deps;
     if (cancel.cancelled) return Promise.reject(toStopped());
     this.#pausedCount += 1;
+    this.#unfinishedCount += 1;
     return new Promise((resolve, reject) => {
       const end = (): void => {
         unlisten();
+        this.#unfinishedCount -= 1;
         // The next step follows in a microtask, and may pause again. No later event may run in between.
         endTurnWith(clock, () => ((this.#pausedCount -= 1) === 0 ? resumed() : undefined));
       };

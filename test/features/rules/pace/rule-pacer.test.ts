@@ -72,6 +72,14 @@ describe('long work of a rule of the operator', () => {
     });
   }
 
+  it('is not overtaken by a later event that is in an earlier step already', async () => {
+    const steps = `[{ delay: 10ms }, { select: ${count}, to: /out }]`;
+    const { bus, seen, settle } = await startRules(`{ name: r, from: /in, steps: ${steps} }`);
+    for (const value of [[1], long, [1, 2], long, [1, 2, 3]]) bus.publish('/in', value);
+    await settle();
+    assert.deepEqual(seen, [1, 2000, 2, 2000, 3]);
+  });
+
   it('delays no usual event of another rule', async () => {
     const { bus, seen } = await startRules(
       `{ name: r, from: /in, select: ${count}, to: /out }\n---\n{ name: s, from: /small, select: ${count}, to: /out }`,
