@@ -3,6 +3,7 @@ import * as fc from 'fast-check';
 import { noRights } from '../../../src/cluster/access/account-access.js';
 import { rightsToGrants } from '../../../src/cluster/access/account-grants.js';
 import { matchesSegments, parsePattern } from '../../../src/core/topic.js';
+import { levelsCover, levelsOverlap } from '../../../src/io/mqtt/machine/topic-filter.js';
 
 const toPath = (...parts: string[]): fc.Arbitrary<string[]> =>
   fc.array(fc.constantFrom(...parts), { minLength: 1, maxLength: 3 });
@@ -20,13 +21,16 @@ describe('a right with alternatives', () => {
     const property = fc.property(...cases, (root, segments, levels, wanted) => {
       const pattern = `/${root}/${segments.join('/')}`;
       const expanded = parsePattern(pattern);
-      const [whole, parts] = [grantsOf([pattern]), grantsOf(expanded.map(({ text }) => text))];
+      const whole = grantsOf([pattern]);
+      const filters = expanded.map(({ text }) => text.slice(1).replaceAll('**', '#').replaceAll('*', '+').split('/'));
       const matches = expanded.some((one) => matchesSegments(one.segments, ['mqtt', ...levels]));
       assert.equal(whole.subscribe?.(`/mqtt/${levels.join('/')}`), matches);
-      assert.equal(whole['mqtt-session'], parts['mqtt-session']);
+      assert.equal(whole['mqtt-session'] !== undefined, root !== 'a,b');
       for (const group of [undefined, 'g']) {
         const wish = { filter: wanted.join('/'), group };
-        assert.equal(whole['mqtt-subscribe']?.(wish), parts['mqtt-subscribe']?.(wish));
+        const reaches = group === undefined ? levelsOverlap : levelsCover;
+        const isGranted = filters.some((filter) => reaches(filter, ['mqtt', ...wanted]));
+        assert.equal(whole['mqtt-subscribe']?.(wish), isGranted);
       }
     });
     fc.assert(property, { seed: 1, numRuns: 300 });
