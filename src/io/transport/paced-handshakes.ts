@@ -1,6 +1,9 @@
 import type { EventEmitter } from 'node:events';
+import type { Socket } from 'node:net';
 import { after, type CancelTimer, type Clock } from '../../core/clock.js';
 import { readField } from '../../core/errors.js';
+import { remoteToSource } from '../../core/ip-range.js';
+import { remoteOf } from './tcp-connections.js';
 
 /** One step of a handshake takes up to some milliseconds. */
 const readingMax = 8;
@@ -8,41 +11,58 @@ const rotationMs = 2;
 
 /**
  * Lets only a few connections of a TLS server go on with their handshakes in one turn of the event loop. Node answers each hello while it reads, so
- * a thousand of them that come together would hold the loop for seconds. The connections take turns, so silent ones keep nobody out.
+ * a thousand of them that come together would hold the loop for seconds. The addresses take turns, and so do the connections of each one.
+ * So silent connections delay only the clients of their own address.
+ *
+ * @param findRemote - Names the client of a connection, where a proxy can be in between.
  */
-export function paceHandshakes(server: EventEmitter, clock: Clock): void {
+export function paceHandshakes(server: EventEmitter, clock: Clock, findRemote: typeof remoteOf = remoteOf): void {
+  /** The address of each connection whose handshake has not ended. */
+  const sources = new Map<unknown, string>();
   const reading = new Set<unknown>();
-  const waiting = new Set<unknown>();
+  /** By address, in the order of their turns. No set is empty. */
+  const waiting = new Map<string | undefined, Set<unknown>>();
   let cancel: CancelTimer | undefined;
+  const hold = (socket: unknown): void => {
+    const source = sources.get(socket);
+    waiting.set(source, (waiting.get(source) ?? new Set()).add(socket));
+    reading.delete(socket);
+    setReading(socket, false);
+  };
+  const release = (socket: unknown): void => {
+    const source = sources.get(socket);
+    const sockets = waiting.get(source);
+    if (sockets?.delete(socket) !== true) return;
+    waiting.delete(source);
+    if (sockets.size > 0) waiting.set(source, sockets);
+    setReading(socket, true);
+  };
   const fill = (): void => {
-    for (const socket of waiting) {
+    // An address that `release` has moved to the end comes again in this loop.
+    for (const [socket] of waiting.values()) {
       if (reading.size >= readingMax) break;
-      waiting.delete(socket);
+      release(socket);
       reading.add(socket);
-      setReading(socket, true);
     }
     if (waiting.size > 0) cancel ??= clock.setTimer(after(clock.now(), rotationMs), rotate);
   };
   const rotate = (): void => {
     cancel = undefined;
-    for (const socket of [...reading].slice(0, waiting.size)) {
-      reading.delete(socket);
-      waiting.add(socket);
-      setReading(socket, false);
-    }
+    for (const socket of [...reading].slice(0, sources.size - reading.size)) hold(socket);
     fill();
   };
   const leave = (socket: unknown): void => {
-    if (waiting.delete(socket)) setReading(socket, true);
+    release(socket);
     reading.delete(socket);
+    sources.delete(socket);
     fill();
   };
-  server.on('connection', (socket: EventEmitter) => {
+  server.on('connection', (socket: Socket) => {
+    sources.set(socket, remoteToSource(findRemote(socket) ?? 'unknown'));
     socket.once('close', () => leave(socket));
-    if (reading.size < readingMax) return void reading.add(socket);
-    waiting.add(socket);
-    setReading(socket, false);
-    return fill();
+    if (reading.size < readingMax) reading.add(socket);
+    else hold(socket);
+    fill();
   });
   server.prependListener('secureConnection', (secure) => leave(readField(secure, '_parent')));
 }

@@ -20,7 +20,7 @@ export class TlsLayer {
         waiting?.exit.refuse(`it has no valid certificate of tls.ca: ${String(socket.authorizationError)}`);
       } else waiting?.exit.pass({ ...waiting.arrival, stream: socket, certificate: toCertificate(socket) });
     });
-    paceHandshakes(this.#server, clock);
+    paceHandshakes(this.#server, clock, (socket) => this.#waiting.get(socket)?.arrival.remote);
     this.#server.on('tlsClientError', (error, socket) => {
       const code = findSystemCode(error) ?? error.message;
       // Probes of load balancers connect and close.

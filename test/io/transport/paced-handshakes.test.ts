@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
+import { EventEmitter, once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { type AddressInfo, connect, type Socket } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -35,5 +35,31 @@ describe('a TLS handshake behind eight others', () => {
       for (const client of clients) client.destroy();
       await once(server.close(), 'close');
     }
+  });
+});
+
+describe('thousands of silent connections at a TLS port', () => {
+  it('delay a client of another address by one turn, and all get a turn themselves', () => {
+    const [clock, server, read] = [new Simulator({ seed: 1 }), new EventEmitter(), new Set<object>()];
+    paceHandshakes(server, clock);
+    const accept = (remoteAddress: string): EventEmitter => {
+      const socket = new EventEmitter();
+      const handle = { readStart: () => read.add(socket), readStop: () => undefined };
+      server.emit('connection', Object.assign(socket, { remoteAddress, remotePort: 1, _handle: handle }));
+      return socket;
+    };
+    // One IPv6 network counts as one address.
+    const silent = Array.from({ length: 2000 }, (_, index) => accept(`2001:db8::${index}`));
+    const client = accept('192.0.2.1');
+    for (const step of ['hello', 'finish']) {
+      clock.run(2);
+      assert.ok(read.delete(client), step);
+    }
+    client.emit('close');
+    clock.run(600);
+    assert.equal(read.size, silent.length);
+    for (const socket of silent) socket.emit('close');
+    clock.run(2);
+    assert.equal(clock.run(100), 0);
   });
 });
