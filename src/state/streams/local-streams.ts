@@ -36,10 +36,11 @@ import type {
   StreamHost,
 } from './stream-host.js';
 import { findRecordTime } from './record-time.js';
+import { IndexRoom } from './room/index-room.js';
 import { StreamRoom } from './room/stream-room.js';
 import { Scheduler } from './scheduler.js';
 import { storedOrUnknown } from './stored-or-unknown.js';
-import { StreamHome } from './stream-home.js';
+import { type HomeParts, StreamHome } from './stream-home.js';
 import { StreamMetrics } from './stream-metrics.js';
 
 /** What is stored of a stream that lives here. */
@@ -64,6 +65,7 @@ export class LocalStreams implements StreamHost {
   #transfersOf: TransfersOf = () => Promise.resolve({});
   #copies: StreamsWithCopies | undefined;
   #isStopped = false;
+  readonly homeParts: HomeParts;
   readonly scheduler: Scheduler;
   readonly #metrics: StreamMetrics;
   readonly #opening = new Map<string, Promise<HostedStream>>();
@@ -79,6 +81,7 @@ export class LocalStreams implements StreamHost {
     this.#rows = parts.store.table('streams');
     this.#lost = new LostDefinitions(parts);
     this.#room = new StreamRoom(parts, (name) => this.holdsCopy(name));
+    this.homeParts = { logger: parts.logger, room: new IndexRoom(parts) };
     this.scheduler = new Scheduler(parts);
     this.#metrics = new StreamMetrics(parts.metrics, parts.clock, () => this.#streams.values());
   }
@@ -129,7 +132,7 @@ export class LocalStreams implements StreamHost {
   /** Serves a stream with copies, until `unhost`. */
   async host(name: string, definition: StreamDefinition, storage: CopiedStorage): Promise<HostedStream> {
     this.#parts.hold?.(storage.log);
-    const home = new StreamHome(name, definition, storage, this.#parts.logger);
+    const home = new StreamHome(name, definition, storage, this.homeParts);
     await home.open();
     const sinceMs = await findLastTime(storage.ownLog);
     const early = storage.findEarlyFeed();
@@ -426,7 +429,7 @@ export class LocalStreams implements StreamHost {
     const log = await this.#parts.logs.open(logName(name), toLogOptions(definition, this.#parts.takers !== undefined));
     reportMissingFiles(log, name, this.#parts.concerns);
     this.#parts.hold?.(log);
-    const home = new StreamHome(name, definition, log, this.#parts.logger);
+    const home = new StreamHome(name, definition, log, this.homeParts);
     await home.open();
     const stream = new HostedStream(home, this.#parts, this.#bury);
     // Positions that were corrected after a loss are safe before new records come. Without any, a full disk must not stop the start.

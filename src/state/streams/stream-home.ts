@@ -10,13 +10,22 @@ import type { LogLives } from './lives/log-lives.js';
 import type { CopiedStorage } from './stream-context.js';
 import type { AppendResult, NewRecord } from './stream-host.js';
 import { NewestPerTopic } from './reading/newest-per-topic.js';
-import { type IndexedRecord, RecentIds, type StreamIndex, TopicHeads } from './stream-index.js';
+import { TopicHeads } from './reading/topic-heads.js';
+import type { IndexRoom } from './room/index-room.js';
+import type { IndexPlace } from './room/index-table.js';
+import { type IndexedRecord, RecentIds, type StreamIndex } from './stream-index.js';
 import { TopicCleaner } from './topic-cleaner.js';
 
 /** Learns the identities of new records. */
 export interface RecordWatcher {
-  readonly ids: Pick<StreamIndex, 'add'>;
+  readonly ids: StreamIndex;
   addOrigin(origin: BatchOrigin): void;
+}
+
+/** What all homes and copies of a node share. */
+export interface HomeParts {
+  readonly logger: Logger;
+  readonly room?: IndexRoom;
 }
 
 /** The records of one stream, on the node that keeps them. */
@@ -27,6 +36,7 @@ export class StreamHome {
   readonly #durability: Durability;
   /** Set for a stream with copies. */
   readonly copied: CopiedStorage | undefined;
+  readonly #room: IndexRoom | undefined;
   #watcher: RecordWatcher | undefined;
   #lives: LogLives | undefined;
   /** Both exist from their first use on, and answer once they are complete. */
@@ -41,26 +51,35 @@ export class StreamHome {
   /** Set while an index is read: records wait for it, so that they keep their order. */
   #loading: Promise<void> | undefined;
 
-  constructor(name: string, definition: StreamDefinition, storage: Log | CopiedStorage, logger: Logger) {
+  constructor(name: string, definition: StreamDefinition, storage: Log | CopiedStorage, { logger, room }: HomeParts) {
     const log = 'ownLog' in storage ? storage.log : storage;
     this.copied = 'ownLog' in storage ? storage : undefined;
     this.name = name;
     this.definition = definition;
     this.log = log;
+    this.#room = room;
     const perTopic = definition.retention?.eventsPerTopic;
     if (perTopic !== undefined) {
-      this.newest = new NewestPerTopic(this.#ownLog, perTopic);
+      this.newest = new NewestPerTopic(this.#ownLog, perTopic, this.indexPlace);
       this.#cleaner = new TopicCleaner(name, log, this.newest, logger);
     }
     this.#durability = durabilities[syncOf(definition)];
+  }
+
+  get indexPlace(): IndexPlace {
+    return { stream: this.name, room: this.#room };
   }
 
   /** Stores a record; see `EventStream.append`. */
   async append(record: NewRecord): Promise<AppendReceipt> {
     const { head, expect } = record;
     for (let loading = this.#prepare(record); loading !== undefined; loading = this.#prepare(record)) {
-      // A record that needs no index only waits for its turn.
-      await (head.id === undefined && expect === undefined ? loading.catch(() => undefined) : loading);
+      try {
+        await loading;
+      } catch (error) {
+        // A record that needs no index only waits for its turn.
+        if (head.id !== undefined || expect !== undefined) throw error;
+      }
     }
     const receipt = this.#place(record);
     try {
@@ -74,7 +93,8 @@ export class StreamHome {
 
   /** Like `append` for each record, but all of them wait for one promise. */
   async appendAll(records: readonly NewRecord[]): Promise<readonly AppendResult[]> {
-    if (records.some((record) => this.#prepare(record) !== undefined)) {
+    // One record can make the index forget the topic that the next one expects.
+    if (records.some((record) => record.expect !== undefined || this.#prepare(record) !== undefined)) {
       return Promise.all(records.map((record) => this.append(record).catch(toFailure)));
     }
     const results = records.map((record) => {
@@ -110,13 +130,24 @@ export class StreamHome {
 
   /** Reads what the stream must know of its records before it is used, and deletes what it need not keep. */
   async open(): Promise<void> {
-    await this.newest?.load();
+    try {
+      await this.newest?.load();
+    } catch (error) {
+      this.release();
+      throw error;
+    }
     void this.#cleaner?.look();
   }
 
   /** Takes no more records; `error` says why. */
   refuse(error: ClusterError): void {
     this.#refusal = error;
+    this.release();
+  }
+
+  /** Gives the room of the indexes back. */
+  release(): void {
+    for (const index of [this.#ids, this.#heads, this.newest, this.#watcher?.ids]) index?.release();
   }
 
   /** Stores a record and returns its sequence at once. It is stored for sure when `stored()` resolves. */
@@ -207,6 +238,8 @@ export class StreamHome {
 
   /** The indexes know records that are not there. They are read again when they are needed. */
   #doubtIndexes(): void {
+    this.#ids?.release();
+    this.#heads?.release();
     this.#ids = undefined;
     this.#heads = undefined;
     this.newest?.doubt();
@@ -214,31 +247,36 @@ export class StreamHome {
   }
 
   /** Returns what a record must wait for; it rejects if an index cannot be read. */
-  #prepare({ head, expect }: NewRecord): Promise<void> | undefined {
+  #prepare({ topic, head, expect }: NewRecord): Promise<void> | undefined {
+    // First, so that all waiting records share one look-up.
+    const isForgotten = expect !== undefined && this.#heads?.ask(topic, expect) === true;
     if (this.#loading !== undefined) return this.#loading;
     if (head.id !== undefined) {
-      this.#ids ??= new RecentIds(this.#ownLog);
+      this.#ids ??= new RecentIds(this.#ownLog, this.indexPlace);
       if (!completeIndexes.has(this.#ids)) return this.#load(this.#ids);
     }
     if (expect !== undefined) {
-      this.#heads ??= new TopicHeads(this.#ownLog);
+      this.#heads ??= new TopicHeads(this.#ownLog, this.indexPlace);
       if (!completeIndexes.has(this.#heads)) return this.#load(this.#heads);
+      if (isForgotten) return this.#load(this.#heads, this.#heads.lookUp());
     }
     return undefined;
   }
 
-  #load(index: StreamIndex): Promise<void> {
-    this.#loading = this.#read(index).finally(() => {
+  #load(index: StreamIndex, reading = index.ready): Promise<void> {
+    if (this.#refusal !== undefined) index.release();
+    this.#loading = this.#read(index, reading).finally(() => {
       this.#loading = undefined;
     });
     return this.#loading;
   }
 
-  async #read(index: StreamIndex): Promise<void> {
+  async #read(index: StreamIndex, reading: Promise<void>): Promise<void> {
     try {
-      await index.ready;
+      await reading;
       completeIndexes.add(index);
     } catch (error) {
+      index.release();
       // The next record tries again.
       if (this.#ids === index) this.#ids = undefined;
       if (this.#heads === index) this.#heads = undefined;

@@ -1,10 +1,11 @@
-import { BoundedMap } from '../../core/collections/bounded-map.js';
 import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
 import { readRecordHead } from './machine/record-head.js';
 import type { Log } from '../../io/storage/log.js';
 import { scanLog } from './reading/log-scan.js';
+import { type IndexPlace, IndexTable } from './room/index-table.js';
+import { shortenKey } from '../../io/nodejs/shorten-key.js';
 
-/** Ids that a stream remembers. A record whose id came before this number of others is stored again. */
+/** Ids that a stream remembers, if the heap has room. A record whose id came before this number of others is stored again. */
 export const idsMax = 100_000;
 
 /**
@@ -15,6 +16,8 @@ export interface StreamIndex {
   /** Resolves when the index is complete. */
   readonly ready: Promise<void>;
   add(record: IndexedRecord): void;
+  /** Gives its room in the heap back. */
+  release(): void;
 }
 
 /** The part of a record that indexes use. */
@@ -27,37 +30,25 @@ export interface IndexedRecord {
 /** The ids of the newest records. */
 export class RecentIds implements StreamIndex {
   readonly ready: Promise<void>;
-  readonly #sequences = new BoundedMap<string, number>(idsMax);
+  readonly #sequences: IndexTable<number>;
 
-  constructor(log: Log) {
+  constructor(log: Log, place: IndexPlace) {
+    this.#sequences = new IndexTable(place, { kind: 'ids', sizeMax: idsMax, onForgotten: () => true });
     this.ready = readStored(log, (stored) => Math.max(log.first, stored - idsMax), this);
   }
 
   find(id: string): number | undefined {
-    return this.#sequences.get(id);
+    return this.#sequences.get(shortenKey(id));
   }
 
   add({ id, sequence }: IndexedRecord): void {
-    if (id !== undefined && !this.#sequences.has(id)) this.#sequences.set(id, sequence);
-  }
-}
-
-/** The newest record of each topic. */
-export class TopicHeads implements StreamIndex {
-  readonly ready: Promise<void>;
-  readonly #sequences = new Map<string, number>();
-
-  constructor(log: Log) {
-    this.ready = readStored(log, () => log.first, this);
+    if (id === undefined) return;
+    const key = shortenKey(id);
+    if (this.#sequences.get(key) === undefined) this.#sequences.add(key, sequence);
   }
 
-  /** 0 without a record. */
-  get(topic: string): number {
-    return this.#sequences.get(topic) ?? 0;
-  }
-
-  add({ topic, sequence }: IndexedRecord): void {
-    if (this.get(topic) < sequence) this.#sequences.set(topic, sequence);
+  release(): void {
+    this.#sequences.release();
   }
 }
 

@@ -16,6 +16,8 @@ export class TopicCleaner {
   readonly #logger: Logger;
   /** Records since the last cleaning began. */
   #fresh = 0;
+  /** Records that the last cleaning left. The index counts fewer if it has forgotten topics. */
+  #left = 0;
   #isCleaning = false;
   /** A look was due during the running one. */
   #isDue = false;
@@ -45,7 +47,7 @@ export class TopicCleaner {
       // Only a record that is safe makes an older one useless.
       await this.#log.stored('synced');
       this.#log.trim(oldest);
-      if (this.#fresh >= Math.max(lookEvery, count)) await this.#clean();
+      if (this.#fresh >= Math.max(lookEvery, count, this.#left)) await this.#clean();
     } catch (error) {
       this.#logger.warn('old records of a stream could not be deleted; it is tried again', {
         stream: this.#stream,
@@ -59,7 +61,12 @@ export class TopicCleaner {
 
   async #clean(): Promise<void> {
     this.#fresh = 0;
-    const isNeeded = (topic: string, sequence: number): boolean => this.#newest.isKept(topic, sequence);
+    this.#left = 0;
+    const isNeeded = (topic: string, sequence: number): boolean => {
+      const isKept = this.#newest.isKept(topic, sequence);
+      if (isKept) this.#left += 1;
+      return isKept;
+    };
     for (let at: number | undefined = this.#log.first; at !== undefined;) {
       const cleaned: CleanedRecords | undefined = await this.#log.clean?.(at, isNeeded);
       at = cleaned?.next;

@@ -5,13 +5,29 @@ import type { LogBatch, RecordBatch } from '../../io/storage/log.js';
 
 /** Topics whose answer is remembered. */
 const topicsMax = 10_000;
+/** The heap for the answers of all filters, because a login chooses the topics and the number of its readers. Above it, all are forgotten. */
+const answersBytesMax = 16 * 1024 * 1024;
+const answerBytes = 64;
+
+let answers = new WeakMap<TopicFilter, Map<string, boolean>>();
+let answersBytes = 0;
+
+function remember(filter: TopicFilter, topic: string, isMatch: boolean): void {
+  answersBytes += answerBytes + 2 * topic.length;
+  if (answersBytes > answersBytesMax) {
+    answers = new WeakMap();
+    answersBytes = 0;
+  }
+  const known = answers.get(filter) ?? new Map<string, boolean>();
+  if (known.size >= topicsMax) known.clear();
+  answers.set(filter, known.set(topic, isMatch));
+}
 
 /** Chooses the records of some patterns, and of those only the newest of each topic if the stream keeps no others. */
 export class TopicFilter {
   readonly #patterns: readonly string[];
   readonly #newest: NewestPerTopic | undefined;
   readonly #cursor = new RecordCursor();
-  readonly #known = new Map<string, boolean>();
 
   /** Throws `invalid-topic`. */
   constructor(patterns: readonly string[], newest?: NewestPerTopic) {
@@ -26,12 +42,11 @@ export class TopicFilter {
   }
 
   #isWanted(topic: string): boolean {
-    const known = this.#known.get(topic);
+    const known = answers.get(this)?.get(topic);
     if (known !== undefined) return known;
     const segments = topicToSegments(topic);
     const isMatch = this.#patterns.some((pattern) => matchesPattern(pattern, segments));
-    if (this.#known.size >= topicsMax) this.#known.clear();
-    this.#known.set(topic, isMatch);
+    remember(this, topic, isMatch);
     return isMatch;
   }
 

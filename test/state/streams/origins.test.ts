@@ -19,7 +19,11 @@ describe('the origins of a stream', () => {
 
   function open(damageId?: number): void {
     readFrom = [];
-    origins = new Origins(new StreamHome('all', {}, log, silentLogger), folder.state.table('origins'), damageId);
+    origins = new Origins(
+      new StreamHome('all', {}, log, { logger: silentLogger }),
+      folder.state.table('origins'),
+      damageId,
+    );
   }
 
   /** Without `isSaved`, it is as if the process had ended before it stored the position. */

@@ -19,7 +19,7 @@ describe('a stream that keeps the newest records of each topic', () => {
   async function open(): Promise<void> {
     folder = await openRealFolder(disk.path);
     log = await folder.logs.open('latest', { durability: 'written', fileBytes: 0x2_0000 });
-    home = new StreamHome('latest', definition, log, silentLogger);
+    home = new StreamHome('latest', definition, log, { logger: silentLogger });
     await home.open();
   }
 

@@ -2,6 +2,7 @@ import { RecordCursor } from '../../../io/storage/machine/record-cursor.js';
 import type { ConsumerMachine, ConsumerState } from '../machine/consumer-machine.js';
 import { RecordHeadReader } from '../machine/record-head.js';
 import type { GapBatch, Log, LogBatch, LogReader, RecordBatch } from '../../../io/storage/log.js';
+import { shortenKey } from '../../../io/nodejs/shorten-key.js';
 import type { TopicFilter } from '../topic-filter.js';
 
 /** Bytes that a consumer takes from the disk at once. */
@@ -147,6 +148,6 @@ export class ConsumerReader {
     const head = this.#heads.read(cursor.bytes, cursor.headersStart, cursor.valueStart);
     if (head === undefined || head.missed !== undefined) return;
     this.records.set(sequence, { sequence, batch, start: cursor.recordStart, end: valueEnd });
-    machine.offer(sequence, head.key ?? cursor.topic, attempt);
+    machine.offer(sequence, shortenKey(head.key ?? cursor.topic), attempt);
   }
 }

@@ -163,7 +163,8 @@ export class CopiedHome {
     if (hosted === undefined || !row.terms.some(({ id }) => id === term)) throw this.#movedError();
     this.#mergedAt = this.#parts.clock.now();
     const known = this.#merger;
-    const merger = known !== undefined && known.fork <= fork ? known : new StreamMerger(log, fork);
+    const merger =
+      known !== undefined && known.fork <= fork ? known : new StreamMerger(log, fork, hosted.home.indexPlace);
     this.#useMerger(merger);
     try {
       await merger.ready;
@@ -257,6 +258,7 @@ export class CopiedHome {
   }
 
   #useMerger(merger: StreamMerger | undefined): void {
+    if (this.#merger !== merger) this.#merger?.ids.release();
     this.#merger = merger;
     this.#hosted?.home.watch(merger);
   }

@@ -183,6 +183,7 @@ export class HeldStream {
     this.#log = undefined;
     this.#repairs = undefined;
     this.#hold = undefined;
+    this.#writer?.release();
     this.#writer = undefined;
     this.#homeFirst = 0;
     const results = await Promise.allSettled([log?.close(), repairs?.close()]);
@@ -250,7 +251,7 @@ export class HeldStream {
 
   /** Stores an update of the home. With `isFirst`, its state replaces the one here. */
   async apply({ first, released = first, batches, changes, terms }: CopyUpdate, isFirst: boolean): Promise<void> {
-    const { store, logger } = this.#parts;
+    const { store, local } = this.#parts;
     const { stream, definition } = this.#row;
     // First, because a full disk refuses the rest until it has deleted these records.
     this.#homeFirst = first;
@@ -265,7 +266,7 @@ export class HeldStream {
       }
       if (batch.kind === 'gap' && batch.reason === 'removed' && !this.#keepsOlder(released)) await this.cut(batch.next);
       else {
-        this.#writer ??= new StreamHome(stream, definition, this.log, logger);
+        this.#writer ??= new StreamHome(stream, definition, this.log, local.homeParts);
         this.#writer.writeBatch(batch.kind === 'gap' ? createPlaceholder(batch) : batch);
       }
     }

@@ -3,6 +3,7 @@ import { readRecordHead } from '../machine/record-head.js';
 import { findTerm, type Term } from '../machine/term-history.js';
 import type { BatchOrigin, Log, NewBatch, RecordBatch } from '../../../io/storage/log.js';
 import { scanLog } from '../reading/log-scan.js';
+import type { IndexPlace } from '../room/index-table.js';
 import { RecentIds } from '../stream-index.js';
 
 /** Sequences in a row. */
@@ -22,9 +23,9 @@ export class StreamMerger {
   readonly ready: Promise<unknown>;
   readonly #known = new Map<string, Run[]>();
 
-  constructor(log: Log, fork: number) {
+  constructor(log: Log, fork: number, place: IndexPlace) {
     this.fork = fork;
-    this.ids = new RecentIds(log);
+    this.ids = new RecentIds(log, place);
     this.ready = Promise.all([this.ids.ready, this.#scan(log)]);
   }
 

@@ -1,0 +1,85 @@
+import type { Log } from '../../../io/storage/log.js';
+import { BloomFilter } from '../room/bloom-filter.js';
+import { type IndexPlace, IndexTable } from '../room/index-table.js';
+import { shortenKey } from '../../../io/nodejs/shorten-key.js';
+import { type IndexedRecord, readStored, type StreamIndex } from '../stream-index.js';
+
+/** The size of the filter as a part of the full table. It errs for one topic in 1,000 when about ten such tables are forgotten. */
+const filterShare = 1 / 6;
+
+/** The newest record of each topic. A topic that had no room in the heap is looked up in the log, so each answer is exact. */
+export class TopicHeads implements StreamIndex {
+  readonly ready: Promise<void>;
+  readonly #log: Log;
+  readonly #sequences: IndexTable<number>;
+  /** With it, a new topic needs no look-up. */
+  #forgotten: BloomFilter | undefined;
+  #newestForgotten = 0;
+  /** Topics of waiting records, for the next look-up. */
+  #wanted: Map<string, number> | undefined;
+  /** The topics of the last look-up. They stay until the next one. */
+  #found: Map<string, number> | undefined;
+
+  constructor(log: Log, place: IndexPlace) {
+    this.#log = log;
+    this.#sequences = new IndexTable(place, {
+      kind: 'expect',
+      onForgotten: (key, sequence) => this.#noteForgotten(key, sequence),
+    });
+    this.ready = readStored(log, () => log.first, this);
+  }
+
+  /** Returns true if `get` cannot tell whether the topic has a record after `expect`. The next `lookUp` then includes the topic. */
+  ask(topic: string, expect: number): boolean {
+    if (this.#newestForgotten <= expect || this.#newestForgotten < this.#log.first) return false;
+    const key = shortenKey(topic);
+    if (this.#find(key) !== undefined || this.#forgotten?.mayHave(key) !== true) return false;
+    (this.#wanted ??= new Map()).set(key, 0);
+    return true;
+  }
+
+  /** Reads the log once for all topics that were asked for. `get` MUST wait for it. */
+  lookUp(): Promise<void> {
+    this.#found = this.#wanted;
+    this.#wanted = undefined;
+    const add = ({ topic, sequence }: IndexedRecord): void => this.#noteFound(shortenKey(topic), sequence);
+    return readStored(this.#log, () => this.#log.first, { add });
+  }
+
+  /** 0 without a record. */
+  get(topic: string): number {
+    return this.#find(shortenKey(topic)) ?? 0;
+  }
+
+  add({ topic, sequence }: IndexedRecord): void {
+    const key = shortenKey(topic);
+    this.#noteFound(key, sequence);
+    const known = this.#sequences.get(key);
+    if (known !== undefined) return this.#sequences.replace(key, Math.max(known, sequence));
+    // While the log is read, a newer record of this topic may have been appended and forgotten.
+    if (sequence < this.#newestForgotten && this.#forgotten?.mayHave(key) === true) return;
+    this.#sequences.add(key, sequence);
+  }
+
+  release(): void {
+    this.#sequences.release();
+  }
+
+  #find(key: string): number | undefined {
+    return this.#sequences.get(key) ?? this.#found?.get(key);
+  }
+
+  #noteFound(key: string, sequence: number): void {
+    if ((this.#found?.get(key) ?? sequence) < sequence) this.#found?.set(key, sequence);
+  }
+
+  #noteForgotten(key: string, sequence: number): boolean {
+    if (sequence < this.#log.first) return false;
+    if (this.#forgotten === undefined || this.#newestForgotten < this.#log.first) {
+      this.#forgotten = new BloomFilter(this.#sequences.bytes * filterShare);
+    }
+    this.#forgotten.add(key);
+    this.#newestForgotten = Math.max(this.#newestForgotten, sequence);
+    return true;
+  }
+}

@@ -1,0 +1,28 @@
+import { hashText } from '../../../core/hash.js';
+
+const seeds = [0x811c9dc5, 0x9e3779b9, 0x7f4a7c15, 0x2c1b3c6d];
+
+/** A set of texts with a fixed size, outside of the heap. It can take a text for a member that is none, but never the reverse. */
+export class BloomFilter {
+  readonly #bytes: Uint8Array;
+
+  constructor(sizeBytes: number) {
+    this.#bytes = new Uint8Array(Math.ceil(sizeBytes));
+  }
+
+  add(text: string): void {
+    for (const seed of seeds) {
+      const hash = hashText(text, seed);
+      const at = (hash >>> 3) % this.#bytes.length;
+      this.#bytes[at] = (this.#bytes[at] ?? 0) | (1 << (hash & 7));
+    }
+  }
+
+  mayHave(text: string): boolean {
+    for (const seed of seeds) {
+      const hash = hashText(text, seed);
+      if (((this.#bytes[(hash >>> 3) % this.#bytes.length] ?? 0) & (1 << (hash & 7))) === 0) return false;
+    }
+    return true;
+  }
+}
