@@ -5,7 +5,7 @@ import { openConsole } from '../../src/console/open-console.js';
 import { bytesToBase64 } from '../../src/core/base64.js';
 import { CancelSource } from '../../src/core/cancel.js';
 import { textToBytes } from '../../src/core/text.js';
-import { createEdgeQuotas } from '../../src/features/edge/edge-quotas.js';
+import { createEdgeQuotas } from '../../src/features/edge/limits/edge-quotas.js';
 import { ServedCalls } from '../../src/features/edge/served-calls.js';
 import { usageOf } from '../../src/host/node-usage.js';
 import { createMsgpackCodec } from '../../src/io/codec/msgpack-codec.js';

@@ -6,7 +6,7 @@ import { MadeCalls } from './made-calls.js';
 import { ServedCalls } from './served-calls.js';
 import type { Principal } from '../../cluster/access/principal.js';
 import { isSystemService } from '../../cluster/access/system-names.js';
-import type { EdgeQuotas } from './edge-quotas.js';
+import type { EdgeQuotas } from './limits/edge-quotas.js';
 
 /** What a call link needs. */
 export interface CallLinkParts {

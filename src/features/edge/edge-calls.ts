@@ -15,7 +15,7 @@ import type { EdgeCall, MadeCalls } from './made-calls.js';
 import type { MethodDescription, MethodKind, ServiceDescription } from '../../cluster/rpc/api.js';
 import { cancelOf } from '../../cluster/rpc/cancel-of.js';
 import type { Principal } from '../../cluster/access/principal.js';
-import type { EdgeQuotas } from './edge-quotas.js';
+import type { EdgeQuotas } from './limits/edge-quotas.js';
 
 /** One side of the calls between an edge and its hub. */
 export interface EdgeCallsParts {

@@ -15,7 +15,8 @@ import { chunksOf, type NodeStreams, type Transfer } from '../../state/streams/a
 import { takeEdgeStates } from '../devices/api/edge-states.js';
 import { carryCalls } from './edge-calls.js';
 import type { EdgeMethods, FoundLog } from './edge-contract.js';
-import { EdgeRoom } from './edge-room.js';
+import { EdgePositions } from './limits/edge-positions.js';
+import { EdgeRoom } from './limits/edge-room.js';
 import { PushQueue } from '../../core/collections/push-queue.js';
 import { serveLive } from './live-channel.js';
 import type { SourcePaths } from './source-paths.js';
@@ -27,7 +28,7 @@ import { createRecordIntake } from './record-intake.js';
 import type { Principal } from '../../cluster/access/principal.js';
 import type { LaneCodec } from '../../io/codec/api.js';
 import type { StreamSource } from '../../state/streams/api.js';
-import { createEdgeQuotas, type EdgeQuotas } from './edge-quotas.js';
+import { createEdgeQuotas, type EdgeQuotas } from './limits/edge-quotas.js';
 import { usageOf } from '../../host/node-usage.js';
 import type { Registry, RegistryState } from '../../state/registry/api.js';
 import { registry } from '../../state/registry/feature.js';
@@ -56,8 +57,9 @@ export function edgeHandlers(
 ): ServiceHandlers<EdgeMethods> {
   const { access } = host.options;
   const { bus, rpc } = host.clusterParts;
-  const { clock, logger, metrics, compressor = deflate } = host.environment;
+  const { clock, logger, metrics, readHeap, compressor = deflate } = host.environment;
   const concerns = concernsOf(host);
+  const positions = new EdgePositions({ logger, concerns }, readHeap?.().limitBytes);
   const groupsOf = createGroupFinder(bus, clock);
   const admit = (context: CallContext): Principal => admitEdge(access, context);
   const quotasOf = (context: CallContext): EdgeQuotas => createEdgeQuotas(usageOf(host), admit(context));
@@ -102,11 +104,13 @@ export function edgeHandlers(
     devices: (states, context) => takeStates(states, admit(context)),
     position: ({ stream, log }, context) => {
       check(stream, context);
+      positions.admit(context.caller, 'log', stream, log);
       return askPosition(streams, { stream, log }, clock);
     },
     send: (messages, context) => {
-      const open = (stream: string): ((transfer: Transfer) => Promise<number>) => {
+      const open = (stream: string, log: string): ((transfer: Transfer) => Promise<number>) => {
         check(stream, context);
+        positions.admit(context.caller, 'log', stream, log);
         return (transfer) => store(transfer, { edge: admit(context), stream, sources: check(stream, context) });
       };
       const edge = admit(context);
@@ -114,7 +118,7 @@ export function edgeHandlers(
       rooms.set(edge, shared);
       return storeParts(messages, { open, compressor, ...shared });
     },
-    ...followHandlers(access, streams, paths),
+    ...followHandlers(access, streams, paths, positions),
   };
 }
 
@@ -123,6 +127,7 @@ function followHandlers(
   access: Access,
   streams: NodeStreams,
   paths: SourcePaths,
+  positions: EdgePositions,
 ): Pick<ServiceHandlers<EdgeMethods>, 'find' | 'follow' | 'followed' | 'feeding'> {
   const checkFollow = (stream: string, context: CallContext): void => requireFollow(admitEdge(access, context), stream);
   return {
@@ -139,6 +144,7 @@ function followHandlers(
     },
     followed: ({ stream, target, before }, context) => {
       checkFollow(stream, context);
+      positions.admit(context.caller, 'follower', stream, target);
       const request = { stream, consumer: `${context.caller}.${target}`, settings: {} };
       return streams.hostOf(stream).acknowledge(request, before - 1);
     },

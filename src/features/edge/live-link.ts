@@ -7,7 +7,7 @@ import type { Counter, Metrics } from '../../io/metrics/api.js';
 import { errorToRefusal, type Refusal, refusalToError } from './refusal.js';
 import type { Principal } from '../../cluster/access/principal.js';
 import { signEvent, signRequest, withoutSystemHeaders } from '../../cluster/access/system-names.js';
-import type { EdgeQuotas } from './edge-quotas.js';
+import type { EdgeQuotas } from './limits/edge-quotas.js';
 import { packedOption, type PackedPublishOptions } from '../../cluster/bus/publish-options.js';
 import { SharedEvent } from '../../cluster/bus/event.js';
 import { takePackedPart, withPackedPart } from '../../io/codec/packed-parts.js';

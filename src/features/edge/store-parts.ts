@@ -2,7 +2,7 @@ import { ClusterError } from '../../core/errors.js';
 import { readChunk, type Transfer } from '../../state/streams/api/engine.js';
 import type { Compressor } from '../../io/codec/compressor.js';
 import type { LineMessage } from './edge-contract.js';
-import type { EdgeRoom } from './edge-room.js';
+import type { EdgeRoom } from './limits/edge-room.js';
 import type { RecordPace } from './record-pace.js';
 import { RecordCursor } from '../../io/storage/machine/record-cursor.js';
 import { PushQueue } from '../../core/collections/push-queue.js';
@@ -21,7 +21,7 @@ const waitingBytesMax = 4 * 1024 * 1024;
 /** What the receiving side of a line needs. */
 export interface StorePartsDeps {
   /** Returns what stores parts in this stream. Throws when the edge may not write to it. */
-  readonly open: (stream: string) => (transfer: Transfer) => Promise<number>;
+  readonly open: (stream: string, log: string) => (transfer: Transfer) => Promise<number>;
   readonly compressor: Compressor | undefined;
   /** That of the edge, which all its lines share. */
   readonly room: EdgeRoom;
@@ -48,7 +48,7 @@ export async function* storeParts(
     throw new ClusterError('protocol', 'the first message of a transfer must open it');
   }
   const { stream, log } = first.value;
-  const store = open(stream);
+  const store = open(stream, log);
   const waiting = new WaitingParts(room);
   void receive(iterator, { log, waiting, compressor, room }).then(
     () => waiting.end(),

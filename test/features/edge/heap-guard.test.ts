@@ -5,7 +5,7 @@ import { Usage } from '../../../src/cluster/access/usage.js';
 import { PushQueue } from '../../../src/core/collections/push-queue.js';
 import { readField } from '../../../src/core/errors.js';
 import type { EdgeMethods, LineMessage } from '../../../src/features/edge/edge-contract.js';
-import { EdgeRoom } from '../../../src/features/edge/edge-room.js';
+import { EdgeRoom } from '../../../src/features/edge/limits/edge-room.js';
 import { HubPort } from '../../../src/features/edge/hub-port.js';
 import { usageOf } from '../../../src/host/node-usage.js';
 import type { ServiceClient } from '../../../src/cluster/rpc/service-types.js';

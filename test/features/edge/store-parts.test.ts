@@ -4,7 +4,7 @@ import * as fc from 'fast-check';
 import { chunkToBytes } from '../../../src/state/streams/machine/chunk.js';
 import { deflate, deflateAtOnce } from '../../../src/io/nodejs/deflate.js';
 import type { LineMessage } from '../../../src/features/edge/edge-contract.js';
-import { EdgeRoom } from '../../../src/features/edge/edge-room.js';
+import { EdgeRoom } from '../../../src/features/edge/limits/edge-room.js';
 import { storeParts } from '../../../src/features/edge/store-parts.js';
 import type { Transfer } from '../../../src/state/streams/stream-host.js';
 import { fuzzRuns } from '../../fuzz-runs.js';

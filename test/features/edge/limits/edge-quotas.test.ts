@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
-import type { Quotas } from '../../../src/cluster/access/machine/quotas.js';
-import { PushQueue } from '../../../src/core/collections/push-queue.js';
-import { HubPort } from '../../../src/features/edge/hub-port.js';
-import { concernsOf } from '../../../src/host/concerns.js';
-import { EdgePair } from './edge-pair.js';
+import type { Quotas } from '../../../../src/cluster/access/machine/quotas.js';
+import { PushQueue } from '../../../../src/core/collections/push-queue.js';
+import { HubPort } from '../../../../src/features/edge/hub-port.js';
+import { concernsOf } from '../../../../src/host/concerns.js';
+import { EdgePair } from '../edge-pair.js';
 
 async function start(quotas: Quotas): Promise<EdgePair> {
   const pair = new EdgePair(1, { account: { publish: ['/device/**', '/live'], quotas } });

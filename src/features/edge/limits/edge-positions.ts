@@ -1,0 +1,52 @@
+import { ClusterError } from '../../../core/errors.js';
+import type { StoppageParts } from '../stoppage.js';
+
+/** The heap that a position takes without its name. That of a follower is a consumer. */
+const positionBytes = { log: 512, follower: 8192 } as const;
+/** A name is kept here and in the stream, with up to two bytes for a character. */
+const characterBytes = 4;
+const remedy = 'Find out why the edge has so many logs. Then restart this node, if necessary with a larger heap.';
+
+interface Named {
+  readonly keys: Set<string>;
+  bytes: number;
+  isReported: boolean;
+}
+
+/**
+ * Limits the positions that each edge makes its hub keep through this node, because the edge chooses their names. A stream cannot forget a
+ * position, or it would store records twice. So new ones are refused, and the edge keeps their records.
+ */
+export class EdgePositions {
+  readonly #parts: StoppageParts;
+  readonly #bytesMax: number;
+  readonly #edges = new Map<string, Named>();
+
+  constructor(parts: StoppageParts, heapLimitBytes = Number.POSITIVE_INFINITY) {
+    this.#parts = parts;
+    this.#bytesMax = heapLimitBytes / 16;
+  }
+
+  /** Counts a position in a stream of the hub, unless it is known. Throws `protocol` or `overloaded`. */
+  admit(edge: string, kind: keyof typeof positionBytes, stream: string, name: unknown): void {
+    if (typeof name !== 'string') throw new ClusterError('protocol', `the name of a ${kind} must be a text`);
+    const named = this.#edges.get(edge) ?? { keys: new Set(), bytes: 0, isReported: false };
+    this.#edges.set(edge, named);
+    const key = [kind, stream, name].join(' ');
+    if (named.keys.has(key)) return;
+    const bytes = named.bytes + positionBytes[kind] + characterBytes * key.length;
+    if (bytes > this.#bytesMax) throw this.#refuse(edge, named);
+    named.keys.add(key);
+    named.bytes = bytes;
+  }
+
+  #refuse(edge: string, named: Named): ClusterError {
+    const message = `edge ${edge} has named ${named.keys.size} logs and followers, and the hub has no room for more`;
+    if (!named.isReported) {
+      this.#parts.logger.error('a hub takes no further logs of an edge', { edge, count: named.keys.size, remedy });
+      this.#parts.concerns.raise({ kind: 'stopped', subject: `new logs of edge ${edge}`, message, remedy });
+    }
+    named.isReported = true;
+    return new ClusterError('overloaded', message, { ran: false });
+  }
+}

@@ -1,0 +1,60 @@
+import assert from 'node:assert/strict';
+import { mock } from 'node:test';
+import { PushQueue } from '../../../../src/core/collections/push-queue.js';
+import { readField } from '../../../../src/core/errors.js';
+import type { LineMessage } from '../../../../src/features/edge/edge-contract.js';
+import { HubPort } from '../../../../src/features/edge/hub-port.js';
+import { concernsOf } from '../../../../src/host/concerns.js';
+import { EdgePair } from '../edge-pair.js';
+
+/** A hub with 500 kB for the positions of each edge, and the three calls by which its edge can name a position. */
+async function start() {
+  const opened = mock.method(HubPort.prototype, 'open');
+  const pair = new EdgePair(1, { account: { follow: ['all'] } });
+  pair.cluster.readHeap = () => ({ liveBytes: 0, limitBytes: 8e6 });
+  await pair.start();
+  await pair.define('edge', 'kept');
+  await pair.define('hub', 'all', { sources: [{ edge: '*', stream: 'kept' }] });
+  await pair.append('edge', 'kept', ['before']);
+  await pair.cluster.pass(3000);
+  const client = opened.mock.calls[0]?.arguments[0];
+  assert.ok(client !== undefined);
+  const calls = {
+    position: (log: string) => client.position({ stream: 'all', log }),
+    followed: (target: string) => client.followed({ stream: 'all', target, before: 1 }),
+    send(log: string) {
+      const messages = new PushQueue<LineMessage>();
+      messages.push({ kind: 'open', stream: 'all', log });
+      messages.push({ kind: 'part', from: 1, chunk: Uint8Array.of(1) });
+      messages.end();
+      return client.send(messages)[Symbol.asyncIterator]().next();
+    },
+  };
+  return { pair, calls };
+}
+
+describe('an edge that invents names of positions', () => {
+  afterEach(() => mock.restoreAll());
+
+  for (const method of ['position', 'send', 'followed'] as const) {
+    it(`is refused further ones by ${method}, and its known logs go on`, async () => {
+      const { pair, calls } = await start();
+      const name = async (index: number): Promise<unknown> => {
+        const [result] = await pair.settle(Promise.allSettled([calls[method](`${index}`.padEnd(10_000, 'x'))]));
+        return result.status === 'fulfilled' ? 'taken' : readField(result.reason, 'code');
+      };
+      for (let index = 0; index < 20; index += 1) await name(index);
+      assert.deepEqual([await name(20), await name(0)], ['overloaded', 'taken']);
+      const concerns = concernsOf(pair.cluster.node('hub')).list();
+      assert.ok(concerns.some(({ subject }) => subject === 'new logs of edge edge1'));
+      await pair.append('edge', 'kept', ['after']);
+      await pair.cluster.pass(3000);
+      assert.deepEqual(await pair.values('hub', 'all'), ['before', 'after']);
+    });
+  }
+
+  it('is refused a name that is no text', async () => {
+    const { pair, calls } = await start();
+    await assert.rejects(pair.settle(calls.position({} as string)), { code: 'protocol' });
+  });
+});
