@@ -19,7 +19,7 @@ async function takeOverAndChange(change: object): Promise<{ entry: StrictEntry; 
       return Object.assign(stored, { value, revision: ifRevision + 1 }).revision;
     },
   };
-  const parts: unknown = { self: 'a', clock: { now: () => 0 }, registry };
+  const parts: unknown = { self: 'a', clock: { now: () => 0 }, registry, dataNodes: () => [] };
   const row: unknown = { id: 'id', holder: 'disk of a', terms: [] };
   const entry = new StrictEntry('orders', parts as CopyParts);
   await entry.takeOver(row as HeldRow, 'first');

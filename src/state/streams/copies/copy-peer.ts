@@ -46,6 +46,8 @@ export interface WaitingStatus extends TermHistory {
   readonly holder?: string;
   /** See `Candidate.isDamaged`. */
   readonly isDamaged?: boolean;
+  /** See `Succession.isProven`. */
+  readonly isProven?: boolean;
   /** See `Candidate.successor`. */
   readonly successor?: string | undefined;
 }

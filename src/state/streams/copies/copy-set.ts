@@ -263,11 +263,11 @@ export class CopySet {
     if (error.code === 'conflict') await this.checkEntry();
   }
 
-  /** Finds out whether the registry still names this home. Never rejects. */
+  /** Finds out whether the registry still names this home, and keeps its entry up to date. Never rejects. */
   async checkEntry(): Promise<void> {
     const { strict, firstTerm, held } = this.#home;
     try {
-      if ((await strict?.isReplaced(firstTerm.id)) === true) this.isReplaced = true;
+      if ((await strict?.refresh(firstTerm.id)) === false) this.isReplaced = true;
     } catch (error) {
       this.#parts.logger.debug('the registry did not answer for a stream', { stream: held.row.stream, error });
     }

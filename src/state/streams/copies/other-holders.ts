@@ -21,6 +21,7 @@ export class OtherHolders {
   /** The other nodes of the last term that have not answered. */
   readonly away: readonly string[];
   readonly hasAllAnswers: boolean;
+  readonly answered: readonly string[];
   /** Those that have answered, and hold back no records because of their disk. */
   readonly working: readonly string[];
   /** Those that have shown all that they have, or hold back only records of an earlier term. */
@@ -30,6 +31,8 @@ export class OtherHolders {
   readonly hasHome: boolean;
   /** The ids of those that have the stream; `undefined` for a node of an earlier release. */
   readonly ids: readonly (string | undefined)[];
+  /** The ids of those that know that their disk is whole; see `Succession.isProven`. */
+  readonly proven: readonly string[];
   /** Those that should take over rather than this node. */
   readonly better: readonly (Candidate & WaitingStatus)[];
   /** The ids of the better holders with records that this node lacks. */
@@ -47,6 +50,7 @@ export class OtherHolders {
     const partners = row.terms.slice(-1).flatMap(holdersOfTerm);
     this.away = partners.filter((name) => name !== own.node && !answers.some(({ node }) => node === name));
     this.hasAllAnswers = answers.length === asked.length;
+    this.answered = answers.map(({ node }) => node);
     this.working = answers.filter(({ status }) => !('isFailing' in status)).map(({ node }) => node);
     const ownTerm = reachedTerms(own).at(-1)?.number ?? 0;
     const isHeard = ({ status }: (typeof answers)[number]): boolean =>
@@ -58,6 +62,7 @@ export class OtherHolders {
       return isSameStream(row, status);
     });
     this.ids = holders.map(({ holder }) => holder);
+    this.proven = holders.filter(({ isProven }) => isProven === true).flatMap(({ holder }) => holder ?? []);
     // A node of an earlier release ignores damage, and all must come to the same order.
     const knowsDamage = holders.every(({ isDamaged }) => isDamaged !== undefined);
     const [successor] = knowsDamage ? [own, ...holders].flatMap((one) => one.successor ?? []).toSorted() : [];

@@ -100,9 +100,9 @@ export class StreamHolder {
   status(): HolderStatus {
     const { id, holder, terms } = this.row;
     if (this.#isEnded || this.#hasDiskFailed) return { kind: 'none', isFailing: true, lastTerm: terms.at(-1)?.number };
-    const { history, isDamaged } = this.#held;
+    const { history, isDamaged, isProven } = this.#held;
     return this.#home === undefined
-      ? { kind: 'holder', id, holder, isDamaged, successor: this.#successor, ...history }
+      ? { kind: 'holder', id, holder, isDamaged, isProven, successor: this.#successor, ...history }
       : { kind: 'home', id, isStrict: this.#strict !== undefined, ...this.#home.copyNames, ...history };
   }
 

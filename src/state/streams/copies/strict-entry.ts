@@ -20,6 +20,8 @@ interface Entry {
   readonly nodes?: Readonly<Record<string, string>> | undefined;
   /** The home has not listed its copies yet, so it has given no receipt. */
   readonly isIdle?: true | undefined;
+  /** A home has seen `largeClusterNodes`. It is stored, because a node that starts cannot know how many are away. */
+  readonly isLargeCluster?: true | undefined;
   /** Is added to the revision to give the number of a term, because the revisions of a new registry begin at 1 again. */
   readonly base?: number;
 }
@@ -32,6 +34,8 @@ export interface FoundEntry {
 
 /** How long a new home goes by the entry that it has written. In a new registry, another entry could have the same revision. */
 const enteredMs = 1000;
+/** From this number of nodes with a data folder on, a cluster must survive two failures at once. */
+const largeClusterNodes = 5;
 
 /** A holder with the name of its node. */
 interface NamedHolder {
@@ -92,7 +96,8 @@ export class StrictEntry {
     const isListed = entry?.holders.includes(holder) === true && lost.length === 0;
     const { holders, nodes } = isListed ? entry : toList([{ name: self, holder }]);
     const base = entry === undefined ? last : (entry.base ?? 0);
-    const own: Entry = { format: 1, id, home: self, term, holders, nodes, base, isIdle: true };
+    const isLargeCluster = this.#findLargeCluster(found);
+    const own: Entry = { format: 1, id, home: self, term, holders, nodes, base, isIdle: true, isLargeCluster };
     const untilMs = clock.now() + enteredMs;
     const written = await this.#write(own, revision);
     this.#entered = { entry: own, revision: written, untilMs };
@@ -155,8 +160,9 @@ export class StrictEntry {
     const isFresh = entered?.entry.term === term && this.#parts.clock.now() < entered.untilMs;
     const { entry, revision } = isFresh ? entered : await this.#read();
     if (entry?.term !== term) return false;
+    const isLargeCluster = this.#findLargeCluster(entry);
     try {
-      await this.#write({ ...entry, ...toList(holders), isIdle: undefined }, revision);
+      await this.#write({ ...entry, ...toList(holders), isIdle: undefined, isLargeCluster }, revision);
     } catch (error) {
       if (isFresh && readField(error, 'code') === 'conflict') return this.list(term, holders);
       throw error;
@@ -168,6 +174,15 @@ export class StrictEntry {
   async isReplaced(term: string): Promise<boolean> {
     const { entry } = await this.#read();
     return entry?.term !== term;
+  }
+
+  /** Notes that the cluster has grown since the last list. Returns false if `isReplaced` is true. */
+  async refresh(term: string): Promise<boolean> {
+    const { entry, revision } = await this.#read();
+    if (entry?.term !== term) return false;
+    const isLargeCluster = this.#findLargeCluster(entry);
+    if (isLargeCluster !== entry.isLargeCluster) await this.#write({ ...entry, isLargeCluster }, revision);
+    return true;
   }
 
   /** Rejects unless a node with this history is the home. */
@@ -193,7 +208,7 @@ export class StrictEntry {
     const awaited = entry === undefined ? this.#findAway(others) : this.#findAwaited(row, entry, succession);
     if (awaited.length === 0 && !isUnlisted) return [];
     const lost = await findLost(this.#parts.registry, awaited);
-    if (lost.length > 0 && lost.length === awaited.length && others.better.length === 0) return lost;
+    if (lost.length > 0 && lost.length === awaited.length && !hasBetter(row, entry, others)) return lost;
     const absent = awaited.filter((node) => !lost.includes(node));
     throw this.#reportWaiting(row, absent);
   }
@@ -223,7 +238,8 @@ export class StrictEntry {
   }
 
   /**
-   * The nodes of which one must answer first. A disk does not show that it was restored, so a listed holder that has just started needs a second one.
+   * The nodes that this one waits for. A disk does not show that it was restored, so a listed holder that has just started needs a second one.
+   * If that one has just started too, and the cluster must survive two failures, both may be restored. Then they need the third one.
    * The list counts and not the terms of this node, because damage or a restore may have taken the newest of them.
    */
   #findAwaited({ holder }: HeldRow, entry: Entry, { others, history, isProven }: Succession): readonly string[] {
@@ -232,9 +248,19 @@ export class StrictEntry {
     const nodes = named.length === listed.length ? named : [...new Set([entry.home, ...others.missing])];
     if (!entry.holders.includes(holder)) return nodes;
     const hasAll = isProven || (entry.isIdle === true && reachedTerms(history).some(({ id }) => id === entry.term));
-    if (hasAll || others.ids.some((id) => id === undefined || listed.includes(id))) return [];
+    if (hasAll || others.ids.includes(undefined) || listed.some((id) => others.proven.includes(id))) return [];
     // A node that answers without its holder has lost its disk.
-    return nodes.filter((node) => node !== this.#parts.self && !others.working.includes(node));
+    const unseen = nodes.filter((node) => node !== this.#parts.self && !others.working.includes(node));
+    const shown = listed.filter((id) => others.ids.includes(id));
+    if (shown.length === 0) return unseen;
+    if (shown.length === listed.length || entry.isLargeCluster !== true) return [];
+    // A failing disk is one of the two failures, so one of the other holders is whole.
+    return unseen.filter((node) => !others.answered.includes(node));
+  }
+
+  /** The value of `Entry.isLargeCluster` for the next write. */
+  #findLargeCluster(entry: Entry | undefined): true | undefined {
+    return this.#parts.dataNodes().length + 1 >= largeClusterNodes ? true : entry?.isLargeCluster;
   }
 
   #reportWaiting({ id, holder }: HeldRow, awaited: readonly string[]): ClusterError {
@@ -340,6 +366,12 @@ function mustYield({ id }: HeldRow, entry: Entry | undefined, { others, isProven
   const isListed = (holder: string | undefined): boolean => holder === undefined || entry.holders.includes(holder);
   if (isPatient && others.better.some(({ holder }) => isListed(holder))) return true;
   return !isProven && others.ahead.some((holder) => holder !== undefined && isListed(holder));
+}
+
+/** True if a better holder can take over. One that is not listed waits for a listed one, so that must not wait for it too. */
+function hasBetter(row: HeldRow, entry: Entry | undefined, { better }: OtherHolders): boolean {
+  if (entry?.holders.includes(row.holder) !== true) return better.length > 0;
+  return better.some(({ holder }) => holder === undefined || entry.holders.includes(holder));
 }
 
 function toList(holders: readonly NamedHolder[]): Pick<Entry, 'holders' | 'nodes'> {
