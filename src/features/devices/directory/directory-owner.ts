@@ -14,6 +14,7 @@ import { roleName } from './idle-records.js';
 import { KeptCommands } from './kept-commands.js';
 import { OwnedRecords, type RecordUpdate } from './owned-records.js';
 import { OwnedSecrets } from './owned-secrets.js';
+import { bytesPerDevice } from './pacer.js';
 import { openEntry, unmarkChange } from './sealed-secrets.js';
 import { RecordIndex } from './record-index.js';
 import { RecordSweeper } from './record-sweeper.js';
@@ -51,7 +52,10 @@ export class DirectoryOwner implements Owners {
   readonly #slotKeys = new Map<number, string>();
   readonly #isLive = ({ node, epoch }: Claim): boolean => this.#context.members.get(node) === epoch;
   readonly #handlers: Handlers = {
-    get: async ({ key, slot }) => ({ record: this.#records.read(key), isPartial: this.#records.role.isPartial(slot) }),
+    get: async ({ key, slot }) => ({
+      record: withoutInputs(this.#records.read(key)),
+      isPartial: this.#records.role.isPartial(slot),
+    }),
     put: ({ key }, input) => this.#put(key, input),
     remove: ({ key }) => this.#remove(key),
     leave: async ({ key }) => this.#evict(key, this.#records.read(key).claim, 'reported'),
@@ -129,7 +133,7 @@ export class DirectoryOwner implements Owners {
 
   async #handle(call: OwnedCall): Promise<CallResult> {
     const { wire } = this.#deps;
-    await this.#context.pacer.take(0.5 + call.body.length / 2000);
+    await this.#context.pacer.take(0.5 + call.body.length / bytesPerDevice + this.#records.weigh(call.key));
     return {
       answer: wire.encode(
         await this.#dispatch(call, wire.decode<[keyof OwnerCalls, OwnerCalls[keyof OwnerCalls][0]]>(call.body)),
@@ -181,7 +185,7 @@ export class DirectoryOwner implements Owners {
   }
 
   async #tell(news: readonly DeviceNews[]): Promise<readonly Eviction[]> {
-    await this.#context.pacer.take(news.length);
+    await this.#context.pacer.take(news.reduce((sum, { name }) => sum + 1 + this.#records.weigh(name), 0));
     const evictions: Eviction[] = [];
     // Saved values can have several parts for one name.
     const byName = new Map<string, RecordUpdate>();
@@ -252,6 +256,12 @@ export class DirectoryOwner implements Owners {
       .evict(node, { name, session, version, reason })
       .catch((error: unknown) => reportRetry(this.#context, error));
   }
+}
+
+/** Only the owner sends kept commands, and their inputs can be most of a record. */
+function withoutInputs(record: DeviceRecord): DeviceRecord {
+  const kept = record.kept?.map((command) => ({ ...command, input: undefined }));
+  return kept === undefined ? record : { ...record, kept };
 }
 
 function isEmpty({ entry, claim, kept = [] }: DeviceRecord): boolean {

@@ -73,7 +73,7 @@ export class KeptCommands {
     delivery.isRunning = true;
     let delayMs: number | undefined = 0;
     while (delayMs === 0 || delivery.isDue) {
-      await pacer.take(1);
+      await pacer.take(1 + this.#records.weigh(name));
       delivery.isDue = false;
       delayMs = await this.#step(name, delivery).catch((error: unknown) => {
         reportRetry(this.#context, error);

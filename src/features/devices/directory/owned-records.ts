@@ -4,6 +4,7 @@ import { toStateEvent } from './device-info.js';
 import { nameToRef, stateTopic } from './device-name.js';
 import type { DeviceRecord, DirectoryWire } from './device-record.js';
 import { announce, type DirectoryContext } from './directory-context.js';
+import { bytesPerDevice } from './pacer.js';
 import { SortedNames } from './sorted-names.js';
 import { toOwnName } from '../../../core/tenant-names.js';
 
@@ -16,8 +17,10 @@ export interface RecordUpdate {
 
 /** Heads that cost as much as the work on one device. */
 const headsPerDevice = 100;
+/** Most of a usual record is its activity, which is not decoded with it. */
+const usualBytes = 8192;
 
-/** The device records that this node owns. Every method throws `unavailable` for the records of other nodes. */
+/** The device records that this node owns. Reading and writing throw `unavailable` for the records of other nodes. */
 export class OwnedRecords {
   readonly role: PlacedRole;
   readonly wire: DirectoryWire;
@@ -35,6 +38,12 @@ export class OwnedRecords {
 
   read(name: string): DeviceRecord {
     return this.wire.readRecord(this.role.read(name));
+  }
+
+  /** How many further devices the reading of this record counts as: 0 for a usual one, and for that of another node. */
+  weigh(name: string): number {
+    const bytes = this.role.owns(name) ? (this.role.read(name)?.length ?? 0) : 0;
+    return Math.max(0, bytes - usualBytes) / bytesPerDevice;
   }
 
   /** Visits the records of a slot, over several turns if they are many. */

@@ -3,6 +3,9 @@ import { after, type Clock } from '../../../core/clock.js';
 /** Devices that one turn of the event loop works on. */
 export const devicesPerTurn = 32;
 
+/** Bytes that take as long to decode as the work on one device, if they are all small objects. */
+export const bytesPerDevice = 2000;
+
 /** Spreads work on many devices over turns of the event loop, so that other work never waits long. */
 export class Pacer {
   readonly #clock: Clock;

@@ -106,7 +106,8 @@ export class RecordIndex {
     let visited = 0;
     for (const [name, bytes] of this.#records.role.records(slot)) {
       this.#add(name, this.#records.wire.readRecord(bytes));
-      if (visited % 8 === 0) await this.#context.pacer.take(2);
+      const weight = this.#records.weigh(name) + (visited % 8 === 0 ? 2 : 0);
+      if (weight > 0) await this.#context.pacer.take(weight);
       visited += 1;
     }
   }

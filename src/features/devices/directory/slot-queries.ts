@@ -44,8 +44,8 @@ export class SlotQueries {
     const counts = { online: 0, offline: 0, silent: 0, unknown: 0 };
     if (query.registeredOf !== undefined) {
       await this.#scan(slot, (name) => {
-        if (findTenant(name) !== query.registeredOf) return;
-        if (this.#records.read(name).entry !== undefined) counts.unknown += 1;
+        const bytes = findTenant(name) === query.registeredOf ? this.#records.role.read(name) : undefined;
+        if (bytes !== undefined && readHead(bytes).hasEntry) counts.unknown += 1;
       });
       return counts;
     }
@@ -70,7 +70,10 @@ export class SlotQueries {
       if (!name.startsWith(prefix)) break;
       visited += 1;
       if (visited % 16 === 0) await this.#pacer.take(1);
-      const info = this.#findInfo(query, name);
+      const isNamed = matchesName(query, name);
+      const weight = isNamed ? this.#records.weigh(name) : 0;
+      if (weight > 0) await this.#pacer.take(weight);
+      const info = isNamed ? this.#findInfo(query, name) : undefined;
       if (info !== undefined) items.push(info);
       if (items.length === limit || visited === visitedMax) return { slots, items, next: name };
     }
@@ -106,7 +109,6 @@ export class SlotQueries {
   }
 
   #findInfo(query: ScopedQuery, name: string): DeviceInfo | undefined {
-    if (!matchesName(query, name)) return undefined;
     const record = this.#records.read(name);
     if (record.entry === undefined && record.claim === undefined) return undefined;
     return matches(query, toStateEvent(name, record)) ? toInfo(name, record) : undefined;
@@ -150,6 +152,8 @@ export class SlotQueries {
     });
     for (const [index, name] of names.toSorted().entries()) {
       if (index % 8 === 4) await this.#pacer.take(4);
+      const weight = this.#records.weigh(name);
+      if (weight > 0) await this.#pacer.take(weight);
       const record = this.#records.read(name);
       if (record.entry === undefined && record.claim === undefined) continue;
       const state = toStateEvent(name, record);

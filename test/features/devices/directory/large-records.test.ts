@@ -1,0 +1,33 @@
+import assert from 'node:assert/strict';
+import { mock } from 'node:test';
+import { DirectoryWire } from '../../../../src/features/devices/directory/device-record.js';
+import { SimCluster } from '../../../../src/testing/sim-cluster.js';
+
+describe('devices whose kept commands make their records large', () => {
+  afterEach(() => mock.restoreAll());
+
+  it('are read a few in a turn, by questions, lists and counts', async () => {
+    const cluster = new SimCluster(1, ['a']);
+    await cluster.startAll({});
+    const { devices } = cluster.node('a');
+    const names = Array.from({ length: 8 }, (_, index) => `p/d${index}`);
+    for (const name of names) {
+      await cluster.settle(devices.put(name, { labels: { site: 'a' } }));
+      for (const command of 'abcde') {
+        await cluster.settle(devices.command(name, command, 'x'.repeat(16_000), { ifOffline: 'keep' }));
+      }
+    }
+    const readsByTime = new Map<number, number>();
+    const read: DirectoryWire['readRecord'] = Reflect.get(DirectoryWire.prototype, 'readRecord');
+    mock.method(DirectoryWire.prototype, 'readRecord', function count(this: DirectoryWire, bytes: Uint8Array) {
+      const now = cluster.simulator.now();
+      readsByTime.set(now, (readsByTime.get(now) ?? 0) + 1);
+      return read.call(this, bytes);
+    });
+    const infos = await cluster.settle(Promise.all(names.map((name) => devices.get(name))));
+    assert.deepEqual(new Set(infos.map((info) => info.kept?.map(({ name }) => name).join(''))), new Set(['abcde']));
+    assert.equal((await cluster.settle(devices.list({}))).devices.length, 8);
+    assert.equal((await cluster.settle(devices.count({ labels: { site: 'a' } }))).unknown, 8);
+    assert.ok(readsByTime.size > 0 && Math.max(...readsByTime.values()) <= 2, [...readsByTime.values()].join());
+  });
+});
