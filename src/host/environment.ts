@@ -15,6 +15,7 @@ import type { DiskRoom } from '../io/storage/disk-watch.js';
 import type { FolderPause } from '../io/storage/snapshot-files.js';
 import type { NodeStorage } from '../io/storage/api.js';
 import type { HeapReading } from '../cluster/access/heap-guard.js';
+import type { MemoryReading } from '../cluster/access/memory-guard.js';
 
 /** Everything that a node takes from its machine. `createNode()` passes the real one, the simulator a simulated one. */
 export interface NodeEnvironment {
@@ -54,6 +55,8 @@ export interface NodeEnvironment {
   readonly processUsage?: () => ProcessUsage;
   /** Reads the heap of this process. Without it a node refuses nothing for its heap. */
   readonly readHeap?: () => HeapReading;
+  /** Reads all memory of the process. Without it, only quotas limit the payloads that wait for MQTT clients. */
+  readonly readMemory?: () => MemoryReading;
   /** Tells of each full collection of garbage. Without it a node closes no connection for its heap. */
   readonly watchHeap?: (listener: (reading: HeapReading) => void) => () => void;
   /** Finds the address by which others reach this machine. Used when a node listens on every address and has no `advertise`. */

@@ -5,20 +5,21 @@ import { concernsOf } from './concerns.js';
 import { perNode } from './host-of.js';
 
 const recheckMs = 1000;
-const remedy = 'give that owner quotas, end its sessions, or raise --max-old-space-size';
+const remedy =
+  'give that owner quotas, end its sessions, or give the node more memory (--max-old-space-size for its heap)';
 const closedText = 'a connection was closed, because the heap stays near its limit';
 const lossRemedy = 'raise the limit that the log names, or let the subscribers fetch their messages';
 
 /** The one count of what principals use on a node. It reports refusals, and keeps a concern open while the heap is the reason. */
 export const usageOf = perNode('usage', (host): Usage => {
-  const { clock, logger, metrics, readHeap, watchHeap } = host.environment;
+  const { clock, logger, metrics, readHeap, readMemory, watchHeap } = host.environment;
   const log = new LimitedLog(logger, clock);
   let hasConcern = false;
   const raise = ({ owner, why }: UsageRefusal): void => {
     hasConcern = true;
     const clear = concernsOf(host).raise({ kind: 'stopped', subject: 'heap', message: why, remedy });
     const check = (): void => {
-      hasConcern = usage.isShortOfHeap(owner);
+      hasConcern = usage.isShortOfHeap(owner) || usage.hasHeavyQueues(owner);
       if (hasConcern && !host.stopAsked.cancelled) clock.setTimer(after(clock.now(), recheckMs), check);
       else clear();
     };
@@ -46,6 +47,6 @@ export const usageOf = perNode('usage', (host): Usage => {
     const why = `the node is near its heap limit, and closes connections of ${nameOf(owner)}`;
     if (!hasConcern) raise({ owner, limit: 'heap', why });
   };
-  const usage = new Usage({ clock, readHeap, watchHeap, onRefusal, onLoss, onClosed });
+  const usage = new Usage({ clock, readHeap, readMemory, watchHeap, onRefusal, onLoss, onClosed });
   return usage;
 });

@@ -26,7 +26,7 @@ import { deviceReading } from '../io/transport/transport-defaults.js';
 import { createLinkConnections } from '../io/tls/link-connections.js';
 import { findUnreadBytesMax, UnreadBytes } from '../io/transport/unread-bytes.js';
 import { LimitedLog } from '../core/limited-log.js';
-import { readHeap, readHeapLimit, watchHeap } from '../io/nodejs/read-heap.js';
+import { readHeap, readHeapLimit, readMemory, watchHeap } from '../io/nodejs/read-heap.js';
 
 /** The environment of this process: real sockets, time and random numbers. */
 export function createNodeEnvironment(given: NodeOptions, options: ResolvedNodeOptions): NodeEnvironment {
@@ -63,6 +63,7 @@ export function createNodeEnvironment(given: NodeOptions, options: ResolvedNodeO
     }),
     hostTags: readHostTags(),
     readHeap,
+    readMemory,
     ...(options.closeNearHeapLimit && { watchHeap }),
     processUsage: () => {
       const { user, system } = process.cpuUsage();

@@ -14,6 +14,7 @@ import {
 import { HeldItems, type KeptItems } from './held-items.js';
 import { LateHandlers } from './late-handlers.js';
 import { LeftDevices } from './left-devices.js';
+import { findQueuePressure, type MemoryReading, type QueuePressure } from './memory-guard.js';
 import { OpenRequests, ownerShare } from './open-requests.js';
 import { type Held, type Payer, quotaNames, type Quotas } from './machine/quotas.js';
 
@@ -32,6 +33,8 @@ export interface UsageDeps {
   readonly clock: Clock;
   /** Without it only quotas refuse. */
   readonly readHeap?: (() => HeapReading) | undefined;
+  /** Without it only quotas limit the payloads in queues. */
+  readonly readMemory?: (() => MemoryReading) | undefined;
   /** Without it the node closes no connection for its heap. */
   readonly watchHeap?: WatchHeap | undefined;
   /** A connection of this owner was closed for the heap. */
@@ -85,6 +88,7 @@ export class Usage {
   readonly #held = { all: 0, stored: 0, left: 0 };
   readonly #requests = new OpenRequests();
   #heap: HeapReading | undefined;
+  #pressure: QueuePressure | undefined;
   #readAtMs = -Infinity;
   #sweptAtMs = -Infinity;
   /** When queues were last full. */
@@ -108,11 +112,12 @@ export class Usage {
   }
 
   #readShares(): HeapShares {
-    const { clock, readHeap } = this.#deps;
+    const { clock, readHeap, readMemory } = this.#deps;
     if (readHeap === undefined) return noShares;
     if (this.#heap === undefined || clock.now() - this.#readAtMs >= readPeriodMs) {
       this.#readAtMs = clock.now();
       this.#heap = readHeap();
+      this.#pressure = readMemory && findQueuePressure(readMemory(), this.#tallies.values());
       this.#largestBytes = undefined;
       this.#sweep();
     }
@@ -181,7 +186,9 @@ export class Usage {
 
   /** Reports that the heap is the reason of a refusal. */
   refuseByHeap({ owner }: Payer): UsageRefusal {
-    const why = `the node is near its heap limit, and takes nothing new from ${nameOf(owner)}`;
+    const isMemory = this.#findMemoryShares(owner).withCopies >= nearShare;
+    const state = isMemory ? 'has nearly filled the memory of its machine or container' : 'is near its heap limit';
+    const why = `the node ${state}, and takes nothing new from ${nameOf(owner)}`;
     return this.#report({ owner, limit: 'heap', why });
   }
 
@@ -200,11 +207,21 @@ export class Usage {
     return !this.#isShortFor(owner, 'connections');
   }
 
-  /** Says whether the queues of an owner press on the heap. Its publishers are refused then, before any message must be dropped. */
+  /** Says whether the queues of an owner press on the heap or on all memory. Its publishers are refused then, before any message must be dropped. */
   hasHeavyQueues(owner: string, share: number = nearShare): boolean {
     const queueBytes = this.#tallies.get(owner)?.queueBytes ?? 0;
-    if (queueBytes === 0 || this.#readShares().withCopies < share || this.#heap === undefined) return false;
+    if (queueBytes === 0) return false;
+    const { withCopies } = this.#readShares();
+    if (this.#findMemoryShares(owner).withCopies >= share) return true;
+    if (withCopies < share || this.#heap === undefined) return false;
     return isLargeOwner(queueBytes, 0, this.#heap) && this.#isLarge(owner);
+  }
+
+  /** How full all memory was at the last reading, if the payloads of this owner are a cause of that. */
+  #findMemoryShares(owner: string): HeapShares {
+    const pressure = this.#pressure;
+    if (pressure === undefined) return noShares;
+    return (this.#tallies.get(owner)?.queued ?? 0) >= pressure.queuedMin ? pressure.shares : noShares;
   }
 
   /** Says whether the queues of an owner may not grow any more. */
@@ -214,7 +231,7 @@ export class Usage {
 
   /** What the queues of the largest owners are now, if these have large ones. */
   findQueueState(): QueueState {
-    const { withCopies } = this.#readShares();
+    const withCopies = Math.max(this.#readShares().withCopies, this.#pressure?.shares.withCopies ?? 0);
     if (withCopies < nearShare) return 'light';
     return withCopies < fullShare ? 'heavy' : 'full';
   }
@@ -234,7 +251,7 @@ export class Usage {
   findLastRefusal(payer: Payer, bytes: number, holdsForEver: boolean): UsageRefusal | undefined {
     const refusal = this.#findQuotaRefusal(payer, 'queued', bytes);
     if (refusal !== undefined || !this.hasFullQueues(payer.owner)) return refusal;
-    const hasRoom = this.holdsOtherOwners(holdsForEver) && this.#readShares().used < fullShare;
+    const hasRoom = this.holdsOtherOwners(holdsForEver) && !this.hasUsedUp(payer.owner);
     return hasRoom ? undefined : this.refuseByHeap(payer);
   }
 
@@ -246,7 +263,7 @@ export class Usage {
 
   /** Says whether the queues of an owner are full, and have also taken the room of the copies of other nodes. */
   hasUsedUp(owner: string, share: number = fullShare): boolean {
-    return this.hasFullQueues(owner) && this.#readShares().used >= share;
+    return this.hasFullQueues(owner) && Math.max(this.#readShares().used, this.#findMemoryShares(owner).used) >= share;
   }
 
   #isShortFor(owner: string, kind: Held): boolean {

@@ -1,3 +1,4 @@
+import { totalmem } from 'node:os';
 import { constants, performance, PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
 import { readField } from '../../core/errors.js';
@@ -7,6 +8,7 @@ type Reading = { readonly liveBytes: number; readonly limitBytes: number; readon
 
 const listeners = new Set<(reading: Reading) => void>();
 let knownLimitBytes: number | undefined;
+let knownMemoryBytes: number | undefined;
 let isObserving = false;
 let survivedBytes = 0;
 let collectedAtMs = 0;
@@ -42,6 +44,30 @@ export function watchHeap(listener: (reading: Reading) => void): Unlisten {
 /** The bytes of the heap at which this process ends. */
 export function readHeapLimit(): number {
   return (knownLimitBytes ??= findLimitBytes());
+}
+
+/** Reads all memory of this process. Its limit is that of its container, or else the memory of the machine. */
+export function readMemory(): { residentBytes: number; externalBytes: number; limitBytes: number } {
+  // Without a limit, Node.js gives 0 or a huge number.
+  knownMemoryBytes ??= Math.min(totalmem(), process.constrainedMemory() || Infinity);
+  return {
+    // It is read from a file, so only when it is needed.
+    get residentBytes() {
+      return readResidentBytes();
+    },
+    externalBytes: getHeapStatistics().external_memory,
+    limitBytes: knownMemoryBytes,
+  };
+}
+
+function readResidentBytes(): number {
+  try {
+    return process.memoryUsage.rss();
+  } catch {
+    // A process that has run out of files cannot open that one. What V8 knows is the larger part.
+    const { total_physical_size: heapBytes, external_memory: externalBytes } = getHeapStatistics();
+    return heapBytes + externalBytes;
+  }
 }
 
 function readOldBytes(): number {

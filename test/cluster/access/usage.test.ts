@@ -28,6 +28,39 @@ describe('the usage of a node', () => {
     assert.deepEqual(await refusedAt(400), []);
   });
 
+  it('stops the largest queues when their payloads fill the memory outside of the heap', async () => {
+    const clock = new Simulator({ seed: 1 });
+    let memory = { residentBytes: 0, externalBytes: 0, limitBytes: 1000 };
+    const usage = new Usage({ clock, readHeap: () => ({ liveBytes: 0, limitBytes: 1000 }), readMemory: () => memory });
+    const [large, small] = [usage.open(payer('large'), 'stored'), usage.open(payer('small'), 'stored')];
+    large.add('queued', 500, 1);
+    small.add('queued', 90, 1);
+    const stateAt = async (residentBytes: number, externalBytes = 600): Promise<string> => {
+      memory = { ...memory, residentBytes, externalBytes };
+      await clock.runAsync(100);
+      assert.equal(usage.hasHeavyQueues('small'), false);
+      const steps = {
+        publishers: usage.hasHeavyQueues('large'),
+        clean: large.findRefusal('queued') !== undefined,
+        stored: usage.findLastRefusal(large.payer, 1, true) !== undefined,
+        strict: usage.findStrictRefusal(large.payer, 1) !== undefined,
+      };
+      return [usage.findQueueState(), ...Object.entries(steps).flatMap(([name, is]) => (is ? [name] : []))].join(' ');
+    };
+    assert.equal(await stateAt(640), 'light');
+    assert.equal(await stateAt(660), 'heavy publishers');
+    assert.equal(await stateAt(810), 'full publishers clean');
+    assert.equal(await stateAt(860), 'full publishers clean stored');
+    assert.equal(await stateAt(960), 'full publishers clean stored strict');
+    assert.match(large.findRefusal('queued')?.why ?? '', /memory of its machine or container/);
+    assert.equal(large.findRefusal('connections'), undefined);
+    // Many sessions hold the same few payloads.
+    assert.equal(await stateAt(960, 50), 'light');
+    // A process seldom gives memory back.
+    large.add('queued', -450, 0);
+    assert.equal(await stateAt(960), 'light');
+  });
+
   it('limits the open requests of each owner and of all, but not small ones', () => {
     const readHeap = () => ({ liveBytes: 0, limitBytes: 80e6 });
     const usage = new Usage({ clock: new Simulator({ seed: 1 }), readHeap });
