@@ -1,4 +1,4 @@
-import type { HeapShares } from './heap-guard.js';
+import { type HeapShares, lastShare } from './heap-guard.js';
 
 /** All memory of the process. Payloads lie outside of the heap, and the system ends a process that takes too much. */
 export interface MemoryReading {
@@ -35,6 +35,9 @@ export function findQueuePressure(memory: MemoryReading, owners: Queues): QueueP
   let largestBytes = 0;
   for (const { queued } of owners) largestBytes = Math.max(largestBytes, queued);
   if (largestBytes < bytesMin) return undefined;
-  const used = memory.residentBytes / memory.limitBytes;
-  return { shares: { used, withCopies: used + reserveShare }, queuedMin: Math.max(bytesMin, largestBytes / 2) };
+  const share = memory.residentBytes / memory.limitBytes;
+  // The memory can be full before a queue becomes heavy. Its publishers are stopped only now, so it needs the reserve too.
+  const isInReserve = Math.min(largestBytes, memory.externalBytes) < bytesMin + memory.limitBytes * reserveShare;
+  const used = isInReserve && share < lastShare ? 0 : share;
+  return { shares: { used, withCopies: share + reserveShare }, queuedMin: Math.max(bytesMin, largestBytes / 2) };
 }

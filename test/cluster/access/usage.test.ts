@@ -59,6 +59,13 @@ describe('the usage of a node', () => {
     // A process seldom gives memory back.
     large.add('queued', -450, 0);
     assert.equal(await stateAt(960), 'light');
+    // So the next queue becomes heavy in a memory that is full already. What is on its way to it must still fit.
+    large.add('queued', 60, 0);
+    assert.equal(await stateAt(860), 'full publishers clean');
+    assert.equal(await stateAt(960), 'full publishers clean stored strict');
+    large.add('queued', 50, 0);
+    assert.equal(await stateAt(860, 110), 'full publishers clean');
+    assert.equal(await stateAt(860), 'full publishers clean stored');
   });
 
   it('limits the open requests of each owner and of all, but not small ones', () => {
