@@ -35,7 +35,7 @@ import type {
   Transfer,
   StreamHost,
 } from './stream-host.js';
-import { findRecordTime } from './record-time.js';
+import { findLastTime } from './record-time.js';
 import { IndexRoom } from './room/index-room.js';
 import { StreamRoom } from './room/stream-room.js';
 import { Scheduler } from './scheduler.js';
@@ -133,14 +133,15 @@ export class LocalStreams implements StreamHost {
   async host(name: string, definition: StreamDefinition, storage: CopiedStorage): Promise<HostedStream> {
     this.#parts.hold?.(storage.log);
     const home = new StreamHome(name, definition, storage, this.homeParts);
-    await home.open();
-    const sinceMs = await findLastTime(storage.ownLog);
-    const early = storage.findEarlyFeed();
-    const stream = new HostedStream(home, this.#parts, this.#bury, early);
-    this.#streams.set(name, stream);
-    const missedMs = sinceMs ?? (storage.isNew ? undefined : this.#parts.directory.find(name)?.createdMs);
-    if (missedMs !== undefined && early?.isComplete !== true) stream.missedSince(missedMs);
-    return stream;
+    return home.openFor(async () => {
+      const sinceMs = await findLastTime(storage.ownLog);
+      const early = storage.findEarlyFeed();
+      const stream = new HostedStream(home, this.#parts, this.#bury, early);
+      this.#streams.set(name, stream);
+      const missedMs = sinceMs ?? (storage.isNew ? undefined : this.#parts.directory.find(name)?.createdMs);
+      if (missedMs !== undefined && early?.isComplete !== true) stream.missedSince(missedMs);
+      return stream;
+    });
   }
 
   unhost(name: string, error: ClusterError): void {
@@ -430,10 +431,12 @@ export class LocalStreams implements StreamHost {
     reportMissingFiles(log, name, this.#parts.concerns);
     this.#parts.hold?.(log);
     const home = new StreamHome(name, definition, log, this.homeParts);
-    await home.open();
-    const stream = new HostedStream(home, this.#parts, this.#bury);
-    // Positions that were corrected after a loss are safe before new records come. Without any, a full disk must not stop the start.
-    if (stream.hasCorrected) await this.#parts.store.stored();
+    const stream = await home.openFor(async () => {
+      const opened = new HostedStream(home, this.#parts, this.#bury);
+      // Positions that were corrected after a loss are safe before new records come. Without any, a full disk must not stop the start.
+      if (opened.hasCorrected) await this.#parts.store.stored();
+      return opened;
+    });
     this.#streams.set(name, stream);
     this.#parts.directory.claim(name, { definition, createdMs });
     // A node that did not stop in order knows of its last moments what its newest record says.
@@ -477,8 +480,4 @@ function readRow(bytes: Uint8Array | undefined): StoredStream | undefined {
 
 function isRow(row: unknown): row is StoredStream {
   return typeof row === 'object' && row !== null && 'definition' in row && 'createdMs' in row;
-}
-
-async function findLastTime(log: Log): Promise<number | undefined> {
-  return log.end === log.first ? undefined : findRecordTime(log, log.end - 1);
 }

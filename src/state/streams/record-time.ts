@@ -21,3 +21,8 @@ export async function findRecordTime(log: Log, from: number): Promise<number | u
     reader.close();
   }
 }
+
+/** The time of the newest record of a log. */
+export async function findLastTime(log: Log): Promise<number | undefined> {
+  return log.end === log.first ? undefined : findRecordTime(log, log.end - 1);
+}

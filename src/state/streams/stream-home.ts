@@ -130,13 +130,19 @@ export class StreamHome {
 
   /** Reads what the stream must know of its records before it is used, and deletes what it need not keep. */
   async open(): Promise<void> {
+    await this.newest?.load();
+    void this.#cleaner?.look();
+  }
+
+  /** Opens, and then runs the rest of a start. If either fails, the indexes give their room back. */
+  async openFor<Result>(start: () => Promise<Result>): Promise<Result> {
     try {
-      await this.newest?.load();
+      await this.open();
+      return await start();
     } catch (error) {
       this.release();
       throw error;
     }
-    void this.#cleaner?.look();
   }
 
   /** Takes no more records; `error` says why. */

@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
-import { readField } from '../../../src/core/errors.js';
+import { mock } from 'node:test';
+import { ClusterError, readField } from '../../../src/core/errors.js';
 import { concernsOf } from '../../../src/host/concerns.js';
 import type { AppendOptions, StreamDefinition } from '../../../src/state/streams/api.js';
+import { StreamHome } from '../../../src/state/streams/stream-home.js';
 import { SimCluster } from '../../../src/testing/sim-cluster.js';
 
 /** The indexes have room for about 150 entries. */
@@ -102,4 +104,22 @@ describe('a stream with more topics or ids than the heap has room for', () => {
     );
     assert.deepEqual(concerns(), []);
   });
+});
+
+describe('a stream that fails to open after it has read its index', () => {
+  afterEach(() => mock.restoreAll());
+
+  for (const copies of [1, 2] as const) {
+    it(`gives the room of the index back, with copies: ${copies}`, async () => {
+      const { cluster } = await start({}, ['a', 'b'].slice(0, copies));
+      const release = mock.method(StreamHome.prototype, 'release');
+      const step = mock.method(StreamHome.prototype, 'useLives');
+      step.mock.mockImplementationOnce(() => {
+        throw new ClusterError('disk-failed', 'the disk has failed');
+      });
+      const defining = cluster.node('a').streams.define('t', { copies, retention: { eventsPerTopic: 1 } });
+      await cluster.settle(Promise.allSettled([defining]));
+      assert.ok(release.mock.calls.some((call) => call.this === step.mock.calls[0]?.this));
+    });
+  }
 });
