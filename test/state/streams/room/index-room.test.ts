@@ -1,0 +1,69 @@
+import assert from 'node:assert/strict';
+import { silentLogger } from '../../../../src/core/logger.js';
+import { Concerns } from '../../../../src/host/concerns.js';
+import { noMetrics } from '../../../../src/io/metrics/no-metrics.js';
+import { IndexRoom } from '../../../../src/state/streams/room/index-room.js';
+import { IndexTable } from '../../../../src/state/streams/room/index-table.js';
+import { Simulator } from '../../../../src/testing/simulator.js';
+
+/** One percent of the heap has room for 40 entries. */
+const percentBytes = 6000;
+
+function createRoom() {
+  const tables: IndexTable<number>[] = [];
+  const rest = { percent: 0 };
+  const readHeap = () => ({
+    liveBytes: tables.reduce((sum, { bytes }) => sum + bytes, rest.percent * percentBytes),
+    limitBytes: 100 * percentBytes,
+  });
+  const concerns = new Concerns(new Simulator({ seed: 1 }));
+  const room = new IndexRoom({ readHeap, concerns, logger: silentLogger, metrics: noMetrics });
+  const open = (stream: string) => {
+    const table = new IndexTable<number>({ stream, room }, { kind: 'ids', onForgotten: () => true });
+    tables.push(table);
+    let key = 100_000;
+    const add = (percent: number): void => {
+      for (const end = key + 40 * percent; key < end; key += 1) table.add(`${key}`, key);
+    };
+    return { add, percent: () => table.bytes / percentBytes };
+  };
+  return { open, rest };
+}
+
+function assertNear(percent: number, expected: number): void {
+  assert.ok(Math.abs(percent - expected) < 1, `${percent} % in place of ${expected} %`);
+}
+
+describe('the room for the indexes of streams', () => {
+  for (const [title, nameOf, keptPercent] of [
+    ['counts the streams of a tenant as one', (name: string) => `tenant--acme.${name}`, 15],
+    ['counts each tenant alone', (name: string) => `tenant--${name}.s`, 100 / 3 / 5],
+    ['counts each stream without a tenant alone', (name: string) => name, 100 / 3 / 5],
+  ] as const) {
+    it(title, () => {
+      const { open } = createRoom();
+      const largest = open('acme');
+      largest.add(15);
+      const others = ['one', 'two', 'three', 'four'].map((name) => open(nameOf(name)));
+      for (const other of others) other.add(10);
+      assertNear(largest.percent(), keptPercent);
+      for (const other of others) assertNear(other.percent(), (100 / 3 - keptPercent) / 4);
+    });
+  }
+
+  it('shrinks to 70 % of what the process leaves, but not below a sixteenth, and grows again', () => {
+    const { open, rest } = createRoom();
+    const index = open('s');
+    for (const [restPercent, expected] of [
+      [0, 100 / 3],
+      [60, 28],
+      [80, 14],
+      [93, 100 / 16],
+      [0, 100 / 3],
+    ] as const) {
+      rest.percent = restPercent;
+      index.add(40);
+      assertNear(index.percent(), expected);
+    }
+  });
+});
