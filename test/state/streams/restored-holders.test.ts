@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
+import { mock } from 'node:test';
 import { concernsOf } from '../../../src/host/concerns.js';
+import { StreamHolder } from '../../../src/state/streams/copies/stream-holder.js';
 import { HolderCluster } from './holder-cluster.js';
 
 const names = ['a', 'b', 'c', 'd', 'e'];
@@ -40,6 +42,22 @@ describe('the three holders of a strict stream in a cluster of five', () => {
       assert.match(concerns[0]?.message ?? '', /node a may have records/);
     });
   }
+
+  it('do not take a third one that stops for a failed disk @slow', async () => {
+    await begin(...names);
+    const { copy = '', copyNodes = [] } = await nodes.info('a');
+    nodes.killAll();
+    // The holder of a ends, and the others do not know yet that its node stops.
+    const look = mock.method(StreamHolder.prototype, 'look', function (this: StreamHolder) {
+      return this.stop();
+    });
+    await nodes.start('a');
+    await nodes.cluster.pass(2000);
+    look.mock.restore();
+    await nodes.start(...copyNodes);
+    await nodes.cluster.pass(11_000);
+    assert.match(concernsOf(nodes.cluster.node(copy)).list()[0]?.message ?? '', /node a may have records/);
+  });
 
   it('do not wait for the third one if the second has run all the time @slow', async () => {
     await beginAndGrow();

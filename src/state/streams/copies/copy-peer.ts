@@ -52,11 +52,19 @@ export interface WaitingStatus extends TermHistory {
   readonly successor?: string | undefined;
 }
 
-/** What a node has of a stream. With `isFailing`, it has records but cannot be the home, and `lastTerm` is the number of its newest term. */
+/**
+ * What a node has of a stream. With `isFailing`, it has records but cannot be the home, and `lastTerm` is the number of its newest term.
+ * With `isStopping`, the reason is not its disk.
+ */
 export type HolderStatus =
   | HomeStatus
   | WaitingStatus
-  | { readonly kind: 'none' | 'removed'; readonly isFailing?: boolean; readonly lastTerm?: number | undefined };
+  | {
+      readonly kind: 'none' | 'removed';
+      readonly isFailing?: boolean;
+      readonly isStopping?: boolean;
+      readonly lastTerm?: number | undefined;
+    };
 
 /** Names some records of a stream. */
 export interface RangeRequest extends StreamIdentity, SequenceRange {}

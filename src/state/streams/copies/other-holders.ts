@@ -21,6 +21,7 @@ export class OtherHolders {
   /** The other nodes of the last term that have not answered. */
   readonly away: readonly string[];
   readonly hasAllAnswers: boolean;
+  /** Those that have answered, unless they stop: the disk of such a node may be the only whole one. */
   readonly answered: readonly string[];
   /** Those that have answered, and hold back no records because of their disk. */
   readonly working: readonly string[];
@@ -50,7 +51,9 @@ export class OtherHolders {
     const partners = row.terms.slice(-1).flatMap(holdersOfTerm);
     this.away = partners.filter((name) => name !== own.node && !answers.some(({ node }) => node === name));
     this.hasAllAnswers = answers.length === asked.length;
-    this.answered = answers.map(({ node }) => node);
+    this.answered = answers
+      .filter(({ status }) => status.kind !== 'none' || status.isStopping !== true)
+      .map(({ node }) => node);
     this.working = answers.filter(({ status }) => !('isFailing' in status)).map(({ node }) => node);
     const ownTerm = reachedTerms(own).at(-1)?.number ?? 0;
     const isHeard = ({ status }: (typeof answers)[number]): boolean =>

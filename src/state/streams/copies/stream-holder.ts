@@ -99,7 +99,8 @@ export class StreamHolder {
 
   status(): HolderStatus {
     const { id, holder, terms } = this.row;
-    if (this.#isEnded || this.#hasDiskFailed) return { kind: 'none', isFailing: true, lastTerm: terms.at(-1)?.number };
+    const [lastTerm, isStopping] = [terms.at(-1)?.number, this.#isEnded];
+    if (isStopping || this.#hasDiskFailed) return { kind: 'none', isFailing: true, isStopping, lastTerm };
     const { history, isDamaged, isProven } = this.#held;
     return this.#home === undefined
       ? { kind: 'holder', id, holder, isDamaged, isProven, successor: this.#successor, ...history }
