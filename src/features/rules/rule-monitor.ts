@@ -34,6 +34,7 @@ export class RuleMonitor {
   readonly #rule: string;
   #resetClocks: { readonly keys: KeyLimit; readonly log: LimitedLog } | undefined;
   #forgottenLog: LimitedLog | undefined;
+  #fullLog: LimitedLog | undefined;
   #longWorkLog: LimitedLog | undefined;
   readonly #deps: { readonly clock: Clock; readonly logger: Logger };
   readonly #share: TenantShare | undefined;
@@ -106,6 +107,15 @@ export class RuleMonitor {
       rule: this.#rule,
       key,
     });
+  }
+
+  /** Warns that an event finds no room for its key, and makes its error. */
+  refuseLarge(key: string): ClusterError {
+    const { clock, logger } = this.#deps;
+    const text = 'has no room for large keys: send smaller values, add a node, or raise --max-old-space-size';
+    this.#fullLog ??= new LimitedLog(logger, clock, 1);
+    this.#fullLog.warn(`a rule ${text}`, { rule: this.#rule, key });
+    return new ClusterError('overloaded', `the rule ${text}`);
   }
 
   /** Expressions that cannot pause have passed these steps, and go on. */

@@ -26,6 +26,7 @@ import { MissedRemovals, type MissedRemovalsDeps } from './state/missed-removals
 import { RemovedDevices } from './state/removed-devices.js';
 import type { RuleCluster, RuleHost } from './state/rule-host.js';
 import { RuleJoins } from './state/rule-joins.js';
+import { heapToRoom } from './state/state-room.js';
 import { WaitingEvents } from './state/waiting-events.js';
 
 /** An event as it came and as the rule sees it. */
@@ -190,7 +191,9 @@ export class RunningRule {
     const host = this.#host();
     const hasLatest = plans.some(({ kind }) => kind === 'latest');
     const joins = new RuleJoins(
-      hasLatest ? (this.#joins?.latest ?? new LatestValues(host.codec, this.#share?.keys)) : undefined,
+      hasLatest
+        ? (this.#joins?.latest ?? new LatestValues(host.codec, this.#share?.keys, host.heapLimitBytes))
+        : undefined,
     );
     try {
       for (const plan of plans) await joins.open(plan, host, file, () => this.keyed?.state.reload(this.rule.plan));
@@ -242,7 +245,8 @@ export class RunningRule {
   }
 
   #toParts(cluster: RuleCluster | undefined): Omit<KeyedRuleDeps, 'joins' | 'run'> {
-    const parts = { ...this.#options, clock: this.#deps.clock, codec: this.#host().codec, monitor: this.monitor };
+    const [{ codec, heapLimitBytes }, { monitor }] = [this.#host(), this];
+    const parts = { ...this.#options, clock: this.#deps.clock, codec, monitor, room: heapToRoom(heapLimitBytes) };
     return { ...parts, cluster, share: this.#share, pacer: this.#gate?.pacer, createOutputs: this.#createOutputs };
   }
 

@@ -2,7 +2,10 @@ import { hasAlarm } from '../../cluster/access/scope.js';
 import { ClusterError } from '../../core/errors.js';
 import type { RightHolder } from '../../host/operations/operation-request.js';
 import { eachPage } from '../../host/operations/paging.js';
+import { readHeapLimit } from '../../io/nodejs/read-heap.js';
 import type { Alarm, AlarmPage, AlarmQuery, AlarmRequest } from './api/rule-state.js';
+import { PageSize } from './state/own-alarms.js';
+import { heapToRoom } from './state/state-room.js';
 
 type ListAlarms = (query: AlarmQuery) => Promise<AlarmPage>;
 
@@ -12,15 +15,20 @@ export async function listInScope(query: AlarmQuery, { principal }: RightHolder,
   if (devices === undefined && tenant === undefined) return list(query);
   const { rule, after = '', limit = 100 } = query;
   const own: Alarm[] = [];
-  const state: { partial: boolean; moving?: true } = { partial: false };
+  const [size, { decodedBytes }] = [new PageSize(), heapToRoom(readHeapLimit())];
+  const state: { total: number; partial: boolean; moving?: true } = { total: 0, partial: false };
+  let last: Alarm | undefined;
   for await (const { alarms, partial, moving } of eachPage((from) => list({ rule, after: from, limit: 1000 }))) {
-    own.push(...alarms.filter((alarm) => devices === undefined || hasAlarm(devices, alarm)));
+    for (const alarm of alarms.filter((one) => devices === undefined || hasAlarm(devices, one))) {
+      state.total += 1;
+      if (placeOf(alarm) <= after) continue;
+      if (own.length < limit && size.add(alarm, decodedBytes)) own.push(alarm);
+      else last = own.at(-1);
+    }
     state.partial ||= partial;
     if (moving === true) state.moving = true;
   }
-  const rest = own.filter((alarm) => placeOf(alarm) > after);
-  const last = rest.length > limit ? rest[limit - 1] : undefined;
-  return { alarms: rest.slice(0, limit), total: own.length, ...state, ...(last && { next: placeOf(last) }) };
+  return { alarms: own, ...state, ...(last && { next: placeOf(last) }) };
 }
 
 /** Ties a request to an alarm of the caller's devices. Rejects with `not-found` for any other. */
@@ -31,9 +39,11 @@ export async function toScopedRequest(
 ): Promise<AlarmRequest> {
   if (caller.deviceScope === undefined) return request;
   const { rule, key } = request;
-  const { alarms } = await listInScope({ rule, limit: Number.POSITIVE_INFINITY }, caller, list);
-  const alarm = alarms.find((one) => one.key === key && one.id === (request.id ?? one.id));
-  if (alarm !== undefined) return { ...request, id: alarm.id };
+  const { devices } = caller.principal.scope;
+  for await (const { alarms } of eachPage((after) => list({ rule, after, limit: 1000 }))) {
+    const alarm = alarms.find((one) => one.key === key && one.id === (request.id ?? one.id));
+    if (alarm !== undefined && (devices === undefined || hasAlarm(devices, alarm))) return { ...request, id: alarm.id };
+  }
   throw new ClusterError('not-found', `rule ${rule} has no such alarm for the devices of ${caller.name}`);
 }
 

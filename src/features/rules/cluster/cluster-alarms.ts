@@ -2,7 +2,7 @@ import { ClusterError, readField } from '../../../core/errors.js';
 import { type Backoff, retryDelayMs } from '../../../core/time/backoff.js';
 import { sleep } from '../../../core/time/waiting.js';
 import { findText, readAlarmRequest } from '../state/alarm-requests.js';
-import type { OwnAlarms } from '../state/keyed-rule.js';
+import type { OwnAlarms } from '../state/own-alarms.js';
 import type { Alarm, AlarmPage, AlarmQuery, Alarms } from '../api/rule-state.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { type AlarmWish, peersContract } from './peers-contract.js';
@@ -56,11 +56,17 @@ async function list(node: AlarmsNode, query: ReturnType<typeof readQuery>): Prom
   // A slot that moves can be in two answers. A space sorts before all characters of a rule's name.
   const newestLast = parts.flatMap(({ alarms }) => alarms).toSorted((left, right) => left.atMs - right.atMs);
   const found = new Map(newestLast.map((alarm) => [`${alarm.rule} ${alarm.key}`, alarm]));
-  const places = [...found.keys()].toSorted().slice(0, query.limit);
+  const [cut] = parts
+    .flatMap(({ rule, alarms, isCut }) => (isCut === true ? `${rule} ${alarms.at(-1)?.key}` : []))
+    .toSorted();
+  const places = [...found.keys()]
+    .filter((place) => cut === undefined || place < cut)
+    .toSorted()
+    .slice(0, query.limit);
   // Nobody can tell a dead node from one that raises alarms on the other side of a partition.
   const partial =
     !isComplete || hasErrors || parts.some((part) => part.partial) || node.cluster.partition.lostCount > 0;
-  const next = found.size > query.limit ? { next: places.at(-1) ?? '' } : {};
+  const next = found.size > places.length ? { next: places.at(-1) ?? '' } : {};
   return {
     alarms: places.flatMap((place) => found.get(place) ?? []),
     total: countAlarms(parts),
@@ -79,7 +85,7 @@ async function askOwners({ rpc, parts: own }: AlarmsNode, query: ReturnType<type
   const untilMs = (clock?.now() ?? 0) + movingMs;
   const parts: OwnAlarms[] = [];
   for (let round = 0; ; round += 1) {
-    const answers = await rpc.callAll(peersContract, 'alarms', query, { timeoutMs: answerMs });
+    const answers = await rpc.callAll(peersContract, 'alarms', { ...query, mayCut: true }, { timeoutMs: answerMs });
     for (const answer of answers) if (answer.kind === 'value') for (const part of answer.value) parts.push(part);
     const counts = countBySlot(parts);
     const isComplete = parts.every(({ rule, slots }) => counts.get(rule)?.size === slots);

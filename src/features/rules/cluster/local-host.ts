@@ -2,6 +2,7 @@ import { dirname, resolve } from 'node:path';
 import { createMsgpackCodec } from '../../../io/codec/msgpack-codec.js';
 import type { RuleHost } from '../state/rule-host.js';
 import type { Codec } from '../../../io/codec/api.js';
+import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
 import { WatchedFiles } from '../../../io/nodejs/watched-files.js';
 import type { HostParts } from '../../../host/host-parts.js';
 import { readTable } from './rule-tables.js';
@@ -12,6 +13,7 @@ let codec: Codec | undefined;
 export function createLocalHost(parts: Pick<HostParts, 'clock' | 'logger'>): RuleHost {
   return {
     codec: (codec ??= createMsgpackCodec({ codeGeneration: false })),
+    heapLimitBytes: readHeapLimit(),
     openMap: async () => ({ get: () => undefined, close: () => undefined }),
     openTable: async (name, ruleFile, onChange, keyName) => {
       const files = new WatchedFiles(parts);

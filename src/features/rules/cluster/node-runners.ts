@@ -28,7 +28,7 @@ export interface StartedRunner {
 /** What the rules of a node share, from files and resources alike. */
 interface NodeRunners {
   readonly runners: Set<RuleRunner>;
-  readonly host: Required<Omit<RuleHost, 'findRemovals' | 'notes'>>;
+  readonly host: Required<Omit<RuleHost, 'findRemovals' | 'notes' | 'heapLimitBytes'>>;
 }
 
 /** Created with the first rule of a node. */

@@ -1,5 +1,5 @@
 import { call, defineService } from '../../../cluster/rpc/contract.js';
-import type { OwnAlarms } from '../state/keyed-rule.js';
+import type { OwnAlarms } from '../state/own-alarms.js';
 import type { Alarm, AlarmQuery, AlarmRequest } from '../api/rule-state.js';
 
 /** A request with what it asks for. */
@@ -11,7 +11,8 @@ export const peersContract = defineService('scalebus.rule-state', {
   methods: {
     /** The wall clock. */
     clock: call<void, number>(),
-    alarms: call<AlarmQuery, readonly OwnAlarms[]>({ idempotent: true }),
+    /** `mayCut`: the caller knows `OwnAlarms.isCut`. An earlier release does not. */
+    alarms: call<AlarmQuery & { readonly mayCut?: boolean }, readonly OwnAlarms[]>({ idempotent: true }),
     change: call<AlarmWish, Alarm>(),
   },
 });

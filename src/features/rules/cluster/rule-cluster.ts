@@ -1,6 +1,7 @@
-import { ClusterError } from '../../../core/errors.js';
+import { ClusterError, readField } from '../../../core/errors.js';
 import type { RuleRunner } from '../rule-runner.js';
-import type { KeyedRule, OwnAlarms } from '../state/keyed-rule.js';
+import type { KeyedRule } from '../state/keyed-rule.js';
+import { type OwnAlarms, PageSize } from '../state/own-alarms.js';
 import type { RuleCluster } from '../state/rule-host.js';
 import type { HostNode } from '../../../host/host-node.js';
 import { alarmsContract } from '../operations.js';
@@ -22,7 +23,7 @@ export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleR
     peersContract,
     {
       clock: () => parts.clock.wallMs(),
-      alarms: (query) => listOwn(alarmRules(), readQuery(query)),
+      alarms: (query) => listOwn(alarmRules(), readQuery(query), readField(query, 'mayCut') === true),
       change: (given) => {
         const { wish, ...request } = readWish(given.wish, given);
         const keyed = alarmRules().get(request.rule);
@@ -58,14 +59,16 @@ export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleR
 function listOwn(
   rules: ReadonlyMap<string, KeyedRule>,
   { rule, after = '', limit }: ReturnType<typeof readQuery>,
+  mayCut: boolean,
 ): OwnAlarms[] {
   const [afterRule = ''] = after.split(' ', 1);
+  const size = mayCut ? new PageSize() : undefined;
   let left = limit + 1;
   return (rule === undefined ? [...rules.keys()].toSorted() : [rule]).flatMap((name) => {
     const own = rules
       .get(name)
-      ?.ownAlarms(name === afterRule ? after.slice(name.length + 1) : '', name < afterRule ? 0 : left);
-    left -= own?.alarms.length ?? 0;
+      ?.ownAlarms(name === afterRule ? after.slice(name.length + 1) : '', name < afterRule ? 0 : left, size);
+    left = own?.isCut === true ? 0 : left - (own?.alarms.length ?? 0);
     return own ?? [];
   });
 }

@@ -50,6 +50,13 @@ export function readRecordHead(bytes: Uint8Array): RecordHead {
   return { shape: reader.u32(), clock: reader.u32() };
 }
 
+/** The times that decide whether a key is forgotten. It decodes no value. */
+export function readRecordTimes(bytes: Uint8Array): Pick<KeyState, 'usedMs' | 'wakeMs'> {
+  const reader = new ByteReader(bytes, headBytes);
+  const usedMs = readNumber(reader, 0) ?? 0;
+  return { usedMs, wakeMs: readNumber(reader, usedMs) };
+}
+
 /** Throws `invalid-value`. */
 export function readKeyRecord(key: string, bytes: Uint8Array, codec: Codec): KeyState {
   const reader = new ByteReader(bytes);

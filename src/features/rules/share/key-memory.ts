@@ -1,10 +1,8 @@
+import { decodedFactor } from '../state/state-room.js';
 import type { TenantShare } from './tenant-share.js';
 
 /** What a key takes beside its record: its entries in placement, in the timers and here. */
 const keyBytes = 300;
-
-/** A decoded record can be this much larger than its bytes. */
-const decodedFactor = 32;
 
 /** Above both, a rule writes its decoded keys at once. */
 const decodedBytesMax = { tenant: 4 * 1024 * 1024, rule: 20_000 };

@@ -1,9 +1,11 @@
-import { sameBytes } from '../../../core/bytes.js';
+import { ByteWriter, sameBytes } from '../../../core/bytes.js';
 import type { Codec } from '../../../io/codec/api.js';
+import { readKeyRecord, writeKeyRecord } from '../machine/key-record.js';
 import type { KeyState } from '../machine/key-state.js';
 import type { RuleEffects, RuleEvent } from '../machine/rule-effects.js';
 import { RuleMachine } from '../machine/rule-machine.js';
 import type { RulePlan } from '../machine/rule-plan.js';
+import { smallRecordBytes } from './state-room.js';
 
 /** The outcomes that an event can have without a change. */
 export type QuietOutcome = 'filtered' | 'held' | 'throttled';
@@ -43,8 +45,28 @@ export class DryRun {
     const note = (): void => void (this.#effectCount += 1);
     this.plan = plan;
     this.#codec = codec;
-    const effects = { join, output: note, failed: note, behind: note, count: () => undefined, mayHold: () => false };
+    const effects = {
+      join,
+      output: note,
+      failed: note,
+      behind: note,
+      count: () => undefined,
+      mayHold: () => real.mayHold(),
+    };
     this.#machine = new RuleMachine(plan, effects);
+  }
+
+  /** True if an event makes a key large, or larger by a step of `smallRecordBytes`. The end of an alarm is always allowed. */
+  needsRoom(state: KeyState, event: RuleEvent, nowMs: number): boolean {
+    const before = this.#encode(state);
+    const copy = readKeyRecord(state.key, before, this.#codec);
+    try {
+      this.#machine.take(copy, { ...event }, nowMs);
+    } catch {
+      // The real run fails too, and may still remember the event as the previous one.
+    }
+    if (state.alarm?.active === true && copy.alarm?.active !== true) return false;
+    return Math.ceil(this.#encode(copy).length / smallRecordBytes) > Math.ceil(before.length / smallRecordBytes);
   }
 
   /** The outcome of an event that changes nothing; `undefined` for any other. It uses up `state`. */
@@ -61,5 +83,11 @@ export class DryRun {
       // The real run fails too, and reports it.
       return undefined;
     }
+  }
+
+  #encode(state: KeyState): Uint8Array {
+    const writer = new ByteWriter();
+    writeKeyRecord(writer, { shape: 0, clock: 0 }, state, this.#codec);
+    return writer.view();
   }
 }

@@ -14,7 +14,7 @@ export function endAlarms(keyed: KeyedRule, deps: RuleRunnerDeps, removed: Remov
     atMs: Math.floor(clock.wallMs()),
     note: 'the rule was changed or deleted',
   } as const;
-  for (const alarm of keyed.ownAlarms('', Infinity).alarms) {
+  for (const alarm of keyed.eachAlarm('', Infinity)) {
     if (host?.notes?.isOn === true) {
       noteAlarm(host.notes, removed, { ...alarm, ...end }, keyed.findOwn(alarm.key)?.cause);
     }

@@ -1,7 +1,8 @@
-import { ByteWriter } from '../../../core/bytes.js';
+import { ByteWriter, sameBytes } from '../../../core/bytes.js';
 import { ClusterError } from '../../../core/errors.js';
-import { readKeyRecord, readRecordHead, writeKeyRecord } from '../machine/key-record.js';
-import { KeyState } from '../machine/key-state.js';
+import { toLiveBytes } from '../../../core/heap-bytes.js';
+import { readKeyRecord, readRecordHead, readRecordTimes, writeKeyRecord } from '../machine/key-record.js';
+import { KeyState, valueBytesMax } from '../machine/key-state.js';
 import { mergeSides } from '../machine/merge-state.js';
 import { adaptState, shiftState } from '../machine/move-state.js';
 import type { RuleMachine } from '../machine/rule-machine.js';
@@ -11,9 +12,11 @@ import type { RecordSide } from '../../../state/placement/api.js';
 import type { RuleMonitor } from '../rule-monitor.js';
 import { KeyMemory } from '../share/key-memory.js';
 import type { TenantShare } from '../share/tenant-share.js';
+import { type IdleKey, IdleKeys } from './idle-keys.js';
 import type { OwnedSlot } from './owned-slot.js';
 import type { RuleCluster } from './rule-host.js';
 import { isStateKey, type RuleRole, type SlotChange } from './rule-role.js';
+import { decodedFactor, smallRecordBytes, type StateRoom } from './state-room.js';
 
 /** What the store needs. */
 export interface KeyStoreDeps {
@@ -23,11 +26,12 @@ export interface KeyStoreDeps {
   readonly codec: Codec;
   readonly monitor: RuleMonitor;
   readonly keysMax: number;
+  readonly room: StateRoom;
   readonly share?: TenantShare | undefined;
 }
 
-/** A search for idle keys reads all records. After one that found few, the next waits for this time. */
-const searchEveryMs = 5000;
+/** A key remembers no value that takes more heap. */
+const keptBytesMax = valueBytesMax * decodedFactor;
 const blockBytes = 32_768;
 
 /** The keys of a rule on this node. A key is decoded when something happens to it, and is only a record again after the next write. */
@@ -41,9 +45,11 @@ export class KeyStore {
   /** Only the rule of a tenant has it. */
   readonly memory: KeyMemory | undefined;
   readonly #deps: KeyStoreDeps;
-  /** The key that was unused for longest is the last. */
-  readonly #idle: { readonly slot: OwnedSlot; readonly key: string; readonly usedMs: number }[] = [];
-  #searchedMs = -Infinity;
+  readonly #idle = this.#createIdle((slot) => this.#keysOf(slot));
+  readonly #idleLarge = this.#createIdle((slot) => slot.largeKeys.keys());
+  /** About the heap of the values of the decoded keys. */
+  #decodedBytes = 0;
+  #largeBytes = 0;
   /** Records share a block, whose bytes never change. */
   #writer = new ByteWriter();
 
@@ -53,6 +59,25 @@ export class KeyStore {
     this.memory = deps.share && new KeyMemory(deps.share);
   }
 
+  /** True if the next write should not wait. A single key may stay decoded, or each of its events would cost a write. */
+  get isHeavy(): boolean {
+    return this.memory?.isHeavy ?? (this.#decodedBytes > this.#deps.room.decodedBytes && this.changedCount > 1);
+  }
+
+  /** A key has taken the value of an event, and may hold it until the next write. */
+  onTaken(state: KeyState, value: unknown): void {
+    if (this.memory !== undefined || (!state.hasValues && state.windows[0]?.values === undefined)) return;
+    this.#decodedBytes += toLiveBytes(value, keptBytesMax, true);
+  }
+
+  /** Forgets large idle keys while the large keys fill their room. Returns false if they still do. A tenant has its own limit. */
+  makeLargeRoom(nowMs: number): boolean {
+    while (this.#largeBytes >= this.#deps.room.largeBytes && this.memory === undefined) {
+      if (!this.#idleLarge.forgetOne(nowMs, this.size)) return false;
+    }
+    return true;
+  }
+
   /** After a change the state MUST be given to `save`. */
   find(slot: OwnedSlot, key: string): KeyState | undefined {
     const changed = slot.changed.get(key);
@@ -60,6 +85,7 @@ export class KeyStore {
     const record = this.#deps.placed.read(key);
     if (record === undefined) return undefined;
     const state = readKeyRecord(key, record, this.#deps.codec);
+    this.#decodedBytes += record.length * decodedFactor;
     if (slot.usedMs.size > 0) state.usedMs = slot.usedMs.get(key) ?? state.usedMs;
     return state;
   }
@@ -102,7 +128,7 @@ export class KeyStore {
     this.changedCount += slot.changed.set(key, state).size - size;
   }
 
-  /** Takes over a record, which another node or another version of the rule may have written. `shiftMs` moves its timers. */
+  /** Takes over a record, which another node or another version of the rule may have written. `shiftMs` moves its timers. The slot MUST be written before the key is read. */
   adopt(slot: OwnedSlot, key: string, record: Uint8Array, shiftMs: number): void {
     const state = this.#convert(key, record, shiftMs);
     if (readRecordHead(record).shape !== this.machine.plan.shape) this.#deps.monitor.reset(1);
@@ -110,6 +136,12 @@ export class KeyStore {
     this.#count(slot, 1);
     this.memory?.set(slot, key, record.length);
     this.save(slot, state);
+    // The decoded keys of a whole slot may not fit into the heap.
+    if (slot.changed.delete(key)) this.changedCount -= 1;
+    const value = this.#toRecord(slot, state);
+    if (value !== undefined && sameBytes(value, record)) return;
+    slot.changes.push({ key, value });
+    slot.unconfirmedKeys.addAll();
   }
 
   /** One record from those of the sides of a partition. It calls `dropped` if that gives up what a side has counted. */
@@ -129,20 +161,18 @@ export class KeyStore {
     if (changed.size === 0) return { changes, confirmed };
     for (const state of changed.values()) {
       if (slot.usedMs.size > 0) slot.usedMs.delete(state.key);
-      const value = state.isStored ? this.#encode(state) : undefined;
-      changes.push({ key: state.key, value });
-      this.memory?.set(slot, state.key, value?.length);
+      changes.push({ key: state.key, value: this.#toRecord(slot, state) });
     }
     this.changedCount -= changed.size;
+    if (this.changedCount === 0) this.#decodedBytes = 0;
     slot.changed = new Map();
     return { changes, confirmed };
   }
 
   /** All keys of a slot. */
   *statesOf(slot: OwnedSlot): Generator<KeyState> {
-    const stored = Array.from(this.#deps.placed.records(slot.index), ([key]) => key);
-    for (const key of new Set([...stored, ...slot.changed.keys()])) {
-      const state = isStateKey(key) ? this.find(slot, key) : undefined;
+    for (const key of this.#keysOf(slot)) {
+      const state = this.find(slot, key);
       if (state !== undefined) yield state;
     }
   }
@@ -153,9 +183,30 @@ export class KeyStore {
     this.changedCount -= slot.changed.size;
     slot.changed.clear();
     slot.alarms.clear();
+    for (const key of slot.largeKeys.keys()) this.#setSize(slot, key, 0);
     slot.usedMs.clear();
     this.memory?.unload(slot);
     if (this.size === 0) this.wakes = new WakeList();
+  }
+
+  #keysOf(slot: OwnedSlot): Iterable<string> {
+    const stored = Array.from(this.#deps.placed.records(slot.index), ([key]) => key);
+    return new Set([...stored.filter((key) => isStateKey(key)), ...slot.changed.keys()]);
+  }
+
+  #toRecord(slot: OwnedSlot, state: KeyState): Uint8Array | undefined {
+    const record = state.isStored ? this.#encode(state) : undefined;
+    this.memory?.set(slot, state.key, record?.length);
+    this.#setSize(slot, state.key, record?.length ?? 0);
+    return record;
+  }
+
+  #setSize({ largeKeys }: OwnedSlot, key: string, bytes: number): void {
+    const largeBytes = bytes > smallRecordBytes ? bytes : 0;
+    if (largeBytes === 0 && largeKeys.size === 0) return;
+    this.#largeBytes += largeBytes - (largeKeys.get(key) ?? 0);
+    if (largeBytes === 0) largeKeys.delete(key);
+    else largeKeys.set(key, largeBytes);
   }
 
   #convert(key: string, record: Uint8Array, shiftMs: number): KeyState {
@@ -192,24 +243,35 @@ export class KeyStore {
   }
 
   #forgetOne(nowMs: number): boolean {
-    if (this.#idle.length === 0 && Math.abs(nowMs - this.#searchedMs) >= searchEveryMs) this.#searchIdle(nowMs);
-    for (let next = this.#idle.pop(); next !== undefined; next = this.#idle.pop()) {
-      const state = next.slot.phase === 'loaded' ? this.find(next.slot, next.key) : undefined;
-      if (state?.isIdle !== true || state.usedMs !== next.usedMs) continue;
-      this.save(next.slot, Object.assign(new KeyState(next.key), { isStored: true }));
-      this.#deps.monitor.forgot(next.key);
-      return true;
-    }
-    // The list was out of date.
-    return this.#searchedMs === -Infinity && this.#forgetOne(nowMs);
+    return this.#idle.forgetOne(nowMs, this.size);
   }
 
-  #searchIdle(nowMs: number): void {
-    for (const slot of this.#deps.slots.values()) {
-      if (slot.phase !== 'loaded') continue;
-      for (const { isIdle, key, usedMs } of this.statesOf(slot)) if (isIdle) this.#idle.push({ slot, key, usedMs });
+  #createIdle(keysOf: (slot: OwnedSlot) => Iterable<string>): IdleKeys {
+    const searchSlot = (slot: OwnedSlot): IdleKey[] =>
+      slot.phase === 'loaded' ? [...keysOf(slot)].flatMap((key) => this.#findIdle(slot, key) ?? []) : [];
+    return new IdleKeys(
+      () => [...this.#deps.slots.values()].flatMap(searchSlot),
+      (idle) => this.#forget(idle),
+    );
+  }
+
+  #findIdle(slot: OwnedSlot, key: string): IdleKey | undefined {
+    if (slot.phase !== 'loaded' || slot.alarms.has(key)) return undefined;
+    const changed = slot.changed.get(key);
+    if (changed !== undefined) {
+      return changed.isStored && changed.isIdle ? { slot, key, usedMs: changed.usedMs } : undefined;
     }
-    this.#idle.sort((left, right) => right.usedMs - left.usedMs);
-    this.#searchedMs = this.#idle.length > this.size / 100 ? -Infinity : nowMs;
+    const record = this.#deps.placed.read(key);
+    if (record === undefined) return undefined;
+    const { usedMs, wakeMs } = readRecordTimes(record);
+    return wakeMs === undefined ? { slot, key, usedMs: slot.usedMs.get(key) ?? usedMs } : undefined;
+  }
+
+  #forget({ slot, key, usedMs }: IdleKey): boolean {
+    if (this.#findIdle(slot, key)?.usedMs !== usedMs) return false;
+    this.save(slot, Object.assign(new KeyState(key), { isStored: true }));
+    this.#setSize(slot, key, 0);
+    this.#deps.monitor.forgot(key);
+    return true;
   }
 }

@@ -15,6 +15,7 @@ import { Backlog } from '../share/backlog.js';
 import { messageToHeapBytes } from '../share/heap-bytes.js';
 import { ChangeQuestions } from './change-questions.js';
 import { EventForwarder, type ForwardedEvent, forwardMsMax, readEvents } from './event-forwarder.js';
+import { firstKeys, type OwnAlarms, type PageSize } from './own-alarms.js';
 import { OwnedSlot } from './owned-slot.js';
 import { isOfOtherProduct } from './removed-devices.js';
 import { createLocalRole, isStateKey, latestMark, readList, type RuleRole, seenMark, writeList } from './rule-role.js';
@@ -28,16 +29,6 @@ export type KeyedRuleDeps = Omit<RuleStateDeps, 'placed' | 'slots' | 'line'>;
 export interface KeyedRole extends Pick<PlacementRole, 'name' | 'strict' | 'isLossless'> {
   /** The rule has no state. Its events go to the actions as they are, see `WaitingEvents`. */
   readonly keepsEvents?: boolean;
-}
-
-/** The active alarms of one rule on one node. */
-export interface OwnAlarms {
-  readonly rule: string;
-  readonly alarms: readonly Alarm[];
-  readonly slots: number;
-  /** The slots that this node serves, each with the number of its active alarms. */
-  readonly served: readonly (readonly [slot: number, count: number])[];
-  readonly partial: boolean;
 }
 
 /** Ids that a slot remembers. A rule without `each` uses only one of its slots. */
@@ -190,18 +181,37 @@ export class KeyedRule {
     return slot && this.state.store.find(slot, key);
   }
 
-  /** The first active alarms behind a key. */
-  ownAlarms(afterKey: string, limit: number): OwnAlarms {
-    const { store } = this.state;
+  /** The first keys with an active alarm behind a key. */
+  findAlarmKeys(afterKey: string, limit: number): readonly string[] {
+    return limit === 0 ? [] : firstKeys(this.#loadSlots(), afterKey, limit);
+  }
+
+  /** Their alarms. Each is decoded only when its turn comes. */
+  *eachAlarm(afterKey: string, limit: number): Generator<Alarm> {
+    for (const key of this.findAlarmKeys(afterKey, limit)) {
+      const slot = this.#slots.get(this.#role.placed.slotOf(key));
+      const alarm = slot && this.state.store.find(slot, key)?.alarm;
+      if (alarm !== undefined) yield alarm;
+    }
+  }
+
+  /** The same for a list. With `size` it ends early if the values are large. */
+  ownAlarms(afterKey: string, limit: number, size?: PageSize): OwnAlarms {
     const { placed } = this.#role;
-    const slots = [...this.#slots.keys()].flatMap((index) => this.state.slot(index) ?? []);
-    const keys = limit === 0 ? [] : firstKeys(slots, afterKey, limit);
-    const slotOf = (key: string): OwnedSlot => must(this.#slots.get(placed.slotOf(key)), 'the slot of an alarm');
+    const slots = this.#loadSlots();
+    const alarms: Alarm[] = [];
+    let isCut = false;
+    for (const alarm of this.eachAlarm(afterKey, limit)) {
+      alarms.push(alarm);
+      isCut = size?.add(alarm, this.#deps.room.decodedBytes) === false;
+      if (isCut) break;
+    }
     return {
-      rule: store.machine.plan.name,
-      alarms: keys.flatMap((key) => store.find(slotOf(key), key)?.alarm ?? []),
+      rule: this.state.store.machine.plan.name,
+      alarms,
+      ...(isCut && { isCut }),
       slots: placed.slots,
-      served: slots.map(({ index, alarms }) => [index, alarms.size]),
+      served: slots.map((slot) => [slot.index, slot.alarms.size]),
       partial: slots.some(({ index }) => placed.isPartial(index)),
     };
   }
@@ -232,6 +242,10 @@ export class KeyedRule {
     this.state.outbox.stop();
     this.state.time.stop();
     return this.#role.placed.erase();
+  }
+
+  #loadSlots(): readonly OwnedSlot[] {
+    return [...this.#slots.keys()].flatMap((index) => this.state.slot(index) ?? []);
   }
 
   #createBacklog(): Backlog<ForwardedEvent> | KeyLine {
@@ -423,16 +437,4 @@ function checkKey(key: string): string {
     'invalid-value',
     'the key of a rule has 1 to 256 characters, and does not begin with a control character',
   );
-}
-
-/** Sorts only a few pages, however many alarms there are. */
-function firstKeys(slots: readonly OwnedSlot[], afterKey: string, limit: number): string[] {
-  let keys: string[] = [];
-  let last: string | undefined;
-  for (const { alarms } of slots) {
-    for (const key of alarms) if (key > afterKey && (last === undefined || key < last)) keys.push(key);
-    keys = keys.toSorted().slice(0, limit);
-    if (keys.length === limit) last = keys.at(-1);
-  }
-  return keys;
 }

@@ -6,8 +6,17 @@ import type { MemoryAccount } from '../share/tenant-share.js';
 import type { OwnedSlot } from './owned-slot.js';
 import { isPartialReport, joinReports } from './partial-reports.js';
 import { latestMark, readList, type SlotChange, writeList } from './rule-role.js';
+import { heapToRoom, smallRecordBytes, type StateRoom } from './state-room.js';
 
 const topicsMax = 100_000;
+
+interface Latest {
+  readonly value: unknown;
+  /** Stands for the value if the heap has no room for that. */
+  readonly record: Uint8Array | undefined;
+  /** See `toBytes`. */
+  readonly bytes: number;
+}
 
 /**
  * The last value of each topic of `with: latest`. Every node of the rule subscribes and has all of them. They are records too, for a node that
@@ -16,13 +25,17 @@ const topicsMax = 100_000;
 export class LatestValues {
   readonly #codec: Codec;
   /** The oldest first. */
-  readonly #values = new Map<string, unknown>();
+  readonly #values = new Map<string, Latest>();
   /** One iterator for all removals: a new one would walk over the removed entries each time. */
   #oldest: Iterator<string, undefined> | undefined;
   readonly #account: MemoryAccount | undefined;
+  readonly #room: StateRoom;
+  #decodedBytes = 0;
+  #largeBytes = 0;
 
   /** With the account of a tenant it refuses a value for which that has no room. */
-  constructor(codec: Codec, account?: MemoryAccount) {
+  constructor(codec: Codec, account?: MemoryAccount, heapLimitBytes?: number) {
+    this.#room = heapToRoom(account === undefined ? heapLimitBytes : undefined);
     this.#codec = codec;
     this.#account = account;
   }
@@ -33,12 +46,14 @@ export class LatestValues {
   }
 
   get(topic: string): unknown {
-    return this.#values.get(topic);
+    const latest = this.#values.get(topic);
+    return latest?.record === undefined ? latest?.value : readList(this.#codec, latest.record)[0];
   }
 
   /** Returns the topic that had to make room. Throws `too-large` or `overloaded`. */
   set(topic: string, given: unknown): string | undefined {
-    const earlier = this.#values.get(topic);
+    const earlier = this.get(topic);
+    const wasLarge = (this.#values.get(topic)?.record?.length ?? 0) > smallRecordBytes;
     this.#delete(topic);
     if (weigh(given) > valueBytesMax) {
       throw new ClusterError(
@@ -55,7 +70,15 @@ export class LatestValues {
         `latest holds at most ${valueBytesMax} bytes, so ${topic} has lost its earlier fields`,
       );
     }
+    const largeBytes = this.#largeBytes;
     this.#put(topic, value ?? null);
+    if (!wasLarge && this.#largeBytes > largeBytes && largeBytes >= this.#room.largeBytes) {
+      this.#delete(topic);
+      throw new ClusterError(
+        'overloaded',
+        `latest has no room for the large value of ${topic}: raise --max-old-space-size`,
+      );
+    }
     if (this.#values.size <= topicsMax) {
       this.#oldest = undefined;
       return undefined;
@@ -66,14 +89,14 @@ export class LatestValues {
   }
 
   toChange(topic: string): SlotChange {
-    const value = this.#values.get(topic);
+    const value = this.get(topic);
     return { key: latestMark + topic, value: value === undefined ? undefined : writeList(this.#codec, [value]) };
   }
 
   /** Takes a record, unless this node has heard the topic itself. Then it only completes a partial report, and the record of an owned slot is brought up to date. */
   adopt(slot: OwnedSlot | undefined, key: string, record: Uint8Array): void {
     const topic = key.slice(latestMark.length);
-    const heard = this.#values.get(topic);
+    const heard = this.get(topic);
     if (isPartialReport(topic, heard)) {
       const value = joinReports(topic, readList(this.#codec, record)[0], heard);
       if (weigh(value) <= valueBytesMax) this.#put(topic, value);
@@ -83,18 +106,28 @@ export class LatestValues {
   }
 
   #put(topic: string, value: unknown): void {
-    const account = this.#account;
-    if (account !== undefined) {
-      const bytes = toBytes(topic, value) - toBytes(topic, this.#values.get(topic));
-      if (!account.hasRoom(bytes)) throw account.refuse();
-      account.bytes += bytes;
-    }
-    this.#values.set(topic, value);
+    const known = this.#values.get(topic);
+    const bytes = toBytes(topic, value);
+    if (this.#account?.hasRoom(bytes - (known?.bytes ?? 0)) === false) throw this.#account.refuse();
+    const fits = this.#decodedBytes + bytes <= this.#room.decodedBytes;
+    const record = fits ? undefined : new Uint8Array(writeList(this.#codec, [value]));
+    const latest = { value: fits ? value : undefined, record, bytes };
+    this.#count(known, -1);
+    this.#count(latest, 1);
+    this.#values.set(topic, latest);
   }
 
   #delete(topic: string): void {
-    if (this.#account !== undefined) this.#account.bytes -= toBytes(topic, this.#values.get(topic));
+    this.#count(this.#values.get(topic), -1);
     this.#values.delete(topic);
+  }
+
+  #count(latest: Latest | undefined, sign: 1 | -1): void {
+    if (latest === undefined) return;
+    const { record, bytes } = latest;
+    if (this.#account !== undefined) this.#account.bytes += sign * bytes;
+    if (record === undefined) this.#decodedBytes += sign * bytes;
+    else if (record.length > smallRecordBytes) this.#largeBytes += sign * record.length;
   }
 }
 

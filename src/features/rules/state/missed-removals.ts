@@ -51,9 +51,9 @@ export class MissedRemovals {
 
   #takeNext(): readonly Candidate[] {
     const { keyed, removed } = this.#deps.current();
-    const alarms = keyed?.ownAlarms(this.#afterKey, alarmsMax).alarms ?? [];
-    this.#afterKey = alarms.length < alarmsMax ? '' : (alarms.at(-1)?.key ?? '');
-    return alarms.flatMap(({ key }) => {
+    const keys = keyed?.findAlarmKeys(this.#afterKey, alarmsMax) ?? [];
+    this.#afterKey = keys.length < alarmsMax ? '' : (keys.at(-1) ?? '');
+    return keys.flatMap((key) => {
       const state = keyed?.findOwn(key);
       const device = state && removed.findDevice(state);
       return state === undefined || device === undefined ? [] : [{ ...device, key, usedMs: state.usedMs }];

@@ -1,3 +1,4 @@
+import { must } from '../../../core/assert.js';
 import { BoundedQueue } from '../../../core/collections/bounded-queue.js';
 import { after, type Clock } from '../../../core/clock.js';
 import { shareRetryMs } from '../../../expression/budget.js';
@@ -9,11 +10,13 @@ import { messageToHeapBytes } from '../share/heap-bytes.js';
 import type { TenantShare } from '../share/tenant-share.js';
 import type { OwnedSlot, PendingOutput } from './owned-slot.js';
 import { outputMark, readList, writeList } from './rule-role.js';
+import { decodedFactor, smallRecordBytes, type StateRoom } from './state-room.js';
 
 /** What the outbox needs. */
 export interface OutboxDeps {
   readonly clock: Clock;
   readonly codec: Codec;
+  readonly room: StateRoom;
   /** The share of a tenant. Outputs and timers wait while it is low. */
   readonly share?: TenantShare | undefined;
   /** That of a rule of the operator. Outputs wait while an earlier one pauses. */
@@ -27,7 +30,11 @@ export interface OutboxDeps {
   finished(): void;
 }
 
+type StoredOutput = readonly [key: string, number: number, output: KeyOutput];
+
 const pauseRetryMs = 2;
+/** Running actions get more room than waiting ones, because a lack of it delays an output. */
+const begunFactor = 4;
 const pendingMax = 100_000;
 const pendingBytesMax = 128 * 1024 * 1024;
 
@@ -37,6 +44,9 @@ export class Outbox {
   readonly #queue = new BoundedQueue<PendingOutput>(2 ** 30);
   #size = 0;
   #bytes = 0;
+  #decodedBytes = 0;
+  /** The heap of the outputs whose actions run. */
+  #begunBytes = 0;
   #runningCount = 0;
   #finished: PendingOutput[] = [];
   #older: PendingOutput[] = [];
@@ -59,18 +69,15 @@ export class Outbox {
 
   /** Adds an output to the next write of its slot. Throws `invalid-value`. */
   add(slot: OwnedSlot, key: string, output: KeyOutput): void {
-    const number = slot.outputCount;
-    const value = writeList(this.#deps.codec, [key, number, output]);
+    const stored: StoredOutput = [key, slot.outputCount, output];
+    const value = writeList(this.#deps.codec, stored);
     slot.changes.push({ key: outputMark + output.id, value });
-    const bytes = this.#weigh(output, value);
-    this.#hold({ slot, key, number, output, bytes, hasEnded: false, isFirst: false, next: undefined });
+    this.#hold(slot, stored, value);
   }
 
   /** Takes the record of an earlier owner. */
   adopt(slot: OwnedSlot, record: Uint8Array): void {
-    const [key, number, output] = readList<[string, number, KeyOutput]>(this.#deps.codec, record);
-    const bytes = this.#weigh(output, record);
-    this.#hold({ slot, key, number, output, bytes, hasEnded: false, isFirst: false, next: undefined });
+    this.#hold(slot, readList<StoredOutput>(this.#deps.codec, record), record);
   }
 
   confirmed(outputs: readonly PendingOutput[]): void {
@@ -86,7 +93,7 @@ export class Outbox {
 
   /** Deletes the records of outputs that ended before the last sweep: what they published has left this node by now. True if more will follow. */
   sweep(): boolean {
-    for (const { slot, output } of this.#older) slot.changes.push({ key: outputMark + output.id, value: undefined });
+    for (const { slot, id } of this.#older) slot.changes.push({ key: outputMark + id, value: undefined });
     this.#older = this.#finished;
     this.#finished = [];
     return this.#older.length > 0;
@@ -94,7 +101,10 @@ export class Outbox {
 
   released(slot: OwnedSlot): void {
     this.#size -= slot.pending.size;
-    for (const { bytes } of slot.pending) this.#count(-bytes);
+    for (const pending of slot.pending) {
+      this.#count(-pending.bytes);
+      this.#dropOutput(pending);
+    }
     slot.pending.clear();
   }
 
@@ -103,13 +113,40 @@ export class Outbox {
     this.#isStopped = true;
   }
 
-  #hold(pending: PendingOutput): void {
-    const { slot, number } = pending;
+  #hold(slot: OwnedSlot, { 0: key, 1: number, 2: output }: StoredOutput, record: Uint8Array): void {
+    const decodedBytes = record.length > smallRecordBytes ? messageToHeapBytes(output) : record.length * decodedFactor;
+    const fits = this.#decodedBytes + decodedBytes <= this.#deps.room.decodedBytes;
+    if (fits) this.#decodedBytes += decodedBytes;
+    const pending: PendingOutput = {
+      slot,
+      key,
+      number,
+      id: output.id,
+      // The record may be a part of a much larger block.
+      output: fits ? output : new Uint8Array(record),
+      bytes: this.#weigh(output, record),
+      decodedBytes,
+      hasEnded: false,
+      isFirst: false,
+      next: undefined,
+    };
     slot.outputCount = Math.max(slot.outputCount, number + 1);
     slot.unconfirmed.push(pending);
     slot.pending.add(pending);
     this.#size += 1;
     this.#count(pending.bytes);
+  }
+
+  #takeOutput(pending: PendingOutput): KeyOutput {
+    const output = must(pending.output, 'an output that has not begun');
+    this.#dropOutput(pending);
+    return output instanceof Uint8Array ? readList<StoredOutput>(this.#deps.codec, output)[2] : output;
+  }
+
+  #dropOutput(pending: PendingOutput): void {
+    const { output } = pending;
+    if (output !== undefined && !(output instanceof Uint8Array)) this.#decodedBytes -= pending.decodedBytes;
+    pending.output = undefined;
   }
 
   #weigh(output: KeyOutput, record: Uint8Array): number {
@@ -129,13 +166,15 @@ export class Outbox {
 
   #runNext(): void {
     while (this.#runningCount < this.#deps.concurrencyMax && !this.#isStopped) {
+      if (this.#begunBytes > begunFactor * this.#deps.room.decodedBytes) return;
       if (this.#queue.size > 0 && this.#mustWait()) return this.#runLater();
       const pending = this.#queue.shift();
       if (pending === undefined) return;
       if (pending.slot.phase === 'released') continue;
       this.#deps.outputPacer?.beginEvent();
       const outputs = this.#deps.createOutputs?.();
-      const running = this.#deps.run(outputs?.attach(pending.output) ?? pending.output);
+      const output = this.#takeOutput(pending);
+      const running = this.#deps.run(outputs?.attach(output) ?? output);
       if (running === undefined) this.#finishWhenKept(pending, outputs);
       else void this.#await(pending, running, outputs);
     }
@@ -153,7 +192,9 @@ export class Outbox {
 
   async #await(pending: PendingOutput, running: Promise<void>, outputs: KeptOutputs | undefined): Promise<void> {
     this.#runningCount += 1;
+    this.#begunBytes += pending.decodedBytes;
     await running;
+    this.#begunBytes -= pending.decodedBytes;
     this.#runningCount -= 1;
     this.#finishWhenKept(pending, outputs);
     this.#runNext();

@@ -10,8 +10,12 @@ export interface PendingOutput {
   readonly key: string;
   /** Later outputs of a slot have higher numbers. */
   readonly number: number;
-  readonly output: KeyOutput;
+  readonly id: string;
+  /** Its record if the heap has no room for it; `undefined` once its actions have begun. */
+  output: KeyOutput | Uint8Array | undefined;
   readonly bytes: number;
+  /** The heap that it takes while it is decoded. */
+  decodedBytes: number;
   hasEnded: boolean;
   /** True if its key has no earlier output with a record. */
   isFirst: boolean;
@@ -44,6 +48,8 @@ export class OwnedSlot {
   readonly lastOutputs: Map<string, PendingOutput> = new Map();
   /** The keys with an active alarm. */
   readonly alarms: Set<string> = new Set();
+  /** The sizes of the records above `smallRecordBytes`. */
+  readonly largeKeys: Map<string, number> = new Map();
   /** Made by the first event with an id. */
   seen: SeenIds | undefined = undefined;
 

@@ -8,6 +8,8 @@ import type { ChangeAnswer } from './change-questions.js';
 /** What rules with state or with `with` take from their node. */
 export interface RuleHost {
   readonly codec: Codec;
+  /** See `heapToRoom`. */
+  readonly heapLimitBytes?: number;
   /** Without it the state stays in this process. */
   cluster?(): Promise<RuleCluster>;
   /** Opens a CSV file that `ruleFile` names. `keyName` may name its key column. Rejects with `invalid-options`. */

@@ -2,7 +2,7 @@ import type { Clock } from '../../../core/clock.js';
 import { ClusterError, readField } from '../../../core/errors.js';
 import { shareRetryMs } from '../../../expression/budget.js';
 import { KeyState } from '../machine/key-state.js';
-import type { KeyOutput, RuleEffects } from '../machine/rule-effects.js';
+import type { KeyOutput, RuleEffects, RuleEvent } from '../machine/rule-effects.js';
 import { RuleMachine } from '../machine/rule-machine.js';
 import { type RulePlan, singleKey } from '../machine/rule-plan.js';
 import type { KeyLine } from '../pace/key-line.js';
@@ -34,6 +34,8 @@ const writeAfterMs = 150;
 const changedMax = 1024;
 /** Keys whose timers end in one turn of the event loop. */
 const wakesMax = 1000;
+/** After large keys of this size, the next slot is read in a later turn. */
+const loadBytesMax = 512 * 1024;
 const quietMs = 100;
 /** Timers that have waited this long for steps go on, until one of them has long work. */
 const yieldMsMax = 100;
@@ -100,7 +102,7 @@ export class RuleState {
     let before: object | undefined;
     try {
       if (id === undefined) this.checkRoom(1);
-      state = store.open(slot, key, takenMs);
+      state = this.#open(slot, key, event, takenMs);
       if (this.#mayStay(slot, state)) before = Object.assign({}, state);
       store.memory?.hold(slot, messageToHeapBytes(event));
       pacer?.open();
@@ -111,6 +113,7 @@ export class RuleState {
       pacer?.close();
       monitor.failed(error, event);
     }
+    if (state !== undefined) store.onTaken(state, event.value);
     if (state !== undefined && before !== undefined && isSameState(before, state, codec)) {
       slot.usedMs.set(key, state.usedMs);
     } else if (state !== undefined) store.save(slot, state);
@@ -120,15 +123,13 @@ export class RuleState {
   /** The outcome of an event if it changes nothing, so that it is done without a write. */
   judge({ key, event }: ForwardedEvent): QuietOutcome | null {
     const { store } = this;
-    const { plan } = store.machine;
     const { pacer } = this.#deps;
     const slot = this.mayJudge && this.outbox.fill < 1 ? this.#findConfirmed(key) : undefined;
     if (slot === undefined) return null;
     const state = store.find(slot, key) ?? new KeyState(key);
     if (state.isStored && !store.mayOmitUse(state)) return null;
-    if (this.#dryRun?.plan !== plan) this.#dryRun = new DryRun(plan, this.#effects, this.#deps.codec);
     pacer?.open();
-    const outcome = this.#dryRun.judge(state, event, this.time.now());
+    const outcome = this.#useDryRun().judge(state, event, this.time.now());
     pacer?.close();
     if (outcome !== undefined && state.isStored) slot.usedMs.set(key, state.usedMs);
     return outcome ?? null;
@@ -148,7 +149,7 @@ export class RuleState {
 
   /** Limits the memory of a burst. */
   writeIfMany(): void {
-    if (this.store.changedCount >= changedMax || this.store.memory?.isHeavy === true) this.writeAll();
+    if (this.store.changedCount >= changedMax || this.store.isHeavy) this.writeAll();
   }
 
   writeAll(): void {
@@ -230,6 +231,24 @@ export class RuleState {
     return slot.changed.has(key) || slot.unconfirmedKeys.has(key) ? undefined : slot;
   }
 
+  /** The key of an event. Throws `overloaded` if the rule has no room for what the event adds. */
+  #open(slot: OwnedSlot, key: string, event: RuleEvent, nowMs: number): KeyState {
+    const { pacer, monitor } = this.#deps;
+    const hasRoom = this.store.makeLargeRoom(nowMs);
+    const state = this.store.open(slot, key, nowMs);
+    if (hasRoom) return state;
+    pacer?.open();
+    if (this.#useDryRun().needsRoom(state, event, Math.max(nowMs, state.usedMs))) throw monitor.refuseLarge(key);
+    pacer?.close();
+    return state;
+  }
+
+  #useDryRun(): DryRun {
+    const { plan } = this.store.machine;
+    if (this.#dryRun?.plan !== plan) this.#dryRun = new DryRun(plan, this.#effects, this.#deps.codec);
+    return this.#dryRun;
+  }
+
   #mayStay(slot: OwnedSlot, state: KeyState): boolean {
     const { store } = this;
     if (!state.isStored || !mayStayUnchanged(store.machine.plan)) return false;
@@ -238,10 +257,13 @@ export class RuleState {
 
   #loadSome(): void {
     const sizeMax = this.store.size + wakesMax;
+    let bytes = 0;
     for (const slot of this.#deps.slots.values()) {
-      if (slot.phase !== 'loaded' && this.store.size < sizeMax) this.#load(slot);
+      if (slot.phase === 'loaded') continue;
+      this.#load(slot);
+      for (const one of slot.largeKeys.values()) bytes += one;
+      if (this.store.size >= sizeMax || bytes >= loadBytesMax) return this.planLoad();
     }
-    if (this.store.size >= sizeMax) this.planLoad();
   }
 
   #load(slot: OwnedSlot): void {
@@ -359,7 +381,7 @@ export class RuleState {
     pacer?.close();
     store.save(slot, state);
     this.#writeMs = Math.min(this.#writeMs, nowMs + writeAfterMs);
-    if (store.memory?.isHeavy === true) this.writeAll();
+    if (store.isHeavy) this.writeAll();
   }
 
   /** How long a timer must wait for steps. */

@@ -2,11 +2,9 @@
 const writesMax = 32;
 const keysMax = 1024;
 
-type Keys = Pick<ReadonlySet<string>, 'has' | 'size'>;
-
 /** The keys of a slot whose records the next owner may not find as they are now. Placement confirms the writes of a slot in their order. */
 export class UnconfirmedKeys {
-  readonly #writes: { readonly number: number; readonly keys: Keys }[] = [];
+  readonly #writes: { readonly number: number; readonly keys: ReadonlySet<string> }[] = [];
   #last = 0;
   #confirmed = 0;
   /** Until this write is confirmed, all keys count. What the last owner has left may not be confirmed either. */
@@ -18,11 +16,16 @@ export class UnconfirmedKeys {
     return false;
   }
 
-  /** A write begins. Returns what to call when it is confirmed. */
-  add(keys: Keys): () => void {
+  /** All keys count until the next write is confirmed. */
+  addAll(): void {
+    this.#allUntil = this.#last + 1;
+  }
+
+  /** A write begins. Returns what to call when it is confirmed. It keeps only the names, because decoded keys would fill the heap while the disk works. */
+  add(keys: ReadonlyMap<string, unknown>): () => void {
     const number = (this.#last += 1);
     if (keys.size > keysMax || this.#writes.length >= writesMax) this.#allUntil = number;
-    else if (keys.size > 0) this.#writes.push({ number, keys });
+    else if (keys.size > 0) this.#writes.push({ number, keys: new Set(keys.keys()) });
     return () => {
       this.#confirmed = Math.max(this.#confirmed, number);
       while ((this.#writes[0]?.number ?? Infinity) <= number) this.#writes.shift();

@@ -21,6 +21,7 @@ export function withTable(text: string): Pick<RuleHost, 'openTable'> {
 }
 
 interface LocalOptions extends RuleRunnerOptions, Pick<RuleHost, 'findRemovals'> {
+  readonly host?: Partial<RuleHost>;
   readonly startsAt?: string;
   readonly cluster?: RuleCluster;
   readonly table?: string;
@@ -57,6 +58,7 @@ export class LocalRule {
     const host = {
       ...createLocalHost(parts),
       ...withTable(table),
+      ...options.host,
       ...(findRemovals && { findRemovals }),
       ...(cluster && { cluster: async () => cluster }),
     };

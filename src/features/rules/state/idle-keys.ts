@@ -1,0 +1,42 @@
+import type { OwnedSlot } from './owned-slot.js';
+
+/** A key that had no timer and no active alarm at the time of a search. */
+export interface IdleKey {
+  readonly slot: OwnedSlot;
+  readonly key: string;
+  readonly usedMs: number;
+}
+
+/** A search reads many records. After one that found few, the next waits for this time. */
+const searchEveryMs = 5000;
+
+/** Chooses the keys that a full rule forgets. */
+export class IdleKeys {
+  readonly #search: () => IdleKey[];
+  readonly #forget: (idle: IdleKey) => boolean;
+  /** The key that was unused for longest is the last. */
+  #found: IdleKey[] = [];
+  #searchedMs = -Infinity;
+
+  /** `forget` returns false if the key was used since the search. */
+  constructor(search: () => IdleKey[], forget: (idle: IdleKey) => boolean) {
+    this.#search = search;
+    this.#forget = forget;
+  }
+
+  /** Returns false if none of the `keyCount` keys may be forgotten. */
+  forgetOne(nowMs: number, keyCount: number): boolean {
+    if (this.#forgetNext()) return true;
+    if (Math.abs(nowMs - this.#searchedMs) < searchEveryMs) return false;
+    this.#found = this.#search().toSorted((left, right) => right.usedMs - left.usedMs);
+    this.#searchedMs = this.#found.length > keyCount / 100 ? -Infinity : nowMs;
+    return this.#forgetNext();
+  }
+
+  #forgetNext(): boolean {
+    for (let next = this.#found.pop(); next !== undefined; next = this.#found.pop()) {
+      if (this.#forget(next)) return true;
+    }
+    return false;
+  }
+}

@@ -1,0 +1,39 @@
+import { toHeapBytes } from '../../../core/heap-bytes.js';
+import type { Alarm } from '../api/rule-state.js';
+import type { OwnedSlot } from './owned-slot.js';
+
+/** The active alarms of one rule on one node. */
+export interface OwnAlarms {
+  readonly rule: string;
+  readonly alarms: readonly Alarm[];
+  readonly slots: number;
+  /** The slots that this node serves, each with the number of its active alarms. */
+  readonly served: readonly (readonly [slot: number, count: number])[];
+  readonly partial: boolean;
+  /** The answer of the node ends early with these alarms. The last one only shows that another page follows. */
+  readonly isCut?: true;
+}
+
+/** Counts the heap of one page of alarms. */
+export class PageSize {
+  #bytes = 0;
+
+  /** Returns false if the page was full before this alarm. */
+  add(alarm: Alarm, bytesMax: number): boolean {
+    if (this.#bytes > bytesMax) return false;
+    this.#bytes += toHeapBytes(alarm.value);
+    return true;
+  }
+}
+
+/** The first keys with an active alarm behind a key. Sorts only a few pages, however many alarms there are. */
+export function firstKeys(slots: readonly OwnedSlot[], afterKey: string, limit: number): string[] {
+  let keys: string[] = [];
+  let last: string | undefined;
+  for (const { alarms } of slots) {
+    for (const key of alarms) if (key > afterKey && (last === undefined || key < last)) keys.push(key);
+    keys = keys.toSorted().slice(0, limit);
+    if (keys.length === limit) last = keys.at(-1);
+  }
+  return keys;
+}

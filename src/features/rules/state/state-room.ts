@@ -1,0 +1,18 @@
+/** The memory that the state of one rule may take on a node. */
+export interface StateRoom {
+  /** The heap for each kind of decoded values: keys, outputs, latest values, and a page of alarms. The rest stays encoded, outside the heap. */
+  readonly decodedBytes: number;
+  /** For the records of large keys, and again for those of large latest values. */
+  readonly largeBytes: number;
+}
+
+/** Only their number limits records up to this size, so large values never take the room of usual reports. */
+export const smallRecordBytes = 2048;
+
+/** A decoded record can be this much larger than its bytes. */
+export const decodedFactor = 32;
+
+/** A heap of unknown size limits nothing. */
+export function heapToRoom(heapLimitBytes: number = Infinity): StateRoom {
+  return { decodedBytes: heapLimitBytes / 32, largeBytes: heapLimitBytes / 2 };
+}

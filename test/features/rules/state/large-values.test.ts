@@ -1,0 +1,137 @@
+import assert from 'node:assert/strict';
+import { setImmediate } from 'node:timers/promises';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
+import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-alarms.js';
+import { peersContract } from '../../../../src/features/rules/cluster/peers-contract.js';
+import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
+import { UnconfirmedKeys } from '../../../../src/features/rules/state/unconfirmed-keys.js';
+import { eachPage } from '../../../../src/host/operations/paging.js';
+import { head, LocalRule } from './local-rule.js';
+
+const host = { heapLimitBytes: 400_000 };
+const note = 'x'.repeat(5000);
+const alarm = `${head}alarm: { raise: value.hot }\n`;
+const keys = Array.from({ length: 50 }, (_, at) => `k${at + 10}`);
+
+async function fill(rule: LocalRule, value: unknown): Promise<void> {
+  for (const key of keys) {
+    rule.send(key, value);
+    await rule.pass(200);
+  }
+}
+
+async function countAlive(values: readonly WeakRef<object>[]): Promise<number> {
+  setFlagsFromString('--expose-gc');
+  await setImmediate();
+  (runInNewContext('gc') as () => void)();
+  return values.filter((value) => value.deref() !== undefined).length;
+}
+
+function publishEach(rule: LocalRule, prefix: string): WeakRef<object>[] {
+  return keys.slice(0, 20).map((key) => {
+    const value = { key, note };
+    rule.bus.publish(`${prefix}/${key}`, value);
+    return new WeakRef(value);
+  });
+}
+
+describe('a rule with large values', () => {
+  it('keeps only the names of keys whose write is not confirmed', () => {
+    const [unconfirmed, changed] = [new UnconfirmedKeys(), new Map([['a', { note }]])];
+    unconfirmed.add(new Map())();
+    unconfirmed.add(changed);
+    changed.clear();
+    assert.deepEqual([unconfirmed.has('a'), unconfirmed.has('b')], [true, false]);
+  });
+
+  it('writes a burst before its decoded keys fill the heap', async () => {
+    const rule = await LocalRule.start(`${head}alarm: { silent: 1h }`, { host });
+    publishEach(rule, '/in');
+    await rule.pass(1);
+    assert.ok((rule.runner.alarmRules()[0]?.[1].state.store.changedCount ?? Infinity) < 4);
+  });
+
+  it('refuses large keys beyond its room, and still raises small alarms and clears large ones', async () => {
+    const rule = await LocalRule.start(alarm, { host });
+    await fill(rule, { hot: true, note });
+    assert.deepEqual([rule.stats.state?.alarms, rule.stats.counters.failed], [20, 30]);
+    assert.match(rule.warnings.join(), /no room for large keys/);
+    rule.send('small', { hot: true });
+    rule.send('cold', { hot: false, note });
+    rule.send('k11', { hot: true, note });
+    rule.send('k10', { hot: false, note: note + note });
+    assert.deepEqual(await rule.changes(6000), ['small raised', 'k10 cleared']);
+    rule.send('large', { hot: true, note });
+    assert.deepEqual(await rule.changes(200), ['large raised']);
+    assert.deepEqual([rule.stats.counters.failed, rule.stats.counters.forgotten], [30, 1]);
+  });
+
+  it('lets no known window grow beyond the room, and has room again after the windows', async () => {
+    const rule = await LocalRule.start(`${head}window: 1m\naggregate: { l: { last: value } }\nto: /out/x`, { host });
+    await fill(rule, 1);
+    await fill(rule, note);
+    assert.equal((await rule.pass(60_000)).length, 50);
+    rule.send('new', note);
+    assert.deepEqual([await rule.pass(60_000), rule.stats.counters.failed], [[{ l: note }], 10]);
+  });
+
+  it('keeps the outputs that wait outside the heap, and runs all in their order', async () => {
+    const rule = await LocalRule.start(`${head}every: 1s\nsteps: [{ delay: 1s }, { to: /out/x }]`, { host });
+    const values = publishEach(rule, '/in');
+    await rule.pass(500);
+    assert.ok((await countAlive(values)) < 5);
+    assert.deepEqual(
+      await rule.pass(30_000),
+      keys.slice(0, 20).map((key) => ({ key, note })),
+    );
+  });
+
+  it('keeps latest values outside the heap, and refuses large ones beyond its room', async () => {
+    const rule = await LocalRule.start(`${head}with: { l: { latest: '/l/{device}' } }\nselect: '[l]'\nto: /out/x`, {
+      host,
+    });
+    const values = publishEach(rule, '/l');
+    await rule.pass(500);
+    assert.ok((await countAlive(values)) < 5);
+    for (const key of keys) rule.bus.publish(`/l/new-${key}`, note);
+    rule.bus.publish('/l/small', 1);
+    for (const key of ['k29', 'small', 'new-k59']) rule.send(key, 1);
+    assert.deepEqual(await rule.pass(500), [[{ key: 'k29', note }], [1], [null]]);
+    assert.match(rule.stats.lastError?.message ?? '', /latest/);
+  });
+
+  it('opens all stored alarms with a smaller heap, and lists each once in short pages', async () => {
+    const heap = { heapLimitBytes: 1e9 };
+    const text = `${alarm}---\n${alarm.replace('name: r', 'name: s')}`;
+    const rules = new SimRules(1, ['a', 'b'], {
+      rules: (clock) => textToRules(text, clock),
+      host: heap,
+      node: { data: '/data' },
+    });
+    const { cluster } = rules;
+    await rules.start('a', 'b');
+    await rules.calm();
+    for (const key of keys) cluster.node('a').bus.publish(`/in/${key}`, { hot: true, note });
+    await cluster.pass(1000);
+    heap.heapLimitBytes = host.heapLimitBytes;
+    for (const name of ['a', 'b']) {
+      await cluster.settle(rules.runner(name).stop());
+      await cluster.settle(rules.startRules(name));
+      await rules.calm();
+    }
+    const node = cluster.node('a');
+    const listed: string[] = [];
+    for await (const { alarms, total } of eachPage((after) => cluster.settle(clusterAlarms(node).list({ after })))) {
+      assert.deepEqual([alarms.length < 10, total], [true, 100]);
+      listed.push(...alarms.map(({ key }) => key));
+    }
+    assert.deepEqual(listed, [...keys, ...keys]);
+    // A node of an earlier release would take a short answer for the end of the list.
+    const answers = await cluster.settle(node.rpc.callAll(peersContract, 'alarms', {}));
+    assert.equal(
+      answers.flatMap((one) => (one.kind === 'value' ? one.value : [])).flatMap(({ alarms }) => alarms).length,
+      100,
+    );
+  });
+});
