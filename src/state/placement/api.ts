@@ -74,7 +74,10 @@ export interface PlacementRole {
   isShared?(key: string): boolean;
   /** This node owns the slot from now on, and has all of its records. */
   loaded?(slot: number): void;
-  /** The slot is about to be handed over, and no call runs. The module writes what it has only in memory. It MUST NOT throw. */
+  /**
+   * The module writes what it has only in memory. It MUST NOT throw. Either the slot is about to be handed over, and no call runs, or it goes
+   * to the other owner after a partition.
+   */
   flush?(slot: number): void;
   /**
    * This node does not own the slot any more: what the module has in memory of it is void. `handed-over`: running calls have ended.

@@ -396,6 +396,7 @@ export class RoleHome implements PlacedRole {
         this.#calls.resume(slot);
       },
       drain: (slot) => this.#calls.drain(slot),
+      flush: (slot) => this.#callbacks.role.flush?.(slot),
       resume: (slot) => this.#calls.resume(slot),
       changed: (slot, key) => {
         this.#hasChanges ||= slot.ownership !== undefined;

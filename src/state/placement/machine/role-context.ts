@@ -25,6 +25,8 @@ export interface RoleEffects {
   released(slot: number, reason: 'handed-over' | 'lost'): void;
   /** Hold new calls back, and call `drained` when no call runs any more. */
   drain(slot: number): void;
+  /** Another owner takes the slot and will merge its records: write now what is only in memory. */
+  flush?(slot: number): void;
   /** The handover was given up, or the holders are listed: let calls run again. */
   resume(slot: number): void;
   /** A record changed. */

@@ -459,10 +459,12 @@ export class RoleMachine {
   }
 
   #onFollow(slot: SlotState, from: string, message: { readonly term: Term; readonly attempt: number }): void {
+    const { effects, now } = this.context;
     if (slot.promised !== undefined && compareTerms(slot.promised, message.term) > 0) {
-      this.context.effects.send(from, { kind: 'refused', slot: slot.index, term: slot.promised });
-      return;
+      return effects.send(from, { kind: 'refused', slot: slot.index, term: slot.promised });
     }
+    // Two owners meet after a partition. What this one has only in memory must be in the merge too.
+    if (this.isServing(slot.index, now) && slot.ownership?.strict === undefined) effects.flush?.(slot.index);
     if (slot.ownership !== undefined) this.#lose(slot, slot.ownership);
     this.#takeovers.stop(slot);
     this.#followings.begin(slot, from, message);

@@ -54,3 +54,9 @@ describe('the owner of a rule after a stall', () => {
     assert.equal(owner(), 'b');
   });
 });
+
+describe('the owner of a rule that gives way after a partition', () => {
+  it('brings the events that it has not written yet into the merge', async () => {
+    assert.deepEqual((await rulesScenario.run(32_118)).faults, []);
+  });
+});
