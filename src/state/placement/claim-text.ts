@@ -4,7 +4,7 @@ import type { SlotClaim } from './machine/strict-ledger.js';
 export const claimsPath = '/placement';
 
 /** The value of a slot's key in the registry. */
-export function claimToText({ term, session, holders, epochs, listedIn, isLeased, isLargeCluster }: SlotClaim): string {
+export function claimToText({ term, session, holders, listedIn, isLeased }: SlotClaim): string {
   return JSON.stringify({
     version: 1,
     token: term.counter,
@@ -14,21 +14,15 @@ export function claimToText({ term, session, holders, epochs, listedIn, isLeased
     holders,
     listedIn,
     leased: isLeased ? true : undefined,
-    epochs,
-    large: isLargeCluster === true ? true : undefined,
   });
 }
 
 /** Returns `undefined` if the text is malformed or of a later version. */
 export function textToClaim(text: string): SlotClaim | undefined {
-  const { version, token, owner, epoch, session, holders, listedIn, leased, epochs, large } = parseObject(text);
+  const { version, token, owner, epoch, session, holders, listedIn, leased } = parseObject(text);
   if (version !== 1 || !isCount(token) || !isCount(epoch) || !isCount(listedIn)) return undefined;
   if (!isText(owner) || !isText(session) || !Array.isArray(holders) || !holders.every(isText)) return undefined;
-  const claim = { term: { counter: token, node: owner, epoch }, session, holders, listedIn, isLeased: leased === true };
-  if (epochs === undefined) return claim;
-  return Array.isArray(epochs) && epochs.every(isCount)
-    ? { ...claim, epochs, isLargeCluster: large === true }
-    : undefined;
+  return { term: { counter: token, node: owner, epoch }, session, holders, listedIn, isLeased: leased === true };
 }
 
 function parseObject(text: string): Readonly<Record<string, unknown>> {

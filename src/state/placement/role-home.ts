@@ -270,7 +270,6 @@ export class RoleHome implements PlacedRole {
     if (now - this.#flushedAt >= unconfirmedMs) {
       this.#flushedAt = now;
       this.#changes.flushUnconfirmed();
-      if (this.isStrict && this.#store !== undefined) this.#machine.context.checkSize(this.#deps.folders, now);
       this.#concerns.check(this.#machine.context);
       this.#store?.setFacts(this.#phases.members(phase), phase === 'settled' ? this.format : 1);
     }
@@ -409,7 +408,6 @@ export class RoleHome implements PlacedRole {
         else this.#store?.replaced(slot, onDisk);
       },
       whenStored: (run) => (this.#store === undefined ? run() : this.#store.whenStored(run)),
-      gaveUp: (nodes) => this.#concerns.gaveUp(nodes),
       count: (event) => {
         if (event === 'no-holder') this.#concerns.stopped();
         count(event);

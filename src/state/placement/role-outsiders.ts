@@ -7,8 +7,6 @@ import type { OutsideEnds, Outsiders } from './machine/outsiders.js';
 export interface MemberFolders {
   /** The living members that may have one. */
   members(): readonly string[];
-  /** How many of them surely have one. */
-  count(): number;
   ends(node: string, role: string): Promise<readonly SlotEnd[]>;
 }
 

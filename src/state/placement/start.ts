@@ -44,8 +44,6 @@ export function start(host: FeatureHost<PlacementHostOptions>): RunningPlacement
     state,
     folders: {
       members: () => findStoringMembers({ membership, links }),
-      count: () =>
-        findStoringMembers({ membership, links }).filter((node) => links.findLink(node) !== undefined).length,
       ends: (node, role) => client.ends({ role }, { node, timeoutMs: folderAnswerMs }),
     },
     registry: () => host.api(registry),

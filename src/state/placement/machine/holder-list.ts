@@ -21,15 +21,13 @@ export function listHolders(
   if (copies === undefined) return false;
   const { entry } = strict;
   if (copies.length === 0 && !(entry.isLeased && mayServeAlone(context, ownership))) return false;
-  const isLargeCluster = context.isLargeCluster || entry.isLargeCluster === true;
-  if (copies.length > 0 && isSame(strict, copies) && isLargeCluster === entry.isLargeCluster) return true;
+  if (copies.length > 0 && isSame(strict, copies)) return true;
   const holders = [context.self, ...copies.map(({ node }) => node)];
-  const epochs = holders.map((node) => context.view.findEpoch(node) ?? 0);
   // Without a copy the old list stays. Reads then go on by the session alone, and the next owner waits for its end.
   const claim: SlotClaim =
     copies.length === 0
       ? { ...entry, isLeased: false }
-      : { term, session: entry.session, holders, epochs, listedIn: term.counter, isLeased: true, isLargeCluster };
+      : { term, session: entry.session, holders, listedIn: term.counter, isLeased: true };
   strict.proposed = copies;
   context.ledger?.write(slot.index, claim, entry.revision, (next, now) => {
     if (slot.ownership !== ownership) return;

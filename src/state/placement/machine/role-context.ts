@@ -13,7 +13,7 @@ import type { MergeRecords, Standing } from './record-union.js';
 import type { SlotContents } from './slot-contents.js';
 import { SlotPace, unpacedSlotsMax } from './slot-pace.js';
 import { type Follower, type Ownership, SlotState } from './slot-state.js';
-import { largeClusterNodes, type StrictLedger } from './strict-ledger.js';
+import type { StrictLedger } from './strict-ledger.js';
 
 /** What the state machine of a role asks of its driver. */
 export interface RoleEffects {
@@ -39,8 +39,6 @@ export interface RoleEffects {
   paused(): void;
   /** Something has happened, so `tick` must come regularly for a while. */
   woken?(): void;
-  /** A strict slot goes on without holders that are declared lost, and that may have had more changes. */
-  gaveUp?(nodes: readonly string[]): void;
   count(event: PlacementEvent): void;
 }
 
@@ -83,8 +81,6 @@ export class RoleContext {
   missesMembers = false;
   /** In a strict role with records: the nodes that may have some too, and are away. */
   absent: readonly string[] = [];
-  /** This node has seen `largeClusterNodes`. */
-  isLargeCluster = false;
   outsiders: Outsiders | undefined;
   /** Those of them that have kept a slot from getting an owner. */
   readonly outsidersAhead: Set<string> = new Set();
@@ -165,14 +161,6 @@ export class RoleContext {
   /** True if a slot has gone on without its earlier records for so long that they would do more harm than good. */
   hasOutgrown({ partialAt }: SlotState): boolean {
     return partialAt !== undefined && this.now - partialAt > this.limits.partialMs && this.standing !== 'minority';
-  }
-
-  /** Notes when the cluster becomes large, so that the owned slots write it into their claims. `others` are the other nodes with a data folder. */
-  checkSize(others: { count(): number }, now: MonotonicMs): void {
-    if (this.isLargeCluster || others.count() + 1 < largeClusterNodes) return;
-    this.isLargeCluster = true;
-    this.revision += 1;
-    this.wake(now);
   }
 
   /** An input has come. */

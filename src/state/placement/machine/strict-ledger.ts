@@ -10,18 +10,11 @@ export interface SlotClaim {
   readonly session: string;
   /** The nodes that have every confirmed change. Empty before the first one. */
   readonly holders: readonly string[];
-  /** The epoch of each holder when it was listed. Earlier releases leave it out. */
-  readonly epochs?: readonly number[] | undefined;
-  /** An owner has seen `largeClusterNodes`. It is stored, because a node that starts cannot know how many are away. */
-  readonly isLargeCluster?: boolean | undefined;
   /** The counter of the term that listed the holders. No later term has confirmed anything. */
   readonly listedIn: number;
   /** The owner serves only when it has listed the holders, and has a lease from each of them. */
   readonly isLeased: boolean;
 }
-
-/** From this number of nodes with a data folder on, a cluster must survive two failures at once. */
-export const largeClusterNodes = 5;
 
 /** A claim with its revision in the registry. */
 export interface LedgerEntry extends SlotClaim {
