@@ -1,5 +1,5 @@
 import { availableParallelism } from 'node:os';
-import { simulationFlags } from '../tests/engine-flags.js';
+import { flagOfNode20, simulationFlags } from '../tests/engine-flags.js';
 import type { TestSet } from '../tests/sets.js';
 
 /**
@@ -31,7 +31,11 @@ const faultsInCi = 'FAULT_JOBS=1 FAULT_CLUSTERS=copies FAULT_NAMES=kill,cut-off,
 const plainFaultsInCi =
   'FAULT_JOBS=1 FAULT_CLUSTERS=plain FAULT_NAMES=pause,full-disk,flipped-bit,restore,short-files ';
 const seeds = 200;
-const sim = `node --${simulationFlags.join(' --')} --import ./scripts/typescript.js src/testing/sim-cli.ts`;
+/** A seed has the same course on Node.js 24, which takes a tenth less processor time for it. */
+const engine = process.env['NODE_24']
+  ? ['"$NODE_24"', ...simulationFlags.filter((flag) => flag !== flagOfNode20)]
+  : ['node', ...simulationFlags];
+const sim = `${engine.join(' --')} --import ./scripts/typescript.js src/testing/sim-cli.ts`;
 /** Each part has its own scenarios, so that two processes seldom optimize the same code. */
 const seedParts = Math.min(availableParallelism(), 8);
 
