@@ -215,6 +215,8 @@ describe('a bridge to mosquitto', function () {
         backup_server: { server, ssl: { ...ssl, server_name: 'cloud' } },
         backoff: '10ms',
         ack: 'delivered',
+        // Version 4 has no refusal, so this ends the wait for the large message. After 30 s the broker would close the client instead.
+        ackTimeout: '12s',
       });
       await createMqttBroker(node, { listen: `127.0.0.1:${own}`, confirm: 'handled', slots: 4 }).start();
       const [here, there] = [await watch(own, 'a/+'), await watch(plain, 'site/#')];
