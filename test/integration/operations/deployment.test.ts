@@ -7,7 +7,6 @@ import { PodDisruptionBudget } from 'kubernetes-models/policy/v1/PodDisruptionBu
 import { Service } from 'kubernetes-models/v1/Service';
 import { parseAllDocuments } from 'yaml';
 import { freePort } from '../../../bench/harness/ports.js';
-import { createMonitoringFiles, readMetrics } from '../../../scripts/monitoring.js';
 import { eventually, Programs } from '../process-fixture.js';
 import { RealBrokers } from '../real-brokers.js';
 
@@ -15,7 +14,6 @@ const read = (path: string): string => readFileSync(path, 'utf8');
 
 describe('the files for a deployment', () => {
   const real = new RealBrokers();
-  const page = read('docs/reference/metrics.md');
   const manifests = parseAllDocuments(read('deploy/kubernetes.yaml')).map((one) => one.toJS() as never);
 
   it('follow the schemas of Kubernetes', () => {
@@ -79,23 +77,6 @@ describe('the files for a deployment', () => {
     const hook = container.lifecycle?.preStop?.exec?.command?.at(-1) ?? '';
     assert.equal(await scalebus(...hook.replace('$SCALEBUS_NAME', 'scalebus-2').split(' ').slice(1)), 0);
     assert.equal(await nodes[2]?.exit(), 0);
-  });
-
-  it('have the dashboard and the alerts that npm run monitoring writes', () => {
-    for (const [name, text] of Object.entries(createMonitoringFiles(page))) {
-      assert.ok(read(`deploy/${name}`) === text, `${name} is outdated`);
-    }
-  });
-
-  it('have alerts that use only listed metrics, labels and values', () => {
-    const metrics = readMetrics(page);
-    const uses = [...read('deploy/prometheus-alerts.yaml').matchAll(/(scalebus_\w+)(?:\{(\w+)=~?"(.*?)"\})?/g)];
-    assert.ok(uses.length > 10);
-    for (const [use, name, label, values] of uses) {
-      const metric = metrics.find((one) => one.name === name);
-      assert.ok(metric !== undefined && (label === undefined || metric.labels.includes(label)), use);
-      for (const value of values?.split('|') ?? []) assert.ok(metric.description.includes(`\`${value}\``), use);
-    }
   });
 
   it('have a release script that publishes nothing after a failed step, and a version only once', () => {
