@@ -4,7 +4,7 @@ import type { SlotClaim } from './machine/strict-ledger.js';
 export const claimsPath = '/placement';
 
 /** The value of a slot's key in the registry. */
-export function claimToText({ term, session, holders, listedIn, isLeased }: SlotClaim): string {
+export function claimToText({ term, session, holders, epochs, listedIn, isLeased }: SlotClaim): string {
   return JSON.stringify({
     version: 1,
     token: term.counter,
@@ -14,15 +14,18 @@ export function claimToText({ term, session, holders, listedIn, isLeased }: Slot
     holders,
     listedIn,
     leased: isLeased ? true : undefined,
+    epochs,
   });
 }
 
 /** Returns `undefined` if the text is malformed or of a later version. */
 export function textToClaim(text: string): SlotClaim | undefined {
-  const { version, token, owner, epoch, session, holders, listedIn, leased } = parseObject(text);
+  const { version, token, owner, epoch, session, holders, listedIn, leased, epochs } = parseObject(text);
   if (version !== 1 || !isCount(token) || !isCount(epoch) || !isCount(listedIn)) return undefined;
   if (!isText(owner) || !isText(session) || !Array.isArray(holders) || !holders.every(isText)) return undefined;
-  return { term: { counter: token, node: owner, epoch }, session, holders, listedIn, isLeased: leased === true };
+  const claim = { term: { counter: token, node: owner, epoch }, session, holders, listedIn, isLeased: leased === true };
+  if (epochs === undefined) return claim;
+  return Array.isArray(epochs) && epochs.every(isCount) ? { ...claim, epochs } : undefined;
 }
 
 function parseObject(text: string): Readonly<Record<string, unknown>> {

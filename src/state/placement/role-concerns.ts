@@ -38,12 +38,22 @@ export class RoleConcerns {
     this.#areStopped = true;
   }
 
+  /** See `RoleEffects.gaveUp`. */
+  gaveUp(nodes: readonly string[]): void {
+    this.#concerns.raise({
+      kind: 'lost',
+      subject: `last changes of ${this.#role}`,
+      message: `Node ${nodes.join(' and ')} is declared lost. If the other holders were restored, the changes since their backups are given up.`,
+      remedy: 'Check these keys if you have restored a data folder. A restart of this node clears this notice.',
+    });
+  }
+
   /** The slots that have stopped, and the nodes that they wait for. */
   findWaiting({ slots, directory, ledger, absent, outsidersAhead }: RoleContext): RoleInfo['waiting'] {
     if (!this.#areStopped || ledger === undefined) return { slots: 0, nodes: [] };
     const unowned = slots.filter(({ index, ownership }) => (ownership ?? directory.ownerOf(index)) === undefined);
-    const nodes = unowned.flatMap(({ index }) =>
-      ledger.knows(index) ? (ledger.entryOf(index)?.holders ?? []) : [...absent, ...outsidersAhead],
+    const nodes = unowned.flatMap(({ index, awaited }) =>
+      ledger.knows(index) ? (awaited ?? ledger.entryOf(index)?.holders ?? []) : [...absent, ...outsidersAhead],
     );
     return { slots: unowned.length, nodes: [...new Set(nodes)].filter((node) => !ledger.isLost(node)).toSorted() };
   }
@@ -57,20 +67,8 @@ export class RoleConcerns {
     const isAlone = now - (this.#aloneSince ?? now) > aloneMs;
     this.#setOneDisk(isAlone && settings.confirmAlone && settings.needsTwoHosts === true);
     for (const node of outsidersAhead) if (slots === 0 || context.peers.has(node)) outsidersAhead.delete(node);
-    const ahead = nodes.filter((node) => outsidersAhead.has(node));
-    if (ahead.length > 0) {
-      this.#raiseStopped(
-        `The strict keys of ${slots} slots have stopped, because the registry does not know them, and node ${ahead.join(' and ')} may have newer records.`,
-        `Let ${ahead.join(' and ')} define these keys again. To give up what only these nodes have, run ` +
-          `\`scalebus registry put ${claimsPath}/${encodeURIComponent(this.#role)}/lost ${ahead.join()}\`.`,
-      );
-    } else if (slots > 0) {
-      this.#raiseStopped(
-        `The strict keys of ${slots} slots have stopped, because no node that has their records is here.`,
-        `Start ${nodes.join(', ')} with their data folders. If those are lost for good, run \`scalebus lose NAME\` for each of them. ` +
-          'This gives up the changes that only these nodes had.',
-      );
-    } else if (isAlone && !settings.confirmAlone) {
+    if (slots > 0) this.#raiseWaiting(context, { slots, nodes });
+    else if (isAlone && !settings.confirmAlone) {
       this.#raiseStopped(
         'Changes wait, because no second node can keep a copy.',
         'Start another node that defines the same, or give this definition `copies: 1`.',
@@ -130,9 +128,45 @@ export class RoleConcerns {
     this.#clearOneDisk = undefined;
   }
 
+  #raiseWaiting(context: RoleContext, { slots, nodes }: RoleInfo['waiting']): void {
+    const ahead = nodes.filter((node) => context.outsidersAhead.has(node));
+    const awaited = nodes.filter((node) => context.slots.some((slot) => slot.awaited?.includes(node) === true));
+    if (ahead.length > 0) {
+      this.#raiseStopped(
+        `The strict keys of ${slots} slots have stopped, because the registry does not know them, and node ${ahead.join(' and ')} may have newer records.`,
+        this.#describeJoining(ahead),
+      );
+    } else if (awaited.length > 0) {
+      const away = awaited.filter((node) => !context.view.present.has(node));
+      this.#raiseStopped(
+        `The strict keys of ${slots} slots have stopped, because their holders have restarted, and node ${awaited.join(' and ')} may have newer records.`,
+        away.length > 0 ? describeStarting(away) : this.#describeJoining(awaited),
+      );
+    } else {
+      this.#raiseStopped(
+        `The strict keys of ${slots} slots have stopped, because no node that has their records is here.`,
+        describeStarting(nodes),
+      );
+    }
+  }
+
+  #describeJoining(nodes: readonly string[]): string {
+    return (
+      `Let ${nodes.join(' and ')} define these keys again. To give up what only these nodes have, run ` +
+      `\`scalebus registry put ${claimsPath}/${encodeURIComponent(this.#role)}/lost ${nodes.join()}\`.`
+    );
+  }
+
   #raiseStopped(message: string, remedy: string): void {
     this.#clearStopped = this.#concerns.raise({ kind: 'stopped', subject: this.#subject, message, remedy });
   }
+}
+
+function describeStarting(nodes: readonly string[]): string {
+  return (
+    `Start ${nodes.join(', ')} with their data folders. If those are lost for good, run \`scalebus lose NAME\` for each of them. ` +
+    'This gives up the changes that only these nodes had.'
+  );
 }
 
 const aloneMs = 10_000;

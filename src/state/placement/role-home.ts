@@ -408,6 +408,7 @@ export class RoleHome implements PlacedRole {
         else this.#store?.replaced(slot, onDisk);
       },
       whenStored: (run) => (this.#store === undefined ? run() : this.#store.whenStored(run)),
+      gaveUp: (nodes) => this.#concerns.gaveUp(nodes),
       count: (event) => {
         if (event === 'no-holder') this.#concerns.stopped();
         count(event);

@@ -67,6 +67,11 @@ export class ClusterView {
     for (const node of this.#views.keys()) if (!this.#present.has(node)) this.#views.delete(node);
   }
 
+  /** The epoch of this node or of a present one. */
+  findEpoch(node: string): number | undefined {
+    return node === this.self.name ? this.self.epoch : this.#present.get(node);
+  }
+
   /** How long a node has been present without a break. */
   seenMsOf(node: string, now: MonotonicMs): number {
     return Math.floor(now - (this.#seenSince.get(node) ?? now));

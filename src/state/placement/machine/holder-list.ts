@@ -23,11 +23,12 @@ export function listHolders(
   if (copies.length === 0 && !(entry.isLeased && mayServeAlone(context, ownership))) return false;
   if (copies.length > 0 && isSame(strict, copies)) return true;
   const holders = [context.self, ...copies.map(({ node }) => node)];
+  const epochs = holders.map((node) => context.view.findEpoch(node) ?? 0);
   // Without a copy the old list stays. Reads then go on by the session alone, and the next owner waits for its end.
   const claim: SlotClaim =
     copies.length === 0
       ? { ...entry, isLeased: false }
-      : { term, session: entry.session, holders, listedIn: term.counter, isLeased: true };
+      : { term, session: entry.session, holders, epochs, listedIn: term.counter, isLeased: true };
   strict.proposed = copies;
   context.ledger?.write(slot.index, claim, entry.revision, (next, now) => {
     if (slot.ownership !== ownership) return;

@@ -39,6 +39,8 @@ export interface RoleEffects {
   paused(): void;
   /** Something has happened, so `tick` must come regularly for a while. */
   woken?(): void;
+  /** A strict slot goes on without holders that are declared lost, and that may have had more changes. */
+  gaveUp?(nodes: readonly string[]): void;
   count(event: PlacementEvent): void;
 }
 

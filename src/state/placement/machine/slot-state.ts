@@ -33,6 +33,8 @@ export class SlotState {
   offerAt: number = 0;
   /** Since when this node has records that began without earlier ones. */
   partialAt: MonotonicMs | undefined;
+  /** The holders that the last question of this node lacked; see `findAwaitedHolders`. */
+  awaited: readonly string[] | undefined;
 
   constructor(index: number) {
     this.index = index;
@@ -56,6 +58,8 @@ export interface Question {
   readonly wasFree: boolean;
   /** Only for a slot that the registry does not know. It is from the beginning, because a member may promise and then join. */
   readonly outside: OutsideEnds | undefined;
+  /** The listed holders that have had the role since the beginning. The promise of another one may say nothing of its disk. */
+  joined: readonly string[];
   /** A holder has said that the old owner has no lease of it, or when the holders were last asked that. */
   isOusted: boolean;
   oustedAt: number;

@@ -10,6 +10,8 @@ export interface SlotClaim {
   readonly session: string;
   /** The nodes that have every confirmed change. Empty before the first one. */
   readonly holders: readonly string[];
+  /** The epoch of each holder when it was listed. Earlier releases leave it out. */
+  readonly epochs?: readonly number[] | undefined;
   /** The counter of the term that listed the holders. No later term has confirmed anything. */
   readonly listedIn: number;
   /** The owner serves only when it has listed the holders, and has a lease from each of them. */

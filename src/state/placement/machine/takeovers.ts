@@ -1,4 +1,5 @@
 import type { MonotonicMs } from '../../../core/clock.js';
+import { findAwaitedHolders } from './awaited-holders.js';
 import { addPiece } from './following.js';
 import type { History } from './history.js';
 import { findAhead, type Outsiders } from './outsiders.js';
@@ -33,7 +34,7 @@ export class Takeovers {
 
   /** Asks everybody whether this node may own the slot. */
   begin(slot: SlotState): void {
-    const { view, directory, ledger, now } = this.#context;
+    const { view, directory, ledger, peers, now } = this.#context;
     const entry = ledger?.entryOf(slot.index);
     const highest = Math.max(slot.promised?.counter ?? 0, directory.highestOf(slot.index), entry?.term.counter ?? 0);
     const term: Term = { counter: highest + 1, node: view.self.name, epoch: view.self.epoch };
@@ -48,6 +49,7 @@ export class Takeovers {
       entry,
       wasFree: this.#isFree(entry),
       outside: this.#findOutsiders(slot)?.endsOf(slot.index, now),
+      joined: entry?.holders.filter((node) => peers.has(node) && view.present.has(node)) ?? [],
       isOusted: false,
       oustedAt: Number.NEGATIVE_INFINITY,
       isClaiming: false,
@@ -145,6 +147,7 @@ export class Takeovers {
     if (question === undefined) return;
     question.promises.delete(node);
     question.askedAt.delete(node);
+    question.joined = question.joined.filter((one) => one !== node);
     if (question.collection?.sources.has(node) === true) this.#askLater(slot);
   }
 
@@ -187,6 +190,7 @@ export class Takeovers {
     this.stop(slot);
     slot.promised = term;
     slot.givenTo = from;
+    slot.awaited = undefined;
     if (following === undefined || compareTerms(following.term, term) < 0) {
       slot.following = undefined;
       slot.offerAt = now + limits.askAgainMs;
@@ -275,8 +279,10 @@ export class Takeovers {
   #choose(slot: SlotState, question: Question): readonly Source[] {
     const { ledger } = this.#context;
     const all = this.#sourcesOf(slot, question);
+    const awaited = findAwaitedHolders(this.#context, slot.index, question, all);
+    slot.awaited = awaited.length > 0 ? awaited : undefined;
     if (ledger === undefined) return chooseSources(all);
-    if (this.#lacksHolders(slot)) return [];
+    if (this.#lacksHolders(slot) || awaited.some((node) => !ledger.isLost(node))) return [];
     const chosen = chooseStrictSources(all, question.entry, ledger);
     const ahead = question.outside === undefined ? [] : findAhead(question.outside, chosen);
     for (const node of ahead) this.#context.outsidersAhead.add(node);
@@ -322,19 +328,14 @@ export class Takeovers {
     if (ledger === undefined) this.#start(slot, question, undefined);
     else if (session === undefined) this.stop(slot);
     else {
-      const { holders, listedIn, revision } = question.entry ?? { holders: [], listedIn: 0, revision: 0 };
+      const { revision, ...list } = question.entry ?? { holders: [], listedIn: 0, revision: 0 };
       question.isClaiming = true;
-      ledger.write(
-        slot.index,
-        { term: question.term, session, holders, listedIn, isLeased: true },
-        revision,
-        (entry, now) => {
-          if (slot.question !== question) return;
-          this.#context.wake(now);
-          if (entry === undefined || ledger.session !== session) this.#askLater(slot);
-          else this.#start(slot, question, entry);
-        },
-      );
+      ledger.write(slot.index, { ...list, term: question.term, session, isLeased: true }, revision, (entry, now) => {
+        if (slot.question !== question) return;
+        this.#context.wake(now);
+        if (entry === undefined || ledger.session !== session) this.#askLater(slot);
+        else this.#start(slot, question, entry);
+      });
     }
   }
 
@@ -356,6 +357,8 @@ export class Takeovers {
     const ownership = new Ownership({ term, taken: promises, isPartial, entry }, now);
     for (const { done } of slot.carried.splice(0)) ownership.waiting.push({ number: slot.contents.number, done });
     slot.ownership = ownership;
+    if (slot.awaited !== undefined) effects.gaveUp?.(slot.awaited);
+    slot.awaited = undefined;
     effects.count('taken-over');
     if (isPartial) effects.count('partial');
     this.#started(slot, ownership);

@@ -79,7 +79,13 @@ export class PlacedCluster {
   }
 
   async start(name: string, seeds: readonly string[] = this.names): Promise<void> {
-    const { isStrict, copies, isStored, isThrottled } = this.kind;
+    await this.startMember(name, seeds);
+    await this.join(name);
+  }
+
+  /** Starts a node whose program has not defined the role yet. */
+  async startMember(name: string, seeds: readonly string[]): Promise<void> {
+    const { isStrict, isStored, isThrottled } = this.kind;
     const hasRegistry = isStrict || this.#wasStrict || this.counts['redefined'] !== undefined;
     if (!isStrict) this.checker.wasPlain(allSlots);
     const starting = this.sim.start(name, {
@@ -88,8 +94,12 @@ export class PlacedCluster {
       ...(hasRegistry ? { registry: { backend: this.registry, sessionMs } } : {}),
       ...(isThrottled ? { transferBytesPerSecond: 1000 } : {}),
     });
-    const node = await this.sim.settle(starting);
-    const placement = await this.sim.settle(node.parts.placement());
+    await this.sim.settle(starting);
+  }
+
+  async join(name: string): Promise<void> {
+    const { isStrict, copies } = this.kind;
+    const placement = await this.sim.settle(this.sim.node(name).parts.placement());
     const role: PlacedRole = placement.join({
       name: roleName,
       slots,

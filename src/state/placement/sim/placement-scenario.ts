@@ -25,6 +25,7 @@ async function run(seed: number): Promise<SimOutcome> {
     await cluster.calm();
     clients.work();
     const chosen = random.below(3) === 0 ? [first, findRandom(random, names) ?? first] : [first];
+    if (kind.isStored && kind.isStrict && !chosen.includes('redefined')) chosen.push('restoredFolder');
     if (kind.isStored) chosen.push(seed % 2 === 0 ? 'damagedFolder' : 'failingDisk');
     for (const name of chosen) {
       clients.call(8);

@@ -215,7 +215,7 @@ export const schedules: Readonly<Record<string, Schedule>> = {
   },
 };
 
-/** One of these ends each run with data folders. */
+/** These end the runs with data folders. */
 export const diskSchedules: Readonly<Record<string, Schedule>> = {
   /** One bit of one folder is wrong. What it lacks must come back from the other holder. */
   async damagedFolder(cluster) {
@@ -228,6 +228,27 @@ export const diskSchedules: Readonly<Record<string, Schedule>> = {
     );
     file?.flipBit(cluster.random.below(8 * file.size));
     for (const name of names) await cluster.start(name);
+  },
+
+  /**
+   * A restored folder looks whole, and its node may define the role long before the others do. All nodes are members by then, as they are
+   * when a registry with an emptied voter has its majority again.
+   */
+  async restoredFolder(cluster, clients) {
+    const { names, sim, kind } = cluster;
+    const first = cluster.pick();
+    const restored = names.length === 5 && kind.copies === 3 ? [first, cluster.pick(first)] : [first];
+    const backups = restored.map((name) => [name, sim.disk(name).backUp()] as const);
+    clients.call(20);
+    await cluster.pass(1000);
+    for (const name of names) cluster.kill(name, 'power');
+    for (const [name, backup] of backups) sim.disk(name).restore(backup);
+    for (const name of names) await cluster.startMember(name, names);
+    for (const name of new Set([...restored, ...names])) {
+      await cluster.join(name);
+      clients.call(8);
+      await cluster.pass(cluster.nodes.size <= 2 ? 12_000 : 300);
+    }
   },
 
   /** The other nodes must take the slots of a node whose disk is full or fails, and give them back. */
