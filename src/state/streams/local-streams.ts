@@ -1,5 +1,4 @@
 import { ClusterError } from '../../core/errors.js';
-import { bytesToText, textToBytes } from '../../core/text.js';
 import { createSerializer } from '../../core/time/serializer.js';
 import type { Copies } from '../../host/copies.js';
 import type { Log } from '../../io/storage/log.js';
@@ -19,7 +18,10 @@ import {
   resolveKeeping,
   withoutKeeping,
 } from './keeping.js';
-import { LostDefinitions } from './lost-definitions.js';
+import { ClosedStreams } from './opening/closed-streams.js';
+import { LostDefinitions } from './opening/lost-definitions.js';
+import { openStream } from './opening/open-stream.js';
+import { findRow, type StoredStream, writeRow } from './opening/stream-rows.js';
 import { LogSource } from './reading/log-source.js';
 import type { StartPoint } from './reading/start-point.js';
 import { reportMissingFiles } from './report-drops.js';
@@ -42,14 +44,6 @@ import { Scheduler } from './scheduler.js';
 import { storedOrUnknown } from './stored-or-unknown.js';
 import { type HomeParts, StreamHome } from './stream-home.js';
 import { StreamMetrics } from './stream-metrics.js';
-
-/** What is stored of a stream that lives here. */
-interface StoredStream {
-  readonly definition: StreamDefinition;
-  readonly createdMs: number;
-  /** When the node stopped in order, or since when the stream had failed to record then. */
-  readonly stoppedMs?: number;
-}
 
 /** Says how the transfers from and to a stream are doing. */
 type TransfersOf = (stream: string) => Promise<Pick<StreamInfo, 'upstream' | 'stoppedSources'>>;
@@ -74,12 +68,14 @@ export class LocalStreams implements StreamHost {
   readonly #removing = new Map<string, Promise<void>>();
   readonly #lost: LostDefinitions;
   readonly #room: StreamRoom;
+  readonly #closed: ClosedStreams;
   readonly #inTurn = createSerializer();
 
   constructor(parts: LocalStreamsParts) {
     this.#parts = parts;
     this.#rows = parts.store.table('streams');
     this.#lost = new LostDefinitions(parts);
+    this.#closed = new ClosedStreams(parts);
     this.#room = new StreamRoom(parts, (name) => this.holdsCopy(name));
     this.homeParts = { logger: parts.logger, room: new IndexRoom(parts) };
     this.scheduler = new Scheduler(parts);
@@ -101,6 +97,7 @@ export class LocalStreams implements StreamHost {
     this.#isStopped = true;
     this.#lost.stop();
     this.#room.stop();
+    this.#closed.stop();
     this.scheduler.stop();
     this.#metrics.stop();
     this.#metrics.update();
@@ -212,7 +209,7 @@ export class LocalStreams implements StreamHost {
       definition: isLater ? withoutKeeping(definition) : definition,
       createdMs: this.#parts.clock.wallMs(),
     };
-    this.#write(name, row);
+    writeRow(this.#rows, name, row);
     const stream = await this.#open(name, row);
     await this.#parts.store.stored();
     if (isLater) await this.#inTurn(() => this.#change(name, definition));
@@ -253,9 +250,10 @@ export class LocalStreams implements StreamHost {
 
   async #reopen(name: string, { home, recorder }: HostedStream, definition: StreamDefinition): Promise<void> {
     const row = { definition, createdMs: this.#stored(name).createdMs };
-    this.#write(name, row);
+    writeRow(this.#rows, name, row);
     this.unhost(name, new ClusterError('unavailable', `stream ${name} gets a new definition`));
-    await this.#open(name, { ...row, stoppedMs: recorder?.failingSinceMs ?? this.#parts.clock.wallMs() }, home.log);
+    const stoppedMs = recorder?.failingSinceMs ?? this.#parts.clock.wallMs();
+    await this.#openClosed(name, { ...row, stoppedMs }, home.log);
   }
 
   async #addCopies(name: string, stream: HostedStream, definition: StreamDefinition): Promise<void> {
@@ -271,10 +269,21 @@ export class LocalStreams implements StreamHost {
         return [{ table: this.#rows.name, key: name }];
       });
     } catch (error) {
-      const isClosed = this.#rows.has(name) && !this.#streams.has(name) && !this.#retired.has(name);
-      if (isClosed && !this.#isStopped) await this.#open(name, stored);
+      if (this.#isClosed(name)) await this.#openClosed(name, stored);
       throw error;
     }
+  }
+
+  #isClosed(name: string): boolean {
+    return this.#rows.has(name) && !this.#streams.has(name) && !this.#retired.has(name) && !this.#isStopped;
+  }
+
+  /** If the disk refuses, the caller gets the error, and the stream opens later. */
+  async #openClosed(name: string, stored: StoredStream, old?: Log): Promise<void> {
+    await storedOrUnknown(this.#open(name, stored, old)).catch((error: unknown) => {
+      this.#closed.retry(name, error, async () => this.#isClosed(name) && this.#open(name, stored));
+      throw error;
+    });
   }
 
   async remove(name: string): Promise<void> {
@@ -431,19 +440,15 @@ export class LocalStreams implements StreamHost {
     reportMissingFiles(log, name, this.#parts.concerns);
     this.#parts.hold?.(log);
     const home = new StreamHome(name, definition, log, this.homeParts);
-    const stream = await home.openFor(async () => {
-      const opened = new HostedStream(home, this.#parts, this.#bury);
-      // Positions that were corrected after a loss are safe before new records come. Without any, a full disk must not stop the start.
-      if (opened.hasCorrected) await this.#parts.store.stored();
-      return opened;
+    const stream = await openStream(home, this.#parts, {
+      stoppedMs,
+      bury: this.#bury,
+      isStopped: () => this.#isStopped,
     });
     this.#streams.set(name, stream);
     this.#parts.directory.claim(name, { definition, createdMs });
-    // A node that did not stop in order knows of its last moments what its newest record says.
-    const sinceMs = stoppedMs ?? (definition.topics === undefined ? undefined : await findLastTime(log));
     // The next start must not take this stop for its own.
     if (stoppedMs !== undefined) this.#tryWrite(name, { definition, createdMs });
-    if (sinceMs !== undefined) stream.missedSince(sinceMs);
     return stream;
   }
 
@@ -457,27 +462,14 @@ export class LocalStreams implements StreamHost {
   };
 
   #stored(name: string): StoredStream {
-    return readRow(this.#rows.get(name)) ?? { definition: {}, createdMs: this.#parts.clock.wallMs() };
+    return findRow(this.#rows, name) ?? { definition: {}, createdMs: this.#parts.clock.wallMs() };
   }
 
   #tryWrite(name: string, stored: StoredStream): void {
     try {
-      this.#write(name, stored);
+      writeRow(this.#rows, name, stored);
     } catch (error) {
       this.#parts.logger.info('the next gap of a stream may begin too early', { stream: name, error });
     }
   }
-
-  #write(name: string, stored: StoredStream): void {
-    this.#rows.put(name, textToBytes(JSON.stringify(stored)));
-  }
-}
-
-function readRow(bytes: Uint8Array | undefined): StoredStream | undefined {
-  const row: unknown = bytes === undefined ? undefined : JSON.parse(bytesToText(bytes));
-  return isRow(row) ? row : undefined;
-}
-
-function isRow(row: unknown): row is StoredStream {
-  return typeof row === 'object' && row !== null && 'definition' in row && 'createdMs' in row;
 }

@@ -13,6 +13,8 @@ export interface DiskFaults {
   /** The longest time that a call takes. */
   delayMaxMs: number;
   totalBytes: number;
+  /** The process has reached its limit of open files. Those that are open go on working. */
+  lacksOpenFiles?: boolean;
 }
 
 /** A disk without faults. */

@@ -19,7 +19,7 @@ export class SimFiles implements Files {
 
   list(folder: string): Promise<readonly FileEntry[]> {
     const { names } = this.#disk;
-    return this.#disk.perform(() =>
+    return this.#withOpenFile(() =>
       names.in(folder).map((name) => {
         const path = folder === '' ? name : `${folder}/${name}`;
         return { name, bytes: names.isFile(path) ? names.file(path).size : 0 };
@@ -29,7 +29,7 @@ export class SimFiles implements Files {
 
   open(path: string, mode: 'read' | 'write' | 'create'): Promise<OpenFile> {
     const { names } = this.#disk;
-    return this.#disk.perform(() => {
+    return this.#withOpenFile(() => {
       if (mode === 'create') {
         if (names.has(path)) throw new ClusterError('disk-failed', `${path} exists`);
         const folder = path.slice(0, Math.max(0, path.lastIndexOf('/')));
@@ -66,7 +66,7 @@ export class SimFiles implements Files {
   }
 
   syncFolder(path: string): Promise<void> {
-    return this.#disk.perform((share) => {
+    return this.#withOpenFile((share) => {
       if (share === 1) this.#disk.names.sync(path);
     });
   }
@@ -74,6 +74,13 @@ export class SimFiles implements Files {
   space(): Promise<DiskSpace> {
     const { freeBytes, faults } = this.#disk;
     return this.#disk.perform(() => ({ freeBytes, totalBytes: faults.totalBytes }));
+  }
+
+  #withOpenFile<T>(work: (share: number) => T): Promise<T> {
+    return this.#disk.perform((share) => {
+      if (this.#disk.faults.lacksOpenFiles === true) throw new ClusterError('disk-failed', 'too many open files');
+      return work(share);
+    });
   }
 }
 

@@ -41,6 +41,7 @@ export class CopiedHome {
   #entryCheckedAt: number;
   #markedAt: number;
   #isTryingCopy = false;
+  #hasStartFailed = false;
   /** This copy could store a change while the disk here was full or hanging. */
   #betterCopy: string | undefined;
   #claimed = '';
@@ -75,9 +76,9 @@ export class CopiedHome {
     return this.#heirs.some((name) => hasFailed || name === this.#betterCopy);
   }
 
-  /** Another node is the home, or should be. */
+  /** Another node is the home or should be, or this one must begin again. */
   get mustLeave(): boolean {
-    return this.copies.isReplaced || this.mustHandOver || this.#successor !== undefined;
+    return this.#hasStartFailed || this.copies.isReplaced || this.mustHandOver || this.#successor !== undefined;
   }
 
   /** Serves the stream at once. Receipts and readers wait for the first confirmation. */
@@ -86,7 +87,7 @@ export class CopiedHome {
     const { confirmations } = this;
     const log = new ConfirmedLog(this.#held, confirmations, this.#trouble);
     this.#log = log;
-    this.#hosted = await this.#parts.local.host(row.stream, row.definition, {
+    const hosting = this.#parts.local.host(row.stream, row.definition, {
       log,
       patientLog: { read: (from) => log.readPatiently(from) },
       ownLog: new OwnLog(this.#held, this.#trouble),
@@ -97,6 +98,11 @@ export class CopiedHome {
       isNew: row.terms.length === 1,
       findEarlyFeed: () => (standby?.isEnded === false ? standby : undefined),
     });
+    try {
+      this.#hosted = await hosting;
+    } finally {
+      this.#hasStartFailed = this.#hosted === undefined;
+    }
     this.#claim();
     this.copies.tick();
   }

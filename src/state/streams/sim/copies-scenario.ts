@@ -178,7 +178,7 @@ class CopiesRun {
     }
   }
 
-  /** The disk of a running node is full or hangs, often for longer than the other holders wait. */
+  /** The disk of a running node is full, hangs or opens no file, often for longer than the other holders wait. */
   async #blockDisk(name: string): Promise<void> {
     const { cluster, random } = this.#run;
     const outage = pickRandom(random, diskOutages);

@@ -125,7 +125,7 @@ class AlarmsRun {
     let repairDisk: (() => void) | undefined;
     // Devices still reach a node that is cut off or has no working disk.
     if (kind === 'cut') cluster.network.faults.isolate(name);
-    else if (kind === 'full' || kind === 'hanging') {
+    else if (kind === 'full' || kind === 'hanging' || kind === 'noFiles') {
       repairDisk = beginDiskOutage(cluster.disk(name), kind, this.#random);
     } else {
       this.#ready.delete(name);

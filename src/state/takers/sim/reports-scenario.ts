@@ -161,8 +161,8 @@ class ReportsRun {
     else if (kind === 'cut') for (const other of names.filter((one) => one !== name)) this.#cut(name, other);
     else if (kind === 'skew') this.#skew(name);
     else if (kind === 'removal') cluster.disk(name).remove(/./);
-    else if (kind === 'full' || kind === 'hanging') repairDisk = beginDiskOutage(cluster.disk(name), kind, random);
-    else cluster.kill(name, kind);
+    else if (kind === 'reset' || kind === 'silent') cluster.kill(name, kind);
+    else repairDisk = beginDiskOutage(cluster.disk(name), kind, random);
     await cluster.pass(awayMs);
     repairDisk?.();
     cluster.network.faults.heal();

@@ -1,6 +1,6 @@
-import type { Unlisten } from '../../core/listeners.js';
-import { logName } from './definition.js';
-import type { LocalStreamsParts } from './stream-context.js';
+import type { Unlisten } from '../../../core/listeners.js';
+import { logName } from '../definition.js';
+import type { LocalStreamsParts } from '../stream-context.js';
 
 type LostDefinitionsParts = Pick<LocalStreamsParts, 'self' | 'store' | 'logs' | 'directory' | 'concerns' | 'logger'>;
 

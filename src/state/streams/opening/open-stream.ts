@@ -1,0 +1,39 @@
+import { ClusterError } from '../../../core/errors.js';
+import { type BuryIn, HostedStream } from '../hosted-stream.js';
+import { findLastTime } from '../record-time.js';
+import type { LocalStreamsParts } from '../stream-context.js';
+import type { StreamHome } from '../stream-home.js';
+
+/** What `openStream` needs besides the parts. */
+export interface Opening {
+  /** See `StoredStream.stoppedMs`. */
+  readonly stoppedMs: number | undefined;
+  readonly bury: BuryIn;
+  readonly isStopped: () => boolean;
+}
+
+/** Starts a stream without copies. If that fails, nothing of it runs, and its log is closed for the next try. */
+export async function openStream(
+  home: StreamHome,
+  parts: LocalStreamsParts,
+  { stoppedMs, bury, isStopped }: Opening,
+): Promise<HostedStream> {
+  let stream: HostedStream | undefined;
+  try {
+    await home.open();
+    // A node that did not stop in order knows of its last moments what its newest record says.
+    const sinceMs = stoppedMs ?? (home.definition.topics === undefined ? undefined : await findLastTime(home.log));
+    stream = new HostedStream(home, parts, bury);
+    // Positions that were corrected after a loss are safe before new records come. Without any, a full disk must not stop the start.
+    if (stream.hasCorrected) await parts.store.stored();
+    if (isStopped()) throw new ClusterError('unavailable', `node ${parts.self}, the home of this stream, stops`);
+    if (sinceMs !== undefined) stream.missedSince(sinceMs);
+    return stream;
+  } catch (error) {
+    stream?.retire(ClusterError.from(error, 'internal'));
+    home.release();
+    // The caller gets the first error.
+    await Promise.allSettled([home.log.close()]);
+    throw error;
+  }
+}

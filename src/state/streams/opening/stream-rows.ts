@@ -1,0 +1,27 @@
+import { bytesToText, textToBytes } from '../../../core/text.js';
+import type { StateTable } from '../../../io/storage/state-store.js';
+import type { StreamDefinition } from '../api.js';
+
+/** What is stored of a stream without copies that lives here. */
+export interface StoredStream {
+  readonly definition: StreamDefinition;
+  readonly createdMs: number;
+  /** When the node stopped in order, or since when the stream had failed to record then. */
+  readonly stoppedMs?: number;
+}
+
+/** Throws what the table throws, such as `disk-full`. */
+export function writeRow(rows: StateTable, name: string, stored: StoredStream): void {
+  rows.put(name, textToBytes(JSON.stringify(stored)));
+}
+
+/** Returns `undefined` for a stream without a row. */
+export function findRow(rows: StateTable, name: string): StoredStream | undefined {
+  const bytes = rows.get(name);
+  const row: unknown = bytes === undefined ? undefined : JSON.parse(bytesToText(bytes));
+  return isRow(row) ? row : undefined;
+}
+
+function isRow(row: unknown): row is StoredStream {
+  return typeof row === 'object' && row !== null && 'definition' in row && 'createdMs' in row;
+}
