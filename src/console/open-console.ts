@@ -11,6 +11,7 @@ import { toRoutes } from './route.js';
 import { loadOperations } from '../node/all-operations.js';
 import { base64ToBytes } from '../core/base64.js';
 import { ClusterError } from '../core/errors.js';
+import { FaultLog } from '../core/fault-log.js';
 import { WatchedFiles } from '../io/nodejs/watched-files.js';
 import type { ClusterNode } from '../node/cluster-node.js';
 import { type ConsoleSettings, hasLogin } from './console-options.js';
@@ -22,6 +23,8 @@ import { auditOf } from '../host/node-audit.js';
 import { watchCertificates } from '../io/tls/certificates.js';
 import { paceHandshakes } from '../io/transport/paced-handshakes.js';
 import { paceRequests } from '../io/transport/paced-requests.js';
+import { refuseLastFiles } from '../io/transport/socket-listening.js';
+import { countAcceptFailures } from '../io/transport/tcp-connections.js';
 import { UnreadBytes } from '../io/transport/unread-bytes.js';
 import { proxiesToRanges } from '../io/transport/proxies-field.js';
 import { ConsolePort, requestMs } from './access/console-port.js';
@@ -105,6 +108,8 @@ export async function openConsole(node: ClusterNode, options: ConsoleSettings): 
       if (options.tls !== undefined) paceHandshakes(server, clock);
       paceRequests(server, clock, pipelinedMax);
       port.watch(server, connectionsMax + socketsMax);
+      const faults = new FaultLog(clock, node.parts.logger);
+      refuseLastFiles(server, 'operators', { counter: countAcceptFailures(node.parts.metrics), faults });
       return server;
     },
     stop: () => {

@@ -2,6 +2,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { appendFile, mkdtemp, rm, statfs } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { readFilesMax } from '../../io/transport/file-reserve.js';
 import { failure, type Finding, warnUnless } from './finding.js';
 
 /** What the system says about this process. `undefined`: it does not say. */
@@ -22,7 +23,7 @@ export async function readMachineFacts(): Promise<MachineFacts> {
     await pause(10);
     loopDelayMs = Math.max(loopDelayMs, performance.now() - before - 10);
   }
-  const [filesMax] = readNumbers('/proc/self/limits', /^Max open files +(\d+)/m);
+  const filesMax = readFilesMax();
   const [backlogMax] = readNumbers('/proc/sys/net/core/somaxconn', /^(\d+)/);
   const [quota, period = 1] = readNumbers('/sys/fs/cgroup/cpu.max', /^(\d+) (\d+)/);
   const cpuLimit = quota === undefined ? undefined : quota / period;

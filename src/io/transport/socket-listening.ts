@@ -5,6 +5,7 @@ import type { FaultLog } from '../../core/fault-log.js';
 import { textToBytes } from '../../core/text.js';
 import type { ConnectionServer } from './connections.js';
 import type { Counter } from '../metrics/api.js';
+import { keepFileReserve, type PortUsers } from './file-reserve.js';
 import { bindError, findSystemCode, targetToText } from './transport-errors.js';
 
 /** Where the errors of a listening server go. */
@@ -30,6 +31,7 @@ export function startListening(
       reject(bindError(local, cause));
     };
     server.once('error', fail);
+    refuseLastFiles(server, isForClients ? 'clients' : 'operators', failures);
     const listening = (): void => {
       server.off('error', fail);
       // The connection stays in the system's queue, and the server goes on.
@@ -51,6 +53,14 @@ export function startListening(
   });
 }
 
+/** See `keepFileReserve`. Each refusal is counted and logged. */
+export function refuseLastFiles(server: Server, users: PortUsers, { counter, faults }: ListenFailures): void {
+  keepFileReserve(server, users, (filesMax) => {
+    counter.add();
+    faults.warn(lastFilesText, users, { filesMax });
+  });
+}
+
 /** Says whether `--processes` or `runProcesses` has started this process. Such processes share their ports for clients. */
 export function isSupervised(): boolean {
   return (
@@ -59,6 +69,8 @@ export function isSupervised(): boolean {
   );
 }
 
+const lastFilesText =
+  'a connection was closed, because the node needs its last open files itself: raise the limit of open files of this process (ulimit -n)';
 const acceptFailedText =
   'a connection could not be accepted, usually because too many files are open: raise the limit of open files of this process (ulimit -n)';
 
