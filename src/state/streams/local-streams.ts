@@ -155,7 +155,7 @@ export class LocalStreams implements StreamHost {
 
   /** True while a stream without copies has its files here. */
   usesLog(name: string): boolean {
-    return this.#rows.has(name) || this.#removing.has(name);
+    return this.#rows.has(name) || this.#removing.has(name) || this.#closed.isDeleting(name);
   }
 
   names(): readonly string[] {
@@ -185,6 +185,7 @@ export class LocalStreams implements StreamHost {
 
   async create(name: string, definition: StreamDefinition): Promise<void> {
     await this.#removing.get(name);
+    this.#closed.checkDeleted(name);
     const opening = this.#opening.get(name);
     const known = opening === undefined ? this.#streams.get(name) : await opening;
     if (known !== undefined) return checkSameDefinition(name, known.definition, definition);
@@ -280,10 +281,8 @@ export class LocalStreams implements StreamHost {
 
   /** If the disk refuses, the caller gets the error, and the stream opens later. */
   async #openClosed(name: string, stored: StoredStream, old?: Log): Promise<void> {
-    await storedOrUnknown(this.#open(name, stored, old)).catch((error: unknown) => {
-      this.#closed.retry(name, error, async () => this.#isClosed(name) && this.#open(name, stored));
-      throw error;
-    });
+    const again = async (): Promise<unknown> => this.#isClosed(name) && this.#open(name, stored);
+    await this.#closed.finish(name, 'opened', this.#open(name, stored, old), again);
   }
 
   async remove(name: string): Promise<void> {
@@ -333,18 +332,23 @@ export class LocalStreams implements StreamHost {
   }
 
   async #drop(name: string, stream: HostedStream): Promise<void> {
-    const removing = this.#dropNow(name, stream).finally(() => this.#removing.delete(name));
+    const drop = (): Promise<void> => this.#dropNow(name, stream);
+    const removing = this.#closed.finish(name, 'deleted', drop(), drop).finally(() => this.#removing.delete(name));
     this.#removing.set(
       name,
       removing.catch(() => undefined),
     );
-    await storedOrUnknown(removing);
+    await removing;
   }
 
   async #dropNow(name: string, stream: HostedStream): Promise<void> {
-    await stream.stop(new ClusterError('not-found', `stream ${name} was removed`));
-    stream.forget();
-    await this.#parts.logs.remove(logName(name));
+    // A full disk refuses the last write of the log, which nobody needs now, and it has room only when the files are gone.
+    await Promise.allSettled([stream.stop(new ClusterError('not-found', `stream ${name} was removed`))]);
+    try {
+      stream.forget();
+    } finally {
+      await this.#parts.logs.remove(logName(name));
+    }
     await this.#parts.store.stored();
   }
 

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { concernsOf } from '../../../../src/host/concerns.js';
+import { soundDisk } from '../../../../src/io/storage/sim/sim-disk.js';
 import type { StreamDefinition } from '../../../../src/state/streams/api.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 
@@ -32,5 +33,29 @@ describe('a stream that is changed while its node cannot open files', () => {
         if (afterMs === 0) assert.match(JSON.stringify(during), /cannot be opened/);
       });
     }
+  }
+});
+
+describe('a stream that is removed', () => {
+  for (const [title, fault, filesDuring] of [
+    ['gives its room back at once on a full disk', { totalBytes: 0 }, false],
+    ['loses its files later if the node cannot open any', { lacksOpenFiles: true }, true],
+  ] as const) {
+    it(`${title}, and its records do not come back`, async () => {
+      const cluster = new SimCluster(1, ['a']);
+      await cluster.startAll({ data: 'data' });
+      const [{ streams }, { faults, names }] = [cluster.node('a'), cluster.disk('a')];
+      const hasFiles = (): boolean => names.filePaths.some((path) => path.includes('gone'));
+      const append = async (): Promise<number> => (await (await streams.define('gone')).append(1)).sequence;
+      await cluster.settle(append());
+      Object.assign(faults, fault);
+      await cluster.settle(Promise.allSettled([streams.remove('gone')]));
+      assert.equal(hasFiles(), filesDuring);
+      Object.assign(faults, soundDisk(), { lacksOpenFiles: false });
+      if (filesDuring) await assert.rejects(cluster.settle(append()), { code: 'disk-failed' });
+      await cluster.pass(15_000);
+      assert.deepEqual([hasFiles(), concernsOf(cluster.node('a')).list()], [false, []]);
+      assert.equal(await cluster.settle(append()), 1);
+    });
   }
 });
