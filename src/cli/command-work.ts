@@ -3,6 +3,7 @@ import { readVariable } from '../config/settings.js';
 import { addressToText, findAddress } from '../core/address.js';
 import { ClusterError } from '../core/errors.js';
 import { toJson } from '../core/plain-json.js';
+import { every } from '../core/time/every.js';
 import { sleep } from '../core/time/waiting.js';
 import type { AskOptions, GuestWork, NodeWork, Work } from '../host/commands/command.js';
 import type { GuestNode } from '../host/commands/guest-node.js';
@@ -69,10 +70,13 @@ export function createWork({ terminal, connect }: CommandContext, flags: CommonF
       // An interrupt closes the link, which ends a call that still waits.
       const leave = (): void => void guest.stop();
       terminal.signal.addEventListener('abort', leave, { once: true });
+      // A login has no link that keeps the process alive between two requests.
+      const release = every(holdProcess(new NodeClock()), 60_000, () => undefined);
       try {
         if (terminal.signal.aborted) leave();
         await run(withGuest(work, guest));
       } finally {
+        release();
         terminal.signal.removeEventListener('abort', leave);
         await guest.stop();
       }

@@ -5,7 +5,7 @@ import { createProgram } from '../../../src/cli/commands.js';
 import { type ClusterNode, createMqttBroker } from '../../../src/index.js';
 import mqtt from 'mqtt';
 import { KeptTerminal } from '../../cli/cli-fixture.js';
-import { eventually } from '../process-fixture.js';
+import { eventually, Programs } from '../process-fixture.js';
 import { Client, Consoles, key } from './console-fixture.js';
 
 const clusterKey = 'the key that only nodes have';
@@ -223,6 +223,17 @@ describe('logins of people and scripts', function suite() {
     assert.doesNotMatch(await client.as('viewer').text('tokens'), /root/);
     assert.equal(await client.as('viewer').status('tokens/revoke', { id: limited.id }), 404);
     await client.as('root').text('tokens/revoke', { id: (await create('viewer')).id });
+  });
+
+  it('keeps the process of a command that waits between two requests', async () => {
+    const programs = new Programs();
+    try {
+      const top = programs.runCommand('top', ['top', '--once'], { ...withToken((await create('root')).token) });
+      assert.equal(await top.exit(90_000), 0);
+      await top.until(/members of/);
+    } finally {
+      await programs.stop();
+    }
   });
 
   it('refuses a token that has expired', async () => {
