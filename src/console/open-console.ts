@@ -108,9 +108,7 @@ export async function openConsole(node: ClusterNode, options: ConsoleSettings): 
       if (options.tls !== undefined) paceHandshakes(server, clock);
       paceRequests(server, clock, pipelinedMax);
       port.watch(server, connectionsMax + socketsMax);
-      const faults = new FaultLog(clock, node.parts.logger);
-      refuseLastFiles(server, 'operators', { counter: countAcceptFailures(node.parts.metrics), faults });
-      return server;
+      return withFileReserve(server, node);
     },
     stop: () => {
       unlisten();
@@ -121,6 +119,11 @@ export async function openConsole(node: ClusterNode, options: ConsoleSettings): 
       sockets.stop();
     },
   };
+}
+
+function withFileReserve(server: Server, { parts: { clock, logger, metrics } }: ClusterNode): Server {
+  refuseLastFiles(server, 'operators', { counter: countAcceptFailures(metrics), faults: new FaultLog(clock, logger) });
+  return server;
 }
 
 async function loadPage(): Promise<ReadonlyMap<string, PageFile>> {
