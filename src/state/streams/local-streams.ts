@@ -21,7 +21,7 @@ import {
 import { ClosedStreams } from './opening/closed-streams.js';
 import { LostDefinitions } from './opening/lost-definitions.js';
 import { openStream } from './opening/open-stream.js';
-import { findRow, type StoredStream, writeRow } from './opening/stream-rows.js';
+import { findRow, heldTable, type StoredStream, writeRow } from './opening/stream-rows.js';
 import { LogSource } from './reading/log-source.js';
 import type { StartPoint } from './reading/start-point.js';
 import { reportMissingFiles } from './report-drops.js';
@@ -84,6 +84,8 @@ export class LocalStreams implements StreamHost {
 
   /** Opens the streams that lived here before. */
   async start(): Promise<void> {
+    const held = this.#parts.store.table(heldTable);
+    await this.#closed.resume((name) => this.#rows.has(name) || held.has(name));
     await Promise.all(Array.from(this.#rows.entries(), ([name]) => this.#openAgain(name)));
     this.#metrics.start();
   }
@@ -332,24 +334,17 @@ export class LocalStreams implements StreamHost {
   }
 
   async #drop(name: string, stream: HostedStream): Promise<void> {
-    const drop = (): Promise<void> => this.#dropNow(name, stream);
-    const removing = this.#closed.finish(name, 'deleted', drop(), drop).finally(() => this.#removing.delete(name));
+    const end = async (): Promise<void> => {
+      // A full disk refuses the last write of the log, which nobody needs now.
+      await Promise.allSettled([stream.stop(new ClusterError('not-found', `stream ${name} was removed`))]);
+      stream.forget();
+    };
+    const removing = this.#closed.delete(name, end).finally(() => this.#removing.delete(name));
     this.#removing.set(
       name,
       removing.catch(() => undefined),
     );
     await removing;
-  }
-
-  async #dropNow(name: string, stream: HostedStream): Promise<void> {
-    // A full disk refuses the last write of the log, which nobody needs now, and it has room only when the files are gone.
-    await Promise.allSettled([stream.stop(new ClusterError('not-found', `stream ${name} was removed`))]);
-    try {
-      stream.forget();
-    } finally {
-      await this.#parts.logs.remove(logName(name));
-    }
-    await this.#parts.store.stored();
   }
 
   async append(name: string, records: readonly NewRecord[], beatOf?: string): Promise<readonly AppendResult[]> {

@@ -27,7 +27,8 @@ import type {
   StreamFacts,
   StreamIdentity,
 } from './copy-peer.js';
-import { bytesToHeldRow, type HeldRow, heldTable } from './held-stream.js';
+import { heldTable } from '../opening/stream-rows.js';
+import { bytesToHeldRow, type HeldRow } from './held-stream.js';
 import { InheritedCopies } from './inherited-copies.js';
 import { StreamHolder } from './stream-holder.js';
 import { StrictEntry } from './strict-entry.js';
@@ -120,6 +121,8 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
       try {
         await held.save({}, await release());
       } catch (error) {
+        // The store has swapped the rows, and writes them with its next change. That is the takeover, which reports the disk.
+        if (this.#parts.store.table(heldTable).has(facts.stream)) return;
         this.#holders.delete(facts.stream);
         throw error;
       }

@@ -6,6 +6,7 @@ import type { StateChange } from '../../../io/storage/state-store.js';
 import type { StreamDefinition } from '../api.js';
 import { logName, toLogOptions } from '../definition.js';
 import { isKeptAlike, toEarlier } from '../keeping.js';
+import { heldTable } from '../opening/stream-rows.js';
 import { isBefore, type StreamPlace } from '../stream-directory.js';
 import { StreamHome } from '../stream-home.js';
 import { readStreamState } from './confirmed-state.js';
@@ -13,9 +14,6 @@ import type { CopyParts } from './copy-context.js';
 import type { CopyUpdate, StatusRequest, StreamFacts } from './copy-peer.js';
 import { createPlaceholder } from './damage.js';
 import { type Repair, Repairs, repairsLogName } from './repairs.js';
-
-/** The table with a `HeldRow` for each stream; see docs/reference/formats.md. */
-export const heldTable = 'stream copies';
 
 /** So much free space is room for a stream of any size. */
 const regainedBytes = 0x4000_0000;

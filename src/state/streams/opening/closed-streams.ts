@@ -1,9 +1,11 @@
 import { after, type CancelTimer } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
+import type { StateTable } from '../../../io/storage/state-store.js';
+import { logName } from '../definition.js';
 import { storedOrUnknown } from '../stored-or-unknown.js';
 import type { LocalStreamsParts } from '../stream-context.js';
 
-type ClosedStreamsParts = Pick<LocalStreamsParts, 'clock' | 'concerns' | 'logger'>;
+type ClosedStreamsParts = Pick<LocalStreamsParts, 'clock' | 'concerns' | 'logger' | 'logs' | 'store'>;
 
 /** What is to become of the files of a closed stream. */
 type Goal = 'opened' | 'deleted';
@@ -20,10 +22,43 @@ const retryMs = 2000;
 export class ClosedStreams {
   readonly #parts: ClosedStreamsParts;
   readonly #waiting = new Map<string, Waiting>();
+  /** The names of removed streams that may still have files. */
+  readonly #removals: StateTable;
   #isStopped = false;
 
   constructor(parts: ClosedStreamsParts) {
     this.#parts = parts;
+    this.#removals = parts.store.table('stream removals');
+  }
+
+  /** Deletes the files of a removed stream, after `end` has closed it and forgotten its state. */
+  delete(name: string, end?: () => Promise<void>): Promise<void> {
+    const { logs, store, logger } = this.#parts;
+    try {
+      this.#removals.put(name, new Uint8Array(0));
+    } catch (error) {
+      logger.debug('the removal of a stream would not go on after a restart', { stream: name, error });
+    }
+    const run = async (): Promise<void> => {
+      try {
+        await end?.();
+      } finally {
+        // A full disk has room only when the files are gone.
+        await logs.remove(logName(name));
+      }
+      this.#removals.delete(name);
+      await store.stored();
+    };
+    return this.finish(name, 'deleted', run(), run);
+  }
+
+  /** Goes on with the removals of the last run. A damaged store may have lost that a new stream has the name. */
+  async resume(isUsed: (name: string) => boolean): Promise<void> {
+    const isIntact = this.#parts.store.damageId === undefined;
+    const resume = async (name: string): Promise<void> =>
+      isIntact && !isUsed(name) ? this.delete(name) : this.#removals.delete(name);
+    // A deletion that fails is reported and tried again.
+    await Promise.allSettled(Array.from(this.#removals.entries(), ([name]) => name).map(resume));
   }
 
   /** Settles like the first try. If that fails, it is reported, and `again` is called until it resolves. */

@@ -2,6 +2,9 @@ import { bytesToText, textToBytes } from '../../../core/text.js';
 import type { StateTable } from '../../../io/storage/state-store.js';
 import type { StreamDefinition } from '../api.js';
 
+/** The table with a `HeldRow` for each stream with copies; see docs/reference/formats.md. */
+export const heldTable = 'stream copies';
+
 /** What is stored of a stream without copies that lives here. */
 export interface StoredStream {
   readonly definition: StreamDefinition;

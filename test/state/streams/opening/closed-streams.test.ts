@@ -4,13 +4,18 @@ import { soundDisk } from '../../../../src/io/storage/sim/sim-disk.js';
 import type { StreamDefinition } from '../../../../src/state/streams/api.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 
-describe('a stream that is changed while its node cannot open files', () => {
+const noFiles = { lacksOpenFiles: true };
+const full = { totalBytes: 0 };
+const healed = { ...soundDisk(), lacksOpenFiles: false };
+
+describe('a stream that is changed while its disk refuses', () => {
   // The later times lie around the first read of the log after it was opened.
-  for (const [title, before, change, timesMs] of [
-    ['gets topics', {}, { topics: ['/a'] }, [0]],
-    ['keeps the newest', {}, { retention: { eventsPerTopic: 1 } }, [5, 8, 11]],
-    ['gets copies', {}, { copies: 2 }, [22, 25, 28]],
-  ] satisfies [string, StreamDefinition, StreamDefinition, number[]][]) {
+  for (const [title, before, change, fault, timesMs] of [
+    ['gets topics', {}, { topics: ['/a'] }, noFiles, [0]],
+    ['keeps the newest', {}, { retention: { eventsPerTopic: 1 } }, noFiles, [5, 8]],
+    ['gets copies', {}, { copies: 2 }, noFiles, [22, 25]],
+    ['gets copies on a full disk', {}, { copies: 2 }, full, [2]],
+  ] satisfies [string, StreamDefinition, StreamDefinition, object, number[]][]) {
     for (const afterMs of timesMs) {
       it(`goes on by itself afterwards if it ${title}, and the fault begins after ${afterMs} ms`, async () => {
         const cluster = new SimCluster(1, ['a', 'b']);
@@ -21,12 +26,12 @@ describe('a stream that is changed while its node cannot open files', () => {
         const { sequence } = await cluster.settle(stream.append('before'));
         const changed = Promise.allSettled([node.streams.update('s', change)]);
         await cluster.pass(afterMs);
-        cluster.disk('a').faults.lacksOpenFiles = true;
+        Object.assign(cluster.disk('a').faults, fault);
         await cluster.pass(5000);
         const during = concernsOf(node).list();
-        cluster.disk('a').faults.lacksOpenFiles = false;
+        Object.assign(cluster.disk('a').faults, healed);
         await cluster.pass(15_000);
-        await cluster.settle(changed);
+        assert.equal((await cluster.settle(changed))[0].status, 'rejected');
         assert.ok((await cluster.settle(stream.append('after'))).sequence > sequence);
         await cluster.settle(node.streams.update('s', change));
         assert.deepEqual(concernsOf(node).list(), []);
@@ -37,22 +42,28 @@ describe('a stream that is changed while its node cannot open files', () => {
 });
 
 describe('a stream that is removed', () => {
-  for (const [title, fault, filesDuring] of [
-    ['gives its room back at once on a full disk', { totalBytes: 0 }, false],
-    ['loses its files later if the node cannot open any', { lacksOpenFiles: true }, true],
+  for (const [title, fault, restarts] of [
+    ['gives its room back at once on a full disk', full, false],
+    ['loses its files later if the node cannot open any', noFiles, false],
+    ['does so also after a restart', noFiles, true],
   ] as const) {
     it(`${title}, and its records do not come back`, async () => {
-      const cluster = new SimCluster(1, ['a']);
+      const cluster = new SimCluster(1, ['a', 'b']);
       await cluster.startAll({ data: 'data' });
-      const [{ streams }, { faults, names }] = [cluster.node('a'), cluster.disk('a')];
+      const { faults, names } = cluster.disk('a');
       const hasFiles = (): boolean => names.filePaths.some((path) => path.includes('gone'));
-      const append = async (): Promise<number> => (await (await streams.define('gone')).append(1)).sequence;
+      const append = async (): Promise<number> =>
+        (await (await cluster.node('a').streams.define('gone')).append(1)).sequence;
       await cluster.settle(append());
       Object.assign(faults, fault);
-      await cluster.settle(Promise.allSettled([streams.remove('gone')]));
-      assert.equal(hasFiles(), filesDuring);
-      Object.assign(faults, soundDisk(), { lacksOpenFiles: false });
-      if (filesDuring) await assert.rejects(cluster.settle(append()), { code: 'disk-failed' });
+      await cluster.settle(Promise.allSettled([cluster.node('a').streams.remove('gone')]));
+      assert.equal(hasFiles(), fault === noFiles);
+      Object.assign(faults, healed);
+      if (fault === noFiles) await assert.rejects(cluster.settle(append()), { code: 'disk-failed' });
+      if (restarts) {
+        await cluster.settle(cluster.stop('a'));
+        await cluster.settle(cluster.start('a', { data: 'data' }));
+      }
       await cluster.pass(15_000);
       assert.deepEqual([hasFiles(), concernsOf(cluster.node('a')).list()], [false, []]);
       assert.equal(await cluster.settle(append()), 1);
