@@ -137,7 +137,8 @@ export class RoleConcerns {
         this.#describeJoining(ahead),
       );
     } else if (awaited.length > 0) {
-      const away = awaited.filter((node) => !context.view.present.has(node));
+      const running = context.outsiders?.endsOf(0, context.now);
+      const away = awaited.filter((node) => !context.view.present.has(node) && running?.has(node) !== true);
       this.#raiseStopped(
         `The strict keys of ${slots} slots have stopped, because their holders have restarted, and node ${awaited.join(' and ')} may have newer records.`,
         away.length > 0 ? describeStarting(away) : this.#describeJoining(awaited),

@@ -395,7 +395,7 @@ export class RoleHome implements PlacedRole {
         this.#calls.resume(slot);
       },
       drain: (slot) => this.#calls.drain(slot),
-      flush: (slot) => this.#callbacks.role.flush?.(slot),
+      flush: (slot) => this.#calls.flush(slot),
       resume: (slot) => this.#calls.resume(slot),
       changed: (slot, key) => {
         this.#hasChanges ||= slot.ownership !== undefined;

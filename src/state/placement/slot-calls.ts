@@ -177,6 +177,12 @@ export class SlotCalls {
     else changes.add(slot, call.key, change, done);
   }
 
+  /** Writes what the module and this node still hold back of a slot. */
+  flush(slot: number): void {
+    this.#parts.role().flush?.(slot);
+    this.#parts.changes.flush(slot);
+  }
+
   #ended(slot: number): void {
     const count = (this.#running[slot] ?? 1) - 1;
     this.#running[slot] = count;
@@ -185,8 +191,7 @@ export class SlotCalls {
 
   #checkDrained(slot: number): void {
     if (!this.#draining.has(slot) || this.#running[slot] !== 0) return;
-    this.#parts.role().flush?.(slot);
-    this.#parts.changes.flush(slot);
+    this.flush(slot);
     this.#parts.machine.drained(slot, this.#parts.clock.now());
   }
 }

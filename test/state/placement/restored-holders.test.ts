@@ -33,6 +33,19 @@ async function killAndRestore(...restored: readonly string[]): Promise<void> {
   for (const [name, backup] of backups) nodes.cluster.disk(name).restore(backup);
 }
 
+/** The holders are a and c. The first is restored, and the second runs without the role. */
+async function restoreOneOfTwo(): Promise<void> {
+  await begin(three);
+  nodes.kill('b');
+  await nodes.cluster.pass(5000);
+  const backup = nodes.cluster.disk('a').backUp();
+  await nodes.call('a', 'k', 'two');
+  for (const name of ['a', 'c']) nodes.kill(name);
+  nodes.cluster.disk('a').restore(backup);
+  await start(['c'], false);
+  await start(['a', 'b']);
+}
+
 function concerns(): string {
   return JSON.stringify([...nodes.roles.keys()].flatMap((name) => concernsOf(nodes.cluster.node(name)).list()));
 }
@@ -73,16 +86,24 @@ describe('strict keys whose holders have all restarted', () => {
   });
 
   it('wait for a second holder that runs when one of three nodes was restored @slow', async () => {
-    await begin(three);
-    nodes.kill('b');
-    await nodes.cluster.pass(5000);
-    const backup = nodes.cluster.disk('a').backUp();
-    await nodes.call('a', 'k', 'two');
-    for (const name of ['a', 'c']) nodes.kill(name);
-    nodes.cluster.disk('a').restore(backup);
-    await start(['c'], false);
-    await start(['a', 'b']);
+    await restoreOneOfTwo();
     await assertWaitsForLast();
+  });
+
+  it('wait on while that holder restarts to define them @slow', async () => {
+    await restoreOneOfTwo();
+    await nodes.cluster.pass(13_000);
+    assert.match(concerns(), /Let c define/);
+    await nodes.stop('c');
+    await assertWaitsForLast();
+  });
+
+  it('go on when the records of that holder are given up, and say so @slow', async () => {
+    await restoreOneOfTwo();
+    await nodes.cluster.pass(13_000);
+    await nodes.cluster.settle(nodes.cluster.node('a').registry.put('/placement/words/lost', 'c'));
+    assert.equal(await nodes.call('a', 'k', 'three', patient), 'one three');
+    assert.match(concerns(), /Node c is declared lost/);
   });
 
   it('go on with the first two of three nodes that stopped in turn @slow', async () => {

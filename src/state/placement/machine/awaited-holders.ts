@@ -1,19 +1,19 @@
 import { findAhead } from './outsiders.js';
 import type { RoleContext } from './role-context.js';
 import type { Source } from './slot-sources.js';
-import type { Question } from './slot-state.js';
+import type { Question, SlotState } from './slot-state.js';
 import { isHolder } from './strict-ledger.js';
 
 /**
  * The listed holders that may have more confirmed changes of a strict slot than those that have answered. A disk does not show that it was
  * restored, so holders that have restarted are compared with every holder that runs, and one of three does not go on alone.
  *
- * One of two does, or three nodes that stopped in turn would need exactly the last two. That is safe among voters: a restored one is empty,
- * so the registry has no majority while the other holder is away.
+ * One of two does, or three nodes that stopped in turn would need exactly the last two. That is safe among three voters: a restored one must be
+ * emptied, so the registry has no majority while the other holder is away.
  */
 export function findAwaitedHolders(
   { self, view, peers, outsiders, now }: RoleContext,
-  slot: number,
+  slot: SlotState,
   { entry, joined, promises }: Question,
   all: readonly Source[],
 ): readonly string[] {
@@ -30,8 +30,9 @@ export function findAwaitedHolders(
   const unseen = holders.filter((node) => node !== self && !isSeen(node));
   if (unseen.length === 0) return [];
   // A holder may be back with a program that never joins the role.
-  const outside = outsiders.endsOf(slot, now);
-  const ahead = findAhead(outside, shown);
+  const outside = outsiders.endsOf(slot.index, now);
+  for (const [node, end] of outside) if (end !== undefined) (slot.outsideEnds ??= new Map()).set(node, end);
+  const ahead = findAhead(new Map([...(slot.outsideEnds ?? []), ...outside]), shown);
   const isOutnumbered = 2 * shown.length < holders.length;
-  return unseen.filter((node) => (outside.has(node) ? ahead.includes(node) : isOutnumbered || hasRole(node)));
+  return unseen.filter((node) => ahead.includes(node) || (!outside.has(node) && (isOutnumbered || hasRole(node))));
 }

@@ -1,4 +1,5 @@
 import type { MonotonicMs } from '../../../core/clock.js';
+import type { SlotEnd } from '../folder-contract.js';
 import type { History } from './history.js';
 import type { OutsideEnds } from './outsiders.js';
 import type { PackedRecord } from './record-memory.js';
@@ -35,6 +36,8 @@ export class SlotState {
   partialAt: MonotonicMs | undefined;
   /** The holders that the last question of this node lacked; see `findAwaitedHolders`. */
   awaited: readonly string[] | undefined;
+  /** How far members without the role have said that they are. It outlasts the restart with which such a node joins the role. */
+  outsideEnds: Map<string, SlotEnd> | undefined;
 
   constructor(index: number) {
     this.index = index;

@@ -279,7 +279,7 @@ export class Takeovers {
   #choose(slot: SlotState, question: Question): readonly Source[] {
     const { ledger } = this.#context;
     const all = this.#sourcesOf(slot, question);
-    const awaited = findAwaitedHolders(this.#context, slot.index, question, all);
+    const awaited = findAwaitedHolders(this.#context, slot, question, all);
     slot.awaited = awaited.length > 0 ? awaited : undefined;
     if (ledger === undefined) return chooseSources(all);
     if (this.#lacksHolders(slot) || awaited.some((node) => !ledger.isLost(node))) return [];
@@ -358,7 +358,7 @@ export class Takeovers {
     for (const { done } of slot.carried.splice(0)) ownership.waiting.push({ number: slot.contents.number, done });
     slot.ownership = ownership;
     if (slot.awaited !== undefined) effects.gaveUp?.(slot.awaited);
-    slot.awaited = undefined;
+    slot.awaited = slot.outsideEnds = undefined;
     effects.count('taken-over');
     if (isPartial) effects.count('partial');
     this.#started(slot, ownership);
