@@ -44,6 +44,21 @@ describe('the holds of another broker', () => {
     assert.deepEqual(findStopped(150, 600_000), ['ann', 'bob']);
   });
 
+  it('let the broker rest again after a short heap that held nothing back', () => {
+    let state = 'full';
+    const held = new HeldTopics({
+      clock: { now: () => 0 },
+      users: { usage: { findQueueState: () => state } },
+      isCrowded: () => false,
+      slots: () => [],
+    } as unknown as HeldTopicsDeps);
+    held.review();
+    assert.equal(held.isIdle, false);
+    state = 'light';
+    held.review();
+    assert.equal(held.isIdle, true);
+  });
+
   it('stop no other tenant, however many sessions have heavy queues', () => {
     const clock = { now: () => 0 } as HeldTopicsDeps['clock'];
     const usage = new Usage({ clock, readHeap: () => ({ liveBytes: 0, limitBytes: 1000 }) });

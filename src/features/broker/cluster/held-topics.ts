@@ -76,7 +76,7 @@ export class HeldTopics {
     const isCrowded = this.#deps.isCrowded();
     const state = users?.usage.findQueueState() ?? 'light';
     const isShort = state !== 'light';
-    if (!isCrowded && !isShort && this.#own === noHold && this.#holds.size === 0) return;
+    if (!isCrowded && !isShort && this.isIdle) return;
     const nowMs = clock.now();
     const isSame = isCrowded === this.#own.isCrowded && state === this.#state;
     if (isSame && nowMs < this.#renewAtMs) return;
