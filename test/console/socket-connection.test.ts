@@ -65,7 +65,7 @@ function open(unread = new UnreadBytes(Infinity)) {
     longMessages: new LongMessages(clock),
     firstMessages: new TurnBudget(clock, 100_000),
     streamItems: new TurnBudget(clock, 65_536),
-    pause: async () => undefined,
+    expansions: new TurnBudget(clock, 9),
     audit: { record: () => undefined },
     dropped: { add: () => undefined },
     guard: { findCaller, checkSource: () => undefined, follow: () => () => undefined },
@@ -97,6 +97,18 @@ async function subscribed(unread?: UnreadBytes) {
 const longMessage = { type: 'publish', id: 2, topic: '/b/long', value: 'x'.repeat(70_000) };
 
 describe('the connection of a WebSocket client', () => {
+  it('begins a subscription with many alternatives before the next publish of its client', async () => {
+    const { say, sent, socket } = await subscribed();
+    const messages = ['b', 'c'].flatMap((name, at) => [
+      { type: 'subscribe', id: 10 + at, topic: `/${name}/1,2,3/1,2,3` },
+      { type: 'publish', id: 20 + at, topic: `/${name}/1/1`, value: 1 },
+    ]);
+    const said = say(...messages);
+    equal(socket.isPaused, true, 'the second one waits for a later turn');
+    await said;
+    deepEqual([sent.filter(({ type }) => type === 'event').length, socket.isPaused], [2, false]);
+  });
+
   it('refuses requests while the open ones of its user are too large', async () => {
     const { bus, say, sent } = await subscribed();
     bus.respond('/silent', () => new Promise(() => undefined));

@@ -15,7 +15,7 @@ import type { ConsoleRequest } from '../http-message.js';
 import { type LongMessages, shortMessageBytesMax } from './long-messages.js';
 import { SocketFrame } from './socket-frame.js';
 import { SocketOutbox, type SocketText } from './socket-outbox.js';
-import { type SessionParts, SocketSession } from './socket-session.js';
+import { countExpansions, type SessionParts, SocketSession } from './socket-session.js';
 import { heapCosts } from '../../cluster/access/machine/quotas.js';
 import type { Holding, Usage } from '../../cluster/access/usage.js';
 import { SlowReader, type UnreadBytes } from '../../io/transport/unread-bytes.js';
@@ -35,7 +35,7 @@ export interface ClientSocket {
 /** What all connections share. */
 export interface ConnectionParts extends Pick<
   SessionParts,
-  'node' | 'operations' | 'audit' | 'dropped' | 'streamItems' | 'pause'
+  'node' | 'operations' | 'audit' | 'dropped' | 'streamItems'
 > {
   readonly clock: Clock;
   readonly logger: Logger;
@@ -44,6 +44,8 @@ export interface ConnectionParts extends Pick<
   readonly longMessages: LongMessages;
   /** Counts the bytes of messages before a login, of which hundreds can arrive in one turn. */
   readonly firstMessages: TurnBudget;
+  /** Counts the patterns that alternatives make. Hundreds of short subscriptions can arrive in one turn, each with its cancellation. */
+  readonly expansions: TurnBudget;
   readonly guard: Pick<RequestGuard, 'findCaller' | 'checkSource' | 'follow'>;
 }
 
@@ -82,7 +84,7 @@ export class SocketConnection {
   #queuedCount = 0;
   #silentTicks = 0;
   #wasFull = false;
-  /** A long message, and those that came behind it. The socket is not read meanwhile. */
+  /** A long or costly message, and those that came behind it. The socket is not read meanwhile. */
   #waitingCount = 0;
   #isClosed = false;
   /** Nothing reaches the client any more. */
@@ -124,17 +126,15 @@ export class SocketConnection {
     if (this.#phase === 'ended') return;
     try {
       if (this.#caller !== undefined && (this.#waitingCount > 0 || bytes.length > shortMessageBytesMax)) {
-        this.#parts.longMessages.add(this.#caller.name, bytes.length, this.#takeLater(bytes));
-        this.#waitingCount += 1;
-        this.#socket.pause();
-        return;
+        return this.#putOff(this.#caller, bytes);
       }
       const text = bytesToText(bytes);
       if (this.#session === undefined && text.length > helloLengthMax) {
         throw new ClusterError('too-large', `the first message has more than ${helloLengthMax} characters`);
       }
       const frame = finishNow(SocketFrame.read(text));
-      if (this.#session !== undefined) this.#session.take(frame);
+      if (this.#caller !== undefined && !this.#fitsTurn(frame)) this.#putOff(this.#caller, bytes);
+      else if (this.#session !== undefined) this.#session.take(frame);
       else if (frame.type === 'hello' && this.#phase === 'new') {
         this.#phase = 'greeted';
         this.#request = withCredentials(this.#request, frame);
@@ -143,6 +143,17 @@ export class SocketConnection {
     } catch (error) {
       this.end(error);
     }
+  }
+
+  #fitsTurn(frame: SocketFrame): boolean {
+    const count = countExpansions(frame);
+    return count === 0 || this.#parts.expansions.take(count);
+  }
+
+  #putOff({ name }: Caller, bytes: Uint8Array): void {
+    this.#parts.longMessages.add(name, bytes.length, this.#takeLater(bytes));
+    this.#waitingCount += 1;
+    this.#socket.pause();
   }
 
   onPong(): void {

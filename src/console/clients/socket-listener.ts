@@ -7,7 +7,7 @@ import type { Gauge, Metrics } from '../../io/metrics/api.js';
 import { refusal } from '../error-answer.js';
 import { toRequest } from '../http-listener.js';
 import { type ConsoleRequest, type PlainAnswer, readHeader } from '../http-message.js';
-import { createSharedYield } from '../../core/time/turns.js';
+import { patternsMax } from '../../cluster/access/pattern-size.js';
 import { TurnBudget } from '../../core/time/turn-budget.js';
 import { LongMessages } from './long-messages.js';
 import { type ConnectionParts, SocketConnection } from './socket-connection.js';
@@ -20,7 +20,7 @@ import type { ConsolePort } from '../access/console-port.js';
 /** What the listener is made from. */
 export interface SocketParts extends Omit<
   ConnectionParts,
-  'dropped' | 'longMessages' | 'firstMessages' | 'streamItems' | 'pause'
+  'dropped' | 'longMessages' | 'firstMessages' | 'streamItems' | 'expansions'
 > {
   readonly metrics: Metrics;
   readonly port: Pick<ConsolePort, 'findClient'>;
@@ -54,7 +54,7 @@ export class SocketListener {
     this.#parts = {
       ...parts,
       longMessages: new LongMessages(parts.clock),
-      pause: createSharedYield(parts.clock),
+      expansions: new TurnBudget(parts.clock, patternsMax),
       firstMessages: new TurnBudget(parts.clock, 100_000),
       streamItems: new TurnBudget(parts.clock, 65_536),
       dropped: metrics.counter('scalebus_http_socket_dropped_total', 'Events that slow WebSocket clients have missed'),

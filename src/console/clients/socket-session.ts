@@ -24,8 +24,6 @@ export interface SessionParts extends OperationCallParts {
   readonly audit: Pick<AuditLog, 'record'>;
   readonly dropped: Counter;
   readonly from: string;
-  /** Spreads the expansion of patterns over turns, for all connections. */
-  readonly pause: () => Promise<void>;
   /** What the connection costs its user. */
   readonly holding: Holding;
   /** The user, as the last check of the login has found it. */
@@ -197,7 +195,7 @@ export class SocketSession {
   async #subscribe(frame: SocketFrame, { end }: Operation): Promise<void> {
     const { id } = frame;
     const patterns = frame.texts('topic');
-    const { holding, caller, pause } = this.#parts;
+    const { holding, caller } = this.#parts;
     const count = patterns.length > patternsMax ? patterns.length : countPatterns(patterns);
     if (this.#patterns + count > patternsMax) throw tooMany(`${patternsMax} patterns`);
     const bytes = weighPatterns(patterns);
@@ -208,9 +206,6 @@ export class SocketSession {
       this.#patterns -= count;
       holding.add('filters', -count, -bytes);
     });
-    // Hundreds of short messages can arrive in one turn, each with its cancellation.
-    if (count > patterns.length * promptAlternativesMax) await pause();
-    if (end.cancelled) return;
     for (const pattern of patterns) caller().principal.requirePattern(pattern);
     const subscription = this.#bus.subscribe(patterns, (event) => this.#deliver(id, event, end), {
       onGap: () => this.#miss(id, undefined),
@@ -266,6 +261,19 @@ export class SocketSession {
     if (this.#gaps.size === 0) return;
     for (const [id, count] of this.#gaps) this.#parts.send({ type: 'gap', id, count });
     this.#gaps.clear();
+  }
+}
+
+/** The patterns of a subscription with many alternatives; 0 for any other message. */
+export function countExpansions(frame: SocketFrame): number {
+  if (frame.type !== 'subscribe') return 0;
+  try {
+    const patterns = frame.texts('topic');
+    const count = patterns.length > patternsMax ? 0 : countPatterns(patterns);
+    return count > patterns.length * promptAlternativesMax ? count : 0;
+  } catch {
+    // The session answers with this error.
+    return 0;
   }
 }
 

@@ -183,7 +183,6 @@ describe('the administrators of tenants', () => {
     const caller = new Caller({ name: user, account: user }, node.parts.access);
     const sent: string[] = [];
     const session = new SocketSession({
-      pause: async () => undefined,
       node,
       clock: node.parts.clock,
       operations: (await loadOperations()).filter((entry) => entry.kind === 'operation'),
