@@ -1,9 +1,11 @@
 import type { Clock } from '../../core/clock.js';
-import { ClusterError } from '../../core/errors.js';
+import { ClusterError, readField } from '../../core/errors.js';
 import { timeToText } from '../../core/date-text.js';
 import { LimitedLog } from '../../core/limited-log.js';
 import { Listeners } from '../../core/listeners.js';
 import type { Logger } from '../../core/logger.js';
+import { findTenant } from '../../core/tenant-names.js';
+import type { Concerns } from '../../host/concerns.js';
 import { copyText } from '../../core/text.js';
 import { KeyLimit } from '../../core/time/rate-limit.js';
 import type { RuleOutcome, RuleTrace } from './api/rule-state.js';
@@ -11,12 +13,19 @@ import type { RuleCounters, RuleMessage } from './api.js';
 import { createRuleCounters } from './rule-counters.js';
 import { toHeapBytes } from '../../core/heap-bytes.js';
 import type { TenantShare } from './share/tenant-share.js';
+import { remedies } from './state/state-room.js';
 
 /** A failure with its wall-clock time. */
 export interface RuleFailure {
   readonly timeMs: number;
   readonly message: string;
   readonly event?: { readonly topic: string; readonly value: unknown };
+}
+
+interface MonitorDeps {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly host?: { readonly concerns?: Pick<Concerns, 'raise'> };
 }
 
 const warnEveryMs = 3_600_000;
@@ -35,11 +44,12 @@ export class RuleMonitor {
   #resetClocks: { readonly keys: KeyLimit; readonly log: LimitedLog } | undefined;
   #forgottenLog: LimitedLog | undefined;
   #fullLog: LimitedLog | undefined;
+  #refusedCount = 0;
   #longWorkLog: LimitedLog | undefined;
-  readonly #deps: { readonly clock: Clock; readonly logger: Logger };
+  readonly #deps: MonitorDeps;
   readonly #share: TenantShare | undefined;
 
-  constructor(rule: string, deps: { readonly clock: Clock; readonly logger: Logger }, share?: TenantShare) {
+  constructor(rule: string, deps: MonitorDeps, share?: TenantShare) {
     this.#share = share;
     this.#rule = rule;
     this.#deps = deps;
@@ -109,13 +119,28 @@ export class RuleMonitor {
     });
   }
 
-  /** Warns that an event finds no room for its key, and makes its error. */
-  refuseLarge(key: string): ClusterError {
-    const { clock, logger } = this.#deps;
-    const text = 'has no room for large keys: send smaller values, add a node, or raise --max-old-space-size';
+  /** Tells the operator that an event finds no room. Its report is acknowledged, so nobody sends it again. Returns its error. */
+  refuse(key: string, why: string, remedy: string): ClusterError {
+    const { clock, logger, host } = this.#deps;
+    const tenant = findTenant(this.#rule);
+    this.#refusedCount += 1;
     this.#fullLog ??= new LimitedLog(logger, clock, 1);
-    this.#fullLog.warn(`a rule ${text}`, { rule: this.#rule, key });
-    return new ClusterError('overloaded', `the rule ${text}`);
+    this.#fullLog.warn(`a rule ${why}: ${remedy}`, { rule: this.#rule, key });
+    host?.concerns?.raise({
+      kind: 'lost',
+      // The many rules of a tenant must not push out other concerns.
+      subject: tenant === undefined ? `rule ${this.#rule}` : `rules of tenant ${tenant}`,
+      message: `Rule ${this.#rule} ${why}, so it left out events, and alarms may be missing. Events: ${this.#refusedCount}.`,
+      remedy,
+    });
+    return new ClusterError('overloaded', `the rule ${why}: ${remedy}`);
+  }
+
+  /** The last value of a topic was not kept. */
+  latestFailed(error: unknown, topic: string): void {
+    this.report(error);
+    if (readField(error, 'code') !== 'overloaded') return;
+    this.refuse(topic, 'has no room for latest values', this.#share === undefined ? remedies.latest : remedies.tenant);
   }
 
   /** Expressions that cannot pause have passed these steps, and go on. */

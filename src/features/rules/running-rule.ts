@@ -338,7 +338,7 @@ export class RunningRule {
     try {
       this.keyed?.takeLatest(topic, value);
     } catch (error) {
-      this.monitor.report(error);
+      this.monitor.latestFailed(error, topic);
     }
   }
 

@@ -10,6 +10,7 @@ import { actionServicesOf } from './action-services.js';
 import { createLocalHost } from './local-host.js';
 import { joinRuleCluster } from './rule-cluster.js';
 import { serveRules } from './rule-service.js';
+import { concernsOf } from '../../../host/concerns.js';
 import { perNode } from '../../../host/host-of.js';
 import { keeperOf, nodeTakersOf } from '../../../state/takers/api/keeper-of.js';
 import { toClusterName } from '../../../core/tenant-names.js';
@@ -28,7 +29,7 @@ export interface StartedRunner {
 /** What the rules of a node share, from files and resources alike. */
 interface NodeRunners {
   readonly runners: Set<RuleRunner>;
-  readonly host: Required<Omit<RuleHost, 'findRemovals' | 'notes' | 'heapLimitBytes'>>;
+  readonly host: Required<Omit<RuleHost, 'findRemovals' | 'notes' | 'concerns' | 'heapLimitBytes'>>;
 }
 
 /** Created with the first rule of a node. */
@@ -59,7 +60,13 @@ export async function startRunner(
     services: actionServicesOf(node),
     takers: nodeTakersOf(node),
     isPlain: keeperOf(node) === undefined,
-    host: { ...host, findRemovals: createFindRemovals(node, tenant), notes: historyNotesOf(node), ...ownHost },
+    host: {
+      ...host,
+      findRemovals: createFindRemovals(node, tenant),
+      notes: historyNotesOf(node),
+      concerns: concernsOf(node),
+      ...ownHost,
+    },
   };
   const runner = new RuleRunner(tenant === undefined ? deps : toTenantDeps(deps, tenant, parts.access), rules, options);
   const served = serveRules(node);

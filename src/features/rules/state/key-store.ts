@@ -1,5 +1,4 @@
 import { ByteWriter, sameBytes } from '../../../core/bytes.js';
-import { ClusterError } from '../../../core/errors.js';
 import { toLiveBytes } from '../../../core/heap-bytes.js';
 import { readKeyRecord, readRecordHead, readRecordTimes, writeKeyRecord } from '../machine/key-record.js';
 import { KeyState, valueBytesMax } from '../machine/key-state.js';
@@ -16,7 +15,7 @@ import { type IdleKey, IdleKeys } from './idle-keys.js';
 import type { OwnedSlot } from './owned-slot.js';
 import type { RuleCluster } from './rule-host.js';
 import { isStateKey, type RuleRole, type SlotChange } from './rule-role.js';
-import { decodedFactor, smallRecordBytes, type StateRoom } from './state-room.js';
+import { decodedFactor, remedies, smallRecordBytes, type StateRoom } from './state-room.js';
 
 /** What the store needs. */
 export interface KeyStoreDeps {
@@ -100,12 +99,9 @@ export class KeyStore {
     if (this.memory !== undefined) this.#makeRoom(this.memory, slot, key, nowMs);
     const known = this.find(slot, key);
     if (known !== undefined) return known;
-    const { keysMax } = this.#deps;
+    const { keysMax, monitor } = this.#deps;
     if (this.size < keysMax || this.#forgetOne(nowMs)) return new KeyState(key);
-    throw new ClusterError(
-      'overloaded',
-      `the rule has ${keysMax} keys with a timer or an alarm on this node: add a node, or raise keysMax`,
-    );
+    throw monitor.refuse(key, `has ${keysMax} keys with a timer or an alarm on this node`, remedies.keys);
   }
 
   /** Sets the timer of a key, and adds it to the next write. */
@@ -239,7 +235,12 @@ export class KeyStore {
   }
 
   #makeRoom(memory: KeyMemory, slot: OwnedSlot, key: string, nowMs: number): void {
-    memory.checkRoom(!memory.has(slot, key), () => this.#forgetOne(nowMs));
+    try {
+      memory.checkRoom(!memory.has(slot, key), () => this.#forgetOne(nowMs));
+    } catch (error) {
+      this.#deps.monitor.refuse(key, 'has no room for keys', remedies.tenant);
+      throw error;
+    }
   }
 
   #forgetOne(nowMs: number): boolean {

@@ -1,5 +1,6 @@
 import type { HistoryNotes } from '../../devices/api/history-notes.js';
 import type { Unlisten } from '../../../core/listeners.js';
+import type { Concerns } from '../../../host/concerns.js';
 import type { Codec } from '../../../io/codec/api.js';
 import type { Placement } from '../../../state/placement/api.js';
 import type { LocalMap } from '../../shared/api.js';
@@ -19,6 +20,8 @@ export interface RuleHost {
   readonly findRemovals?: FindRemovals;
   /** Without it no history learns of alarms. */
   readonly notes?: HistoryNotes;
+  /** Without it a full rule only logs. */
+  readonly concerns?: Pick<Concerns, 'raise'>;
 }
 
 /** For each device the wall time of its removal from the directory, if it is known as removed. */

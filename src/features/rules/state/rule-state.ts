@@ -17,6 +17,7 @@ import type { RuleJoins } from './rule-joins.js';
 import { isStateKey, outputMark, seenMark, type SlotChange } from './rule-role.js';
 import { RuleTime } from './rule-time.js';
 import { SeenIds } from './seen-ids.js';
+import { remedies } from './state-room.js';
 
 /** What the state of a rule needs. */
 export interface RuleStateDeps
@@ -238,9 +239,16 @@ export class RuleState {
     const state = this.store.open(slot, key, nowMs);
     if (hasRoom) return state;
     pacer?.open();
-    if (this.#useDryRun().needsRoom(state, event, Math.max(nowMs, state.usedMs))) throw monitor.refuseLarge(key);
-    pacer?.close();
-    return state;
+    if (!this.#useDryRun().needsRoom(state, event, Math.max(nowMs, state.usedMs))) {
+      pacer?.close();
+      return state;
+    }
+    if (state.heardMs !== undefined) {
+      // The device is not silent.
+      state.heardMs = Math.max(state.heardMs, nowMs);
+      this.store.save(slot, state);
+    }
+    throw monitor.refuse(key, 'has no room for large keys', remedies.large);
   }
 
   #useDryRun(): DryRun {

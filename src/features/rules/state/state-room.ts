@@ -12,6 +12,14 @@ export const smallRecordBytes = 2048;
 /** A decoded record can be this much larger than its bytes. */
 export const decodedFactor = 32;
 
+/** What the operator can do when a room is full. */
+export const remedies = {
+  keys: 'add a node, or raise keysMax',
+  large: 'send smaller values, add a node, or raise --max-old-space-size',
+  latest: 'send smaller values, or raise --max-old-space-size',
+  tenant: 'raise ruleMax of the tenant',
+} as const;
+
 /** A heap of unknown size limits nothing. */
 export function heapToRoom(heapLimitBytes: number = Infinity): StateRoom {
   return { decodedBytes: heapLimitBytes / 32, largeBytes: heapLimitBytes / 2 };

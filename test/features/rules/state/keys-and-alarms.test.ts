@@ -35,7 +35,10 @@ describe('the keys of a rule', () => {
     assert.match(rule.stats.lastError?.message ?? '', /raise keysMax/);
     assert.deepEqual(await rule.changes(60_000), ['timer raised', 'new raised', 'used raised']);
     assert.deepEqual([rule.stats.counters.forgotten, rule.stats.state], [1, { keys: 4, alarms: 4, pending: 0 }]);
-    assert.deepEqual(rule.warnings, ['a rule forgot its longest unused key: add a node, or raise keysMax']);
+    assert.deepEqual(rule.warnings, [
+      'a rule forgot its longest unused key: add a node, or raise keysMax',
+      'a rule has 4 keys with a timer or an alarm on this node: add a node, or raise keysMax',
+    ]);
   });
 
   it('refuse what they cannot hold, and go on', async () => {

@@ -6,6 +6,7 @@ import { clusterAlarms } from '../../../../src/features/rules/cluster/cluster-al
 import { peersContract } from '../../../../src/features/rules/cluster/peers-contract.js';
 import { SimRules, textToRules } from '../../../../src/features/rules/sim/sim-rules.js';
 import { UnconfirmedKeys } from '../../../../src/features/rules/state/unconfirmed-keys.js';
+import { Concerns, concernsOf } from '../../../../src/host/concerns.js';
 import { eachPage } from '../../../../src/host/operations/paging.js';
 import { head, LocalRule } from './local-rule.js';
 
@@ -67,6 +68,24 @@ describe('a rule with large values', () => {
     assert.deepEqual([rule.stats.counters.failed, rule.stats.counters.forgotten], [30, 1]);
   });
 
+  it('does not call a device silent whose reports find no room', async () => {
+    const rule = await LocalRule.start(`${head}alarm: { silent: 1m }`, { host });
+    rule.send('known', 1);
+    await fill(rule, note);
+    rule.send('known', note);
+    assert.ok(!(await rule.changes(59_000)).includes('known raised'));
+    assert.ok((await rule.changes(2000)).includes('known raised'));
+  });
+
+  it('has a concern with the remedy at keysMax', async () => {
+    const concerns = new Concerns({ wallMs: () => 0 });
+    const rule = await LocalRule.start(alarm, { host: { concerns }, keysMax: 48 });
+    await fill(rule, { hot: true });
+    const [{ kind, subject, message, remedy } = assert.fail('no concern')] = concerns.list();
+    assert.match(`${kind}: ${subject}: ${message} ${remedy}`, /^lost: rule r: .*Events: 2\..*raise keysMax/);
+    assert.match(rule.warnings.join(), /48 keys/);
+  });
+
   it('lets no known window grow beyond the room, and has room again after the windows', async () => {
     const rule = await LocalRule.start(`${head}window: 1m\naggregate: { l: { last: value } }\nto: /out/x`, { host });
     await fill(rule, 1);
@@ -99,6 +118,7 @@ describe('a rule with large values', () => {
     for (const key of ['k29', 'small', 'new-k59']) rule.send(key, 1);
     assert.deepEqual(await rule.pass(500), [[{ key: 'k29', note }], [1], [null]]);
     assert.match(rule.stats.lastError?.message ?? '', /latest/);
+    assert.match(rule.warnings.join(), /no room for latest values/);
   });
 
   it('opens all stored alarms with a smaller heap, and lists each once in short pages', async () => {
@@ -133,5 +153,11 @@ describe('a rule with large values', () => {
       answers.flatMap((one) => (one.kind === 'value' ? one.value : [])).flatMap(({ alarms }) => alarms).length,
       100,
     );
+    cluster.node('a').bus.publish('/in/new', { hot: true, note });
+    await cluster.pass(1000);
+    const concern = concernsOf(cluster.node(rules.ownerOf('new') ?? ''))
+      .list()
+      .find(({ subject }) => subject === 'rule r');
+    assert.match(concern?.remedy ?? '', /max-old-space-size/);
   });
 });
