@@ -31,7 +31,7 @@ export async function listInScope(query: AlarmQuery, { principal }: RightHolder,
   return { alarms: own, ...state, ...(last && { next: placeOf(last) }) };
 }
 
-/** Ties a request to an alarm of the caller's devices. Rejects with `not-found` for any other. */
+/** Ties a request to an alarm of the caller's devices. Rejects with `not-found` for any other, or with `unavailable` while keys move. */
 export async function toScopedRequest(
   request: AlarmRequest,
   caller: RightHolder,
@@ -40,10 +40,13 @@ export async function toScopedRequest(
   if (caller.deviceScope === undefined) return request;
   const { rule, key } = request;
   const { devices } = caller.principal.scope;
-  for await (const { alarms } of eachPage((after) => list({ rule, after, limit: 1000 }))) {
+  let isMoving = false;
+  for await (const { alarms, moving } of eachPage((after) => list({ rule, after, limit: 1000 }))) {
     const alarm = alarms.find((one) => one.key === key && one.id === (request.id ?? one.id));
     if (alarm !== undefined && (devices === undefined || hasAlarm(devices, alarm))) return { ...request, id: alarm.id };
+    isMoving ||= moving === true;
   }
+  if (isMoving) throw new ClusterError('unavailable', `keys of rule ${rule} are moving; try again`, { ran: false });
   throw new ClusterError('not-found', `rule ${rule} has no such alarm for the devices of ${caller.name}`);
 }
 

@@ -1,4 +1,6 @@
 import { ClusterError, readField } from '../../../core/errors.js';
+import { every } from '../../../core/time/every.js';
+import { waitUntil } from '../../../core/time/waiting.js';
 import type { RuleRunner } from '../rule-runner.js';
 import type { KeyedRule } from '../state/keyed-rule.js';
 import { type OwnAlarms, PageSize } from '../state/own-alarms.js';
@@ -13,6 +15,8 @@ import { placementOf } from '../../../state/placement/feature.js';
 
 /** Each rule is a role, and a node can have hundreds. So a rule has few slots. */
 const slots = 64;
+/** A list waits this long for keys that are being read. Its caller waits two seconds. */
+const readingMs = 1500;
 
 /** Lets a node keep the state of rules, and answer for their alarms. */
 export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleRunner>): Promise<RuleCluster> {
@@ -23,7 +27,13 @@ export async function joinRuleCluster(node: HostNode, runners: ReadonlySet<RuleR
     peersContract,
     {
       clock: () => parts.clock.wallMs(),
-      alarms: (query) => listOwn(alarmRules(), readQuery(query), readField(query, 'mayCut') === true),
+      alarms: async (given) => {
+        const query = readQuery(given);
+        const isRead = (): boolean =>
+          [...alarmRules()].every(([name, keyed]) => name !== (query.rule ?? name) || keyed.isRead);
+        await waitUntil(parts.clock, readingMs, isRead, (check) => every(parts.clock, 20, check));
+        return listOwn(alarmRules(), query, readField(given, 'mayCut') === true);
+      },
       change: (given) => {
         const { wish, ...request } = readWish(given.wish, given);
         const keyed = alarmRules().get(request.rule);

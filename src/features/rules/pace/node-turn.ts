@@ -1,5 +1,6 @@
 import type { Clock } from '../../../core/clock.js';
 import { endTurnWith, SliceQueue } from '../../../core/time/slices.js';
+import { LoadLine } from './load-line.js';
 
 /** The steps that the rules of the operator may take together in one turn of the event loop, before their work pauses. */
 export const turnSteps = 200_000;
@@ -9,6 +10,8 @@ export class NodeTurn {
   static readonly #byClock = new WeakMap<Clock, NodeTurn>();
   /** Work that has paused. Only one has unfinished results in memory. */
   readonly slices: SliceQueue;
+  /** Also for the rules of tenants. */
+  readonly loads: LoadLine;
   /** Of the events that wait in all lines. */
   waitingBytes = 0;
   readonly #clock: Clock;
@@ -21,6 +24,7 @@ export class NodeTurn {
   private constructor(clock: Clock) {
     this.#clock = clock;
     this.slices = new SliceQueue(clock);
+    this.loads = new LoadLine(clock);
   }
 
   static of(clock: Clock): NodeTurn {

@@ -14,6 +14,7 @@ export function endAlarms(keyed: KeyedRule, deps: RuleRunnerDeps, removed: Remov
     atMs: Math.floor(clock.wallMs()),
     note: 'the rule was changed or deleted',
   } as const;
+  keyed.readAll();
   for (const alarm of keyed.eachAlarm('', Infinity)) {
     if (host?.notes?.isOn === true) {
       noteAlarm(host.notes, removed, { ...alarm, ...end }, keyed.findOwn(alarm.key)?.cause);

@@ -79,6 +79,7 @@ export class KeyStore {
 
   /** After a change the state MUST be given to `save`. */
   find(slot: OwnedSlot, key: string): KeyState | undefined {
+    if (slot.unread !== undefined) this.#decodedBytes += (this.#takeUnread(slot, key)?.length ?? 0) * decodedFactor;
     const changed = slot.changed.get(key);
     if (changed !== undefined) return changed.isStored ? changed : undefined;
     const record = this.#deps.placed.read(key);
@@ -124,20 +125,20 @@ export class KeyStore {
     this.changedCount += slot.changed.set(key, state).size - size;
   }
 
-  /** Takes over a record, which another node or another version of the rule may have written. `shiftMs` moves its timers. The slot MUST be written before the key is read. */
-  adopt(slot: OwnedSlot, key: string, record: Uint8Array, shiftMs: number): void {
-    const state = this.#convert(key, record, shiftMs);
-    if (readRecordHead(record).shape !== this.machine.plan.shape) this.#deps.monitor.reset(1);
-    state.wakeMs = undefined;
-    this.#count(slot, 1);
-    this.memory?.set(slot, key, record.length);
-    this.save(slot, state);
+  /** Takes over an unread key, and returns the size of its record. The slot MUST be written before the key is read. */
+  adopt(slot: OwnedSlot, key: string): number {
+    const record = this.#takeUnread(slot, key);
+    const state = slot.changed.get(key);
+    if (record === undefined || state === undefined) return 0;
     // The decoded keys of a whole slot may not fit into the heap.
-    if (slot.changed.delete(key)) this.changedCount -= 1;
+    slot.changed.delete(key);
+    this.changedCount -= 1;
     const value = this.#toRecord(slot, state);
-    if (value !== undefined && sameBytes(value, record)) return;
-    slot.changes.push({ key, value });
-    slot.unconfirmedKeys.addAll();
+    if (value === undefined || !sameBytes(value, record)) {
+      slot.changes.push({ key, value });
+      slot.unconfirmedKeys.addAll();
+    }
+    return record.length;
   }
 
   /** One record from those of the sides of a partition. It calls `dropped` if that gives up what a side has counted. */
@@ -183,6 +184,31 @@ export class KeyStore {
     slot.usedMs.clear();
     this.memory?.unload(slot);
     if (this.size === 0) this.wakes = new WakeList();
+  }
+
+  /** Makes an unread key a changed one, and returns its record. Another node or another version of the rule may have written that. */
+  #takeUnread(slot: OwnedSlot, key: string): Uint8Array | undefined {
+    const { placed, monitor } = this.#deps;
+    const shiftMs = slot.unread?.get(key);
+    const record = slot.unread?.delete(key) === true ? placed.read(key) : undefined;
+    if (record === undefined) return undefined;
+    this.#count(slot, 1);
+    this.memory?.set(slot, key, record.length);
+    try {
+      const state = this.#convert(key, record, shiftMs ?? 0);
+      if (readRecordHead(record).shape !== this.machine.plan.shape) monitor.reset(1);
+      state.wakeMs = undefined;
+      this.save(slot, state);
+    } catch (error) {
+      monitor.report(error);
+      this.#delete(slot, key);
+    }
+    return record;
+  }
+
+  #delete(slot: OwnedSlot, key: string): void {
+    this.save(slot, Object.assign(new KeyState(key), { isStored: true }));
+    this.#setSize(slot, key, 0);
   }
 
   #keysOf(slot: OwnedSlot): Iterable<string> {
@@ -236,7 +262,7 @@ export class KeyStore {
 
   #makeRoom(memory: KeyMemory, slot: OwnedSlot, key: string, nowMs: number): void {
     try {
-      memory.checkRoom(!memory.has(slot, key), () => this.#forgetOne(nowMs));
+      memory.checkRoom(!memory.has(slot, key) && slot.unread?.has(key) !== true, () => this.#forgetOne(nowMs));
     } catch (error) {
       this.#deps.monitor.refuse(key, 'has no room for keys', remedies.tenant);
       throw error;
@@ -257,7 +283,7 @@ export class KeyStore {
   }
 
   #findIdle(slot: OwnedSlot, key: string): IdleKey | undefined {
-    if (slot.phase !== 'loaded' || slot.alarms.has(key)) return undefined;
+    if (slot.phase !== 'loaded' || slot.alarms.has(key) || slot.unread?.has(key) === true) return undefined;
     const changed = slot.changed.get(key);
     if (changed !== undefined) {
       return changed.isStored && changed.isIdle ? { slot, key, usedMs: changed.usedMs } : undefined;
@@ -270,8 +296,7 @@ export class KeyStore {
 
   #forget({ slot, key, usedMs }: IdleKey): boolean {
     if (this.#findIdle(slot, key)?.usedMs !== usedMs) return false;
-    this.save(slot, Object.assign(new KeyState(key), { isStored: true }));
-    this.#setSize(slot, key, 0);
+    this.#delete(slot, key);
     this.#deps.monitor.forgot(key);
     return true;
   }

@@ -100,6 +100,16 @@ export class KeyedRule {
     return count;
   }
 
+  /** False while lists of alarms leave out slots whose keys are being read. */
+  get isRead(): boolean {
+    return this.#findReadSlots().length === this.#slots.size;
+  }
+
+  /** Reads the remaining keys in this turn. */
+  readAll(): void {
+    for (const index of this.#slots.keys()) this.state.wholeSlot(index);
+  }
+
   /** True if this node owns a key, and may act for it now. */
   serves(key: string): boolean {
     const { placed } = this.#role;
@@ -183,7 +193,7 @@ export class KeyedRule {
 
   /** The first keys with an active alarm behind a key. */
   findAlarmKeys(afterKey: string, limit: number): readonly string[] {
-    return limit === 0 ? [] : firstKeys(this.#loadSlots(), afterKey, limit);
+    return limit === 0 ? [] : firstKeys(this.#findReadSlots(), afterKey, limit);
   }
 
   /** Their alarms. Each is decoded only when its turn comes. */
@@ -198,7 +208,7 @@ export class KeyedRule {
   /** The same for a list. With `size` it ends early if the values are large. */
   ownAlarms(afterKey: string, limit: number, size?: PageSize): OwnAlarms {
     const { placed } = this.#role;
-    const slots = this.#loadSlots();
+    const slots = this.#findReadSlots();
     const alarms: Alarm[] = [];
     let isCut = false;
     for (const alarm of this.eachAlarm(afterKey, limit)) {
@@ -244,8 +254,8 @@ export class KeyedRule {
     return this.#role.placed.erase();
   }
 
-  #loadSlots(): readonly OwnedSlot[] {
-    return [...this.#slots.keys()].flatMap((index) => this.state.slot(index) ?? []);
+  #findReadSlots(): readonly OwnedSlot[] {
+    return [...this.#slots.values()].filter(({ isRead }) => isRead);
   }
 
   #createBacklog(): Backlog<ForwardedEvent> | KeyLine {
@@ -281,7 +291,7 @@ export class KeyedRule {
   }
 
   #flush(index: number): void {
-    const slot = this.state.slot(index);
+    const slot = this.state.wholeSlot(index);
     if (this.state.outbox.sweep()) this.state.outbox.sweep();
     if (slot === undefined) return;
     // Later events go to the next owner at once, and would overtake these.

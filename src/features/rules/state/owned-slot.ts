@@ -30,6 +30,8 @@ export class OwnedSlot {
   phase: 'new' | 'stale' | 'loaded' | 'released' = 'new';
   /** The next reading moves its timers by this time. */
   shiftMs: number = 0;
+  /** The stored keys that the rule has not taken over yet, each with the time by which its timers move. They are in no count and no list. */
+  unread: Map<string, number> | undefined = undefined;
   /** Timers wait until then, so that the events which waited for the slot go first. */
   quietUntilMs: number = 0;
   keyCount: number = 0;
@@ -55,5 +57,10 @@ export class OwnedSlot {
 
   constructor(index: number) {
     this.index = index;
+  }
+
+  /** True if all its keys have their timers, and `alarms` is complete. */
+  get isRead(): boolean {
+    return this.phase === 'loaded' && this.unread === undefined;
   }
 }

@@ -6,6 +6,7 @@ import type { KeyOutput, RuleEffects, RuleEvent } from '../machine/rule-effects.
 import { RuleMachine } from '../machine/rule-machine.js';
 import { type RulePlan, singleKey } from '../machine/rule-plan.js';
 import type { KeyLine } from '../pace/key-line.js';
+import { NodeTurn } from '../pace/node-turn.js';
 import type { RulePacer } from '../pace/rule-pacer.js';
 import { messageToHeapBytes } from '../share/heap-bytes.js';
 import { DryRun, isSameState, mayStayUnchanged, type QuietOutcome } from './dry-run.js';
@@ -35,8 +36,8 @@ const writeAfterMs = 150;
 const changedMax = 1024;
 /** Keys whose timers end in one turn of the event loop. */
 const wakesMax = 1000;
-/** After large keys of this size, the next slot is read in a later turn. */
-const loadBytesMax = 512 * 1024;
+/** Reading a key takes as long as this many further bytes of its record. */
+const keyCostBytes = 512;
 const quietMs = 100;
 /** Timers that have waited this long for steps go on, until one of them has long work. */
 const yieldMsMax = 100;
@@ -79,11 +80,18 @@ export class RuleState {
     return mayStayUnchanged(this.store.machine.plan) && this.#deps.monitor.watchers.size === 0;
   }
 
-  /** A slot that this node owns, with its records read. */
+  /** A slot that this node owns, ready for events. A key that is still unread is read when it is needed. */
   slot(index: number): OwnedSlot | undefined {
     if (this.#writeMs === Infinity) this.#followClock();
     const slot = this.#deps.slots.get(index);
     if (slot !== undefined && slot.phase !== 'loaded') this.#load(slot);
+    return slot;
+  }
+
+  /** The same with all its keys read, however long that takes. */
+  wholeSlot(index: number): OwnedSlot | undefined {
+    const slot = this.slot(index);
+    if (slot?.isRead === false) this.#readKeys(slot, Infinity);
     return slot;
   }
 
@@ -211,9 +219,9 @@ export class RuleState {
     this.planLoad();
   }
 
-  /** Slots are read a few in each turn of the event loop, or when an event needs them. */
+  /** Keys are read a few in each turn of the event loop, or when an event needs them. */
   planLoad(): void {
-    this.time.wakeAt(this.time.now());
+    NodeTurn.of(this.#deps.clock).loads.add(this.#loadSome);
   }
 
   /** Timers stand still during a pause. Otherwise every device would be silent after it. */
@@ -229,7 +237,7 @@ export class RuleState {
     const { placed, pacer, line } = this.#deps;
     const slot = line?.has(key) === true ? undefined : this.slot(placed.slotOf(key));
     if (slot === undefined || !placed.isServing(slot.index) || pacer?.mustYield === true) return undefined;
-    return slot.changed.has(key) || slot.unconfirmedKeys.has(key) ? undefined : slot;
+    return slot.changed.has(key) || slot.unconfirmedKeys.has(key) || slot.unread?.has(key) === true ? undefined : slot;
   }
 
   /** The key of an event. Throws `overloaded` if the rule has no room for what the event adds. */
@@ -263,42 +271,71 @@ export class RuleState {
     return store.mayOmitUse(state) && !slot.changed.has(state.key);
   }
 
-  #loadSome(): void {
-    const sizeMax = this.store.size + wakesMax;
+  readonly #loadSome = (bytesMax: number): number => {
+    if (this.time.isStopped) return 0;
+    this.#followClock();
     let bytes = 0;
     for (const slot of this.#deps.slots.values()) {
-      if (slot.phase === 'loaded') continue;
-      this.#load(slot);
-      for (const one of slot.largeKeys.values()) bytes += one;
-      if (this.store.size >= sizeMax || bytes >= loadBytesMax) return this.planLoad();
+      if (bytes >= bytesMax) break;
+      if (slot.phase !== 'loaded') bytes += this.#load(slot);
+      if (!slot.isRead) bytes += this.#readKeys(slot, bytesMax - bytes);
     }
+    return bytes;
+  };
+
+  /** Returns its cost in bytes. */
+  #readKeys(slot: OwnedSlot, bytesMax: number): number {
+    const { store } = this;
+    let bytes = 0;
+    for (const key of slot.unread?.keys() ?? []) {
+      if (bytes >= bytesMax) break;
+      bytes += keyCostBytes + store.adopt(slot, key);
+    }
+    this.write(slot);
+    const { changedCount } = store;
+    if (slot.unread?.size === 0) {
+      slot.unread = undefined;
+      this.#watch(slot, this.time.now());
+    }
+    this.planWrite();
+    return bytes + (1 + store.changedCount - changedCount) * keyCostBytes;
   }
 
-  #load(slot: OwnedSlot): void {
-    const { placed, monitor, cluster, codec } = this.#deps;
-    const { latest } = this.#deps.joins();
+  /** Notes the names of the keys, and reads all other records. Returns the bytes of these. */
+  #load(slot: OwnedSlot): number {
+    const { placed, cluster } = this.#deps;
     const isNew = slot.phase === 'new';
-    const nowMs = this.time.now();
+    const unread = new Map<string, number>();
+    let bytes = 0;
     slot.phase = 'loaded';
-    if (isNew && cluster !== undefined) slot.quietUntilMs = nowMs + quietMs;
+    if (isNew && cluster !== undefined) slot.quietUntilMs = this.time.now() + quietMs;
     for (const [key, record] of placed.records(slot.index)) {
-      try {
-        if (isStateKey(key)) this.store.adopt(slot, key, record, slot.shiftMs);
-        else if (key.startsWith(outputMark)) {
-          if (isNew) this.outbox.adopt(slot, record);
-        } else if (key.startsWith(seenMark)) {
-          if (isNew) (slot.seen ??= new SeenIds(this.#deps.share?.ids)).adopt(codec, record);
-        } else if (latest === undefined) slot.changes.push({ key, value: undefined });
-        else latest.adopt(slot, key, record);
-      } catch (error) {
-        monitor.report(error);
-        slot.changes.push({ key, value: undefined });
+      if (isStateKey(key)) unread.set(key, slot.shiftMs + (slot.unread?.get(key) ?? 0));
+      else {
+        this.#adoptOther(slot, key, record, isNew);
+        bytes += record.length;
       }
     }
+    slot.unread = unread;
     slot.shiftMs = 0;
     this.write(slot);
-    this.#watch(slot, nowMs);
-    this.planWrite();
+    return bytes;
+  }
+
+  #adoptOther(slot: OwnedSlot, key: string, record: Uint8Array, isNew: boolean): void {
+    const { monitor, codec, share } = this.#deps;
+    const { latest } = this.#deps.joins();
+    try {
+      if (key.startsWith(outputMark)) {
+        if (isNew) this.outbox.adopt(slot, record);
+      } else if (key.startsWith(seenMark)) {
+        if (isNew) (slot.seen ??= new SeenIds(share?.ids)).adopt(codec, record);
+      } else if (latest === undefined) slot.changes.push({ key, value: undefined });
+      else latest.adopt(slot, key, record);
+    } catch (error) {
+      monitor.report(error);
+      slot.changes.push({ key, value: undefined });
+    }
   }
 
   #watch(slot: OwnedSlot, nowMs: number): void {
@@ -351,7 +388,6 @@ export class RuleState {
 
   #wake(): void {
     this.#followClock();
-    this.#loadSome();
     const nowMs = this.time.now();
     const { pacer } = this.#deps;
     const lateSteps = nowMs - this.#yieldedMs >= yieldMsMax ? pacer?.sharedSteps : undefined;

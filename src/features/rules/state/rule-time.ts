@@ -17,6 +17,10 @@ export class RuleTime {
     this.#baseMs = Math.round(clock.wallMs() - clock.now());
   }
 
+  get isStopped(): boolean {
+    return this.#wakeMs === -Infinity;
+  }
+
   now(): number {
     return Math.floor(this.#clock.now()) + this.#baseMs;
   }
