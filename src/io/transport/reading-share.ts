@@ -38,6 +38,13 @@ export class ReadingShare {
     if (!this.#isTurn) this.#beginTurn();
   }
 
+  /** Runs other work of a connection now if the turn has time left, and otherwise like `readLater`. */
+  runSoon(work: () => void): void {
+    if (!this.mayRead()) return this.readLater(work);
+    work();
+    this.mayReadMore();
+  }
+
   #beginTurn(): void {
     this.#isTurn = true;
     this.#begunAt = this.#clock.now();

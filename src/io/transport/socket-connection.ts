@@ -85,8 +85,7 @@ export class SocketConnection implements Connection {
     deps.socket.on('error', (cause) => {
       this.#failure ??= cause;
     });
-    // Node closes its own side by itself. `end` limits the time for that and stops further writes, which would be errors.
-    deps.socket.on('end', () => this.end());
+    deps.socket.on('end', () => this.#onEnd());
     deps.socket.on('close', () => this.#onClose());
   }
 
@@ -157,6 +156,19 @@ export class SocketConnection implements Connection {
   end(): void {
     if (this.#state !== 'open') return;
     this.#state = 'ending';
+    this.#endSocket();
+  }
+
+  /** Further writes would be errors. Node would end its own side at once, also for thousands of sockets in one turn. */
+  #onEnd(): void {
+    if (this.#state !== 'open') return;
+    this.#state = 'ending';
+    this.#socket.allowHalfOpen = true;
+    this.#reading.runSoon(() => this.#endSocket());
+  }
+
+  #endSocket(): void {
+    if (this.#state !== 'ending') return;
     this.#socket.end();
     const until = after(this.#clock.now(), this.#lingerMs);
     this.#cancelLinger = this.#clock.setTimer(until, () => this.destroy());
@@ -239,10 +251,10 @@ export class SocketConnection implements Connection {
     this.#end = this.#state === 'destroyed' ? 'destroyed' : failureToEnd(this.#failure);
     this.#state = 'closed';
     if (this.#end !== 'ended') this.#held.clear();
-    this.#reportClosed();
+    this.#reading.runSoon(() => this.#reportClosed());
   }
 
-  /** Reports the end. An orderly end is reported after the bytes before it, a failure at once. */
+  /** Reports the end. An orderly end is reported after the bytes before it, a failure without them. */
   #reportClosed(): void {
     if (this.#state !== 'closed' || this.#handlers === undefined || this.#held.length > 0) return;
     this.#state = 'reported';

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { Socket } from 'node:net';
+import { mock } from 'node:test';
 import { ReadingShare } from '../../../src/io/transport/reading-share.js';
 import { SocketConnection } from '../../../src/io/transport/socket-connection.js';
 import { TurnClock } from './turn-clock.js';
@@ -48,6 +49,25 @@ describe('reading share', () => {
 });
 
 describe('a connection among busy ones', () => {
+  for (const event of ['end', 'close']) {
+    it(`waits for its turn if many sockets ${event} at once`, () => {
+      const clock = new TurnClock();
+      mock.method(clock, 'setTimer', () => () => undefined);
+      const shared = { clock, reading: new ReadingShare(clock, 2), lingerMs: 1000, heldBytesMax: 1, remote: 'a' };
+      const work = mock.fn(() => clock.pass(1.2));
+      const sockets = Array.from({ length: 10 }, () => Object.assign(new Socket(), { end: work }));
+      for (const socket of sockets) {
+        const deps = { ...shared, socket, awake: undefined, certificate: undefined, reset: () => undefined };
+        new SocketConnection(deps).listen({ onBytes: () => undefined, onDrain: () => undefined, onClosed: work });
+      }
+      clock.turn(0);
+      for (const socket of sockets) socket.emit(event);
+      assert.equal(work.mock.callCount(), 2);
+      while (clock.planned > 0) clock.turn(0);
+      assert.equal(work.mock.callCount(), 10);
+    });
+  }
+
   it('keeps its bytes in order until its turn', () => {
     const clock = new TurnClock();
     const reading = new ReadingShare(clock, 2);
