@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { toScopedRequest } from '../../../../src/features/rules/scoped-alarms.js';
+import type { RightHolder } from '../../../../src/host/operations/operation-request.js';
 import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
 import { head, LocalRule } from './local-rule.js';
 
@@ -22,7 +24,7 @@ async function startFilled(text: string) {
 }
 
 describe('a rule that reads its stored keys', () => {
-  it('decodes few in each turn, also for an event or a list, and loses no change', async () => {
+  it('decodes few in each turn, also for an event or a list, and loses no change @slow', async () => {
     const text = `${head}alarm: { raise: value.hot }`;
     const { rule, decoded, keyed } = await startFilled(text);
     await rule.replace(text);
@@ -35,7 +37,16 @@ describe('a rule that reads its stored keys', () => {
     assert.equal(rule.stats.state?.keys, keyCount);
   });
 
-  it('moves each timer once if it begins again before the end', async () => {
+  it('does not tell an account with a scope that an unread alarm does not exist', async () => {
+    const caller = { deviceScope: [], principal: { scope: {} } } as unknown as RightHolder;
+    const page = { alarms: [], total: 0, partial: true, moving: true } as const;
+    await assert.rejects(
+      toScopedRequest({ rule: 'r', key: 'k' }, caller, async () => page),
+      { code: 'unavailable' },
+    );
+  });
+
+  it('moves each timer once if it begins again before the end @slow', async () => {
     const text = `${head}alarm: { silent: 1m }`;
     const { rule, keyed } = await startFilled(text);
     keyed.state.pause(true);
