@@ -56,8 +56,8 @@ export class DryRun {
     this.#machine = new RuleMachine(plan, effects);
   }
 
-  /** True if an event makes a key large, or larger by a step of `smallRecordBytes`. The end of an alarm is always allowed. */
-  needsRoom(state: KeyState, event: RuleEvent, nowMs: number): boolean {
+  /** The key after an event that makes it large, or larger by a step of `smallRecordBytes`. The end of an alarm is always allowed. */
+  findGrown(state: KeyState, event: RuleEvent, nowMs: number): KeyState | undefined {
     const before = this.#encode(state);
     const copy = readKeyRecord(state.key, before, this.#codec);
     try {
@@ -65,8 +65,9 @@ export class DryRun {
     } catch {
       // The real run fails too, and may still remember the event as the previous one.
     }
-    if (state.alarm?.active === true && copy.alarm?.active !== true) return false;
-    return Math.ceil(this.#encode(copy).length / smallRecordBytes) > Math.ceil(before.length / smallRecordBytes);
+    if (state.alarm?.active === true && copy.alarm?.active !== true) return undefined;
+    const steps = Math.ceil(this.#encode(copy).length / smallRecordBytes);
+    return steps > Math.ceil(before.length / smallRecordBytes) ? copy : undefined;
   }
 
   /** The outcome of an event that changes nothing; `undefined` for any other. It uses up `state`. */

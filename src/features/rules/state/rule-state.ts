@@ -247,13 +247,14 @@ export class RuleState {
     const state = this.store.open(slot, key, nowMs);
     if (hasRoom) return state;
     pacer?.open();
-    if (!this.#useDryRun().needsRoom(state, event, Math.max(nowMs, state.usedMs))) {
+    const grown = this.#useDryRun().findGrown(state, event, Math.max(nowMs, state.usedMs));
+    if (grown === undefined) {
       pacer?.close();
       return state;
     }
-    if (state.heardMs !== undefined) {
+    if (state.heardMs !== undefined && grown.heardMs !== state.heardMs) {
       // The device is not silent.
-      state.heardMs = Math.max(state.heardMs, nowMs);
+      state.heardMs = grown.heardMs;
       this.store.save(slot, state);
     }
     throw monitor.refuse(key, 'has no room for large keys', remedies.large);

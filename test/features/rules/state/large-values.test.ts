@@ -77,6 +77,16 @@ describe('a rule with large values', () => {
     assert.ok((await rule.changes(2000)).includes('known raised'));
   });
 
+  it('calls a device silent whose refused reports do not pass where', async () => {
+    const rule = await LocalRule.start(`${head}where: previous == null\nalarm: { silent: 1m }`, { host });
+    rule.send('known', 1);
+    await fill(rule, note);
+    const { failed } = rule.stats.counters;
+    rule.send('known', note);
+    const changes = await rule.changes(59_000);
+    assert.deepEqual([rule.stats.counters.failed - failed, changes.includes('known raised')], [1, true]);
+  });
+
   it('has a concern with the remedy at keysMax', async () => {
     const concerns = new Concerns({ wallMs: () => 0 });
     const rule = await LocalRule.start(alarm, { host: { concerns }, keysMax: 48 });
