@@ -141,6 +141,20 @@ export class KeyStore {
     return record.length;
   }
 
+  /** Before a step of the clock moves all keys. An unread key of another node gets that step from `aheadOf`, and must not move twice. */
+  omitStep({ unread }: OwnedSlot, stepMs: number): void {
+    const { placed, cluster } = this.#deps;
+    if (unread === undefined || cluster === undefined) return;
+    for (const [key, shiftMs] of unread) {
+      const record = placed.read(key);
+      try {
+        if (record !== undefined && readRecordHead(record).clock !== cluster.clockId) unread.set(key, shiftMs - stepMs);
+      } catch {
+        // Reading the key reports its damage.
+      }
+    }
+  }
+
   /** One record from those of the sides of a partition. It calls `dropped` if that gives up what a side has counted. */
   merge(key: string, sides: readonly RecordSide[], dropped?: () => void): Uint8Array | undefined {
     const states = sides.map(({ value, isPartial = false }) => ({ state: this.#convert(key, value, 0), isPartial }));

@@ -383,7 +383,10 @@ export class RuleState {
     if (stepMs === 0) return;
     this.#writeMs += stepMs;
     if (this.#pausedMs !== undefined) this.#pausedMs += stepMs;
-    for (const slot of this.#deps.slots.values()) slot.quietUntilMs += stepMs;
+    for (const slot of this.#deps.slots.values()) {
+      slot.quietUntilMs += stepMs;
+      this.store.omitStep(slot, stepMs);
+    }
     this.reload(this.store.machine.plan, stepMs);
   }
 

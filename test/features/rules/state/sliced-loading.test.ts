@@ -1,5 +1,8 @@
 import assert from 'node:assert/strict';
 import { toScopedRequest } from '../../../../src/features/rules/scoped-alarms.js';
+import type { RuleCluster } from '../../../../src/features/rules/state/rule-host.js';
+import { createLocalRole } from '../../../../src/features/rules/state/rule-role.js';
+import type { PlacementRole } from '../../../../src/state/placement/api.js';
 import type { RightHolder } from '../../../../src/host/operations/operation-request.js';
 import { createMsgpackCodec } from '../../../../src/io/codec/msgpack-codec.js';
 import { head, LocalRule } from './local-rule.js';
@@ -44,6 +47,27 @@ describe('a rule that reads its stored keys', () => {
       toScopedRequest({ rule: 'r', key: 'k' }, caller, async () => page),
       { code: 'unavailable' },
     );
+  });
+
+  it('follows a step of the clock once for an unread key of another node', async () => {
+    const text = `${head}alarm: { silent: 1m }`;
+    const cluster = {
+      placement: { join: (role: PlacementRole) => createLocalRole(role).placed },
+      slots: 1,
+      clockId: 1,
+      aheadOf: (clockId: number): number => (clockId === cluster.clockId ? 0 : rule.stepMs),
+    };
+    const rule: LocalRule = await LocalRule.start(text, { cluster: cluster as unknown as RuleCluster, turnMs: 1 });
+    rule.send('foreign', 1);
+    await rule.pass(1000);
+    cluster.clockId = 2;
+    rule.send('own', 1);
+    await rule.pass(1000);
+    await rule.replace(text);
+    rule.send('new', 1);
+    rule.stepMs = 3_600_000;
+    assert.deepEqual(await rule.changes(57_000), []);
+    assert.deepEqual(await rule.changes(4000), ['foreign raised', 'own raised', 'new raised']);
   });
 
   it('moves each timer once if it begins again before the end @slow', async () => {
