@@ -19,7 +19,7 @@ export const usageOf = perNode('usage', (host): Usage => {
     hasConcern = true;
     const clear = concernsOf(host).raise({ kind: 'stopped', subject: 'heap', message: why, remedy });
     const check = (): void => {
-      hasConcern = usage.isShortOfHeap(owner) || usage.hasHeavyQueues(owner);
+      hasConcern = usage.isShortOfHeap(owner) || usage.hasHeavyQueues(owner) || usage.hasHeavyRecords();
       if (hasConcern && !host.stopAsked.cancelled) clock.setTimer(after(clock.now(), recheckMs), check);
       else clear();
     };

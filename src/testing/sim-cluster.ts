@@ -44,6 +44,8 @@ export class SimCluster {
   deviceSlots = 8;
   /** The heap that nodes count with; they have none without it. Set it before the first node starts. */
   readHeap: NodeEnvironment['readHeap'];
+  /** The same for all memory of their processes. It counts only together with `readHeap`. */
+  readMemory: NodeEnvironment['readMemory'];
   readonly #nodes = new Map<string, ClusterNode>();
   readonly #lives = new Map<string, number>();
   readonly #names: readonly string[];
@@ -174,6 +176,7 @@ export class SimCluster {
       deviceSlots: this.deviceSlots,
       compressor: deflateAtOnce,
       ...(this.readHeap && { readHeap: this.readHeap }),
+      ...(this.readMemory && { readMemory: this.readMemory }),
       ...(given.data === undefined ? {} : { openStorage: () => this.#openStorage(name, random, given) }),
     };
   }

@@ -16,6 +16,7 @@ import { LateHandlers } from './late-handlers.js';
 import { LeftDevices } from './left-devices.js';
 import { findQueuePressure, type MemoryReading, type QueuePressure } from './memory-guard.js';
 import { OpenRequests, ownerShare } from './open-requests.js';
+import { RecordBytes, type RecordGrowth } from './record-bytes.js';
 import { type Held, type Payer, quotaNames, type Quotas } from './machine/quotas.js';
 
 /** Why an owner gets no more: a quota, or the heap of the node. */
@@ -33,7 +34,7 @@ export interface UsageDeps {
   readonly clock: Clock;
   /** Without it only quotas refuse. */
   readonly readHeap?: (() => HeapReading) | undefined;
-  /** Without it only quotas limit the payloads in queues. */
+  /** Without it only quotas limit the payloads in queues, and nothing limits the records of devices. */
   readonly readMemory?: (() => MemoryReading) | undefined;
   /** Without it the node closes no connection for its heap. */
   readonly watchHeap?: WatchHeap | undefined;
@@ -81,6 +82,7 @@ export class Usage {
   /** Only if the node knows its heap. */
   readonly late: LateHandlers | undefined;
   readonly left = new LeftDevices();
+  readonly records = new RecordBytes();
   readonly #limitBytes: number | undefined;
   readonly #deps: UsageDeps;
   readonly #backstop: HeapBackstop | undefined;
@@ -117,7 +119,9 @@ export class Usage {
     if (this.#heap === undefined || clock.now() - this.#readAtMs >= readPeriodMs) {
       this.#readAtMs = clock.now();
       this.#heap = readHeap();
-      this.#pressure = readMemory && findQueuePressure(readMemory(), this.#tallies.values());
+      const memory = readMemory?.();
+      this.#pressure = memory && findQueuePressure(memory, this.#tallies.values());
+      if (memory !== undefined) this.records.measure(memory);
       this.#largestBytes = undefined;
       this.#sweep();
     }
@@ -190,6 +194,20 @@ export class Usage {
     const state = isMemory ? 'has nearly filled the memory of its machine or container' : 'is near its heap limit';
     const why = `the node ${state}, and takes nothing new from ${nameOf(owner)}`;
     return this.#report({ owner, limit: 'heap', why });
+  }
+
+  /** Says whether the records of devices press on the memory. */
+  hasHeavyRecords(): boolean {
+    this.#readShares();
+    return this.records.isShort;
+  }
+
+  /** Says why the record of a device may not grow, and reports it. */
+  findRecordRefusal(growth: RecordGrowth): UsageRefusal | undefined {
+    if (!this.hasHeavyRecords() || this.records.hasRoom(growth)) return undefined;
+    const whose = growth.tenant === undefined ? 'they' : `those of tenant ${growth.tenant}`;
+    const why = `the records of devices have nearly filled the memory of a node, so ${whose} cannot grow: remove devices or settings, or add memory`;
+    return this.#report({ owner: '', limit: 'heap', why });
   }
 
   /** Reports a message that is dropped although its publisher gets an acknowledgement. */

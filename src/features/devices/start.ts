@@ -52,6 +52,7 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
     {
       placement,
       slots,
+      usage: usageOf(node),
       isStrict: copiesOf(node) !== undefined,
       secrets,
       rpc,

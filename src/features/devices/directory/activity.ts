@@ -35,6 +35,8 @@ export type OnDrop = (why: string) => void;
 const linesPerKindMax = 8;
 const valueSizeMax = 4096;
 const valuesSizeMax = 16_384;
+/** A number or a word. */
+const shortSize = 16;
 
 /** Joins two parts, within the limits. Joining a part twice changes nothing. Of values with the same time, that of `newer` stays. */
 export function mergeActivity(older: Activity, newer: Activity, onDrop?: OnDrop): Activity {
@@ -46,6 +48,18 @@ export function mergeActivity(older: Activity, newer: Activity, onDrop?: OnDrop)
     .filter(([name, , value], index) => index < propertiesMax && (room -= name.length + sizeOf(value, 0)) >= 0);
   if (values.length < byName.size) onDrop?.(tooManyText);
   return { values, log: newer.log.reduce((log, line) => addLine(log, line), older.log) };
+}
+
+/** The part of `merged` that needs about no more room than `stored`: new values of known properties, unless they are longer. `onDrop` hears of other values. */
+export function withoutGrowth(stored: Activity, merged: Activity, onDrop: () => void): Activity {
+  const known = new Map(stored.values.map((value) => [value[0], value]));
+  const fitting = merged.values.filter(([name, , value]) => {
+    const last = known.get(name);
+    return last !== undefined && sizeOf(value, 0) <= Math.max(shortSize, sizeOf(last[2], 0));
+  });
+  if (fitting.length < merged.values.length) onDrop();
+  for (const value of fitting) known.set(value[0], value);
+  return { values: [...known.values()], log: stored.log };
 }
 
 /** Says whether one device may keep all of these values. */

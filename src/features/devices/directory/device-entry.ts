@@ -11,10 +11,12 @@ import {
 import { utf8Length } from '../../../core/text.js';
 import type { DeviceEntry } from '../api.js';
 import { toName } from './device-name.js';
+import type { DirectoryWire } from './device-record.js';
 import { sealedMark } from './sealed-secrets.js';
 
 const fields: ReadonlySet<string> = new Set(['parent', 'labels', 'settings', 'secrets', 'disabled']);
 const entryBytesMax = 16_384;
+const usualSecretsBytes = 256;
 /** Enough for a change that removes all of a full entry and fills it again. An item of a list counts as a third, because it can be that short. */
 const changedFieldsMax = 6000;
 
@@ -76,6 +78,12 @@ export function changeEntry(present: DeviceEntry | undefined, change: DeviceEntr
     throw new ClusterError('too-large', `the entry of a device has at most ${entryBytesMax} bytes`);
   }
   return present !== undefined && JSON.stringify(present) === text ? present : entry;
+}
+
+/** The bytes of an entry for the memory guard. To disable a device or to give it usual secrets changes nothing, so that always works. */
+export function weighEntry(entry: DeviceEntry | undefined, wire: DirectoryWire): number {
+  const { parent, labels, settings, secrets } = entry ?? {};
+  return wire.encode([parent, labels, settings]).length + Math.max(usualSecretsBytes, wire.encode(secrets).length);
 }
 
 /** Says whether a login that was right before a change may be wrong now. A further secret ends none. */

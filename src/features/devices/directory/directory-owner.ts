@@ -1,11 +1,12 @@
+import { throwRefusal, type Usage } from '../../../cluster/access/usage.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { Secrets } from '../../../core/secrets.js';
 import { applyClaim, type Claim, ruleOn } from '../machine/presence.js';
 import type { CallResult, OwnedCall, Placement } from '../../../state/placement/api.js';
-import { mergeActivity } from './activity.js';
+import { mergeActivity, withoutGrowth } from './activity.js';
 import { judgeOrigin, unknownOriginText } from './backups/news-origin.js';
 import { CommandSender } from './command-sender.js';
-import { changeEntry, endsLogins } from './device-entry.js';
+import { changeEntry, endsLogins, weighEntry } from './device-entry.js';
 import { type DeviceRecord, type DirectoryWire, noRecord } from './device-record.js';
 import type { DeviceNews, Eviction, OwnerCalls, Owners } from './directory-calls.js';
 import type { Holders } from './holders.js';
@@ -26,6 +27,7 @@ export interface OwnerDeps {
   readonly wire: DirectoryWire;
   readonly holders: Holders;
   readonly secrets: Secrets;
+  readonly usage: Usage;
   readonly slots: number;
   /** A merge would drop one of two changes of an entry, and both halves would send a kept command. */
   readonly isStrict: boolean;
@@ -86,10 +88,10 @@ export class DirectoryOwner implements Owners {
         this.#sweeper.onLoaded(slot);
         this.#secrets.onLoaded(slot);
       },
-      released: (slot) => this.#records.names.forget(slot),
+      released: (slot) => this.#records.release(slot),
     });
     isJoined = true;
-    this.#records = new OwnedRecords(context, role, wire);
+    this.#records = new OwnedRecords(context, role, wire, deps.usage);
     this.index = new RecordIndex(context, deps.secrets, this.#records);
     this.#secrets = new OwnedSecrets(context, this.#records);
     context.dataKeys.holders.add(this.#secrets);
@@ -159,6 +161,8 @@ export class DirectoryOwner implements Owners {
       isAboutSecrets && before.entry ? openEntry(this.#context.dataKeys, name, before.entry) : before.entry;
     const entry = changeEntry(present, change);
     if (entry === present) return 'unchanged';
+    const weigh = (one: DeviceRecord['entry']): number => weighEntry(one, this.#deps.wire);
+    throwRefusal(this.#records.findRefusal(name, 'asked', () => weigh(entry) - weigh(present)));
     const stored = isAboutSecrets ? this.#secrets.seal(name, entry) : entry;
     await this.#records.write([{ name, before, after: { ...before, entry: stored } }]);
     if (entry.disabled === true) await this.#revoke(name, before, 'kicked');
@@ -204,7 +208,8 @@ export class DirectoryOwner implements Owners {
     return evictions;
   }
 
-  #addNews(record: DeviceRecord, { name, claim, activity, savedMs }: DeviceNews, evictions: Eviction[]): DeviceRecord {
+  #addNews(record: DeviceRecord, news: DeviceNews, evictions: Eviction[]): DeviceRecord {
+    const { name, claim, activity, since, savedMs } = news;
     const { wire } = this.#deps;
     const claimed = claim === undefined ? record : this.#claim(name, record, claim, evictions);
     if (savedMs !== undefined && isEmpty(claimed) && (activity?.values.length ?? 0) > 0) {
@@ -212,8 +217,14 @@ export class DirectoryOwner implements Owners {
     }
     // A stranger must not fill the directory with refused names.
     if (activity === undefined || isEmpty(claimed)) return claimed;
-    const merged = mergeActivity(wire.activityOf(record), activity, (why) => this.onDrop(name, why));
-    return { ...claimed, activity: wire.encode(merged) };
+    const stored = wire.activityOf(record);
+    const merged = mergeActivity(stored, activity, (why) => this.onDrop(name, why));
+    const bytes = wire.encode(merged);
+    // What a backup or a data folder has kept is stored already, and has its own limit.
+    const growth = (since ?? savedMs) === undefined ? bytes.length - (record.activity?.length ?? 0) : 0;
+    const refusal = this.#records.findRefusal(name, 'acknowledged', () => growth);
+    if (refusal === undefined) return { ...claimed, activity: bytes };
+    return { ...claimed, activity: wire.encode(withoutGrowth(stored, merged, () => this.onDrop(name, refusal.why))) };
   }
 
   /** A node that was away can bring a connection of its earlier life, and has not heard that the device was removed since. */

@@ -1,3 +1,4 @@
+import { throwRefusal } from '../../../cluster/access/usage.js';
 import { after, type CancelTimer } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
 import { type Backoff, retryDelayMs } from '../../../core/time/backoff.js';
@@ -14,6 +15,8 @@ const backoff: Backoff = { backoffMs: 100, backoffMaxMs: 10_000 };
 const longAttemptMs = 900;
 /** Bytes of a kept command, and of its outcome. */
 const bytesMax = 16_384;
+/** Enough for an outcome without an answer of the device. */
+const failureBytes = 128;
 
 interface Delivery {
   isRunning: boolean;
@@ -42,12 +45,15 @@ export class KeptCommands {
     const before = this.#records.read(name);
     const { kept = [], ended = [] } = before;
     if (kept.some(({ id }) => id === command.id) || ended.some(([id]) => id === command.id)) return;
-    if (this.#records.wire.encode(command).length > bytesMax) {
+    if (this.#sizeOf(command) > bytesMax) {
       throw new ClusterError('too-large', `a kept command has at most ${bytesMax} bytes`);
     }
     if (new Set([...kept, command].map((one) => one.name)).size > keptMax || kept.length >= 4 * keptMax) {
       throw new ClusterError('overloaded', `${kept.length} commands are kept for device ${name} already`);
     }
+    const replaced = kept.findLast((one) => one.name === command.name);
+    const findGrowth = (): number => this.#sizeOf(command) + failureBytes - this.#sizeOf(replaced);
+    throwRefusal(this.#records.findRefusal(name, 'asked', findGrowth));
     this.#context.count('kept');
     await this.#records.write([{ name, before, after: { ...before, kept: [...kept, command] } }]);
     this.wake(name);
@@ -120,15 +126,26 @@ export class KeptCommands {
   async #end(name: string, { id, name: command, input }: KeptCommand, outcome: DeviceCommandOutcome): Promise<0> {
     const before = this.#records.read(name);
     const kept = before.kept?.filter((one) => one.id !== id);
-    const isSmall = this.#records.wire.encode(outcome).length <= bytesMax;
-    const stored = isSmall
-      ? outcome
-      : failure('unknown-answer', `the answer has more than ${bytesMax} bytes and was not kept`);
+    const stored = this.#fit(name, input, outcome);
     const ended = [...(before.ended ?? []), [id, stored] as const].slice(-endedMax);
     await this.#records.write([{ name, before, after: { ...before, kept, ended } }]);
     this.#records.announce(name, 'command-result', { id, command, ...outcome });
     beginNote(this.#context, name, { name: command, input, id })?.(outcome);
     return 0;
+  }
+
+  /** An outcome as the record keeps it, in the place of the input of its command. */
+  #fit(name: string, input: unknown, outcome: DeviceCommandOutcome): DeviceCommandOutcome {
+    const bytes = this.#sizeOf(outcome);
+    if (bytes > bytesMax)
+      return failure('unknown-answer', `the answer has more than ${bytesMax} bytes and was not kept`);
+    const findGrowth = (): number => ('output' in outcome ? bytes - failureBytes - this.#sizeOf(input) : 0);
+    if (this.#records.findRefusal(name, 'acknowledged', findGrowth) === undefined) return outcome;
+    return failure('unknown-answer', 'the answer was not kept, because the memory of a node is nearly full');
+  }
+
+  #sizeOf(value: unknown): number {
+    return this.#records.wire.encode(value).length;
   }
 }
 

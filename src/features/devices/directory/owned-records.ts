@@ -6,7 +6,8 @@ import type { DeviceRecord, DirectoryWire } from './device-record.js';
 import { announce, type DirectoryContext } from './directory-context.js';
 import { bytesPerDevice } from './pacer.js';
 import { SortedNames } from './sorted-names.js';
-import { toOwnName } from '../../../core/tenant-names.js';
+import type { Usage, UsageRefusal } from '../../../cluster/access/usage.js';
+import { findTenant, toOwnName } from '../../../core/tenant-names.js';
 
 /** A record before and after a change. */
 export interface RecordUpdate {
@@ -28,8 +29,10 @@ export class OwnedRecords {
   /** Hears each change, also one that then fails. */
   onWrite: (update: RecordUpdate) => void = () => undefined;
   readonly #context: DirectoryContext;
+  readonly #usage: Usage;
 
-  constructor(context: DirectoryContext, role: PlacedRole, wire: DirectoryWire) {
+  constructor(context: DirectoryContext, role: PlacedRole, wire: DirectoryWire, usage: Usage) {
+    this.#usage = usage;
     this.#context = context;
     this.role = role;
     this.wire = wire;
@@ -42,8 +45,32 @@ export class OwnedRecords {
 
   /** How many further devices the reading of this record counts as: 0 for a usual one, and for that of another node. */
   weigh(name: string): number {
-    const bytes = this.role.owns(name) ? (this.role.read(name)?.length ?? 0) : 0;
-    return Math.max(0, bytes - usualBytes) / bytesPerDevice;
+    return Math.max(0, this.#sizeOf(name) - usualBytes) / bytesPerDevice;
+  }
+
+  /** Says why a record may not grow, and reports it. `findGrowth` gives the bytes, and runs only while memory is short. */
+  findRefusal(name: string, change: 'asked' | 'acknowledged', findGrowth: () => number): UsageRefusal | undefined {
+    const growth = this.#usage.hasHeavyRecords() ? findGrowth() : 0;
+    if (growth <= 0) return undefined;
+    const bytes = this.#sizeOf(name) + growth;
+    return this.#usage.findRecordRefusal({
+      tenant: findTenant(name),
+      bytes,
+      isAcknowledged: change === 'acknowledged',
+    });
+  }
+
+  /** Counts the bytes of a slot again, because records also come and go without `write`. */
+  recount(slot: number): void {
+    const { records } = this.#usage;
+    records.release(slot);
+    for (const [name, { length }] of this.role.records(slot)) records.add(slot, findTenant(name), length);
+  }
+
+  /** This node does not own the slot any more. */
+  release(slot: number): void {
+    this.names.forget(slot);
+    this.#usage.records.release(slot);
   }
 
   /** Visits the records of a slot, over several turns if they are many. */
@@ -65,7 +92,11 @@ export class OwnedRecords {
     const slot = this.role.slotOf(updates[0].name);
     for (const { name } of updates) this.names.add(slot, name);
     for (const update of updates) this.onWrite(update);
-    await this.role.writeSlot(slot, changes);
+    // A write can fail before or after it has changed the records, so they are measured.
+    this.#count(slot, updates, -1);
+    const writing = this.role.writeSlot(slot, changes);
+    this.#count(slot, updates, 1);
+    await writing;
     await context.pacer.take(updates.length / 2);
     for (const { name, before, after } of revised) {
       if (!isNews(before, after)) continue;
@@ -79,6 +110,14 @@ export class OwnedRecords {
     const ref = nameToRef(name);
     const value = { product: toOwnName(ref.product), device: ref.id, timeMs: this.#context.clock.wallMs(), ...more };
     announce(this.#context, `${deviceTopic(ref)}/${kind}`, name, value);
+  }
+
+  #sizeOf(name: string): number {
+    return this.role.owns(name) ? (this.role.read(name)?.length ?? 0) : 0;
+  }
+
+  #count(slot: number, updates: readonly RecordUpdate[], sign: 1 | -1): void {
+    for (const { name } of updates) this.#usage.records.add(slot, findTenant(name), sign * this.#sizeOf(name));
   }
 
   #revise(update: RecordUpdate): RecordUpdate {

@@ -64,6 +64,7 @@ export class RecordSweeper {
   async #sweep(slot: number): Promise<void> {
     const { clock, pacer } = this.#context;
     await pacer.take(0.5);
+    this.#records.recount(slot);
     const lost: string[] = [];
     const old: string[] = [];
     const oldS = clock.wallMs() / 1000 - forgetS;

@@ -1,0 +1,67 @@
+import { findRecordShare, type MemoryReading } from './memory-guard.js';
+
+/** The record of a device that is about to grow. */
+export interface RecordGrowth {
+  readonly tenant: string | undefined;
+  /** Its size after the change. */
+  readonly bytes: number;
+  /** The sender cannot be refused any more, so the change would be dropped. */
+  readonly isAcknowledged: boolean;
+}
+
+/** The shares of the memory at which growth ends. All but `others` are for the largest tenants. */
+const sharesMax = { asked: 0.65, acknowledged: 0.8, small: 0.85, others: 0.9 } as const;
+/** Usual records fit into this, so a login with large ones does not stop the other logins of its tenant. */
+const smallBytes = 2048;
+
+type ByTenant = Map<string | undefined, number>;
+
+/** The bytes of the device records that a node owns. They lie outside of the heap. A record names no login, so they count by tenant. */
+export class RecordBytes {
+  readonly #slots = new Map<number, ByTenant>();
+  readonly #tenants: ByTenant = new Map();
+  #share = 0;
+  #largestBytes = 0;
+
+  /** True if some records may not grow. */
+  get isShort(): boolean {
+    return this.#share >= sharesMax.asked;
+  }
+
+  /** Negative bytes give them back. */
+  add(slot: number, tenant: string | undefined, bytes: number): void {
+    const ofSlot: ByTenant = this.#slots.get(slot) ?? new Map<string | undefined, number>();
+    this.#slots.set(slot, ofSlot);
+    add(ofSlot, tenant, bytes);
+    add(this.#tenants, tenant, bytes);
+  }
+
+  /** Gives back all bytes of a slot. */
+  release(slot: number): void {
+    for (const [tenant, bytes] of this.#slots.get(slot) ?? []) add(this.#tenants, tenant, -bytes);
+    this.#slots.delete(slot);
+  }
+
+  /** All answers go by this reading until the next one. */
+  measure(memory: MemoryReading): void {
+    let allBytes = 0;
+    this.#largestBytes = 0;
+    for (const bytes of this.#tenants.values()) {
+      allBytes += bytes;
+      this.#largestBytes = Math.max(this.#largestBytes, bytes);
+    }
+    this.#share = findRecordShare(memory, allBytes);
+  }
+
+  hasRoom({ tenant, bytes, isAcknowledged }: RecordGrowth): boolean {
+    if ((this.#tenants.get(tenant) ?? 0) < this.#largestBytes / 2) return this.#share < sharesMax.others;
+    if (bytes <= smallBytes) return this.#share < sharesMax.small;
+    return this.#share < (isAcknowledged ? sharesMax.acknowledged : sharesMax.asked);
+  }
+}
+
+function add(sums: ByTenant, tenant: string | undefined, bytes: number): void {
+  const sum = (sums.get(tenant) ?? 0) + bytes;
+  if (sum === 0) sums.delete(tenant);
+  else sums.set(tenant, sum);
+}

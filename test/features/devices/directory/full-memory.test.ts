@@ -1,0 +1,68 @@
+import assert from 'node:assert/strict';
+import { SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
+import { concernsOf } from '../../../../src/host/concerns.js';
+import { SimCluster } from '../../../../src/testing/sim-cluster.js';
+
+const refusal = { code: 'overloaded', message: /records of devices have nearly filled the memory/ };
+const long = 'x'.repeat(3000);
+const keep = { ifOffline: 'keep' } as const;
+
+/** A node with 1 MB of memory, of which the records of p/a and p/b take 3 %. */
+async function start() {
+  const cluster = new SimCluster(1, ['a']);
+  const fleet = new SimFleet(cluster);
+  let residentBytes = 0;
+  cluster.readHeap = () => ({ liveBytes: 0, limitBytes: 256e6 });
+  cluster.readMemory = () => ({ residentBytes, externalBytes: residentBytes, limitBytes: 1e6 });
+  await cluster.settle(fleet.start('a', { data: 'data' }));
+  const { devices } = cluster.node('a');
+  for (const name of ['p/a', 'p/b']) await cluster.settle(devices.put(name, { settings: { s: long.repeat(5) } }));
+  const fill = (share: number): Promise<unknown> => {
+    residentBytes = share * 1e6;
+    return cluster.pass(2000);
+  };
+  return { cluster, fleet, devices, fill };
+}
+
+describe('records of devices that fill the memory @slow', () => {
+  it('take no further settings and commands, also after a restart, until some are removed', async () => {
+    const { cluster, fleet, devices: first, fill } = await start();
+    await fill(0.5);
+    await cluster.settle(first.command('p/a', 'one', long, keep));
+    await fill(0.65);
+    await assert.rejects(cluster.settle(first.command('p/a', 'two', 1, keep)), refusal);
+    cluster.kill('a', 'reset');
+    await cluster.settle(fleet.start('a', { data: 'data' }));
+    const { devices } = cluster.node('a');
+    const hasConcern = (): boolean => /records of devices/.test(JSON.stringify(concernsOf(cluster.node('a')).list()));
+    assert.equal((await cluster.settle(devices.get('p/a'))).kept?.length, 1);
+    await cluster.pass(1000);
+    await assert.rejects(cluster.settle(devices.put('p/c', { settings: { long } })), refusal);
+    await cluster.settle(devices.put('p/small', { labels: { site: 'a' } }));
+    await fill(0.99);
+    assert.ok(hasConcern());
+    await cluster.settle(devices.command('p/a', 'one', 'short', keep));
+    await cluster.settle(devices.put('p/a', { secrets: { password: 'a new one' }, disabled: true }));
+    await cluster.settle(devices.put('p/a', { settings: { s: long.repeat(4) } }));
+    await cluster.settle(devices.remove('p/b'));
+    await cluster.pass(2000);
+    assert.ok(!hasConcern());
+    await cluster.settle(devices.put('p/c', { settings: { long } }));
+  });
+
+  it('take further values and answers much longer, and then still states and values that need no room', async () => {
+    const { cluster, fleet, devices, fill } = await start();
+    const kept = await cluster.settle(devices.command('p/a', 'one', long, keep));
+    assert.ok(kept.status === 'kept');
+    await fill(0.65);
+    const device = fleet.connect('a', 'p/a').say('report', { t: 1, note: 'short' });
+    await cluster.pass(2000);
+    await fill(0.8);
+    device.subscribe().say('report', { t: 2.5, note: long, further: 1 });
+    assert.deepEqual(await cluster.settle(devices.result('p/a', kept.id)), { status: 'replied', output: long });
+    device.close('lost');
+    await cluster.pass(3000);
+    assert.deepEqual((await cluster.settle(devices.read('p/a'))).properties, { t: 2.5, note: 'short' });
+    assert.equal((await cluster.settle(devices.get('p/a'))).state, 'offline');
+  });
+});
