@@ -115,7 +115,7 @@ export class ClusterCommands {
     const isHere = keepMs === undefined && this.#held.find(name) !== undefined;
     const here = isHere ? await this.#sender.sendTo(self.name, name, order, signal) : undefined;
     if (here !== undefined) return here;
-    const [read] = await Promise.allSettled([this.#owners.call(name, 'get', undefined)]);
+    const [read] = await Promise.allSettled([this.#owners.call(name, 'get', {})]);
     if (read.status === 'rejected') return failure('unreachable', withoutCode(errorText(read.reason)));
     const { claim, kept = [] } = read.value.record;
     // A new command must not overtake the kept ones.
@@ -154,7 +154,7 @@ export class ClusterCommands {
   async awaitEnd(name: string, id: string, signal: AbortSignal | undefined): Promise<DeviceCommandOutcome> {
     for (let pauses = 0, failures = 0; ; pauses += 1) {
       checkNotAborted(signal);
-      const [read] = await Promise.allSettled([this.#owners.call(name, 'get', undefined)]);
+      const [read] = await Promise.allSettled([this.#owners.call(name, 'get', { outcomeOf: id })]);
       failures = read.status === 'rejected' ? failures + 1 : 0;
       if (read.status === 'rejected') {
         if (failures > 3) return failure('unknown-answer', withoutCode(errorText(read.reason)));

@@ -52,7 +52,7 @@ export class DeviceLogins {
 
   async #findRefusal(name: string, applicant: Applicant): Promise<Refusal | undefined> {
     const { ifUnknown } = this.#policyFor(applicant);
-    const { record, isPartial } = await this.#owners.call(name, 'get', undefined);
+    const { record, isPartial } = await this.#owners.call(name, 'get', {});
     if (record.entry !== undefined) {
       const entry = applicant.verify === undefined ? record.entry : this.#open(name, record.entry);
       // Not like a record that is out of reach, which a product may accept.

@@ -4,9 +4,11 @@ import { ClusterError } from '../../../core/errors.js';
 import { hashText } from '../../../core/hash.js';
 import { type Claim, mergeClaims } from '../machine/presence.js';
 import type { Codec } from '../../../io/codec/api.js';
+import { plainByte } from '../../../io/codec/msgpack-forms.js';
 import type { RecordSide } from '../../../state/placement/api.js';
 import type { DeviceCommandOutcome, DeviceEntry, DeviceState } from '../api.js';
 import { type Activity, mergeActivity, noActivity } from './activity.js';
+import { PackedValue, replaceValues } from './packed-values.js';
 
 /** A command on its way to the node of a device. */
 export interface Order {
@@ -27,7 +29,7 @@ export interface KeptCommand extends Order {
   readonly isSending?: boolean;
 }
 
-/** Everything that the cluster keeps of one device. */
+/** Everything that the cluster keeps of one device. At its owner, each `input` and `output` may be a `PackedValue`. */
 export interface DeviceRecord {
   /** Grows with each change of the claim or the entry. */
   readonly revision: number;
@@ -69,6 +71,9 @@ export interface RecordHead {
 const states = [undefined, 'online', 'offline', 'silent', 'unknown'] as const;
 const format = 1;
 const headBytes = 18;
+/** A record up to this size is decoded with its inputs and answers. */
+const wholeBytesMax = 8192;
+const nilBytes = Uint8Array.of(0xc0);
 
 /** Identifies one life of a node. Never 0. */
 export function hashHolder(node: string, epoch: number): number {
@@ -125,7 +130,7 @@ export class DirectoryWire {
 
   writeRecord(name: string, record: DeviceRecord): Uint8Array {
     const { claim, kept = [], entry, revision } = record;
-    const body = this.encode(record);
+    const body = this.#encodeRecord(record);
     const writer = this.#pool.begin(headBytes + body.length);
     writer.u8(format);
     writer.u8(
@@ -145,8 +150,35 @@ export class DirectoryWire {
     if (bytes === undefined) return noRecord;
     // The input of a kept command goes to the code of a protocol, which may change it.
     const codec = readHead(bytes).hasKept ? this.#codec : this.#viewing;
-    if (bytes[0] === format) return this.decode(bytes.subarray(headBytes), codec);
+    if (bytes[0] === format) return this.#decodeRecord(bytes.subarray(headBytes), codec);
     throw new ClusterError('incompatible', `a device record has format ${bytes[0]}: update this node`);
+  }
+
+  /** The value of an input or an answer of a record. */
+  unpack(value: unknown): unknown {
+    return value instanceof PackedValue ? this.decode(value.toMessage()) : value;
+  }
+
+  #decodeRecord(body: Uint8Array, codec: Codec): DeviceRecord {
+    if (body.length <= wholeBytesMax || body[0] !== plainByte) return this.decode(body, codec);
+    const packed = new Map<string, PackedValue>();
+    const rest = replaceValues(body, (place, bytes) => {
+      packed.set(place, new PackedValue(bytes));
+      return nilBytes;
+    });
+    return mapValues(this.decode(rest, codec), (_nil, place) => packed.get(place));
+  }
+
+  #encodeRecord(record: DeviceRecord): Uint8Array {
+    if ((record.kept ?? record.ended) === undefined) return this.encode(record);
+    const packed = new Map<string, Uint8Array>();
+    const rest = this.encode(
+      mapValues(record, (value, place) => (value instanceof PackedValue ? void packed.set(place, value.bytes) : value)),
+    );
+    if (packed.size === 0) return rest;
+    // A new value with a `Map` gives the whole record another form.
+    if (rest[0] !== plainByte) return this.encode(mapValues(record, (value) => this.unpack(value)));
+    return replaceValues(rest, (place, bytes) => packed.get(place) ?? bytes);
   }
 
   activityOf({ activity }: DeviceRecord): Activity {
@@ -180,6 +212,15 @@ export class DirectoryWire {
       activity: this.encode(mergeActivity(this.activityOf(other), this.activityOf(one))),
     };
   }
+}
+
+/** Changes the input of each kept command, and each answer. For `place` see `replaceValues`. */
+export function mapValues(record: DeviceRecord, change: (value: unknown, place: string) => unknown): DeviceRecord {
+  const kept = record.kept?.map((one, at) => ({ ...one, input: change(one.input, `kept ${at}`) }));
+  const ended = record.ended?.map(
+    ([id, one], at) => [id, 'output' in one ? { ...one, output: change(one.output, `ended ${at}`) } : one] as const,
+  );
+  return { ...record, ...(kept && { kept }), ...(ended && { ended }) };
 }
 
 function mergeCommands(one: DeviceRecord, other: DeviceRecord): Pick<DeviceRecord, 'kept' | 'ended'> {

@@ -100,7 +100,7 @@ export class DeviceVisits {
 
   async #readHolder({ name }: Visit): Promise<Whereabouts | { readonly node: string }> {
     const { self, members } = this.#context;
-    const { claim } = (await this.#owners.call(name, 'get', undefined)).record;
+    const { claim } = (await this.#owners.call(name, 'get', {})).record;
     if (claim?.session === undefined) return 'nowhere';
     return claim.node !== self.name && claim.isOld !== true && members.get(claim.node) === claim.epoch ? claim : 'here';
   }

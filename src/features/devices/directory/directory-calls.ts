@@ -34,7 +34,11 @@ export interface SlotCursor {
 
 /** The calls to the owner of a device or of a slot: the input and the answer of each. */
 export interface OwnerCalls {
-  readonly get: [undefined, { readonly record: DeviceRecord; readonly isPartial: boolean }];
+  /** The record has only the outcome of the command with this id. Nodes of earlier releases send nothing, and get all. */
+  readonly get: [
+    { readonly outcomeOf?: string } | undefined,
+    { readonly record: DeviceRecord; readonly isPartial: boolean },
+  ];
   readonly put: [{ readonly entry: DeviceEntry; readonly bySelf: boolean }, 'added' | 'changed' | 'unchanged'];
   readonly remove: [undefined, boolean];
   /** The device has said that it is offline, at a node that does not have it. */

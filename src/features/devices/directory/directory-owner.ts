@@ -7,7 +7,7 @@ import { mergeActivity, withoutGrowth } from './activity.js';
 import { judgeOrigin, unknownOriginText } from './backups/news-origin.js';
 import { CommandSender } from './command-sender.js';
 import { changeEntry, endsLogins, weighEntry } from './device-entry.js';
-import { type DeviceRecord, type DirectoryWire, noRecord } from './device-record.js';
+import { type DeviceRecord, type DirectoryWire, mapValues, noRecord } from './device-record.js';
 import type { DeviceNews, Eviction, OwnerCalls, Owners } from './directory-calls.js';
 import type { Holders } from './holders.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
@@ -54,8 +54,8 @@ export class DirectoryOwner implements Owners {
   readonly #slotKeys = new Map<number, string>();
   readonly #isLive = ({ node, epoch }: Claim): boolean => this.#context.members.get(node) === epoch;
   readonly #handlers: Handlers = {
-    get: async ({ key, slot }) => ({
-      record: withoutInputs(this.#records.read(key)),
+    get: async ({ key, slot }, wish) => ({
+      record: toAnswer(this.#records.read(key), wish, this.#deps.wire),
       isPartial: this.#records.role.isPartial(slot),
     }),
     put: ({ key }, input) => this.#put(key, input),
@@ -269,10 +269,12 @@ export class DirectoryOwner implements Owners {
   }
 }
 
-/** Only the owner sends kept commands, and their inputs can be most of a record. */
-function withoutInputs(record: DeviceRecord): DeviceRecord {
+/** Only the owner sends kept commands, and their inputs and outcomes can be most of a record. */
+function toAnswer(record: DeviceRecord, wish: OwnerCalls['get'][0], wire: DirectoryWire): DeviceRecord {
+  if ((record.kept ?? record.ended) === undefined) return record;
   const kept = record.kept?.map((command) => ({ ...command, input: undefined }));
-  return kept === undefined ? record : { ...record, kept };
+  const ended = record.ended?.filter(([id]) => wish === undefined || id === wish.outcomeOf);
+  return mapValues({ ...record, kept, ended }, (value) => wire.unpack(value));
 }
 
 function isEmpty({ entry, claim, kept = [] }: DeviceRecord): boolean {

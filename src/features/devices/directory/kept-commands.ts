@@ -52,7 +52,8 @@ export class KeptCommands {
       throw new ClusterError('overloaded', `${kept.length} commands are kept for device ${name} already`);
     }
     const replaced = kept.findLast((one) => one.name === command.name);
-    const findGrowth = (): number => this.#sizeOf(command) + failureBytes - this.#sizeOf(replaced);
+    const findGrowth = (): number =>
+      this.#sizeOf(command) + failureBytes - this.#sizeOf(replaced && this.#unpack(replaced));
     throwRefusal(this.#records.findRefusal(name, 'asked', findGrowth));
     this.#context.count('kept');
     await this.#records.write([{ name, before, after: { ...before, kept: [...kept, command] } }]);
@@ -105,7 +106,10 @@ export class KeptCommands {
     const expiryMs = Math.min(3_600_000, ...kept.map(({ untilMs }) => untilMs - nowMs));
     if (claim?.session === undefined || claim.state !== 'online') return expiryMs;
     await this.#mark(name, first, true);
-    const outcome = await this.#sender.send(name, claim, first);
+    const outcome = await this.#sender.send(name, claim, this.#unpack(first));
+    // Many devices can answer or fail in one turn.
+    const weight = this.#records.weigh(name);
+    if (weight > 0) await this.#context.pacer.take(weight);
     if (!canWait(outcome)) return this.#end(name, first, outcome);
     // A device often reports before it subscribes to its commands.
     await this.#mark(name, first, false);
@@ -123,7 +127,8 @@ export class KeptCommands {
     return this.#records.write([{ name, before, after: { ...before, kept } }]);
   }
 
-  async #end(name: string, { id, name: command, input }: KeptCommand, outcome: DeviceCommandOutcome): Promise<0> {
+  async #end(name: string, ending: KeptCommand, outcome: DeviceCommandOutcome): Promise<0> {
+    const { id, name: command, input } = this.#unpack(ending);
     const before = this.#records.read(name);
     const kept = before.kept?.filter((one) => one.id !== id);
     const stored = this.#fit(name, input, outcome);
@@ -142,6 +147,10 @@ export class KeptCommands {
     const findGrowth = (): number => ('output' in outcome ? bytes - failureBytes - this.#sizeOf(input) : 0);
     if (this.#records.findRefusal(name, 'acknowledged', findGrowth) === undefined) return outcome;
     return failure('unknown-answer', 'the answer was not kept, because the memory of a node is nearly full');
+  }
+
+  #unpack(command: KeptCommand): KeptCommand {
+    return { ...command, input: this.#records.wire.unpack(command.input) };
   }
 
   #sizeOf(value: unknown): number {

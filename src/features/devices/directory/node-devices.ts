@@ -283,7 +283,7 @@ export class NodeDevices implements Devices {
   }
 
   async #record(name: string): Promise<DeviceRecord> {
-    return (await this.#owner.call(name, 'get', undefined)).record;
+    return (await this.#owner.call(name, 'get', {})).record;
   }
 
   /**

@@ -43,7 +43,7 @@ export class Registrations {
     const input = tenant === undefined ? given : { ...given, entry: markEntry(given.entry, 'change') };
     const most = tenant === undefined ? undefined : this.#findMax(tenant);
     if (tenant === undefined || most === undefined) return owners.call(name, 'put', input);
-    const { record } = await owners.call(name, 'get', undefined);
+    const { record } = await owners.call(name, 'get', {});
     if (record.entry !== undefined) return owners.call(name, 'put', input);
     this.#requireAllRecords();
     const tally = await this.#count(tenant);

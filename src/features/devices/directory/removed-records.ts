@@ -6,7 +6,7 @@ import { forEachAtOnce } from './pacer.js';
 export async function findRemovedRecords(owners: Owners, names: readonly string[]): Promise<readonly Removal[]> {
   const removals: Removal[] = [];
   await forEachAtOnce(names, 16, async (name) => {
-    const { revision, entry, claim, kept = [], ended = [] } = (await owners.call(name, 'get', undefined)).record;
+    const { revision, entry, claim, kept = [], ended = [] } = (await owners.call(name, 'get', {})).record;
     const isEmpty = entry === undefined && claim === undefined && kept.length + ended.length === 0;
     if (isEmpty && revision > 0) removals.push([name, Math.floor(revision / 1000)]);
   });

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { DirectoryWire } from '../../../../src/features/devices/directory/device-record.js';
+import { SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 
 describe('devices whose kept commands make their records large', () => {
@@ -29,5 +30,26 @@ describe('devices whose kept commands make their records large', () => {
     assert.equal((await cluster.settle(devices.list({}))).devices.length, 8);
     assert.equal((await cluster.settle(devices.count({ labels: { site: 'a' } }))).unknown, 8);
     assert.ok(readsByTime.size > 0 && Math.max(...readsByTime.values()) <= 2, [...readsByTime.values()].join());
+  });
+
+  it('decode only the command that is sent, and only the answer that is asked for', async () => {
+    const cluster = new SimCluster(1, ['a']);
+    const fleet = new SimFleet(cluster);
+    await cluster.settle(fleet.start('a'));
+    const { devices } = cluster.node('a');
+    const decode = mock.method(DirectoryWire.prototype, 'decode');
+    const inputs = new Map<string, string>();
+    for (const name of 'abcd') {
+      const kept = await cluster.settle(devices.command('p/d', name, name.repeat(16_000), { ifOffline: 'keep' }));
+      if (kept.status === 'kept') inputs.set(kept.id, name.repeat(16_000));
+    }
+    fleet.connect('a', 'p/d').subscribe().say('report', { t: 1 });
+    await cluster.pass(1000);
+    assert.deepEqual(fleet.received, [...inputs.values()]);
+    for (const [id, output] of inputs) {
+      assert.deepEqual(await cluster.settle(devices.result('p/d', id)), { status: 'replied', output });
+    }
+    const most = Math.max(...decode.mock.calls.map((call) => call.arguments[0].length));
+    assert.ok(most < 20_000, `${most} bytes`);
   });
 });
