@@ -1,3 +1,4 @@
+import { must } from '../../../core/assert.js';
 import type { HistoryPoint, HistoryValue } from '../api/history-data.js';
 import { countBefore } from '../machine/periods.js';
 
@@ -29,6 +30,10 @@ export class ColumnsBuilder {
   /** The readings that were added, also those that a later one replaces. */
   get readings(): number {
     return this.#readings;
+  }
+
+  get properties(): number {
+    return this.#columns.size;
   }
 
   /** About the memory that they take. */
@@ -84,22 +89,27 @@ export function byProperty(left: { readonly property: string }, right: { readonl
 /** Joins the columns of one device. For the same property and time, the later layer counts. */
 export function mergeColumns(layers: readonly (readonly Column[])[]): Column[] {
   if (layers.length === 1) return [...(layers[0] ?? [])];
-  const merged = new Map<string, OpenColumn>();
-  for (const layer of layers) {
-    for (const { property, timesMs, values } of layer) {
-      const column = merged.get(property);
-      if (column === undefined) {
-        merged.set(property, { property, timesMs: timesMs.slice(), values: values.slice(), isRising: true });
-        continue;
-      }
-      if ((timesMs[0] ?? Infinity) <= (column.timesMs.at(-1) ?? -Infinity)) column.isRising = false;
-      for (let at = 0; at < timesMs.length; at += 1) {
-        column.timesMs.push(timesMs[at] ?? 0);
-        column.values.push(values[at] ?? 0);
-      }
+  const merged: Column[] = [];
+  // The sort is stable, and fast for lists that are sorted already.
+  const all = layers.flat().toSorted(byProperty);
+  for (let start = 0, end = 1; start < all.length; start = end, end += 1) {
+    const first = must(all[start], 'a column');
+    while (all[end]?.property === first.property) end += 1;
+    merged.push(end - start === 1 ? first : joinColumns(first.property, all.slice(start, end)));
+  }
+  return merged;
+}
+
+function joinColumns(property: string, parts: readonly Column[]): Column {
+  const column: OpenColumn = { property, timesMs: [], values: [], isRising: true };
+  for (const { timesMs, values } of parts) {
+    if ((timesMs[0] ?? Infinity) <= (column.timesMs.at(-1) ?? -Infinity)) column.isRising = false;
+    for (let at = 0; at < timesMs.length; at += 1) {
+      column.timesMs.push(timesMs[at] ?? 0);
+      column.values.push(values[at] ?? 0);
     }
   }
-  return Array.from(merged.values(), closeColumn).toSorted(byProperty);
+  return closeColumn(column);
 }
 
 /** The readings from `fromMs` to before `toMs`. */

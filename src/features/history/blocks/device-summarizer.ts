@@ -1,8 +1,9 @@
+import { countSteps, type Sliced } from '../../../core/time/slices.js';
 import type { DeviceSummaries, StoreQuery } from '../history-store.js';
 import { countBefore, findPeriod, hourMs } from '../machine/periods.js';
 import { joinSummaries, type Summary, summarizeRange } from '../machine/summary.js';
 import { byProperty, type Column, isSelected } from './columns.js';
-import { decodeHourLists, hoursToSummary } from './hour-block.js';
+import { columnsPerSlice, decodeHourLists, hoursToSummary } from './hour-block.js';
 
 type Question = Omit<StoreQuery, 'devices'>;
 
@@ -65,7 +66,8 @@ export class DeviceSummarizer {
   }
 
   /** Adds a block of hourly summaries. A whole hour counts at the time of its first reading. */
-  addHours(block: Uint8Array): void {
+  *addHours(block: Uint8Array): Sliced<void> {
+    const isFull = countSteps(columnsPerSlice);
     const { properties, aggregates, startsMs, toMs } = this.#query;
     for (const lists of decodeHourLists(block, properties, aggregates)) {
       const { firstsMs } = lists.times;
@@ -76,6 +78,7 @@ export class DeviceSummarizer {
         this.#append(lists.property, period, hoursToSummary(lists, at, end));
         at = end;
       }
+      if (isFull()) yield;
     }
   }
 

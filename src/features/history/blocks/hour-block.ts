@@ -1,10 +1,11 @@
 import { must } from '../../../core/assert.js';
 import type { ByteReader, ByteWriter } from '../../../core/bytes.js';
+import { countSteps, type Sliced } from '../../../core/time/slices.js';
 import type { HistoryAggregate, HistoryValue } from '../api/history-data.js';
 import { hourMs } from '../machine/periods.js';
 import { joinSummaries, type Summary, summarizeRange, valueToNumber } from '../machine/summary.js';
 import { beginBlock, checkEnd, checkRising, endBlock, openBlock, refuseBlock, takePart } from './block-frame.js';
-import { byProperty, type Column, isSelected } from './columns.js';
+import { type Column, isSelected } from './columns.js';
 import { findScale, readNumbers, writeNumbers } from './number-list.js';
 import { readText, writeText } from './text-list.js';
 import { readValues, writeValues } from './value-list.js';
@@ -31,34 +32,42 @@ export interface HourLists {
 
 type Field = readonly HistoryValue[] | undefined;
 
+/** Columns of hourly summaries that take a few milliseconds. */
+export const columnsPerSlice = 256;
+
 /** Encodes the hourly summaries of the readings of one device. */
-export function encodeHours(columns: readonly Column[]): Uint8Array {
-  return writeColumns(columns.map(summarizeHours));
+export function* encodeHours(columns: readonly Column[]): Sliced<Uint8Array> {
+  const isFull = countSteps(columnsPerSlice);
+  const writer = beginBlock('hours');
+  let before: readonly Summary[] = [];
+  for (const column of columns) {
+    before = writeColumn(writer, summarizeHours(column), before);
+    if (isFull()) yield;
+  }
+  return endBlock(writer);
 }
 
 /**
  * Decodes the columns that the paths select. With `aggregates`, it reads only the fields that these need, and the others mean nothing.
  * Throws `damaged` or `incompatible`.
  */
-export function decodeHours(
+export function* decodeHours(
   block: Uint8Array,
   paths?: readonly string[],
   aggregates?: readonly HistoryAggregate[],
-): HourColumn[] {
-  return decodeHourLists(block, paths, aggregates).map((lists) => ({
-    property: lists.property,
-    summaries: lists.times.counts.map((_, at) => hourToSummary(lists, at)),
-  }));
+): Generator<HourColumn, undefined> {
+  for (const lists of decodeHourLists(block, paths, aggregates)) {
+    yield { property: lists.property, summaries: lists.times.counts.map((_, at) => hourToSummary(lists, at)) };
+  }
 }
 
-/** Like `decodeHours`, without an object for each hour. */
-export function decodeHourLists(
+/** Like `decodeHours`, without an object for each hour. A block can have more columns than the heap holds, so they come one by one. */
+export function* decodeHourLists(
   block: Uint8Array,
   paths: readonly string[] | undefined,
   aggregates: readonly HistoryAggregate[] | undefined,
-): HourLists[] {
+): Generator<HourLists, undefined> {
   const reader = openBlock(block, 'hours');
-  const columns: HourLists[] = [];
   let timesPart: ByteReader | undefined;
   let times: HourTimes | undefined;
   while (reader.remaining > 0) {
@@ -71,34 +80,50 @@ export function decodeHourLists(
     }
     if (!isSelected(property, paths)) continue;
     times ??= readTimes(timesPart ?? refuseBlock('a column has no times'));
-    columns.push(readLists(fields, block, { property, times }, aggregates));
+    yield readLists(fields, block, { property, times }, aggregates);
   }
   checkEnd(reader);
-  return columns;
 }
 
 /**
  * Joins blocks that summarize different readings of one device. If the readings of two blocks alternate within an hour, the
  * increase of that hour is an estimate. All other fields are exact.
  */
-export function mergeHours(blocks: readonly Uint8Array[]): Uint8Array {
-  const all = new Map<string, readonly Summary[]>();
-  for (const block of blocks) {
-    for (const { property, summaries } of decodeHours(block)) {
-      all.set(property, summaries.concat(all.get(property) ?? []));
+export function* mergeHours(blocks: readonly Uint8Array[]): Sliced<Uint8Array> {
+  const sources = blocks.toReversed().map((block) => decodeHours(block));
+  const heads = sources.map((source) => source.next().value);
+  const writer = beginBlock('hours');
+  const isFull = countSteps(columnsPerSlice);
+  let before: readonly Summary[] = [];
+  for (let property = findFirstProperty(heads); property !== undefined; property = findFirstProperty(heads)) {
+    const parts: Summary[] = [];
+    for (const [at, head] of heads.entries()) {
+      if (head?.property !== property) continue;
+      parts.push(...head.summaries);
+      heads[at] = sources[at]?.next().value;
+      if (isFull()) yield;
     }
+    before = writeColumn(writer, { property, summaries: joinByHour(parts) }, before);
   }
-  const columns = Array.from(all, ([property, parts]) => {
-    const summaries: Summary[] = [];
-    for (const part of parts.toSorted((left, right) => left.firstMs - right.firstMs)) {
-      const before = summaries.at(-1);
-      if (before === undefined || endOfHour(before.firstMs) <= part.firstMs) summaries.push(part);
-      else if (before.lastMs < part.firstMs) joinSummaries(before, part);
-      else joinOverlapping(before, part);
-    }
-    return { property, summaries };
-  });
-  return writeColumns(columns.toSorted(byProperty));
+  return endBlock(writer);
+}
+
+function findFirstProperty(heads: readonly (HourColumn | undefined)[]): string | undefined {
+  let first: string | undefined;
+  for (const head of heads)
+    if (head !== undefined && (first === undefined || head.property < first)) first = head.property;
+  return first;
+}
+
+function joinByHour(parts: readonly Summary[]): Summary[] {
+  const summaries: Summary[] = [];
+  for (const part of parts.toSorted((left, right) => left.firstMs - right.firstMs)) {
+    const before = summaries.at(-1);
+    if (before === undefined || endOfHour(before.firstMs) <= part.firstMs) summaries.push(part);
+    else if (before.lastMs < part.firstMs) joinSummaries(before, part);
+    else joinOverlapping(before, part);
+  }
+  return summaries;
 }
 
 /** The increase assumes that the meter had no new start between the readings of the two. */
@@ -138,23 +163,23 @@ function roundTo(number: number, scale: number): number {
   return Number.isSafeInteger(scaled) ? scaled / scale + 0 : number;
 }
 
-function writeColumns(columns: readonly HourColumn[]): Uint8Array {
-  const writer = beginBlock('hours');
-  let before: readonly Summary[] = [];
-  for (const { property, summaries } of columns) {
-    writeText(writer, property);
-    if (haveSameTimes(summaries, before)) writer.varint(0);
-    else writeTimes(writer, summaries);
-    before = summaries;
-    const start = writer.beginBlock();
-    for (const values of listFields(summaries)) {
-      const fieldStart = writer.beginBlock();
-      writeValues(writer, values);
-      writer.endBlock(fieldStart);
-    }
-    writer.endBlock(start);
+/** Returns its summaries, which are `before` for the next column. */
+function writeColumn(
+  writer: ByteWriter,
+  { property, summaries }: HourColumn,
+  before: readonly Summary[],
+): readonly Summary[] {
+  writeText(writer, property);
+  if (haveSameTimes(summaries, before)) writer.varint(0);
+  else writeTimes(writer, summaries);
+  const start = writer.beginBlock();
+  for (const values of listFields(summaries)) {
+    const fieldStart = writer.beginBlock();
+    writeValues(writer, values);
+    writer.endBlock(fieldStart);
   }
-  return endBlock(writer);
+  writer.endBlock(start);
+  return summaries;
 }
 
 function haveSameTimes(left: readonly Summary[], right: readonly Summary[]): boolean {

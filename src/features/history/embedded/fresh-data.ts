@@ -17,6 +17,7 @@ const readingsLeast = 1_000_000;
 const readingsPerBlock = 48;
 /** These are sorted in one step. */
 const blockReadingsMax = 100_000;
+const blockPropertiesMax = 10_000;
 const entriesMax = 20_000;
 const ageMaxMs = 3_600_000;
 /** The end of an import is flushed soon. */
@@ -67,7 +68,7 @@ export class FreshData {
     builder.add(timeMs, properties);
     this.#heapBytes += builder.heapBytes - heapBytes;
     this.#readings += builder.readings - before;
-    if (builder.readings >= blockReadingsMax) this.#hasLargeBlock = true;
+    if (builder.readings >= blockReadingsMax || builder.properties >= blockPropertiesMax) this.#hasLargeBlock = true;
     return builder.readings - before;
   }
 

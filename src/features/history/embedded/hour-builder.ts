@@ -1,7 +1,9 @@
+import { countSteps, finishWithPauses } from '../../../core/time/slices.js';
 import type { Column } from '../blocks/columns.js';
-import { decodeHours, encodeHours, mergeHours } from '../blocks/hour-block.js';
+import { columnsPerSlice, decodeHours, encodeHours, mergeHours } from '../blocks/hour-block.js';
 import { hourMs } from '../machine/periods.js';
 import type { Summary } from '../machine/summary.js';
+import { blockBytesMax } from './machine/pages.js';
 
 /** Blocks are joined in groups, so that a day with many pieces takes little memory. */
 const heldMax = 16;
@@ -11,16 +13,17 @@ const heldMax = 16;
  * within the times that a summary of it covers may be a repetition, and is refused. So adding the same readings again changes nothing.
  */
 export class HourBuilder {
+  readonly #base: Uint8Array | undefined;
+  readonly #pause: () => Promise<void>;
+  /** The hours of the base, for the properties of the present piece. */
   readonly #known = new Map<string, ReadonlyMap<number, Summary>>();
   #blocks: Uint8Array[] = [];
   #refused = 0;
 
-  constructor(base?: Uint8Array) {
-    if (base === undefined) return;
-    this.#blocks.push(base);
-    for (const { property, summaries } of decodeHours(base, undefined, ['count'])) {
-      this.#known.set(property, new Map(summaries.map((summary) => [hourOf(summary.firstMs), summary])));
-    }
+  constructor(base: Uint8Array | undefined, pause: () => Promise<void>) {
+    this.#base = base;
+    this.#pause = pause;
+    if (base !== undefined) this.#blocks.push(base);
   }
 
   get refused(): number {
@@ -28,8 +31,10 @@ export class HourBuilder {
   }
 
   /** Pieces come in the order of time. */
-  add(columns: readonly Column[]): void {
-    if (this.#known.size === 0) return this.#hold(columns);
+  async add(columns: readonly Column[]): Promise<void> {
+    await this.#pause();
+    if (this.#base === undefined) return this.#hold(columns);
+    await this.#readKnown(this.#base, new Set(columns.map(({ property }) => property)));
     // Two blocks, so that no new summary spans an old one.
     const before = columns.map((column) =>
       this.#select(column, (timeMs, known) => timeMs < (known?.firstMs ?? -Infinity)),
@@ -38,18 +43,34 @@ export class HourBuilder {
       this.#select(column, (timeMs, known) => timeMs > (known?.lastMs ?? -Infinity)),
     );
     this.#refused += countReadings(columns) - countReadings(before) - countReadings(after);
-    for (const part of [before, after]) this.#hold(part.filter(({ timesMs }) => timesMs.length > 0));
+    for (const part of [before, after]) await this.#hold(part.filter(({ timesMs }) => timesMs.length > 0));
   }
 
   /** `undefined` without any reading. */
-  finish(): Uint8Array | undefined {
-    return this.#blocks.length > 1 ? mergeHours(this.#blocks) : this.#blocks[0];
+  async finish(): Promise<Uint8Array | undefined> {
+    return this.#blocks.length > 1 ? this.#merge() : this.#blocks[0];
   }
 
-  #hold(columns: readonly Column[]): void {
-    if (columns.length > 0) this.#blocks.push(encodeHours(columns));
+  #merge(): Promise<Uint8Array> {
+    return finishWithPauses(mergeHours(this.#blocks), this.#pause);
+  }
+
+  async #hold(columns: readonly Column[]): Promise<void> {
+    // The writer gives up such a block, and reports that.
+    if (columns.length === 0 || (this.#blocks[0]?.length ?? 0) > blockBytesMax) return;
+    this.#blocks.push(await finishWithPauses(encodeHours(columns), this.#pause));
     // Joined with the base now, a summary could span the readings of the next piece.
-    if (this.#blocks.length >= heldMax && this.#known.size === 0) this.#blocks = [mergeHours(this.#blocks)];
+    if (this.#blocks.length >= heldMax && this.#base === undefined) this.#blocks = [await this.#merge()];
+  }
+
+  async #readKnown(base: Uint8Array, properties: ReadonlySet<string>): Promise<void> {
+    const isFull = countSteps(columnsPerSlice);
+    this.#known.clear();
+    for (const { property, summaries } of decodeHours(base, undefined, ['count'])) {
+      if (isFull()) await this.#pause();
+      if (!properties.has(property)) continue;
+      this.#known.set(property, new Map(summaries.map((summary) => [hourOf(summary.firstMs), summary])));
+    }
   }
 
   #select({ property, timesMs, values }: Column, isWanted: (timeMs: number, known?: Summary) => boolean): Column {

@@ -85,6 +85,7 @@ export async function* mergeLayers<Row>(
     }
     const parts = sliceHeads(shape, heads, fromMs, untilMs);
     const rows = parts.length > 1 ? shape.merge(parts) : parts[0];
+    if (parts.length > 1) await pause();
     if (rows !== undefined) yield rows;
     fromMs = untilMs + 1;
   }

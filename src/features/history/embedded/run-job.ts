@@ -81,6 +81,7 @@ async function mergeTables(
   const write = async <Row>(key: BlockKey, shape: Shape<Row>, layers: readonly Layer<Row>[]): Promise<void> => {
     for await (const rows of evenPieces(shape, mergeLayers(shape, layers, pause))) {
       await writer.addRows(key, shape, rows);
+      await pause();
     }
   };
   for await (const { key, holders } of walkKeys(cursors, firstDay, pause)) {
@@ -129,15 +130,18 @@ async function settleReadings(tables: readonly Table[], label: TableLabel, parts
     const isGone = key.day < view.manifest.goneBeforeDay;
     const isKept = key.day >= firstReadingsDay;
     const older = isGone ? [] : await view.readingLayers(settled, key);
-    const builder = new HourBuilder(isGone ? (await view.findHours(summarized, key))?.bytes : undefined);
+    const builder = new HourBuilder(isGone ? (await view.findHours(summarized, key))?.bytes : undefined, pause);
     for await (const columns of merge(young)) {
       if (isKept) await readings.addRows(key, readingsShape, columns);
-      if (older.length === 0) builder.add(columns);
+      if (older.length === 0) await builder.add(columns);
+      else await pause();
     }
     if (older.length > 0) {
-      for await (const columns of merge([...older, ...(await view.readingLayers(again, key))])) builder.add(columns);
+      for await (const columns of merge([...older, ...(await view.readingLayers(again, key))])) {
+        await builder.add(columns);
+      }
     }
-    const bytes = builder.finish();
+    const bytes = await builder.finish();
     if (bytes !== undefined) {
       await hours.add({ ...key, firstMs: key.day * dayMs, lastMs: (key.day + 1) * dayMs - 1, bytes });
     }

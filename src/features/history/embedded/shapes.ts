@@ -6,6 +6,8 @@ import type { HistoryEntry } from '../api.js';
 
 /** Rows are sorted by time. Without data, their list is empty. */
 export interface Shape<Row> {
+  /** Rows of one time that are stored. They cannot be cut, so they are merged in one step. */
+  readonly tiedMax: number;
   readonly encode: (rows: readonly Row[]) => Uint8Array;
   readonly decode: (bytes: Uint8Array) => readonly Row[];
   /** The oldest layer comes first. What is there twice comes out once. */
@@ -20,8 +22,12 @@ export interface Shape<Row> {
 /** A block has about this weight at most, so that it is decoded within a few milliseconds. */
 export const blockWeightMax: number = 128 * 1024;
 
+/** A column with one reading takes much longer to encode than its bytes say. */
+const columnWeightMin = 32;
+
 /** The readings of one device. */
 export const readingsShape: Shape<Column> = {
+  tiedMax: 10_000,
   encode: (columns) => encodeReadings(columns),
   decode: (bytes) => decodeReadings(bytes),
   merge: (layers) => mergeColumns(layers),
@@ -32,7 +38,7 @@ export const readingsShape: Shape<Column> = {
       weight += property.length + 8 * values.length;
       for (const value of values) if (typeof value === 'string') weight += value.length;
     }
-    return weight;
+    return Math.max(weight, columnWeightMin * columns.length);
   },
   times: (columns) => {
     let [firstMs, lastMs] = [Infinity, -Infinity];
@@ -46,6 +52,7 @@ export const readingsShape: Shape<Column> = {
 
 /** Entries by time, then by device, then as they were stored. */
 export const entriesShape: Shape<HistoryEntry> = {
+  tiedMax: Infinity,
   encode: (entries) => encodeEntries(entries),
   decode: (bytes) => decodeEntries(bytes),
   merge: (layers) => dropRepetitions(layers.flat().toSorted(compareEntries)),

@@ -120,18 +120,30 @@ export class StoreReader {
     const summarized = view.cursors('hours', 'hours', day, range);
     for (const summarizer of group.summarizers) {
       const key = { day, device: summarizer.device };
-      const held = summarizer.summaries;
+      let held = summarizer.summaries;
+      // One device can have more properties than the heap holds.
+      const isFull = (): boolean => {
+        const isDue = group.count(summarizer.summaries - held);
+        held = isDue ? 0 : summarizer.summaries;
+        return isDue;
+      };
       const late = young.length === 0 ? [] : await view.readingLayers(young, key, query.properties);
       late.push(...findFresh(view, key, query.properties));
       if (isGone || (suffices && late.length === 0)) {
         const stored = (await view.findHours(summarized, key))?.bytes;
         const block = late.length === 0 ? stored : await this.#addLate(stored, late);
-        if (block !== undefined) summarizer.addHours(block);
+        for (const _ of block === undefined ? [] : summarizer.addHours(block)) {
+          if (isFull()) yield* this.#takeSummaries(group);
+          await pause();
+        }
       } else {
         const layers = [...(await view.readingLayers(settled, key, query.properties)), ...late];
-        for await (const columns of mergeLayers(readingsShape, layers, pause)) summarizer.addReadings(columns);
+        for await (const columns of mergeLayers(readingsShape, layers, pause)) {
+          summarizer.addReadings(columns);
+          if (isFull()) yield* this.#takeSummaries(group);
+        }
       }
-      if (group.count(summarizer.summaries - held)) yield* this.#takeSummaries(group);
+      if (isFull()) yield* this.#takeSummaries(group);
       await pause();
     }
   }
@@ -145,8 +157,8 @@ export class StoreReader {
   }
 
   async #addLate(base: Uint8Array | undefined, late: readonly Layer<Column>[]): Promise<Uint8Array | undefined> {
-    const builder = new HourBuilder(base);
-    for await (const columns of mergeLayers(readingsShape, late, this.#parts.pause)) builder.add(columns);
+    const builder = new HourBuilder(base, this.#parts.pause);
+    for await (const columns of mergeLayers(readingsShape, late, this.#parts.pause)) await builder.add(columns);
     return builder.finish();
   }
 

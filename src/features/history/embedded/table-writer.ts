@@ -55,7 +55,12 @@ export class TableWriter {
 
   async addRows<Row>(key: BlockKey, shape: Shape<Row>, rows: readonly Row[]): Promise<void> {
     const { firstMs, lastMs } = shape.times(rows);
-    await this.add({ day: key.day, device: key.device, firstMs, lastMs, bytes: shape.encode(rows) });
+    const kept = firstMs === lastMs ? rows.slice(0, shape.tiedMax) : rows;
+    if (kept.length < rows.length) {
+      const why = `${key.device} has more than ${shape.tiedMax} ${this.#label.space} in one millisecond`;
+      this.#parts.onLost({ fromMs: firstMs, toMs: lastMs + 1, reason: 'lost' }, why);
+    }
+    await this.add({ day: key.day, device: key.device, firstMs, lastMs, bytes: shape.encode(kept) });
   }
 
   async add(block: Block): Promise<void> {

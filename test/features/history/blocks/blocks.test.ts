@@ -13,7 +13,7 @@ import {
   sliceColumns,
 } from '../../../../src/features/history/blocks/columns.js';
 import { decodeEntries, encodeEntries } from '../../../../src/features/history/blocks/entry-block.js';
-import { decodeHours, encodeHours, mergeHours } from '../../../../src/features/history/blocks/hour-block.js';
+import { decodeHours, encodeHours, mergeHours } from './whole-hours.js';
 import {
   decodeReadings,
   encodeReadings,

@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
+import { finishNow } from '../../../../src/core/time/slices.js';
 import type { HistoryAggregate, HistoryValue } from '../../../../src/features/history/api.js';
 import { ColumnsBuilder, sliceColumns } from '../../../../src/features/history/blocks/columns.js';
 import { DeviceSummarizer, hoursSuffice } from '../../../../src/features/history/blocks/device-summarizer.js';
-import { encodeHours } from '../../../../src/features/history/blocks/hour-block.js';
+import { encodeHours } from '../blocks/whole-hours.js';
 import {
   decodeReadings,
   encodeReadings,
@@ -77,7 +78,7 @@ function summarize(
   const items: DeviceSummaries[] = [];
   for (let startMs = baseMs; startMs < baseMs + 4 * dayMs; startMs += dayMs) {
     const day = sliceColumns(columns, startMs, startMs + dayMs);
-    if (hoursSuffice(query, startMs, startMs + dayMs)) summarizer.addHours(encodeHours(day));
+    if (hoursSuffice(query, startMs, startMs + dayMs)) finishNow(summarizer.addHours(encodeHours(day)));
     else summarizer.addReadings(day);
     if (takes[(startMs - baseMs) / dayMs] === true) items.push(...summarizer.take());
   }

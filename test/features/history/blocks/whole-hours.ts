@@ -1,0 +1,10 @@
+/** The functions for blocks of hours, without their pauses. */
+import { finishNow } from '../../../../src/core/time/slices.js';
+import type { Column } from '../../../../src/features/history/blocks/columns.js';
+import * as sliced from '../../../../src/features/history/blocks/hour-block.js';
+
+export const encodeHours = (columns: readonly Column[]): Uint8Array => finishNow(sliced.encodeHours(columns));
+export const mergeHours = (blocks: readonly Uint8Array[]): Uint8Array => finishNow(sliced.mergeHours(blocks));
+export const decodeHours = (block: Uint8Array, paths?: readonly string[]): sliced.HourColumn[] => [
+  ...sliced.decodeHours(block, paths),
+];
