@@ -142,8 +142,12 @@ function followHandlers(
       const request = { stream, log, from, patterns, untilNow: false, tellsProgress: true };
       return chunksOf(await streams.hostOf(stream).read(request));
     },
-    followed: ({ stream, target, before }, context) => {
+    followed: async ({ stream, target, before }, context) => {
       checkFollow(stream, context);
+      await positions.countStored(context.caller, stream, async () => {
+        const { consumers = [] } = await streams.hostOf(stream).info(stream);
+        return consumers.map(({ name }) => name);
+      });
       positions.admit(context.caller, 'follower', stream, target);
       const request = { stream, consumer: `${context.caller}.${target}`, settings: {} };
       return streams.hostOf(stream).acknowledge(request, before - 1);

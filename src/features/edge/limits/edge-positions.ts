@@ -5,11 +5,15 @@ import type { StoppageParts } from '../stoppage.js';
 const positionBytes = { log: 512, follower: 8192 } as const;
 /** A name is kept here and in the stream, with up to two bytes for a character. */
 const characterBytes = 4;
-const remedy = 'Find out why the edge has so many logs. Then restart this node, if necessary with a larger heap.';
+const remedy =
+  'Find out why the edge has so many logs, and remove its unused consumers. Then restart this node, if necessary with a larger heap.';
 
 interface Named {
   readonly keys: Set<string>;
+  /** Those whose stored followers are in `keys` and `storedBytes`. */
+  readonly streams: Set<string>;
   bytes: number;
+  storedBytes: number;
   isReported: boolean;
 }
 
@@ -21,6 +25,8 @@ export class EdgePositions {
   readonly #parts: StoppageParts;
   readonly #bytesMax: number;
   readonly #edges = new Map<string, Named>();
+  /** By stream. All edges share one question. */
+  readonly #consumers = new Map<string, Promise<readonly string[]>>();
 
   constructor(parts: StoppageParts, heapLimitBytes = Number.POSITIVE_INFINITY) {
     this.#parts = parts;
@@ -30,14 +36,47 @@ export class EdgePositions {
   /** Counts a position in a stream of the hub, unless it is known. Throws `protocol` or `overloaded`. */
   admit(edge: string, kind: keyof typeof positionBytes, stream: string, name: unknown): void {
     if (typeof name !== 'string') throw new ClusterError('protocol', `the name of a ${kind} must be a text`);
-    const named = this.#edges.get(edge) ?? { keys: new Set(), bytes: 0, isReported: false };
-    this.#edges.set(edge, named);
+    const named = this.#namedBy(edge);
     const key = [kind, stream, name].join(' ');
     if (named.keys.has(key)) return;
-    const bytes = named.bytes + positionBytes[kind] + characterBytes * key.length;
-    if (bytes > this.#bytesMax) throw this.#refuse(edge, named);
+    const bytes = named.bytes + weigh(kind, key);
+    // The edge names its logs again after a start of the hub, so stored followers must not take the room of logs.
+    if (bytes + (kind === 'follower' ? named.storedBytes : 0) > this.#bytesMax) throw this.#refuse(edge, named);
     named.keys.add(key);
     named.bytes = bytes;
+  }
+
+  /**
+   * Counts the followers that a stream had of an edge before this node started, also above the limit. Rejects like `list`, which gives the
+   * names of its consumers. Stored logs cannot be counted, because they name no edge.
+   */
+  async countStored(edge: string, stream: string, list: () => Promise<readonly string[]>): Promise<void> {
+    const listing = this.#consumers.get(stream) ?? list();
+    this.#consumers.set(stream, listing);
+    const consumers = await listing.catch((error: unknown) => {
+      this.#consumers.delete(stream);
+      throw error;
+    });
+    const named = this.#namedBy(edge);
+    if (named.streams.has(stream)) return;
+    named.streams.add(stream);
+    for (const consumer of consumers.filter((name) => name.startsWith(`${edge}.`))) {
+      const key = ['follower', stream, consumer.slice(edge.length + 1)].join(' ');
+      named.keys.add(key);
+      named.storedBytes += weigh('follower', key);
+    }
+  }
+
+  #namedBy(edge: string): Named {
+    const named = this.#edges.get(edge) ?? {
+      keys: new Set(),
+      streams: new Set(),
+      bytes: 0,
+      storedBytes: 0,
+      isReported: false,
+    };
+    this.#edges.set(edge, named);
+    return named;
   }
 
   #refuse(edge: string, named: Named): ClusterError {
@@ -49,4 +88,8 @@ export class EdgePositions {
     named.isReported = true;
     return new ClusterError('overloaded', message, { ran: false });
   }
+}
+
+function weigh(kind: keyof typeof positionBytes, key: string): number {
+  return positionBytes[kind] + characterBytes * key.length;
 }

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
+import { must } from '../../../../src/core/assert.js';
 import { PushQueue } from '../../../../src/core/collections/push-queue.js';
 import { readField } from '../../../../src/core/errors.js';
 import type { LineMessage } from '../../../../src/features/edge/edge-contract.js';
@@ -17,17 +18,16 @@ async function start() {
   await pair.define('hub', 'all', { sources: [{ edge: '*', stream: 'kept' }] });
   await pair.append('edge', 'kept', ['before']);
   await pair.cluster.pass(3000);
-  const client = opened.mock.calls[0]?.arguments[0];
-  assert.ok(client !== undefined);
+  const client = () => must(opened.mock.calls.at(-1), 'a connection').arguments[0];
   const calls = {
-    position: (log: string) => client.position({ stream: 'all', log }),
-    followed: (target: string) => client.followed({ stream: 'all', target, before: 1 }),
+    position: (log: string) => client().position({ stream: 'all', log }),
+    followed: (target: string) => client().followed({ stream: 'all', target, before: 1 }),
     send(log: string) {
       const messages = new PushQueue<LineMessage>();
       messages.push({ kind: 'open', stream: 'all', log });
       messages.push({ kind: 'part', from: 1, chunk: Uint8Array.of(1) });
       messages.end();
-      return client.send(messages)[Symbol.asyncIterator]().next();
+      return client().send(messages)[Symbol.asyncIterator]().next();
     },
   };
   return { pair, calls };
@@ -52,6 +52,19 @@ describe('an edge that invents names of positions', () => {
       assert.deepEqual(await pair.values('hub', 'all'), ['before', 'after']);
     });
   }
+
+  it('gets no further followers by a restart of the hub, and keeps the stored ones', async () => {
+    const { pair, calls } = await start();
+    const name = (index: number): Promise<unknown> => pair.settle(calls.followed(`${index}`.padEnd(10_000, 'x')));
+    for (let index = 0; index < 10; index += 1) await name(index);
+    await pair.settle(pair.cluster.stop('hub'));
+    pair.cluster.readHeap = () => ({ liveBytes: 0, limitBytes: 4e6 });
+    await pair.startHub();
+    await pair.cluster.pass(10_000);
+    await assert.rejects(name(10), { code: 'overloaded' });
+    await name(9);
+    await pair.settle(calls.position('a new log'));
+  });
 
   it('is refused a name that is no text', async () => {
     const { pair, calls } = await start();
