@@ -31,7 +31,6 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
   const [ofBridge] = await node.loadExtensions(bridgeHistory);
   checkRunning(node);
   const events: Record<string, number> = {};
-  const count = (event: string): void => void (events[event] = (events[event] ?? 0) + 1);
   const dataKeys = dataKeysOf(node);
   const members = new Map<string, number>();
   const devices = new NodeDevices(
@@ -40,7 +39,7 @@ export async function start(node: FeatureHost): Promise<RunningDevices> {
       clock,
       random: parts.random.fork('devices'),
       logger,
-      count,
+      count: (event) => void (events[event] = (events[event] ?? 0) + 1),
       members,
       self: node,
       products: productsOf(node),

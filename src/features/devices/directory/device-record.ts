@@ -8,7 +8,7 @@ import { plainByte } from '../../../io/codec/msgpack-forms.js';
 import type { RecordSide } from '../../../state/placement/api.js';
 import type { DeviceCommandOutcome, DeviceEntry, DeviceState } from '../api.js';
 import { type Activity, mergeActivity, noActivity } from './activity.js';
-import { PackedValue, replaceValues } from './packed-values.js';
+import { PackedValue, replaceValues } from './kept/packed-values.js';
 
 /** A command on its way to the node of a device. */
 export interface Order {

@@ -12,7 +12,7 @@ import type { DeviceNews, Eviction, OwnerCalls, Owners } from './directory-calls
 import type { Holders } from './holders.js';
 import { type DirectoryContext, reportRetry } from './directory-context.js';
 import { roleName } from './idle-records.js';
-import { KeptCommands } from './kept-commands.js';
+import { KeptCommands } from './kept/kept-commands.js';
 import { OwnedRecords, type RecordUpdate } from './owned-records.js';
 import { OwnedSecrets } from './owned-secrets.js';
 import { bytesPerDevice } from './pacer.js';
@@ -61,7 +61,11 @@ export class DirectoryOwner implements Owners {
     put: ({ key }, input) => this.#put(key, input),
     remove: ({ key }) => this.#remove(key),
     leave: async ({ key }) => this.#evict(key, this.#records.read(key).claim, 'reported'),
-    keep: ({ key }, command) => this.#kept.keep(key, command),
+    keep: async ({ key, body }, command) => {
+      // The command is checked and encoded twice.
+      await this.#context.pacer.take((4 * body.length) / bytesPerDevice + this.#records.weigh(key));
+      return this.#kept.keep(key, command);
+    },
     tell: (_call, news) => this.#tell(news),
     compare: ({ slot }, input) => this.queries.compare(slot, input),
     list: ({ slot }, input) => this.queries.list(slot, input),

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { mock } from 'node:test';
 import { DirectoryWire } from '../../../../src/features/devices/directory/device-record.js';
+import { KeptCommands } from '../../../../src/features/devices/directory/kept/kept-commands.js';
 import { SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 
@@ -30,6 +31,17 @@ describe('devices whose kept commands make their records large', () => {
     assert.equal((await cluster.settle(devices.list({}))).devices.length, 8);
     assert.equal((await cluster.settle(devices.count({ labels: { site: 'a' } }))).unknown, 8);
     assert.ok(readsByTime.size > 0 && Math.max(...readsByTime.values()) <= 2, [...readsByTime.values()].join());
+  });
+
+  it('take one large command in a turn', async () => {
+    const cluster = new SimCluster(1, ['a']);
+    await cluster.startAll({});
+    const { devices } = cluster.node('a');
+    const times = new Set<number>();
+    mock.method(KeptCommands.prototype, 'keep', async () => void times.add(cluster.simulator.now()));
+    const keep = (id: number) => devices.command(`p/${id}`, 'a', 'x'.repeat(16_000), { ifOffline: 'keep' });
+    await cluster.settle(Promise.all([1, 2, 3, 4].map(keep)));
+    assert.equal(times.size, 4);
   });
 
   it('decode only the command that is sent, and only the answer that is asked for', async () => {

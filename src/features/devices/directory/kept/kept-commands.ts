@@ -1,14 +1,14 @@
-import { throwRefusal } from '../../../cluster/access/usage.js';
-import { after, type CancelTimer } from '../../../core/clock.js';
-import { ClusterError } from '../../../core/errors.js';
-import { type Backoff, retryDelayMs } from '../../../core/time/backoff.js';
-import type { DeviceCommandOutcome } from '../api.js';
-import { canWait, failure } from './command-outcome.js';
-import type { CommandSender } from './command-sender.js';
-import { endedMax, type KeptCommand } from './device-record.js';
-import { type DirectoryContext, reportRetry } from './directory-context.js';
-import { beginNote } from './note-command.js';
-import type { OwnedRecords } from './owned-records.js';
+import { throwRefusal } from '../../../../cluster/access/usage.js';
+import { after, type CancelTimer } from '../../../../core/clock.js';
+import { ClusterError } from '../../../../core/errors.js';
+import { type Backoff, retryDelayMs } from '../../../../core/time/backoff.js';
+import type { DeviceCommandOutcome } from '../../api.js';
+import { canWait, failure } from '../command-outcome.js';
+import type { CommandSender } from '../command-sender.js';
+import { endedMax, type KeptCommand } from '../device-record.js';
+import { type DirectoryContext, reportRetry } from '../directory-context.js';
+import { beginNote } from '../note-command.js';
+import type { OwnedRecords } from '../owned-records.js';
 
 const keptMax = 16;
 const backoff: Backoff = { backoffMs: 100, backoffMaxMs: 10_000 };
@@ -142,8 +142,9 @@ export class KeptCommands {
   /** An outcome as the record keeps it, in the place of the input of its command. */
   #fit(name: string, input: unknown, outcome: DeviceCommandOutcome): DeviceCommandOutcome {
     const bytes = this.#sizeOf(outcome);
-    if (bytes > bytesMax)
+    if (bytes > bytesMax) {
       return failure('unknown-answer', `the answer has more than ${bytesMax} bytes and was not kept`);
+    }
     const findGrowth = (): number => ('output' in outcome ? bytes - failureBytes - this.#sizeOf(input) : 0);
     if (this.#records.findRefusal(name, 'acknowledged', findGrowth) === undefined) return outcome;
     return failure('unknown-answer', 'the answer was not kept, because the memory of a node is nearly full');

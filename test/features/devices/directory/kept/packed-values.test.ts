@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
-import { isData } from '../../../../src/core/data.js';
+import * as fc from 'fast-check';
+import { isData } from '../../../../../src/core/data.js';
 import {
   type DeviceRecord,
   DirectoryWire,
   mapValues,
-} from '../../../../src/features/devices/directory/device-record.js';
-import { createMsgpackCodec, createViewingCodec } from '../../../../src/io/codec/msgpack-codec.js';
+} from '../../../../../src/features/devices/directory/device-record.js';
+import { createMsgpackCodec, createViewingCodec } from '../../../../../src/io/codec/msgpack-codec.js';
 
 const wire = new DirectoryWire(createMsgpackCodec({ codeGeneration: false }), createViewingCodec());
 const command = { id: 'a', name: 'a', wait: 'sent', timeoutMs: 1, keptMs: 1, untilMs: 2 } as const;

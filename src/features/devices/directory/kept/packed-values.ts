@@ -2,10 +2,10 @@
  * The inputs of kept commands and the answers to them can be 700,000 objects in one record, and most readers need none of them. So they are cut out
  * of the MessagePack of a large record before it is decoded, and put back after it is encoded. The stored bytes stay the same.
  */
-import { assert } from '../../../core/assert.js';
-import { ByteReader, ByteWriter } from '../../../core/bytes.js';
-import { bytesToText } from '../../../core/text.js';
-import { plainByte } from '../../../io/codec/msgpack-forms.js';
+import { assert } from '../../../../core/assert.js';
+import { ByteReader, ByteWriter } from '../../../../core/bytes.js';
+import { bytesToText } from '../../../../core/text.js';
+import { plainByte } from '../../../../io/codec/msgpack-forms.js';
 
 /** An input or an answer that is still encoded. `DirectoryWire.unpack` gives its value. */
 export class PackedValue {
