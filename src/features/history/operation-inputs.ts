@@ -116,6 +116,8 @@ export function withLongIntegers(points: readonly HistoryWrittenPoint[]): readon
   return points.map((point: HistoryWrittenPoint) => {
     const properties = readField(point, 'properties');
     if (!hasFields(properties) || isTooHeavy(properties)) return point;
+    // Each new name in a copy is a new shape for V8.
+    if (Object.values(properties).every((value) => findLong(value) === undefined)) return point;
     const pairs = Object.entries(point.properties).map(([path, value]) => [path, findLong(value) ?? value] as const);
     return { ...point, properties: Object.fromEntries(pairs) };
   });

@@ -110,8 +110,9 @@ export function* mergeHours(blocks: readonly Uint8Array[]): Sliced<Uint8Array> {
 
 function findFirstProperty(heads: readonly (HourColumn | undefined)[]): string | undefined {
   let first: string | undefined;
-  for (const head of heads)
+  for (const head of heads) {
     if (head !== undefined && (first === undefined || head.property < first)) first = head.property;
+  }
   return first;
 }
 

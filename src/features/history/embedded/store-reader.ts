@@ -1,3 +1,4 @@
+import type { Sliced } from '../../../core/time/slices.js';
 import type { HistoryEntry, HistoryPoint } from '../api.js';
 import { type Column, columnsToPoints, selectColumns } from '../blocks/columns.js';
 import { hoursSuffice } from '../blocks/device-summarizer.js';
@@ -120,22 +121,13 @@ export class StoreReader {
     const summarized = view.cursors('hours', 'hours', day, range);
     for (const summarizer of group.summarizers) {
       const key = { day, device: summarizer.device };
-      let held = summarizer.summaries;
-      // One device can have more properties than the heap holds.
-      const isFull = (): boolean => {
-        const isDue = group.count(summarizer.summaries - held);
-        held = isDue ? 0 : summarizer.summaries;
-        return isDue;
-      };
+      const isFull = group.follow(summarizer);
       const late = young.length === 0 ? [] : await view.readingLayers(young, key, query.properties);
       late.push(...findFresh(view, key, query.properties));
       if (isGone || (suffices && late.length === 0)) {
         const stored = (await view.findHours(summarized, key))?.bytes;
         const block = late.length === 0 ? stored : await this.#addLate(stored, late);
-        for (const _ of block === undefined ? [] : summarizer.addHours(block)) {
-          if (isFull()) yield* this.#takeSummaries(group);
-          await pause();
-        }
+        if (block !== undefined) yield* this.#addInParts(summarizer.addHours(block), group, isFull);
       } else {
         const layers = [...(await view.readingLayers(settled, key, query.properties)), ...late];
         for await (const columns of mergeLayers(readingsShape, layers, pause)) {
@@ -145,6 +137,17 @@ export class StoreReader {
       }
       if (isFull()) yield* this.#takeSummaries(group);
       await pause();
+    }
+  }
+
+  async *#addInParts(
+    slices: Sliced<void>,
+    group: SummaryGroup,
+    isFull: () => boolean,
+  ): AsyncGenerator<readonly DeviceSummaries[], void> {
+    for (const _ of slices) {
+      if (isFull()) yield* this.#takeSummaries(group);
+      await this.#parts.pause();
     }
   }
 

@@ -23,6 +23,16 @@ export class SummaryGroup {
     return this.#held >= heldMax;
   }
 
+  /** Returns a `count` of what a device has got since the last call, because one device can have more properties than the heap holds. */
+  follow(summarizer: DeviceSummarizer): () => boolean {
+    let counted = summarizer.summaries;
+    return () => {
+      const isFull = this.count(summarizer.summaries - counted);
+      counted = isFull ? 0 : summarizer.summaries;
+      return isFull;
+    };
+  }
+
   /** The summaries since the last call. Throws `too-large` if the group holds more than an answer may have values, or too many meters. */
   take(): readonly DeviceSummaries[] {
     const { valuesMax } = historyLimits;

@@ -53,7 +53,7 @@ describe('an edge that invents names of positions', () => {
     });
   }
 
-  it('gets no further followers by a restart of the hub, and keeps the stored ones', async () => {
+  it('gets no further followers by a restart of the hub, and keeps the stored ones @slow', async () => {
     const { pair, calls } = await start();
     const name = (index: number): Promise<unknown> => pair.settle(calls.followed(`${index}`.padEnd(10_000, 'x')));
     for (let index = 0; index < 10; index += 1) await name(index);
