@@ -15,6 +15,10 @@ export interface AnswerPlan {
   readonly valuesMax?: number | undefined;
 }
 
+/** The heap of one aggregate of one series, and of each period in it. */
+const cellsBytes = 1024;
+const periodBytes = 32;
+
 type SeriesCells = ReadonlyMap<HistoryAggregate, AggregateCells>;
 
 /** Joins the summaries of devices into series. Its memory grows with the answer, and not with the devices of a group. */
@@ -26,6 +30,12 @@ export class AnswerBuilder {
 
   constructor(plan: AnswerPlan) {
     this.#plan = { ...plan, aggregates: [...new Set(plan.aggregates)] };
+  }
+
+  /** About the memory of its series. */
+  get heapBytes(): number {
+    const { startsMs, aggregates } = this.#plan;
+    return this.#series * aggregates.length * (cellsBytes + periodBytes * startsMs.length);
   }
 
   /** Adds summaries of one property of a device. Throws `too-large` if the answer would outgrow its limits. */

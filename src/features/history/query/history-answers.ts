@@ -10,7 +10,9 @@ import { within } from '../../../core/time/waiting.js';
 import { findLabel, toName } from '../../devices/api/device-names.js';
 import type { HistoryAnswer, HistoryEntry, HistoryInfo, HistoryPage, HistoryPoint, HistorySeries } from '../api.js';
 import type { HistoryStores, NamedStore } from '../history-store.js';
+import { readHeapLimit } from '../../../io/nodejs/read-heap.js';
 import { AnswerBuilder } from '../machine/answer-builder.js';
+import { AnswerRoom } from '../machine/answer-room.js';
 import { listPeriods } from '../machine/periods.js';
 import { checkAnswerCost } from '../machine/query-cost.js';
 import type { WriteResult } from '../wires.js';
@@ -63,6 +65,7 @@ const removeFields = fields({ ...callerShape, device: data({ required: true }) }
 
 /** Answers the questions about all histories. It checks each input, and keeps to its `scope` and `tenant`. */
 export class HistoryAnswers {
+  readonly #room = new AnswerRoom(readHeapLimit());
   readonly #deps: AnswerDeps;
   readonly #yield: () => Promise<void>;
 
@@ -94,22 +97,27 @@ export class HistoryAnswers {
       checkAnswerCost({ periods: startsMs.length, series, aggregates: aggregates.length }, valuesMax);
     checkCost(groups * (properties?.length ?? 1));
     const builder = new AnswerBuilder({ startsMs, aggregates, fill, valuesMax });
-    for (const { store, devices } of startsMs.length === 0 ? [] : joinParts(parts)) {
-      const query = { ...range, devices, properties, startsMs, aggregates };
-      noteCutHours(asking.notes, store, query, this.#deps.clock.wallMs());
-      for await (const items of store.open().summarize(query, cancel, asking.promised.get(store.name))) {
-        for (const item of items) {
-          builder.add(groupOf(item.device), item);
-          await asking.pause();
+    try {
+      for (const { store, devices } of startsMs.length === 0 ? [] : joinParts(parts)) {
+        const query = { ...range, devices, properties, startsMs, aggregates };
+        noteCutHours(asking.notes, store, query, this.#deps.clock.wallMs());
+        for await (const items of store.open().summarize(query, cancel, asking.promised.get(store.name))) {
+          for (const item of items) {
+            builder.add(groupOf(item.device), item);
+            this.#room.check(builder);
+            await asking.pause();
+          }
         }
       }
+      const series: HistorySeries[] = [];
+      for (const one of builder.finish()) {
+        series.push(one);
+        await asking.pause();
+      }
+      return { timesMs: startsMs, series, ...toCompleteness(completeUntilMs, asking.notes) };
+    } finally {
+      this.#room.release(builder);
     }
-    const series: HistorySeries[] = [];
-    for (const one of builder.finish()) {
-      series.push(one);
-      await asking.pause();
-    }
-    return { timesMs: startsMs, series, ...toCompleteness(completeUntilMs, asking.notes) };
   }
 
   async points(given: unknown, cancel: CancelToken): Promise<HistoryPage<HistoryPoint>> {

@@ -1,0 +1,40 @@
+import { ClusterError } from '../../../core/errors.js';
+
+/** An answer that is being built. */
+interface OpenAnswer {
+  readonly heapBytes: number;
+}
+
+/** Usual answers fit into this, so large ones cannot take their room. */
+const freeBytes = 262_144;
+
+/** Limits the heap of the answers that a node builds at the same time. The largest one always goes on, and the others share an eighth of the limit. */
+export class AnswerRoom {
+  readonly #bytesMax: number;
+  readonly #large = new Set<OpenAnswer>();
+
+  constructor(heapLimitBytes: number) {
+    this.#bytesMax = heapLimitBytes / 8;
+  }
+
+  /** An answer may have grown. Throws `overloaded`. It MUST be released in any case. */
+  check(answer: OpenAnswer): void {
+    if (answer.heapBytes <= freeBytes) return;
+    this.#large.add(answer);
+    let allBytes = 0;
+    let largestBytes = 0;
+    for (const { heapBytes } of this.#large) {
+      allBytes += heapBytes;
+      largestBytes = Math.max(largestBytes, heapBytes);
+    }
+    if (answer.heapBytes === largestBytes || allBytes - largestBytes <= this.#bytesMax) return;
+    throw new ClusterError(
+      'overloaded',
+      'other large answers of the history take too much of the heap: ask again later',
+    );
+  }
+
+  release(answer: OpenAnswer): void {
+    this.#large.delete(answer);
+  }
+}
