@@ -34,7 +34,7 @@ export interface SlotCursor {
 
 /** The calls to the owner of a device or of a slot: the input and the answer of each. */
 export interface OwnerCalls {
-  /** The record has only the outcome of the command with this id. Nodes of earlier releases send nothing, and get all. */
+  /** The record has only the outcome of the command with this id, unless it has nothing but outcomes. Nodes of earlier releases send nothing, and get all. */
   readonly get: [
     { readonly outcomeOf?: string } | undefined,
     { readonly record: DeviceRecord; readonly isPartial: boolean },

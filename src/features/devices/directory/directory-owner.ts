@@ -277,7 +277,8 @@ export class DirectoryOwner implements Owners {
 function toAnswer(record: DeviceRecord, wish: OwnerCalls['get'][0], wire: DirectoryWire): DeviceRecord {
   if ((record.kept ?? record.ended) === undefined) return record;
   const kept = record.kept?.map((command) => ({ ...command, input: undefined }));
-  const ended = record.ended?.filter(([id]) => wish === undefined || id === wish.outcomeOf);
+  // Only its outcomes tell an otherwise empty record from that of a removed device.
+  const ended = record.ended?.filter(([id]) => wish === undefined || isEmpty(record) || id === wish.outcomeOf);
   return mapValues({ ...record, kept, ended }, (value) => wire.unpack(value));
 }
 
