@@ -22,12 +22,12 @@ export class AnswerRoom {
     if (answer.heapBytes <= freeBytes) return;
     this.#large.add(answer);
     let allBytes = 0;
-    let largestBytes = 0;
-    for (const { heapBytes } of this.#large) {
-      allBytes += heapBytes;
-      largestBytes = Math.max(largestBytes, heapBytes);
+    let largest: OpenAnswer = { heapBytes: 0 };
+    for (const open of this.#large) {
+      allBytes += open.heapBytes;
+      if (open.heapBytes > largest.heapBytes) largest = open;
     }
-    if (answer.heapBytes === largestBytes || allBytes - largestBytes <= this.#bytesMax) return;
+    if (answer === largest || allBytes - largest.heapBytes <= this.#bytesMax) return;
     throw new ClusterError(
       'overloaded',
       'other large answers of the history take too much of the heap: ask again later',

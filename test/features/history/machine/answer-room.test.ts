@@ -13,4 +13,13 @@ describe('answers that are built at the same time', () => {
     room.release(largest);
     room.check(third);
   });
+
+  it('have only one largest, also if the same question is asked many times', () => {
+    const room = new AnswerRoom(80e6);
+    const first = { heapBytes: 6e6 };
+    room.check(first);
+    room.check({ ...first });
+    assert.throws(() => room.check({ ...first }), { code: 'overloaded' });
+    room.check(first);
+  });
 });
