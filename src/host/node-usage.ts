@@ -1,6 +1,7 @@
 import { nameOf, Usage, type UsageRefusal } from '../cluster/access/usage.js';
 import { after } from '../core/clock.js';
 import { LimitedLog } from '../core/limited-log.js';
+import type { StateStore } from '../io/storage/state-store.js';
 import { concernsOf } from './concerns.js';
 import { perNode } from './host-of.js';
 
@@ -47,6 +48,7 @@ export const usageOf = perNode('usage', (host): Usage => {
     const why = `the node is near its heap limit, and closes connections of ${nameOf(owner)}`;
     if (!hasConcern) raise({ owner, limit: 'heap', why });
   };
-  const usage = new Usage({ clock, readHeap, readMemory, watchHeap, onRefusal, onLoss, onClosed });
+  const readStore = (): StateStore['size'] => host.storage?.state.size;
+  const usage = new Usage({ clock, readHeap, readMemory, readStore, watchHeap, onRefusal, onLoss, onClosed });
   return usage;
 });

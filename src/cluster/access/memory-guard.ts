@@ -41,12 +41,3 @@ export function findQueuePressure(memory: MemoryReading, owners: Queues): QueueP
   const used = isInReserve && share < lastShare ? 0 : share;
   return { shares: { used, withCopies: share + reserveShare }, queuedMin: Math.max(bytesMin, largestBytes / 2) };
 }
-
-/**
- * How full the memory is for records, of which the node owns `ownedBytes`; 0 if they are not the cause of a shortage. The store of the data folder
- * holds each record a second time, and the copies for other nodes take as much again. Room must stay for the records of a node that fails.
- */
-export function findRecordShare(memory: MemoryReading, ownedBytes: number): number {
-  if (4 * ownedBytes < memory.limitBytes * ownerShareMin) return 0;
-  return (memory.residentBytes + 2 * ownedBytes) / memory.limitBytes;
-}

@@ -1,4 +1,5 @@
-import { findRecordShare, type MemoryReading } from './memory-guard.js';
+import { lastShare } from './heap-guard.js';
+import type { MemoryReading } from './memory-guard.js';
 
 /** The record of a device that is about to grow. */
 export interface RecordGrowth {
@@ -13,6 +14,15 @@ export interface RecordGrowth {
 const sharesMax = { asked: 0.65, acknowledged: 0.8, small: 0.85, others: 0.9 } as const;
 /** Usual records fit into this, so a login with large ones does not stop the other logins of its tenant. */
 const smallBytes = 2048;
+
+/** Records that a node owns cause no shortage below the first part of a room, and are not its main cause below the second. */
+const ownedShares = { some: 0.025, main: 0.075 } as const;
+
+/** Something that records fill. */
+export interface RecordRoom {
+  readonly bytes: number;
+  readonly bytesMax: number;
+}
 
 type ByTenant = Map<string | undefined, number>;
 
@@ -42,15 +52,17 @@ export class RecordBytes {
     this.#slots.delete(slot);
   }
 
-  /** All answers go by this reading until the next one. */
-  measure(memory: MemoryReading): void {
+  /** All answers go by these readings until the next ones. A full state store would stop all that the node stores there. */
+  measure(memory: MemoryReading, store?: RecordRoom): void {
     let allBytes = 0;
     this.#largestBytes = 0;
     for (const bytes of this.#tenants.values()) {
       allBytes += bytes;
       this.#largestBytes = Math.max(this.#largestBytes, bytes);
     }
-    this.#share = findRecordShare(memory, allBytes);
+    // Room must stay for the records of a node that fails, and the state store holds each a second time.
+    const inMemory = { bytes: memory.residentBytes + 2 * allBytes, bytesMax: memory.limitBytes };
+    this.#share = Math.max(shareOf(inMemory, allBytes), store === undefined ? 0 : shareOf(store, allBytes));
   }
 
   hasRoom({ tenant, bytes, isAcknowledged }: RecordGrowth): boolean {
@@ -58,6 +70,12 @@ export class RecordBytes {
     if (bytes <= smallBytes) return this.#share < sharesMax.small;
     return this.#share < (isAcknowledged ? sharesMax.acknowledged : sharesMax.asked);
   }
+}
+
+function shareOf({ bytes, bytesMax }: RecordRoom, ownedBytes: number): number {
+  const [share, owned] = [bytes / bytesMax, ownedBytes / bytesMax];
+  if (owned < ownedShares.some) return 0;
+  return owned < ownedShares.main && share < lastShare ? Math.min(share, sharesMax.asked) : share;
 }
 
 function add(sums: ByTenant, tenant: string | undefined, bytes: number): void {

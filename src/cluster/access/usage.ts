@@ -16,7 +16,7 @@ import { LateHandlers } from './late-handlers.js';
 import { LeftDevices } from './left-devices.js';
 import { findQueuePressure, type MemoryReading, type QueuePressure } from './memory-guard.js';
 import { OpenRequests, ownerShare } from './open-requests.js';
-import { RecordBytes, type RecordGrowth } from './record-bytes.js';
+import { RecordBytes, type RecordGrowth, type RecordRoom } from './record-bytes.js';
 import { type Held, type Payer, quotaNames, type Quotas } from './machine/quotas.js';
 
 /** Why an owner gets no more: a quota, or the heap of the node. */
@@ -36,6 +36,8 @@ export interface UsageDeps {
   readonly readHeap?: (() => HeapReading) | undefined;
   /** Without it only quotas limit the payloads in queues, and nothing limits the records of devices. */
   readonly readMemory?: (() => MemoryReading) | undefined;
+  /** The size of the state store, if the node has one. */
+  readonly readStore?: () => RecordRoom | undefined;
   /** Without it the node closes no connection for its heap. */
   readonly watchHeap?: WatchHeap | undefined;
   /** A connection of this owner was closed for the heap. */
@@ -121,7 +123,7 @@ export class Usage {
       this.#heap = readHeap();
       const memory = readMemory?.();
       this.#pressure = memory && findQueuePressure(memory, this.#tallies.values());
-      if (memory !== undefined) this.records.measure(memory);
+      if (memory !== undefined) this.records.measure(memory, this.#deps.readStore?.());
       this.#largestBytes = undefined;
       this.#sweep();
     }
@@ -206,7 +208,7 @@ export class Usage {
   findRecordRefusal(growth: RecordGrowth): UsageRefusal | undefined {
     if (!this.hasHeavyRecords() || this.records.hasRoom(growth)) return undefined;
     const whose = growth.tenant === undefined ? 'they' : `those of tenant ${growth.tenant}`;
-    const why = `the records of devices have nearly filled the memory of a node, so ${whose} cannot grow: remove devices or settings, or add memory`;
+    const why = `the records of devices have nearly filled the memory or the state store of a node, so ${whose} cannot grow: remove devices or settings, or add memory or nodes`;
     return this.#report({ owner: '', limit: 'heap', why });
   }
 

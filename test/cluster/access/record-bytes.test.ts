@@ -16,15 +16,18 @@ describe('the bytes of the records of devices', () => {
         .flatMap(([name, growth]) => (records.hasRoom(growth) ? [] : [name]))
         .join(' ');
     };
-    records.add(0, 'large', 40);
+    records.add(0, 'large', 90);
     records.add(1, undefined, 10);
-    assert.deepEqual([540, 560, 710, 760, 810].map(refusedAt), [
+    assert.deepEqual([440, 460, 610, 660, 710].map(refusedAt), [
       '',
       'asked',
       'asked acknowledged',
       'asked acknowledged small',
       'asked acknowledged small other',
     ]);
+    // Something else fills the memory now, so nothing that was acknowledged is dropped until it is nearly full.
+    records.add(0, 'large', -65);
+    assert.deepEqual([850, 900].map(refusedAt), ['asked', 'asked acknowledged small other']);
     records.release(0);
     assert.equal(refusedAt(990), '');
   });

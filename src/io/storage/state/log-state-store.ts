@@ -57,6 +57,10 @@ export class LogStateStore implements StateStore, TableOwner {
     return this.#loss;
   }
 
+  get size(): { readonly bytes: number; readonly bytesMax: number } {
+    return { bytes: this.#liveBytes, bytesMax: liveBytesMax };
+  }
+
   get damageId(): number | undefined {
     return this.#note?.id;
   }

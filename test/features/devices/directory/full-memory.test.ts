@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
+import { must } from '../../../../src/core/assert.js';
 import { SimFleet } from '../../../../src/features/devices/sim/sim-fleet.js';
 import { concernsOf } from '../../../../src/host/concerns.js';
+import { hostOf } from '../../../../src/host/host-of.js';
 import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 
 const refusal = { code: 'overloaded', message: /records of devices have nearly filled the memory/ };
@@ -50,6 +52,16 @@ describe('records of devices that fill the memory @slow', () => {
     await cluster.settle(devices.put('p/c', { settings: { long } }));
   });
 
+  it('stop growing before the state store is full, although the machine has room', async () => {
+    const { cluster, devices, fill } = await start();
+    const { state } = must(hostOf(cluster.node('a')).storage, 'a data folder');
+    assert.ok(state.size !== undefined && state.size.bytes > 30_000 && state.size.bytesMax === 2 ** 30);
+    Object.defineProperty(state, 'size', { value: { bytes: 70_000, bytesMax: 100_000 } });
+    await fill(0.1);
+    await assert.rejects(cluster.settle(devices.put('p/c', { settings: { long } })), refusal);
+    assert.equal(await cluster.settle(devices.remove('p/b')), true);
+  });
+
   it('take further values and answers much longer, and then still states and values that need no room', async () => {
     const { cluster, fleet, devices, fill } = await start();
     const kept = await cluster.settle(devices.command('p/a', 'one', long, keep));
@@ -57,7 +69,7 @@ describe('records of devices that fill the memory @slow', () => {
     await fill(0.65);
     const device = fleet.connect('a', 'p/a').say('report', { t: 1, note: 'short' });
     await cluster.pass(2000);
-    await fill(0.8);
+    await fill(0.9);
     device.subscribe().say('report', { t: 2.5, note: long, further: 1 });
     assert.deepEqual(await cluster.settle(devices.result('p/a', kept.id)), { status: 'replied', output: long });
     device.close('lost');
