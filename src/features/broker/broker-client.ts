@@ -43,9 +43,6 @@ export interface BrokerClientDeps {
 
 /** Time for the DISCONNECT of a client that is closed for the heap. */
 const lastPacketMs = 50;
-const joinedPausesMax = 16;
-/** A pause of this length is never put off. */
-const joinedPauseMs = 100;
 
 /** One connected client: carries out its packets, and sends it what its session has for it. */
 export class BrokerClient implements PacketHandlers, SessionLink, SessionClient, ConnectedClient {
@@ -59,7 +56,6 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
   readonly #rate: { readonly packets: RateLimit; readonly bytes: RateLimit } | undefined;
   /** Set while the client waits, because it sent more than its rate. */
   #cancelPause: CancelTimer | undefined;
-  #pausesOwed = 0;
   #cancelExpiry: CancelTimer | undefined;
   #unlisten: Unlisten | undefined;
   #entry: SessionEntry | undefined;
@@ -136,9 +132,7 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
     const type = (bytes[0] ?? 0) >> 4;
     // The types 4 to 7 are acknowledgements: a client does not choose how many of them it sends.
     if (answer === 'stop' || (type >= 4 && type <= 7)) return answer;
-    // A tenant could also hold up the others by subscriptions and pings.
-    const isCounted = type === 3 || this.#deps.principal.scope.tenant !== undefined;
-    const waitMs = Math.max(isCounted ? this.#spendQuota() : 0, this.#spend(bytes.length));
+    const waitMs = this.#spend(bytes.length);
     if (waitMs === 0) return answer;
     const { clock, reports } = this.#deps.context;
     reports.add('throttled', this.clientId, 'it sends more than packetsPerSecondMax, bytesPerSecondMax or a quota');
@@ -147,15 +141,6 @@ export class BrokerClient implements PacketHandlers, SessionLink, SessionClient,
       this.#proceed();
     });
     return 'wait';
-  }
-
-  /** Counts a message for `messagesPerSecondMax`. A timer and a turn for each message would cost more than the message, so short pauses are joined. */
-  #spendQuota(): number {
-    const { usage, payer } = this.#deps.holding;
-    const waitMs = usage.spendMessage(payer);
-    if (waitMs === 0) return 0;
-    this.#pausesOwed = waitMs < joinedPauseMs ? (this.#pausesOwed + 1) % joinedPausesMax : 0;
-    return this.#pausesOwed === 0 ? waitMs : 0;
   }
 
   /** Counts a packet for the rates of this connection. Returns how many milliseconds it must wait. */

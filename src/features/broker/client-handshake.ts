@@ -8,6 +8,7 @@ import type { PacketConnection, PacketHandlers } from '../../io/mqtt/packet-owne
 import type { Admitted, Verdict } from './access/admitted.js';
 import type { AskedRights } from './access/asked-rights.js';
 import { AskingConnection } from './access/asking-connection.js';
+import { MessagePace } from './access/message-pace.js';
 import { AuthExchange } from './auth-exchange.js';
 import { BrokerClient } from './broker-client.js';
 import type { BrokerContext } from './broker-context.js';
@@ -33,7 +34,7 @@ export class ClientHandshake implements PacketHandlers {
   #mount: TopicMount | undefined;
   #exchange: AuthExchange | undefined;
   #client: BrokerClient | undefined;
-  /** Stands before a client whose rights an authorizer gives. */
+  /** Stands before a client whose rights an authorizer gives, or whose login has a rate. */
   #asking: AskingConnection | undefined;
   #abandon: (() => void) | undefined;
   #endCount: (() => void) | undefined;
@@ -219,7 +220,8 @@ export class ClientHandshake implements PacketHandlers {
     }
     const holding = this.#count(connect, tenant);
     if (holding === undefined) return;
-    const asking = asked && this.#createAsking(asked, level, holding);
+    const pace = MessagePace.find({ context, holding, clientId, isOfTenant: tenant !== undefined });
+    const asking = (asked ?? pace) && this.#createAsking(asked, pace, level, holding);
     const client = new BrokerClient({
       context,
       connection: asking ?? connection,
@@ -265,9 +267,14 @@ export class ClientHandshake implements PacketHandlers {
     });
   }
 
-  #createAsking(asked: AskedRights, level: MqttLevel, holding: Holding): AskingConnection {
+  #createAsking(
+    asked: AskedRights | undefined,
+    pace: MessagePace | undefined,
+    level: MqttLevel,
+    holding: Holding,
+  ): AskingConnection {
     const count = (bytes: number): void => holding.add('connections', 0, bytes);
-    asked.countWith(count);
+    asked?.countWith(count);
     const { limits, clock } = this.#context;
     const toRealTopic = (topic: string): string =>
       (limits.delayed && isDelayedTopic(topic) ? findDelayedTopic(topic, clock.wallMs())?.topic : undefined) ?? topic;
@@ -276,6 +283,7 @@ export class ClientHandshake implements PacketHandlers {
     return new AskingConnection({
       connection: this.#connection,
       asked,
+      pace,
       level,
       topicAliasMax,
       filtersMax,

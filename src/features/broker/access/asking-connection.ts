@@ -4,12 +4,14 @@ import { IncomingAliases } from '../../../io/mqtt/machine/topic-aliases.js';
 import { findTopicFault, parseFilter } from '../../../io/mqtt/machine/topic-filter.js';
 import type { PacketConnection, PacketHandlers, PacketLimits } from '../../../io/mqtt/packet-owner.js';
 import type { AskedRights, FilterWish } from './asked-rights.js';
+import type { MessagePace } from './message-pace.js';
 import type { TopicMount } from '../topic-mount.js';
 
 /** What an `AskingConnection` needs. */
 export interface AskingDeps {
   readonly connection: PacketConnection;
-  readonly asked: AskedRights;
+  readonly asked: AskedRights | undefined;
+  readonly pace: MessagePace | undefined;
   readonly level: MqttLevel;
   readonly topicAliasMax: number;
   /** The filters of one SUBSCRIBE that the broker carries out. */
@@ -32,12 +34,13 @@ export interface AskingClient {
 interface HeldPacket {
   readonly bytes: Uint8Array;
   readonly isLarge: boolean;
+  isCounted: boolean;
   isPrepared: boolean;
 }
 
 /**
- * Holds the packets of a client back, in their order, until the authorizer has answered. It reads on meanwhile, up to a limit: many clients publish
- * at QoS 0 and close at once, and packets that were not read by then would be lost.
+ * Holds the packets of a client back, in their order, until the rate of its login allows them and the authorizer has answered. It reads on meanwhile, up to
+ * a limit: pings need an answer, many clients publish at QoS 0 and close at once, and packets that were not read by then would be lost.
  */
 export class AskingConnection implements PacketConnection {
   readonly remote: string;
@@ -46,10 +49,11 @@ export class AskingConnection implements PacketConnection {
   readonly #deps: AskingDeps;
   readonly #aliases: IncomingAliases;
   readonly #held: HeldPacket[] = [];
+  readonly #onDue = (): void => this.#resume();
   #heldBytes = 0;
   #client: AskingClient | undefined;
   /** `waiting`: the client takes no packet before `proceed`. */
-  #state: 'ready' | 'asking' | 'waiting' | 'over' = 'ready';
+  #state: 'ready' | 'pacing' | 'asking' | 'waiting' | 'over' = 'ready';
   #onDone: (() => void) | undefined;
 
   constructor(deps: AskingDeps) {
@@ -78,7 +82,15 @@ export class AskingConnection implements PacketConnection {
   /** Takes a packet, or the start of one that is too large. */
   take(bytes: Uint8Array, isLarge: boolean): 'more' | 'wait' | 'stop' {
     if (this.#state === 'over') return 'stop';
-    this.#held.push({ bytes: Uint8Array.from(bytes), isLarge, isPrepared: isLarge });
+    const { asked, pace } = this.#deps;
+    const pong = isLarge ? undefined : pace?.answerPing(bytes);
+    if (pong !== undefined) {
+      this.send(pong);
+      return 'more';
+    }
+    const isNext = asked === undefined && this.#state === 'ready' && !isLarge;
+    if (isNext && this.#count(bytes)) return this.#give(bytes, false);
+    this.#held.push({ bytes: Uint8Array.from(bytes), isLarge, isCounted: isNext || isLarge, isPrepared: isLarge });
     this.#heldBytes += bytes.length;
     this.#deps.count(heldCost);
     this.#passOn();
@@ -114,18 +126,38 @@ export class AskingConnection implements PacketConnection {
   }
 
   get #hasRoom(): boolean {
+    if (this.#held.length > 0 && this.#deps.pace?.hasRoom === false) return false;
     return this.#held.length < heldMax && this.#heldBytes < heldBytesMax;
   }
 
   #stop(): void {
     this.#state = 'over';
+    this.#deps.pace?.drop(this.#held);
     this.#deps.count(-heldCost * this.#held.length);
     this.#held.length = 0;
     this.#settle();
   }
 
-  #pause(): void {
-    if (this.#state === 'ready') this.#state = 'waiting';
+  /** Returns false if the packet must wait for the rate. */
+  #count(bytes: Uint8Array): boolean {
+    if (this.#deps.pace?.admit(bytes, this.#onDue) !== false) return true;
+    this.#state = 'pacing';
+    return false;
+  }
+
+  #give(bytes: Uint8Array, isLarge: boolean): 'more' | 'wait' | 'stop' {
+    const handlers = this.#client?.handlers;
+    const answer = (isLarge ? handlers?.onLarge(bytes) : handlers?.onPacket(bytes)) ?? 'stop';
+    if (answer === 'stop') this.#stop();
+    else if (answer === 'wait' && this.#state === 'ready') this.#state = 'waiting';
+    return answer;
+  }
+
+  /** Drops all packets but a DISCONNECT, which decides about the will. */
+  #giveUp(): void {
+    const last = this.#held.at(-1);
+    if (last?.bytes[0] === 0xe0) this.#give(last.bytes, last.isLarge);
+    this.#stop();
   }
 
   #resume(): void {
@@ -137,6 +169,7 @@ export class AskingConnection implements PacketConnection {
 
   #settle(): void {
     const onDone = this.#onDone;
+    if (onDone !== undefined && this.#deps.pace?.isFarBehind === true) return this.#giveUp();
     if (this.#held.length > 0) return;
     this.#onDone = undefined;
     onDone?.();
@@ -146,6 +179,9 @@ export class AskingConnection implements PacketConnection {
     const client = this.#client;
     if (client === undefined) return;
     for (let next = this.#held[0]; next !== undefined && this.#state === 'ready'; next = this.#held[0]) {
+      const mayPass = next.isCounted || this.#count(next.bytes);
+      next.isCounted = true;
+      if (!mayPass) return;
       const answered = next.isPrepared ? undefined : this.#prepare(next.bytes, client);
       next.isPrepared = true;
       if (answered !== undefined) {
@@ -156,9 +192,7 @@ export class AskingConnection implements PacketConnection {
       this.#held.shift();
       this.#deps.count(-heldCost);
       this.#heldBytes -= next.bytes.length;
-      const answer = next.isLarge ? client.handlers.onLarge(next.bytes) : client.handlers.onPacket(next.bytes);
-      if (answer === 'stop') this.#stop();
-      else if (answer === 'wait') this.#pause();
+      this.#give(next.bytes, next.isLarge);
     }
   }
 
@@ -171,6 +205,7 @@ export class AskingConnection implements PacketConnection {
   /** The client itself finds what is wrong with a packet. */
   #prepare(bytes: Uint8Array, client: AskingClient): Promise<boolean> | undefined {
     const { asked, level, filtersMax, mount } = this.#deps;
+    if (asked === undefined) return undefined;
     const read = readPacket(bytes, level, false, 10 * filtersMax);
     if (typeof read === 'string') return undefined;
     const packet = mount?.mount(read) ?? read;

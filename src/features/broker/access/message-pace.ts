@@ -1,0 +1,98 @@
+import type { Holding } from '../../../cluster/access/usage.js';
+import { after, type CancelTimer } from '../../../core/clock.js';
+import { pingresp } from '../../../io/mqtt/machine/write-packet.js';
+import type { BrokerContext } from '../broker-context.js';
+
+/** What the pace of a client needs. */
+export interface PaceDeps {
+  readonly context: Pick<BrokerContext, 'clock' | 'reports' | 'traffic'>;
+  readonly holding: Holding;
+  readonly clientId: string;
+  readonly isOfTenant: boolean;
+}
+
+const joinedPausesMax = 16;
+/** A pause of this length is never put off. */
+const joinedPauseMs = 100;
+/** Half of the shortest keep-alive period. */
+const freePingMs = 500;
+/** Nothing slows down clients that publish and close at once, so their messages need a limit. */
+const closedWaitMsMax = 30_000;
+
+/** Says when `messagesPerSecondMax` lets the next packet of a client pass. A packet waits before it is carried out, because a new connection would escape a pause after it. */
+export class MessagePace {
+  readonly #deps: PaceDeps;
+  #pause: { readonly untilMs: number; readonly cancel: CancelTimer } | undefined;
+  #pausesOwed = 0;
+  #pingAtMs = -Infinity;
+
+  constructor(deps: PaceDeps) {
+    this.#deps = deps;
+  }
+
+  /** `undefined` for a login without that quota. */
+  static find(deps: PaceDeps): MessagePace | undefined {
+    const { quotas, part } = deps.holding.payer;
+    const perSecond = quotas.messagesPerSecondMax ?? part?.quotas.messagesPerSecondMax;
+    return perSecond === undefined ? undefined : new MessagePace(deps);
+  }
+
+  /** The packet would wait too long for a connection that has closed. */
+  get isFarBehind(): boolean {
+    return this.#pause !== undefined && this.#pause.untilMs - this.#deps.context.clock.now() > closedWaitMsMax;
+  }
+
+  /** The heap has room for more packets that wait. */
+  get hasRoom(): boolean {
+    const { usage, payer } = this.#deps.holding;
+    return usage.hasRoomToKeep(payer.owner);
+  }
+
+  /** The answer to a ping that keeps the connection alive. It must not wait, or the client gives up. */
+  answerPing(packet: Uint8Array): Uint8Array | undefined {
+    const { clock, traffic } = this.#deps.context;
+    if (packet[0] !== 0xc0 || packet.length !== 2 || clock.now() - this.#pingAtMs < freePingMs) return undefined;
+    this.#pingAtMs = clock.now();
+    traffic.bytesIn += packet.length;
+    traffic.bytesOut += pingresp.length;
+    return pingresp;
+  }
+
+  /** Counts a packet. Returns false if it must wait for `onDue`. */
+  admit(packet: Uint8Array, onDue: () => void): boolean {
+    const { holding, isOfTenant } = this.#deps;
+    const type = (packet[0] ?? 0) >> 4;
+    // A tenant could also hold up the others by subscriptions and pings. Acknowledgements (4 to 7) and DISCONNECT are free.
+    const isCounted = type === 3 || (isOfTenant && type > 7 && type !== 14);
+    const waitMs = isCounted ? holding.usage.spendMessage(holding.payer) : 0;
+    if (waitMs === 0) return true;
+    // A timer and a turn for each message would cost more than the message, so short pauses are joined.
+    this.#pausesOwed = waitMs < joinedPauseMs ? (this.#pausesOwed + 1) % joinedPausesMax : 0;
+    if (this.#pausesOwed > 0) return true;
+    this.#wait(waitMs, onDue);
+    return false;
+  }
+
+  /** Ends the wait, gives its part of the rate back, and reports the messages that are dropped. */
+  drop(packets: readonly { readonly bytes: Uint8Array }[]): void {
+    if (this.#pause === undefined) return;
+    const { context, holding, clientId } = this.#deps;
+    this.#pause.cancel();
+    this.#pause = undefined;
+    holding.usage.spendMessage(holding.payer, -1);
+    const why = 'its connection ended while the message waited for messagesPerSecondMax';
+    for (const { bytes } of packets)
+      if ((bytes[0] ?? 0) >> 4 === 3) context.reports.add('messagesRefused', clientId, why);
+  }
+
+  #wait(waitMs: number, onDue: () => void): void {
+    const { context, clientId } = this.#deps;
+    context.reports.add('throttled', clientId, 'its login sends more than the quota messagesPerSecondMax');
+    const untilMs = after(context.clock.now(), waitMs);
+    const cancel = context.clock.setTimer(untilMs, () => {
+      this.#pause = undefined;
+      onDue();
+    });
+    this.#pause = { untilMs, cancel };
+  }
+}

@@ -1,0 +1,59 @@
+import assert from 'node:assert/strict';
+import { BrokerFixture, leave, message } from '../broker-fixture.js';
+import type { RawClient } from '../gateway/mqtt-fixture.js';
+
+/** A broker that takes one message in a second. */
+async function start() {
+  const fixture = await new BrokerFixture({ quotas: { messagesPerSecondMax: 1 } }).start();
+  const topics: string[] = [];
+  fixture.bus.subscribe('/mqtt/*', ({ topic }) => void topics.push(topic.slice('/mqtt/'.length)));
+  const publishAndClose = async (clientId: string, topic: string): Promise<void> => {
+    const client = await fixture.connect(clientId, { will: { topic: 'will', payload: Buffer.of() } });
+    client.send(message(topic, 'x', 0));
+    client.send({ cmd: 'disconnect' });
+    await client.turn();
+    await leave(client);
+  };
+  return { fixture, topics, publishAndClose, pass: (ms: number) => fixture.simulator.runAsync(ms) };
+}
+
+const takeKinds = ({ packets }: RawClient): string => String(packets.splice(0).map(({ cmd }) => cmd));
+
+describe('messagesPerSecondMax at the broker', () => {
+  it('holds for clients that connect for each message, and loses none', async () => {
+    const { topics, publishAndClose, pass } = await start();
+    for (const name of 'abcd') await publishAndClose(name, name);
+    assert.deepEqual(topics, ['a']);
+    await pass(3000);
+    assert.deepEqual(topics, ['a', 'b', 'c', 'd']);
+  });
+
+  it('answers the pings of a client whose messages wait', async () => {
+    const { fixture, topics, pass } = await start();
+    const client = await fixture.connect('one', { keepalive: 1 });
+    for (const topic of 'abcd') client.send(message(topic, 'x', 1));
+    for (let second = 0; second < 4; second += 1) {
+      await pass(second === 0 ? 100 : 1000);
+      client.send({ cmd: 'pingreq' });
+      await client.turn();
+      assert.equal(takeKinds(client), 'puback,pingresp');
+    }
+    assert.deepEqual(topics, ['a', 'b', 'c', 'd']);
+  });
+
+  it('does not count a message that ends with a replaced connection', async () => {
+    const { fixture, topics, pass } = await start();
+    for (const topic of 'abcd') await (await fixture.connect('one')).say(message(topic, 'x', 1));
+    await pass(1000);
+    assert.deepEqual([topics, fixture.broker.counters.messagesRefused], [['a', 'd'], 2]);
+  });
+
+  it('keeps the messages of closed connections for 30 s of the rate, and counts the others', async () => {
+    const { fixture, topics, publishAndClose, pass } = await start();
+    for (let index = 0; index < 40; index += 1) await publishAndClose(`client ${index}`, 'a');
+    await pass(31_000);
+    const { messagesRefused, clients } = fixture.broker.counters;
+    assert.ok(topics.length > 30 && messagesRefused > 0);
+    assert.deepEqual([topics.length + messagesRefused, clients], [40, 0]);
+  });
+});
