@@ -246,6 +246,7 @@ export class BrokerCluster {
       writtenBytes: 0,
       nameJob: (slot) => ({ source: `${this.#source}.${slot}`, number: (this.#count += 1) }),
       isStrict: () => this.#slots.role.isStrict,
+      isWillRevoked: (clientId, record) => this.revoked.isWillRevoked({ clientId, record, session: undefined }),
       isBroker: (node) => this.peers.isBroker(node),
       findPresentMs: (node) => this.missing.findPresentMs(node),
       isLost: (node) => this.missing.isLost(node),

@@ -16,6 +16,8 @@ export interface SessionFacts {
   readonly willTopic: () => string | undefined;
 }
 
+type CheckedClient = Pick<SlotClient, 'clientId' | 'record' | 'session'>;
+
 /** Says whether a session has lost its right. */
 export type SessionTest = (session: SessionFacts) => boolean;
 
@@ -104,6 +106,11 @@ export class RevokedSessions {
     else this.#checkWill(clients, client);
   }
 
+  isWillRevoked(client: CheckedClient): boolean {
+    const { session, will } = this.#marks;
+    return client.record.will !== undefined && Number.isFinite(Math.min(will.findAt(client), session.findAt(client)));
+  }
+
   #checkWill(clients: SlotClients, client: SlotClient): void {
     if (client.record.will !== undefined && Number.isFinite(this.#marks.will.findAt(client))) clients.dropWill(client);
   }
@@ -173,7 +180,7 @@ class Marks {
   }
 
   /** When its revocation was heard, or `Infinity` if there is none. A connection that began later has passed the new login. */
-  findAt({ clientId, record, session }: SlotClient): number {
+  findAt({ clientId, record, session }: CheckedClient): number {
     const { account, connection, will } = record;
     const mark = account === undefined ? undefined : this.#users.get(account);
     const isHere = connection.node === this.#self;

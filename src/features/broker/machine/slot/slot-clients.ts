@@ -109,6 +109,8 @@ export class SlotClients {
   close(client: SlotClient, changes: Partial<ClientRecord> = {}): void {
     client.session?.detach();
     this.#update(client, { state: 'away', leftAt: this.#journal.now, ...changes });
+    // A node that has failed could not drop the will of a revoked login.
+    if (this.#journal.host.isWillRevoked?.(client.clientId, client.record) === true) this.dropWill(client);
     this.subscriptions.onConnection(client);
     this.#expire(client);
   }

@@ -2,7 +2,7 @@ import type { FilterTree } from '../../../../io/mqtt/machine/filter-tree.js';
 import type { Message } from '../../../../io/mqtt/machine/message.js';
 import type { DropReason, Session, SessionLimits, Subscription } from '../session.js';
 import type { SharedMember } from './commands.js';
-import type { Serial } from './records.js';
+import type { ClientRecord, Serial } from './records.js';
 import type { Payer } from '../../../../cluster/access/machine/quotas.js';
 import type { Usage } from '../../../../cluster/access/usage.js';
 
@@ -57,6 +57,8 @@ export interface SlotHost {
   nameJob(slot: number): Serial;
   /** The slots are strict, so all brokers have the switch `copies`. */
   readonly isStrict?: () => boolean;
+  /** Whether the login of a connection has been revoked since it left its will. */
+  readonly isWillRevoked?: (clientId: string, record: ClientRecord) => boolean;
   /** Whether the node is known to run a broker. */
   isBroker(node: string): boolean;
   /** How long a broker has been in the cluster without a break; 0 if it is away. */
