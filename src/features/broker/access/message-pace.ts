@@ -81,8 +81,9 @@ export class MessagePace {
     this.#pause = undefined;
     holding.usage.spendMessage(holding.payer, -1);
     const why = 'its connection ended while the message waited for messagesPerSecondMax';
-    for (const { bytes } of packets)
+    for (const { bytes } of packets) {
       if ((bytes[0] ?? 0) >> 4 === 3) context.reports.add('messagesRefused', clientId, why);
+    }
   }
 
   #wait(waitMs: number, onDue: () => void): void {
