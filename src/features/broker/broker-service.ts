@@ -1,3 +1,4 @@
+import { ChangedAccounts } from './access/changed-accounts.js';
 import type { Broker } from './broker.js';
 import type { ServiceHandlers } from '../../cluster/rpc/service-types.js';
 import { ClusterError } from '../../core/errors.js';
@@ -14,11 +15,19 @@ export interface BrokerService {
 
 /** Offers the service for operators. The brokers also find each other by it, so it MUST run from before `whenReady` until after `stop` of the broker. */
 export function serveBroker(node: HostNode, broker: Broker): BrokerService {
-  const handlers = createHandlers(broker);
+  const changed = new ChangedAccounts(node.parts.access, node.parts.clock);
+  const unlisten = broker.onRevoked((user, { findRights }) => {
+    if (findRights !== undefined) changed.add(user);
+  });
+  const handlers = createHandlers(broker, changed);
+  let known = new Map<string, string | undefined>();
   let registration = node.rpc.register(brokerContract, handlers, { id: 'starting' });
   const instances = node.rpc.instances$(brokerContract).subscribe(() => {
     const others = node.rpc.instances(brokerContract).filter((instance) => instance.node !== node.name);
-    broker.setBrokers(new Map(others.map((instance) => [instance.node, instance.tags['address']])));
+    const before = known;
+    known = new Map(others.map((instance) => [instance.node, instance.tags['address']]));
+    broker.setBrokers(known);
+    for (const other of known.keys()) if (!before.has(other)) void askForChanges(node, other, broker, changed);
   });
   return {
     advertise: (address) => {
@@ -27,13 +36,25 @@ export function serveBroker(node: HostNode, broker: Broker): BrokerService {
       earlier.stop();
     },
     stop: () => {
+      unlisten();
       instances.unsubscribe();
       registration.stop();
     },
   };
 }
 
-function createHandlers({ admin }: Broker): ServiceHandlers<typeof brokerContract.methods> {
+async function askForChanges(node: HostNode, other: string, broker: Broker, changed: ChangedAccounts): Promise<void> {
+  try {
+    for (const account of await node.rpc.client(brokerContract).changedAccounts(undefined, { node: other })) {
+      if (!changed.has(account[0])) broker.doubt(account[0], () => changed.findRights(account));
+    }
+  } catch (error) {
+    // An earlier release has no such method, and each other broker has the same list.
+    node.parts.logger.debug('another broker has not named its changed accounts', { node: other, error });
+  }
+}
+
+function createHandlers({ admin }: Broker, changed: ChangedAccounts): ServiceHandlers<typeof brokerContract.methods> {
   return {
     async *clients(input) {
       const [clientId, after] = readListQuery(input);
@@ -54,6 +75,7 @@ function createHandlers({ admin }: Broker): ServiceHandlers<typeof brokerContrac
         };
       }
     },
+    changedAccounts: () => changed.list(),
     kick: (input) => admin.kick(checkText(input), false),
     endSession: (input) => admin.kick(checkText(input), true),
     async *retained(input) {

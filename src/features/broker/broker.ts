@@ -27,7 +27,7 @@ import type { OtherNodes } from './cluster/other-nodes.js';
 import { type SessionKeeping, toSessionKeeping } from './cluster/session-keeping.js';
 import { stopBroker } from './stop-broker.js';
 import { denied } from './access/deny-list.js';
-import type { SessionTest } from './cluster/revoked-sessions.js';
+import type { FindRights, SessionTest } from './cluster/revoked-sessions.js';
 import type { Revocation } from '../../cluster/access/revocations.js';
 import { Usage } from '../../cluster/access/usage.js';
 import { UserQuotas } from './user-quotas.js';
@@ -137,6 +137,16 @@ export class Broker implements PacketOwner {
   /** Ends the sessions, or only the delayed wills, that `hasLost` finds in the slots of this node. */
   endStored(what: 'session' | 'will', hasLost: SessionTest): void {
     this.#parts.cluster.revoked.add(what, hasLost);
+  }
+
+  /** Reports each revocation of a user of this broker. */
+  onRevoked(listener: (user: string, revocation: Revocation) => void): () => void {
+    return this.#deps.gate.revocations.listen(listener);
+  }
+
+  /** See `RevokedSessions.doubt`. */
+  doubt(user: string, findRights: FindRights): void {
+    this.#parts.cluster.revoked.doubt(user, findRights);
   }
 
   /**

@@ -11,6 +11,7 @@ import { anyText, flag, optional, required, toggle, unchecked, whole } from '../
 import { defineOperation } from '../../host/operations/operation.js';
 import { page, takeRows } from '../../host/operations/paging.js';
 import { contractOf, defineWire, idempotent } from '../../host/operations/wire.js';
+import type { ChangedAccount } from './access/changed-accounts.js';
 import type { DenyRecord, DenyRule, DenyTarget } from './access/deny-list.js';
 import type { DenyReport, ShownClient, ShownRetained } from './admin-rows.js';
 import { clientToLine, clientToLines, denyRuleToLine, retainedToLine } from './commands/client-lines.js';
@@ -150,6 +151,11 @@ export const operations = [
     wire: defineWire(denyList, 'list', call<void, readonly DenyRule[]>(idempotent)),
     http: 'GET /api/clients/denied',
     cli: { usage: 'client denied', lines: denyRuleToLine, empty: 'the deny list is empty' },
+  }),
+  defineOperation({
+    summary: 'tell another broker which accounts have lately lost a right',
+    right: 'members',
+    wire: defineWire(mqtt, 'changedAccounts', call<undefined, readonly ChangedAccount[]>(idempotent)),
   }),
   defineOperation({
     summary: 'take a change of the deny list from another broker',

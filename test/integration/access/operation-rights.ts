@@ -115,7 +115,7 @@ export const methodsWithoutRelay: Readonly<Record<string, string>> = {
   objects: 'call info types',
   devices: 'products result',
   history: 'compact list',
-  mqtt: 'clients endSession kick removeRetained',
+  mqtt: 'changedAccounts clients endSession kick removeRetained',
   'mqtt-deny': 'allow deny list merge read',
   bridges: 'info list pause replay resume skip',
   rules: 'check pause try',
@@ -127,7 +127,14 @@ export const methodsByAccount: Readonly<Record<string, readonly string[]>> = {
   'without rights': ['node/host'],
   viewer: ['node/instances', 'node/subscribe', 'node/tap', 'operations/condition'],
   administrator: ['operations/beginBackup', 'operations/endBackup', 'operations/readBackup', 'operations/resumeWrites'],
-  none: ['devices/result', 'mqtt-deny/merge', 'mqtt-deny/read', 'resources/check', 'resources/report'],
+  none: [
+    'devices/result',
+    'mqtt-deny/merge',
+    'mqtt-deny/read',
+    'mqtt/changedAccounts',
+    'resources/check',
+    'resources/report',
+  ],
 };
 
 /** The addresses below `/api` that answer without a login. */

@@ -16,6 +16,9 @@ export interface SessionFacts {
   readonly willTopic: () => string | undefined;
 }
 
+/** Gives the present rights of a user, if this node knows them. */
+export type FindRights = () => SessionRights | undefined;
+
 type CheckedClient = Pick<SlotClient, 'clientId' | 'record' | 'session'>;
 
 /** Says whether a session has lost its right. */
@@ -29,7 +32,7 @@ export class RevokedSessions {
   readonly #clock: Pick<Clock, 'wallMs'>;
   readonly #marks: Readonly<Record<'session' | 'will', Marks>>;
   /** The users that have lost a right, with the wall time of their check; the earliest comes first. */
-  readonly #doubted = new Map<string, { readonly atMs: number; readonly findRights: () => SessionRights }>();
+  readonly #doubted = new Map<string, { readonly atMs: number; readonly findRights: FindRights }>();
   readonly #onChange: () => void;
   #version = 0;
   /** When the connections of the revocations so far have had their time. */
@@ -59,7 +62,11 @@ export class RevokedSessions {
   onRevoked(user: string, { keepsSessions, endsWills, findRights, late }: Revocation): void {
     if (!keepsSessions) this.add('session', user, late);
     else if (endsWills === true) this.add('will', user, late);
-    if (findRights === undefined) return;
+    if (findRights !== undefined) this.doubt(user, findRights);
+  }
+
+  /** Ends the sessions of a user that its rights still refuse a while later. */
+  doubt(user: string, findRights: FindRights): void {
     this.#doubted.delete(user);
     this.#doubted.set(user, { atMs: this.#clock.wallMs() + settleMs, findRights });
     this.#onChange();
@@ -117,7 +124,7 @@ export class RevokedSessions {
 
   /** One test for all, because a role can have thousands of accounts. */
   #checkDoubted(nowMs: number): void {
-    const due = new Map<string | undefined, SessionRights>();
+    const due = new Map<string | undefined, SessionRights | undefined>();
     for (const [user, { atMs, findRights }] of this.#doubted) {
       if (atMs > nowMs) break;
       this.#doubted.delete(user);

@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { LiveAccess } from '../../../../src/cluster/access/live-access.js';
+import { resolveAccess } from '../../../../src/cluster/access/options.js';
 import { SimBrokers } from '../../../../src/features/broker/sim/sim-brokers.js';
 import { SimMqttClient } from '../../../../src/features/broker/sim/sim-mqtt-client.js';
 import { deviceRevocationsOf, loadDevices } from '../../../../src/features/devices/api/directory.js';
@@ -33,7 +35,7 @@ async function start(names: readonly string[], options: NodeOptions = {}) {
     for (const client of clients) await connect(client, 'a');
     return clients.map(({ payloads }) => payloads);
   };
-  return { brokers, cluster, logIn, publish, collect };
+  return { brokers, cluster, connect, logIn, publish, collect };
 }
 
 describe('the end of the logins of a device, when a node hears of it late', () => {
@@ -125,5 +127,52 @@ describe('the deletion of an account, when a node hears of it late', () => {
     await cluster.pass(1000);
     cluster.network.faults.clearEdges();
     assert.deepEqual(await collect(old, later), [[], ['kept']]);
+  });
+});
+
+describe('an account that loses a right while a node is down', () => {
+  async function startNarrowed() {
+    const all = await start(['a', 'b']);
+    const { brokers, cluster, logIn } = all;
+    const allow = (node: string, subscribe: string[]): void => {
+      const fleet = { key: new Uint8Array(32), subscribe };
+      const { access } = cluster.node(node).parts;
+      assert.ok(access instanceof LiveAccess);
+      access.set('fleet', resolveAccess({ fleet }, {}, { hash: (bytes) => bytes }));
+    };
+    allow('a', ['/mqtt/news']);
+    const ids = Array.from({ length: 20 }, (_, index) => `client ${index}`);
+    const createClient = (clientId: string, username: string, willDelayInterval: number): SimMqttClient => {
+      const will = { topic: 'news', payload: Buffer.from(username), properties: { willDelayInterval } };
+      return new SimMqttClient(cluster, { clientId, username, will, filters: ['news'] });
+    };
+    const clients = ['a', 'b'].map((owner, index) =>
+      createClient(ids.find((id) => brokers.placeOf(id).owner === owner) ?? '', 'fleet', index),
+    );
+    for (const client of [...clients, createClient('other', 'other', 0)]) await all.connect(client, 'b');
+    const reader = await logIn('reader', 'other');
+    cluster.kill('b', 'reset');
+    allow('a', []);
+    await cluster.pass(15_000);
+    /** The node starts with these rights, and so sees no change. */
+    const countSessionsAfterRestart = async (subscribe: string[]): Promise<number> => {
+      await brokers.startAll();
+      allow('b', subscribe);
+      await cluster.pass(32_000);
+      return brokers.broker('a').counters.sessions + brokers.broker('b').counters.sessions;
+    };
+    return { reader, countSessionsAfterRestart };
+  }
+
+  it('publishes no will of the clients of that node @slow', async () => {
+    assert.deepEqual((await startNarrowed()).reader.payloads, ['other']);
+  });
+
+  it('also loses the refused sessions that move back to that node @slow', async () => {
+    assert.equal(await (await startNarrowed()).countSessionsAfterRestart([]), 2);
+  });
+
+  it('loses no session by the outdated rights of that node @slow', async () => {
+    assert.equal(await (await startNarrowed()).countSessionsAfterRestart(['/old']), 3);
   });
 });
