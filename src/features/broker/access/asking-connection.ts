@@ -49,7 +49,10 @@ export class AskingConnection implements PacketConnection {
   readonly #deps: AskingDeps;
   readonly #aliases: IncomingAliases;
   readonly #held: HeldPacket[] = [];
-  readonly #onDue = (): void => this.#resume();
+  readonly #onDue = (): void => {
+    this.excuseSilence(false);
+    this.#resume();
+  };
   #heldBytes = 0;
   #client: AskingClient | undefined;
   /** `waiting`: the client takes no packet before `proceed`. */
@@ -111,6 +114,10 @@ export class AskingConnection implements PacketConnection {
     if (this.#state === 'waiting') this.#resume();
   }
 
+  excuseSilence(isExcused: boolean): void {
+    this.#deps.connection.excuseSilence(isExcused);
+  }
+
   send(packet: Uint8Array): void {
     this.#deps.connection.send(packet);
   }
@@ -142,6 +149,7 @@ export class AskingConnection implements PacketConnection {
   #count(bytes: Uint8Array): boolean {
     if (this.#deps.pace?.admit(bytes, this.#onDue) !== false) return true;
     this.#state = 'pacing';
+    this.excuseSilence(true);
     return false;
   }
 

@@ -72,6 +72,7 @@ export class MqttChannel implements ConnectionHandlers {
   /** `ending`: nothing is sent or read any more, and the connection closes when its last bytes are sent. */
   #state: 'open' | 'ending' | 'closed' = 'open';
   #silenceMs = 0;
+  #isExcused = false;
   #heardAt: MonotonicMs;
   #cancelWatch: CancelTimer | undefined;
   /** The version of the client. The owner sets it. */
@@ -126,6 +127,12 @@ export class MqttChannel implements ConnectionHandlers {
     this.#cancelWatch = undefined;
     this.#heardAt = this.#deps.clock.now();
     if (silenceMs > 0 && this.#state !== 'closed') this.#arm();
+  }
+
+  /** See `PacketConnection.excuseSilence`. */
+  excuseSilence(isExcused: boolean): void {
+    this.#isExcused = isExcused;
+    this.#heardAt = this.#deps.clock.now();
   }
 
   /** Continues after `onFrame` has returned `wait`. */
@@ -270,7 +277,7 @@ export class MqttChannel implements ConnectionHandlers {
   #judgeSilence(): void {
     if (this.closed) return;
     // While the owner waits, nothing is read, so silence means nothing. A client that does not read its messages does count as silent.
-    if (this.#isOwnerWaiting || this.#rest !== 'no') this.#heardAt = this.#deps.clock.now();
+    if (this.#isOwnerWaiting || this.#isExcused || this.#rest !== 'no') this.#heardAt = this.#deps.clock.now();
     if (this.#deps.clock.now() - this.#heardAt >= this.#silenceMs) this.#owner?.onSilence();
     else this.#arm();
   }

@@ -78,6 +78,10 @@ export class PacketPort implements PacketConnection, ChannelOwner {
     this.#deps.channel.proceed();
   }
 
+  excuseSilence(isExcused: boolean): void {
+    this.#deps.channel.excuseSilence(isExcused);
+  }
+
   send(packet: Uint8Array): void {
     this.#deps.channel.send(packet);
   }

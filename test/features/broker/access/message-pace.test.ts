@@ -41,6 +41,16 @@ describe('messagesPerSecondMax at the broker', () => {
     assert.deepEqual(topics, ['a', 'b', 'c', 'd']);
   });
 
+  it('counts the silence of a client from the end of its wait', async () => {
+    const { fixture, pass } = await start();
+    const client = await fixture.connect('one', { keepalive: 1 });
+    for (const topic of 'abcd') client.send(message(topic, 'x', 1));
+    await pass(4200);
+    assert.equal(takeKinds(client), 'puback,puback,puback,puback');
+    await pass(1000);
+    assert.equal(takeKinds(client), 'disconnect');
+  });
+
   it('does not count a message that ends with a replaced connection', async () => {
     const { fixture, topics, pass } = await start();
     for (const topic of 'abcd') await (await fixture.connect('one')).say(message(topic, 'x', 1));
