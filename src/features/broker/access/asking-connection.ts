@@ -103,6 +103,8 @@ export class AskingConnection implements PacketConnection {
   /** The connection has ended. Calls `onDone` when the client has got all that it sent before. */
   finish(onDone: () => void): void {
     this.#onDone = onDone;
+    // The listener no longer counts this connection, so only the heap guard limits how many of them keep their bytes.
+    if (this.#held.length > 0 && this.#deps.pace !== undefined) this.#deps.count(this.#heldBytes);
     this.#settle();
   }
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { BrokerFixture, leave, message } from '../broker-fixture.js';
+import { BrokerFixture, type BrokerFixtureOptions, leave, message } from '../broker-fixture.js';
 import type { RawClient } from '../gateway/mqtt-fixture.js';
 
 /** A broker that takes one message in a second. */
-async function start() {
-  const fixture = await new BrokerFixture({ quotas: { messagesPerSecondMax: 1 } }).start();
+async function start(options: BrokerFixtureOptions = {}) {
+  const fixture = await new BrokerFixture({ quotas: { messagesPerSecondMax: 1 }, ...options }).start();
   const topics: string[] = [];
   fixture.bus.subscribe('/mqtt/*', ({ topic }) => void topics.push(topic.slice('/mqtt/'.length)));
   const publishAndClose = async (clientId: string, topic: string): Promise<void> => {
@@ -65,5 +65,19 @@ describe('messagesPerSecondMax at the broker', () => {
     const { messagesRefused, clients } = fixture.broker.counters;
     assert.ok(topics.length > 30 && messagesRefused > 0);
     assert.deepEqual([topics.length + messagesRefused, clients], [40, 0]);
+  });
+
+  it('counts the bytes that closed connections leave behind for the heap guard', async () => {
+    const { fixture, pass } = await start({ readHeap: () => ({ liveBytes: 0, limitBytes: 1_000_000 }) });
+    for (let index = 0; index < 20; index += 1) {
+      const client = await fixture.connect(`client ${index}`);
+      await client.say(message('a', 'x'.repeat(90_000), 0));
+      await leave(client);
+    }
+    const { counters } = fixture.broker;
+    assert.ok(counters.clients < 10, `${counters.clients} messages wait`);
+    await pass(20_000);
+    await fixture.connect('later');
+    assert.equal(counters.clients, 1);
   });
 });
