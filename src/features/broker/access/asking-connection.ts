@@ -91,6 +91,11 @@ export class AskingConnection implements PacketConnection {
       this.send(pong);
       return 'more';
     }
+    // Reading cannot pause behind a packet that is too large.
+    if (isLarge && this.#state === 'pacing' && this.#heldBytes >= heldBytesMax) {
+      this.#client?.handlers.onFault('too-large');
+      return 'stop';
+    }
     const isNext = asked === undefined && this.#state === 'ready' && !isLarge;
     if (isNext && this.#count(bytes)) return this.#give(bytes, false);
     this.#held.push({ bytes: Uint8Array.from(bytes), isLarge, isCounted: isNext || isLarge, isPrepared: isLarge });

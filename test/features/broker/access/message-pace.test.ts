@@ -80,4 +80,16 @@ describe('messagesPerSecondMax at the broker', () => {
     await fixture.connect('later');
     assert.equal(counters.clients, 1);
   });
+
+  it('disconnects a client whose messages above the size limit fill the room for waiting packets', async () => {
+    const { fixture } = await start({ packetBytesMax: 4096 });
+    const client = await fixture.connect('one', { protocolVersion: 4 });
+    const large = message('a', 'x'.repeat(5000), 0);
+    for (const topic of 'abcd') client.send(message(topic, 'x', 0));
+    await client.say(large);
+    assert.equal(fixture.broker.counters.clients, 1);
+    for (let index = 0; index < 100; index += 1) client.send(large);
+    await client.turn();
+    assert.equal(fixture.broker.counters.clients, 0);
+  });
 });
