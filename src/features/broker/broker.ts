@@ -16,7 +16,7 @@ import type { BrokerDevices } from './devices/device-view.js';
 import type { BrokerContext, ConnectedClient } from './broker-context.js';
 import type { BrokerCounters } from './broker-counters.js';
 import type { ResolvedBrokerLimits } from './options.js';
-import { ClientHandshake } from './client-handshake.js';
+import { ClientHandshake, type ClosedConnections } from './client-handshake.js';
 import { ClientReports } from './client-reports.js';
 import { SysTopics } from './sys/sys-topics.js';
 import { type BrokerParts, startBrokerParts } from './broker-parts.js';
@@ -69,6 +69,7 @@ export class Broker implements PacketOwner {
   readonly #keeping: SessionKeeping;
   readonly #sysTopics: SysTopics;
   readonly #clients = new Set<ConnectedClient>();
+  readonly #closed: ClosedConnections = new Map();
   readonly #isDenied: SessionTest = (session) => this.#deps.gate.denyList.denies(session);
   readonly #isBanned: SessionTest = (session) => this.#deps.gate.denyList.bans(session);
   #stopping: Promise<void> | undefined;
@@ -103,13 +104,13 @@ export class Broker implements PacketOwner {
   }
 
   onConnect(packet: Uint8Array, connection: PacketConnection): PacketHandlers {
-    return beginHandshake(this.#context, packet, connection);
+    return beginHandshake(this.#context, packet, connection, this.#closed);
   }
 
   /** The broker for a listener with a gate of its own, which MUST be a sibling of the broker's gate. */
   behind(gate: ClientGate, mountPoint?: string): PacketOwner {
     const context = { ...this.#context, gate, mountPoint };
-    return { onConnect: (packet, connection) => beginHandshake(context, packet, connection) };
+    return { onConnect: (packet, connection) => beginHandshake(context, packet, connection, this.#closed) };
   }
 
   /** The cluster has got its first tenant. */
@@ -170,6 +171,7 @@ export class Broker implements PacketOwner {
     this.#sysTopics.stop();
     this.#clearLate?.();
     this.#parts.sessions.endWaits();
+    for (const connection of this.#closed.values()) connection.endWait();
     return (this.#stopping ??= stopBroker(this.#parts, this.#clients, clock, limits.moveClientsMs));
   }
 
@@ -222,8 +224,13 @@ export class Broker implements PacketOwner {
   }
 }
 
-function beginHandshake(context: BrokerContext, packet: Uint8Array, connection: PacketConnection): PacketHandlers {
-  const handshake = new ClientHandshake(context, connection);
+function beginHandshake(
+  context: BrokerContext,
+  packet: Uint8Array,
+  connection: PacketConnection,
+  closed: ClosedConnections,
+): PacketHandlers {
+  const handshake = new ClientHandshake(context, connection, closed);
   handshake.begin(packet);
   return handshake;
 }

@@ -25,10 +25,14 @@ import type { Holding } from '../../cluster/access/usage.js';
 import { findTenant, toClusterName } from '../../core/tenant-names.js';
 import { TopicMount } from './topic-mount.js';
 
+/** The closed connections whose packets still wait, by user and client id. Their slots do not know of a DISCONNECT among these, and would publish the will. */
+export type ClosedConnections = Map<string, AskingConnection>;
+
 /** A connection from its CONNECT to its CONNACK. Afterwards it passes everything on to the client. */
 export class ClientHandshake implements PacketHandlers {
   readonly #context: BrokerContext;
   readonly #connection: PacketConnection;
+  readonly #closed: ClosedConnections;
   #clientId = '';
   #willPairs: PackedPairs | undefined;
   #mount: TopicMount | undefined;
@@ -39,9 +43,10 @@ export class ClientHandshake implements PacketHandlers {
   #abandon: (() => void) | undefined;
   #endCount: (() => void) | undefined;
 
-  constructor(context: BrokerContext, connection: PacketConnection) {
+  constructor(context: BrokerContext, connection: PacketConnection, closed: ClosedConnections) {
     this.#context = context;
     this.#connection = connection;
+    this.#closed = closed;
   }
 
   /** Judges the first packet. */
@@ -79,8 +84,14 @@ export class ClientHandshake implements PacketHandlers {
   }
 
   onClosed(): void {
-    if (this.#asking === undefined) this.#end();
-    else this.#asking.finish(() => this.#end());
+    const asking = this.#asking;
+    if (asking === undefined || this.#client === undefined) return this.#end();
+    const key = toClosedKey(this.#client.user, this.#client.clientId);
+    if (asking.isHolding) this.#closed.set(key, asking);
+    asking.finish(() => {
+      if (this.#closed.get(key) === asking) this.#closed.delete(key);
+      this.#end();
+    });
   }
 
   #end(): void {
@@ -218,6 +229,7 @@ export class ClientHandshake implements PacketHandlers {
       this.#refuse(connect, codes.tooLarge, 'it accepts no packet as large as its CONNACK');
       return;
     }
+    this.#closed.get(toClosedKey(connect.user, clientId))?.endWait();
     const holding = this.#count(connect, tenant);
     if (holding === undefined) return;
     const pace = MessagePace.find({ context, holding, clientId, isOfTenant: tenant !== undefined });
@@ -370,6 +382,10 @@ function claimsTenant({ clientId, user: given }: ConnectPacket, { user = given, 
   return (
     findTenant(clientId) !== undefined || (principal.scope.tenant === undefined && findTenant(user ?? '') !== undefined)
   );
+}
+
+function toClosedKey(user: string | undefined, clientId: string): string {
+  return `${user ?? ''}\0${clientId}`;
 }
 
 function toCode({ fault }: Extract<ConnectResult, { readonly kind: 'refused' }>): number {

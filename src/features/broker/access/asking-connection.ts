@@ -78,6 +78,10 @@ export class AskingConnection implements PacketConnection {
     return this.#deps.connection.isFull;
   }
 
+  get isHolding(): boolean {
+    return this.#held.length > 0;
+  }
+
   open(client: AskingClient): void {
     this.#client = client;
   }
@@ -111,6 +115,11 @@ export class AskingConnection implements PacketConnection {
     // The listener no longer counts this connection, so only the heap guard limits how many of them keep their bytes.
     if (this.#held.length > 0 && this.#deps.pace !== undefined) this.#deps.count(this.#heldBytes);
     this.#settle();
+  }
+
+  /** Ends a closed connection that still waits for the rate. */
+  endWait(): void {
+    if (this.#state === 'pacing') this.#giveUp();
   }
 
   admit(limits: PacketLimits): void {

@@ -92,4 +92,18 @@ describe('messagesPerSecondMax at the broker', () => {
     await client.turn();
     assert.equal(fixture.broker.counters.clients, 0);
   });
+
+  it('publishes no will when a client comes back while its DISCONNECT waits', async () => {
+    const { topics, publishAndClose, pass } = await start();
+    for (const topic of 'abcd') await publishAndClose('one', topic);
+    await pass(3000);
+    assert.deepEqual(topics, ['a', 'd']);
+  });
+
+  it('publishes no will when the broker stops while a DISCONNECT waits', async () => {
+    const { fixture, topics, publishAndClose } = await start();
+    for (const name of 'ab') await publishAndClose(name, name);
+    await fixture.simulator.settle(fixture.broker.stop(), 5000);
+    assert.deepEqual(topics, ['a']);
+  });
 });
