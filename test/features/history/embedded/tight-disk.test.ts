@@ -156,6 +156,8 @@ describe('an embedded history on a tight disk', () => {
     await history.write({ device: 'pump/1', timeMs: todayMs, properties: { n: 1 } });
     cluster.kill('a', 'reset');
     await cluster.settle(cluster.start('a', { data: '/data', metrics: history.counts }));
+    // The start deletes the flushed file of the inbox, which would give the job its room.
+    await cluster.until(() => cluster.disk('a').names.usedBytes < 400_000);
     leaveFree(cluster.disk('a'), 200_000);
     history.setDay(1);
     const host = must(hostOf(history.node).find(streamsFeature), 'the streams').streams.hostOf('history.test.inbox');
