@@ -35,11 +35,19 @@ const seeds = 200;
 const engine = process.env['NODE_24']
   ? ['"$NODE_24"', ...simulationFlags.filter((flag) => flag !== flagOfNode20)]
   : ['node', ...simulationFlags];
-const sim = `${engine.join(' --')} --import ./scripts/typescript.js src/testing/sim-cli.ts`;
+/** As one file, the simulator starts at once, and calls between its modules are cheaper. */
+const bundleSim =
+  'npx esbuild src/testing/sim-cli.ts --bundle --packages=external --format=esm --platform=node --target=node20.19 --log-level=error';
 /** Each part has its own scenarios, so that two processes seldom optimize the same code. */
 const seedParts = Math.min(availableParallelism(), 8);
 
-const slow = tests('slow', 'background');
+/** These tests are mostly simulations too. */
+const slow = tests(
+  'slow',
+  'background',
+  undefined,
+  process.env['NODE_24'] ? 'PATH="$(dirname "$NODE_24"):$PATH" ' : '',
+);
 
 /** Every gate. Among those that may start, the earlier one does, so the long ones come first. */
 export const gates: readonly Gate[] = [
@@ -62,7 +70,8 @@ export const gates: readonly Gate[] = [
   // Its script has a time limit of its own. It gets one thread, like the compiler.
   { name: 'lint', command: 'GOMAXPROCS=1 npm run lint -- --threads 1', needs: 'core', limitSeconds: 310 },
   ...Array.from({ length: seedParts }, (_, part): Gate => {
-    const command = `${sim} --seeds ${seeds} --part ${part + 1}/${seedParts}`;
+    const file = `node_modules/.cache/scalebus-seeds-${part}.mjs`;
+    const command = `${bundleSim} --outfile=${file} && ${engine.join(' --')} ${file} --seeds ${seeds} --part ${part + 1}/${seedParts}`;
     return { name: 'seeds', command, needs: 'spare time' };
   }),
 ];
