@@ -19,7 +19,14 @@ export interface DiskFaults {
 
 /** A disk without faults. */
 export function soundDisk(): DiskFaults {
-  return { writeFailPercent: 0, syncFailPercent: 0, syncLiePercent: 0, delayMaxMs: 2, totalBytes: 2 ** 40 };
+  return {
+    writeFailPercent: 0,
+    syncFailPercent: 0,
+    syncLiePercent: 0,
+    delayMaxMs: 2,
+    totalBytes: 2 ** 40,
+    lacksOpenFiles: false,
+  };
 }
 
 /** Counts of what happened, so that a run that tested nothing can be told. */

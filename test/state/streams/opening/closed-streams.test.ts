@@ -6,7 +6,7 @@ import { SimCluster } from '../../../../src/testing/sim-cluster.js';
 
 const noFiles = { lacksOpenFiles: true };
 const full = { totalBytes: 0 };
-const healed = { ...soundDisk(), lacksOpenFiles: false };
+const healed = soundDisk();
 
 describe('a stream that is changed while its disk refuses', () => {
   // The later times lie around the first read of the log after it was opened.
