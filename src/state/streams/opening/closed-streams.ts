@@ -76,9 +76,8 @@ export class ClosedStreams {
   /** Throws while a new stream of this name would begin with the records of a removed one. */
   checkDeleted(name: string): void {
     if (!this.isDeleting(name)) return;
-    throw new ClusterError('disk-failed', `the files of the removed stream ${name} are not deleted yet`, {
-      ran: false,
-    });
+    const text = `the files of the removed stream ${name} are not deleted yet: check the disk, and try again`;
+    throw new ClusterError('disk-failed', text, { ran: false });
   }
 
   stop(): void {
