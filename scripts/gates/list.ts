@@ -41,7 +41,7 @@ const bundleSim =
 /** Each part has its own scenarios, so that two processes seldom optimize the same code. */
 const seedParts = Math.min(availableParallelism(), 8);
 
-/** These tests are mostly simulations too. */
+/** These tests are mostly simulations, so Node.js 24 saves processor time for them too. */
 const slow = tests(
   'slow',
   'background',

@@ -15,7 +15,7 @@ const sharesMax = { asked: 0.65, acknowledged: 0.8, small: 0.85, others: 0.9 } a
 /** Usual records fit into this, so a login with large ones does not stop the other logins of its tenant. */
 const smallBytes = 2048;
 
-/** Records that a node owns cause no shortage below the first part of a room, and are not its main cause below the second. */
+/** Shares of the memory or the store. Below `some`, records cause no shortage. Below `main`, they are not its main cause. */
 const ownedShares = { some: 0.025, main: 0.075 } as const;
 
 /** Something that records fill. */

@@ -13,7 +13,7 @@ export interface StateStore {
   readonly damageId?: number | undefined;
   /** Optional. What this opening has found to be missing for certain. An incomplete end alone proves nothing. */
   readonly loss?: string | undefined;
-  /** Optional. The bytes of its keys and values, and from how many on it refuses further ones. */
+  /** Optional. The bytes of its keys and values, and the limit above which it refuses new values. */
   readonly size?: { readonly bytes: number; readonly bytesMax: number };
   /** The table of this name, the same object each time. Names are 1 to 200 bytes of UTF-8; a table without keys costs nothing. */
   table(name: string): StateTable;

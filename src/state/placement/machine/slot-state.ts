@@ -36,7 +36,7 @@ export class SlotState {
   partialAt: MonotonicMs | undefined;
   /** The holders that the last question of this node lacked; see `findAwaitedHolders`. */
   awaited: readonly string[] | undefined;
-  /** How far members without the role have said that they are. It outlasts the restart with which such a node joins the role. */
+  /** The last change that each member without the role has reported. It is kept while that node restarts. */
   outsideEnds: Map<string, SlotEnd> | undefined;
 
   constructor(index: number) {

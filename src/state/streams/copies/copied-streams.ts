@@ -121,7 +121,7 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
       try {
         await held.save({}, await release());
       } catch (error) {
-        // The store has swapped the rows, and writes them with its next change. That is the takeover, which reports the disk.
+        // The new row is in memory, so the holder must stay. Its takeover writes the row again, and reports a disk that still fails.
         if (this.#parts.store.table(heldTable).has(facts.stream)) return;
         this.#holders.delete(facts.stream);
         throw error;

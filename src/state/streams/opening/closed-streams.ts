@@ -52,7 +52,7 @@ export class ClosedStreams {
     return this.finish(name, 'deleted', run(), run);
   }
 
-  /** Goes on with the removals of the last run. A damaged store may have lost that a new stream has the name. */
+  /** Goes on with the removals of the last run. With a damaged store the files stay, because they may belong to a newer stream of that name. */
   async resume(isUsed: (name: string) => boolean): Promise<void> {
     const isIntact = this.#parts.store.damageId === undefined;
     const resume = async (name: string): Promise<void> =>
