@@ -2,6 +2,7 @@ import { defaultPort } from '../cluster/membership/node-profiles.js';
 import { readVariable } from '../config/settings.js';
 import { addressToText, findAddress } from '../core/address.js';
 import { ClusterError } from '../core/errors.js';
+import { waitMaxMs } from '../core/limits.js';
 import { toJson } from '../core/plain-json.js';
 import { every } from '../core/time/every.js';
 import { sleep } from '../core/time/waiting.js';
@@ -65,7 +66,7 @@ export function createWork({ terminal, connect }: CommandContext, flags: CommonF
       const login = findLogin(terminal.env, flags.node, key);
       const keyName = flags.key === undefined ? 'SCALEBUS_KEY' : '--key';
       const guest = await (login === undefined
-        ? connect({ ...addressesOf(flags.node), ...findGuestSecurity(terminal.env), ...keyOf(key, keyName) })
+        ? connect({ ...targetOf(flags), ...findGuestSecurity(terminal.env), ...keyOf(key, keyName) })
         : (await import('./login/console-guest.js')).connectConsole(login, terminal, timeoutMs));
       // An interrupt closes the link, which ends a call that still waits.
       const leave = (): void => void guest.stop();
@@ -138,9 +139,15 @@ function keyOf(key: string | undefined, from: string): Pick<GuestOptions, 'key'>
   throw new ClusterError('invalid-options', `${from} has ${key.length} characters; expected at least 16`);
 }
 
-function addressesOf(node: string | undefined): { readonly addresses?: readonly string[] } {
+/** A short `--timeout` is meant for the answer. It must not fail the handshake before it. */
+const connectMinMs = 2000;
+
+/** The search on this machine soon passes over a silent port. A named node may only be busy, so it gets the time of `--timeout`. */
+function targetOf({ node, timeoutMs }: CommonFlags): Pick<GuestOptions, 'addresses' | 'timeoutMs'> {
   if (node === undefined) return {};
   const address = findAddress(node, defaultPort);
-  if (address !== undefined) return { addresses: [addressToText(address)] };
-  throw new ClusterError('invalid-options', `--node is ${JSON.stringify(node)}; expected HOST:PORT`);
+  if (address === undefined) {
+    throw new ClusterError('invalid-options', `--node is ${JSON.stringify(node)}; expected HOST:PORT`);
+  }
+  return { addresses: [addressToText(address)], timeoutMs: Math.min(Math.max(timeoutMs, connectMinMs), waitMaxMs) };
 }

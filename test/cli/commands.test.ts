@@ -92,6 +92,15 @@ describe('command line', () => {
     assert.deepEqual(terminal.notes, ['scalebus: [unavailable] no node answers']);
   });
 
+  it('waits for a named node as long as --timeout says, and at least two seconds', async () => {
+    const { run, connects } = makeCommandLine();
+    for (const time of ['30s', '50ms']) await run('members', '--node', 'db', '--timeout', time);
+    assert.deepEqual(
+      connects.map(({ timeoutMs }) => timeoutMs),
+      [30_000, 2000],
+    );
+  });
+
   it('connects to the node of the flag, or of the environment variable, with the key', async () => {
     const { run, terminal, connects } = makeCommandLine();
     await run('members');
@@ -101,9 +110,9 @@ describe('command line', () => {
     await run('members', '--node', '[::1]:9', '--key', 'from the flag ...');
     assert.deepEqual(connects, [
       {},
-      { addresses: ['db:7700'] },
-      { addresses: ['10.0.0.1:1'], key: 'from the environment' },
-      { addresses: ['[::1]:9'], key: 'from the flag ...' },
+      { addresses: ['db:7700'], timeoutMs: 10_000 },
+      { addresses: ['10.0.0.1:1'], timeoutMs: 10_000, key: 'from the environment' },
+      { addresses: ['[::1]:9'], timeoutMs: 10_000, key: 'from the flag ...' },
     ]);
     await run('members', '--help');
     assert.ok(!terminal.lines.join('\n').includes('from the environment'), 'a key is not shown');
