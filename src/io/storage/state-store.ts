@@ -13,7 +13,7 @@ export interface StateStore {
   readonly damageId?: number | undefined;
   /** Optional. What this opening has found to be missing for certain. An incomplete end alone proves nothing. */
   readonly loss?: string | undefined;
-  /** Optional. The bytes of its keys and values, and the limit above which it refuses new values. */
+  /** Optional. The bytes of its keys and values, and the limit above which it refuses to grow. */
   readonly size?: { readonly bytes: number; readonly bytesMax: number };
   /** The table of this name, the same object each time. Names are 1 to 200 bytes of UTF-8; a table without keys costs nothing. */
   table(name: string): StateTable;
@@ -21,10 +21,11 @@ export interface StateStore {
   tables(): Iterable<string>;
   /**
    * Applies changes of any tables in order: after a crash all of them are there or none. They can be read at once. Throws, and changes
-   * nothing: `too-large` above 16 MiB together, or when the store is full; `overloaded` while too much waits for the disk (see `ready`);
-   * `disk-full`; `disk-failed`.
+   * nothing: `too-large` above 16 MiB together, or if a full store would grow; `overloaded` while too much waits for the disk (see `ready`);
+   * `disk-full`; `disk-failed`. A full store takes changes that are `exempt`: their writer MUST limit them itself, by `size`.
+   * @defaultValue 'checked'
    */
-  write(changes: readonly StateChange[]): void;
+  write(changes: readonly StateChange[], limit?: 'checked' | 'exempt'): void;
   /**
    * Resolves when every change so far survives a power failure (`synced`), or the end of the process (`written`). All callers of one turn
    * share one promise. Rejects with `disk-failed` or `disk-full`; the changes can be read all the same, and are stored with the next ones that are.

@@ -9,7 +9,8 @@ import type { LogBatch } from '../log.js';
 import type { SegmentLog } from '../segment-log.js';
 import type { StateChange, StateStore, StateTable } from '../state-store.js';
 import { type DamageNote, encodeDamageNote, isNoted, noteKey, noteTable, readDamageNote } from './damage-note.js';
-import { MemoryTable, type TableOwner } from './memory-table.js';
+import { MemoryTable, recordBytes, type TableOwner } from './memory-table.js';
+import { StateReserve } from './state-reserve.js';
 import { UnstoredChanges } from './unstored-changes.js';
 import { ValueMemory } from './value-memory.js';
 
@@ -20,9 +21,12 @@ import { ValueMemory } from './value-memory.js';
  * again at its new end, and the old end is deleted. So the log stays short, opening it takes a bounded time, and no change waits for a snapshot.
  */
 export class LogStateStore implements StateStore, TableOwner {
+  /** The limit of keys and values. All of them are in memory, and are read at each start. Tests lower it. */
+  bytesMax = 0x4000_0000;
   readonly #log: SegmentLog;
   readonly #logger: Logger;
   readonly #tables = new Map<string, MemoryTable>();
+  readonly #reserve = new StateReserve(this.#tables);
   readonly #memory = new ValueMemory();
   readonly #writer = new ByteWriter(1024);
   readonly #unstored = new UnstoredChanges();
@@ -58,11 +62,15 @@ export class LogStateStore implements StateStore, TableOwner {
   }
 
   get size(): { readonly bytes: number; readonly bytesMax: number } {
-    return { bytes: this.#liveBytes, bytesMax: liveBytesMax };
+    return { bytes: this.#liveBytes, bytesMax: this.bytesMax };
   }
 
   get damageId(): number | undefined {
     return this.#note?.id;
+  }
+
+  get #isFull(): boolean {
+    return this.#liveBytes > this.bytesMax;
   }
 
   get #note(): DamageNote | undefined {
@@ -77,19 +85,22 @@ export class LogStateStore implements StateStore, TableOwner {
     for (const [name, { size }] of this.#tables) if (size > 0 && name !== noteTable) yield name;
   }
 
-  write(changes: readonly StateChange[]): void {
+  write(changes: readonly StateChange[], limit: 'checked' | 'exempt' = 'checked'): void {
     this.#prepare();
-    for (const { table, key, value } of changes) this.#encode(table, key, value);
+    const growth = this.#isFull && limit === 'checked' ? this.#checkGrowth(changes) : 0;
+    for (const { table, key, value } of changes) writeChange(this.#writer, table, key, value);
     if (changes.length === 0) return;
     const sequence = this.#append(changes.some(({ value }) => value !== undefined) ? 'free' : 'reserve');
     for (const { table, key, value } of changes) this.#apply(table, key, value, sequence);
+    this.#reserve.use(growth);
     this.#clean();
   }
 
   /** One change of a table. */
   change(table: string, key: string, value: Uint8Array | undefined): void {
+    if (this.#isFull) return this.write([value === undefined ? { table, key } : { table, key, value }]);
     this.#prepare();
-    this.#encode(table, key, value);
+    writeChange(this.#writer, table, key, value);
     this.#apply(table, key, value, this.#append(value === undefined ? 'reserve' : 'free'));
     this.#clean();
   }
@@ -129,6 +140,7 @@ export class LogStateStore implements StateStore, TableOwner {
   /** Before each change: writes what the log gave up when the disk was full or failed, so that the changes on the disk keep their order. */
   #prepare(): void {
     if (this.#isClosed) throw new ClusterError('stopped', 'the state store is closed');
+    if (!this.#isFull) this.#reserve.reset();
     this.#writer.reset();
     const lost = this.#unstored.takeLost(this.#log.next, this.#log.end);
     if (lost.length === 0) return;
@@ -144,12 +156,12 @@ export class LogStateStore implements StateStore, TableOwner {
     this.#writer.reset();
   }
 
-  /** Adds a change to the next record. */
-  #encode(table: string, key: string, value: Uint8Array | undefined): void {
-    if (value !== undefined && this.#liveBytes > liveBytesMax) {
-      throw new ClusterError('too-large', `the state store is full: it holds ${this.#liveBytes} bytes`);
-    }
-    writeChange(this.#writer, table, key, value);
+  /** Returns the bytes that the changes add to a full store. Throws `too-large`. */
+  #checkGrowth(changes: readonly StateChange[]): number {
+    const growth = this.#reserve.findGrowth(changes, this.bytesMax);
+    if (growth !== undefined) return growth;
+    const text = `the state store is full: it holds ${this.#liveBytes} bytes, and its limit is ${this.bytesMax}; delete stored data, or add nodes`;
+    throw new ClusterError('too-large', text);
   }
 
   /** Only new values need free space. Otherwise nothing could be deleted from a disk that is nearly full. */
@@ -165,15 +177,13 @@ export class LogStateStore implements StateStore, TableOwner {
   }
 
   #set(name: string, key: string, value: Uint8Array | undefined, sequence: number): void {
-    const { values } = this.#tables.get(name) ?? this.#newTable(name);
-    const old = values.get(key);
-    if (old !== undefined) this.#liveBytes -= recordBytes(name, key, old.length);
-    if (value === undefined) {
-      values.delete(key);
-      return;
-    }
-    values.set(key, this.#memory.store(value, sequence));
-    this.#liveBytes += recordBytes(name, key, value.length);
+    const table = this.#tables.get(name) ?? this.#newTable(name);
+    const { values } = table;
+    const growth = recordBytes(name, key, value?.length) - recordBytes(name, key, values.get(key)?.length);
+    if (value === undefined) values.delete(key);
+    else values.set(key, this.#memory.store(value, sequence));
+    table.bytes += growth;
+    this.#liveBytes += growth;
   }
 
   /** The value of a key is in another record now. */
@@ -287,11 +297,6 @@ function eachRecord(batches: readonly LogBatch[], take: (sequence: number, bytes
   }
 }
 
-/** What one value takes in the log, about. */
-function recordBytes(table: string, key: string, valueBytes: number): number {
-  return 20 + table.length + key.length + valueBytes;
-}
-
 const readBytes = 0x4_0000;
 const lookEveryBytes = 0x1_0000;
 
@@ -300,6 +305,3 @@ export const stateFileBytes = 0x40_0000;
 
 /** How much longer than twice its content the log may be. */
 const spareBytes: number = 4 * stateFileBytes;
-
-/** All of it is in memory, and read at each start. */
-const liveBytesMax = 0x4000_0000;

@@ -9,6 +9,8 @@ export interface TableOwner {
 /** One table of a store. Reading is its own work; changes go through the store. */
 export class MemoryTable implements StateTable {
   readonly name: string;
+  /** The sum of `recordBytes`. The store keeps it up to date. */
+  bytes = 0;
   /** Made by the first change: many tables stay empty. */
   #values: Map<string, StoredValue> | undefined;
   readonly #owner: TableOwner;
@@ -51,4 +53,9 @@ export class MemoryTable implements StateTable {
 
 function toView({ block, start, length }: StoredValue): Uint8Array {
   return block.subarray(start, start + length);
+}
+
+/** What one value takes in the log, about. A missing value takes nothing. */
+export function recordBytes(table: string, key: string, valueBytes: number | undefined): number {
+  return valueBytes === undefined ? 0 : 20 + table.length + key.length + valueBytes;
 }

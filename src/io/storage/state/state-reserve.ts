@@ -1,0 +1,49 @@
+import type { StateChange } from '../state-store.js';
+import { type MemoryTable, recordBytes } from './memory-table.js';
+
+/** Shares of the limit of the store: the size of a small table, and the growth of all of them together. */
+const smallShare = 1 / 1024;
+const reserveShare = 1 / 16;
+
+/** Decides what a full store still takes. Small tables may grow, because voters, streams and consumers stop if they cannot note where they are. */
+export class StateReserve {
+  readonly #tables: ReadonlyMap<string, MemoryTable>;
+  #usedBytes = 0;
+
+  constructor(tables: ReadonlyMap<string, MemoryTable>) {
+    this.#tables = tables;
+  }
+
+  /** The bytes that the changes add, which may be negative; `undefined` if there is no room for them. */
+  findGrowth(changes: readonly StateChange[], bytesMax: number): number | undefined {
+    let total = 0;
+    let areSmall = true;
+    for (const [table, growth] of this.#measure(changes)) {
+      total += growth;
+      if (growth > 0 && (this.#tables.get(table)?.bytes ?? 0) + growth > bytesMax * smallShare) areSmall = false;
+    }
+    return total <= 0 || (areSmall && this.#usedBytes + total <= bytesMax * reserveShare) ? total : undefined;
+  }
+
+  /** Counts the growth of changes that were applied. */
+  use(bytes: number): void {
+    this.#usedBytes = Math.max(0, this.#usedBytes + bytes);
+  }
+
+  /** The store has room again. */
+  reset(): void {
+    this.#usedBytes = 0;
+  }
+
+  /** The growth of each table. Only the last change of a key counts. */
+  #measure(changes: readonly StateChange[]): ReadonlyMap<string, number> {
+    const last = new Map(changes.map((change) => [`${change.table}\0${change.key}`, change]));
+    const growths = new Map<string, number>();
+    for (const { table, key, value } of last.values()) {
+      const old = this.#tables.get(table)?.get(key);
+      const growth = recordBytes(table, key, value?.length) - recordBytes(table, key, old?.length);
+      growths.set(table, (growths.get(table) ?? 0) + growth);
+    }
+    return growths;
+  }
+}
