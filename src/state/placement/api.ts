@@ -1,4 +1,5 @@
 import type { CancelToken } from '../../core/cancel.js';
+import type { ClusterError } from '../../core/errors.js';
 
 /**
  * Placement: for each key one node that owns it, and one or two that keep a copy. It hands keys over when nodes come and go, so that a module
@@ -133,6 +134,11 @@ export interface PlacedRole {
    * if this node fails before. Throws `unavailable` and `too-large`.
    */
   writeUnconfirmed(key: string, value: Uint8Array | undefined): void;
+  /**
+   * Optional. The error `disk-full` while the state store of a holder of an owned slot is full. A module asks before it lets a record grow,
+   * because only the module can take its change back. Placement stores what it gets up to twice the limit; then growth waits.
+   */
+  findRoomFault?(slot: number): ClusterError | undefined;
   /** The records of a slot that this node owns. Changes during the walk may be seen. Throws `unavailable` like `read`. */
   records(slot: number): Iterable<readonly [key: string, value: Uint8Array]>;
   /** Hands all slots over to other nodes, and resolves when they have them. Without another node of the role it resolves at once. Idempotent. */

@@ -33,6 +33,7 @@ import type { RoleDefinition } from './role-home-deps.js';
 import type { MemberFolders } from './role-outsiders.js';
 import type { SlotCounts } from './slot-counts.js';
 import { findSlots, RoleView } from './role-view.js';
+import { StoreRoom } from './stored/store-room.js';
 
 /** What placement needs of its node. */
 export interface NodePlacementDeps {
@@ -77,6 +78,7 @@ export class NodePlacement implements Placement {
   /** How long the last tick has let the next one wait. */
   #restMs = 0;
   readonly #faults: FaultLog;
+  readonly #room: StoreRoom;
   #stopping: Promise<void> | undefined;
   #isStopped = false;
 
@@ -84,6 +86,7 @@ export class NodePlacement implements Placement {
     const { links, membership, table, clock, exposeStacks } = deps;
     this.#deps = deps;
     this.#faults = new FaultLog(deps.clock, deps.logger);
+    this.#room = new StoreRoom(deps.state, deps.concerns, this.#faults);
     this.#self = links.self.name;
     this.#tickedAt = clock.now();
     this.#ticker = new Ticker(clock, { tickMs, tick: () => this.#tick(clock.now()), rest: () => this.#rest() });
@@ -288,6 +291,7 @@ export class NodePlacement implements Placement {
     this.#machine.view.isReady = this.#present.isReady(now);
     this.#machine.tick(now);
     for (const home of this.#homes.values()) home.tick(now);
+    this.#room.check();
     this.#caller.checkAll();
   }
 

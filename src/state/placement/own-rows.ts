@@ -85,13 +85,14 @@ export class OwnRows {
 }
 
 function isSameStance(
-  { wantsStrict, isFirm, isCopyOnly, standing }: RoleStance,
+  { wantsStrict, isFirm, isCopyOnly, isFull, standing }: RoleStance,
   other: RoleStance | undefined,
 ): boolean {
   return (
     wantsStrict === other?.wantsStrict &&
     isFirm === other.isFirm &&
     isCopyOnly === other.isCopyOnly &&
+    isFull === other.isFull &&
     standing === other.standing
   );
 }

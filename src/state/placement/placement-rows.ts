@@ -3,7 +3,7 @@
  *
  *     node                      u8 version, u8 1 if it takes part in placement
  *     role NAME                 u8 version, varint slots, u8 copies, varint format, u8 phase, u8 1 if strict, [u8 1 if its disk fails],
- *                               [stance: u8 flags (1 it asks for strict, 2 firm, 4 it only keeps copies, 8 it is settled), u8 standing]
+ *                               [stance: u8 flags (1 it asks for strict, 2 firm, 4 it only keeps copies, 8 it is settled, 16 its store is full), u8 standing]
  *     owned PART NAME           for each of 256 slots from PART * 256 on: varint counter of its term, 0 if another node owns it
  */
 import { ByteReader, ByteWriter } from '../../core/bytes.js';
@@ -46,6 +46,8 @@ export interface RoleStance {
   readonly isFirm: boolean;
   /** It keeps copies for the others, and owns no slot. */
   readonly isCopyOnly?: true;
+  /** Its state store is full, so the slots that it holds should not grow. */
+  readonly isFull?: true;
   readonly standing: Standing;
 }
 
@@ -95,7 +97,7 @@ export function writeRoleRow({ slots, copies, format, phase, strict, isFailing, 
   writer.u8(strict ? 1 : 0);
   if (isFailing === true || stance !== undefined) writer.u8(isFailing === true ? 1 : 0);
   if (stance !== undefined) {
-    const flags = [stance.wantsStrict, stance.isFirm, stance.isCopyOnly === true, isHidden];
+    const flags = [stance.wantsStrict, stance.isFirm, stance.isCopyOnly === true, isHidden, stance.isFull === true];
     writer.u8(flags.reduce((sum, isSet, bit) => (isSet ? sum | (1 << bit) : sum), 0));
     writer.u8(standings.indexOf(stance.standing));
   }
@@ -114,7 +116,8 @@ export function readRoleRow(value: Uint8Array): RoleRow | undefined {
   if (reader.remaining < 2) return { ...row, phase, strict, isFailing };
   const flags = reader.u8();
   const standing = standings[reader.u8()] ?? 'unknown';
-  const stance = { wantsStrict: (flags & 1) !== 0, isFirm: (flags & 2) !== 0, standing };
+  const isFull = (flags & 16) !== 0;
+  const stance = { wantsStrict: (flags & 1) !== 0, isFirm: (flags & 2) !== 0, standing, ...(isFull && { isFull }) };
   if ((flags & 4) === 0) return { ...row, phase, strict, isFailing, stance };
   return {
     ...row,

@@ -10,7 +10,6 @@ import type { RoleMachine } from './machine/role-machine.js';
 import type { SlotState } from './machine/slot-state.js';
 import type { PlacedRole, RoleInfo, WriteReceipt } from './api.js';
 import type { SlotContents } from './machine/slot-contents.js';
-import { ownKeyMark } from './answer-memory.js';
 import { checkKey } from './check-role.js';
 import type { RoleStance } from './placement-rows.js';
 import { RoleCallbacks } from './role-callbacks.js';
@@ -22,11 +21,12 @@ import { RolePhases } from './role-phases.js';
 import { chooseSettings } from './role-settings.js';
 import { RoleStanding } from './role-standing.js';
 import { RoleStore } from './stored/role-store.js';
+import { createFullError, findFullCopy } from './stored/store-room.js';
 import { OwnRows } from './own-rows.js';
 import type { ArrivedCall } from './arrived-call.js';
 import { SlotCalls } from './slot-calls.js';
 import { checkChanges, checkValue, SlotChanges } from './slot-changes.js';
-import { countRecords, countSlots, type SlotCounts } from './slot-counts.js';
+import { countRecords, countSlots, recordsOf, type SlotCounts } from './slot-counts.js';
 
 /** One role on a node that joined it. */
 export class RoleHome implements PlacedRole {
@@ -204,6 +204,12 @@ export class RoleHome implements PlacedRole {
     if (ownership?.handover !== undefined) this.#changes.flush(index);
   }
 
+  findRoomFault(slot: number): ClusterError | undefined {
+    const { self, view } = this.#deps;
+    const node = this.#store?.isFull === true ? self : findFullCopy(this.#machine.context, view, slot);
+    return node === undefined ? undefined : createFullError(node);
+  }
+
   records(slot: number): Iterable<readonly [key: string, value: Uint8Array]> {
     const state = this.#owned(slot);
     this.#changes.flush(slot);
@@ -328,7 +334,7 @@ export class RoleHome implements PlacedRole {
     if (this.#store === undefined || this.#leaving !== undefined) return;
     const isFailing = this.#store.isFailing(now);
     this.#rows.setFailing(isFailing);
-    this.#concerns.setDiskFailing(isFailing);
+    this.#concerns.setDiskFailing(isFailing && !this.#store.isHeld);
     const phase = this.#phases.nextByDisk(this.#rows.phase, isFailing, now);
     if (phase === this.#rows.phase) return;
     this.#rows.setPhase(phase);
@@ -362,7 +368,9 @@ export class RoleHome implements PlacedRole {
 
   #stance(standing: RoleStance['standing']): RoleStance {
     const { strict = false, isCopyOnly } = this.#definition;
-    return { wantsStrict: strict, isFirm: this.#mode.isFirm, standing, ...(isCopyOnly && { isCopyOnly }) };
+    const isFull = this.#store?.isFull === true;
+    const flags = { ...(isCopyOnly && { isCopyOnly }), ...(isFull && { isFull }) };
+    return { wantsStrict: strict, isFirm: this.#mode.isFirm, standing, ...flags };
   }
 
   #settings(): RoleSettings {
@@ -441,10 +449,6 @@ export class RoleHome implements PlacedRole {
     }
     this.end();
   }
-}
-
-function* recordsOf({ contents }: SlotState): Iterable<readonly [key: string, value: Uint8Array]> {
-  for (const [key, { value }] of contents.records) if (!key.startsWith(ownKeyMark)) yield [key, value];
 }
 
 /** Unconfirmed changes are sent at every second tick. */

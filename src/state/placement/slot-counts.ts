@@ -2,6 +2,7 @@ import { ownKeyMark } from './answer-memory.js';
 import type { RoleInfo } from './api.js';
 import { isComplete } from './machine/confirmations.js';
 import type { RoleContext } from './machine/role-context.js';
+import type { SlotState } from './machine/slot-state.js';
 
 /** The part of `RoleInfo` that is cheap enough for metrics. */
 export type SlotCounts = Omit<RoleInfo, 'records' | 'kept' | 'waiting'>;
@@ -28,4 +29,9 @@ export function countRecords({ slots }: RoleContext): number {
     for (const key of contents.records.keys()) if (!key.startsWith(ownKeyMark)) records += 1;
   }
   return records;
+}
+
+/** The records of the module, without those of placement itself. */
+export function* recordsOf({ contents }: SlotState): Iterable<readonly [key: string, value: Uint8Array]> {
+  for (const [key, { value }] of contents.records) if (!key.startsWith(ownKeyMark)) yield [key, value];
 }

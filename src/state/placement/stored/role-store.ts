@@ -1,4 +1,4 @@
-import type { Clock, MonotonicMs } from '../../../core/clock.js';
+import { after, type Clock, type MonotonicMs } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
 import type { Logger } from '../../../core/logger.js';
 import { endTurnWith } from '../../../core/time/slices.js';
@@ -9,6 +9,7 @@ import type { SlotState } from '../machine/slot-state.js';
 import type { PlacementRole } from '../api.js';
 import type { StateStore } from '../../../io/storage/state-store.js';
 import { sameTurnKeysMax, SlotTables, togetherKeysMax, type UnstoredSlot, WritePlan } from './slot-tables.js';
+import { isStoreFull } from './store-room.js';
 import { factsKey, type RoleFacts, StoredFormat, strictKey } from './stored-format.js';
 
 /** What the store of a role needs. */
@@ -25,12 +26,16 @@ export class RoleStore {
   readonly #format: StoredFormat;
   readonly #tables: SlotTables;
   readonly #unstored = new Map<number, UnstoredSlot>();
+  /** What `weigh` gave for each slot when it was last stored. */
+  readonly #weights: Float64Array;
   #facts: RoleFacts;
   #isStrict: boolean;
   #areFactsStored = false;
   #waiting: (() => void)[] = [];
   #isWriting = false;
   #failingSince: MonotonicMs | undefined;
+  /** Since when changes wait for room in the state store. */
+  #heldSince: MonotonicMs | undefined;
   /** Writes that wait for the disk, and when the wait began or one of them ended. */
   #pending = 0;
   #progressAt = 0;
@@ -41,6 +46,7 @@ export class RoleStore {
     const { name, format = 1 } = role;
     this.#role = name;
     this.#deps = deps;
+    this.#weights = new Float64Array(slots);
     this.#format = new StoredFormat(name);
     this.#tables = new SlotTables(deps.state, this.#format, (key) => role.isShared?.(key) === true);
     this.#isStrict = deps.state.table(this.#format.headTable).has(strictKey);
@@ -78,14 +84,25 @@ export class RoleStore {
     return !this.#isWriting;
   }
 
-  /** True if the disk has refused changes for a second, or has not answered for ten. */
+  get isFull(): boolean {
+    return isStoreFull(this.#deps.state);
+  }
+
+  /** True if changes wait for room in the state store. */
+  get isHeld(): boolean {
+    return this.#heldSince !== undefined;
+  }
+
+  /** True if the disk or the state store has refused changes for a second, or the disk has not answered for ten. */
   isFailing(now: MonotonicMs): boolean {
-    return now - (this.#failingSince ?? now) >= failingMs || (this.#pending > 0 && now - this.#progressAt >= hangingMs);
+    const since = this.#failingSince ?? this.#heldSince ?? now;
+    return now - since >= failingMs || (this.#pending > 0 && now - this.#progressAt >= hangingMs);
   }
 
   load(context: RoleContext): void {
     const plan = new WritePlan();
     const slots = this.#tables.load(context, plan);
+    for (const { index, contents } of context.slots) this.#weights[index] = weigh(contents);
     if (slots > 0) {
       const text =
         'the data folder lacks records of some slots, which come back from their other holders: check the disk';
@@ -175,8 +192,29 @@ export class RoleStore {
     else this.#flush();
   }
 
+  #hasRoom(): boolean {
+    if (!isStoreFull(this.#deps.state, acceptedFactor)) return true;
+    let growth = 0;
+    for (const [slot, { contents }] of this.#unstored) growth += weigh(contents) - (this.#weights[slot] ?? 0);
+    return growth <= 0;
+  }
+
+  /** Changes wait before they are planned, so that later deletions can join them. A plan that waits would block those for ever. */
+  #hold(): void {
+    const { clock, logger } = this.#deps;
+    if (this.#heldSince === undefined) {
+      const text =
+        'the state store holds twice its limit, so slots move or their changes wait: delete stored data, or add nodes';
+      logger.error(text, { role: this.#role });
+      this.#heldSince = clock.now();
+    }
+    clock.setTimer(after(clock.now(), retryMs), () => this.#flush());
+  }
+
   #flush(): void {
     if (this.#isClosed) return;
+    if (!this.#hasRoom()) return this.#hold();
+    this.#heldSince = undefined;
     const plan = new WritePlan();
     if (!this.#areFactsStored) {
       const table = this.#format.headTable;
@@ -185,7 +223,10 @@ export class RoleStore {
       else if (this.#deps.state.table(table).has(strictKey)) plan.add([{ table, key: strictKey }]);
       this.#areFactsStored = true;
     }
-    for (const [slot, unstored] of this.#unstored) this.#tables.save(slot, unstored, plan);
+    for (const [slot, unstored] of this.#unstored) {
+      this.#tables.save(slot, unstored, plan);
+      this.#weights[slot] = weigh(unstored.contents);
+    }
     this.#unstored.clear();
     const waiting = this.#waiting;
     this.#waiting = [];
@@ -204,7 +245,7 @@ export class RoleStore {
       if (isLong) await nextTurn(clock);
       await this.#repeat(async () => {
         await state.ready();
-        state.write(changes);
+        state.write(changes, 'exempt');
       });
     }
     this.#isWriting = false;
@@ -240,6 +281,13 @@ export class RoleStore {
   }
 }
 
+/** About the room that the records of a slot take. */
+function weigh({ bytes, records }: SlotContents): number {
+  return bytes + 64 * records.size;
+}
+
+/** Changes that an owner has accepted, and the records of a node that fails, may fill the store to this multiple of its limit. */
+const acceptedFactor = 2;
 const retryMs = 100;
 const failingMs = 1000;
 const hangingMs = 10_000;

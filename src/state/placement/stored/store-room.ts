@@ -1,0 +1,63 @@
+import { ClusterError } from '../../../core/errors.js';
+import type { FaultLog } from '../../../core/fault-log.js';
+import type { Concerns } from '../../../host/concerns.js';
+import type { StateStore } from '../../../io/storage/state-store.js';
+import type { RoleContext } from '../machine/role-context.js';
+import type { RoleView } from '../role-view.js';
+
+const remedy = 'objects, shared data, retained messages or sessions, or add nodes';
+
+/** True if a store holds more than `factor` times its limit. */
+export function isStoreFull(state: StateStore | undefined, factor = 1): boolean {
+  const size = state?.size;
+  return size !== undefined && size.bytes > factor * size.bytesMax;
+}
+
+/** A node with a full store that keeps a copy of an owned slot. */
+export function findFullCopy({ slots }: RoleContext, view: RoleView, slot: number): string | undefined {
+  for (const { node, isRetiring } of slots[slot]?.ownership?.followers.values() ?? []) {
+    if (!isRetiring && view.nodes.get(node)?.stance?.isFull === true) return node;
+  }
+  return undefined;
+}
+
+/** The error for a change that was refused. */
+export function createFullError(node: string): ClusterError {
+  const text = `the state store of node ${node} is full, so this change was not stored: delete ${remedy}`;
+  return new ClusterError('disk-full', text, { ran: false });
+}
+
+/** Tells the operator while the state store is full. */
+export class StoreRoom {
+  readonly #state: StateStore | undefined;
+  readonly #concerns: Pick<Concerns, 'raise'>;
+  readonly #faults: FaultLog;
+  #clear: (() => void) | undefined;
+
+  constructor(state: StateStore | undefined, concerns: Pick<Concerns, 'raise'>, faults: FaultLog) {
+    this.#state = state;
+    this.#concerns = concerns;
+    this.#faults = faults;
+  }
+
+  /** Called regularly. */
+  check(): void {
+    if (isStoreFull(this.#state)) {
+      this.#clear ??= this.#raise();
+      return;
+    }
+    this.#clear?.();
+    this.#clear = undefined;
+  }
+
+  #raise(): () => void {
+    const subject = 'state store';
+    this.#faults.warn(`the state store is full: delete ${remedy}`, subject, { ...this.#state?.size });
+    return this.#concerns.raise({
+      kind: 'stopped',
+      subject,
+      message: 'The state store of this node is full. Changes that need more room may be refused or wait.',
+      remedy: `Delete ${remedy}. Free space on the disk does not help.`,
+    });
+  }
+}
