@@ -30,6 +30,11 @@ export class HourBuilder {
     return this.#refused;
   }
 
+  /** True if the summaries are too large to be stored. It ignores further pieces then. A builder with a base is never full. */
+  get isFull(): boolean {
+    return (this.#blocks[0]?.length ?? 0) > blockBytesMax;
+  }
+
   /** Pieces come in the order of time. */
   async add(columns: readonly Column[]): Promise<void> {
     await this.#pause();
@@ -57,7 +62,7 @@ export class HourBuilder {
 
   async #hold(columns: readonly Column[]): Promise<void> {
     // The writer gives up such a block, and reports that.
-    if (columns.length === 0 || (this.#blocks[0]?.length ?? 0) > blockBytesMax) return;
+    if (columns.length === 0 || this.isFull) return;
     this.#blocks.push(await finishWithPauses(encodeHours(columns), this.#pause));
     // Joined with the base now, a summary could span the readings of the next piece.
     if (this.#blocks.length >= heldMax && this.#base === undefined) this.#blocks = [await this.#merge()];

@@ -1,3 +1,4 @@
+import { must } from '../../../core/assert.js';
 import type { Sliced } from '../../../core/time/slices.js';
 import type { HistoryEntry, HistoryPoint } from '../api.js';
 import { type Column, columnsToPoints, selectColumns } from '../blocks/columns.js';
@@ -126,8 +127,9 @@ export class StoreReader {
       late.push(...findFresh(view, key, query.properties));
       if (isGone || (suffices && late.length === 0)) {
         const stored = (await view.findHours(summarized, key))?.bytes;
-        const block = late.length === 0 ? stored : await this.#addLate(stored, late);
-        if (block !== undefined) yield* this.#addInParts(summarizer.addHours(block), group, isFull);
+        for await (const block of this.#addLate(stored, late)) {
+          yield* this.#addInParts(summarizer.addHours(block), group, isFull);
+        }
       } else {
         const layers = [...(await view.readingLayers(settled, key, query.properties)), ...late];
         for await (const columns of mergeLayers(readingsShape, layers, pause)) {
@@ -159,10 +161,23 @@ export class StoreReader {
     }
   }
 
-  async #addLate(base: Uint8Array | undefined, late: readonly Layer<Column>[]): Promise<Uint8Array | undefined> {
-    const builder = new HourBuilder(base, this.#parts.pause);
-    for await (const columns of mergeLayers(readingsShape, late, this.#parts.pause)) await builder.add(columns);
-    return builder.finish();
+  /** Yields blocks in the order of time: one, unless the summaries are too large for it. */
+  async *#addLate(base: Uint8Array | undefined, late: readonly Layer<Column>[]): AsyncGenerator<Uint8Array, void> {
+    const { pause } = this.#parts;
+    if (late.length === 0) {
+      if (base !== undefined) yield base;
+      return;
+    }
+    let builder = new HourBuilder(base, pause);
+    for await (const columns of mergeLayers(readingsShape, late, pause)) {
+      if (builder.isFull) {
+        yield must(await builder.finish(), 'the block of a full builder');
+        builder = new HourBuilder(undefined, pause);
+      }
+      await builder.add(columns);
+    }
+    const last = await builder.finish();
+    if (last !== undefined) yield last;
   }
 
   /** The days that may have data. Throws `too-large` as soon as the indexes show that the pages are too many. */
