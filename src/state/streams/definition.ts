@@ -38,6 +38,11 @@ function checkCopies({ copies, strict, sync }: StreamDefinition): StreamDefiniti
   return { ...(copies !== undefined && { copies }), ...(strict !== undefined && { strict }) };
 }
 
+/** The name of the log with the repairs of a stream. It is as long as that of the stream's own log, so that it fits too. */
+export function repairsLogName(stream: string): string {
+  return `repair/${stream}`;
+}
+
 /** The name of the log that keeps a stream. */
 export function logName(stream: string): string {
   return `stream/${stream}`;

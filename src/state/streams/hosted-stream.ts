@@ -295,17 +295,6 @@ export class HostedStream {
     this.#trim(true);
   }
 
-  /** Deletes the positions of a stream that is removed. */
-  forget(): void {
-    this.#origins.forget();
-    this.#lives.forget();
-    if (this.#positions.has(ownerKey)) this.#positions.delete(ownerKey);
-    for (const name of this.#consumers.keys()) {
-      this.#positions.delete(name);
-      this.#settings.delete(name);
-    }
-  }
-
   #start(name: string, start: number): ConsumerHome {
     const settings = this.#settingsOf(name);
     const deadLetter = settings.deadLetter ?? `${this.home.name}.dead.${name}`;

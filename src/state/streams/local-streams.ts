@@ -21,7 +21,14 @@ import {
 import { ClosedStreams } from './opening/closed-streams.js';
 import { LostDefinitions } from './opening/lost-definitions.js';
 import { openStream } from './opening/open-stream.js';
-import { findRow, heldTable, type StoredStream, writeRow } from './opening/stream-rows.js';
+import {
+  findRow,
+  heldTable,
+  listStateDeletions,
+  type StoredStream,
+  streamsTable,
+  writeRow,
+} from './opening/stream-rows.js';
 import { LogSource } from './reading/log-source.js';
 import type { StartPoint } from './reading/start-point.js';
 import { reportMissingFiles } from './report-drops.js';
@@ -65,17 +72,16 @@ export class LocalStreams implements StreamHost {
   readonly #opening = new Map<string, Promise<HostedStream>>();
   /** Streams that another node keeps now, until it has their records. */
   readonly #retired = new Map<string, HostedStream>();
-  readonly #removing = new Map<string, Promise<void>>();
   readonly #lost: LostDefinitions;
   readonly #room: StreamRoom;
-  readonly #closed: ClosedStreams;
+  readonly closed: ClosedStreams;
   readonly #inTurn = createSerializer();
 
   constructor(parts: LocalStreamsParts) {
     this.#parts = parts;
-    this.#rows = parts.store.table('streams');
+    this.#rows = parts.store.table(streamsTable);
     this.#lost = new LostDefinitions(parts);
-    this.#closed = new ClosedStreams(parts);
+    this.closed = new ClosedStreams(parts);
     this.#room = new StreamRoom(parts, (name) => this.holdsCopy(name));
     this.homeParts = { logger: parts.logger, room: new IndexRoom(parts) };
     this.scheduler = new Scheduler(parts);
@@ -85,7 +91,7 @@ export class LocalStreams implements StreamHost {
   /** Opens the streams that lived here before. */
   async start(): Promise<void> {
     const held = this.#parts.store.table(heldTable);
-    await this.#closed.resume((name) => this.#rows.has(name) || held.has(name));
+    await this.closed.resume((name) => this.#rows.has(name) || held.has(name));
     await Promise.all(Array.from(this.#rows.entries(), ([name]) => this.#openAgain(name)));
     this.#metrics.start();
   }
@@ -99,7 +105,7 @@ export class LocalStreams implements StreamHost {
     this.#isStopped = true;
     this.#lost.stop();
     this.#room.stop();
-    this.#closed.stop();
+    const closing = this.closed.stop();
     this.scheduler.stop();
     this.#metrics.stop();
     this.#metrics.update();
@@ -115,6 +121,7 @@ export class LocalStreams implements StreamHost {
       }),
     );
     this.#streams.clear();
+    await closing;
     const failed = results.find((result) => result.status === 'rejected');
     if (failed !== undefined) throw failed.reason;
   }
@@ -155,9 +162,9 @@ export class LocalStreams implements StreamHost {
     return this.#copies?.has(name) === true;
   }
 
-  /** True while a stream without copies has its files here. */
+  /** True while a stream without copies or a removed one has its files here. */
   usesLog(name: string): boolean {
-    return this.#rows.has(name) || this.#removing.has(name) || this.#closed.isDeleting(name);
+    return this.#rows.has(name) || this.closed.isDeleting(name);
   }
 
   names(): readonly string[] {
@@ -186,8 +193,8 @@ export class LocalStreams implements StreamHost {
   }
 
   async create(name: string, definition: StreamDefinition): Promise<void> {
-    await this.#removing.get(name);
-    this.#closed.checkDeleted(name);
+    await this.closed.whenTried(name);
+    this.closed.checkDeleted(name);
     const opening = this.#opening.get(name);
     const known = opening === undefined ? this.#streams.get(name) : await opening;
     if (known !== undefined) return checkSameDefinition(name, known.definition, definition);
@@ -197,6 +204,9 @@ export class LocalStreams implements StreamHost {
   }
 
   async #createNew(name: string, definition: StreamDefinition): Promise<void> {
+    const { store, isStarting } = this.#parts;
+    // The removal by an earlier release, or damage, may have left consumers.
+    if (!this.#hasRecords(name) && isStarting?.() !== true) store.write(listStateDeletions(store, name));
     if (
       this.#copies !== undefined &&
       !this.#lost.has(name) &&
@@ -284,7 +294,7 @@ export class LocalStreams implements StreamHost {
   /** If the disk refuses, the caller gets the error, and the stream opens later. */
   async #openClosed(name: string, stored: StoredStream, old?: Log): Promise<void> {
     const again = async (): Promise<unknown> => this.#isClosed(name) && this.#open(name, stored);
-    await this.#closed.finish(name, 'opened', this.#open(name, stored, old), again);
+    await this.closed.finish(name, 'opened', this.#open(name, stored, old), again);
   }
 
   async remove(name: string): Promise<void> {
@@ -293,8 +303,6 @@ export class LocalStreams implements StreamHost {
       return;
     }
     const stream = this.#find(name);
-    // First, so that a disk that refuses it leaves the stream as it is.
-    this.#rows.delete(name);
     this.#metrics.update();
     this.#streams.delete(name);
     this.#parts.directory.forget(name);
@@ -327,24 +335,17 @@ export class LocalStreams implements StreamHost {
   async dropRetired(name: string): Promise<void> {
     const stream = this.#retired.get(name);
     if (stream === undefined) return;
-    this.#rows.delete(name);
     this.#retired.delete(name);
     this.#parts.directory.withdraw(name);
     await this.#drop(name, stream);
   }
 
   async #drop(name: string, stream: HostedStream): Promise<void> {
-    const end = async (): Promise<void> => {
-      // A full disk refuses the last write of the log, which nobody needs now.
-      await Promise.allSettled([stream.stop(new ClusterError('not-found', `stream ${name} was removed`))]);
-      stream.forget();
-    };
-    const removing = this.#closed.delete(name, end).finally(() => this.#removing.delete(name));
-    this.#removing.set(
-      name,
-      removing.catch(() => undefined),
-    );
-    await removing;
+    // First, because its consumers store their positions when they stop.
+    const closing = stream.stop(new ClusterError('not-found', `stream ${name} was removed`));
+    this.closed.noteRemoval(name, stream.home.log.id);
+    await this.closed.delete(name, closing);
+    await this.closed.whenDeleted(name);
   }
 
   async append(name: string, records: readonly NewRecord[], beatOf?: string): Promise<readonly AppendResult[]> {
@@ -402,12 +403,16 @@ export class LocalStreams implements StreamHost {
     await this.#find(stream).removeConsumer(consumer);
   }
 
+  #hasRecords(name: string): boolean {
+    return (this.#rows.has(name) && !this.closed.isDeleting(name)) || this.holdsCopy(name) || this.#lost.has(name);
+  }
+
   #find(name: string): HostedStream {
     const stream = this.#streams.get(name);
     if (stream !== undefined) return stream;
     const { directory, self, isStarting } = this.#parts;
     const text = `stream ${name} is not open on node ${self} now`;
-    const hasRecords = this.#rows.has(name) || this.holdsCopy(name) || this.#lost.has(name);
+    const hasRecords = this.#hasRecords(name);
     if (this.#isStopped || isStarting?.() === true || hasRecords) throw new ClusterError('unavailable', text);
     if (directory.find(name)?.term !== undefined) {
       throw new ClusterError('unavailable', text, { details: { hasRecords: false } });

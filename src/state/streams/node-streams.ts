@@ -7,6 +7,7 @@ import { findRendezvous } from '../../core/rendezvous.js';
 import { endsInTime, sleep, waitFor, waitUntil, within } from '../../core/time/waiting.js';
 import type { Codec } from '../../io/codec/api.js';
 import type { EventStream, LaterOptions, StreamDefinition, StreamSettings, StreamInfo, Streams } from './api.js';
+import { isDiskError } from './copies/disk-trouble.js';
 import type { Takers } from '../takers/api.js';
 import { checkAppendOptions } from './append-options.js';
 import { checkSameDefinition, checkStreamName, readDefinition, textOf } from './definition.js';
@@ -264,16 +265,20 @@ export class NodeStreams implements Streams {
     await this.#parts.takers?.remove('stream', name);
   }
 
-  /** A strict stream that a new registry does not know may never get a home, so any of its holders removes it. Returns false if none did. */
+  /** A stream gets no home while its holders are full, or if it is strict and a new registry does not know it. Then a holder removes it. Returns false if none did. */
   async #removeOrphan(name: string): Promise<boolean> {
     const { directory, local, findHost } = this.#parts;
     const place = directory.find(name);
-    if (place?.present !== false || place.definition.strict !== true) return false;
+    if (place?.present !== false || place.term === undefined) return false;
     const hosts = [local, ...directory.dataNodes().map((node) => findHost(node.name))].filter(
       (host) => host !== undefined,
     );
     const results = await Promise.allSettled(hosts.map((host) => host.remove(name)));
-    return results.some(({ status }) => status === 'fulfilled');
+    const errors = results.flatMap((result): unknown[] => (result.status === 'rejected' ? [result.reason] : []));
+    if (errors.length < results.length) return true;
+    const diskError = errors.find(isDiskError);
+    if (diskError !== undefined) throw ClusterError.from(diskError, 'disk-failed');
+    return false;
   }
 
   #use(name: string): NodeStream {

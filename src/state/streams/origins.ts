@@ -55,11 +55,6 @@ export class Origins {
     if (listed?.next === this.#listedMark) this.#listedBefore = listed.seenAt;
   }
 
-  /** The stream is removed. */
-  forget(): void {
-    for (const [origin] of this.#table.entries()) this.#table.delete(origin);
-  }
-
   /** Records of an origin could not be stored: its position is read again from what is there. */
   doubt(origin: string): void {
     this.#positions.delete(origin);

@@ -14,6 +14,7 @@ import type {
   CopyStart,
   CopyUpdate,
   DiskRequest,
+  DropAnswer,
   HeldRecords,
   HolderStatus,
   MergeOffer,
@@ -43,7 +44,7 @@ const copyContract = defineService('scalebus.stream-copies', {
     read: call<RangeRequest, HeldRecords>(),
     check: call<RangeRequest, CheckedRange>(),
     tryDisk: call<DiskRequest>(),
-    drop: call<StreamIdentity>(),
+    drop: call<StreamIdentity, DropAnswer | undefined>(),
   },
 });
 

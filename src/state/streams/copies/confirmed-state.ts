@@ -3,13 +3,6 @@ import type { StreamState } from '../stream-context.js';
 import type { Confirmations } from './confirmations.js';
 import type { DiskTrouble } from './disk-trouble.js';
 
-/** All consumers and positions of a stream. */
-export function readStreamState(store: StateStore, stream: string): readonly StateChange[] {
-  return [`consumers/${stream}`, `positions/${stream}`, `origins/${stream}`].flatMap((table) => {
-    return Array.from(store.table(table).entries(), ([key, value]) => ({ table, key, value }));
-  });
-}
-
 /** The consumers and positions of a home with copies. It collects their changes for each copy. */
 export class ConfirmedState implements StreamState {
   /** Grows with each change. */

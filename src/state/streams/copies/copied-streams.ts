@@ -1,10 +1,9 @@
-import { emptyBytes } from '../../../core/bytes.js';
 import type { CancelTimer } from '../../../core/clock.js';
 import { atGrid } from '../../../core/time/grid.js';
 import { ClusterError, readField } from '../../../core/errors.js';
 import type { Unlisten } from '../../../core/listeners.js';
 import { waitUntil } from '../../../core/time/waiting.js';
-import type { StateChange, StateTable } from '../../../io/storage/state-store.js';
+import type { StateChange } from '../../../io/storage/state-store.js';
 import type { StreamDefinition } from '../api.js';
 import { checkSameDefinition } from '../definition.js';
 import { toEarlier } from '../keeping.js';
@@ -17,6 +16,7 @@ import type {
   CopyStart,
   CopyUpdate,
   DiskRequest,
+  DropAnswer,
   HeldRecords,
   HolderStatus,
   MergeOffer,
@@ -30,6 +30,7 @@ import type {
 import { heldTable } from '../opening/stream-rows.js';
 import { bytesToHeldRow, type HeldRow } from './held-stream.js';
 import { InheritedCopies } from './inherited-copies.js';
+import { RemovedStreams } from './removed-streams.js';
 import { StreamHolder } from './stream-holder.js';
 import { StrictEntry } from './strict-entry.js';
 
@@ -46,8 +47,7 @@ const claimWaitMs = 500;
 export class CopiedStreams implements CopyPeer, StreamsWithCopies {
   readonly #parts: CopyParts;
   readonly #holders = new Map<string, StreamHolder>();
-  /** Ids of removed streams. Without them, a node that was away would bring such a stream back. */
-  readonly #removed: StateTable;
+  readonly #removed: RemovedStreams;
   #cancelTimer: CancelTimer | undefined;
   #unlisten: readonly Unlisten[] = [];
   #inherited: InheritedCopies | undefined;
@@ -56,12 +56,15 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
 
   constructor(parts: CopyParts) {
     this.#parts = parts;
-    this.#removed = parts.store.table('removed streams');
+    this.#removed = new RemovedStreams(parts);
   }
 
   async start(): Promise<void> {
     const { store, directory, ownCopies } = this.#parts;
     for (const [stream, bytes] of store.table(heldTable).entries()) this.#add(bytesToHeldRow(stream, bytes));
+    const removed = [...this.#holders.values()].filter(({ row }) => this.#removed.has(row.id));
+    // A deletion that fails is reported and tried again.
+    await Promise.allSettled(removed.map((holder) => holder.discard()));
     this.#unlisten = [
       directory.listen((stream) => void this.#holders.get(stream)?.look()),
       directory.listenToNodes(() => this.#look()),
@@ -81,6 +84,7 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     this.#parts.directory.offerData(undefined);
     const results = await Promise.allSettled(Array.from(this.#holders.values(), (holder) => holder.stop()));
     this.#cancelTimer?.();
+    this.#removed.stop();
     const failed = results.find((result) => result.status === 'rejected');
     if (failed !== undefined) throw failed.reason;
   }
@@ -136,13 +140,10 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
   /** Removes a stream on all nodes. Those that do not answer learn it when they ask for its home. */
   async remove(stream: string): Promise<void> {
     const holder = this.#find(stream);
-    const { dataNodes, peer, store } = this.#parts;
     if (holder.home === undefined && !(await holder.isOrphan())) {
       throw new ClusterError('unavailable', `node ${this.#parts.self} is not the home of stream ${stream}`);
     }
-    await holder.remove();
-    await store.stored();
-    await Promise.allSettled(dataNodes().map(({ name }) => peer(name).drop({ stream, id: holder.row.id })));
+    await this.#removed.announce(holder.row, holder.remove(true));
   }
 
   status({ stream, id, resigning }: StatusRequest): Promise<HolderStatus> {
@@ -153,9 +154,14 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
 
   async open(request: CopyRequest): Promise<CopyStart> {
     const { stream, id, definition, createdMs, home, format } = request;
-    const { clock, directory } = this.#parts;
+    const { clock, directory, peer } = this.#parts;
     const isKnown = (): boolean => directory.find(stream)?.home === home;
     await waitUntil(clock, claimWaitMs, isKnown, (done) => directory.listen(done));
+    if (this.#removed.has(id)) {
+      // That home has missed the removal. If it misses this too, it asks again.
+      void Promise.allSettled([peer(home).drop({ stream, id })]);
+      throw this.#busyError(stream);
+    }
     return (this.#holders.get(stream) ?? this.#addNew({ stream, id, definition, createdMs }, format)).follow(request);
   }
 
@@ -189,15 +195,16 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     await this.#find(stream, id).tryDisk(needsRoom === true);
   }
 
-  async drop({ stream, id }: StreamIdentity): Promise<void> {
+  async drop({ stream, id }: StreamIdentity): Promise<DropAnswer> {
     const holder = this.#holders.get(stream);
-    this.#forget(stream, id);
-    if (holder?.row.id === id) await holder.remove();
-  }
-
-  #forget(stream: string, id: string): void {
-    this.#removed.put(id, emptyBytes);
-    this.#parts.directory.forgetHome(stream);
+    this.#removed.add({ stream, id });
+    if (holder?.row.id === id) {
+      if (holder.home !== undefined) {
+        this.#parts.logger.warn('another node has removed a stream, so its home deletes it too', { stream });
+      }
+      await holder.remove();
+    }
+    return this.#removed.answer({ stream, id });
   }
 
   #waitForHome(stream: string): Promise<boolean> {
@@ -245,7 +252,7 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
   #add(row: HeldRow): StreamHolder {
     const holder = new StreamHolder(row, this.#parts, (isRemoved) => {
       this.#holders.delete(row.stream);
-      if (isRemoved) this.#forget(row.stream, row.id);
+      if (isRemoved) this.#removed.add(row);
     });
     this.#holders.set(row.stream, holder);
     this.#lookLater();

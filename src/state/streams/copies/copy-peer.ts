@@ -5,6 +5,14 @@ import type { StreamDefinition } from '../api.js';
 import type { CopyNames } from '../stream-directory.js';
 import type { SequenceRange } from './damage.js';
 
+/** What a node has stored of a removal. A full disk may refuse both. */
+export interface DropAnswer {
+  /** Its disk has the id of the removed stream, so it tells holders that come later. */
+  readonly isNoted: boolean;
+  /** It has neither files nor rows of the stream. */
+  readonly isDeleted: boolean;
+}
+
 /** Names a stream with copies. If it is removed and defined again, it has another id. */
 export interface StreamIdentity {
   readonly stream: string;
@@ -158,6 +166,6 @@ export interface CopyPeer {
   check(request: RangeRequest): Promise<CheckedRange>;
   /** Resolves if the copy can store a change now. Nodes of earlier releases reject it. */
   tryDisk(request: DiskRequest): Promise<void>;
-  /** The stream was removed. */
-  drop(identity: StreamIdentity): Promise<void>;
+  /** The stream was removed. Earlier releases answer nothing. */
+  drop(identity: StreamIdentity): Promise<DropAnswer | undefined>;
 }

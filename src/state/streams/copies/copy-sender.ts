@@ -2,7 +2,8 @@ import type { NodeId } from '../../../core/ids.js';
 import type { ConfirmedMark, Term } from '../machine/term-history.js';
 import type { LogReader } from '../../../io/storage/log.js';
 import type { StateChange } from '../../../io/storage/state-store.js';
-import { type ConfirmedState, readStreamState } from './confirmed-state.js';
+import { readStreamState } from '../opening/stream-rows.js';
+import type { ConfirmedState } from './confirmed-state.js';
 import { type CopyParts, updateBytes } from './copy-context.js';
 import type { HeldStream } from './held-stream.js';
 

@@ -4,16 +4,15 @@ import { type ConfirmedMark, reachedTerms, type Term, type TermHistory } from '.
 import type { Log, LogHold } from '../../../io/storage/log.js';
 import type { StateChange } from '../../../io/storage/state-store.js';
 import type { StreamDefinition } from '../api.js';
-import { logName, toLogOptions } from '../definition.js';
+import { logName, repairsLogName, toLogOptions } from '../definition.js';
 import { isKeptAlike, toEarlier } from '../keeping.js';
-import { heldTable } from '../opening/stream-rows.js';
+import { heldTable, listStateDeletions } from '../opening/stream-rows.js';
 import { isBefore, type StreamPlace } from '../stream-directory.js';
 import { StreamHome } from '../stream-home.js';
-import { readStreamState } from './confirmed-state.js';
 import type { CopyParts } from './copy-context.js';
 import type { CopyUpdate, StatusRequest, StreamFacts } from './copy-peer.js';
 import { createPlaceholder } from './damage.js';
-import { type Repair, Repairs, repairsLogName } from './repairs.js';
+import { type Repair, Repairs } from './repairs.js';
 
 /** So much free space is room for a stream of any size. */
 const regainedBytes = 0x4000_0000;
@@ -255,7 +254,10 @@ export class HeldStream {
     this.#homeFirst = first;
     // Terms are safe before their records come, or these would count as records of the term before.
     if (terms !== undefined && isFirst) {
-      await this.save({ terms, mended: store.damageId, isGrowing: undefined }, [...this.#stateDeletions(), ...changes]);
+      await this.save({ terms, mended: store.damageId, isGrowing: undefined }, [
+        ...listStateDeletions(store, stream),
+        ...changes,
+      ]);
     } else if (terms !== undefined) await this.save({ terms }, changes);
     else if (changes.length > 0) store.write(changes);
     for (const batch of batches) {
@@ -277,10 +279,11 @@ export class HeldStream {
   async delete(): Promise<void> {
     const { logs, store } = this.#parts;
     const { stream } = this.#row;
-    await this.close();
+    // A full disk refuses the last write of the log, which nobody needs now.
+    await Promise.allSettled([this.close()]);
     if (this.#row.repairs !== undefined) await logs.remove(repairsLogName(stream));
     await logs.remove(logName(stream));
-    store.write([...this.#stateDeletions(), { table: heldTable, key: stream }]);
+    store.write([...listStateDeletions(store, stream), { table: heldTable, key: stream }]);
     await store.stored();
   }
 
@@ -307,9 +310,5 @@ export class HeldStream {
 
   #closedError(): ClusterError {
     return new ClusterError('unavailable', `stream ${this.#row.stream} is not open on node ${this.#parts.self}`);
-  }
-
-  #stateDeletions(): readonly StateChange[] {
-    return readStreamState(this.#parts.store, this.#row.stream).map(({ table, key }) => ({ table, key }));
   }
 }

@@ -4,6 +4,7 @@ import { createSerializer } from '../../../core/time/serializer.js';
 import { waitFor } from '../../../core/time/waiting.js';
 import type { Log, LogBatch, LogReader, RecordBatch } from '../../../io/storage/log.js';
 import { findFork, holdersOfTerm, type Term } from '../machine/term-history.js';
+import { repairsLogName } from '../definition.js';
 import { type CopyParts, updateBytes } from './copy-context.js';
 import type { CheckedRange, StreamFacts } from './copy-peer.js';
 import { batchesBefore, damageAt, leadingRecords, MendingReader, type SequenceRange } from './damage.js';
@@ -22,11 +23,6 @@ export interface RepairedStream {
 /** How long consumers wait at damaged records for a node that is away. It may never come back. */
 const patienceMs = 600_000;
 const askAgainMs = 2000;
-
-/** The name of the log with the repairs of a stream. It is as long as that of the stream's own log, so that it fits too. */
-export function repairsLogName(stream: string): string {
-  return `repair/${stream}`;
-}
 
 /**
  * Replaces damaged records of one open log by those of other holders. They go into a second log. So a repair deletes nothing, the stream goes on

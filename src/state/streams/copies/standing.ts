@@ -1,6 +1,7 @@
 /** How a holder judges itself when its stream needs a home. For a strict stream, `StrictEntry` has the last word. */
 import type { Logger } from '../../../core/logger.js';
-import type { HeldStream } from './held-stream.js';
+import type { CopyParts } from './copy-context.js';
+import type { HeldRow, HeldStream } from './held-stream.js';
 import type { OtherHolders } from './other-holders.js';
 
 /** What a holder knows about itself. */
@@ -33,6 +34,15 @@ function isBest({ held, hasAll, mayWait }: Standing, others: OtherHolders, logge
   const text = 'a stream goes on without a node that may have more records; they are added when it is back';
   logger.warn(text, { stream: held.row.stream, node: away.join(', ') });
   return true;
+}
+
+/** True if the home counts on the copy of this node, and another node could get one. */
+export function isReplaceableCopy({ stream, format }: HeldRow, { self, directory, dataNodes }: CopyParts): boolean {
+  const place = directory.find(stream);
+  if (place?.present !== true || place.copies?.includes(self) !== true) return false;
+  return dataNodes().some(({ name, isLeaving, isCurrent }) => {
+    return name !== place.home && !isLeaving && (isCurrent || format === 1);
+  });
 }
 
 /** See `Term.isDoubtful`. */

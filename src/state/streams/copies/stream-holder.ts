@@ -18,11 +18,11 @@ import type {
 } from './copy-peer.js';
 import type { SequenceRange } from './damage.js';
 import { BackgroundCheck, SuccessorCheck } from './damage-checks.js';
-import { isDiskError } from './disk-trouble.js';
+import { isDiskError, isDiskFull } from './disk-trouble.js';
 import { describeChange, type HeldRow, HeldStream } from './held-stream.js';
 import { askOthers } from './other-holders.js';
 import { Standby } from './recording-handover.js';
-import { isNextHome, mayLackRecords, type Standing } from './standing.js';
+import { isNextHome, isReplaceableCopy, mayLackRecords, type Standing } from './standing.js';
 import { type FoundEntry, StrictEntry, type Succession } from './strict-entry.js';
 import { handIn, judgeTail, tailTexts } from './tail.js';
 
@@ -65,6 +65,7 @@ export class StreamHolder {
   #successor: string | undefined;
   #isLooking = false;
   #isEnded = false;
+  #isRemoved = false;
   #lastFault = '';
 
   constructor(row: HeldRow, parts: CopyParts, onDeleted: (isRemoved: boolean) => void) {
@@ -88,13 +89,7 @@ export class StreamHolder {
 
   /** True while an orderly stop of this node would make receipts wait for a new copy that another node can still get. */
   get isNeeded(): boolean {
-    if (this.#home !== undefined) return this.#home.copies.lacksSuccessor;
-    const { self, directory, dataNodes } = this.#parts;
-    const place = directory.find(this.row.stream);
-    if (place?.present !== true || place.copies?.includes(self) !== true) return false;
-    return dataNodes().some(({ name, isLeaving, isCurrent }) => {
-      return name !== place.home && !isLeaving && (isCurrent || this.row.format === 1);
-    });
+    return this.#home?.copies.lacksSuccessor ?? isReplaceableCopy(this.row, this.#parts);
   }
 
   status(): HolderStatus {
@@ -130,7 +125,7 @@ export class StreamHolder {
       } catch (error) {
         // The registry may have entered this node although its answer was lost. Then the next look goes on.
         const isUnknown = error instanceof ClusterError && ['deadline-exceeded', 'link-lost'].includes(error.code);
-        if (!isUnknown && this.row.terms.length === 0) await this.#delete(false);
+        if (!isUnknown && this.row.terms.length === 0) await this.#delete();
         throw error;
       }
     });
@@ -181,7 +176,7 @@ export class StreamHolder {
       if (this.#held.lacksFiles || (await this.#align(home, found)) === undefined) throw this.#refusal();
       if (facts.id !== this.row.id) {
         // Both halves of a partition defined the stream. The home has all records of this one now.
-        await this.#delete(false);
+        await this.#delete();
         throw this.#refusal();
       }
       if (textOf(facts.definition) !== textOf(this.row.definition) || (format ?? 1) > this.row.format) {
@@ -258,18 +253,23 @@ export class StreamHolder {
     });
   }
 
-  /** True for a strict stream that has no home, and of which the registry knows nothing. */
+  /** True for a stream without a home, if the disk here is too full for a takeover, or if it is strict and the registry knows nothing of it. */
   async isOrphan(): Promise<boolean> {
-    const { directory } = this.#parts;
-    return (await this.#strict?.isUnknown(this.row.id)) === true && directory.find(this.row.stream)?.present !== true;
+    const isStuck = (await isDiskFull(this.#parts.readRoom)) || (await this.#strict?.isUnknown(this.row.id)) === true;
+    return isStuck && this.#parts.directory.find(this.row.stream)?.present !== true;
   }
 
-  /** Deletes the stream here, and in the registry if this is its home. */
-  remove(): Promise<void> {
-    return this.#step(async () => {
-      if (this.#home !== undefined) await this.#strict?.delete(this.row.id);
-      await this.#delete(true);
-    });
+  /** Deletes the stream here. With `isFirst`, also in the registry. It opens no log, because the disk may refuse that. */
+  remove(isFirst = false): Promise<void> {
+    return this.#inTurn(async () => (this.#isRemoved ? undefined : this.#remove(isFirst)));
+  }
+
+  /** Deletes a removed stream here. No other step may be running. */
+  discard(): Promise<void> {
+    this.#isEnded = this.#isRemoved = true;
+    this.#leave(new ClusterError('not-found', `stream ${this.row.stream} was removed`));
+    this.#onDeleted(true);
+    return this.#parts.local.closed.delete(this.row.stream, this.#held.close());
   }
 
   /** The copy takes over at once. */
@@ -288,11 +288,15 @@ export class StreamHolder {
   }
 
   #step<T>(run: () => Promise<T>): Promise<T> {
-    const result = this.#steps.then(async () => {
+    return this.#inTurn(async () => {
       this.#checkOpen();
       await this.#held.open();
       return run();
     });
+  }
+
+  #inTurn<T>(run: () => Promise<T>): Promise<T> {
+    const result = this.#steps.then(run);
     // The caller gets the error.
     this.#steps = result.catch(() => undefined);
     return result;
@@ -330,7 +334,7 @@ export class StreamHolder {
       if (await this.#successorCheck.step(term, [home])) await this.#held.beginAgain();
     } else if (status.copy !== undefined && isSpare(this.#parts.self, status)) {
       const holders = [home, ...(status.copies ?? [status.copy])];
-      if (await this.#successorCheck.step(term, holders)) await this.#delete(false);
+      if (await this.#successorCheck.step(term, holders)) await this.#delete();
     }
   }
 
@@ -340,7 +344,7 @@ export class StreamHolder {
     const found = this.#vacantSinceMs === undefined ? this.#strict?.readAhead() : undefined;
     const sinceMs = (this.#vacantSinceMs ??= clock.now());
     const others = await askOthers(this.row, this.#candidate, this.#parts);
-    if (others.isRemoved) return this.#delete(true);
+    if (others.isRemoved) return this.#remove();
     const { isProven, history } = this.#held;
     const isPatient = clock.now() < sinceMs + (isProven && this.#strict !== undefined ? patienceMs : partnerWaitMs);
     if (!isNextHome(this.#standing, others, isPatient, this.#parts.logger)) return;
@@ -374,12 +378,8 @@ export class StreamHolder {
   }
 
   get #candidate(): Candidate {
-    return {
-      node: this.#parts.self,
-      isDamaged: this.#held.isDamaged,
-      successor: this.#successor,
-      ...this.#held.history,
-    };
+    const { isDamaged, history } = this.#held;
+    return { node: this.#parts.self, isDamaged, successor: this.#successor, ...history };
   }
 
   get #standing(): Standing {
@@ -440,7 +440,7 @@ export class StreamHolder {
   /** Makes the log here a beginning of the home's log. Resolves with `undefined` if that node is not the home, or if the files here were deleted. */
   async #align(home: string, found?: Promise<FoundEntry>): Promise<HomeStatus | undefined> {
     const status = await this.#parts.peer(home).status(this.#held.statusRequest);
-    if (status.kind === 'removed') await this.#delete(true);
+    if (status.kind === 'removed') await this.#remove();
     if (status.kind !== 'home') return undefined;
     if (status.isStrict !== false) await this.#strict?.checkHome(home, status.terms, found);
     else if ((await this.#strict?.isListed(this.row)) === true) throw this.#refusal();
@@ -450,13 +450,12 @@ export class StreamHolder {
     if (fork >= history.next) return status;
     this.#session = undefined;
     const tail = judgeTail(this.row, this.#candidate, status, fork);
-    const check = (): void => this.#checkOpen();
-    if (tail !== 'unconfirmed') await handIn(this.#held, { home, status, fork, check }, this.#parts);
+    if (tail !== 'unconfirmed') await handIn(this.#held, { home, status, fork, check: this.#checkOpen }, this.#parts);
     // A record that is taken back may have replaced an older one of its topic. Only a new copy brings that back.
     if (tail === 'unconfirmed' && this.row.definition.retention?.eventsPerTopic !== undefined) {
       // The registry may still list this holder. After a crash, a part of its files must not count as the whole stream.
       await this.#held.save({ holder: this.#parts.newId() });
-      await this.#delete(false);
+      await this.#delete();
       return undefined;
     }
     await this.#held.cut(fork);
@@ -466,16 +465,23 @@ export class StreamHolder {
     return status;
   }
 
-  #checkOpen(): void {
+  readonly #checkOpen = (): void => {
     if (this.#isEnded) throw this.#refusal();
+  };
+
+  async #remove(isFirst = false): Promise<void> {
+    this.#checkOpen();
+    // A full holder enters itself in the registry, and then fails to take over.
+    if (isFirst || this.#entry.hasEntered || this.#home !== undefined) await this.#strict?.delete(this.row.id);
+    await this.discard();
   }
 
-  async #delete(isRemoved: boolean): Promise<void> {
+  /** Gives up the copy here, while the stream goes on. */
+  async #delete(): Promise<void> {
     this.#leave(new ClusterError('not-found', `stream ${this.row.stream} was removed`));
-    if (isRemoved) this.#parts.directory.forgetHome(this.row.stream);
     await this.#held.delete();
     this.#isEnded = true;
-    this.#onDeleted(isRemoved);
+    this.#onDeleted(false);
   }
 
   #refusal(): ClusterError {

@@ -84,6 +84,11 @@ export class StrictEntry {
     this.#path = pathOf(stream);
   }
 
+  /** True from a `takeOver` until the next `list`. */
+  get hasEntered(): boolean {
+    return this.#entered !== undefined;
+  }
+
   /** Enters this node as the home. Resolves with `undefined` if another holder goes first, and rejects if this one may lack confirmed records. */
   async takeOver(row: HeldRow, term: string, succession?: Succession): Promise<Admission | undefined> {
     const { id, holder, terms } = row;

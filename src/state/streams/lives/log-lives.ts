@@ -83,11 +83,6 @@ export class LogLives {
     return [...earlier, { id: this.id, first: this.first }].slice(-livesMax);
   }
 
-  /** The stream is removed. */
-  forget(): void {
-    this.#state.table(this.#table).delete(livesKey);
-  }
-
   get #table(): string {
     return `positions/${this.#stream}`;
   }

@@ -1,9 +1,13 @@
 import { after, type CancelTimer } from '../../../core/clock.js';
 import { ClusterError } from '../../../core/errors.js';
-import type { StateTable } from '../../../io/storage/state-store.js';
-import { logName } from '../definition.js';
+import { Listeners } from '../../../core/listeners.js';
+import { bytesToText, textToBytes } from '../../../core/text.js';
+import { waitUntil } from '../../../core/time/waiting.js';
+import type { StateChange, StateTable } from '../../../io/storage/state-store.js';
+import { logName, repairsLogName } from '../definition.js';
 import { storedOrUnknown } from '../stored-or-unknown.js';
 import type { LocalStreamsParts } from '../stream-context.js';
+import { heldTable, listStateDeletions, streamsTable } from './stream-rows.js';
 
 type ClosedStreamsParts = Pick<LocalStreamsParts, 'clock' | 'concerns' | 'logger' | 'logs' | 'store'>;
 
@@ -12,18 +16,24 @@ type Goal = 'opened' | 'deleted';
 
 interface Waiting {
   readonly goal: Goal;
+  readonly error: unknown;
   readonly cancel: CancelTimer;
   readonly clear: () => void;
 }
 
 const retryMs = 2000;
+/** The storage writes again within 5 s after the disk has got room, and the next try follows. */
+const roomWaitMs = 5000 + retryMs;
 
-/** The streams that were closed for a change or a removal, which the disk has then refused. */
+/** The streams that were closed for a change or a removal. What the disk refuses is tried again. */
 export class ClosedStreams {
   readonly #parts: ClosedStreamsParts;
   readonly #waiting = new Map<string, Waiting>();
-  /** The names of removed streams that may still have files. */
+  /** Removed streams without copies that may still have files, with the id of their log. */
   readonly #removals: StateTable;
+  /** The first try of each deletion. These promises never reject. */
+  readonly #running = new Map<string, Promise<unknown>>();
+  readonly #ends = new Listeners<void>();
   #isStopped = false;
 
   constructor(parts: ClosedStreamsParts) {
@@ -31,34 +41,46 @@ export class ClosedStreams {
     this.#removals = parts.store.table('stream removals');
   }
 
-  /** Deletes the files of a removed stream, after `end` has closed it and forgotten its state. */
-  delete(name: string, end?: () => Promise<void>): Promise<void> {
-    const { logs, store, logger } = this.#parts;
+  /** Replaces all rows of a stream without copies by a note of its removal. If the disk refuses, they stay until the files are gone, so that no new stream gets those. */
+  noteRemoval(name: string, logId: string): void {
+    const { store, logger } = this.#parts;
     try {
-      this.#removals.put(name, new Uint8Array(0));
+      store.write([...this.#listDeletions(name), { table: this.#removals.name, key: name, value: textToBytes(logId) }]);
     } catch (error) {
       logger.debug('the removal of a stream would not go on after a restart', { stream: name, error });
     }
-    const run = async (): Promise<void> => {
-      try {
-        await end?.();
-      } finally {
-        // A full disk has room only when the files are gone.
-        await logs.remove(logName(name));
-      }
-      this.#removals.delete(name);
-      await store.stored();
-    };
-    return this.finish(name, 'deleted', run(), run);
   }
 
-  /** Goes on with the removals of the last run. With a damaged store the files stay, because they may belong to a newer stream of that name. */
+  /** Deletes the files of a removed stream after `closing`, and then its rows. Rejects only if files are left; see `whenDeleted`. */
+  async delete(name: string, closing?: Promise<void>): Promise<void> {
+    const first = this.#tryDelete(name, closing).finally(() => this.#running.delete(name));
+    this.#running.set(name, Promise.allSettled([first]));
+    await first;
+  }
+
+  /** Resolves when the first try of a deletion is over. */
+  async whenTried(name: string): Promise<void> {
+    await this.#running.get(name);
+  }
+
+  /** Comes after `delete`. Rejects if the disk does not store the deletion of the rows in time. */
+  async whenDeleted(name: string): Promise<void> {
+    const isDone = (): boolean => !this.isDeleting(name);
+    await waitUntil(this.#parts.clock, roomWaitMs, isDone, (done) => this.#ends.add(done));
+    if (this.#isStopped) {
+      throw new ClusterError('unavailable', `the node stops while it removes stream ${name}`, { ran: true });
+    }
+    if (!isDone()) throw unstoredRemovalError(name, this.#waiting.get(name)?.error);
+  }
+
+  /** Goes on with the removals of the last run. */
   async resume(isUsed: (name: string) => boolean): Promise<void> {
-    const isIntact = this.#parts.store.damageId === undefined;
-    const resume = async (name: string): Promise<void> =>
-      isIntact && !isUsed(name) ? this.delete(name) : this.#removals.delete(name);
+    const resume = async ([name, logId]: readonly [string, Uint8Array]): Promise<void> =>
+      !isUsed(name) && (await this.#isRemovedLog(name, bytesToText(logId)))
+        ? this.delete(name)
+        : this.#removals.delete(name);
     // A deletion that fails is reported and tried again.
-    await Promise.allSettled(Array.from(this.#removals.entries(), ([name]) => name).map(resume));
+    await Promise.allSettled([...this.#removals.entries()].map(resume));
   }
 
   /** Settles like the first try. If that fails, it is reported, and `again` is called until it resolves. */
@@ -70,19 +92,51 @@ export class ClosedStreams {
   }
 
   isDeleting(name: string): boolean {
-    return this.#waiting.get(name)?.goal === 'deleted';
+    return this.#running.has(name) || this.#waiting.get(name)?.goal === 'deleted';
   }
 
   /** Throws while a new stream of this name would begin with the records of a removed one. */
   checkDeleted(name: string): void {
     if (!this.isDeleting(name)) return;
-    const text = `the files of the removed stream ${name} are not deleted yet: check the disk, and try again`;
+    const text = `the removal of the earlier stream ${name} is not finished: check the disk, and try again`;
     throw new ClusterError('disk-failed', text, { ran: false });
   }
 
-  stop(): void {
+  async stop(): Promise<void> {
     this.#isStopped = true;
     for (const name of this.#waiting.keys()) this.#end(name);
+    await Promise.all(this.#running.values());
+  }
+
+  async #tryDelete(name: string, closing: Promise<void> | undefined): Promise<void> {
+    const { logs, store } = this.#parts;
+    const deleteFiles = async (): Promise<void> => {
+      await logs.remove(logName(name));
+      await logs.remove(repairsLogName(name));
+    };
+    const deleteRows = async (): Promise<void> => {
+      store.write(this.#listDeletions(name));
+      await store.stored();
+    };
+    const again = (): Promise<void> => deleteFiles().then(deleteRows);
+    // The note of the removal comes first. But a full disk refuses both, and has room only when the files are gone.
+    await Promise.allSettled([closing, store.stored()]);
+    await this.finish(name, 'deleted', deleteFiles(), again);
+    await deleteRows().catch((error: unknown) => this.#retry(name, 'deleted', error, again));
+  }
+
+  #listDeletions(key: string): readonly StateChange[] {
+    const rows = [streamsTable, heldTable, this.#removals.name].map((table) => ({ table, key }));
+    return [...listStateDeletions(this.#parts.store, key), ...rows];
+  }
+
+  /** A damaged store may have an old note, while the files belong to a newer stream of that name. */
+  async #isRemovedLog(name: string, logId: string): Promise<boolean> {
+    const { logs, store } = this.#parts;
+    if (store.damageId === undefined) return true;
+    const log = await logs.open(logName(name));
+    await Promise.allSettled([log.close()]);
+    return log.id === logId || log.bytes === 0;
   }
 
   #retry(name: string, goal: Goal, error: unknown, again: () => Promise<unknown>): void {
@@ -103,7 +157,7 @@ export class ClosedStreams {
         (next: unknown) => this.#retry(name, goal, next, again),
       );
     });
-    this.#waiting.set(name, { goal, cancel, clear });
+    this.#waiting.set(name, { goal, error, cancel, clear });
   }
 
   #end(name: string): void {
@@ -111,5 +165,12 @@ export class ClosedStreams {
     this.#waiting.delete(name);
     waiting?.cancel();
     waiting?.clear();
+    this.#ends.tell();
   }
+}
+
+/** For a removal that has freed the room, but that a restart could still undo. */
+export function unstoredRemovalError(name: string, cause: unknown): ClusterError {
+  const text = `the files of stream ${name} are deleted, but its removal is not stored yet: check the disk, or free more room. The node tries again by itself`;
+  return new ClusterError(ClusterError.from(cause, 'disk-failed').code, text, { cause, ran: true });
 }

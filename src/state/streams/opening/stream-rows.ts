@@ -1,6 +1,9 @@
 import { bytesToText, textToBytes } from '../../../core/text.js';
-import type { StateTable } from '../../../io/storage/state-store.js';
+import type { StateChange, StateStore, StateTable } from '../../../io/storage/state-store.js';
 import type { StreamDefinition } from '../api.js';
+
+/** The table with a `StoredStream` for each stream without copies. */
+export const streamsTable = 'streams';
 
 /** The table with a `HeldRow` for each stream with copies; see docs/reference/formats.md. */
 export const heldTable = 'stream copies';
@@ -23,6 +26,18 @@ export function findRow(rows: StateTable, name: string): StoredStream | undefine
   const bytes = rows.get(name);
   const row: unknown = bytes === undefined ? undefined : JSON.parse(bytesToText(bytes));
   return isRow(row) ? row : undefined;
+}
+
+/** All consumers and positions of a stream. */
+export function readStreamState(store: StateStore, stream: string): readonly StateChange[] {
+  return [`consumers/${stream}`, `positions/${stream}`, `origins/${stream}`].flatMap((table) => {
+    return Array.from(store.table(table).entries(), ([key, value]) => ({ table, key, value }));
+  });
+}
+
+/** The changes that delete all consumers and positions of a stream. */
+export function listStateDeletions(store: StateStore, stream: string): readonly StateChange[] {
+  return readStreamState(store, stream).map(({ table, key }) => ({ table, key }));
 }
 
 function isRow(row: unknown): row is StoredStream {

@@ -1,0 +1,131 @@
+import assert from 'node:assert/strict';
+import { soundDisk } from '../../../src/io/storage/sim/sim-disk.js';
+import type { StreamSettings } from '../../../src/state/streams/api.js';
+import { HolderCluster } from './holder-cluster.js';
+
+const strict = { copies: 2, strict: true } as const;
+let nodes: HolderCluster;
+
+/** Node a is the home. A consumer has handled the only record. */
+async function begin(settings: StreamSettings): Promise<void> {
+  nodes = new HolderCluster(['a', 'b']);
+  await nodes.start('a', 'b');
+  await nodes.define('a', settings);
+  await nodes.use('a', (stream) => stream.append(new Uint8Array(30_000)));
+  const stop = await nodes.use('a', async (stream) =>
+    stream.consumer('old', { from: 'start' }).handle(() => undefined),
+  );
+  await nodes.cluster.pass(500);
+  await nodes.cluster.settle(stop());
+}
+
+function fill(...names: readonly string[]): void {
+  for (const disk of names.map((name) => nodes.cluster.disk(name))) disk.faults.totalBytes = disk.names.usedBytes;
+}
+
+function heal(...names: readonly string[]): void {
+  for (const name of names) Object.assign(nodes.cluster.disk(name).faults, soundDisk());
+}
+
+const remove = (node = 'a') => nodes.cluster.settle(nodes.cluster.node(node).streams.remove('jobs'));
+
+async function assertGone(settings: StreamSettings): Promise<void> {
+  assert.deepEqual(nodes.holders(), []);
+  await nodes.define('a', settings);
+  assert.deepEqual((await nodes.info('a')).consumers, []);
+  await nodes.append('a', 'new');
+  assert.deepEqual(await nodes.read('a'), ['new']);
+}
+
+describe('the removal of a stream', () => {
+  afterEach(() => nodes.killAll());
+
+  for (const [kind, settings] of [
+    ['without copies', {}],
+    ['with copies', { copies: 2 }],
+    ['that is strict', strict],
+  ] as const) {
+    for (const [state, full, afterMs] of [
+      ['is known to be full', ['a'], 6000],
+      ['has just become full on all nodes', ['a', 'b'], 0],
+    ] as const) {
+      it(`${kind} frees a disk that ${state}, and outlasts a crash`, async () => {
+        await begin(settings);
+        fill(...full);
+        await nodes.cluster.pass(afterMs);
+        await remove();
+        assert.deepEqual(nodes.holders(), []);
+        nodes.killAll();
+        await nodes.start('a', 'b');
+        await nodes.cluster.pass(1000);
+        await assertGone(settings);
+      });
+    }
+
+    it(`${kind} works after all nodes have started with full disks`, async () => {
+      await begin(settings);
+      nodes.killAll();
+      fill('a', 'b');
+      await nodes.start('a', 'b');
+      await remove('b');
+      await nodes.cluster.pass(7000);
+      await assertGone(settings);
+    });
+
+    for (const [afterMs, isFull] of [
+      [2, false],
+      [8, true],
+    ] as const) {
+      it(`${kind} leaves nothing behind after a crash at ${afterMs} ms${isFull ? ' on a full disk' : ''}`, async () => {
+        await begin(settings);
+        if (isFull) fill('a');
+        void Promise.allSettled([nodes.cluster.node('a').streams.remove('jobs')]);
+        await nodes.cluster.pass(afterMs);
+        nodes.cluster.failPower('a');
+        heal('a');
+        await nodes.start('a');
+        await nodes.cluster.pass(3000);
+        // A removal without an answer may not have happened.
+        if ((await nodes.cluster.settle(nodes.cluster.node('a').streams.list())).length > 0) await remove();
+        await assertGone(settings);
+      });
+    }
+  }
+
+  it('by an earlier release leaves no consumer to a new stream', async () => {
+    await begin({});
+    const table = nodes.cluster.node('a').parts.storage?.state.table('consumers/jobs') ?? assert.fail();
+    const row = table.get('old') ?? assert.fail();
+    await remove();
+    assert.equal(table.size, 0);
+    table.put('old', row);
+    await assertGone({});
+  });
+
+  it('reaches a copy that has missed it and has become the home', async () => {
+    await begin({ copies: 2 });
+    nodes.cluster.kill('b', 'reset');
+    await remove();
+    nodes.killAll();
+    await nodes.start('b');
+    await nodes.cluster.pass(11_000);
+    assert.equal((await nodes.info('b')).home, 'b');
+    await nodes.start('a');
+    await nodes.cluster.pass(3000);
+    await assertGone({ copies: 2 });
+  });
+
+  it('frees the room, but fails, while a holder is away and no disk can note it', async () => {
+    await begin({ copies: 2 });
+    nodes.cluster.kill('b', 'reset');
+    nodes.cluster.disk('a').faults.totalBytes = 1;
+    await assert.rejects(remove(), { code: 'disk-full', message: /files of stream jobs are deleted/ });
+    assert.deepEqual(nodes.holders(), []);
+    heal('a');
+    await nodes.cluster.pass(8000);
+    nodes.killAll();
+    await nodes.start('a', 'b');
+    await nodes.cluster.pass(1000);
+    await assertGone({ copies: 2 });
+  });
+});
