@@ -1,5 +1,8 @@
 import { GuestLinks } from '../cluster/link/guest-links.js';
 import { resolveLinkOptions } from '../cluster/link/link-options.js';
+import { connectionErrorCodes } from '../cluster/link/machine/frame.js';
+import type { RsocketLink } from '../cluster/link/rsocket-link.js';
+import type { ServerEnd } from '../cluster/rpc/remote-error.js';
 import type { ContractMethods, ServiceContract } from '../cluster/rpc/contract.js';
 import type { ClientOptions } from '../cluster/rpc/rpc-manager.js';
 import { NodeRpc } from '../cluster/rpc/node-rpc.js';
@@ -82,12 +85,22 @@ export async function connectRsocket(options: RsocketServerOptions): Promise<Rso
     codec,
     foreignCodecs: [],
     routes,
+    findServerEnd: () => findServerEnd(link),
     metrics,
     logger,
   };
   const rpc = new NodeRpc(deps);
   await rpc.start();
   return new ConnectedServer({ route, link, context, rpc, links, isScalecube: headers !== undefined });
+}
+
+/** RSocket does not confirm SETUP, so only the errors of calls can tell of a refusal. */
+function findServerEnd({ end, peer }: RsocketLink): ServerEnd | undefined {
+  if (end?.by !== 'peer') return undefined;
+  const { invalidSetup, rejectedSetup } = connectionErrorCodes;
+  const isRefusal = end.code >= invalidSetup && end.code <= rejectedSetup;
+  const why = end.text === '' ? 'it gave no reason' : end.text;
+  return { isRefusal, message: `${peer.name} has ${isRefusal ? 'refused' : 'ended'} the connection: ${why}` };
 }
 
 async function dial(connections: Connections, address: string, timeoutMs: number): Promise<Connection> {

@@ -13,6 +13,7 @@ import { Exchanger } from './exchanger.js';
 import { StreamDrain } from './stream-drain.js';
 import { LinkHub, refuse } from './link-hub.js';
 import type { LinkOptions } from './link-options.js';
+import type { RsocketLink } from './rsocket-link.js';
 import { compositeMime } from './stream-kinds.js';
 import { connectionErrorCodes } from './machine/frame.js';
 
@@ -91,7 +92,7 @@ export class GuestLinks implements Links {
    * Makes a link of a connection to an RSocket server that is no scalebus node, without hello. The link's name is `address`. `link.open`
    * sends metadata unchanged. If the server refuses SETUP, the link ends later as `protocol`.
    */
-  linkRsocket(connection: Connection, address: string, dataMime: string): Link {
+  linkRsocket(connection: Connection, address: string, dataMime: string): RsocketLink {
     if (this.#isStopped) {
       connection.destroy();
       throw stoppedError();

@@ -69,6 +69,8 @@ export interface NodeRpcDeps {
   readonly usage?: ServingContext['usage'];
   /** How the metadata of calls is written. @defaultValue as between nodes */
   readonly routes?: CallRoutes;
+  /** For a client of one RSocket server: its reason for the end of the connection. @defaultValue errors give none */
+  readonly findServerEnd?: CallingContext['findServerEnd'];
   /** Tags that every instance of this node has, beside its own. @defaultValue none */
   readonly tags?: Readonly<Record<string, string>>;
   /** The bytes of the heap at which the process ends. Values from accounts may take a part of them. */
@@ -141,6 +143,7 @@ export class NodeRpc implements RpcManager, Startable {
       routes: deps.routes ?? new LinkRoutes(),
       active: new LiveList<ActiveCall>(),
       counters: metrics.calls,
+      findServerEnd: deps.findServerEnd,
       origin,
     };
     this.#clients = new RpcClients(

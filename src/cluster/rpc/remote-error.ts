@@ -17,6 +17,13 @@ export interface FailedAttempt {
   readonly peerFailed: boolean;
 }
 
+/** Why the only server of a client has ended the connection. */
+export interface ServerEnd {
+  readonly message: string;
+  /** It has refused SETUP, so no call has run. */
+  readonly isRefusal: boolean;
+}
+
 /** Writes an error. `ran` is false only when no handler was entered. */
 export function writeError(error: ClusterError, ran: boolean, origin: ErrorOrigin): ErrorMessage {
   return { code: streamCodeOf(error.code, ran), data: writeErrorBody(error, origin) };
@@ -28,11 +35,17 @@ export function readError(message: ErrorMessage, node: string): ClusterError {
 }
 
 /** What the fault of a stream means for the call on it. `node` is the node that was called. */
-export function readFault(fault: StreamFault, node: string): FailedAttempt {
+export function readFault(fault: StreamFault, node: string, end?: ServerEnd): FailedAttempt {
   if (fault.kind === 'remote') {
     const error = readError(fault, node);
     const notExecuted = isRefusal(fault.code);
     return { error, notExecuted, peerFailed: notExecuted && error.code === 'overloaded' };
+  }
+  if (end !== undefined) {
+    const error = end.isRefusal
+      ? new ClusterError('unavailable', end.message)
+      : new ClusterError(fault.written ? 'link-lost' : 'not-executed', end.message);
+    return { error, notExecuted: end.isRefusal || !fault.written, peerFailed: true };
   }
   const error = fault.written
     ? new ClusterError('link-lost', `the link to ${node} ended (${fault.reason}) before the end of the answer`)

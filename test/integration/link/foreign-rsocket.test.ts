@@ -215,6 +215,32 @@ describe('our client and other RSocket servers', () => {
     await node.stop();
   });
 
+  it('says in open and later calls why the server has refused the connection', async () => {
+    const accounts = { few: { key: 'a key that is long enough', call: ['*'], quotas: { connectionsMax: 1 } } };
+    const authenticate = async () => ({ account: 'few' });
+    const node = createNode({ label: drawLabel(), port: 0, seeds: [], accounts, authenticate });
+    await node.start();
+    const echo = defineService('echo', { version: '1.0.0', methods: { say: call(), all: stream() } });
+    node.rpc.register(echo, { say: () => undefined, all: () => [] });
+    const first = await connectRsocket({ address: node.address });
+    try {
+      await first.client(echo).say();
+      server = await connectRsocket({ address: node.address });
+      const client = server.client(echo, { retry: { attempts: 1 } });
+      const refusal = { code: 'unavailable', message: /refused the connection: .*connectionsMax of few/ };
+      for (const isUp of [true, false]) {
+        assert.equal(server.up, isUp);
+        const calls = [client.say(), client.all()[Symbol.asyncIterator]().next()];
+        await Promise.all(calls.map((made) => assert.rejects(made, refusal)));
+      }
+      await node.stop();
+      await waiter.until(() => !first.up);
+      await assert.rejects(first.client(echo).say(), { code: 'unavailable', message: /ended the connection: left/ });
+    } finally {
+      await Promise.all([first.stop(), node.stop()]);
+    }
+  });
+
   it('reports a missing server, and a route that is too long', async () => {
     await assert.rejects(connectRsocket({ address: `127.0.0.1:${await freePort()}`, timeoutMs: 500 }), {
       code: 'unavailable',

@@ -14,6 +14,7 @@ import type { CallScope } from '../call-scope.js';
 import type { LinkValues } from '../link-values.js';
 import type { ActiveCall, CallLine } from './call-line.js';
 import type { LiveList } from '../../../core/collections/live-list.js';
+import type { ServerEnd } from '../remote-error.js';
 import type { CallCounters } from '../rpc-metrics.js';
 import type { RpcServer } from '../serving/rpc-server.js';
 import type { CallOptions, Select } from '../service-types.js';
@@ -36,6 +37,8 @@ export interface CallingContext {
   readonly active: LiveList<ActiveCall>;
   readonly counters: CallCounters;
   readonly origin: ErrorOrigin;
+  /** Only for a client of one RSocket server. */
+  readonly findServerEnd?: (() => ServerEnd | undefined) | undefined;
 }
 
 /** Writes the metadata of calls in the form that the other side of a link reads: where a call goes and what goes with it. */

@@ -17,6 +17,7 @@ import { read } from '../../../config/read.js';
 import { callRetryField, type ResolvedRpcOptions } from '../rpc-options.js';
 import type { ServiceClient } from '../service-types.js';
 import { CallLine } from './call-line.js';
+import type { ServerEnd } from '../remote-error.js';
 import { noCallOptions } from './call-options.js';
 import type { CallingContext, ClientMethod } from './calling-context.js';
 import { buildClient } from './client-builder.js';
@@ -82,6 +83,10 @@ export class RpcClients implements PoolContext {
     const member = this.#deps.membership.findMember(node);
     target.link = link?.peer.epoch === epoch ? link : undefined;
     target.isSuspect = member?.epoch === epoch && member.status === 'suspect';
+  }
+
+  findServerEnd(): ServerEnd | undefined {
+    return this.shared.findServerEnd?.();
   }
 
   instances(service: string): readonly ServiceInstance[] {

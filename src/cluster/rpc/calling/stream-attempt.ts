@@ -9,7 +9,7 @@ import type { Stream, StreamFault, StreamSink } from '../../link/api.js';
 import { LinkCodec } from '../link-values.js';
 import { checkItemSize } from '../payload-size.js';
 import { decodeData } from '../raw-codec.js';
-import { type FailedAttempt, readFault, writeError } from '../remote-error.js';
+import { type FailedAttempt, readFault, type ServerEnd, writeError } from '../remote-error.js';
 
 /** One attempt of a call with many items: over a link, or inside this node. */
 export interface StreamAttempt {
@@ -41,6 +41,7 @@ export interface AttemptListener {
 interface AttemptContext {
   readonly clock: Clock;
   readonly origin: ErrorOrigin;
+  readonly findServerEnd?: (() => ServerEnd | undefined) | undefined;
 }
 
 /** An attempt over a link. */
@@ -109,7 +110,7 @@ export class LinkAttempt implements StreamAttempt, StreamSink {
   }
 
   onFail(fault: StreamFault): void {
-    const failure = readFault(fault, this.#node);
+    const failure = readFault(fault, this.#node, this.#shared.findServerEnd?.());
     if (this.#line === undefined) this.#listener.failed(failure);
     else this.#line.after(() => this.#listener.failed(failure));
   }

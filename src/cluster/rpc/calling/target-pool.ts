@@ -4,6 +4,7 @@ import { isEdgeInstance } from '../edge-instance.js';
 import type { Balancer } from '../machine/balance.js';
 import type { ServiceDescription, ServiceInstance } from '../api.js';
 import { findIncompatibility, findMismatch } from '../contract.js';
+import type { ServerEnd } from '../remote-error.js';
 import type { CallOptions, Select } from '../service-types.js';
 import { Target, type TargetLimits } from './target.js';
 
@@ -14,6 +15,8 @@ export interface PoolContext {
   readonly stopReason: string | undefined;
   /** Grows whenever an instance, a link or the status of a member changes. */
   readonly revision: number;
+  /** Only for a client of one RSocket server. */
+  findServerEnd?(): ServerEnd | undefined;
   /** Updates the link and the status of a target at another node. */
   refresh(target: Target): void;
   /** The current instances of a service. */
@@ -96,7 +99,9 @@ export class TargetPool {
     }
     const known = asked.filter((instance) => this.#targets.has(instance));
     if (known.length > 0) {
-      const text = `no node that serves ${name} can be reached; it is served at ${listNodes(known)}`;
+      const text =
+        this.#context.findServerEnd?.()?.message ??
+        `no node that serves ${name} can be reached; it is served at ${listNodes(known)}`;
       return new ClusterError('unavailable', text, { details: known.map(({ node }) => node) });
     }
     const whys = asked.map((instance) => `${instance.node}: ${this.#findFault(instance) ?? ''}`);

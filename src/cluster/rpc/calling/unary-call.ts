@@ -112,7 +112,8 @@ export class UnaryCall implements StreamRequest, StreamSink, AnswerPort, LinedCa
 
   onFail(fault: StreamFault): void {
     if (this.line === undefined) return;
-    const { error, notExecuted, peerFailed } = readFault(fault, this.#target?.node ?? '');
+    const end = this.#method.shared.findServerEnd?.();
+    const { error, notExecuted, peerFailed } = readFault(fault, this.#target?.node ?? '', end);
     if (fault.kind === 'remote' && !notExecuted) this.#markKnown();
     this.#failed(error, notExecuted, peerFailed);
   }
