@@ -25,6 +25,8 @@ export interface PrincipalFacts {
   readonly scope?: Scope;
   readonly quotas?: OwnQuotas | undefined;
   readonly revoked?: RevokedSignal;
+  /** Set if the login is an API token, so that a refusal can name it. */
+  readonly token?: { readonly id: string; readonly maker: Principal; hasExpired(): boolean };
 }
 
 /** The actions that are asked about one text. */
@@ -42,8 +44,9 @@ export class Principal {
   /** From then on it may do nothing. A way in MUST end the connections of the principal. */
   readonly revoked: RevokedSignal;
   readonly #grants: Grants;
+  readonly #token: PrincipalFacts['token'];
 
-  constructor({ name, grants, scope = none, quotas = none, revoked = neverRevoked }: PrincipalFacts) {
+  constructor({ name, grants, scope = none, quotas = none, revoked = neverRevoked, token }: PrincipalFacts) {
     this.name = name;
     const payer = scope.tenant && toTenantPayer(scope.tenant, { owner: name, quotas });
     this.owner = payer?.owner ?? name;
@@ -52,6 +55,7 @@ export class Principal {
     this.part = payer?.part;
     this.revoked = revoked;
     this.#grants = grants;
+    this.#token = token;
   }
 
   /** The one decision: the login has not ended, the subject is in the scope and is not the system's own, and the login grants it. */
@@ -66,20 +70,13 @@ export class Principal {
 
   /** Throws `unauthorized` unless it has the right. */
   require(right: Right, name: string): void {
-    if (!this.allows(right, name)) throw this.#refuse(right, name);
+    if (!this.allows(right, name)) throw this.#refuse(right, name, this.#token?.maker.allows(right, name));
   }
 
   /** Throws `unauthorized` unless it may subscribe to a pattern, and `invalid-topic`. With wildcards it gets only the events that it may receive. */
   requirePattern(pattern: string): void {
-    for (const { text, exact } of parsePattern(pattern)) {
-      // Such a subscription makes the nodes produce its events, so the right must cover all of it.
-      const isAllowed = isTelemetryTopic(text)
-        ? this.allows('subscribe', text.replaceAll('**', '%/%').replaceAll('*', '%'))
-        : exact && !pattern.includes(',')
-          ? this.allows('subscribe', text)
-          : this.hasAny('subscribe');
-      if (!isAllowed) throw this.#refuse('subscribe', pattern);
-    }
+    if (this.#allowsPattern(pattern)) return;
+    throw this.#refuse('subscribe', pattern, this.#token && this.#token.maker.#allowsPattern(pattern));
   }
 
   /** Says whether it has an action for some subject. */
@@ -92,8 +89,24 @@ export class Principal {
     return this.#grants['mqtt-read'] === always && this.scope === none;
   }
 
-  #refuse(right: Right, name: string): ClusterError {
-    const text = `${this.name} lacks the right ${right} for ${JSON.stringify(name.slice(0, 200))}`;
+  #allowsPattern(pattern: string): boolean {
+    return parsePattern(pattern).every(({ text, exact }) => {
+      // Such a subscription makes the nodes produce its events, so the right must cover all of it.
+      if (isTelemetryTopic(text)) return this.allows('subscribe', text.replaceAll('**', '%/%').replaceAll('*', '%'));
+      return exact && !pattern.includes(',') ? this.allows('subscribe', text) : this.hasAny('subscribe');
+    });
+  }
+
+  #refuse(right: Right, name: string, isMakerAllowed = false): ClusterError {
+    const token = this.#token;
+    const lack = `lacks the right ${right} for ${JSON.stringify(name.slice(0, 200))}`;
+    let text = `${this.name} ${lack}`;
+    if (token !== undefined && isMakerAllowed) {
+      text =
+        token.hasExpired() || this.revoked.cancelled
+          ? `the API token ${token.id} has expired or was revoked: use a new one`
+          : `the API token ${token.id} ${lack}, although ${this.name} has it: make a token with this right`;
+    }
     return new ClusterError('unauthorized', text, { ran: false });
   }
 }

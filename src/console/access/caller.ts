@@ -144,5 +144,6 @@ function narrowPrincipal(maker: Principal, token: UsedToken): Principal {
   };
   const { name, scope } = maker;
   const { quotas } = maker.part ?? maker;
-  return new Principal({ name, scope, quotas, grants, revoked: token.revoked });
+  const facts = { id: token.id, maker, hasExpired: () => token.hasExpired() };
+  return new Principal({ name, scope, quotas, grants, revoked: token.revoked, token: facts });
 }
