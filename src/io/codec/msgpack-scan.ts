@@ -245,6 +245,30 @@ function isProtoKey(bytes: Uint8Array, start: number): boolean {
   return true;
 }
 
+/** What follows a token of the plain form: a length field, fixed bytes, and then bytes or values for each unit of the length. */
+export interface TokenLayout {
+  readonly lengthBytes: number;
+  /** The length, if the token itself has it. */
+  readonly length: number;
+  readonly fixedBytes: number;
+  /** 1 for a list and 2 for a map. With 0 the length counts bytes. */
+  readonly valuesPerUnit: number;
+}
+
+/** The sizes that the scanner goes by, for code that passes values without checking them. */
+export function tokenToLayout(token: number): TokenLayout {
+  const bare = { lengthBytes: 0, length: 0, fixedBytes: 0, valuesPerUnit: 0 };
+  if (token < 0x80 || token >= 0xe0) return bare;
+  if (token < 0xa0) return { ...bare, length: token & 0x0f, valuesPerUnit: token < 0x90 ? 2 : 1 };
+  if (token < 0xc4) return { ...bare, length: token < 0xc0 ? token - 0xa0 : 0 };
+  if (token >= 0xca && token <= 0xd8) {
+    return { ...bare, fixedBytes: numberBytes[token - 0xca] ?? 1 + (1 << (token - 0xd4)) };
+  }
+  const lengthBytes = 1 << lengthBytesLog(token);
+  if (token >= 0xdc) return { ...bare, lengthBytes, valuesPerUnit: token < 0xde ? 1 : 2 };
+  return { ...bare, lengthBytes, fixedBytes: Number(token >= 0xc7 && token <= 0xc9) };
+}
+
 /** Binary logarithm of the size of the length field. There are three sizes for bin, ext and str, and two for arrays and maps. */
 function lengthBytesLog(token: number): number {
   if (token <= 0xc6) return token - 0xc4;

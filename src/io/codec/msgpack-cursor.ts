@@ -1,0 +1,84 @@
+import { bytesToText } from '../../core/text.js';
+import { malformed } from './data-codec.js';
+import { type TokenLayout, tokenToLayout } from './msgpack-scan.js';
+
+const layouts = Array.from({ length: 256 }, (_, token): TokenLayout => {
+  // One literal gives all layouts the same shape, so V8 reads them faster.
+  const { lengthBytes, length, fixedBytes, valuesPerUnit } = tokenToLayout(token);
+  return { lengthBytes, length, fixedBytes, valuesPerUnit };
+});
+/** The extension for a `Set`, whose items follow as a list. */
+const setType = 0x73;
+
+/**
+ * Finds the parts of plain MessagePack without decoding them. It leaves the checks of `MsgpackScanner` to the decoder of a part, which saves
+ * time. Each method throws `invalid-value` if the bytes end too early.
+ */
+export class MsgpackCursor {
+  readonly #bytes: Uint8Array;
+  #offset: number;
+
+  constructor(bytes: Uint8Array, offset: number) {
+    this.#bytes = bytes;
+    this.#offset = offset;
+  }
+
+  /** Where the next value begins. */
+  get offset(): number {
+    return this.#offset;
+  }
+
+  /** Passes whole values. */
+  skip(count = 1): void {
+    this.#pass(count, true);
+  }
+
+  /** Moves to the first item of a list, and returns the number of items. Any other value is passed, and has none. */
+  enterList(): number {
+    return this.#enter(1);
+  }
+
+  /** Passes an object, and stops before the value of each of these fields. The caller MUST pass that value. Any other value has no fields. */
+  *findFields(names: readonly string[]): Generator<string, void> {
+    for (let left = this.#enter(2); left > 0; left -= 2) {
+      const start = this.#offset + 1 + this.#layout().lengthBytes;
+      this.skip();
+      const name = bytesToText(this.#bytes.subarray(start, this.#offset));
+      if (names.includes(name)) yield name;
+      else this.skip();
+    }
+  }
+
+  #enter(valuesPerUnit: number): number {
+    if (this.#layout().valuesPerUnit === valuesPerUnit) return this.#pass(1, false);
+    this.skip();
+    return 0;
+  }
+
+  #layout(): TokenLayout {
+    return layouts[this.#bytes[this.#offset] ?? layouts.length] ?? throwTruncated();
+  }
+
+  /** Passes whole values, or with `isWhole` false only one token. Returns the number of keys and values that are still open. */
+  #pass(count: number, isWhole: boolean): number {
+    const bytes = this.#bytes;
+    let at = this.#offset;
+    let left = count;
+    while (left > 0) {
+      const token = bytes[at++] ?? throwTruncated();
+      const layout = layouts[token] ?? throwTruncated();
+      let { length } = layout;
+      for (let index = layout.lengthBytes; index > 0; index -= 1) length = length * 256 + (bytes[at++] ?? 0);
+      if (token !== 0xd4 || bytes[at] !== setType) left += length * layout.valuesPerUnit - 1;
+      if (layout.valuesPerUnit === 0) at += layout.fixedBytes + length;
+      if (!isWhole) break;
+    }
+    if (at > bytes.length) throwTruncated();
+    this.#offset = at;
+    return left;
+  }
+}
+
+function throwTruncated(): never {
+  throw malformed('application/msgpack', 'it ends too early');
+}
