@@ -62,8 +62,10 @@ export class Collection {
   #sequence = 0;
   #writtenAtUs = 0;
   #size = 0;
+  readonly #findRoomFault: (() => Error | undefined) | undefined;
 
-  constructor(id: string, loadId: string) {
+  constructor(id: string, loadId: string, findRoomFault?: () => Error | undefined) {
+    this.#findRoomFault = findRoomFault;
     this.id = id;
     this.loadId = loadId;
   }
@@ -84,9 +86,12 @@ export class Collection {
     this.#apply(key, value, expiresAtMs);
   }
 
-  /** Throws `overloaded` if the collection is full. */
+  /** Throws `overloaded` if the collection is full, and `disk-full` if a state store is. */
   set(key: string, value: string, ttlMs: number, nowMs: number): RecordWrite {
-    if (this.#size >= collectionSizeMax && value.length > (this.#entries.get(key)?.value.length ?? 0)) {
+    const grows = value.length > (this.#entries.get(key)?.value.length ?? 0);
+    const fault = grows ? this.#findRoomFault?.() : undefined;
+    if (fault !== undefined) throw fault;
+    if (grows && this.#size >= collectionSizeMax) {
       throw new ClusterError('overloaded', `the shared ${this.id} is full: delete entries, or use several names`);
     }
     const writtenAtUs = Math.max(nowMs * 1000, this.#writtenAtUs + 1);

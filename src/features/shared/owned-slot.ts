@@ -4,7 +4,7 @@ import type { Logger } from '../../core/logger.js';
 import { textToBytes } from '../../core/text.js';
 import type { CallResult, PlacedRole } from '../../state/placement/api.js';
 import { Collection, type RecordWrite } from './collection.js';
-import { deleteSome, operations } from './changes.js';
+import { deleteSome, operations, type Outcome } from './changes.js';
 import { findRecord, type SharedRecord } from './shared-record.js';
 import { type Cursor, deletesMax, pageToBytes, pollMs, type SharedRequest } from './shared-wire.js';
 
@@ -29,6 +29,7 @@ interface Watchers {
 export class OwnedSlot {
   readonly #deps: OwnerDeps;
   readonly #isPartial: () => boolean;
+  readonly #findRoomFault: () => Error | undefined;
   readonly #collections = new Map<string, Collection>();
   readonly #watched = new Map<Collection, Watchers>();
   readonly #expiring = new Set<Collection>();
@@ -36,6 +37,7 @@ export class OwnedSlot {
   constructor(role: PlacedRole, slot: number, deps: OwnerDeps) {
     this.#deps = deps;
     this.#isPartial = () => role.isPartial(slot);
+    this.#findRoomFault = () => role.findRoomFault?.(slot);
     const records: { readonly key: string; readonly record: SharedRecord }[] = [];
     for (const [key, bytes] of role.records(slot)) {
       const record = findRecord(bytes);
@@ -61,8 +63,13 @@ export class OwnedSlot {
     const collection = this.#open(id);
     if (operation === 'follow') return this.#follow(collection, request.cursor);
     if (operation === 'await-item') return this.#awaitItem(collection, request.durationMs);
-    const { answer, writes } = operations[operation](collection, request, Math.floor(this.#deps.clock.wallMs()));
-    this.#tidy(collection);
+    let outcome: Outcome;
+    try {
+      outcome = operations[operation](collection, request, Math.floor(this.#deps.clock.wallMs()));
+    } finally {
+      this.#tidy(collection);
+    }
+    const { answer, writes } = outcome;
     if (writes === undefined) return { answer: textToBytes(answer) };
     const watchers = this.#watched.get(collection);
     watchers?.followers.wakeAll();
@@ -125,7 +132,7 @@ export class OwnedSlot {
   }
 
   #open(id: string): Collection {
-    const collection = this.#collections.get(id) ?? new Collection(id, this.#deps.createId());
+    const collection = this.#collections.get(id) ?? new Collection(id, this.#deps.createId(), this.#findRoomFault);
     this.#collections.set(id, collection);
     return collection;
   }

@@ -135,7 +135,14 @@ export class BrokerCluster {
     });
     const isCrowded = (): boolean => this.missing.isCrowded;
     const isStrict = (): boolean => this.#slots.role.isStrict;
-    this.held = new HeldTopics({ ...deps, peers, isCrowded, isStrict, slots: () => this.#slots.served() });
+    this.held = new HeldTopics({
+      ...deps,
+      peers,
+      isCrowded,
+      isStrict,
+      isStoreFull: ({ journal }) => journal.isStoreFull,
+      slots: () => this.#slots.served(),
+    });
     peers.start();
     // Placement names the owner of a key, so each slot needs one.
     const keys = new Map<number, string>();
@@ -245,6 +252,7 @@ export class BrokerCluster {
       subscribers: new StoredSubscribers(this.#deps.clock),
       writtenBytes: 0,
       nameJob: (slot) => ({ source: `${this.#source}.${slot}`, number: (this.#count += 1) }),
+      isStoreFull: (slot) => this.#slots.role.findRoomFault?.(slot) !== undefined,
       isStrict: () => this.#slots.role.isStrict,
       isWillRevoked: (clientId, record) => this.revoked.isWillRevoked({ clientId, record, session: undefined }),
       isBroker: (node) => this.peers.isBroker(node),

@@ -12,6 +12,7 @@ type Hold = Omit<HeldRequest, 'kind'>;
 
 /** What the holds need. */
 export interface HeldTopicsDeps {
+  readonly isStoreFull?: (slot: BrokerSlot) => boolean;
   readonly clock: Clock;
   readonly peers: BrokerPeers;
   readonly users?: SlotHost['users'];
@@ -39,6 +40,8 @@ export class HeldTopics {
   #own = noHold;
   #state: QueueState = 'light';
   #renewAtMs = 0;
+  #hasFullStore = false;
+  #lookAtMs = 0;
 
   constructor(deps: HeldTopicsDeps) {
     this.#deps = deps;
@@ -74,8 +77,9 @@ export class HeldTopics {
   review(): void {
     const { clock, users } = this.#deps;
     const isCrowded = this.#deps.isCrowded();
+    this.#lookAtStores();
     const state = users?.usage.findQueueState() ?? 'light';
-    const isShort = state !== 'light';
+    const isShort = state !== 'light' || this.#hasFullStore;
     if (!isCrowded && !isShort && this.isIdle) return;
     const nowMs = clock.now();
     const isSame = isCrowded === this.#own.isCrowded && state === this.#state;
@@ -84,6 +88,17 @@ export class HeldTopics {
     this.#state = state;
     for (const [node, { untilMs }] of this.#holds) if (untilMs <= nowMs) this.#holds.delete(node);
     this.#announce({ ...(isShort ? this.#findHeavyQueues() : noHold), isCrowded });
+  }
+
+  #lookAtStores(): void {
+    const nowMs = this.#deps.clock.now();
+    if (nowMs < this.#lookAtMs) return;
+    this.#lookAtMs = nowMs + renewMs;
+    this.#hasFullStore = [...this.#deps.slots()].some((slot) => this.#isFull(slot));
+  }
+
+  #isFull(slot: BrokerSlot): boolean {
+    return this.#deps.isStoreFull?.(slot) === true;
   }
 
   #announce(found: Hold): void {
@@ -95,21 +110,23 @@ export class HeldTopics {
   }
 
   #findHeavyQueues(): Omit<Hold, 'isCrowded'> {
-    const { users, limits, isStrict } = this.#deps;
     const [filters, recipients, owners] = [new Set<string>(), new Set<string>(), new Set<string>()];
-    for (const { clients } of this.#deps.slots()) {
-      for (const { clientId, record, session, holding } of clients.all.values()) {
-        if (!record.isStored || holding?.usage.hasHeavyQueues(holding.payer.owner) !== true) continue;
-        owners.add(holding.payer.owner);
+    for (const slot of this.#deps.slots()) {
+      const isFull = this.#isFull(slot);
+      for (const { clientId, record, session, holding } of slot.clients.all.values()) {
+        if (!record.isStored || (!isFull && holding?.usage.hasHeavyQueues(holding.payer.owner) !== true)) continue;
+        if (holding !== undefined) owners.add(holding.payer.owner);
         recipients.add(recipientToTopic(clientId));
         for (const { filter, qos } of session?.subscriptions.values() ?? []) if (qos > 0) filters.add(filter);
       }
     }
-    const isForAll =
-      this.#state === 'full' &&
-      owners.size > 0 &&
-      users?.usage.holdsOtherOwners(isStrict() || isLossless(limits)) === true;
+    const isForAll = this.#hasFullStore || (owners.size > 0 && this.#holdsOtherOwners());
     return { filters: [...shorten(filters), ...shorten(recipients)], owners: isForAll ? undefined : [...owners] };
+  }
+
+  #holdsOtherOwners(): boolean {
+    const { users, limits, isStrict } = this.#deps;
+    return this.#state === 'full' && users?.usage.holdsOtherOwners(isStrict() || isLossless(limits)) === true;
   }
 }
 

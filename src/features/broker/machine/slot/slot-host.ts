@@ -57,6 +57,8 @@ export interface SlotHost {
   nameJob(slot: number): Serial;
   /** The slots are strict, so all brokers have the switch `copies`. */
   readonly isStrict?: () => boolean;
+  /** The state store of a holder of the slot is full. */
+  readonly isStoreFull?: (slot: number) => boolean;
   /** Whether the login of a connection has been revoked since it left its will. */
   readonly isWillRevoked?: (clientId: string, record: ClientRecord) => boolean;
   /** Whether the node is known to run a broker. */

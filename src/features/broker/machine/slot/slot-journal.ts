@@ -48,6 +48,10 @@ export class SlotJournal {
     this.host = host;
   }
 
+  get isStoreFull(): boolean {
+    return this.host.isStoreFull?.(this.slot) === true;
+  }
+
   get hasEffects(): boolean {
     return this.#effects !== undefined;
   }

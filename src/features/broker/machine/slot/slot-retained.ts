@@ -79,6 +79,8 @@ export class SlotRetained {
       host.onRetainRefused(message);
       return codes.quota;
     }
+    // MQTT 3.1.1 would acknowledge any other refusal.
+    if (this.#overfillsStore(value, earlier)) return codes.busy;
     if (isRepeated) return codes.success;
     if (earlier !== undefined) this.#count(earlier, -1);
     this.#records.set({ key, value, expiresAt: message.expiresAt });
@@ -146,6 +148,10 @@ export class SlotRetained {
       if (!record.key.startsWith(prefix)) return;
       yield record;
     }
+  }
+
+  #overfillsStore(value: Uint8Array, earlier: Uint8Array | undefined): boolean {
+    return value.length > (earlier?.length ?? 0) && this.#journal.isStoreFull;
   }
 
   /** A node that took over slots may be above its limits. Its messages can still be replaced. */
