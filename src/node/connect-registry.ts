@@ -5,7 +5,7 @@ import { after } from '../core/clock.js';
 import { ClusterError } from '../core/errors.js';
 import { waitMaxMs } from '../core/limits.js';
 import { RegistryClient, type RegistryClientOptions } from '../state/registry/client/registry-client.js';
-import { askStatus, askVoters } from '../state/registry/embedded/ask-status.js';
+import { askVoters, awaitStatus } from '../state/registry/embedded/ask-status.js';
 import { EmbeddedBackend } from '../state/registry/embedded/embedded-backend.js';
 import { dialOverLinks } from '../state/registry/embedded/link-channel.js';
 import { noRegistryError } from '../state/registry/embedded/voter-calls.js';
@@ -87,7 +87,7 @@ export async function connectRegistry({
   const links = new VoterLinks(environment, options.key, options.acceptedKeys);
   // The process must not end while it has no connection to any voter.
   const releaseProcess = callClock.setTimer(after(clock.now(), waitMaxMs), () => undefined);
-  const first = await askStatus(links, address);
+  const first = await awaitStatus(links, address, timeoutMs);
   if (first instanceof ClusterError || first.voters.length === 0) {
     await links.stop().finally(releaseProcess);
     throw first instanceof ClusterError ? first : noRegistryError();

@@ -85,7 +85,7 @@ describe('the build of the Dockerfile', function deployments() {
       return pod;
     };
     const pods = await Promise.all(machines.map(startPod));
-    const scalebus = (line: string): Promise<string> => machines[0].run(['scalebus', ...line.split(' ')]);
+    const scalebus = (line: string): Promise<string> => machines[0].ask(line);
     const rule = 'kind: rule\nname: r\nfrom: /device/*/*/message/**\nselect: { out: value.properties.n }\nto: /out';
     machines[0].folder.write('rule.yaml', rule);
     await scalebus('apply --file rule.yaml --wait');
@@ -138,11 +138,11 @@ describe('the build of the Dockerfile', function deployments() {
     });
     for (const node of nodes) await node.until(/^mqtt .*^mqtt /ms, 0, 120_000);
     const [[first], [node]] = [machines, nodes];
-    await first.run(['scalebus', 'registry', 'put', '/a', 'kept']);
+    await first.ask('registry put /a kept');
     const pid = read(`${first.folder.path}/pid`).trim();
     await first.run(words('ExecReload').map((word) => word.replace('$MAINPID', pid)));
     await node?.until(/^stopped Host-0\.example$.*^stopped Host-0\.example\.2$.*^mqtt /ms, 0, 240_000);
-    assert.match(await first.run(['scalebus', 'registry', 'get', '/a']), /kept/);
+    assert.match(await first.ask('registry get /a'), /kept/);
     process.kill(Number(pid), 'SIGTERM');
     assert.equal(await node?.exit(Number(words('TimeoutStopSec')[0]) * 1000), 0);
   });
@@ -176,7 +176,7 @@ async function startPrometheus(
 ): Promise<(query: string) => Promise<readonly unknown[]>> {
   const [first] = machines;
   first.folder.write('monitoring.yaml', accountFile);
-  await first.run(['scalebus', 'apply', '--file', 'monitoring.yaml', '--wait']);
+  await first.ask('apply --file monitoring.yaml --wait');
   const config = read('deploy/prometheus.yaml')
     .replaceAll('15s', '1s')
     .replaceAll(/127\.0\.0\.1:778(\d)/g, (_all, at: string) => `${machines[Number(at)]?.host}:7780`);

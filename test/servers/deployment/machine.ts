@@ -56,6 +56,11 @@ export class Machine {
     return program.out;
   }
 
+  /** Runs a command of scalebus that uses the node. All machines share a few cores, so it waits longer than usual. */
+  ask(line: string): Promise<string> {
+    return this.run(['scalebus', ...line.split(' '), '--timeout', '100s']);
+  }
+
   /** Waits until the node listens, and then until it passes a probe. */
   async probe(node: Program | undefined, path = '/readyz'): Promise<void> {
     await node?.until(/mqtt/, 0, 120_000);

@@ -218,10 +218,11 @@ function voterCommands(use: Use<RegistryBasics>): readonly Entry[] {
 
 /** Makes a change that goes past the node of the guest, and then tells the audit log of that node. */
 async function reportChange(
-  { guest, terminal }: GuestWork,
+  { guest, terminal, timeoutMs }: GuestWork,
   [action, subject]: Change,
   run: () => Promise<void>,
 ): Promise<void> {
+  const options = { node: guest.host.name, timeoutMs: Math.max(timeoutMs, 3000) };
   let result = 'done';
   try {
     await run();
@@ -230,7 +231,7 @@ async function reportChange(
     throw error;
   } finally {
     await guest
-      .invoke('scalebus.node', 'reportChange', { action, subject, result }, { node: guest.host.name, timeoutMs: 3000 })
+      .invoke('scalebus.node', 'reportChange', { action, subject, result }, options)
       .catch((error: unknown) => terminal.note(`this change is not in the audit log: ${errorText(error)}`));
   }
 }

@@ -43,6 +43,21 @@ export function askStatus(
   });
 }
 
+/** Asks again while the node is silent, until `timeoutMs` has passed. A refusal ends it at once. */
+export async function awaitStatus(
+  links: Parameters<typeof askStatus>[0],
+  address: string,
+  timeoutMs: number,
+): Promise<VoterStatus | ClusterError> {
+  const { clock } = links;
+  const endAt = after(clock.now(), timeoutMs);
+  for (;;) {
+    const silentAt = after(clock.now(), answerMs);
+    const status = await askStatus(links, address);
+    if (!(status instanceof ClusterError) || clock.now() < silentAt || clock.now() >= endAt) return status;
+  }
+}
+
 /** Asks all voters. The list of the voter with the longest log counts. */
 export async function askVoters(
   links: Parameters<typeof askStatus>[0],

@@ -8,7 +8,7 @@ import {
   ProcessMetrics,
   type RegistryEvent,
 } from '../../../../src/index.js';
-import { askStatus } from '../../../../src/state/registry/embedded/ask-status.js';
+import { askStatus, awaitStatus } from '../../../../src/state/registry/embedded/ask-status.js';
 import { SimCluster } from '../../../../src/testing/index.js';
 import { startVoters } from './voter-cluster.js';
 
@@ -188,6 +188,19 @@ describe('registry/embedded: whole nodes', function nodes() {
     await cluster.until(() => closed === 4);
     const status = await cluster.settle(askStatus(guest, 'v0:7700'));
     assert.ok(!(status instanceof ClusterError) && status.role === 'leader');
+  });
+
+  it('lets a guest wait for a busy node as long as it wants, but not for a closed port', async () => {
+    const { cluster, guest } = await startVoters(1);
+    const ask = async (address: string, timeoutMs: number): Promise<[answers: boolean, seconds: number]> => {
+      const before = guest.clock.now();
+      const status = await cluster.settle(awaitStatus(guest, address, timeoutMs));
+      return [!(status instanceof ClusterError), Math.round((guest.clock.now() - before) / 1000)];
+    };
+    assert.deepEqual(await ask('v0:9', 10_000), [false, 0]);
+    cluster.network.machine('v0').loop.stall(13_000, 'timer');
+    assert.deepEqual(await ask('v0:7700', 5000), [false, 6]);
+    assert.deepEqual(await ask('v0:7700', 10_000), [true, 7]);
   });
 
   it('refuses wrong options', async () => {
