@@ -66,6 +66,8 @@ for (const names of [['a'], ['a', 'b', 'c']]) {
       writer.publish('t', 'refused', 1);
       await cluster.pass(500);
       assert.deepEqual([late.state, old.acknowledged.size, writer.acknowledged.size], ['away', 0, 2]);
+      const { refused, postponed } = brokers.broker('a').counters;
+      assert.deepEqual({ refused, postponed }, { refused: 0, postponed: 1 });
       assert.deepEqual((await connect(brokers, 'a', reader)).payloads, ['before']);
       (await connect(brokers, 'a', { clientId: 'new', clean: true })).publish('large', '', 1, { retain: true });
       await cluster.pass(3000);
@@ -73,6 +75,25 @@ for (const names of [['a'], ['a', 'b', 'c']]) {
       await connect(brokers, 'a', old);
       assert.deepEqual((await connect(brokers, 'a', late)).payloads, ['retained']);
       assert.deepEqual(reader.payloads, ['before', 'after']);
+    });
+
+    it('retains wills and acknowledged QoS 2 messages, and deletes a retained message that a session wants', async () => {
+      const brokers = await new SimBrokers(1, names, {}, options).startAll();
+      const { cluster } = brokers;
+      const createWill = () => ({ topic: 'state', payload: Buffer.from('offline'), qos: 1, retain: true }) as const;
+      const device = await connect(brokers, 'a', { clientId: 'device', filters: ['gone'], createWill });
+      device.publish('large', large, 1, { retain: true });
+      device.publish('state', 'on', 1, { retain: true });
+      device.publish('gone', 'old', 1, { retain: true });
+      await cluster.pass(1000);
+      await lowerLimits(cluster);
+      device.publish('gone', '', 0, { retain: true });
+      device.publish('r', 'once', 2, { retain: true });
+      await cluster.until(() => device.acknowledged.has('once'));
+      device.drop();
+      await cluster.pass(1000);
+      const reader = await connect(brokers, 'a', { clientId: 'reader', clean: true, filters: ['state', 'gone', 'r'] });
+      assert.deepEqual(reader.payloads.toSorted(), ['offline', 'once']);
     });
   });
 }

@@ -54,3 +54,27 @@ describe('a message for which the heap had no room', () => {
     });
   }
 });
+
+describe('a retained message for which the state store had no room', () => {
+  it('gets no acknowledgement when its command is repeated later, also at the next owner', () => {
+    let isFull = true;
+    const slot = createSlot([], {}, undefined, { isStoreFull: () => isFull });
+    const retain = { kind: 'retain', message: messageOf('r', 'x', { retain: true }), job: undefined } as const;
+    // A job changes the slot, so that it notes the whole request as seen.
+    const will = { ...retain, message: messageOf('w', 'x', { retain: true }), job: { source: 'job', number: 1 } };
+    const send = (to: BrokerSlot, ...more: readonly Command[]): number | undefined =>
+      apply(to, 'other', [will, retain, ...more])
+        .map(answerToCode)
+        .at(-1);
+    assert.equal(send(slot), codes.busy);
+    isFull = false;
+    const records = [...(slot.journal.take()?.changes ?? [])].flatMap(([key, value]) =>
+      value ? [[key, value] as const] : [],
+    );
+    for (const owner of [slot, createSlot(records)]) {
+      assert.deepEqual([send(owner), owner.retained.find('r')], [codes.busy, undefined]);
+      assert.deepEqual([send(owner, retain), send(owner, retain)], [codes.success, codes.success]);
+      assert.ok(owner.retained.find('r'));
+    }
+  });
+});

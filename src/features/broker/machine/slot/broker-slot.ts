@@ -102,7 +102,7 @@ export class BrokerSlot {
     if (command.kind === 'open') return this.#mustWait(command) ? done(codes.busy) : clients.open(command, isRepeated);
     if ('connection' in command) return done(this.#applyOfClient(command, isRepeated));
     if (command.kind === 'give') return done(this.#giveOnce(command, serial, isRepeated));
-    if (command.kind === 'retain') return done(this.#retain(command.message, serial, isRepeated));
+    if (command.kind === 'retain') return done(this.#retain(command, serial, isRepeated));
     if (command.kind === 'read') return retained.read(command.filter, command.after);
     if (command.kind === 'list') return { kind: 'clients', clients: this.list(command.clientId) };
     if (command.kind === 'kick') return this.#kick(command, isRepeated);
@@ -187,10 +187,11 @@ export class BrokerSlot {
     return code;
   }
 
-  #retain(message: Uint8Array, serial: Serial, isRepeated: boolean): number {
+  /** A full state store takes the message of a job, because no client sends that again. */
+  #retain({ message, job }: Extract<SlotCommand, { kind: 'retain' }>, serial: Serial, isRepeated: boolean): number {
     const envelope = findEnvelope(message);
     return envelope === undefined
-      ? this.retained.set(message, isRepeated)
+      ? this.retained.set(message, isRepeated, job === undefined ? serial : undefined)
       : this.delayed.addOnce(envelope, serial, isRepeated);
   }
 

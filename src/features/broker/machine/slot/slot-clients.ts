@@ -207,7 +207,7 @@ export class SlotClients {
       if (counters.sessions >= limits.sessionsMax) return codes.quota;
     } else if (isOtherAccount(record.account, account)) return codes.clientIdInvalid;
     if (expiryMs === 0 || record?.isStored === true) return undefined;
-    if (this.#journal.isStoreFull) return codes.quota;
+    if (this.#journal.isStoreFull) return codes.busy;
     const refusal = users?.usage.findRefusal(users.payerOf(account, findTenant(clientId)), 'sessions');
     return refusal === undefined ? undefined : codes.quota;
   }

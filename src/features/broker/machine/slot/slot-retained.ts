@@ -6,7 +6,7 @@ import { codes } from '../../../../io/mqtt/machine/reason-codes.js';
 import { matchesFilter } from '../../../../io/mqtt/machine/topic-filter.js';
 import type { Answer } from './commands.js';
 import { decode, encode } from './layout.js';
-import { keyMarks, recordLayouts } from './records.js';
+import { keyMarks, recordLayouts, type Serial } from './records.js';
 import { findCharge, RetainedCharges } from './retained-charges.js';
 import type { SlotJournal } from './slot-journal.js';
 import { recordSteps } from './slot-records.js';
@@ -61,8 +61,11 @@ export class SlotRetained {
     this.#charges.clear();
   }
 
-  /** Replaces the message of a topic; an empty payload removes it. Returns a reason code. A repeated command changes nothing. */
-  set(bytes: Uint8Array, isRepeated: boolean): number {
+  /**
+   * Replaces the message of a topic; an empty payload removes it. Returns a reason code. A repeated command changes nothing.
+   * `refusable` is the serial of the command, if a full state store may refuse it.
+   */
+  set(bytes: Uint8Array, isRepeated: boolean, refusable?: Serial): number {
     const { host, now } = this.#journal;
     const message = bytesToMessage(bytes, 0);
     if (message === undefined) return codes.unspecified;
@@ -80,7 +83,7 @@ export class SlotRetained {
       return codes.quota;
     }
     // MQTT 3.1.1 would acknowledge any other refusal.
-    if (this.#overfillsStore(value, earlier)) return codes.busy;
+    if (refusable !== undefined && this.#mustWithhold(refusable, isRepeated, value, earlier)) return codes.busy;
     if (isRepeated) return codes.success;
     if (earlier !== undefined) this.#count(earlier, -1);
     this.#records.set({ key, value, expiresAt: message.expiresAt });
@@ -150,8 +153,13 @@ export class SlotRetained {
     }
   }
 
-  #overfillsStore(value: Uint8Array, earlier: Uint8Array | undefined): boolean {
-    return value.length > (earlier?.length ?? 0) && this.#journal.isStoreFull;
+  /** The refusal of a full store is noted, because a repeated command stores nothing, also if there is room by then. */
+  #mustWithhold(serial: Serial, isRepeated: boolean, value: Uint8Array, earlier: Uint8Array | undefined): boolean {
+    const journal = this.#journal;
+    if (isRepeated) return journal.hasSeen(serialToRefusal(serial));
+    if (value.length <= (earlier?.length ?? 0) || !journal.isStoreFull) return false;
+    journal.see(serialToRefusal(serial));
+    return true;
   }
 
   /** A node that took over slots may be above its limits. Its messages can still be replaced. */
@@ -178,6 +186,10 @@ export class SlotRetained {
     this.#holding?.add('retained', 0, sign * heapCosts.message);
     counters.retainedBytes += sign * value.length;
   }
+}
+
+function serialToRefusal({ source, number }: Serial): Serial {
+  return { source: `${source} full`, number };
 }
 
 function valueToMessage(value: Uint8Array): Message | undefined {
