@@ -97,3 +97,19 @@ for (const names of [['a'], ['a', 'b', 'c']]) {
     });
   });
 }
+
+describe('publishAt with copies and a full state store @slow', () => {
+  it('refuses new events until a waiting one is published', async () => {
+    const names = ['a', 'b', 'c'];
+    const cluster = new SimCluster(1, names);
+    await cluster.startAll(withCopies(names));
+    const { streams, parts } = cluster.node('a');
+    const plan = (value: string) => cluster.settle(streams.publishAt(parts.clock.wallMs() + 10_000, '/t', value));
+    await plan(large);
+    await cluster.pass(3000);
+    await lowerLimits(cluster);
+    await assert.rejects(plan('refused'), refusal);
+    await cluster.pass(7000);
+    await plan('taken');
+  });
+});

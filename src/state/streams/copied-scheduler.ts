@@ -56,7 +56,7 @@ export class CopiedScheduler {
     });
   }
 
-  /** Resolves when two disks or more have the event. */
+  /** Resolves when two disks or more have the event. Rejects with `disk-full` while the state store of a holder is full. */
   async schedule(event: LaterEvent, atMs: number): Promise<void> {
     const { placement, life } = this.#parts;
     const body = laterEventToBytes(event, this.#parts);
@@ -74,6 +74,8 @@ export class CopiedScheduler {
     if (waiting.size >= scheduledMax) {
       throw new ClusterError('overloaded', `${scheduledMax} events wait for their time in this cluster`);
     }
+    const fault = this.#role?.findRoomFault?.(0);
+    if (fault !== undefined) throw fault;
     const confirmed = (): void => {
       waiting.add(Number(key.split(' ')[0]), key);
       this.#setAlarm(0);
