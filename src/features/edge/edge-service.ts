@@ -58,8 +58,8 @@ export function edgeHandlers(
   const { access } = host.options;
   const { bus, rpc } = host.clusterParts;
   const { clock, logger, metrics, readHeap, compressor = deflate } = host.environment;
-  const parts = { streams, paths, logger, concerns: concernsOf(host), compressor };
-  const positions = new EdgePositions({ ...parts, state: host.storage?.state }, readHeap?.().limitBytes);
+  const concerns = concernsOf(host);
+  const positions = new EdgePositions({ logger, concerns }, readHeap?.().limitBytes);
   const groupsOf = createGroupFinder(bus, clock);
   const admit = (context: CallContext): Principal => admitEdge(access, context);
   const quotasOf = (context: CallContext): EdgeQuotas => createEdgeQuotas(usageOf(host), admit(context));
@@ -76,7 +76,7 @@ export function edgeHandlers(
   return {
     plan: ({ offered }, context) => {
       admit(context);
-      return planFor(parts, offered, context);
+      return planFor({ streams, paths, logger, concerns, compressor }, offered, context);
     },
     cutOff: (_, context) => {
       admit(context);
@@ -110,7 +110,7 @@ export function edgeHandlers(
     send: (messages, context) => {
       const open = (stream: string, log: string): ((transfer: Transfer) => Promise<number>) => {
         check(stream, context);
-        positions.admitSent(context.caller, stream, log);
+        positions.admit(context.caller, 'log', stream, log);
         return (transfer) => store(transfer, { edge: admit(context), stream, sources: check(stream, context) });
       };
       const edge = admit(context);

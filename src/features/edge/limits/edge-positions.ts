@@ -1,31 +1,20 @@
 import { ClusterError } from '../../../core/errors.js';
-import type { StateStore } from '../../../io/storage/state-store.js';
-import type { NodeStreams } from '../../../state/streams/api/engine.js';
 import type { StoppageParts } from '../stoppage.js';
-import { StoredLogs } from './stored-logs.js';
 
 /** The heap that a position takes without its name. That of a follower is a consumer. */
 const positionBytes = { log: 512, follower: 8192 } as const;
 /** A name is kept here and in the stream, with up to two bytes for a character. */
 const characterBytes = 4;
 const remedy =
-  'Find out why the edge has so many logs, and remove its unused consumers. Then restart this node with a larger heap. Logs that were sent count until their stream at the hub is removed.';
-
-interface PositionParts extends StoppageParts {
-  readonly streams: NodeStreams;
-  /** `undefined` without a data folder. */
-  readonly state: StateStore | undefined;
-}
+  'Find out why the edge has so many logs, and remove its unused consumers. Then restart this node, if necessary with a larger heap.';
 
 interface Named {
-  readonly logs: StoredLogs | undefined;
-  /** The positions that are not in `logs`. */
   readonly keys: Set<string>;
   /** Those whose stored followers are in `keys` and `storedBytes`. */
   readonly streams: Set<string>;
   bytes: number;
   storedBytes: number;
-  endConcern: (() => void) | undefined;
+  isReported: boolean;
 }
 
 /**
@@ -33,13 +22,13 @@ interface Named {
  * position, or it would store records twice. So new ones are refused, and the edge keeps their records.
  */
 export class EdgePositions {
-  readonly #parts: PositionParts;
+  readonly #parts: StoppageParts;
   readonly #bytesMax: number;
   readonly #edges = new Map<string, Named>();
   /** By stream. All edges share one question. */
   readonly #consumers = new Map<string, Promise<readonly string[]>>();
 
-  constructor(parts: PositionParts, heapLimitBytes = Number.POSITIVE_INFINITY) {
+  constructor(parts: StoppageParts, heapLimitBytes = Number.POSITIVE_INFINITY) {
     this.#parts = parts;
     this.#bytesMax = heapLimitBytes / 16;
   }
@@ -49,28 +38,17 @@ export class EdgePositions {
     if (typeof name !== 'string') throw new ClusterError('protocol', `the name of a ${kind} must be a text`);
     const named = this.#namedBy(edge);
     const key = [kind, stream, name].join(' ');
-    if (named.keys.has(key) || (kind === 'log' && named.logs?.has(stream, name) === true)) return;
+    if (named.keys.has(key)) return;
     const bytes = named.bytes + weigh(kind, key);
-    // Stored followers can be above the limit. They must not take the room of logs.
-    const roomBytes = this.#bytesMax - bytes - (kind === 'follower' ? named.storedBytes : 0);
-    if (!makeRoom(named, roomBytes)) throw this.#refuse(edge, named);
+    // The edge names its logs again after a start of the hub, so stored followers must not take the room of logs.
+    if (bytes + (kind === 'follower' ? named.storedBytes : 0) > this.#bytesMax) throw this.#refuse(edge, named);
     named.keys.add(key);
     named.bytes = bytes;
   }
 
-  /** Like `admit`, for a log that the edge sends. The stream stores its position, so it also counts after the next start. */
-  admitSent(edge: string, stream: string, log: string): void {
-    this.admit(edge, 'log', stream, log);
-    const named = this.#namedBy(edge);
-    const key = ['log', stream, log].join(' ');
-    if (!named.keys.has(key) || named.logs?.add(stream, log) !== true) return;
-    named.keys.delete(key);
-    named.bytes -= weigh('log', key);
-  }
-
   /**
    * Counts the followers that a stream had of an edge before this node started, also above the limit. Rejects like `list`, which gives the
-   * names of its consumers.
+   * names of its consumers. Stored logs cannot be counted, because they name no edge.
    */
   async countStored(edge: string, stream: string, list: () => Promise<readonly string[]>): Promise<void> {
     const listing = this.#consumers.get(stream) ?? list();
@@ -90,40 +68,26 @@ export class EdgePositions {
   }
 
   #namedBy(edge: string): Named {
-    const { state, streams } = this.#parts;
     const named = this.#edges.get(edge) ?? {
-      logs: state && new StoredLogs(state.table(`edge logs/${edge}`), streams, (key) => weigh('log', key)),
       keys: new Set(),
       streams: new Set(),
       bytes: 0,
       storedBytes: 0,
-      endConcern: undefined,
+      isReported: false,
     };
     this.#edges.set(edge, named);
     return named;
   }
 
   #refuse(edge: string, named: Named): ClusterError {
-    const count = named.keys.size + (named.logs?.size ?? 0);
-    const message = `edge ${edge} has named ${count} logs and followers, and the hub has no room for more`;
-    if (named.endConcern === undefined) {
-      this.#parts.logger.error('a hub takes no further logs of an edge', { edge, count, remedy });
-      const subject = `new logs of edge ${edge}`;
-      named.endConcern = this.#parts.concerns.raise({ kind: 'stopped', subject, message, remedy });
+    const message = `edge ${edge} has named ${named.keys.size} logs and followers, and the hub has no room for more`;
+    if (!named.isReported) {
+      this.#parts.logger.error('a hub takes no further logs of an edge', { edge, count: named.keys.size, remedy });
+      this.#parts.concerns.raise({ kind: 'stopped', subject: `new logs of edge ${edge}`, message, remedy });
     }
+    named.isReported = true;
     return new ClusterError('overloaded', message, { ran: false });
   }
-}
-
-/** Says whether the stored logs fit into these bytes, if necessary without those of removed streams. */
-function makeRoom(named: Named, roomBytes: number): boolean {
-  const fits = (): boolean => (named.logs?.bytes ?? 0) <= roomBytes;
-  if (fits()) return true;
-  named.logs?.forgetRemoved();
-  if (!fits()) return false;
-  named.endConcern?.();
-  named.endConcern = undefined;
-  return true;
 }
 
 function weigh(kind: keyof typeof positionBytes, key: string): number {

@@ -66,28 +66,16 @@ describe('an edge that invents names of positions', () => {
     await pair.settle(calls.position('a new log'));
   });
 
-  it('gets no further logs by a restart of the hub, until their stream is removed', async () => {
+  it('can send new logs after a restart of the hub, because each start of an honest edge makes one too', async () => {
     const { pair, calls } = await start();
     const name = (index: number): Promise<unknown> => pair.settle(calls.send(`${index}`.padEnd(40_000, 'x')));
-    // A question alone leaves nothing on the disk.
-    await pair.settle(calls.position('asked'.padEnd(40_000, 'x')));
-    for (const index of [0, 1]) await name(index);
+    for (const index of [0, 1, 2]) await name(index);
+    await assert.rejects(name(3), { code: 'overloaded' });
     await pair.settle(pair.cluster.stop('hub'));
     await pair.startHub();
-    await pair.append('edge', 'kept', ['after']);
     await pair.cluster.pass(10_000);
-    await name(2);
-    await assert.rejects(name(3), { code: 'overloaded' });
-    await name(0);
-    assert.deepEqual(await pair.values('hub', 'all'), ['before', 'after']);
-
-    const hub = pair.cluster.node('hub');
-    await pair.settle(hub.streams.remove('all'));
-    await pair.define('hub', 'all', { sources: [{ edge: '*', stream: 'kept' }] });
-    for (const index of [3, 4, 5]) await name(index);
-    const concerns = concernsOf(hub).list();
-    assert.ok(concerns.every(({ subject }) => subject !== 'new logs of edge edge1'));
-    await assert.rejects(name(0), { code: 'overloaded' });
+    await name(3);
+    assert.deepEqual(await pair.values('hub', 'all'), ['before']);
   });
 
   it('is refused a name that is no text', async () => {
