@@ -20,6 +20,7 @@ import type {
   MergeOffer,
   RangeRequest,
   RecordingEnd,
+  Removal,
   StandbyRequest,
   StreamIdentity,
 } from './copies/copy-peer.js';
@@ -44,7 +45,8 @@ const copyContract = defineService('scalebus.stream-copies', {
     read: call<RangeRequest, HeldRecords>(),
     check: call<RangeRequest, CheckedRange>(),
     tryDisk: call<DiskRequest>(),
-    drop: call<StreamIdentity, DropAnswer | undefined>(),
+    drop: call<Removal, DropAnswer | undefined>(),
+    dropLate: call<Removal>(),
   },
 });
 
@@ -68,7 +70,8 @@ export async function startCopies({ rpc, membership, secrets, ...parts }: Copies
       read: (request) => client.read(request, options),
       check: (request) => client.check(request, options),
       tryDisk: (request) => client.tryDisk(request, options),
-      drop: (identity) => client.drop(identity, options),
+      drop: (removal) => client.drop(removal, options),
+      dropLate: (removal) => client.dropLate(removal, options),
     };
   };
   const memberOf = (node: string) => (node === parts.self ? membership.self : membership.findMember(node));
@@ -91,7 +94,8 @@ export async function startCopies({ rpc, membership, secrets, ...parts }: Copies
     read: (request) => copies.read(request),
     check: (request) => copies.check(request),
     tryDisk: (request) => copies.tryDisk(request),
-    drop: (identity) => copies.drop(identity),
+    drop: (removal) => copies.drop(removal),
+    dropLate: (removal) => copies.dropLate(removal),
   };
   rpc.register(copyContract, handlers, { id: 'node' });
   await copies.start();

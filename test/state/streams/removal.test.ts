@@ -29,6 +29,17 @@ function heal(...names: readonly string[]): void {
 
 const remove = (node = 'a') => nodes.cluster.settle(nodes.cluster.node(node).streams.remove('jobs'));
 
+/** Node b misses the removal, and then is the home alone. */
+async function missRemoval(): Promise<void> {
+  await begin({ copies: 2 });
+  nodes.cluster.kill('b', 'reset');
+  await remove();
+  nodes.killAll();
+  await nodes.start('b');
+  await nodes.cluster.pass(11_000);
+  assert.equal((await nodes.info('b')).home, 'b');
+}
+
 async function assertGone(settings: StreamSettings): Promise<void> {
   assert.deepEqual(nodes.holders(), []);
   await nodes.define('a', settings);
@@ -103,17 +114,46 @@ describe('the removal of a stream', () => {
   });
 
   it('reaches a copy that has missed it and has become the home', async () => {
-    await begin({ copies: 2 });
-    nodes.cluster.kill('b', 'reset');
-    await remove();
-    nodes.killAll();
-    await nodes.start('b');
-    await nodes.cluster.pass(11_000);
-    assert.equal((await nodes.info('b')).home, 'b');
+    await missRemoval();
     await nodes.start('a');
     await nodes.cluster.pass(3000);
     await assertGone({ copies: 2 });
   });
+
+  it('spares such a home if it has taken records since, also after a restart', async () => {
+    await missRemoval();
+    await nodes.define('b', { copies: 2 });
+    const seen: unknown[] = [];
+    await nodes.use('b', async (stream) =>
+      stream.consumer('old', { from: 'start' }).handle(({ value }) => void seen.push(value)),
+    );
+    await nodes.append('b', 'new');
+    await nodes.start('a');
+    await nodes.cluster.pass(3000);
+    assert.equal((await nodes.append('a', 'later')).copies, 2);
+    await nodes.cluster.pass(2000);
+    assert.deepEqual([...new Set(seen)], ['new', 'later']);
+    nodes.killAll();
+    await nodes.start('a', 'b');
+    assert.deepEqual((await nodes.read('a')).slice(1), ['new', 'later']);
+    await remove();
+    await assertGone({ copies: 2 });
+  });
+
+  for (const copies of [1, 2] as const) {
+    it(`in a partition keeps the records of a new stream of that name with copies: ${copies}`, async () => {
+      await begin({ copies: 2 });
+      nodes.cluster.network.faults.partition(['a'], ['b']);
+      await nodes.cluster.pass(30_000);
+      await remove();
+      await nodes.define('a', { copies });
+      await nodes.append('a', 'new');
+      nodes.cluster.network.faults.heal();
+      await nodes.cluster.pass(30_000);
+      // A stream without copies moves into the old one.
+      assert.deepEqual((await nodes.read('b')).slice(copies === 1 ? 1 : 0), ['new']);
+    });
+  }
 
   it('frees the room, but fails, while a holder is away and no disk can note it', async () => {
     await begin({ copies: 2 });

@@ -22,10 +22,10 @@ import type {
   MergeOffer,
   RangeRequest,
   RecordingEnd,
+  Removal,
   StandbyRequest,
   StatusRequest,
   StreamFacts,
-  StreamIdentity,
 } from './copy-peer.js';
 import { heldTable } from '../opening/stream-rows.js';
 import { bytesToHeldRow, type HeldRow } from './held-stream.js';
@@ -154,14 +154,10 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
 
   async open(request: CopyRequest): Promise<CopyStart> {
     const { stream, id, definition, createdMs, home, format } = request;
-    const { clock, directory, peer } = this.#parts;
+    const { clock, directory } = this.#parts;
     const isKnown = (): boolean => directory.find(stream)?.home === home;
     await waitUntil(clock, claimWaitMs, isKnown, (done) => directory.listen(done));
-    if (this.#removed.has(id)) {
-      // That home has missed the removal. If it misses this too, it asks again.
-      void Promise.allSettled([peer(home).drop({ stream, id })]);
-      throw this.#busyError(stream);
-    }
+    if (this.#removed.tellIfRemoved(home, stream, id)) throw this.#busyError(stream);
     return (this.#holders.get(stream) ?? this.#addNew({ stream, id, definition, createdMs }, format)).follow(request);
   }
 
@@ -195,9 +191,9 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
     await this.#find(stream, id).tryDisk(needsRoom === true);
   }
 
-  async drop({ stream, id }: StreamIdentity): Promise<DropAnswer> {
+  async drop({ stream, id, by }: Removal): Promise<DropAnswer> {
     const holder = this.#holders.get(stream);
-    this.#removed.add({ stream, id });
+    this.#removed.add({ stream, id, by });
     if (holder?.row.id === id) {
       if (holder.home !== undefined) {
         this.#parts.logger.warn('another node has removed a stream, so its home deletes it too', { stream });
@@ -205,6 +201,14 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
       await holder.remove();
     }
     return this.#removed.answer({ stream, id });
+  }
+
+  async dropLate(removal: Removal): Promise<void> {
+    const { stream, id } = removal;
+    const text = (await this.#find(stream, id).removeLate(removal))
+      ? 'another node has removed a stream, so its home deletes it too'
+      : 'a stream goes on, because it was used after a removal that this node missed: remove it again if nobody needs it';
+    this.#parts.logger.warn(text, { stream });
   }
 
   #waitForHome(stream: string): Promise<boolean> {
@@ -250,10 +254,7 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
   }
 
   #add(row: HeldRow): StreamHolder {
-    const holder = new StreamHolder(row, this.#parts, (isRemoved) => {
-      this.#holders.delete(row.stream);
-      if (isRemoved) this.#removed.add(row);
-    });
+    const holder = new StreamHolder(row, this.#parts, this.#removed, () => this.#holders.delete(row.stream));
     this.#holders.set(row.stream, holder);
     this.#lookLater();
     return holder;

@@ -19,6 +19,12 @@ export interface StreamIdentity {
   readonly id: string;
 }
 
+/** Says that a stream was removed. */
+export interface Removal extends StreamIdentity {
+  /** A node that has been no holder since, if possible the one that removed it. Earlier releases name none. */
+  readonly by?: string | undefined;
+}
+
 /** Asks a node what it has of a stream. */
 export interface StatusRequest extends StreamIdentity {
   /** The node that asks, if it has lost files. A home then stops to count it as a copy. Earlier releases ignore this. */
@@ -167,5 +173,7 @@ export interface CopyPeer {
   /** Resolves if the copy can store a change now. Nodes of earlier releases reject it. */
   tryDisk(request: DiskRequest): Promise<void>;
   /** The stream was removed. Earlier releases answer nothing. */
-  drop(identity: StreamIdentity): Promise<DropAnswer | undefined>;
+  drop(removal: Removal): Promise<DropAnswer | undefined>;
+  /** Tells a home that it has missed a removal. It keeps a stream that is in use, with a new id. Earlier releases reject it. */
+  dropLate(removal: Removal): Promise<void>;
 }

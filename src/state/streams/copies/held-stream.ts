@@ -1,6 +1,12 @@
 import { ClusterError } from '../../../core/errors.js';
 import { bytesToText, textToBytes } from '../../../core/text.js';
-import { type ConfirmedMark, reachedTerms, type Term, type TermHistory } from '../machine/term-history.js';
+import {
+  type ConfirmedMark,
+  copiesOfTerm,
+  reachedTerms,
+  type Term,
+  type TermHistory,
+} from '../machine/term-history.js';
 import type { Log, LogHold } from '../../../io/storage/log.js';
 import type { StateChange } from '../../../io/storage/state-store.js';
 import type { StreamDefinition } from '../api.js';
@@ -10,8 +16,8 @@ import { heldTable, listStateDeletions } from '../opening/stream-rows.js';
 import { isBefore, type StreamPlace } from '../stream-directory.js';
 import { StreamHome } from '../stream-home.js';
 import type { CopyParts } from './copy-context.js';
-import type { CopyUpdate, StatusRequest, StreamFacts } from './copy-peer.js';
-import { createPlaceholder } from './damage.js';
+import type { CopyUpdate, HeldRecords, StatusRequest, StreamFacts } from './copy-peer.js';
+import { createPlaceholder, type SequenceRange } from './damage.js';
 import { type Repair, Repairs } from './repairs.js';
 
 /** So much free space is room for a stream of any size. */
@@ -142,6 +148,24 @@ export class HeldStream {
       this.isProven = false;
     });
     this.#use(log);
+  }
+
+  /** See `CopyPeer.read`. */
+  async read(range: SequenceRange): Promise<HeldRecords> {
+    const { history, repairs } = this;
+    const batches = await repairs.readOwn(range);
+    // After a cut, the history would not fit the records.
+    if (this.#repairs !== repairs) throw this.#closedError();
+    return { history, batches };
+  }
+
+  /** Comes after an update. Returns true if this node is a complete copy now. */
+  noteIfComplete(): boolean {
+    const last = this.#row.terms.at(-1);
+    const isComplete = copiesOfTerm(last).includes(this.#parts.self) && (last?.first ?? 0) <= this.log.next;
+    this.isProven ||= isComplete;
+    if (isComplete) this.hasLostEnd = false;
+    return isComplete;
   }
 
   /** Becomes another holder, which has only the records before its first missing file. The home MUST have all later ones. */

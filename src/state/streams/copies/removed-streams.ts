@@ -1,11 +1,11 @@
-import { emptyBytes } from '../../../core/bytes.js';
+import { bytesToText, textToBytes } from '../../../core/text.js';
 import type { StateTable } from '../../../io/storage/state-store.js';
 import { holdersOfTerm } from '../machine/term-history.js';
 import { unstoredRemovalError } from '../opening/closed-streams.js';
 import { PatientTable } from '../patient-table.js';
 import type { CopyParts } from './copy-context.js';
-import type { DropAnswer, StreamIdentity } from './copy-peer.js';
-import type { HeldRow } from './held-stream.js';
+import type { DropAnswer, Removal, StreamIdentity } from './copy-peer.js';
+import type { HeldRow, HeldStream } from './held-stream.js';
 
 /** The ids of removed streams with copies. Without them, a node that was away would bring such a stream back. */
 export class RemovedStreams {
@@ -24,9 +24,27 @@ export class RemovedStreams {
   }
 
   /** It counts at once, also if the disk refuses it. */
-  add({ stream, id }: StreamIdentity): void {
-    if (!this.has(id)) this.#ids.put(id, emptyBytes);
+  add({ stream, id, by = this.#parts.self }: Removal): void {
+    if (!this.has(id)) this.#ids.put(id, textToBytes(by));
     this.#parts.directory.forgetHome(stream);
+  }
+
+  /** Returns true if that home serves a removed stream, and tells it so. If it misses that, its next contact repeats it. */
+  tellIfRemoved(home: string, stream: string, id = ''): boolean {
+    const note = this.#ids.get(id);
+    if (note === undefined) return false;
+    const by = note.length === 0 || this.#isMovingIn(stream) ? undefined : bytesToText(note);
+    void Promise.allSettled([this.#parts.peer(home).dropLate({ stream, id, by })]);
+    return true;
+  }
+
+  /** For a home that has missed a removal. True if it may have records from after it, or is about to get some. */
+  isInUse({ row, log }: HeldStream, by: string | undefined): boolean {
+    // The registry knows a strict stream by its id, and such a stream gives no receipts without it.
+    if (row.definition.strict === true) return false;
+    if (by === undefined || this.#isMovingIn(row.stream)) return true;
+    const later = row.terms[row.terms.findLastIndex((term) => holdersOfTerm(term).includes(by)) + 1];
+    return later !== undefined && later.first < log.end;
   }
 
   /** Tells the other nodes after the deletion here, also if that fails. Resolves when no restart can bring the stream back. */
@@ -36,7 +54,8 @@ export class RemovedStreams {
     // The registry may have refused, which leaves the stream as it is.
     if (!this.has(id)) return deleting;
     const answers = new Map<string, DropAnswer | undefined>();
-    const tell = async (node: string): Promise<unknown> => answers.set(node, await peer(node).drop({ stream, id }));
+    const tell = async (node: string): Promise<unknown> =>
+      answers.set(node, await peer(node).drop({ stream, id, by: self }));
     await Promise.allSettled([this.#store(id), ...dataNodes().map(({ name }) => tell(name))]);
     await deleting;
     if ([...answers.values()].some((answer) => answer?.isNoted === true)) return;
@@ -68,11 +87,16 @@ export class RemovedStreams {
     this.#ids.stop();
   }
 
+  /** A new stream without copies gives way to a home with copies at once, and then needs that home. */
+  #isMovingIn(stream: string): boolean {
+    return [...this.#parts.directory.present(stream)].some(({ term }) => term === undefined);
+  }
+
   async #store(id: string): Promise<void> {
     if (!this.#table.has(id)) {
       // The storage refuses new values until it has seen the room.
       await this.#parts.readRoom?.();
-      this.#table.put(id, emptyBytes);
+      this.#table.put(id, this.#ids.get(id) ?? textToBytes(this.#parts.self));
     }
     await this.#parts.store.stored();
   }

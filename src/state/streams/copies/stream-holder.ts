@@ -1,5 +1,5 @@
 import { ClusterError } from '../../../core/errors.js';
-import { addTerm, copiesOfTerm, findFork, recallTerms, type Candidate } from '../machine/term-history.js';
+import { addTerm, findFork, recallTerms, type Candidate } from '../machine/term-history.js';
 import type { StreamDefinition } from '../api.js';
 import { textOf } from '../definition.js';
 import { isSpare, type StreamPlace } from '../stream-directory.js';
@@ -14,6 +14,7 @@ import type {
   HolderStatus,
   HomeStatus,
   RecordingEnd,
+  Removal,
   StandbyRequest,
 } from './copy-peer.js';
 import type { SequenceRange } from './damage.js';
@@ -22,9 +23,10 @@ import { isDiskError, isDiskFull } from './disk-trouble.js';
 import { describeChange, type HeldRow, HeldStream } from './held-stream.js';
 import { askOthers } from './other-holders.js';
 import { Standby } from './recording-handover.js';
+import type { RemovedStreams } from './removed-streams.js';
 import { isNextHome, isReplaceableCopy, mayLackRecords, type Standing } from './standing.js';
 import { type FoundEntry, StrictEntry, type Succession } from './strict-entry.js';
-import { handIn, judgeTail, tailTexts } from './tail.js';
+import { giveUpTail } from './tail.js';
 
 /** How long a node that may lack records waits for the other node of its last term, before it takes over. */
 const partnerWaitMs = 10_000;
@@ -48,7 +50,8 @@ export class StreamHolder {
   readonly #held: HeldStream;
   readonly #parts: CopyParts;
   readonly #entry: StrictEntry;
-  readonly #onDeleted: (isRemoved: boolean) => void;
+  readonly #removed: RemovedStreams;
+  readonly #onDeleted: () => void;
   #home: CopiedHome | undefined;
   #session: Session | undefined;
   #standby: Standby | undefined;
@@ -68,11 +71,12 @@ export class StreamHolder {
   #isRemoved = false;
   #lastFault = '';
 
-  constructor(row: HeldRow, parts: CopyParts, onDeleted: (isRemoved: boolean) => void) {
+  constructor(row: HeldRow, parts: CopyParts, removed: RemovedStreams, onDeleted: () => void) {
     this.#held = new HeldStream(row, parts, (isFull) => this.#mayDrop(isFull));
     this.backgroundCheck = new BackgroundCheck(this.#held, parts);
     this.#successorCheck = new SuccessorCheck(this.#held, parts);
     this.#parts = parts;
+    this.#removed = removed;
     this.#onDeleted = onDeleted;
     this.#entry = new StrictEntry(row.stream, parts);
     this.#waitsUntilMs = parts.clock.now() + partnerWaitMs;
@@ -103,12 +107,8 @@ export class StreamHolder {
   }
 
   /** See `CopyPeer.read`. It is no step, because a step of this node may be waiting for the one that asks. */
-  async read(range: SequenceRange): Promise<HeldRecords> {
-    const { history, repairs } = this.#held;
-    const batches = await repairs.readOwn(range);
-    // After a cut, the history would not fit the records.
-    if (this.#held.repairs !== repairs) throw this.#refusal();
-    return { history, batches };
+  read(range: SequenceRange): Promise<HeldRecords> {
+    return this.#held.read(range);
   }
 
   /** See `CopyPeer.check`. */
@@ -199,11 +199,7 @@ export class StreamHolder {
       if (update.confirmed !== undefined) void this.#held.markConfirmed(update.confirmed);
       session.isNew = false;
       this.#hasDiskFailed = false;
-      const last = this.row.terms.at(-1);
-      const isComplete = copiesOfTerm(last).includes(this.#parts.self) && (last?.first ?? 0) <= this.#held.log.next;
-      this.#held.isProven ||= isComplete;
-      if (isComplete) this.#held.hasLostEnd = false;
-      this.#waitsUntilMs = isComplete ? 0 : this.#parts.clock.now() + partnerWaitMs;
+      this.#waitsUntilMs = this.#held.noteIfComplete() ? 0 : this.#parts.clock.now() + partnerWaitMs;
     });
   }
 
@@ -229,28 +225,7 @@ export class StreamHolder {
 
   /** Opens the stream with another definition. The others do not see the home leave, so nobody takes over. */
   redefine(definition: StreamDefinition): Promise<void> {
-    return this.#step(async () => {
-      const home = this.#home;
-      if (home === undefined) throw this.#refusal();
-      const error = new ClusterError('unavailable', `stream ${this.row.stream} gets a new definition`);
-      const { row } = this;
-      const [wasStrict, isStrict] = [row.definition.strict === true, definition.strict === true];
-      // A registry that does not answer leaves the stream as it is.
-      if (isStrict && !wasStrict) await this.#entry.listAlone(row);
-      else if (wasStrict && !(await this.#entry.isListed(row))) throw this.#refusal();
-      await home.drain(error);
-      home.stop(error);
-      try {
-        // A copy that misses the change must not take over.
-        if (wasStrict && !isStrict) await this.#entry.listAlone(row);
-        await this.#held.save({ definition, ...describeChange(row, definition) });
-        await this.#takeOver();
-      } catch (fault) {
-        this.#leave(error);
-        throw fault;
-      }
-      if (wasStrict && !isStrict) await this.#entry.delete(row.id);
-    });
+    return this.#step(() => this.#redefine(definition));
   }
 
   /** True for a stream without a home, if the disk here is too full for a takeover, or if it is strict and the registry knows nothing of it. */
@@ -264,11 +239,22 @@ export class StreamHolder {
     return this.#inTurn(async () => (this.#isRemoved ? undefined : this.#remove(isFirst)));
   }
 
+  /** See `CopyPeer.dropLate`. Resolves with false if the stream goes on. */
+  removeLate({ id, by }: Removal): Promise<boolean> {
+    return this.#step(async () => {
+      if (id !== this.row.id) throw this.#refusal();
+      const isInUse = this.#removed.isInUse(this.#held, by);
+      await (isInUse ? this.#redefine(this.row.definition, this.#parts.newId()) : this.#remove());
+      return !isInUse;
+    });
+  }
+
   /** Deletes a removed stream here. No other step may be running. */
   discard(): Promise<void> {
     this.#isEnded = this.#isRemoved = true;
     this.#leave(new ClusterError('not-found', `stream ${this.row.stream} was removed`));
-    this.#onDeleted(true);
+    this.#onDeleted();
+    this.#removed.add(this.row);
     return this.#parts.local.closed.delete(this.row.stream, this.#held.close());
   }
 
@@ -300,6 +286,29 @@ export class StreamHolder {
     // The caller gets the error.
     this.#steps = result.catch(() => undefined);
     return result;
+  }
+
+  async #redefine(definition: StreamDefinition, id = this.row.id): Promise<void> {
+    const home = this.#home;
+    if (home === undefined) throw this.#refusal();
+    const error = new ClusterError('unavailable', `stream ${this.row.stream} gets a new definition`);
+    const { row } = this;
+    const [wasStrict, isStrict] = [row.definition.strict === true, definition.strict === true];
+    // A registry that does not answer leaves the stream as it is.
+    if (isStrict && !wasStrict) await this.#entry.listAlone(row);
+    else if (wasStrict && !(await this.#entry.isListed(row))) throw this.#refusal();
+    await home.drain(error);
+    home.stop(error);
+    try {
+      // A copy that misses the change must not take over.
+      if (wasStrict && !isStrict) await this.#entry.listAlone(row);
+      await this.#held.save({ id, definition, ...describeChange(row, definition) });
+      await this.#takeOver();
+    } catch (fault) {
+      this.#leave(error);
+      throw fault;
+    }
+    if (wasStrict && !isStrict) await this.#entry.delete(row.id);
   }
 
   #isSettled(): boolean {
@@ -437,11 +446,11 @@ export class StreamHolder {
     if (home !== undefined) this.#parts.directory.withdraw(this.row.stream);
   }
 
-  /** Makes the log here a beginning of the home's log. Resolves with `undefined` if that node is not the home, or if the files here were deleted. */
+  /** Makes the log here a beginning of the home's log. Resolves with `undefined` if that node is not the home, if its stream was removed, or if the files here were deleted. */
   async #align(home: string, found?: Promise<FoundEntry>): Promise<HomeStatus | undefined> {
     const status = await this.#parts.peer(home).status(this.#held.statusRequest);
     if (status.kind === 'removed') await this.#remove();
-    if (status.kind !== 'home') return undefined;
+    if (status.kind !== 'home' || this.#removed.tellIfRemoved(home, this.row.stream, status.id)) return undefined;
     if (status.isStrict !== false) await this.#strict?.checkHome(home, status.terms, found);
     else if ((await this.#strict?.isListed(this.row)) === true) throw this.#refusal();
     this.#entry.clearConcern();
@@ -449,20 +458,10 @@ export class StreamHolder {
     const fork = findFork(recallTerms(this.#candidate, status), status);
     if (fork >= history.next) return status;
     this.#session = undefined;
-    const tail = judgeTail(this.row, this.#candidate, status, fork);
-    if (tail !== 'unconfirmed') await handIn(this.#held, { home, status, fork, check: this.#checkOpen }, this.#parts);
-    // A record that is taken back may have replaced an older one of its topic. Only a new copy brings that back.
-    if (tail === 'unconfirmed' && this.row.definition.retention?.eventsPerTopic !== undefined) {
-      // The registry may still list this holder. After a crash, a part of its files must not count as the whole stream.
-      await this.#held.save({ holder: this.#parts.newId() });
-      await this.#delete();
-      return undefined;
-    }
-    await this.#held.cut(fork);
-    const fields = { stream: this.row.stream, home, from: fork, records: history.next - fork };
-    this.#parts.logger[tail === 'unconfirmed' ? 'info' : 'warn'](tailTexts[tail], fields);
-    if (tail !== 'unconfirmed') this.#strict?.reportMoved(home, { first: fork, next: history.next });
-    return status;
+    const handover = { home, status, fork, own: this.#candidate, strict: this.#strict, check: this.#checkOpen };
+    if (await giveUpTail(this.#held, handover, this.#parts)) return status;
+    await this.#delete();
+    return undefined;
   }
 
   readonly #checkOpen = (): void => {
@@ -481,7 +480,7 @@ export class StreamHolder {
     this.#leave(new ClusterError('not-found', `stream ${this.row.stream} was removed`));
     await this.#held.delete();
     this.#isEnded = true;
-    this.#onDeleted(false);
+    this.#onDeleted();
   }
 
   #refusal(): ClusterError {

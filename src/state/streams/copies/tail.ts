@@ -5,16 +5,17 @@ import { type CopyParts, updateBytes } from './copy-context.js';
 import type { HomeStatus } from './copy-peer.js';
 import type { HeldRow, HeldStream } from './held-stream.js';
 import { isSameStream } from './other-holders.js';
+import type { StrictEntry } from './strict-entry.js';
 
 /** What the log says about each kind of tail. */
-export const tailTexts = {
+const tailTexts = {
   unconfirmed: 'records that never got a receipt were taken back',
   forked: 'a stream had two homes; the records of this node were added with new sequences',
   lost: 'the disk of the home of a stream had lost records; they were added again from this copy',
 } as const;
 
 /** Says why the home lacks the records of this node from `fork` on. */
-export function judgeTail(row: HeldRow, own: Candidate, home: HomeStatus, fork: number): keyof typeof tailTexts {
+function judgeTail(row: HeldRow, own: Candidate, home: HomeStatus, fork: number): keyof typeof tailTexts {
   if (!isSameStream(row, home)) return 'forked';
   if (hasHomeLostTail(own, home)) return 'lost';
   const isStrict = row.definition.strict === true && home.isStrict !== false;
@@ -27,12 +28,32 @@ interface Handover {
   readonly home: string;
   readonly status: HomeStatus;
   readonly fork: number;
+  readonly own: Candidate;
+  readonly strict: StrictEntry | undefined;
   /** Throws when this node must not go on. */
   readonly check: () => void;
 }
 
+/** Cuts the tail off, after the home has what may have got a receipt. Resolves with false if the whole copy must be deleted instead. */
+export async function giveUpTail(held: HeldStream, handover: Handover, parts: CopyParts): Promise<boolean> {
+  const { home, status, fork, own, strict } = handover;
+  const tail = judgeTail(held.row, own, status, fork);
+  if (tail !== 'unconfirmed') await handIn(held, handover, parts);
+  // A record that is taken back may have replaced an older one of its topic. Only a new copy brings that back.
+  if (tail === 'unconfirmed' && held.row.definition.retention?.eventsPerTopic !== undefined) {
+    // The registry may still list this holder. After a crash, a part of its files must not count as the whole stream.
+    await held.save({ holder: parts.newId() });
+    return false;
+  }
+  await held.cut(fork);
+  const fields = { stream: held.row.stream, home, from: fork, records: own.next - fork };
+  parts.logger[tail === 'unconfirmed' ? 'info' : 'warn'](tailTexts[tail], fields);
+  if (tail !== 'unconfirmed') strict?.reportMoved(home, { first: fork, next: own.next });
+  return true;
+}
+
 /** Gives the tail to the home, which appends the records that it lacks. */
-export async function handIn(held: HeldStream, handover: Handover, { store, peer }: CopyParts): Promise<void> {
+async function handIn(held: HeldStream, handover: Handover, { store, peer }: CopyParts): Promise<void> {
   const { log, row, repairs } = held;
   const { home, status, fork, check } = handover;
   const consumers = [...store.table(`consumers/${row.stream}`).entries()];
