@@ -36,7 +36,7 @@ export interface Streams {
   list(): Promise<readonly StreamInfo[]>;
   /**
    * Publishes an event on the bus at a later time, by this node's wall clock. Resolves when it is stored: it survives a restart, and is published at once if
-   * its time has passed by then. Rejects with `unavailable` on a node without a data folder.
+   * its time has passed by then. Rejects with `unavailable` on a node without a data folder, and with `disk-full` when there is no room.
    */
   publishAt(at: Date | number, topic: string, value: unknown, options?: LaterOptions): Promise<void>;
   /** Deletes a stream with its records and its consumers, on its home. Programs that still use it get `not-found`. */
