@@ -143,7 +143,9 @@ async function searchSegment({ checksum }: OpeningPlace, files: SegmentFiles, se
   try {
     for (;;) {
       const base = walk.at;
-      const lengthBytes = Math.max(windowBytes, walk.wantedBytes);
+      // Most files are far smaller than a window. The byte behind the end shows that the file ends there.
+      const leftBytes = base <= bytes ? bytes - base + 1 : windowBytes;
+      const lengthBytes = Math.max(Math.min(windowBytes, leftBytes), walk.wantedBytes);
       const window = await readWindow(file, base, lengthBytes);
       if (search.feed({ bytes: window, base, isEnd: window.length < lengthBytes })) return search.finish(bytes);
     }
