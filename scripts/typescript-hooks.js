@@ -34,14 +34,28 @@ function findSource(specifier, parent) {
 /** Gives a TypeScript file as an ES module. */
 export async function load(url, context, nextLoad) {
   if (!isTypescript(url)) return nextLoad(url, context);
-  return { format: 'module', source: await compile(fileURLToPath(url)), shortCircuit: true };
+  const { text, options, kept } = readSource(fileURLToPath(url));
+  if (!existsSync(kept)) keep(kept, await require('esbuild').transform(text, options));
+  return toModule(kept);
+}
+
+/** The same for hooks that cannot wait. */
+export function loadNow(url, context, nextLoad) {
+  if (!isTypescript(url)) return nextLoad(url, context);
+  const { text, options, kept } = readSource(fileURLToPath(url));
+  if (!existsSync(kept)) keep(kept, require('esbuild').transformSync(text, options));
+  return toModule(kept);
+}
+
+function toModule(kept) {
+  return { format: 'module', source: readFileSync(kept, 'utf8'), shortCircuit: true };
 }
 
 function isTypescript(url) {
   return /^file:[^?]*\.ts(?:$|\?)/.test(url);
 }
 
-async function compile(path) {
+function readSource(path) {
   const text = readFileSync(path, 'utf8');
   const options = {
     loader: 'ts',
@@ -58,12 +72,13 @@ async function compile(path) {
       .update(text)
       .digest('hex'),
   );
-  if (existsSync(kept)) return readFileSync(kept, 'utf8');
-  const { code } = await require('esbuild').transform(text, options);
+  return { text, options, kept };
+}
+
+function keep(kept, { code }) {
   // Another process must never read half of the file.
   const draft = `${kept}.${process.pid}.${threadId}`;
   mkdirSync(cache, { recursive: true });
   writeFileSync(draft, code);
   renameSync(draft, kept);
-  return code;
 }

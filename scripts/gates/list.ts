@@ -30,6 +30,7 @@ export interface Gate {
 const faultsInCi = 'FAULT_JOBS=1 FAULT_CLUSTERS=copies FAULT_NAMES=kill,cut-off,wipe ';
 const plainFaultsInCi =
   'FAULT_JOBS=1 FAULT_CLUSTERS=plain FAULT_NAMES=pause,full-disk,flipped-bit,restore,short-files ';
+const cores = Math.min(availableParallelism(), 8);
 const seeds = 200;
 /** A seed has the same course on Node.js 24, which takes a tenth less processor time for it. */
 const engine = process.env['NODE_24']
@@ -39,34 +40,37 @@ const engine = process.env['NODE_24']
 const bundleSim =
   'npx esbuild src/testing/sim-cli.ts --bundle --packages=external --format=esm --platform=node --target=node20.19 --log-level=error';
 /** Each part has its own scenarios, so that two processes seldom optimize the same code. */
-const seedParts = Math.min(availableParallelism(), 8);
+const seedParts = cores;
 
-/** These tests are mostly simulations, so Node.js 24 saves processor time for them too. */
-const slow = tests(
-  'slow',
-  'background',
-  undefined,
-  process.env['NODE_24'] ? 'PATH="$(dirname "$NODE_24"):$PATH" ' : '',
-);
+/**
+ * The gates are divided between the oldest and the newest Node.js, so that both meet real processes, disks and faults.
+ * The newest one also takes less processor time, and keeps compiled code for the next process.
+ */
+const onNewest = process.env['NODE_24']
+  ? 'PATH="$(dirname "$NODE_24"):$PATH" NODE_COMPILE_CACHE="$PWD/node_modules/.cache/scalebus-compiled" '
+  : '';
+const fast = tests('fast', 'all cores', 600);
+const slow = tests('slow', 'background', undefined, onNewest);
 
 /** Every gate. Among those that may start, the earlier one does, so the long ones come first. */
 export const gates: readonly Gate[] = [
-  tests('fast', 'all cores', 600),
+  // Other gates use the time in which a worker waits. So a worker beyond the cores would only load and optimize the source once more.
+  { ...fast, command: `${fast.command} --jobs ${cores}` },
   // Four nodes under load that get half a core do not recover in time.
   tests('faults', 'all cores', 900, faultsInCi),
-  tests('servers', 'loopback', 1500),
+  tests('servers', 'loopback', 1500, onNewest),
   tests('package', 'internet', 1200),
   tests('processes', 'loopback', 1500),
-  tests('downloads', 'internet', 1200),
-  { name: 'bench', command: 'npm run bench -- --smoke', needs: 'loopback', limitSeconds: 480 },
-  { ...tests('faults', 'core', 900, plainFaultsInCi), name: 'plain-faults' },
+  tests('downloads', 'internet', 1200, onNewest),
+  { name: 'bench', command: `${onNewest}npm run bench -- --smoke`, needs: 'loopback', limitSeconds: 480 },
+  { ...tests('faults', 'core', 900, onNewest + plainFaultsInCi), name: 'plain-faults' },
   // It may have only a quarter of a core for a long time. So each test gets four times as long, and only the budget ends the set.
   { ...slow, command: `${slow.command} --timeout 240000` },
   { name: 'format', command: 'npm run format:check', needs: 'spare time' },
   // Each thread of the compiler would infer the same types again.
   { name: 'types', command: 'npm run types -- --singleThreaded && npm run types:web', needs: 'spare time' },
   { name: 'pure', command: 'npm run pure', needs: 'spare time' },
-  { name: 'unused', command: 'npm run unused', needs: 'spare time' },
+  { name: 'unused', command: `${onNewest}npm run unused`, needs: 'spare time' },
   // Its script has a time limit of its own. It gets one thread, like the compiler.
   { name: 'lint', command: 'GOMAXPROCS=1 npm run lint -- --threads 1', needs: 'core', limitSeconds: 310 },
   ...Array.from({ length: seedParts }, (_, part): Gate => {
