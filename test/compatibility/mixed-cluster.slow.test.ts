@@ -295,12 +295,16 @@ function compareSessions(expected: Session, actual: Session): readonly string[] 
   return commands.flatMap((line, index) => findDifferences(expected[index], actual[index], `${line}: `));
 }
 
+const endMarkBytes = 64;
+
 /** Today may print more fields. */
 function findDifferences(expected: unknown, actual: unknown, path: string): readonly string[] {
   const difference = [`${path} was ${JSON.stringify(expected)}, and is ${JSON.stringify(actual)}`];
   // The revisions of the registry also count what the nodes write for themselves.
   const isRevision = /^registry .*revision$/i.test(path) && typeof expected === typeof actual;
-  if (expected === actual || isRevision) return [];
+  // Both releases add a mark to the end of a log after some seconds of rest, so only the slower run may have it.
+  const isEndMark = /^stream .*\.bytes$/.test(path) && Math.abs(Number(expected) - Number(actual)) === endMarkBytes;
+  if (expected === actual || isRevision || isEndMark) return [];
   if (typeof expected !== 'object' || expected === null || typeof actual !== 'object' || actual === null) {
     return difference;
   }
