@@ -16,6 +16,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { RegistryOptions } from '../../src/state/registry/options.js';
 import { freePort } from './ports.js';
+import { sendSignal } from './signals.js';
 
 /** The stores that can be started. */
 export type StoreType = 'zookeeper' | 'etcd' | 'mysql' | 'postgresql';
@@ -94,13 +95,10 @@ export class StoreServer {
   }
 
   signal(signal: NodeJS.Signals): void {
-    for (const pid of this.pids) {
-      try {
-        process.kill(pid, signal);
-      } catch (error) {
-        if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
-      }
-    }
+    const [server] = this.pids;
+    // Until the server stands still, it can start a child that the list would miss.
+    if (signal === 'SIGSTOP' && server !== undefined) sendSignal(server, signal);
+    for (const pid of this.pids) sendSignal(pid, signal);
   }
 
   /** Resolves when the children have ended too, because they share the pipe. */

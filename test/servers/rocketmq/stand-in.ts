@@ -7,6 +7,7 @@ import { quickJava } from '../../../bench/harness/java-flags.js';
 import { buildJava, type JavaBuild, startJava } from '../../../bench/harness/java.js';
 import type { LineProcess } from '../../../bench/harness/line-process.js';
 import { freePort } from '../../../bench/harness/ports.js';
+import { sendSignal } from '../../../bench/harness/signals.js';
 import { readTls, tlsFiles } from '../../features/bridges/ends/end-rig.js';
 
 /** A message as Apache's decoder reads it from the store. */
@@ -71,7 +72,7 @@ export class StandIn {
 
   hang(isHanging: boolean): void {
     assert.ok(this.#process !== undefined);
-    process.kill(this.#process.pid, isHanging ? 'SIGSTOP' : 'SIGCONT');
+    assert.ok(sendSignal(this.#process.pid, isHanging ? 'SIGSTOP' : 'SIGCONT'), 'the server has ended');
   }
 
   async createTopic(queues = 4, topic = `topic-${this.#topics.size}`): Promise<string> {
