@@ -6,9 +6,9 @@ import { HolderCluster } from './holder-cluster.js';
 const strict = { copies: 2, strict: true } as const;
 let nodes: HolderCluster;
 
-/** Node a is the home. A consumer has handled the only record. */
-async function begin(settings: StreamSettings): Promise<void> {
-  nodes = new HolderCluster(['a', 'b']);
+/** Node a is the home. A consumer has handled the only record. The `others` hold nothing. */
+async function begin(settings: StreamSettings, others: readonly string[] = []): Promise<void> {
+  nodes = new HolderCluster(['a', 'b', ...others]);
   await nodes.start('a', 'b');
   await nodes.define('a', settings);
   await nodes.use('a', (stream) => stream.append(new Uint8Array(30_000)));
@@ -17,6 +17,7 @@ async function begin(settings: StreamSettings): Promise<void> {
   );
   await nodes.cluster.pass(500);
   await nodes.cluster.settle(stop());
+  if (others.length > 0) await nodes.start(...others);
 }
 
 function fill(...names: readonly string[]): void {
@@ -152,6 +153,22 @@ describe('the removal of a stream', () => {
       await nodes.cluster.pass(30_000);
       // A stream without copies moves into the old one.
       assert.deepEqual((await nodes.read('b')).slice(copies === 1 ? 1 : 0), ['new']);
+    });
+  }
+
+  for (const since of [[], ['since']]) {
+    it(`in a partition gives a new strict stream ${since.length > 0 ? 'the records that were taken since' : 'no old record'}`, async () => {
+      await begin({ copies: 2 }, ['c']);
+      nodes.cluster.network.faults.partition(['a', 'c'], ['b']);
+      await nodes.cluster.pass(20_000);
+      await remove();
+      await nodes.define('a', strict);
+      await nodes.append('a', 'new');
+      for (const id of since) await nodes.append('b', id);
+      nodes.cluster.network.faults.heal();
+      await nodes.cluster.pass(15_000);
+      const values = await nodes.read('b');
+      assert.deepEqual(since.length > 0 ? values.toSpliced(1, 1) : values, ['new', ...since]);
     });
   }
 

@@ -148,7 +148,7 @@ export class CopiedStreams implements CopyPeer, StreamsWithCopies {
 
   status({ stream, id, resigning }: StatusRequest): Promise<HolderStatus> {
     if (resigning !== undefined) this.#holders.get(stream)?.home?.copies.dismiss(resigning);
-    if (this.#removed.has(id)) return Promise.resolve({ kind: 'removed' });
+    if (this.#removed.has(id)) return Promise.resolve({ kind: 'removed', by: this.#removed.findRemover(id) });
     return Promise.resolve(this.#holders.get(stream)?.status() ?? { kind: 'none' });
   }
 

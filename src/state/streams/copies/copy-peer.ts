@@ -78,6 +78,8 @@ export type HolderStatus =
       readonly isFailing?: boolean;
       readonly isStopping?: boolean;
       readonly lastTerm?: number | undefined;
+      /** With `removed`: see `Removal.by`. */
+      readonly by?: string | undefined;
     };
 
 /** Names some records of a stream. */

@@ -69,6 +69,8 @@ export class HeldStream {
   hasLostEnd = false;
   /** See `Succession.isProven`. */
   isProven = false;
+  /** This node is the home, or has compared its log with no other home since it was. */
+  wasHome = false;
   readonly #parts: CopyParts;
   #row: HeldRow;
   #log: Log | undefined;
@@ -157,6 +159,12 @@ export class HeldStream {
     // After a cut, the history would not fit the records.
     if (this.#repairs !== repairs) throw this.#closedError();
     return { history, batches };
+  }
+
+  /** Comes when the term of this home is stored. */
+  noteTakeOver(): void {
+    this.hasLostEnd = false;
+    this.isProven = this.wasHome = true;
   }
 
   /** Comes after an update. Returns true if this node is a complete copy now. */

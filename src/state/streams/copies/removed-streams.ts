@@ -23,6 +23,12 @@ export class RemovedStreams {
     return this.#ids.get(id) !== undefined;
   }
 
+  /** See `Removal.by`. */
+  findRemover(id: string): string | undefined {
+    const note = this.#ids.get(id);
+    return note === undefined || note.length === 0 ? undefined : bytesToText(note);
+  }
+
   /** It counts at once, also if the disk refuses it. */
   add({ stream, id, by = this.#parts.self }: Removal): void {
     if (!this.has(id)) this.#ids.put(id, textToBytes(by));
@@ -31,9 +37,8 @@ export class RemovedStreams {
 
   /** Returns true if that home serves a removed stream, and tells it so. If it misses that, its next contact repeats it. */
   tellIfRemoved(home: string, stream: string, id = ''): boolean {
-    const note = this.#ids.get(id);
-    if (note === undefined) return false;
-    const by = note.length === 0 || this.#isMovingIn(stream) ? undefined : bytesToText(note);
+    if (!this.has(id)) return false;
+    const by = this.#isMovingIn(stream) ? undefined : this.findRemover(id);
     void Promise.allSettled([this.#parts.peer(home).dropLate({ stream, id, by })]);
     return true;
   }
@@ -45,6 +50,21 @@ export class RemovedStreams {
     if (by === undefined || this.#isMovingIn(row.stream)) return true;
     const later = row.terms[row.terms.findLastIndex((term) => holdersOfTerm(term).includes(by)) + 1];
     return later !== undefined && later.first < log.end;
+  }
+
+  /**
+   * For a home that has missed a removal, and gives way to a new stream of that name. Resolves with true if it keeps its records under a new id,
+   * so that it hands them to the new home.
+   */
+  async keepIfInUse(held: HeldStream, by: string | undefined): Promise<boolean> {
+    const { directory, newId, logger } = this.#parts;
+    const { stream, createdMs } = held.row;
+    const place = directory.find(stream);
+    const isNew = place?.present === true && place.createdMs !== createdMs;
+    if (!held.wasHome || !isNew || !this.isInUse(held, by)) return false;
+    await held.save({ id: newId() });
+    logger.warn('a stream was used after a removal that this node missed, so a new one gets its records', { stream });
+    return true;
   }
 
   /** Tells the other nodes after the deletion here, also if that fails. Resolves when no restart can bring the stream back. */

@@ -411,9 +411,8 @@ export class StreamHolder {
     const term = { id, number, first: held.log.next, home: self, ...(isDoubtful && { isDoubtful }) };
     const terms = addTerm(this.row.terms, term, held.log.first);
     await held.save({ terms, mended: this.#parts.store.damageId });
-    held.hasLostEnd = false;
+    held.noteTakeOver();
     this.#hasDiskFailed = false;
-    this.#held.isProven = true;
     this.#endVacancy();
     this.#home = new CopiedHome(held, term, this.#strict, this.#parts);
     await this.#home.start(this.#standby);
@@ -449,11 +448,12 @@ export class StreamHolder {
   /** Makes the log here a beginning of the home's log. Resolves with `undefined` if that node is not the home, if its stream was removed, or if the files here were deleted. */
   async #align(home: string, found?: Promise<FoundEntry>): Promise<HomeStatus | undefined> {
     const status = await this.#parts.peer(home).status(this.#held.statusRequest);
-    if (status.kind === 'removed') await this.#remove();
+    if (status.kind === 'removed' && !(await this.#removed.keepIfInUse(this.#held, status.by))) await this.#remove();
     if (status.kind !== 'home' || this.#removed.tellIfRemoved(home, this.row.stream, status.id)) return undefined;
     if (status.isStrict !== false) await this.#strict?.checkHome(home, status.terms, found);
     else if ((await this.#strict?.isListed(this.row)) === true) throw this.#refusal();
     this.#entry.clearConcern();
+    this.#held.wasHome = false;
     const { history } = this.#held;
     const fork = findFork(recallTerms(this.#candidate, status), status);
     if (fork >= history.next) return status;
